@@ -83,7 +83,7 @@ func count(v *store.View, now time.Time) *Counts {
 	}
 	c.EachService = countServices(v, down, now)
 	byState := map[swarmv1.TaskState]int{} // avoids a conversion of each task's state: there may be a hundred thousand
-	for t := range v.Tasks.All() {
+	for t := range v.Tasks.Unordered() {
 		byState[t.GetStatus().GetState()]++
 	}
 	for state, n := range byState {

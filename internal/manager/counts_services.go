@@ -45,7 +45,7 @@ func countServices(v *store.View, down map[string]bool, now time.Time) []Service
 		counters[s.GetId()] = c
 	}
 	since := now.Add(-recentFailure)
-	for t := range v.Tasks.All() {
+	for t := range v.Tasks.Unordered() {
 		if c := counters[t.GetServiceId()]; c != nil {
 			c.add(t, down, since)
 		}

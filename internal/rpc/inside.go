@@ -10,22 +10,30 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// readMethod is a read-only method and its handler.
-type readMethod struct {
+// directMethod is a method of the Control service and its handler.
+type directMethod struct {
 	impl    any
 	handler grpc.MethodHandler
 }
 
-// invoke is a client interceptor. If this manager leads, it calls the handler of a read-only method
+// invoke is a client interceptor. If this manager leads, it calls the handler of a Control method
 // directly: a response may hold 100,000 tasks, which would otherwise be encoded and decoded with
-// everything that they share. Other calls go through the pipe.
+// everything that they share, and each goroutine on the way through the pipe has to wait for its turn
+// on a busy manager.
 func (p *Pipe) invoke(ctx context.Context, method string, request, answer any, conn *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if s := p.server.Load(); s != nil && s.isLeader(ctx) {
-		if q, ok := s.reads[method]; ok {
+		if q, ok := s.direct[method]; ok && (rules[method].idempotent || sendable(request)) {
 			return s.callLocal(ctx, method, q, request, answer)
 		}
 	}
 	return next(ctx, method, request, answer, conn, opts...)
+}
+
+// sendable reports whether gRPC would accept a request. Others, such as those with invalid UTF-8, must
+// not be stored.
+func sendable(request any) bool {
+	data, err := proto.Marshal(request.(proto.Message))
+	return err == nil && len(data) <= maxMessage
 }
 
 func (s *Server) isLeader(ctx context.Context) bool {
@@ -37,7 +45,7 @@ func (s *Server) isLeader(ctx context.Context) bool {
 }
 
 // callLocal calls the handler of m and makes into share the response's memory.
-func (s *Server) callLocal(ctx context.Context, method string, m readMethod, request, into any) (err error) {
+func (s *Server) callLocal(ctx context.Context, method string, m directMethod, request, into any) (err error) {
 	defer s.recoverPanic(method, &err)
 	caller, _, err := s.authorize(ctx, rules[method])
 	if err != nil {

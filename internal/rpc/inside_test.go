@@ -51,3 +51,20 @@ func TestPipe_sharesResponsesOfReadOnlyMethods(t *testing.T) {
 	_, err = client.GetNode(within(t), &swarmv1.GetNodeRequest{})
 	check(t, "a panic", err, codes.Internal)
 }
+
+func TestPipe_refusesChangesThatGRPCWouldRefuse(t *testing.T) {
+	s := newSwarm(t)
+	m := s.member("m1")
+	client := swarmv1.NewControlClient(s.serve(m, m))
+	for _, c := range []struct {
+		what, id string
+		want     codes.Code
+	}{
+		{"a valid change", "n1", codes.OK}, // may block until the server is up
+		{"invalid UTF-8", "\xff", codes.Internal},
+		{"too large", string(make([]byte, 5<<20)), codes.ResourceExhausted},
+	} {
+		_, err := client.UpdateNode(within(t), &swarmv1.UpdateNodeRequest{NodeId: c.id})
+		check(t, c.what, err, c.want)
+	}
+}

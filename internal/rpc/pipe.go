@@ -17,7 +17,7 @@ import (
 //	go server.Serve(pipe) // a local server
 //	conn, err := pipe.Connect()
 //
-// Responses of the Control service's read-only methods may share memory with the manager's store:
+// Responses of the Control service may share memory with the manager's store:
 // callers must not modify them.
 type Pipe struct {
 	server  atomic.Pointer[Server] // set while a server serves the pipe

@@ -73,9 +73,9 @@ type ServerConfig struct {
 // generated Register functions.
 type Server struct {
 	*grpc.Server
-	cfg   ServerConfig
-	local bool
-	reads map[string]readMethod // read-only methods of the Control service, by full name
+	cfg    ServerConfig
+	local  bool
+	direct map[string]directMethod // methods of the Control service, by full name
 }
 
 // NewServer returns the server for the port where nodes and other managers connect.
@@ -107,14 +107,14 @@ func newServer(cfg ServerConfig, local bool) *Server {
 		grpc.MaxHeaderListSize(maxHeaders),
 		grpc.MaxConcurrentStreams(maxStreams),
 		// Thousands of nodes stay connected and send little.
-		grpc.ReadBufferSize(4 << 10),
+		grpc.ReadBufferSize(0), // TLS has a buffer
 		grpc.WriteBufferSize(tlsRecord),
 		grpc.StaticStreamWindowSize(window),
 		grpc.StaticConnWindowSize(window),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idleTimeout, Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 	}
-	return &Server{Server: grpc.NewServer(options...), cfg: cfg, local: local, reads: map[string]readMethod{}}
+	return &Server{Server: grpc.NewServer(options...), cfg: cfg, local: local, direct: map[string]directMethod{}}
 }
 
 // Serve implements grpc.Server.
@@ -133,8 +133,8 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	guarded := grpc.ServiceDesc{ServiceName: desc.ServiceName, HandlerType: desc.HandlerType, Metadata: desc.Metadata}
 	for _, m := range desc.Methods {
 		method := "/" + desc.ServiceName + "/" + m.MethodName
-		if desc.ServiceName == swarmv1.Control_ServiceDesc.ServiceName && rules[method].idempotent {
-			s.reads[method] = readMethod{impl, m.Handler}
+		if desc.ServiceName == swarmv1.Control_ServiceDesc.ServiceName {
+			s.direct[method] = directMethod{impl, m.Handler}
 		}
 		guarded.Streams = append(guarded.Streams, grpc.StreamDesc{
 			StreamName:    m.MethodName,

@@ -41,7 +41,7 @@ func load(view *store.View, now time.Time) (*allocations, error) {
 			}
 		}
 	}
-	for t := range view.Tasks.All() {
+	for t := range view.Tasks.Unordered() {
 		b.readTask(t, last)
 	}
 	for in, given := range last {

@@ -33,7 +33,7 @@ func (c *workQueue) all(view *store.View) {
 	c.everyNetwork(view)
 	c.everyService(view)
 	c.everyNode(view)
-	for t := range view.Tasks.All() {
+	for t := range view.Tasks.Unordered() {
 		if endedAttachment(t) {
 			c.ended = append(c.ended, t.GetId())
 		}

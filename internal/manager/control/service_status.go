@@ -16,36 +16,44 @@ func (s *Server) ListServiceStatuses(ctx context.Context, req *swarmv1.ListServi
 		return nil, err
 	}
 	answer := &swarmv1.ListServiceStatusesResponse{}
+	unreachable := runningOnDownNodes(view)
 	for _, id := range req.GetServices() {
-		answer.Statuses = append(answer.Statuses, statusOf(view, id))
+		answer.Statuses = append(answer.Statuses, statusOf(view, id, unreachable))
 	}
 	return answer, nil
 }
 
-func statusOf(view *store.View, id string) *swarmv1.ListServiceStatusesResponse_ServiceStatus {
+// serviceRun is a service, or one run of a job.
+type serviceRun struct {
+	serviceID string
+	iteration uint64
+}
+
+// runningOnDownNodes counts the tasks that were running when their nodes went down. That remains their
+// state, but users do not count on them.
+func runningOnDownNodes(view *store.View) map[serviceRun]uint64 {
+	counts := map[serviceRun]uint64{}
+	for n := range view.Nodes.ByState(swarmv1.NodeStatus_DOWN) {
+		for t := range view.Tasks.ByNode(n.GetId()) {
+			if tasks.Wanted(t) && t.GetStatus().GetState() == swarmv1.TaskState_RUNNING {
+				counts[serviceRun{t.GetServiceId(), t.GetJobIteration().GetIndex()}]++
+			}
+		}
+	}
+	return counts
+}
+
+func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *swarmv1.ListServiceStatusesResponse_ServiceStatus {
 	status := &swarmv1.ListServiceStatusesResponse_ServiceStatus{ServiceId: id}
 	service := view.Services.Get(id)
 	if service == nil {
 		return status
 	}
-	isJob, iteration := tasks.IsJob(service), service.GetJobStatus().GetJobIteration().GetIndex()
-	var wanted uint64
-	for task := range view.Tasks.ByService(id) {
-		if isJob && task.GetJobIteration().GetIndex() != iteration || !tasks.Wanted(task) {
-			continue // shutting down, perhaps on a node that was removed
-		}
-		wanted++
-		switch task.GetStatus().GetState() {
-		case swarmv1.TaskState_RUNNING:
-			// The state of tasks on a node that is down is the last one reported.
-			if view.Nodes.Get(task.GetNodeId()).GetStatus().GetState() != swarmv1.NodeStatus_DOWN {
-				status.RunningTasks++
-			}
-		case swarmv1.TaskState_COMPLETE:
-			if isJob {
-				status.CompletedTasks++
-			}
-		}
+	iteration := service.GetJobStatus().GetJobIteration().GetIndex()
+	counts := view.Tasks.Count(id, iteration)
+	status.RunningTasks = counts.Running - unreachable[serviceRun{id, iteration}]
+	if tasks.IsJob(service) {
+		status.CompletedTasks = counts.Complete
 	}
 	switch mode := service.GetSpec().GetMode().(type) {
 	case *swarmv1.ServiceSpec_Replicated:
@@ -53,7 +61,7 @@ func statusOf(view *store.View, id string) *swarmv1.ListServiceStatusesResponse_
 	case *swarmv1.ServiceSpec_ReplicatedJob:
 		status.DesiredTasks = mode.ReplicatedJob.GetMaxConcurrent()
 	default:
-		status.DesiredTasks = wanted - status.CompletedTasks // clients add the two numbers
+		status.DesiredTasks = counts.Running + counts.Complete + counts.Other - status.CompletedTasks // clients add the two numbers
 	}
 	return status
 }

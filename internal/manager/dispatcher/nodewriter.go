@@ -17,8 +17,6 @@ import (
 )
 
 const (
-	// maxWrite is the size of a batch in bytes, with a margin below the limit of a transaction.
-	maxWrite = store.MaxTransaction * 2 / 3
 	// Failed writes are tried maxTries times in all.
 	maxTries   = 20
 	retryAfter = 100 * time.Millisecond
@@ -119,7 +117,7 @@ func (w *nodeWriter) run(ctx context.Context) error {
 func (w *nodeWriter) write(ctx context.Context, changes map[string]nodeUpdate) error {
 	view := w.store.View()
 	size := func(id string) int { return view.Nodes.Get(id).SizeVT() + changes[id].description.SizeVT() }
-	for part := range batches(slices.Collect(maps.Keys(changes)), maxWrite, size) {
+	for part := range batches(slices.Collect(maps.Keys(changes)), store.BatchSize, size) {
 		if err := w.commit(ctx, part, changes); err != nil {
 			return err
 		}
@@ -128,7 +126,7 @@ func (w *nodeWriter) write(ctx context.Context, changes map[string]nodeUpdate) e
 }
 
 func (w *nodeWriter) commit(ctx context.Context, ids []string, changes map[string]nodeUpdate) error {
-	return w.store.Update(ctx, func(tx *store.Tx) error {
+	return w.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 		for _, id := range ids {
 			old, c := tx.Nodes.Get(id), changes[id]
 			if old == nil || c.appliedTo(old) { // don't recreate removed nodes

@@ -146,9 +146,9 @@ func (r *statusWriter) write(ctx context.Context, batch map[string]*swarmv1.Task
 	writers.SetLimit(statusWriters)
 	// Sorted, so that tasks which are stored side by side are written together.
 	ids := slices.Sorted(maps.Keys(batch))
-	for part := range batches(ids, maxWrite, func(id string) int { return view.Tasks.Get(id).SizeVT() + batch[id].SizeVT() }) {
+	for part := range batches(ids, store.BatchSize, func(id string) int { return view.Tasks.Get(id).SizeVT() + batch[id].SizeVT() }) {
 		writers.Go(func() error {
-			err := r.store.Update(ctx, func(tx *store.Tx) error {
+			err := r.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 				for _, id := range part {
 					if err := applyStatus(tx, id, batch[id]); err != nil {
 						return err

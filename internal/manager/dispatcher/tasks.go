@@ -119,8 +119,8 @@ func (r *leaderState) orphanTasksOf(ctx context.Context, nodeID string) error {
 		State: swarmv1.TaskState_ORPHANED, Timestamp: timestamppb.Now(), Message: "given up: its node has been down for a day",
 		AppliedBy: r.cfg.NodeID, AppliedAt: timestamppb.Now(),
 	}
-	for part := range batches(lost, maxWrite, (*swarmv1.Task).SizeVT) {
-		err := r.cfg.Store.Update(ctx, func(tx *store.Tx) error {
+	for part := range batches(lost, store.BatchSize, (*swarmv1.Task).SizeVT) {
+		err := r.cfg.Store.UpdateBatch(ctx, func(tx *store.Tx) error {
 			if !downFor(tx.Nodes.Get(nodeID), orphanAfter) {
 				return nil // the node has reconnected
 			}

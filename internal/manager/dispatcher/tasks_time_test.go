@@ -69,13 +69,7 @@ func TestUpdateTaskStatus_writesInBatchesWithoutBlocking(t *testing.T) {
 		if took := time.Since(began); took > 0 {
 			t.Errorf("reporting took %v, want no wait for the transaction", took)
 		}
-		await(t, s, func(v *store.View) bool { return v.Tasks.Get("2999").GetStatus().GetState() == running })
-		synctest.Wait()
-		for task := range s.View().Tasks.All() {
-			if task.GetStatus().GetState() != running {
-				t.Fatalf("got a task in the state %v, want RUNNING", task.GetStatus().GetState())
-			}
-		}
+		await(t, s, func(v *store.View) bool { return count(v, running) == tasks })
 		if n := s.View().Version() - before; n > 20 {
 			t.Errorf("%d reports took %d transactions, want at most 20", 3*tasks, n)
 		}

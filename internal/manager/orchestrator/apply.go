@@ -9,10 +9,6 @@ import (
 	"github.com/skep/skep/internal/manager/store"
 )
 
-// maxBatchSize is the size of the objects that one transaction may change, in bytes. The rest of
-// the transaction's limit is for what the store adds.
-const maxBatchSize = store.MaxTransaction * 3 / 4
-
 // action is one part of a plan: a change of the service, or a step.
 type action struct {
 	serviceID string
@@ -27,9 +23,9 @@ func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[s
 	stale = make(map[string]bool)
 	for len(actions) > 0 {
 		n, refused := 0, make(map[string]bool)
-		err := o.store.Update(ctx, func(tx *store.Tx) error {
+		err := o.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 			for size := 0; n < len(actions); n++ {
-				if size += actions[n].size(); n > 0 && size > maxBatchSize {
+				if size += actions[n].size(); n > 0 && size > store.BatchSize {
 					break
 				}
 				ok, err := actions[n].apply(tx)

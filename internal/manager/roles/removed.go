@@ -19,7 +19,7 @@ const batchSize = store.MaxTransaction / 2
 func missingNodes(view *store.View) []string {
 	seen := make(map[string]bool)
 	var nodes []string
-	for task := range view.Tasks.All() {
+	for task := range view.Tasks.Unordered() {
 		id := task.GetNodeId()
 		if id == "" || seen[id] || !active(task) {
 			continue

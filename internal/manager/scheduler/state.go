@@ -94,7 +94,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 		cs.machines.update(n)
 	}
 	var waiting []*swarmv1.Task
-	for t := range view.Tasks.All() {
+	for t := range view.Tasks.Unordered() {
 		if needsNode(t) {
 			waiting = append(waiting, t)
 			continue

@@ -14,16 +14,14 @@ import (
 )
 
 const (
-	// maxBatchSize is the size at which a transaction takes no more tasks.
-	maxBatchSize = store.MaxTransaction * 2 / 3
 	// maxConcurrentWrites is the number of concurrent transactions: while one is being replicated,
 	// the next is prepared.
 	maxConcurrentWrites = 3
-	// minBatchTasks is a number of tasks that always fits into one transaction.
-	minBatchTasks = 1000
+	// minBatchTasks is the number of tasks for which another concurrent transaction pays off.
+	minBatchTasks = 500
 )
 
-// apply stores the changes of a round, in as few transactions as possible. Afterwards it releases
+// apply stores the changes of a round in batches. Afterwards it releases
 // the round's reservations: the tasks' resources are counted when the store's events arrive, like
 // those of any other change.
 func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error {
@@ -34,7 +32,7 @@ func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error
 		writing.Go(func() error {
 			for more := true; more; {
 				var mine []statusUpdate
-				err := s.store.Update(ctx, func(tx *store.Tx) error {
+				err := s.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 					n := s.fillBatch(tx, rest)
 					mine, rest = rest[:n], rest[n:]
 					more = len(rest) > 0
@@ -73,7 +71,7 @@ func (s *Scheduler) split(ctx context.Context, steps []statusUpdate) error {
 		return nil
 	}
 	for _, half := range [][]statusUpdate{steps[:len(steps)/2], steps[len(steps)/2:]} {
-		err := s.store.Update(ctx, func(tx *store.Tx) error {
+		err := s.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 			for i := range half {
 				s.applyUpdate(tx, &half[i])
 			}
@@ -94,7 +92,7 @@ func (st *statusUpdate) assigns() bool { return st.status.GetState() == swarmv1.
 // fillBatch applies updates until the transaction is full, and returns their number.
 func (s *Scheduler) fillBatch(tx *store.Tx, steps []statusUpdate) int {
 	for i := range steps {
-		if tx.Size() >= maxBatchSize {
+		if tx.Size() >= store.BatchSize {
 			return i
 		}
 		s.applyUpdate(tx, &steps[i])

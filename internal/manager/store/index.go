@@ -17,6 +17,7 @@ const (
 	nodeHostname = firstIndex + iota
 	nodeRole
 	nodeMembership
+	nodeState
 )
 
 const (
@@ -49,6 +50,12 @@ func newSchema[T Object](seed maphash.Seed, unique bool, own ...index[T]) *schem
 	return &schema[T]{seed: seed, unique: unique, indexes: append([]index[T]{name}, own...)}
 }
 
+// counting makes tables with this schema count their objects by class.
+func (s *schema[T]) counting(class func(T) (key, bool)) *schema[T] {
+	s.class = class
+	return s
+}
+
 func newView() *View {
 	seed := maphash.MakeSeed()
 	return &View{
@@ -56,6 +63,7 @@ func newView() *View {
 			single(func(n *swarmv1.Node) key { return key{text: n.GetDescription().GetHostname()} }),
 			numbered(swarmv1.NodeRole_WORKER, func(n *swarmv1.Node) swarmv1.NodeRole { return n.GetRole() }),
 			numbered(swarmv1.NodeSpec_ACCEPTED, func(n *swarmv1.Node) swarmv1.NodeSpec_Membership { return n.GetSpec().GetMembership() }),
+			numbered(swarmv1.NodeStatus_READY, func(n *swarmv1.Node) swarmv1.NodeStatus_State { return n.GetStatus().GetState() }),
 		))},
 		Services: Services{Named[*swarmv1.Service]{newTable(newSchema(seed, true,
 			several(func(s *swarmv1.Service, into []key) []key {
@@ -65,7 +73,7 @@ func newView() *View {
 			several(func(s *swarmv1.Service, into []key) []key { return configsOf(s.GetSpec().GetTask(), into) }),
 		))}},
 		Tasks: Tasks{newTable(newSchema(seed, false,
-			single(func(t *swarmv1.Task) key { return key{text: t.GetServiceId()} }),
+			index[*swarmv1.Task]{one: func(t *swarmv1.Task) key { return key{text: t.GetServiceId()} }, position: (*swarmv1.Task).GetSlot},
 			single(func(t *swarmv1.Task) key { return key{text: t.GetNodeId()} }),
 			several(func(t *swarmv1.Task, into []key) []key {
 				for _, a := range t.GetNetworks() {
@@ -73,7 +81,7 @@ func newView() *View {
 				}
 				return networksOf(t.GetSpec().GetNetworks(), into)
 			}),
-		))},
+		).counting(classOfTask))},
 		Networks: Named[*swarmv1.Network]{newTable(newSchema[*swarmv1.Network](seed, true))},
 		Clusters: Named[*swarmv1.Cluster]{newTable(newSchema[*swarmv1.Cluster](seed, true))},
 		Secrets:  Named[*swarmv1.Secret]{newTable(newSchema[*swarmv1.Secret](seed, true))},

@@ -1,17 +1,13 @@
 package store
 
-import (
-	"strings"
-
-	"github.com/skep/skep/internal/manager/store/ptree"
-)
+import "strings"
 
 // anyTable is a table whose kind is only known at run time.
 type anyTable interface {
 	object(id string) Object
 	// conflict returns the object with that name, if names of this kind must be unique.
 	conflict(name string) Object
-	each(yield func(Object) bool) bool
+	each(sorted bool, yield func(Object) bool) bool
 
 	create(e *editor, o Object)
 	update(e *editor, o Object)
@@ -72,8 +68,17 @@ func (t *Table[T]) conflict(name string) Object {
 	return nil
 }
 
-func (t *Table[T]) each(yield func(Object) bool) bool {
-	return t.ids.All(func(e ptree.Item) bool { return yield(t.rows.Get(e.Value)) })
+func (t *Table[T]) each(sorted bool, yield func(Object) bool) bool {
+	all := t.Unordered()
+	if sorted {
+		all = t.All()
+	}
+	for o := range all {
+		if !yield(o) {
+			return false
+		}
+	}
+	return true
 }
 
 // editable returns a table that the transaction may modify, and copies it at the first change.

@@ -90,6 +90,7 @@ func (m model) check(t *rapid.T, v *store.View) {
 	if !slices.IsSortedFunc(slices.Collect(v.Tasks.All()), func(a, b *swarmv1.Task) int { return strings.Compare(a.Id, b.Id) }) {
 		t.Fatal("Tasks.All is not sorted")
 	}
+	found(t, m, "Unordered", v.Tasks.Unordered(), func(*swarmv1.Task) bool { return true })
 	found(t, m, "All", v.Tasks.All(), func(*swarmv1.Task) bool { return true })
 	for _, id := range append(someIDs, "abcdefghijk", "") {
 		if want, _ := m["*swarmv1.Task/"+id].(*swarmv1.Task); v.Tasks.Get(id) != want {
@@ -112,6 +113,12 @@ func (m model) check(t *rapid.T, v *store.View) {
 		}
 		found(t, m, "services BySecret", v.Services.BySecret(r), func(o *swarmv1.Service) bool { return secret(o.Spec.Task) })
 		found(t, m, "ByService", v.Tasks.ByService(r), func(o *swarmv1.Task) bool { return o.ServiceId == r })
+		for _, slot := range []uint64{0, 1, 2, 1<<24 + 1} {
+			found(t, m, "BySlot", v.Tasks.BySlot(r, slot), func(o *swarmv1.Task) bool { return o.ServiceId == r && o.Slot == slot })
+		}
+		if got, want := v.Tasks.Count(r, 0), m.count(r); got != want {
+			t.Fatalf("Count(%q) = %+v, want %+v", r, got, want)
+		}
 		found(t, m, "ByNode", v.Tasks.ByNode(r), func(o *swarmv1.Task) bool { return o.NodeId == r })
 		found(t, m, "ByGroup", v.Volumes.ByGroup(r), func(o *swarmv1.Volume) bool { return o.Spec.Group == r })
 		found(t, m, "ByHostname", v.Nodes.ByHostname(r), func(o *swarmv1.Node) bool { return o.Description.GetHostname() == r })
@@ -119,6 +126,21 @@ func (m model) check(t *rapid.T, v *store.View) {
 	for role := range swarmv1.NodeRole(2) {
 		found(t, m, "ByRole", v.Nodes.ByRole(role), func(o *swarmv1.Node) bool { return o.Role == role })
 	}
+}
+
+func (m model) count(service string) (c store.TaskCounts) {
+	for _, o := range m {
+		switch task, ok := o.(*swarmv1.Task); {
+		case !ok || task.ServiceId != service || task.DesiredState > swarmv1.TaskState_COMPLETE:
+		case task.Status.State == swarmv1.TaskState_RUNNING:
+			c.Running++
+		case task.Status.State == swarmv1.TaskState_COMPLETE:
+			c.Complete++
+		default:
+			c.Other++
+		}
+	}
+	return c
 }
 
 func drawObject(t *rapid.T) store.Object {

@@ -54,10 +54,10 @@ var sections = [kinds]struct {
 	{KindVolume, func() stored { return &swarmv1.Volume{} }},
 }
 
-// each yields all objects with their field numbers.
-func (v *View) each(yield func(protowire.Number, stored) bool) {
+// each yields all objects with their field numbers, kind by kind, and by ID if sorted is set.
+func (v *View) each(sorted bool, yield func(protowire.Number, stored) bool) {
 	for i, section := range sections {
-		if !v.table(section.kind).each(func(o Object) bool { return yield(protowire.Number(i+1), o.(stored)) }) {
+		if !v.table(section.kind).each(sorted, func(o Object) bool { return yield(protowire.Number(i+1), o.(stored)) }) {
 			return
 		}
 	}
@@ -73,7 +73,7 @@ func (v *View) head() []byte {
 // Size returns the number of bytes that WriteTo writes.
 func (v *View) Size() int64 {
 	size := int64(len(v.head()))
-	v.each(func(n protowire.Number, o stored) bool {
+	v.each(false, func(n protowire.Number, o stored) bool {
 		size += int64(protowire.SizeTag(n) + protowire.SizeBytes(o.SizeVT()))
 		return true
 	})
@@ -92,7 +92,7 @@ func (v *View) WriteTo(w io.Writer) (written int64, err error) {
 	}
 	write(v.head())
 	var object, tag []byte
-	v.each(func(n protowire.Number, o stored) bool {
+	v.each(false, func(n protowire.Number, o stored) bool {
 		size := o.SizeVT()
 		if cap(object) < size {
 			object = make([]byte, size+size/4)
@@ -117,7 +117,7 @@ func (v *View) Hash() [32]byte {
 	hash := sha256.New()
 	hash.Write(v.head())
 	var b []byte
-	v.each(func(n protowire.Number, o stored) bool {
+	v.each(true, func(n protowire.Number, o stored) bool {
 		b = protowire.AppendVarint(b[:0], uint64(n))
 		message, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(nil, o)
 		if err != nil {

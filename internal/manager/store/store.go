@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -16,22 +17,30 @@ import (
 // MaxTransaction is the size limit of a transaction's changes, in bytes.
 const MaxTransaction = 3 << 19
 
+// BatchSize is the size in bytes at which a transaction of [Store.UpdateBatch] should take no more
+// changes. Other transactions then wait a few milliseconds for it.
+const BatchSize = 128 << 10
+
+// maxBatchPause limits the time between two batches.
+const maxBatchPause = 20 * time.Millisecond
+
 // Store is a replicated, transactional object store. It is safe for concurrent use.
 type Store struct {
 	view    atomic.Pointer[View]
 	history history // its lock is held while view is replaced, so that both stay consistent
 	edits   atomic.Uint64
 
-	txMu sync.Mutex  // held while the function of a transaction runs
-	mu   sync.Mutex  // guards term and its fields; held only briefly
-	term *leaderTerm // nil while this manager is a follower
+	batchTurn chan struct{} // has an element from when a batch waits for txMu until the next one may
+	txMu      sync.Mutex    // held while the function of a transaction runs
+	mu        sync.Mutex    // guards term and its fields; held only briefly
+	term      *leaderTerm   // nil while this manager is a follower
 }
 
 // New returns an empty store in the follower state.
 func New() *Store { return newStore(historySize, maxLag) }
 
 func newStore(kept, slow int) *Store {
-	s := &Store{}
+	s := &Store{batchTurn: make(chan struct{}, 1)}
 	s.view.Store(newView())
 	s.history.start(0, kept, slow)
 	return s
@@ -53,6 +62,30 @@ func (s *Store) Snapshot() *View { return s.View() }
 // of ctx, the result is unknown.
 func (s *Store) Update(ctx context.Context, f func(tx *Tx) error) error {
 	l, e, changed, result := s.execute(ctx, f)
+	return s.await(ctx, l, e, changed, result)
+}
+
+// UpdateBatch is Update for background work, such as starting thousands of tasks. However many batches
+// wait, a call of Update waits for only one of them. After a large batch, the next one waits twice as
+// long as that took, which leaves processors for requests and heartbeats.
+func (s *Store) UpdateBatch(ctx context.Context, f func(tx *Tx) error) error {
+	select {
+	case s.batchTurn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	began := time.Now()
+	l, e, changed, result := s.execute(ctx, f)
+	if took := time.Since(began); took < time.Millisecond {
+		<-s.batchTurn
+	} else {
+		time.AfterFunc(min(2*took, maxBatchPause), func() { <-s.batchTurn })
+	}
+	return s.await(ctx, l, e, changed, result)
+}
+
+// await takes the results of execute, and returns that of the transaction once e is committed.
+func (s *Store) await(ctx context.Context, l *leaderTerm, e *entry, changed bool, result error) error {
 	if e == nil {
 		return result
 	}
@@ -191,6 +224,7 @@ func (s *Store) publish(v *View, links []*link) {
 	s.history.mu.Lock()
 	defer s.history.mu.Unlock()
 	s.view.Store(v)
+	s.history.stateSize = v.Tasks.Len() * eventSize
 	for _, l := range links {
 		s.history.add(l)
 	}

@@ -24,6 +24,8 @@ type table[T Object] struct {
 	ids ptree.Set
 	// Sorted by the hash of a key.
 	keys ptree.Set
+	// The number of objects in each class that has any: Head is the hash of the class, Value the number.
+	counts ptree.Set
 }
 
 // schema defines the indexes of a kind.
@@ -31,12 +33,16 @@ type schema[T Object] struct {
 	seed    maphash.Seed
 	unique  bool // names
 	indexes []index[T]
+	// class returns the class in which an object is counted, if any. It is nil for kinds without counts.
+	class func(o T) (class key, counted bool)
 }
 
 // index returns the keys of an object: exactly one, or any number.
 type index[T Object] struct {
 	one  func(o T) key
 	many func(o T, into []key) []key
+	// position sorts the objects with one key, so that those at one position can be found. It may be nil.
+	position func(o T) uint64
 	// An index that finds most of the objects is useless. So an index of numbers can exclude its
 	// most frequent value; lookups of that value scan all objects.
 	frequent    uint64
@@ -45,7 +51,7 @@ type index[T Object] struct {
 
 func (i *index[T]) excludes(k key) bool { return i.hasFrequent && k.number == i.frequent }
 
-// key is a value in an index, of which one field is used.
+// key is a value in an index, or a class of counted objects.
 type key struct {
 	text   string
 	number uint64
@@ -85,8 +91,13 @@ func (t *table[T]) row(id string) (uint64, bool) {
 	return e.Value, ok
 }
 
+// positionMask has the low bits of an entry's Head in the indexes, which are its position. The other
+// bits are the hash of its key.
+const positionMask = 1<<24 - 1
+
+// hash returns the Head of a key's entries at position 0.
 func (s *schema[T]) hash(index int, k key) uint64 {
-	return maphash.String(s.seed, k.text) ^ (k.number<<8|uint64(index))*0x9e3779b97f4a7c15
+	return (maphash.String(s.seed, k.text) ^ (k.number<<8|uint64(index))*0x9e3779b97f4a7c15) &^ positionMask
 }
 
 // hashes returns the sorted, unique hashes of all keys of o.
@@ -95,7 +106,9 @@ func (s *schema[T]) hashes(e *editor, o T, into []uint64) []uint64 {
 	for i := range s.indexes {
 		index := &s.indexes[i]
 		if index.one != nil {
-			if k := index.one(o); !index.excludes(k) {
+			if k := index.one(o); index.position != nil {
+				into = append(into, s.hash(i, k)|index.position(o)&positionMask)
+			} else if !index.excludes(k) {
 				into = append(into, s.hash(i, k))
 			}
 			continue
@@ -133,6 +146,21 @@ func (t *table[T]) by(index int, k key) iter.Seq[T] {
 	}
 }
 
+// at yields the objects with the given key and position.
+func (t *table[T]) at(index int, k key, position uint64) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		t, i := t.snapshot(), &t.schema.indexes[index]
+		head := t.schema.hash(index, k) | position&positionMask
+		t.keys.From(ptree.Item{Head: head}, nil, func(e ptree.Item) bool {
+			if e.Head != head {
+				return false
+			}
+			o := t.rows.Get(e.Value)
+			return i.one(o) != k || i.position(o) != position || yield(o)
+		})
+	}
+}
+
 // find returns false if yield has returned false.
 func (t *table[T]) find(index int, k key, yield func(T) bool) bool {
 	i := &t.schema.indexes[index]
@@ -152,7 +180,7 @@ func (t *table[T]) find(index int, k key, yield func(T) bool) bool {
 	}
 	hash, goOn := t.schema.hash(index, k), true
 	t.keys.From(ptree.Item{Head: hash}, nil, func(e ptree.Item) bool {
-		if e.Head != hash {
+		if e.Head&^positionMask != hash {
 			return false
 		}
 		// Another key may have the same hash.
@@ -168,6 +196,7 @@ func (t *table[T]) insert(o T) {
 	edit, row := t.editor.edit, t.next
 	t.next++
 	t.rows.Add(edit, row, o)
+	t.recount(o, 1)
 	t.ids.Insert(edit, ptree.Item{Head: headOf(o.GetId()), Value: row}, t.order(o.GetId()))
 	t.editor.after = t.schema.hashes(t.editor, o, t.editor.after)
 	for _, h := range t.editor.after {
@@ -182,6 +211,8 @@ func (t *table[T]) replace(o T) {
 	before := t.schema.hashes(t.editor, t.rows.Get(row), t.editor.before)
 	after := t.schema.hashes(t.editor, o, t.editor.after)
 	t.editor.before, t.editor.after = before, after
+	t.recount(o, 1)
+	t.recount(t.rows.Get(row), -1)
 	t.rows.Put(edit, row, o)
 	for len(before) > 0 || len(after) > 0 {
 		switch {
@@ -206,5 +237,6 @@ func (t *table[T]) remove(id string) {
 		t.keys.Delete(edit, ptree.Item{Head: h, Value: row}, nil)
 	}
 	t.ids.Delete(edit, ptree.Item{Head: headOf(id)}, t.order(id))
+	t.recount(t.rows.Get(row), -1)
 	t.rows.Delete(edit, row)
 }

@@ -63,6 +63,15 @@ func (t Table[T]) All() iter.Seq[T] {
 	}
 }
 
+// Unordered yields all objects. In a large table it is several times faster than All, because it reads
+// them in the order of their creation, which is about that of their memory.
+func (t Table[T]) Unordered() iter.Seq[T] {
+	return func(yield func(T) bool) {
+		t := t.snapshot()
+		t.rows.All(func(o T) bool { return o.GetId() == "" || yield(o) })
+	}
+}
+
 // Prefix yields the objects whose IDs start with id, in order.
 func (t Table[T]) Prefix(id string) iter.Seq[T] {
 	return func(yield func(T) bool) {
@@ -118,6 +127,10 @@ func (t Nodes) ByMembership(m swarmv1.NodeSpec_Membership) iter.Seq[*swarmv1.Nod
 	return t.by(nodeMembership, key{number: uint64(m)})
 }
 
+func (t Nodes) ByState(state swarmv1.NodeStatus_State) iter.Seq[*swarmv1.Node] {
+	return t.by(nodeState, key{number: uint64(state)})
+}
+
 type Services struct{ Named[*swarmv1.Service] }
 
 // ByNetwork yields the services whose spec attaches them to a network.
@@ -137,6 +150,11 @@ type Tasks struct{ Table[*swarmv1.Task] }
 
 func (t Tasks) ByService(id string) iter.Seq[*swarmv1.Task] {
 	return t.by(taskService, key{text: id})
+}
+
+// BySlot yields the present and past tasks of one replica of a service.
+func (t Tasks) BySlot(serviceID string, slot uint64) iter.Seq[*swarmv1.Task] {
+	return t.at(taskService, key{text: serviceID}, slot)
 }
 
 // ByNode yields the tasks of a node. An empty ID yields the tasks without a node.

@@ -58,6 +58,9 @@ type history struct {
 	newest *link
 	limit  int // limit for the size of the links after oldest
 	maxLag int // limit for how far a watch may fall behind
+	// A watch that lags reads the whole state again, and would lag again meanwhile. So it may fall
+	// behind by the estimated size of the state, if that is more than maxLag.
+	stateSize int
 	// Where the list can be cut: the last link of each part that may still be read.
 	parts   []part
 	waiters map[kindSet]*waiter
@@ -120,7 +123,7 @@ func (h *history) add(l *link) {
 	if n := len(h.parts); n == 0 || l.end-h.parts[n-1].end > h.maxLag/lagParts {
 		h.parts = append(h.parts, part{l.end, weak.Make(l)})
 	}
-	for l.end-h.parts[0].end > h.maxLag {
+	for l.end-h.parts[0].end > max(h.maxLag, h.stateSize) {
 		if last := h.parts[0].last.Value(); last != nil {
 			last.next.Store(h.cut)
 		}

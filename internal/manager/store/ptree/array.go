@@ -30,6 +30,19 @@ func (a *Array[V]) Get(i uint64) V {
 	return p.vals[i%fan]
 }
 
+// All yields the values in the order of their numbers, and zero values for some unused numbers. It
+// returns false if yield has.
+func (a *Array[V]) All(yield func(V) bool) bool { return a.root.all(yield) }
+
+func (p *page[V]) all(yield func(V) bool) bool {
+	for i := 0; p != nil && i < fan; i++ {
+		if p.vals != nil && !yield(p.vals[i]) || p.kids != nil && !p.kids[i].all(yield) {
+			return false
+		}
+	}
+	return true
+}
+
 // Put replaces the value of i, which must exist.
 func (a *Array[V]) Put(edit Edit, i uint64, v V) {
 	a.root = a.root.own(edit)
