@@ -72,6 +72,7 @@ func BenchmarkReconcile_overManyTasks(b *testing.B) {
 	if got := s.View().Tasks.Len(); got != n {
 		b.Fatalf("%d tasks", got)
 	}
+	a.enqueue("web", time.Now())
 	space := &workspace{}
 	reconcile(o.takeSnapshot(s.View(), a, "web", time.Now(), space))
 	began := processorTime(b)

@@ -101,18 +101,14 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 			break
 		}
 		began := time.Now()
-		snapshot := o.takeSnapshot(view, q, id, began, scratch)
-		p := reconcile(snapshot)
-		if delete(q.watchesTaskStart, id); p.watchesTaskStart {
-			q.watchesTaskStart[id] = true
-		}
+		snapshot, p := o.planService(view, q, id, began, scratch)
 		service := view.Services.Get(id)
 		if p.service != nil {
 			o.log.Info("service update status changed", "service", id, "state", p.service.GetUpdateStatus().GetMessage())
 			actions = append(actions, action{serviceID: id, planned: service, changed: p.service})
 		}
 		if !p.requeueAt.IsZero() {
-			q.enqueue(id, p.requeueAt)
+			q.setDue(id, p.requeueAt)
 		}
 		if len(p.steps) > maxSteps {
 			p.steps = p.steps[:maxSteps]
@@ -130,14 +126,43 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 	return err
 }
 
+// planService returns the plan of a service's changed slots if that is enough, else of all slots. It
+// records in q what the next plan needs.
+func (o *Orchestrator) planService(view *store.View, q *workqueue, id string, now time.Time, scratch *workspace) (snapshot, plan) {
+	s := o.takeSnapshot(view, q, id, now, scratch)
+	delete(q.parts, id)
+	p := reconcile(s)
+	if s.part != nil && !p.steady {
+		s = o.takeSnapshot(view, q, id, now, scratch)
+		p = reconcile(s)
+	}
+	if next := nextPart(s, p); next != nil {
+		q.parts[id] = next
+	}
+	if p.watchesTaskStart {
+		q.watchesTaskStart[id] = true
+	} else if s.part == nil {
+		delete(q.watchesTaskStart, id)
+	}
+	return s, p
+}
+
 // takeSnapshot returns the input of reconcile for a service.
 func (o *Orchestrator) takeSnapshot(view *store.View, q *workqueue, service string, now time.Time, scratch *workspace) snapshot {
-	scratch.tasks = slices.AppendSeq(scratch.tasks[:0], view.Tasks.ByService(service))
 	s := snapshot{
-		now: now, service: view.Services.Get(service), tasks: scratch.tasks, workspace: scratch,
+		now: now, service: view.Services.Get(service), tasks: scratch.tasks[:0], workspace: scratch,
 		node: view.Nodes.Get, nodes: view.Nodes.All(),
 		runningSince: func(id string) time.Time { return q.runningSince[id] },
 	}
+	if part := q.parts[service]; part != nil && part.service == s.service {
+		s.part = part
+		for slot := range part.slots {
+			s.tasks = slices.AppendSeq(s.tasks, view.Tasks.BySlot(service, slot))
+		}
+	} else {
+		s.tasks = slices.AppendSeq(s.tasks, view.Tasks.ByService(service))
+	}
+	scratch.tasks = s.tasks
 	for c := range view.Clusters.All() {
 		s.cluster = c
 	}

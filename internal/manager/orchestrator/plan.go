@@ -14,7 +14,8 @@ type snapshot struct {
 	now     time.Time
 	cluster *swarmv1.Cluster // nil for defaults
 	service *swarmv1.Service // nil if removed
-	tasks   []*swarmv1.Task  // all tasks of the service
+	tasks   []*swarmv1.Task  // all tasks of the service, or of the slots in part
+	part    *part            // nil for the whole service
 	node    func(id string) *swarmv1.Node
 	nodes   iter.Seq[*swarmv1.Node]
 	// runningSince returns when a task started running that has ended since the last plan, by its
@@ -37,6 +38,11 @@ type plan struct {
 	// running or finds no node. Usually that is not needed, which saves a plan for each of a
 	// hundred thousand tasks that start.
 	watchesTaskStart bool
+	// steady is set if the slots do not depend on each other after this plan: the service has all of
+	// its replicas, and no update. The plan of a part is valid only then.
+	steady bool
+	// The slots that requeueAt may be for, if the service is steady.
+	waiting []uint64
 }
 
 type step struct {
@@ -97,6 +103,9 @@ func reconcile(s snapshot) plan {
 	for i := range slots {
 		p.pruneHistory(&slots[i])
 		p.addStep(slots[i].step)
+		if p.plan.steady && !p.plan.requeueAt.IsZero() && slots[i].mayWait() {
+			p.plan.waiting = append(p.plan.waiting, slots[i].number)
+		}
 	}
 	return p.plan
 }

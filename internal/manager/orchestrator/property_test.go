@@ -60,6 +60,7 @@ func anyUpdate(rt *rapid.T) *swarmv1.UpdateConfig {
 // applyPartially applies some steps of a plan, like a leader that fails meanwhile.
 func (o *randomSwarm) applyPartially() {
 	p := reconcile(o.snapshot())
+	o.checkParts(p)
 	if p.service != nil {
 		if rapid.Bool().Draw(o.rt, "status lost") {
 			return
@@ -80,6 +81,7 @@ func (o *randomSwarm) applyPartially() {
 func (o *randomSwarm) applyFully() {
 	for range 20 {
 		p := reconcile(o.snapshot())
+		o.checkParts(p)
 		o.again = p.requeueAt
 		if p.service == nil && len(p.steps) == 0 {
 			return

@@ -45,7 +45,11 @@ func (p *planner) backoff(earlyEnds uint64) time.Duration {
 	if earlyEnds == 0 {
 		return delay
 	}
-	longest := max(defaultRestartDelay, time.Duration(len(p.tasks))*backoffPerTask)
+	all := len(p.tasks)
+	if p.part != nil {
+		all = p.part.allTasks
+	}
+	longest := max(defaultRestartDelay, time.Duration(all)*backoffPerTask)
 	return max(delay, min(minBackoff<<min(earlyEnds-1, 16), longest))
 }
 

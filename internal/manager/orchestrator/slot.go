@@ -89,6 +89,9 @@ func (p *planner) numberedSlots(kept []*swarmv1.Task) []taskSlot {
 	if p.job {
 		next, want = 0, p.service.GetSpec().GetReplicatedJob().GetTotalCompletions() // clients expect the slots of jobs to start at 0
 	}
+	if p.part != nil {
+		more = 0
+	}
 	slots := slices.Grow(p.workspace.slots[:0], int(min(want, uint64(len(kept))+more)))
 	defer func() { p.workspace.slots = slots }()
 	for rest := kept; len(rest) > 0; {
@@ -99,6 +102,10 @@ func (p *planner) numberedSlots(kept []*swarmv1.Task) []taskSlot {
 		slots = append(slots, taskSlot{number: rest[0].GetSlot(), tasks: rest[:n:n]})
 		p.findActiveTasks(&slots[len(slots)-1])
 		rest = rest[n:]
+	}
+	if p.part != nil {
+		p.needsMoreSlots = len(slots) < len(p.part.slots) // only all slots show whether an empty one is needed
+		return slots
 	}
 	if uint64(len(slots)) > want {
 		return p.scaleDown(slots, int(want))

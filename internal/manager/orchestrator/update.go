@@ -211,6 +211,7 @@ func (p *planner) updateSlots(slots []taskSlot) {
 	if len(outdated) > 0 {
 		p.plan.watchesTaskStart = true // they are updated when new tasks start running
 	}
+	p.plan.steady = len(outdated) == 0 && !p.progress.active && !p.global && !p.needsMoreSlots
 	state := p.service.GetUpdateStatus().GetState()
 	switch {
 	case len(outdated) > 0 && state == swarmv1.UpdateStatus_UNKNOWN:

@@ -13,9 +13,11 @@ import (
 )
 
 // workqueue holds the services to reconcile, and when each is due. It can be rebuilt from the store
-// at any time, and takes a few words of memory for each queued service.
+// at any time, and takes a few words of memory for each service and changed slot.
 type workqueue struct {
 	due map[string]time.Time
+	// The changed slots of steady services. Other services are reconciled as a whole.
+	parts map[string]*part
 	// Large services are not reconciled before this time; see delayLarge.
 	notBefore map[string]time.Time
 	// Services to reconcile when one of their tasks starts running or finds no node.
@@ -26,7 +28,7 @@ type workqueue struct {
 }
 
 func newWorkqueue(v *store.View, now time.Time) *workqueue {
-	q := &workqueue{due: map[string]time.Time{}, notBefore: map[string]time.Time{}, watchesTaskStart: map[string]bool{}, runningSince: map[string]time.Time{}}
+	q := &workqueue{due: map[string]time.Time{}, parts: map[string]*part{}, notBefore: map[string]time.Time{}, watchesTaskStart: map[string]bool{}, runningSince: map[string]time.Time{}}
 	q.enqueueAll(v, now)
 	return q
 }
@@ -36,14 +38,28 @@ func (q *workqueue) enqueueAll(v *store.View, now time.Time) {
 	for s := range v.Services.All() {
 		q.enqueue(s.GetId(), now)
 	}
-	for t := range v.Tasks.All() {
+	for t := range v.Tasks.Unordered() {
 		if _, known := q.due[t.GetServiceId()]; !known {
 			q.enqueue(t.GetServiceId(), now)
 		}
 	}
 }
 
+// enqueue has all slots of a service reconciled.
 func (q *workqueue) enqueue(service string, at time.Time) {
+	delete(q.parts, service)
+	q.setDue(service, at)
+}
+
+// enqueueSlot has at least the slot of a task reconciled.
+func (q *workqueue) enqueueSlot(t *swarmv1.Task, at time.Time) {
+	if p := q.parts[t.GetServiceId()]; p != nil {
+		p.slots[t.GetSlot()] = true
+	}
+	q.setDue(t.GetServiceId(), at)
+}
+
+func (q *workqueue) setDue(service string, at time.Time) {
 	if rest, ok := q.notBefore[service]; ok && rest.After(at) {
 		at = rest
 	}
@@ -79,7 +95,7 @@ func (q *workqueue) requeue(services []string) {
 	}
 }
 
-// Reconciling a service reads all of its tasks, which takes some tenths of a microsecond per task.
+// Reconciling a whole service reads all its tasks, which takes some tenths of a microsecond per task.
 // Afterwards a large service is not reconciled again for delayPerTask times its number of tasks. So
 // no service takes more than a small share of a processor while its tasks keep changing, and
 // changes that arrive together are handled together. Small services, and large ones without recent
@@ -124,14 +140,14 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 	switch {
 	case action == store.Create:
 		if indexValue(t, swarmv1.IndexMoves) != "" {
-			q.enqueue(t.GetServiceId(), now)
+			q.enqueueSlot(t, now)
 		}
 		return // others were created by the orchestrator itself
 	case action == store.Remove:
 		delete(q.runningSince, t.GetId())
 		// A task that was removed before it had ended may have blocked other tasks.
 		if tasks.Wanted(t) || !tasks.Ended(t) && v.Services.Get(t.GetServiceId()) != nil {
-			q.enqueue(t.GetServiceId(), now)
+			q.enqueueSlot(t, now)
 		}
 		return
 	case !tasks.Wanted(t):
@@ -154,7 +170,7 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 			return
 		}
 	}
-	q.enqueue(t.GetServiceId(), now)
+	q.enqueueSlot(t, now)
 }
 
 // affectsService reports whether a status matters to a plan although the phase is the same: the
@@ -195,7 +211,7 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 	gone := v.Nodes.Get(n.GetId()) == nil
 	if gone || old != nil && (keepsTasks(old) != keepsTasks(n) || isDown(old) != isDown(n)) {
 		for t := range v.Tasks.ByNode(n.GetId()) {
-			q.enqueue(t.GetServiceId(), now)
+			q.enqueueSlot(t, now)
 		}
 	}
 	if old != nil && !gone && isDown(old) == isDown(n) && proto.Equal(old.GetSpec(), n.GetSpec()) &&
