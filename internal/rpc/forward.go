@@ -77,6 +77,9 @@ func (c *call) serve(local func(grpc.ServerStream) error) error {
 		}
 	}()
 	pauses := backoff.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
+	if c.caller.Local {
+		pauses.Max = minRetryDelay // a user waits, not thousands of nodes
+	}
 	for {
 		conn, self, err := c.leader.LeaderConn(ctx)
 		switch {

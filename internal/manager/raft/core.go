@@ -38,10 +38,12 @@ type core struct {
 	me       uint64
 	election int // ticks
 
-	takeover   bool // Docker's managers may be members
-	ticks      uint64
-	lastSeen   map[uint64]uint64 // tick of the last message from each member
-	lastLeader uint64            // tick at which a leader was last known
+	takeover bool // Docker's managers may be members
+	ticks    uint64
+	lastSeen map[uint64]uint64 // tick of the last message from each member
+	// suspectUntil is the tick until which the leader counts as failed; see unreachable.
+	suspectUntil uint64
+	lastLeader   uint64 // tick at which a leader was last known
 
 	config *configuration // as of the last entry that was emitted to the applier
 
@@ -114,25 +116,6 @@ func newCore(me uint64, election int, log *memoryLog, applied uint64, config *co
 	}, nil
 }
 
-// dockerTick is one tick of Docker's managers, in ticks of skep's.
-const dockerTick = 10
-
-// tick advances the clock. During a takeover, it is as slow as that of Docker's managers. Otherwise
-// this member could stand for election again and again without having all entries, and each time
-// restart the others' wait. And as the leader it would resign when the others' disks are slow.
-func (c *core) tick(takeover bool) {
-	c.ticks++
-	c.takeover = takeover
-	if !takeover || c.ticks%dockerTick == 0 {
-		c.raw.Tick()
-	}
-	if c.leader() != 0 {
-		c.lastLeader = c.ticks
-		clear(c.removalClaims)
-	}
-	c.reads.tick(c)
-}
-
 // campaign starts an election at once if this is the only member.
 func (c *core) campaign() {
 	status := c.raw.BasicStatus()
@@ -155,6 +138,9 @@ func (c *core) step(m *raftpb.Message) {
 	c.lastSeen[m.GetFrom()] = c.ticks
 	if err := c.raw.Step(m); err != nil {
 		c.logger.Debug("raft rejected a message", "type", m.GetType(), "from", m.GetFrom(), "error", err)
+	}
+	if m.GetFrom() == c.leader() || m.GetType() == raftpb.MsgVote {
+		c.suspectUntil = 0
 	}
 }
 

@@ -77,6 +77,7 @@ type Node struct {
 	membersLock        chan struct{} // holds an element while the members are being changed
 	snapshots          sync.WaitGroup
 	savingSnapshot     atomic.Bool
+	snapshotSize       atomic.Int64              // bytes of the last snapshot that this process wrote
 	writingSince       atomic.Pointer[time.Time] // start of the current disk write; nil if there is none
 	snapshotIndex      uint64                    // index of the last snapshot on disk; used only by the applier
 	bytesSinceSnapshot int                       // bytes of entries applied since then; used only by the applier
@@ -247,14 +248,24 @@ func (n *Node) execute(out output, stop context.CancelCauseFunc) {
 
 // yields is the number of goroutines that a change passes before it reaches the disk. Yielding as
 // often gets many more changes into one sync, and costs little compared to it.
-const yields = 3
+// But on a busy manager it means waiting behind all other work: after a yield that took more than
+// slowYield, there are none for busyPeriod.
+const (
+	yields     = 3
+	slowYield  = 2 * time.Millisecond
+	busyPeriod = time.Second
+)
 
 // runDisk persists the core's messages: all that were queued during the last write go into the
 // next.
 func (n *Node) runDisk(ctx context.Context, stop context.CancelCauseFunc) {
+	var busyUntil time.Time
 	for range n.writes.wake {
-		for range yields {
-			runtime.Gosched()
+		for i := 0; i < yields && time.Now().After(busyUntil); i++ {
+			began := time.Now()
+			if runtime.Gosched(); time.Since(began) > slowYield {
+				busyUntil = began.Add(busyPeriod)
+			}
 		}
 		batch, open := n.writes.take()
 		if len(batch) > 0 && ctx.Err() == nil {

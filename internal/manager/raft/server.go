@@ -170,7 +170,7 @@ type handler Node
 var _ transport.Handler = (*handler)(nil)
 
 func (h *handler) Unreachable(id uint64) {
-	h.events.tryPut(func(c *core) { c.raw.ReportUnreachable(id) }, maxEvents)
+	h.events.tryPut(func(c *core) { c.unreachable(id) }, maxEvents)
 }
 
 func (h *handler) SnapshotSent(id uint64, ok bool) {

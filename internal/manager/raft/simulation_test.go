@@ -367,7 +367,7 @@ func (w *simulation) send(m *raftpb.Message) {
 			switch {
 			case to == nil || !to.up || w.cut[[2]uint64{from.id, to.id}]:
 				if from.up {
-					from.core.raw.ReportUnreachable(m.GetTo())
+					from.core.unreachable(m.GetTo())
 				}
 			case to.core.config.removed[from.id]:
 				if from.up && !w.cut[[2]uint64{to.id, from.id}] {

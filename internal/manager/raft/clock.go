@@ -1,0 +1,47 @@
+package raft
+
+import "go.etcd.io/raft/v3"
+
+// dockerTick is one tick of Docker's managers, in ticks of skep's.
+const dockerTick = 10
+
+// tick advances the clock. During a takeover, it is as slow as that of Docker's managers. Otherwise
+// this member could stand for election again and again without having all entries, and each time
+// restart the others' wait. And as the leader it would resign when the others' disks are slow.
+func (c *core) tick(takeover bool) {
+	c.ticks++
+	c.takeover = takeover
+	if !takeover || c.ticks%dockerTick == 0 {
+		c.raw.Tick()
+	}
+	for i := 1; i < suspectSpeed && c.suspectsLeader(); i++ {
+		c.raw.Tick()
+	}
+	if c.leader() != 0 {
+		c.lastLeader = c.ticks
+		clear(c.removalClaims)
+	}
+	c.reads.tick(c)
+}
+
+// suspectSpeed is how many times faster a follower's clock runs while its leader is suspect.
+const suspectSpeed = 4
+
+// unreachable records that messages to a member were lost. If that is the leader, its process has
+// probably ended, so the election comes earlier. A leader that still works is not replaced: its next
+// message ends the suspicion, and members that receive its heartbeats vote for no other.
+func (c *core) unreachable(id uint64) {
+	c.raw.ReportUnreachable(id)
+	if id == c.leader() {
+		c.suspectUntil = c.ticks + uint64(c.election)
+	}
+}
+
+// suspectsLeader returns false once this member asks for votes: they get the usual time.
+func (c *core) suspectsLeader() bool {
+	if c.takeover || c.ticks >= c.suspectUntil {
+		return false
+	}
+	state := c.raw.BasicStatus().RaftState
+	return state == raft.StateFollower || state == raft.StatePreCandidate
+}
