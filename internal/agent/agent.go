@@ -72,6 +72,7 @@ type Agent struct {
 	sessionID        string
 	sessionTimeout   time.Duration            // how long to wait for a session to begin
 	heartbeatTimeout time.Duration            // minimum timeout of a heartbeat
+	swarmSize        int                      // the number of nodes; 0 if no manager has sent it
 	description      *swarmv1.NodeDescription // the last one sent to the managers
 }
 
@@ -121,10 +122,11 @@ func (a *Agent) maintainSession(ctx context.Context) error {
 		if errors.Is(err, errRefresh) {
 			continue
 		}
+		var turn time.Duration
 		if begun {
 			refused, pause = 0, min(pause, reconnectPause)
 			if time.Since(start) >= stableSession {
-				pause = 0
+				pause, turn = 0, reconnectDelay(a.swarmSize, err)
 			}
 		}
 		if !begun && isRemoval(err) {
@@ -136,10 +138,22 @@ func (a *Agent) maintainSession(ctx context.Context) error {
 			a.cfg.Logger.Warn("no session with the managers; retrying", "err", err)
 		}
 		pause = min(firstPause+2*pause, maxPause)
-		if backoff.Sleep(ctx, rand.N(pause)) != nil {
+		if backoff.Sleep(ctx, turn+rand.N(pause)) != nil {
 			return nil
 		}
 	}
+}
+
+// reconnectDelay returns how long a node waits after a stable session has ended with err. When the
+// leader fails, all sessions end at once, and thousands of TLS handshakes would delay the election. So
+// nodes take their turns after it: a millisecond for each, and at most 5 seconds in all, because
+// managers wait ten seconds from the last heartbeat for a node whose connection was closed.
+func reconnectDelay(swarmSize int, err error) time.Duration {
+	spread := min(time.Duration(swarmSize)*time.Millisecond, 3*time.Second)
+	if spread == 0 || status.Code(err) != codes.Unavailable {
+		return 0
+	}
+	return min(spread, 2*time.Second) + rand.N(spread)
 }
 
 // isRemoval reports whether a manager refused a session because the node was removed.

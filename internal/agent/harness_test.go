@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/agent"
 	"github.com/skep/skep/internal/agent/executor"
@@ -120,7 +121,8 @@ func (s *swarm) manager(id string) *testManager {
 			return gone
 		},
 	})
-	h.dispatcher = dispatcher.New(dispatcher.Config{Store: s.store, Members: s.members})
+	h.dispatcher = dispatcher.New(dispatcher.Config{Store: s.store, Members: s.members, Leader: h})
+	skepv1.RegisterHeartbeatsServer(h.server, h.dispatcher)
 	swarmv1.RegisterDispatcherServer(h.server, h.dispatcher)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = h.server.Serve(listener) })

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
@@ -54,6 +55,7 @@ func (w *worker) receiveAssignments(ctx context.Context, client swarmv1.Dispatch
 // request are sent together in the next one, with only the latest status of each task.
 func (w *worker) reportStatuses(ctx context.Context, client swarmv1.DispatcherClient, sessionID string) error {
 	for {
+		w.awaitStarts(ctx)
 		if updates := w.takeReports(); len(updates) > 0 {
 			_, err := client.UpdateTaskStatus(ctx, &swarmv1.UpdateTaskStatusRequest{SessionId: sessionID, Updates: updates})
 			if err != nil { // the next session reports again what the managers lack
@@ -65,6 +67,28 @@ func (w *worker) reportStatuses(ctx context.Context, client swarmv1.DispatcherCl
 		case <-w.reportWake:
 		case <-ctx.Done():
 			return ctx.Err()
+		}
+	}
+}
+
+// maxReportDelay is how long statuses wait while tasks start. More statuses follow then, and each one
+// that replaces another saves the managers a write.
+const maxReportDelay = 50 * time.Millisecond
+
+// awaitStarts blocks while tasks are being prepared or started, for at most maxReportDelay.
+func (w *worker) awaitStarts(ctx context.Context) {
+	starting := func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.usedSlots > 0
+	}
+	for late := time.After(maxReportDelay); starting(); {
+		select {
+		case <-w.reportWake:
+		case <-late:
+			return
+		case <-ctx.Done():
+			return
 		}
 	}
 }

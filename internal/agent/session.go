@@ -8,8 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -81,7 +79,7 @@ func (a *Agent) runSession(ctx context.Context) (begun bool, err error) {
 		group.Go(func() error { return a.worker.serveLogs(ctx, swarmv1.NewLogBrokerClient(conn)) })
 	}
 	group.Go(func() error { return a.receiveMessages(stream) })
-	group.Go(func() error { return sendHeartbeats(ctx, client, first.GetSessionId(), a.heartbeatTimeout) })
+	group.Go(func() error { return a.sendHeartbeats(ctx, conn, first.GetSessionId()) })
 	group.Go(func() error { return a.watchDescription(ctx) })
 	// The stream uses the outer context: it must end with the other goroutines.
 	stop := context.AfterFunc(ctx, func() { cancel(nil) })
@@ -119,29 +117,6 @@ func (a *Agent) handleMessage(message *swarmv1.SessionMessage) {
 		a.worker.setNode(message.GetNode())
 	}
 	a.cfg.Messages(message)
-}
-
-// sendHeartbeats sends a heartbeat in each period, which the managers set. minTimeout is the
-// least time that they have to respond.
-func sendHeartbeats(ctx context.Context, client swarmv1.DispatcherClient, sessionID string, minTimeout time.Duration) error {
-	for timeout := max(firstHeartbeatTimeout, minTimeout); ; {
-		limitedCtx, cancel := context.WithTimeout(ctx, timeout)
-		answer, err := client.Heartbeat(limitedCtx, &swarmv1.HeartbeatRequest{SessionId: sessionID})
-		cancel()
-		if status.Code(err) == codes.DeadlineExceeded { // exceeded here or at the manager
-			return errHeartbeatTimeout
-		}
-		if err != nil {
-			return fmt.Errorf("send a heartbeat: %w", err)
-		}
-		period := max(answer.GetPeriod().AsDuration(), minHeartbeatPeriod)
-		timeout = min(max(period*3/2, minTimeout), maxHeartbeatTimeout)
-		select {
-		case <-time.After(period):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
 }
 
 // watchDescription returns errRefresh when the node's description has changed or a new session is

@@ -41,7 +41,7 @@ func (m *Manager) services() *services {
 	return &services{
 		issuer: issuer.New(issuer.Config{Store: m.store, Identity: m.cfg.Identity, Logger: m.log}),
 		dispatcher: dispatcher.New(dispatcher.Config{
-			Store: m.store, Members: m.raft.peers, NodeID: m.cfg.Identity.Subject().NodeID, Started: m.starts.add, Logger: m.log,
+			Store: m.store, Members: m.raft.peers, Leader: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Started: m.starts.add, Logger: m.log,
 		}),
 		control: control.New(control.Config{
 			Store: m.store, Raft: &m.raft, NewToken: ca.NewToken, RunOptions: m.cfg.RunOptions, Logger: m.log,
@@ -91,6 +91,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterCAServer(server, s.issuer)
 		swarmv1.RegisterNodeCAServer(server, s.issuer)
 		swarmv1.RegisterDispatcherServer(server, s.dispatcher)
+		skepv1.RegisterHeartbeatsServer(server, s.dispatcher)
 		swarmv1.RegisterControlServer(server, s.control)
 		swarmv1.RegisterWatchServer(server, s.watch)
 		swarmv1.RegisterResourceAllocatorServer(server, s.allocator)

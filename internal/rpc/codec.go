@@ -4,6 +4,8 @@ import (
 	"google.golang.org/grpc/encoding"
 	_ "google.golang.org/grpc/encoding/proto" // the codec below wraps it
 	"google.golang.org/grpc/mem"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 // frame is an undecoded message, for calls that are forwarded.
@@ -23,7 +25,8 @@ type Encoded interface {
 	Encode() (mem.BufferSlice, error)
 }
 
-// codec is gRPC's protobuf codec, but passes frames through unchanged.
+// codec is gRPC's protobuf codec, but passes frames through unchanged, and encodes assignments,
+// which are most of what managers send, without reflection.
 type codec struct{}
 
 var _ encoding.CodecV2 = codec{}
@@ -39,6 +42,10 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	if e, ok := v.(Encoded); ok {
 		return e.Encode()
+	}
+	if m, ok := v.(*swarmv1.AssignmentsMessage); ok {
+		data, err := m.MarshalVT()
+		return mem.BufferSlice{mem.SliceBuffer(data)}, err
 	}
 	return encoding.GetCodecV2("proto").Marshal(v)
 }

@@ -45,6 +45,9 @@ var rules = map[string]rule{
 	swarmv1.Dispatcher_Tasks_FullMethodName:              {allowed: nodes, leader: true, idempotent: true},
 	swarmv1.Dispatcher_Assignments_FullMethodName:        {allowed: nodes, leader: true, idempotent: true},
 
+	skepv1.Heartbeats_Exchange_FullMethodName: {allowed: nodes},
+	skepv1.Heartbeats_Record_FullMethodName:   {allowed: managers, leader: true, idempotent: true},
+
 	swarmv1.LogBroker_ListenSubscriptions_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
 	swarmv1.LogBroker_PublishLogs_FullMethodName:         {allowed: nodes, leader: true},
 	swarmv1.Logs_SubscribeLogs_FullMethodName:            {allowed: managers, leader: true, idempotent: true},

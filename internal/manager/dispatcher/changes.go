@@ -16,14 +16,18 @@ const maxChanged = 10_000
 // its tasks.
 type taskChanges struct {
 	limit int        // maxChanged
-	mu    sync.Mutex // guards nodes and the fields of each nodeChanges but its channels
+	mu    sync.Mutex // guards the fields below, and the fields of each nodeChanges but its channels
 	nodes map[string]*nodeChanges
+	// queue has the nodes with changes whose streams are not woken yet, each once, in order.
+	queue  []*nodeChanges
+	queued wake.Signal // queue is not empty
 }
 
 // nodeChanges collects the changed tasks of one node since the last call of take.
 type nodeChanges struct {
 	pending  wake.Signal   // there are changes to take
 	replaced chan struct{} // closed when another stream of the node has subscribed
+	queued   bool          // in taskChanges.queue
 	resync   bool          // compare all tasks of the node
 	// changed has the version of each task's last change that the node must receive, by task ID.
 	// The version is 0 if only the task's dependencies have to be released: it has ended, as the
@@ -32,7 +36,7 @@ type nodeChanges struct {
 }
 
 func newTaskChanges() *taskChanges {
-	return &taskChanges{limit: maxChanged, nodes: map[string]*nodeChanges{}}
+	return &taskChanges{limit: maxChanged, nodes: map[string]*nodeChanges{}, queued: wake.New()}
 }
 
 // subscribe starts to collect changes for a node, beginning with a full comparison. It replaces an
@@ -74,8 +78,8 @@ func (m *taskChanges) add(commit *store.Commit) {
 	defer m.mu.Unlock()
 	for _, e := range commit.Events {
 		if t, ok := e.Object.(*swarmv1.Task); ok {
-			if b := m.nodes[t.GetNodeId()]; b != nil {
-				b.add(e, t, m.limit)
+			if b := m.nodes[t.GetNodeId()]; b != nil && b.add(e, t, m.limit) {
+				m.enqueue(b)
 			}
 		}
 	}
@@ -87,18 +91,20 @@ func (m *taskChanges) resyncAll() {
 	defer m.mu.Unlock()
 	for _, b := range m.nodes {
 		b.requireResync()
+		m.enqueue(b)
 	}
 }
 
-func (b *nodeChanges) add(e store.Event, t *swarmv1.Task, limit int) {
+// add reports whether the event matters to the node.
+func (b *nodeChanges) add(e store.Event, t *swarmv1.Task, limit int) bool {
 	old, _ := e.Old.(*swarmv1.Task)
 	version := t.GetMeta().GetVersion().GetIndex()
 	switch {
 	case !assigned(t) && !assigned(old):
-		return
+		return false
 	case old != nil && assigned(t) == assigned(old) && sameAssignment(old, t):
 		if activeDependencies(t) == activeDependencies(old) {
-			return
+			return false
 		}
 		version = 0
 	}
@@ -112,12 +118,11 @@ func (b *nodeChanges) add(e store.Event, t *swarmv1.Task, limit int) {
 		}
 		b.changed[t.GetId()] = max(b.changed[t.GetId()], version)
 	}
-	b.pending.Notify()
+	return true
 }
 
 func (b *nodeChanges) requireResync() {
 	b.resync, b.changed = true, nil
-	b.pending.Notify()
 }
 
 // sameAssignment reports whether two versions of a task differ only in status, which comes from the

@@ -9,9 +9,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/manager/leaderstate"
 	"github.com/skep/skep/internal/manager/store"
+	"github.com/skep/skep/internal/rpc"
 )
 
 var errStopped = status.Error(codes.Aborted, "dispatcher is stopped: this manager does not lead")
@@ -22,6 +24,8 @@ type Config struct {
 	// Members returns the managers that nodes may connect to, with their weights. It must not
 	// block.
 	Members func() []*swarmv1.WeightedPeer
+	// Leader finds the manager that heartbeats are passed to; nil means this one.
+	Leader rpc.Leader
 	// NodeID is this manager's node ID. It is recorded as AppliedBy in task statuses.
 	NodeID string
 	// Started is called with the time from a task's creation until it ran. It must not block, and
@@ -33,10 +37,12 @@ type Config struct {
 // Dispatcher implements SwarmKit's Dispatcher service while this manager leads.
 type Dispatcher struct {
 	swarmv1.UnimplementedDispatcherServer
+	skepv1.UnimplementedHeartbeatsServer
 	cfg       Config
 	createdAt time.Time
 	leader    leaderstate.Value[leaderState] // set while Run runs
 	previous  previousPeriod
+	relay     relay
 }
 
 var _ swarmv1.DispatcherServer = (*Dispatcher)(nil)
@@ -70,6 +76,7 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return r.nodeWriter.run(ctx) })
 	group.Go(func() error { return r.statusWriter.run(ctx) })
+	group.Go(func() error { return r.changes.run(ctx) })
 	group.Go(func() error { return r.orphanTasks(ctx) })
 	group.Go(func() error { return r.monitorHeartbeats(ctx) })
 	group.Go(func() error { return r.watchStore(ctx, watch) })

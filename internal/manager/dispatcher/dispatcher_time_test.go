@@ -139,7 +139,7 @@ func TestHeartbeat_periodGrowsWithTheNumberOfNodesUnlessConfigured(t *testing.T)
 			{1, 0, time.Second},
 			{400, 0, time.Second},
 			{1000, 0, 2500 * time.Millisecond},
-			{3000, 0, 5 * time.Second},
+			{3000, 0, 3 * time.Second},
 			{1, 7 * time.Second, 7 * time.Second},
 			{3000, time.Second, time.Second},
 			{1, time.Nanosecond, 100 * time.Millisecond},

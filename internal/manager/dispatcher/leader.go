@@ -140,7 +140,7 @@ func (r *leaderState) monitorHeartbeats(ctx context.Context) error {
 		}
 		if extended > 0 && now.Sub(warned) >= outageTimeout {
 			warned = now
-			r.cfg.Logger.Warn("many nodes missed heartbeats at once, or this manager is overloaded; delaying status DOWN", "after", outageTimeout)
+			r.cfg.Logger.Warn("many nodes missed heartbeats at once, or this manager is overloaded; delaying status DOWN")
 		}
 		wakeAt := now.Add(refreshInterval) // at the latest, by the ticker
 		if !next.IsZero() && next.Before(wakeAt) {

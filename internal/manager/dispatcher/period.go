@@ -10,7 +10,8 @@ import (
 
 const (
 	minPeriod = time.Second
-	maxPeriod = 5 * time.Second
+	// maxPeriod lets the leader notice a lost node within ten seconds.
+	maxPeriod = 3 * time.Second
 	// perNode limits the leader to 400 heartbeats a second, until the period reaches maxPeriod.
 	perNode = time.Second / 400
 	// minUserPeriod is the shortest heartbeat period that a user can configure.
@@ -21,6 +22,8 @@ const (
 	// protocol's timeout for every node: see sessionTracker.expire.
 	missedHeartbeats = 3
 	outageTimeout    = 15 * time.Second
+	// outagePerNode extends outageTimeout in swarms whose nodes need longer than that to reconnect all.
+	outagePerNode = 6 * time.Millisecond
 	// restartTimeout is for nodes that restart skep, for example to upgrade it.
 	restartTimeout = 10 * time.Second
 	// minExpireInterval is the least time between two calls of expire, each of which may scan all

@@ -117,13 +117,19 @@ func (r *leaderState) sendUpdates(stream grpc.ServerStreamingServer[swarmv1.Sess
 
 // Heartbeat records that a node is alive, and returns the time until its next heartbeat.
 func (d *Dispatcher) Heartbeat(ctx context.Context, request *swarmv1.HeartbeatRequest) (*swarmv1.HeartbeatResponse, error) {
-	r, err := d.currentLeader(ctx)
+	period, err := d.heartbeat(ctx, request.GetSessionId())
 	if err != nil {
 		return nil, err
 	}
-	period := r.period()
-	if _, err := r.sessions.heartbeat(rpc.CallerFrom(ctx).NodeID, request.GetSessionId(), time.Now(), period); err != nil {
-		return nil, err
-	}
 	return &swarmv1.HeartbeatResponse{Period: durationpb.New(jitter(period))}, nil
+}
+
+func (d *Dispatcher) heartbeat(ctx context.Context, sessionID string) (period time.Duration, err error) {
+	r, err := d.currentLeader(ctx)
+	if err != nil {
+		return 0, err
+	}
+	period = r.period()
+	_, err = r.sessions.heartbeat(rpc.CallerFrom(ctx).NodeID, sessionID, time.Now(), period)
+	return period, err
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/randomid"
 	"github.com/skep/skep/internal/wake"
 )
@@ -162,7 +163,7 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	lenient := isDue() && (now.Before(r.lenientUntil) || r.manySilent(now))
 	for isDue() {
 		a := r.deadlines[0]
-		if last := a.lastSeen.Add(outageTimeout); lenient && last.After(now) {
+		if last := a.lastSeen.Add(max(outageTimeout, time.Duration(len(r.nodes))*outagePerNode)); lenient && last.After(now) {
 			r.setDeadline(a, sooner(last, now.Add(missedHeartbeats*a.period)))
 			extended++
 			continue
@@ -178,8 +179,9 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	return extended, next
 }
 
-// manySilent reports whether more than one node, and more than a third of all, are silent or went
-// down recently. A node counts as silent after 1.5 periods without a heartbeat, because the
+// manySilent reports whether more than one node, and more than a third of all (a tenth in large
+// swarms), are silent or went down recently.
+// A node counts as silent after 1.5 periods without a heartbeat, because the
 // deadlines of nodes that failed together are spread over one period.
 func (r *sessionTracker) manySilent(now time.Time) bool {
 	silent, all := 0, 0
@@ -191,6 +193,9 @@ func (r *sessionTracker) manySilent(now time.Time) bool {
 		if now.Sub(a.lastSeen) >= a.period*3/2 {
 			silent++
 		}
+	}
+	if len(r.nodes) >= skepv1.LargeSwarm {
+		return 10*silent > all // such as the nodes of one of seven managers, which wait for it
 	}
 	return silent > 1 && 3*silent > all
 }

@@ -38,8 +38,12 @@ type Reserved struct {
 	Ports       []*swarmv1.PortConfig
 }
 
-// minInterval is the least time between two updates: thousands of tasks may change in a second.
-const minInterval = 50 * time.Millisecond
+// minInterval is the least time between two updates: thousands of tasks may change in a second. An
+// update has all nodes, so in large swarms the time is intervalPerNode for each.
+const (
+	minInterval     = 50 * time.Millisecond
+	intervalPerNode = 200 * time.Microsecond
+)
 
 // Follow calls update with all nodes, first at once and then after each change, until ctx is
 // canceled.
@@ -64,7 +68,7 @@ func follow(ctx context.Context, s *store.Store, update func([]Node)) error {
 			}
 			changed = b.apply(commit)
 		}
-		gathering, cancel := context.WithTimeout(ctx, minInterval)
+		gathering, cancel := context.WithTimeout(ctx, max(minInterval, time.Duration(len(b.nodes))*intervalPerNode))
 		commit, err := watch.Next(gathering)
 		for ; err == nil; commit, err = watch.Next(gathering) {
 			b.apply(commit)
@@ -105,7 +109,7 @@ func newNodeSet(view *store.View) *nodeSet {
 	for n := range view.Nodes.All() {
 		b.nodes[n.GetId()] = n
 	}
-	for t := range view.Tasks.All() {
+	for t := range view.Tasks.Unordered() {
 		b.reserve(t, 1)
 	}
 	return b
