@@ -80,8 +80,8 @@ const (
 	readBuffer  = 2 << 10 // bytes; longer reads bypass the buffer
 	writeBuffer = 1 << 10
 	// Through a swarm, each write is encrypted separately, so larger writes are better for
-	// archives.
-	writeBufferSwarm = 32 << 10
+	// archives. This holds a chunk of 32 KiB with its header.
+	writeBufferSwarm = 33 << 10
 )
 
 // NetworkDial returns a DialFunc for plain connections that detect a peer that has disappeared.

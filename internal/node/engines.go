@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/manager"
 	"github.com/skep/skep/internal/manager/nodeinfo"
 	"github.com/skep/skep/internal/remotes"
+	"github.com/skep/skep/internal/tlsbatch"
 	"github.com/skep/skep/internal/tunnel"
 )
 
@@ -66,11 +67,16 @@ func (m *membership) dialManager(ctx context.Context, to tunnel.Manager) (net.Co
 	addr := known[i].GetAddr()
 	config := m.identity.ClientTLS(ca.ManagerName)
 	config.NextProtos = []string{tunnel.Protocol}
-	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	state := conn.(*tls.Conn).ConnectionState()
+	conn := tlsbatch.New(tls.Client, raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	state := conn.ConnectionState()
 	if peer, _ := ca.PeerSubject(state); peer.NodeID != to.NodeID || state.NegotiatedProtocol != tunnel.Protocol {
 		conn.Close()
 		return nil, fmt.Errorf("%s is node %s, with protocol %q", addr, peer.NodeID, state.NegotiatedProtocol)

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -74,8 +75,17 @@ func copyBuffered(to io.Writer, buffered io.Reader, from net.Conn) error {
 		}
 		buffered = from
 	}
-	_, err := io.CopyBuffer(to, buffered, make([]byte, copyBuffer)) // or with splice(2) where possible
+	if !isSocket(to) || !isSocket(buffered) {
+		// Without splice(2), ReadFrom and WriteTo of a socket would copy in smaller pieces.
+		to, buffered = struct{ io.Writer }{to}, struct{ io.Reader }{buffered}
+	}
+	_, err := io.CopyBuffer(to, buffered, make([]byte, copyBuffer))
 	return err
+}
+
+func isSocket(conn any) bool {
+	_, ok := conn.(syscall.Conn)
+	return ok
 }
 
 // CloseWrite closes the sending side, or the whole connection if it does not support that.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/skep/skep/internal/ca"
+	"github.com/skep/skep/internal/tlsbatch"
 )
 
 const (
@@ -49,7 +50,7 @@ func (h *serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials
 		_ = raw.Close()
 		return nil, nil, errors.New("too many concurrent handshakes")
 	}
-	conn := tls.Server(raw, h.config)
+	conn := tlsbatch.New(tls.Server, raw, h.config)
 	if err := conn.Handshake(); err != nil {
 		_ = raw.Close()
 		return nil, nil, err
@@ -102,7 +103,7 @@ func (h *serverCredentials) Clone() credentials.TransportCredentials { return h 
 func (h *serverCredentials) OverrideServerName(string) error { return nil }
 
 type expiringConn struct {
-	*tls.Conn
+	*tlsbatch.Conn
 	expiry *time.Timer
 }
 

@@ -22,8 +22,8 @@ const readTimeout = time.Minute
 // requests on the connection.
 const sendGrace = 100 * time.Millisecond
 
-// sendBufferSize is the size of writes to the engine, in bytes.
-const sendBufferSize = 32 << 10
+// sendBufferSize is the size of writes to the engine, in bytes: a chunk of 32 KiB with its header.
+const sendBufferSize = 33 << 10
 
 // engineRequest is a request that is being sent to the engine, and the connection from which
 // the response is read at the same time: engines reject some requests before they have
