@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/agent/executor"
 	"github.com/skep/skep/internal/agent/executor/sim"
@@ -29,8 +31,9 @@ type fleet struct {
 
 type worker struct {
 	engine *sim.Executor
-	power  context.CancelFunc // stops the node without a notification to the managers
-	off    bool
+	node   *node.Node
+	stop   context.CancelFunc
+	cable  cable
 }
 
 // engine records when tasks have started.
@@ -66,12 +69,14 @@ func (f *fleet) join(ctx context.Context, number, atATime int, timing sim.Timing
 	for i := range number {
 		name := fmt.Sprint(label, "-", i)
 		ctx, off := context.WithCancel(ctx)
-		w := &worker{engine: sim.New(timing), power: off}
+		w := &worker{engine: sim.New(timing), stop: off}
 		f.nodes = append(f.nodes, w)
 		n := node.New(node.Config{
 			Dir: filepath.Join(f.dir, name), Executor: engine{w.engine, &f.starts}, EngineAPI: api(name),
-			Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name), nil },
+			Describe:  func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name), nil },
+			Ephemeral: true, DialOptions: []grpc.DialOption{grpc.WithContextDialer(w.cable.dial)},
 		})
+		w.node = n
 		slots <- struct{}{}
 		f.running.Go(func() { _ = n.Run(ctx) })
 		joining.Go(func() {
@@ -96,22 +101,25 @@ func describe(name string) *swarmv1.NodeDescription {
 	}
 }
 
-// stopNodes stops the first running nodes.
-func (f *fleet) stopNodes(number int) {
-	for _, w := range f.nodes {
-		if number > 0 && !w.off {
-			number--
-			w.off = true
-			w.power()
-		}
+// cutPower stops the first nodes without a word to the managers. It returns their IDs, and the number of
+// tasks that they ran.
+func (f *fleet) cutPower(number int) (ids []string, tasks int) {
+	lost := f.nodes[:number]
+	for _, w := range lost {
+		w.cable.cut.Store(true)
 	}
+	for _, w := range lost {
+		ids, tasks = append(ids, w.node.Local().NodeID), tasks+len(w.engine.Running())
+		w.stop()
+	}
+	return ids, tasks
 }
 
 // tasks returns the number of running tasks on running nodes.
 func (f *fleet) tasks() int {
 	running := 0
 	for _, w := range f.nodes {
-		if !w.off {
+		if !w.cable.cut.Load() {
 			running += len(w.engine.Running())
 		}
 	}
@@ -121,6 +129,9 @@ func (f *fleet) tasks() int {
 // close waits for the nodes, whose context must be done, and removes their files.
 func (f *fleet) close() error {
 	f.running.Wait()
+	for _, w := range f.nodes {
+		w.cable.close()
+	}
 	return os.RemoveAll(f.dir)
 }
 

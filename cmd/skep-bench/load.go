@@ -64,6 +64,7 @@ func runLoad(ctx context.Context, args []string) (err error) {
 	if l.timing, err = readTiming(l.timingFile); err != nil {
 		return err
 	}
+	collectRarely()
 	if err := l.run(ctx); err != nil {
 		return err
 	}

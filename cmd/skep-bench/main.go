@@ -63,6 +63,7 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, []string) error{
 		"load": runLoad, "compare": runCompare, "growth": runGrowth, "timing": runTiming,
+		"ask": runAsk, // started by load
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
 		fmt.Fprint(os.Stderr, usageText)

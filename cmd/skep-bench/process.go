@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -22,6 +23,19 @@ func machine() string {
 	}
 	kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease")
 	return fmt.Sprintf("%d processors (%s), Linux %s", runtime.NumCPU(), model, strings.TrimSpace(string(kernel)))
+}
+
+// collectRarely lets this process use up to three quarters of the machine's memory to save garbage
+// collections. They stall all simulated nodes at once, which real ones never do.
+func collectRarely() {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return
+	}
+	if info, err := proc.Meminfo(); err == nil && info.MemTotalBytes != nil {
+		debug.SetMemoryLimit(int64(*info.MemTotalBytes / 4 * 3))
+		debug.SetGCPercent(-1) // which also ends the collection every two minutes
+	}
 }
 
 // usage is the resource usage of a process.

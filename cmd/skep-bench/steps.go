@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -74,6 +76,7 @@ func service(name string, replicas int) swarm.ServiceSpec {
 
 // create creates the services while a client sends API requests.
 func (l *load) create(ctx context.Context) error {
+	runtime.GC() // now rather than during the measurement
 	before, err := l.processor()
 	if err != nil {
 		return err
@@ -82,8 +85,11 @@ func (l *load) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	asked := l.startAPILoad(ctx)
-	defer asked.stop()
+	stopAsking, err := l.startAsking(ctx)
+	if err != nil {
+		return err
+	}
+	defer stopAsking()
 	l.fleet.starts.reset()
 	began := time.Now()
 	for i := range l.services {
@@ -102,7 +108,10 @@ func (l *load) create(ctx context.Context) error {
 		return err
 	}
 	l.recordTime(created, time.Since(began))
-	asked.stop()
+	asked, err := stopAsking()
+	if err != nil {
+		return err
+	}
 	took := slices.Sorted(slices.Values(l.fleet.starts.list()))
 	l.recordTime("service created → a task of it has started: p50", quantile(took, 0.5))
 	l.recordTime("service created → a task of it has started: p99", quantile(took, 0.99))
@@ -133,9 +142,17 @@ const (
 
 // awaitStarts waits until this many tasks have started since starts was reset.
 func (l *load) awaitStarts(ctx context.Context, want int) error {
+	progress := time.NewTicker(15 * time.Second)
+	defer progress.Stop()
 	return until(ctx, 10*time.Millisecond, func(context.Context) error {
 		if n := l.fleet.starts.count(); n < want {
-			return fmt.Errorf("%d of %d tasks have started", n, want)
+			err := fmt.Errorf("%d of %d tasks have started", n, want)
+			select {
+			case <-progress.C:
+				fmt.Fprintln(os.Stderr, " ", err)
+			default:
+			}
+			return err
 		}
 		return nil
 	})
@@ -305,17 +322,30 @@ func (l *load) lose(ctx context.Context) error {
 	if number == l.nodes {
 		return errors.New("there must be nodes left: have two at least")
 	}
+	l.fleet.starts.reset()
+	for _, name := range l.names {
+		l.fleet.starts.markRequested(name)
+	}
 	began := time.Now()
-	l.fleet.stopNodes(number)
-	if err := until(ctx, 50*time.Millisecond, func(context.Context) error {
-		if n := l.fleet.tasks(); n < l.started {
-			return fmt.Errorf("%d tasks are missing", l.started-n)
-		}
-		return nil
-	}); err != nil {
+	ids, tasks := l.fleet.cutPower(number)
+	if err := l.awaitStarts(ctx, tasks); err != nil {
 		return err
 	}
 	l.recordTime(fmt.Sprintf("%d nodes lost → their tasks run elsewhere", number), time.Since(began))
+	var noticed time.Duration
+	for _, id := range ids {
+		if err := until(ctx, 50*time.Millisecond, func(ctx context.Context) error {
+			is, err := l.api().NodeInspect(ctx, id, client.NodeInspectOptions{})
+			if err == nil && is.Node.Status.State != swarm.NodeStateDown {
+				err = fmt.Errorf("node %s is %s", id, is.Node.Status.State)
+			}
+			noticed = max(noticed, is.Node.UpdatedAt.Sub(began))
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	l.recordTime(fmt.Sprintf("%d nodes lost → the last one is down", number), noticed)
 	return nil
 }
 

@@ -82,6 +82,8 @@ func (t *trial) run(ctx context.Context, who string) (seen result, err error) {
 	loading := place.Command(ctx, lab.Hub, own, append([]string{"load", "-H", strings.Join(hosts, ","), "-json", answer,
 		"-metrics", strings.Join(metrics, ","), "-tidy=false"}, t.load.args()...)...)
 	loading.Stderr = os.Stderr
+	loading.Cancel = func() error { return loading.Process.Signal(os.Interrupt) } // it has files to remove
+	loading.WaitDelay = time.Minute
 	if err := loading.Run(); err != nil {
 		return seen, fmt.Errorf("load on the managers: %w", err)
 	}

@@ -97,9 +97,13 @@ func (m *membership) run(ctx context.Context) {
 	m.remotes = remotes.New(peers...)
 	m.renewer = enroll.NewRenewer(enroll.Config{Identity: identity, Files: m.files, Connect: m.connect, Logger: m.log})
 	m.mu.Unlock()
+	taskDir := m.node.cfg.Dir
+	if m.node.cfg.Ephemeral {
+		taskDir = ""
+	}
 	worker := agent.New(agent.Config{
 		Connect: m.connect, Describe: m.describeNode, Messages: m.onSessionMessage,
-		Executor: m.node.cfg.Executor, Replaceable: m.isReplaceable, Dir: m.node.cfg.Dir, Logger: m.log,
+		Executor: m.node.cfg.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
 	})
 
 	var wg sync.WaitGroup
@@ -253,7 +257,7 @@ func (m *membership) connectOwn(own *manager.Manager) (*grpc.ClientConn, func(go
 }
 
 func (m *membership) connectTo(peer *swarmv1.Peer) (*grpc.ClientConn, func(good bool), error) {
-	conn, err := rpc.Dial(peer.GetAddr(), m.identity.ClientTLS(ca.ManagerName))
+	conn, err := rpc.Dial(peer.GetAddr(), m.identity.ClientTLS(ca.ManagerName), m.node.cfg.DialOptions...)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/agent/executor"
 	"github.com/skep/skep/internal/ca"
@@ -61,7 +63,12 @@ type Config struct {
 	// Patience is how long Join blocks; 0 means 20 s. A leaving manager waits half as long for the
 	// other managers.
 	Patience time.Duration
-	Logger   *slog.Logger // nil discards
+	// Ephemeral is for simulated nodes, which never restart and of which one process runs thousands:
+	// the node neither locks Dir nor stores its tasks, so it keeps no file open.
+	Ephemeral bool
+	// DialOptions are added to those of the agent's connections to managers.
+	DialOptions []grpc.DialOption
+	Logger      *slog.Logger // nil discards
 }
 
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous
@@ -108,7 +115,11 @@ func (n *Node) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer unlock()
+	if n.cfg.Ephemeral {
+		unlock()
+	} else {
+		defer unlock()
+	}
 	n.runCtx = ctx
 	if err := n.resume(); err != nil {
 		return err
