@@ -121,7 +121,6 @@ func TestRun_readsBothPartsOfANetwork(t *testing.T) {
 	moving.DriverState.Options[swarmv1.OptionCarrier] = swarmv1.CarrierBoth
 	moving.DriverState.Options[swarmv1.OptionSubnet] = "10.0.1.0/24"
 	lead(t, func(s *swarm) {
-		s.create(stockNode("engine"), skepNode("skep"), moving, web("web", nil, "a"))
 		s.create(network("b", nil))
 		if got := s.store.View().Networks.Get("b").GetIpam().GetConfigs()[0].GetSubnet(); got == "10.0.1.0/24" {
 			t.Errorf("two networks have the subnet %s", got)
@@ -131,7 +130,7 @@ func TestRun_readsBothPartsOfANetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.wantIn("10.0.1.0/24", task.GetNetworks()[0].GetAddresses()...)
-	})
+	}, stockNode("engine"), skepNode("skep"), moving, web("web", nil, "a"))
 }
 
 // Engines attach the containers of skep's tasks to their part of a network. Users cannot.

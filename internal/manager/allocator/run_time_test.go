@@ -33,8 +33,9 @@ func lead(t *testing.T, f func(s *swarm), first ...store.Object) {
 		s.create(first...)
 		s.alloc = allocator.New(allocator.Config{Store: s.store})
 		ctx, stop := context.WithCancel(t.Context())
-		done := make(chan error)
+		done := make(chan error, 1)
 		go func() { done <- s.alloc.Run(ctx) }()
+		synctest.Wait()
 		f(s)
 		stop()
 		if err := <-done; err != nil {
