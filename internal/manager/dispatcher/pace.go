@@ -8,9 +8,9 @@ import (
 	"github.com/skep/skep/internal/backoff"
 )
 
-// In each paceInterval, streams are woken until workPerProcessor is spent for each processor. If thousands
-// were woken at once, users' requests would wait behind them and the nodes' reports. And a node that
-// waits for its turn gets more tasks in one message, which costs hardly more than a message with one.
+// In each paceInterval, streams are woken until workPerProcessor is spent for each processor. If
+// thousands were woken at once, users' requests would wait behind them and the nodes' reports. And a
+// node that waits for its turn gets more tasks in one message, which saves work on both sides.
 const (
 	paceInterval = 10 * time.Millisecond
 	// Work is measured in changed tasks. A message and its report cost as much as messageWork of them.

@@ -48,6 +48,7 @@ type nodeSession struct {
 	nodeID    string
 	sessionID string
 	signal    *signal
+	managerID string // of the manager that forwards the session; "" if none does
 	// lastSeen is zero if the node has never connected. The deadline of a node that is down is the
 	// time at which it went down.
 	lastSeen, deadline time.Time
@@ -104,6 +105,15 @@ func (r *sessionTracker) open(nodeID, sessionID string, now time.Time, period ti
 	a.signal = &signal{changed: wake.New(), done: make(chan struct{})}
 	onOpen()
 	return a.sessionID, a.signal, nil
+}
+
+// setManager records the manager that forwards a node's session.
+func (r *sessionTracker) setManager(nodeID, managerID string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if a := r.nodes[nodeID]; a != nil {
+		a.managerID = managerID
+	}
 }
 
 // heartbeat records that a node is alive, and returns an error if sessionID is not its current
@@ -163,7 +173,7 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	lenient := isDue() && (now.Before(r.lenientUntil) || r.manySilent(now))
 	for isDue() {
 		a := r.deadlines[0]
-		if last := a.lastSeen.Add(max(outageTimeout, time.Duration(len(r.nodes))*outagePerNode)); lenient && last.After(now) {
+		if last := a.lastSeen.Add(max(outageTimeout, time.Duration(len(r.nodes))*outagePerNode)); last.After(now) && (lenient || r.managerSilent(a, now)) {
 			r.setDeadline(a, sooner(last, now.Add(missedHeartbeats*a.period)))
 			extended++
 			continue
@@ -181,8 +191,6 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 
 // manySilent reports whether more than one node, and more than a third of all (a tenth in large
 // swarms), are silent or went down recently.
-// A node counts as silent after 1.5 periods without a heartbeat, because the
-// deadlines of nodes that failed together are spread over one period.
 func (r *sessionTracker) manySilent(now time.Time) bool {
 	silent, all := 0, 0
 	for _, a := range r.nodes {
@@ -190,14 +198,25 @@ func (r *sessionTracker) manySilent(now time.Time) bool {
 			continue // never connected, or down for long
 		}
 		all++
-		if now.Sub(a.lastSeen) >= a.period*3/2 {
+		if a.silent(now) {
 			silent++
 		}
 	}
 	if len(r.nodes) >= skepv1.LargeSwarm {
-		return 10*silent > all // such as the nodes of one of seven managers, which wait for it
+		return 10*silent > all
 	}
 	return silent > 1 && 3*silent > all
+}
+
+// silent reports whether 1.5 periods have passed without a heartbeat. The deadlines of nodes that failed
+// together are spread over one period, so all are silent at the first.
+func (a *nodeSession) silent(now time.Time) bool { return now.Sub(a.lastSeen) >= a.period*3/2 }
+
+// managerSilent reports whether a node is probably waiting for a manager that has failed. Nodes of
+// large swarms wait beyond their deadline; others have found another manager by then.
+func (r *sessionTracker) managerSilent(a *nodeSession, now time.Time) bool {
+	manager := r.nodes[a.managerID]
+	return len(r.nodes) >= skepv1.LargeSwarm && manager != nil && manager != a && manager.silent(now)
 }
 
 func sooner(a, b time.Time) time.Time {

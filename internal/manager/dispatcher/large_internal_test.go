@@ -1,0 +1,43 @@
+package dispatcher
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestSessionTracker_inALargeSwarmWaitsOnlyIfTheNodesAreProbablyAlive(t *testing.T) {
+	const nodes = 5000
+	for _, c := range []struct {
+		name    string
+		silent  int    // the first nodes
+		manager string // of node 0
+		want    time.Duration
+	}{
+		{"a few nodes", 10, "", 9 * time.Second},
+		{"nodes of a manager that works", 10, "4999", 9 * time.Second},
+		{"a manager", 1, "0", 9 * time.Second},
+		{"a manager and its nodes", 10, "1", 30 * time.Second},
+		{"a fifth of all nodes", nodes / 5, "", 30 * time.Second},
+	} {
+		r, began := newSessionTracker(), time.Now()
+		for i := range nodes {
+			r.expect(fmt.Sprint(i), began, began.Add(missedHeartbeats*maxPeriod), maxPeriod)
+		}
+		r.setManager("0", c.manager)
+		var down time.Duration
+		for at := maxPeriod; down == 0 && at < time.Minute; at += maxPeriod {
+			for i := c.silent; i < nodes; i++ {
+				_, _ = r.heartbeat(fmt.Sprint(i), "", began.Add(at), maxPeriod) // counts without a session, too
+			}
+			r.expire(began.Add(at), func(id string) {
+				if id == "0" {
+					down = at
+				}
+			})
+		}
+		if down != c.want {
+			t.Errorf("%s silent: down after %v, want %v", c.name, down, c.want)
+		}
+	}
+}
