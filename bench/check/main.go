@@ -26,6 +26,7 @@ var suites = []struct{ pkg, pattern, times string }{
 	{"manager/scheduler", "Schedule/1000_nodes/10000_tasks|Schedule/100000_nodes|Start", "5x"},
 	{"manager/allocator", "Attach", "100x"},
 	{"manager/dispatcher", "Tasks", "1x"},
+	{"agent", "Heartbeat$", "1000x"},
 	{"manager/networkdb", "NetworkState", "10x"},
 	{"dockerapi/swarm", "Lists/(service_ls|nodes|node_ps)", "1000x"},
 	{"dockerapi/swarm", "Lists/(service_ps|progress)", "10x"},

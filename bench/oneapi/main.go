@@ -7,9 +7,9 @@
 // worker with the container. Both ways are measured alternately in one run. The lab is removed at
 // the end.
 //
-// The goals are 60 % of the throughput of the engine's socket, and 5 ms until the first byte of
-// logs. With two processors, docker cp to a container and the input of docker exec miss the first:
-// the client, the engine and two daemons that encrypt and decrypt share them.
+// The goals are 75 % of the throughput of the engine's socket, and 5 ms until the first byte of
+// logs. Two processors miss the first: the client, the engine and two daemons that encrypt and
+// decrypt share them.
 package main
 
 import (

@@ -85,6 +85,21 @@ func BenchmarkReconcile_overManyTasks(b *testing.B) {
 	b.ReportMetric(float64((processorTime(b)-began).Microseconds())/float64(b.N)/1000, "cpu-ms/op")
 }
 
+// The plan for one changed task of a large service.
+func BenchmarkReconcile_oneTaskOfMany(b *testing.B) {
+	s := storetest.New(b)
+	create(b, s, service("web", replicated(10_000)))
+	o, q := New(Config{Store: s}), newWorkqueue(s.View(), time.Now())
+	if err := o.reconcileServices(b.Context(), q, []string{"web"}); err != nil {
+		b.Fatal(err)
+	}
+	task := wantedTasks(s.View(), "web")[0]
+	for b.Loop() {
+		q.enqueueSlot(task, time.Now())
+		o.planService(s.View(), q, "web", time.Now(), &workspace{}) // its size shows how much is read
+	}
+}
+
 // From the creation of a service with very many tasks to the last task in the store.
 func BenchmarkRun_createsTasks(b *testing.B) {
 	const n = 100_000
