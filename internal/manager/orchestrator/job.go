@@ -37,6 +37,9 @@ func (p *planner) reconcileJob(slots []taskSlot) bool {
 		slot := &slots[i]
 		switch {
 		case slot.isComplete():
+			if slot.current.GetDesiredState() == swarmv1.TaskState_READY {
+				p.shutdownTask(slot, slot.current) // the task that it was to replace has completed after all
+			}
 		case slot.hasActiveTask():
 			p.reconcileSlot(slot)
 		case room > 0:

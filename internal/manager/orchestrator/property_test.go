@@ -250,7 +250,7 @@ func (o *randomSwarm) checkEnd() {
 		want = int(j.GetTotalCompletions())
 	}
 	slots, good := map[string]bool{}, 0
-	closed := map[string]bool{}
+	closed, replacedButComplete := map[string]bool{}, map[string]bool{}
 	policy := o.service.GetSpec().GetTask().GetRestart()
 	mayClose := policy.GetMaxAttempts() > 0 || policy.GetCondition() != swarmv1.RestartPolicy_ANY
 	for _, t := range o.tasks {
@@ -263,8 +263,11 @@ func (o *randomSwarm) checkEnd() {
 			continue
 		}
 		switch {
+		case replacedButComplete[slot] && t.GetStatus().GetState() == stateComplete:
+			// A task on a node that was down has completed, and so has its replacement.
 		case isRunning(t) && t.GetDesiredState() == stateRunning && (paused || tasks.UpToDate(o.service, t)), t.GetStatus().GetState() == stateComplete && tasks.IsJob(o.service):
 			good++
+			replacedButComplete[slot] = !tasks.Wanted(t)
 			delete(closed, slot)
 		case isRunning(t) && t.GetDesiredState() == stateRunning && mayClose && o.maxActive() > 1:
 			// The replacement was to start first, and has used up its attempts.
