@@ -1,7 +1,5 @@
 package raft
 
-import "go.etcd.io/raft/v3"
-
 // dockerTick is one tick of Docker's managers, in ticks of skep's.
 const dockerTick = 10
 
@@ -37,11 +35,7 @@ func (c *core) unreachable(id uint64) {
 	}
 }
 
-// suspectsLeader returns false once this member asks for votes: they get the usual time.
+// suspectsLeader is also true for candidates, so that a split vote is repeated soon.
 func (c *core) suspectsLeader() bool {
-	if c.takeover || c.ticks >= c.suspectUntil {
-		return false
-	}
-	state := c.raw.BasicStatus().RaftState
-	return state == raft.StateFollower || state == raft.StatePreCandidate
+	return !c.takeover && c.ticks < c.suspectUntil && c.leader() != c.me
 }

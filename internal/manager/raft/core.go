@@ -139,7 +139,7 @@ func (c *core) step(m *raftpb.Message) {
 	if err := c.raw.Step(m); err != nil {
 		c.logger.Debug("raft rejected a message", "type", m.GetType(), "from", m.GetFrom(), "error", err)
 	}
-	if m.GetFrom() == c.leader() || m.GetType() == raftpb.MsgVote {
+	if m.GetFrom() == c.leader() {
 		c.suspectUntil = 0
 	}
 }
