@@ -182,7 +182,7 @@ type given struct {
 }
 
 func (l lastAddresses) record(a address, at *timestamppb.Timestamp) {
-	if g, ok := l[a.in]; a.Is4() && (!ok || older(g.at, at) < 0) {
+	if g, ok := l[a.in]; a.Is4() && (!ok || older(g.at, at) <= 0) {
 		l[a.in] = given{a.Addr, at}
 	}
 }
