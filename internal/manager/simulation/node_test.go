@@ -28,8 +28,9 @@ type engine struct {
 
 	mu      sync.Mutex // guards the fields below
 	rng     *rand.Rand
-	fails   bool                     // every request fails
-	created map[string]*swarmv1.Task // tasks with a container
+	fails   bool                       // every request fails
+	created map[string]*swarmv1.Task   // tasks with a container
+	files   map[string][]executor.File // that tasks have got
 }
 
 // Behaviors of images.
@@ -42,7 +43,7 @@ const (
 )
 
 func newEngine(node string, rng *rand.Rand, r *invariants) *engine {
-	e := &engine{node: node, rules: r, rng: rng, created: map[string]*swarmv1.Task{}}
+	e := &engine{node: node, rules: r, rng: rng, created: map[string]*swarmv1.Task{}, files: map[string][]executor.File{}}
 	e.Executor = sim.New(sim.Timing{
 		Prepare: func() time.Duration { return e.randomDelay(500 * time.Millisecond) },
 		Start:   func() time.Duration { return e.randomDelay(300 * time.Millisecond) },
@@ -111,7 +112,7 @@ func (e *engine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.created[t.GetId()] = t
+	e.created[t.GetId()], e.files[t.GetId()] = t, files
 	return nil
 }
 
@@ -282,9 +283,10 @@ func (n *node) stopAgent() {
 func describe(id string) *swarmv1.NodeDescription {
 	return &swarmv1.NodeDescription{
 		Hostname: id, Platform: &swarmv1.Platform{Architecture: "x86_64", Os: "linux"},
-		Resources: &swarmv1.Resources{NanoCpus: 8e9, MemoryBytes: nodeMemory},
+		Resources: &swarmv1.Resources{NanoCpus: 8e9, MemoryBytes: nodeMemory, Generic: []*swarmv1.GenericResource{gpu(id + "-0"), gpu(id + "-1")}},
 		Engine: &swarmv1.EngineDescription{EngineVersion: "27.0.0", Plugins: []*swarmv1.PluginDescription{
 			{Type: swarmv1.PluginEngineAPI, Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
+			{Type: swarmv1.PluginServiceLabel, Name: swarmv1.LabelRun},
 		}},
 	}
 }

@@ -62,6 +62,7 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			before := stopped[p]
 			if before != nil && (before.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex() || before.GetJobIteration().GetIndex() != t.GetJobIteration().GetIndex()) {
 				delete(r.restarts, p) // the slot gets another spec, or the job runs again
+				r.versions[p] = t.GetSpecVersion().GetIndex()
 			} else if before == nil || tasks.Ended(before) {
 				broken = append(broken, r.checkRestarts(view, s, t)...)
 			}
@@ -72,8 +73,10 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			if state := s.GetUpdateStatus().GetState(); state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED {
 				broken = append(broken, fmt.Sprintf("%s is replaced by %s though the update is %v", taskName(before), taskName(t), state))
 			}
+			constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
 			for p, id := range u.pending {
-				if r.unreachable[id] { // updated when its node is back
+				// The slot is updated when its node is back, or the service no longer uses it.
+				if r.unreachable[id] || p.node != "" && !constraints.Match(view.Nodes.Get(p.node)) {
 					delete(u.pending, p)
 				}
 			}
