@@ -19,14 +19,13 @@ func TestSwarm_changesConfigsAndAssignsGPUsWhileLeadersChange(t *testing.T) {
 			defer w.stop()
 			w.until(time.Minute, w.unfinished)
 			for _, step := range []struct {
-				change func()
+				change func(context.Context, *manager) error
 				want   string
-			}{
-				{func() { _ = w.request("create a service with a config", w.createWithConfig) }, "old"},
-				{func() { _ = w.request("change the config", changeConfig) }, "new"},
-				{w.rollBack, "old"},
-			} {
-				step.change()
+			}{{w.createWithConfig, "old"}, {changeConfig, "new"}, {rollBackFirst, "old"}} {
+				// The simulated log drops some proposals.
+				for tries := 1; w.request("get the content "+step.want, step.change) != nil && tries < 10; tries++ {
+					<-time.After(time.Second)
+				}
 				for range 3 {
 					<-time.After(w.upTo(4 * time.Second))
 					w.elect()
@@ -53,26 +52,34 @@ func configSpec(data string) *swarmv1.ConfigSpec {
 
 // createWithConfig creates a service with a config, and a task for each GPU.
 func (w *simulatedSwarm) createWithConfig(ctx context.Context, m *manager) error {
-	made, err := m.control.CreateConfig(ctx, &swarmv1.CreateConfigRequest{Spec: configSpec("old")})
-	if err != nil {
+	_, err := m.control.CreateConfig(ctx, &swarmv1.CreateConfigRequest{Spec: configSpec("old")})
+	config := m.store.View().Configs.ByName("settings") // perhaps of an earlier attempt
+	if config == nil {
 		return err
 	}
 	container := &swarmv1.ContainerSpec{Image: lasting + ":1", Configs: []*swarmv1.ConfigReference{{
-		ConfigId: made.GetConfig().GetId(), ConfigName: "settings",
+		ConfigId: config.GetId(), ConfigName: "settings",
 		Target: &swarmv1.ConfigReference_File{File: &swarmv1.FileTarget{Name: "settings", Uid: "0", Gid: "0", Mode: 0o444}},
 	}}}
 	_, err = m.control.CreateService(ctx, &swarmv1.CreateServiceRequest{Spec: &swarmv1.ServiceSpec{
-		Annotations: &swarmv1.Annotations{Name: serviceName(w.services), Labels: map[string]string{swarmv1.LabelRun: "--gpus 1"}},
+		Annotations: &swarmv1.Annotations{Name: serviceName(0), Labels: map[string]string{swarmv1.LabelRun: "--gpus 1"}},
 		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
 		Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: uint64(2 * len(w.nodes))}},
 	}})
-	w.services++
 	return err
 }
 
 func changeConfig(ctx context.Context, m *manager) error {
 	c := m.store.View().Configs.ByName("settings")
 	_, err := m.control.UpdateConfig(ctx, &swarmv1.UpdateConfigRequest{ConfigId: c.GetId(), ConfigVersion: c.GetMeta().GetVersion(), Spec: configSpec("new")})
+	return err
+}
+
+func rollBackFirst(ctx context.Context, m *manager) error {
+	s := m.store.View().Services.ByName(serviceName(0))
+	_, err := m.control.UpdateService(ctx, &swarmv1.UpdateServiceRequest{
+		ServiceId: s.GetId(), ServiceVersion: s.GetMeta().GetVersion(), Spec: s.GetSpec(), Rollback: swarmv1.UpdateServiceRequest_PREVIOUS,
+	})
 	return err
 }
 
