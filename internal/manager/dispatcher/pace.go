@@ -18,7 +18,7 @@ const (
 	messageWork      = 20
 )
 
-// enqueue has the stream of a node woken in its turn. The caller must hold m.mu.
+// enqueue adds a node to the queue, unless it is there. The caller must hold m.mu.
 func (m *taskChanges) enqueue(b *nodeChanges) {
 	if !b.queued {
 		b.queued = true

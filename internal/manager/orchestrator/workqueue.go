@@ -45,13 +45,13 @@ func (q *workqueue) enqueueAll(v *store.View, now time.Time) {
 	}
 }
 
-// enqueue has all slots of a service reconciled.
+// enqueue requests a plan for all slots of a service.
 func (q *workqueue) enqueue(service string, at time.Time) {
 	delete(q.parts, service)
 	q.setDue(service, at)
 }
 
-// enqueueSlot has at least the slot of a task reconciled.
+// enqueueSlot requests a plan for a task's slot, or for all slots if its service is not steady.
 func (q *workqueue) enqueueSlot(t *swarmv1.Task, at time.Time) {
 	if p := q.parts[t.GetServiceId()]; p != nil {
 		p.slots[t.GetSlot()] = true

@@ -30,7 +30,7 @@ type Store struct {
 	history history // its lock is held while view is replaced, so that both stay consistent
 	edits   atomic.Uint64
 
-	batchTurn chan struct{} // has an element from when a batch waits for txMu until the next one may
+	batchTurn chan struct{} // semaphore: one batch at a time, with the pause after it
 	txMu      sync.Mutex    // held while the function of a transaction runs
 	mu        sync.Mutex    // guards term and its fields; held only briefly
 	term      *leaderTerm   // nil while this manager is a follower

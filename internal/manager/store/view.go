@@ -63,8 +63,8 @@ func (t Table[T]) All() iter.Seq[T] {
 	}
 }
 
-// Unordered yields all objects. In a large table it is several times faster than All, because it reads
-// them in the order of their creation, which is about that of their memory.
+// Unordered yields all objects. It suits scans of large tables better than All: it reads objects in
+// the order of their creation, which is about that of their memory.
 func (t Table[T]) Unordered() iter.Seq[T] {
 	return func(yield func(T) bool) {
 		t := t.snapshot()
