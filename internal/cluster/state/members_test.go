@@ -135,3 +135,17 @@ func TestMembers_aRenamedEngineRenamesItsContainers(t *testing.T) {
 		t.Errorf("%s, %v", list, err)
 	}
 }
+
+func TestMembers_areSortedBeforeTheyAreHealthy(t *testing.T) {
+	b := enginetest.Start(t, enginetest.Config{Name: "b", IP: "10.0.0.1"})
+	a := enginetest.Start(t, enginetest.Config{Name: "a", IP: "10.0.0.2"})
+	c, lists := clustertest.Follow(t, cluster.Config{}, a, b)
+	for _, e := range []*enginetest.Engine{a, b} {
+		e.Delay("GET", "/containers/json", time.Hour)
+	}
+	lists <- []string{a.Address(), b.Address()}
+	enginetest.Eventually(t, "the engines are sorted by name", func() bool {
+		engines := c.Engines()
+		return len(engines) == 2 && engines[0].Name() == "a" && engines[1].Name() == "b"
+	})
+}

@@ -29,7 +29,7 @@ func (o *observer) EngineState(e *engine.Engine, from, to engine.State, err erro
 		c.roster.mark(m)
 	}
 	c.mu.RUnlock()
-	c.reorder()
+	c.changes.Add(1)
 }
 
 // releaseID frees an engine's ID and makes pending engines, which may be waiting for it,
@@ -88,7 +88,7 @@ func (o *observer) EngineObjects(e *engine.Engine) {
 	c.roster.mark(m)
 	c.changes.Add(1)
 	shown := shownOf(e)
-	changed := m.shown != shownEngine{} && m.shown != shown
+	changed := m.shown != shown // also when the name is first known, before the engine is healthy
 	if changed {
 		m.shown = shown
 		for _, ec := range e.Containers() {
