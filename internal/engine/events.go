@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,10 +61,12 @@ type eventLog struct {
 	seen map[uint64]struct{}
 	ring []uint64 // of at most seenEvents; grows, since most engines are quiet
 	next int      // where ring begins, once it is full
+	// created has the IDs of at most seenEvents containers whose last event was their creation.
+	created map[string]bool
 }
 
 func newEventLog(start time.Time) *eventLog {
-	return &eventLog{last: start, seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}}
+	return &eventLog{last: start, seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}, created: map[string]bool{}}
 }
 
 // since returns the time from which to resume, in the format of the API.
@@ -90,6 +93,20 @@ func (l *eventLog) first(ev *Event) bool {
 		l.last = t
 	}
 	return true
+}
+
+// precedesStart records an event, and reports whether it connects a new container to a network. That is
+// a step of the container's first start, whose own event follows.
+func (l *eventLog) precedesStart(ev *Event) bool {
+	switch {
+	case ev.Type == "network":
+		return ev.Action == "connect" && l.created[ev.Actor.Attributes["container"]]
+	case ev.Type == "container" && ev.Action == "create" && len(l.created) < seenEvents:
+		l.created[ev.Actor.ID] = true
+	case ev.Type == "container":
+		delete(l.created, ev.Actor.ID)
+	}
+	return false
 }
 
 // followEvents reads the event stream and reopens it whenever it ends, until ctx is done.
@@ -160,7 +177,7 @@ func (e *Engine) passEvents(log *eventLog, stream io.Reader) error {
 		if !log.first(&ev) {
 			return
 		}
-		e.noteEvent(ev)
+		e.noteEvent(ev, log.precedesStart(&ev))
 		e.cfg.Observer.EngineEvent(e, ev)
 	}, func(err error) {
 		e.cfg.Logger.Warn("event cannot be read", "engine", e.Name(), "err", err)
@@ -256,17 +273,22 @@ func (e *Engine) PastEvents(ctx context.Context, query url.Values) ([]Event, err
 	return events, err
 }
 
-// noteEvent marks the parts of the inventory that an event affects.
-func (e *Engine) noteEvent(ev Event) {
+// noteEvent marks the parts of the inventory that an event affects. If a start event is about to follow,
+// the container is left to that one.
+func (e *Engine) noteEvent(ev Event, precedesStart bool) {
 	switch ev.Type {
 	case "container":
 		e.noteContainerEvent(ev)
 	case "image":
 		e.dirty.mark(func(d *dirtySet) { d.images = true })
 	case "network":
+		id := ev.Actor.Attributes["container"]
+		// Lists of networks do not show containers. But for a network of many nodes, an engine may create
+		// docker_gwbridge without an event.
+		sameList := id != "" && slices.ContainsFunc(e.Networks(), func(n *Network) bool { return n.ID == ev.Actor.ID && n.Driver == "bridge" })
 		e.dirty.mark(func(d *dirtySet) {
-			d.networks = true
-			if id := ev.Actor.Attributes["container"]; id != "" {
+			d.networks = d.networks || !sameList
+			if id != "" && !precedesStart {
 				d.container(id, e.seq.Load())
 			}
 		})
