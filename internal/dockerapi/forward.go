@@ -79,7 +79,7 @@ func containerNames(asked, path string) (id, name string) {
 func newEngineRequest(r *http.Request, path string, o ForwardOptions) engine.Request {
 	out := engine.Request{
 		Method: r.Method, Path: path, Query: o.Query, Header: rawstream.EndToEnd(r.Header),
-		Body: r.Body, Length: r.ContentLength, Version: VersionOf(r),
+		Body: rawstream.Batched(r.Body), Length: r.ContentLength, Version: VersionOf(r),
 	}
 	if out.Query == nil {
 		out.Query = r.URL.Query()

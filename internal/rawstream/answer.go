@@ -4,8 +4,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
-	"time"
 )
 
 // EndToEnd returns the headers without hop-by-hop ones. Expect and Content-Length are removed too,
@@ -32,77 +30,30 @@ func CopyResponse(w http.ResponseWriter, resp *http.Response, body io.Reader) {
 		w.Header()["Content-Length"] = length
 	}
 	w.WriteHeader(resp.StatusCode)
-	flush := http.NewResponseController(w).Flush
+	out := &flushWriter{to: w}
 	if resp.ContentLength != 0 {
-		_ = flush()
+		out.flush()
 	}
-	out := &flushWriter{to: w, flush: flush}
-	defer out.stop()
-	buf := make([]byte, copyBuffer)
-	for {
-		n, err := body.Read(buf)
-		if n > 0 {
-			if _, werr := out.Write(buf[:n]); werr != nil {
-				return
-			}
-		}
-		if err == io.EOF {
-			return
-		}
-		if err != nil {
-			// The status has been sent; only an aborted connection signals an incomplete response.
-			panic(http.ErrAbortHandler)
-		}
+	if _, err := copyBatched(out, body); err != nil && !out.failed {
+		// The status has been sent; only an aborted connection signals an incomplete response.
+		panic(http.ErrAbortHandler)
 	}
 }
 
-// flushWriter flushes data immediately, unless it has just done so: a container that writes 100,000
-// short lines per second must not cause as many packets.
+// flushWriter sends each write to the client.
 type flushWriter struct {
-	mu    sync.Mutex
-	to    io.Writer // guarded by mu, like all fields below
-	flush func() error
-	last  time.Time   // of the last flush
-	later *time.Timer // pending flush, or nil
+	to     http.ResponseWriter
+	failed bool // the client has disconnected
 }
 
-// flushDelay is the maximum delay of a flush.
-const flushDelay = time.Millisecond
-
-func (p *flushWriter) Write(b []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	n, err := p.to.Write(b)
-	if err != nil || p.later != nil {
-		return n, err
+func (w *flushWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	if w.failed = err != nil; !w.failed {
+		w.flush()
 	}
-	if since := time.Since(p.last); since < flushDelay {
-		p.later = time.AfterFunc(flushDelay-since, p.flushNow)
-		return n, nil
-	}
-	p.flushLocked()
-	return n, nil
+	return n, err
 }
 
-func (p *flushWriter) flushNow() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.later != nil {
-		p.flushLocked()
-	}
-}
-
-func (p *flushWriter) flushLocked() {
-	_ = p.flush() // the next Write returns the error
-	p.last, p.later = time.Now(), nil
-}
-
-// stop returns when no flush is running; the server flushes remaining data.
-func (p *flushWriter) stop() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.later != nil {
-		p.later.Stop()
-		p.later = nil
-	}
+func (w *flushWriter) flush() {
+	_ = http.NewResponseController(w.to).Flush() // the next Write returns the error
 }

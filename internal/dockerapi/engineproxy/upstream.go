@@ -121,7 +121,7 @@ func (u *upstream) outgoing(r *http.Request) *http.Request {
 	to.Scheme, to.Host, to.User = "http", "engine", nil // dial uses the address
 	out := &http.Request{
 		Method: r.Method, URL: &to, Host: r.Host, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		Header: rawstream.EndToEnd(r.Header), Body: r.Body, ContentLength: r.ContentLength,
+		Header: rawstream.EndToEnd(r.Header), Body: rawstream.Batched(r.Body), ContentLength: r.ContentLength,
 	}
 	if r.ContentLength == 0 {
 		out.Body = http.NoBody
