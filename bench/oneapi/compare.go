@@ -30,7 +30,8 @@ const (
 	asked = 50
 )
 
-func (b *bench) compare(ctx context.Context, engine, manager *client.Client) error {
+// compare measures and prints all figures. The first of the ways is the engine's own socket.
+func (b *bench) compare(ctx context.Context, ways ...*client.Client) error {
 	figures := []*figure{
 		{name: "docker cp to the container", do: b.copyTo},
 		{name: "docker cp from the container", do: copyFrom},
@@ -39,14 +40,14 @@ func (b *bench) compare(ctx context.Context, engine, manager *client.Client) err
 		{name: fmt.Sprintf("first byte of docker logs, %d times", asked), do: firstBytes},
 		{name: fmt.Sprintf("%d docker exec at a time", b.parallel), do: b.manyExecs, last: true},
 	}
-	ways := []*client.Client{engine, manager}
+	figures = slices.DeleteFunc(figures, func(f *figure) bool { return !strings.Contains(f.name, b.only) })
 	for run := range b.runs + 1 {
 		for _, f := range figures {
 			if f.last && run < b.runs {
 				continue
 			}
 			for i := range ways {
-				api := ways[(i+run)%2] // alternate the order
+				api := ways[(i+run)%len(ways)] // alternate the order
 				began := time.Now()
 				size, err := f.do(ctx, api)
 				if err != nil {
@@ -62,19 +63,27 @@ func (b *bench) compare(ctx context.Context, engine, manager *client.Client) err
 			}
 		}
 	}
-	fmt.Printf("medians of %d\n\n| | the engine's socket | through a manager | |\n|---|---|---|---|\n", b.runs)
+	fmt.Printf("medians of %d\n\n| | the engine's socket | through a bare TLS relay | through a manager |\n|---|---|---|---|\n", b.runs)
 	for _, f := range figures {
-		direct, through := median(f.took[engine]), median(f.took[manager])
-		switch {
-		case f.size > 0:
-			fmt.Printf("| %s | %.0f MB/s | %.0f MB/s | %.0f %% |\n", f.name, rate(f.size, direct), rate(f.size, through), 100*direct.Seconds()/through.Seconds())
-		case f.name[0] == 'f':
-			fmt.Printf("| %s | %.1f ms | %.1f ms | %+.1f ms |\n", f.name, milliseconds(direct/asked), milliseconds(through/asked), milliseconds((through-direct)/asked))
-		default:
-			fmt.Printf("| %s | %.1f s | %.1f s | %+.0f %% |\n", f.name, direct.Seconds(), through.Seconds(), 100*through.Seconds()/direct.Seconds()-100)
+		direct := median(f.took[ways[0]])
+		fmt.Printf("| %s | %s |", f.name, f.format(direct))
+		for _, api := range ways[1:] {
+			took := median(f.took[api])
+			fmt.Printf(" %s (%.0f %% of the speed) |", f.format(took), 100*direct.Seconds()/took.Seconds())
 		}
+		fmt.Println()
 	}
 	return nil
+}
+
+func (f *figure) format(took time.Duration) string {
+	switch {
+	case f.size > 0:
+		return fmt.Sprintf("%.0f MB/s", rate(f.size, took))
+	case f.name[0] == 'f':
+		return fmt.Sprintf("%.1f ms", milliseconds(took/asked))
+	}
+	return fmt.Sprintf("%.1f s", took.Seconds())
 }
 
 func median(all []time.Duration) time.Duration {

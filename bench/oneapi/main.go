@@ -4,12 +4,12 @@
 //	make build; sudo go run ./bench/oneapi
 //
 // It starts a lab of two machines, each with a Docker Engine and a `skep daemon`: a manager, and a
-// worker with the container. Both ways are measured alternately in one run. The lab is removed at
-// the end.
+// worker with the container. A third way is a relay that only encrypts and decrypts (relay.go). All
+// are measured alternately in one run. The lab is removed at the end.
 //
 // The goals are 75 % of the throughput of the engine's socket, and 5 ms until the first byte of
-// logs. Two processors miss the first: the client, the engine and two daemons that encrypt and
-// decrypt share them.
+// logs. On two processors even the relay misses the first, because it shares them with the client
+// and the engine.
 package main
 
 import (
@@ -46,6 +46,7 @@ func main() {
 	flag.IntVar(&b.size, "size", 128, "MiB per transfer")
 	flag.IntVar(&b.parallel, "parallel", 500, "number of concurrent execs")
 	flag.StringVar(&b.exe, "skep", "bin/skep", "the skep executable to measure (make build)")
+	flag.StringVar(&b.only, "only", "", "measure only the figures with this text in their name")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -57,7 +58,7 @@ func main() {
 
 type bench struct {
 	runs, size, parallel int
-	exe                  string
+	exe, only            string
 
 	dir     string
 	lab     *lab.Lab
@@ -102,7 +103,18 @@ func (b *bench) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer engine.Close()
-	return b.compare(ctx, engine, manager)
+	socket := filepath.Join(b.dir, "relay.sock")
+	r, err := startRelay(socket, b.lab.Machines()[1].Socket)
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	relayed, err := client.New(client.WithHost("unix://" + socket))
+	if err != nil {
+		return err
+	}
+	defer relayed.Close()
+	return b.compare(ctx, engine, relayed, manager)
 }
 
 func (b *bench) saveImage(ctx context.Context) (tar string, err error) {

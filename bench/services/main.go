@@ -28,6 +28,7 @@ func main() {
 	flag.IntVar(&b.runs, "runs", 5, "number of measurements of each system")
 	flag.StringVar(&b.exe, "skep", "bin/skep", "the skep executable to measure (make build)")
 	flag.StringVar(&b.only, "only", "", "measure only skep or docker")
+	flag.BoolVar(&b.short, "short", false, "measure only the creation of 100 replicas")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -40,6 +41,7 @@ func main() {
 type bench struct {
 	runs      int
 	exe, only string
+	short     bool
 
 	dir  string
 	lab  *lab.Lab

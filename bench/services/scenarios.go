@@ -31,6 +31,9 @@ func (b *bench) measure(ctx context.Context, variant string) (err error) {
 	if err != nil {
 		return err
 	}
+	if b.short {
+		return a.create(ctx, create100, 100)
+	}
 	for _, step := range []func(context.Context) error{
 		func(ctx context.Context) error { return a.create(ctx, create30, 30) },
 		func(ctx context.Context) error { return a.create(ctx, create100, 100) },
@@ -213,6 +216,9 @@ func (a *testSwarm) loseLeader(ctx context.Context) error {
 // engine, which is fastest.
 func (b *bench) measureEngines(ctx context.Context) error {
 	for what, number := range map[string]int{create30: 30, create100: 100} {
+		if b.short && what != create100 {
+			continue
+		}
 		took, err := b.plain(ctx, number)
 		if err != nil {
 			return err
