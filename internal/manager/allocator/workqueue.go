@@ -153,8 +153,6 @@ func (b *allocations) releaseNode(node string) {
 }
 
 const (
-	// batchSize is the size in bytes from which on a transaction takes no more changes.
-	batchSize = store.MaxTransaction / 2
 	// maxObject is the size of an object in bytes that leaves no space for the allocated resources.
 	maxObject = store.MaxTransaction - 64<<10
 
@@ -164,7 +162,7 @@ const (
 // work allocates resources for everything in todo.
 func (a *Allocator) work(ctx context.Context, todo *workQueue) error {
 	for todo.dropComplete(a.store.View()); !todo.empty(); {
-		err := a.store.Update(ctx, func(tx *store.Tx) error {
+		err := a.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			return a.allocateBatch(tx, todo)
@@ -201,7 +199,7 @@ func (a *Allocator) allocateBatch(tx *store.Tx, todo *workQueue) error {
 	b, now := a.allocationsFor(tx), a.now()
 	b.invalidateOnDiscard(tx)
 	t := &batch{Allocator: a, tx: tx}
-	for ; len(todo.ended) > 0 && t.size < batchSize; todo.ended = todo.ended[1:] {
+	for ; len(todo.ended) > 0 && t.size < store.BatchSize; todo.ended = todo.ended[1:] {
 		if gone := tx.Tasks.Get(todo.ended[0]); gone != nil {
 			t.size += gone.SizeVT()
 			if err := tx.Delete(gone); err != nil {
@@ -262,7 +260,7 @@ func allocateEach[T object](t *batch, open, blocked map[string]bool, get func(id
 		}
 	}
 	for _, o := range eldest(slices.Values(objects)) {
-		if t.size += o.SizeVT(); t.size > batchSize && t.size > o.SizeVT() {
+		if t.size += o.SizeVT(); t.size > store.BatchSize && t.size > o.SizeVT() {
 			return nil
 		}
 		delete(open, o.GetId())

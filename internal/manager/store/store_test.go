@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/manager/store"
@@ -159,4 +162,35 @@ func TestWatch_returnsEveryCommitAfterItsView(t *testing.T) {
 	if _, err := all.Next(ended); !errors.Is(err, context.Canceled) {
 		t.Errorf("Next = %v", err)
 	}
+}
+
+func TestUpdate_passesWaitingBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const batchTime = 5 * time.Millisecond
+		s, began := storetest.New(t), time.Now()
+		var starts []time.Duration // of the transactions, which run one at a time
+		var batches sync.WaitGroup
+		for range 3 {
+			batches.Go(func() {
+				err := s.UpdateBatch(t.Context(), func(*store.Tx) error {
+					starts = append(starts, time.Since(began))
+					<-time.After(batchTime)
+					return nil
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		<-time.After(batchTime + time.Millisecond)
+		update(t, s, func(tx *store.Tx) error {
+			starts = append(starts, time.Since(began))
+			return tx.Create(service("a", "web"))
+		})
+		batches.Wait()
+		// After each batch, the next one waits twice as long as that took.
+		if want := []time.Duration{0, batchTime + time.Millisecond, 3 * batchTime, 6 * batchTime}; !slices.Equal(starts, want) {
+			t.Errorf("the transactions started after %v, want %v", starts, want)
+		}
+	})
 }
