@@ -14,7 +14,7 @@ export SKEP_BIN ?= $(CURDIR)/bin/skep
 GOTESTSUM = $(GO) tool gotestsum --format pkgname --format-hide-empty-pkg --jsonfile-timing-events bin/$@.json
 GOTEST = $(GOTESTSUM) -- -vet=off
 
-.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-integration test-oldest test-clients test-tools test-packages test-long durations bench bench-check fuzz clean
+.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-integration test-oldest test-clients test-tools test-packages test-long coverage durations bench bench-check fuzz clean
 
 # Go gives its output a new time each time, also if it is the same. bin/skep keeps its own: the
 # results of tests that use it are cached with it.
@@ -58,7 +58,6 @@ check:
 	  if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
-	GOOS=darwin $(GO) build ./internal/cli # skep ui runs there; without the main package, nothing is linked
 	$(GO) test ./internal/arch
 	$(GO) mod tidy -diff
 	@$(GO) run ./cmd/skep-docs | diff docs/commands.md - || { echo "docs/commands.md is out of date: run make docs"; exit 1; }
@@ -79,16 +78,18 @@ test: test-unit test-integration
 
 # With -race, Go 1.26 crashes now and then when two timers of a test in virtual time are due at once.
 test-unit: export GOTOOLCHAIN = $(shell GOTOOLCHAIN=go1.27.4 $(GO) version >/dev/null 2>&1 && echo go1.27.4 || echo local)
+# The race detector would wait a second at the end of each package.
+test-unit: export GORACE = atexit_sleep_ms=0
 # Two packages at a time would leave the processors idle for a third of the time.
 test-unit: setup-tests build
 	$(WITH_ENGINE) $(GOTEST) -race -p 3 -timeout 10m $$($(GO) list $(UNIT) | grep -v /internal/arch$$) # that one is a check
 
-# These tests wait for engines and elections more than they compute, so several run at a time. The
-# longest packages start first, lest one of them runs alone at the end.
+# The longest packages start first, and with them those that mostly wait for timeouts: at the end they
+# would leave the processors idle. TestSmoke is part of TestServices.
+INTEGRATION = ./test/virtualengine ./test/swarm ./test/ha ./test/stores ./test/docs ./test/upgrade ./test/network \
+	  $$($(GO) list ./test/... | grep -vE '/test/(ui|takeover)$$')
 test-integration: setup-tests build
-	$(WITH_ENGINE) $(GOTEST) -count=1 -p 3 -parallel 2 -timeout 30m -skip '^TestSmoke$$' \
-	  ./test/virtualengine ./test/swarm ./test/upgrade ./test/network ./test/ha ./test/stores \
-	  $$($(GO) list ./test/... | grep -vE '/test/(ui|takeover)$$') # TestSmoke is part of TestServices
+	$(WITH_ENGINE) $(GOTEST) -count=1 -p 4 -parallel 2 -timeout 30m -skip '^TestSmoke$$' $(INTEGRATION)
 
 # Other people's clients against skep. Compose is built first, which takes minutes once. SHORT= runs
 # them against a plain engine, too, to compare.
@@ -101,6 +102,7 @@ test-clients: setup-tests build
 
 # skep ui in Chromium, and skep takeover.
 test-tools: setup-tests build
+	GOOS=darwin $(GO) build ./internal/cli # skep ui runs there; without the main package, nothing is linked
 	$(WITH_ENGINE) $(GOTEST) -count=1 -p 2 -parallel 2 -timeout 20m ./test/takeover ./test/ui
 
 # The packages of the last commit on a machine with systemd, from installation to removal.
@@ -119,6 +121,10 @@ test-oldest: setup-tests build
 # have no time for. Takes hours.
 test-long: setup-tests build
 	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/network ./test/stores ./test/swarm ./test/virtualengine
+
+# The share of internal/ that the tests of make test execute.
+coverage: setup-tests
+	$(WITH_ENGINE) scripts/coverage.sh $(INTEGRATION) $(UNIT)
 
 # How long each package and each test of the last run took, slowest first.
 durations:
