@@ -2,7 +2,9 @@ package raft
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
@@ -128,6 +130,10 @@ func (l *leaderConn) drop() {
 	}
 }
 
+// removalGrace is how long the connection stays open after this member was removed. If the request for
+// that came through this member, the leader's response may still be on its way.
+const removalGrace = 500 * time.Millisecond
+
 // run closes the connection as soon as the leader changes, so that calls to the old one fail at
 // once.
 func (l *leaderConn) run(ctx context.Context, n *Node) {
@@ -143,11 +149,21 @@ func (l *leaderConn) run(ctx context.Context, n *Node) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.drop()
-			l.closed = true
+			l.close(errors.Is(context.Cause(ctx), ErrRemoved))
 			return
 		}
 	}
+}
+
+func (l *leaderConn) close(removed bool) {
+	l.mu.Lock()
+	l.closed = true
+	wait := removed && l.conn != nil
+	l.mu.Unlock()
+	if wait {
+		time.Sleep(removalGrace)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.drop()
 }

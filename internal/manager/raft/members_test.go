@@ -1,12 +1,17 @@
 package raft
 
 import (
+	"context"
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -72,6 +77,28 @@ func TestRemove_reachesTheMemberThroughItsOwnLog(t *testing.T) {
 	last := s.members[0].node
 	if err := last.Remove(testContext(t), last.Status().RaftID); !errors.Is(err, ErrLastMember) {
 		t.Fatalf("removing the last member: %v", err)
+	}
+}
+
+// A manager that demotes itself may apply its removal before the leader's response has arrived.
+func TestRemove_leavesTimeForResponsesOfTheLeader(t *testing.T) {
+	for cause, want := range map[error]time.Duration{ErrRemoved: removalGrace, context.Canceled: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			conn, err := grpc.NewClient("passthrough:///leader", grpc.WithTransportCredentials(insecure.NewCredentials()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			n := &Node{leader: leaderConn{id: 1, conn: conn}}
+			n.status.Store(&coreStatus{leader: 1})
+			ctx, stop := context.WithCancelCause(t.Context())
+			stop(cause)
+			began := time.Now()
+			go n.leader.run(ctx, n) // ends with the connection
+			conn.WaitForStateChange(t.Context(), connectivity.Idle)
+			if took := time.Since(began); took != want {
+				t.Errorf("after %q, the connection to the leader was closed after %s, want %s", cause, took, want)
+			}
+		})
 	}
 }
 

@@ -154,11 +154,11 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	var writing, applying, telling sync.WaitGroup
+	var writing, applying, telling, forwarding sync.WaitGroup
 	writing.Go(func() { n.runDisk(ctx, stop) })
 	applying.Go(func() { n.runApplier(stop) })
 	telling.Go(n.leadership.run)
-	telling.Go(func() { n.leader.run(ctx, n) })
+	forwarding.Go(func() { n.leader.run(ctx, n) })
 
 	if err := recoverContradiction(func() { n.runCore(ctx, stop) }); err != nil {
 		stop(err)
@@ -178,6 +178,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.transport.Close()
 	telling.Wait()
 	n.publish(true)
+	forwarding.Wait()
 
 	cause := context.Cause(ctx)
 	if errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded) {
