@@ -144,7 +144,7 @@ var allowed = map[string][]string{
 	module + "/test/programs":  {"lab"},
 	module + "/test/...":       {"simengine"},
 	module + "/bench/network":  {api, "lab", "manager/networkdb", "manager/store", "network", "network/...", "rpc"},
-	module + "/bench/oneapi":   {"lab"},
+	module + "/bench/oneapi":   {"lab", "rawstream"},
 	module + "/bench/services": {"lab"},
 	module + "/bench/...":      {"simengine"},
 }

@@ -107,6 +107,7 @@ func newDemoUser(t *testing.T, root bool) *demoUser {
 	}
 	s := &demoUser{t: t, tree: tree, name: "d" + strconv.Itoa(os.Getpid()), root: root}
 	s.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + tree, "XDG_RUNTIME_DIR=" + tree, "SKEP_DEMO_NAME=" + s.name}
+	s.env = append(s.env, "GOCOVERDIR="+tree) // without one, the skep of make coverage prints a warning
 	if !root && os.Geteuid() == 0 {
 		err := filepath.WalkDir(tree, func(path string, _ os.DirEntry, err error) error {
 			if err == nil {
