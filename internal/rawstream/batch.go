@@ -29,6 +29,7 @@ func (b batchedBody) WriteTo(to io.Writer) (int64, error) { return copyBatched(t
 // an error is written.
 func copyBatched(to io.Writer, from io.Reader) (total int64, err error) {
 	out := &batchWriter{to: to}
+	defer out.discard() // after a panic of Read, a late write would end the process
 	for buf := make([]byte, firstReadSize); ; {
 		n, readErr := from.Read(buf)
 		total += int64(n)
@@ -80,6 +81,13 @@ func (b *batchWriter) write(p []byte, final bool) error {
 		})
 	}
 	return b.err
+}
+
+// discard drops what is held.
+func (b *batchWriter) discard() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.held = nil
 }
 
 func (b *batchWriter) sendHeld() {

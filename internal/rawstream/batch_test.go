@@ -118,3 +118,22 @@ func TestBatched_stopsAtAWriteError(t *testing.T) {
 		t.Errorf("got %d writes and the error %v, want 1 and %v", writes, err, out.err)
 	}
 }
+
+type panicReader struct{}
+
+func (panicReader) Read([]byte) (int, error) { panic(http.ErrAbortHandler) }
+
+func TestBatched_writesNothingAfterAPanic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out recorder
+		defer func() {
+			fault := recover()
+			<-time.After(time.Second)
+			if got := out.written(); fault == nil || !slices.Equal(got, []string{"a"}) {
+				t.Errorf("got the panic %v and the writes %q, want only the first one", fault, got)
+			}
+		}()
+		body := io.MultiReader(strings.NewReader("a"), strings.NewReader("b"), panicReader{})
+		_, _ = io.Copy(&out, rawstream.Batched(io.NopCloser(body)))
+	})
+}

@@ -63,6 +63,9 @@ func Splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.C
 	<-done
 }
 
+// copyBuffer is the size of the copy buffer in bytes.
+const copyBuffer = 64 << 10
+
 // copyBuffered copies buffered data and then the rest of the connection. A buffered reader alone would copy
 // in chunks of its own size.
 func copyBuffered(to io.Writer, buffered io.Reader, from net.Conn) error {
@@ -72,11 +75,11 @@ func copyBuffered(to io.Writer, buffered io.Reader, from net.Conn) error {
 		}
 		buffered = from
 	}
-	copyRest := copyBatched
-	if isSocket(to) && isSocket(buffered) {
-		copyRest = io.Copy // with splice(2)
+	if !isSocket(to) || !isSocket(buffered) {
+		// Without splice(2), ReadFrom and WriteTo of a socket would copy in smaller pieces.
+		to, buffered = struct{ io.Writer }{to}, struct{ io.Reader }{buffered}
 	}
-	_, err := copyRest(to, buffered)
+	_, err := io.CopyBuffer(to, buffered, make([]byte, copyBuffer))
 	return err
 }
 
