@@ -45,6 +45,13 @@ func (e *Engine) moveLocked(to State, err error) {
 	}
 }
 
+// AwaitObserver blocks until the observer has been notified of the current state. Other methods show a
+// new state a moment earlier. The observer must not call it.
+func (e *Engine) AwaitObserver() {
+	e.transitions.Lock()
+	defer e.transitions.Unlock()
+}
+
 func (e *Engine) becomeHealthy() { e.move(Healthy, nil) }
 
 func (e *Engine) becomePending(err error) {

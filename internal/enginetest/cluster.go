@@ -2,6 +2,7 @@ package enginetest
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -52,13 +53,23 @@ func Cluster(t testing.TB, cfg cluster.Config, engines ...*Engine) *cluster.Clus
 // WaitHealthy waits until n engines of the cluster are healthy.
 func WaitHealthy(t testing.TB, c *cluster.Cluster, n int) {
 	t.Helper()
-	Eventually(t, "all engines are healthy", func() bool { return countStatus(c, "Healthy") == n })
+	waitStatus(t, c, "Healthy", n)
 }
 
 // WaitUnhealthy waits until n engines of the cluster are unhealthy.
 func WaitUnhealthy(t testing.TB, c *cluster.Cluster, n int) {
 	t.Helper()
-	Eventually(t, "engines are unhealthy", func() bool { return countStatus(c, "Unhealthy") == n })
+	waitStatus(t, c, "Unhealthy", n)
+}
+
+// waitStatus also waits until the cluster has published the changes as events, and uses them for
+// placement.
+func waitStatus(t testing.TB, c *cluster.Cluster, status string, n int) {
+	t.Helper()
+	Eventually(t, fmt.Sprintf("%d engines are %s", n, status), func() bool { return countStatus(c, status) == n })
+	for _, e := range c.Engines() {
+		e.AwaitObserver()
+	}
 }
 
 func countStatus(c *cluster.Cluster, status string) (n int) {
