@@ -6,7 +6,9 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/skep/skep/internal/cluster"
@@ -150,30 +152,35 @@ func TestCost_createSendsRequestsToOneEngineOnly(t *testing.T) {
 // The inventory of an engine is read when it reconnects, but its containers are not looked
 // up on the other engines one by one.
 func TestCost_reconnectReadsOneInventoryOnly(t *testing.T) {
-	engines := enginetest.StartMany(t, 3)
-	for _, e := range engines {
-		for i := range 50 {
-			e.AddContainer(enginetest.Container{Name: fmt.Sprint(e.Name(), "-", i), Image: "busybox", Running: true, Labels: clustertest.RescheduleLabels(fmt.Sprintf("%s%02x", e.Name()[1:], i))})
+	synctest.Test(t, func(t *testing.T) {
+		engines := enginetest.StartMany(t, 3)
+		for _, e := range engines {
+			for i := range 50 {
+				e.AddContainer(enginetest.Container{Name: fmt.Sprint(e.Name(), "-", i), Image: "busybox", Running: true, Labels: clustertest.RescheduleLabels(fmt.Sprintf("%s%02x", e.Name()[1:], i))})
+			}
 		}
-	}
-	cfg := clustertest.Rescheduling()
-	cfg.RefreshMin, cfg.RescheduleAfter = time.Hour, time.Hour
-	c := enginetest.Cluster(t, cfg, engines...)
-	clustertest.WaitRecorded(t, cfg, 150) // the data for rescheduling, which is read once
-	engines[0].Fail("GET", "/_ping", 500, "down")
-	enginetest.WaitUnhealthy(t, c, 1)
-	asked := func(e *enginetest.Engine) int { return -len(e.Requests("GET /_ping")) + len(e.Requests("")) }
-	before := []int{asked(engines[1]), asked(engines[2])}
-	engines[0].Handle("GET", "/_ping", nil)
-	enginetest.WaitHealthy(t, c, 3)
-	for i, e := range engines[1:] {
-		if n := asked(e) - before[i]; n > 2 {
-			t.Errorf("%s was asked %d things", e.Name(), n)
+		cfg := clustertest.Rescheduling()
+		cfg.RefreshMin, cfg.RescheduleAfter = time.Hour, time.Hour
+		c := enginetest.Cluster(t, cfg, engines...)
+		clustertest.WaitRecorded(t, cfg, 150) // the data for rescheduling, which is read once
+		<-time.After(time.Second)             // for the requests that follow the first inventories
+		for _, e := range engines[1:] {
+			e.ForgetRequests()
 		}
-	}
-	for _, e := range engines {
-		if n := len(e.Requests("DELETE ")); n != 0 || len(e.Containers()) != 50 {
-			t.Errorf("%d removals on %s", n, e.Name())
+		engines[0].Fail("GET", "/_ping", 500, "down")
+		enginetest.WaitUnhealthy(t, c, 1)
+		engines[0].Handle("GET", "/_ping", nil)
+		enginetest.WaitHealthy(t, c, 3)
+		<-time.After(time.Second)
+		for _, e := range engines[1:] {
+			if asked := slices.DeleteFunc(e.Requests(""), func(r string) bool { return strings.HasPrefix(r, "GET /_ping") }); len(asked) > 0 {
+				t.Errorf("%s got the requests %q, want only pings", e.Name(), asked)
+			}
 		}
-	}
+		for _, e := range engines {
+			if n := len(e.Requests("DELETE ")); n != 0 || len(e.Containers()) != 50 {
+				t.Errorf("%d removals on %s", n, e.Name())
+			}
+		}
+	})
 }
