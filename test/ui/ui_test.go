@@ -87,7 +87,11 @@ func TestUI_dockerSwarm(t *testing.T) {
 	}
 	terminalOn("n2")
 	b.wantText(t, "main", "this Docker API only reaches the containers of its own machine")
-	b.do(t, chromedp.NavigateBack())
+	// chromedp.NavigateBack would wait without a limit for an event that does not always come.
+	if _, err := evaluate[bool](b, "setTimeout(() => history.back()), true"); err != nil {
+		t.Fatal(err)
+	}
+	b.wantText(t, "main", "2 of 2")
 	terminalOn("n1")
 	useTerminal(t, b)
 	b.press(t, "Services")
