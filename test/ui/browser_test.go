@@ -28,6 +28,9 @@ import (
 // light and dark, for wide and for narrow screens.
 const screenshotsVar = "SKEP_TEST_SCREENSHOTS"
 
+// browserTimeout is how long a test may use its browser. chromedp has no time limits of its own.
+const browserTimeout = 3 * waitTimeout
+
 // browser is a window of Chromium, which a test uses without a mouse.
 type browser struct {
 	ctx  context.Context //nolint:containedctx // it is the handle of chromedp
@@ -68,7 +71,9 @@ func newBrowser(t *testing.T, link string) *browser {
 	if os.Geteuid() == 0 { // Chromium has no sandbox for root
 		options = append(options, chromedp.NoSandbox)
 	}
-	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
+	ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
+	t.Cleanup(cancel)
+	ctx, stop := chromedp.NewExecAllocator(ctx, options...)
 	t.Cleanup(stop)
 	ctx, closeWindow := chromedp.NewContext(ctx)
 	t.Cleanup(closeWindow)
@@ -118,11 +123,12 @@ func evaluate[T any](b *browser, script string) (T, error) {
 	return chromedp.Run(b.ctx, chromedp.Evaluate[T](script))
 }
 
-// eventually waits until a script returns true.
+// eventually waits until the page has loaded and a script returns true. Controls are visible before the
+// page's own scripts have run, but a link to a dialog would then open a page.
 func (b *browser) eventually(t *testing.T, what, script string) {
 	t.Helper()
 	labtest.Eventually(t, waitTimeout, func() error {
-		ok, err := evaluate[bool](b, "!!("+script+")")
+		ok, err := evaluate[bool](b, "document.readyState === 'complete' && !!("+script+")")
 		if err == nil && !ok {
 			err = errors.New("the page does not have " + what)
 		}
@@ -156,11 +162,19 @@ func (b *browser) focus(t *testing.T, name string) {
 	})()`, quote(name)))
 }
 
-// press presses Enter on a link or button.
+// press presses Enter on a link or button. After a link to another page it waits for that page, so that
+// the next step does not find a control of the same name on the old one.
 func (b *browser) press(t *testing.T, name string) {
 	t.Helper()
 	b.focus(t, name)
+	leaves, err := evaluate[bool](b, "window.leaving = document.activeElement.matches('a:not([data-dialog], [data-close])')")
+	if err != nil {
+		t.Fatal(err)
+	}
 	b.typeText(t, "\r")
+	if leaves {
+		b.eventually(t, "the target of the link "+name, "!window.leaving")
+	}
 }
 
 // fill replaces the text of a field.
