@@ -44,11 +44,13 @@ func NewRenewer(ttl time.Duration, sent time.Time, renew func(context.Context) e
 // checks the clock: when a suspended process continues, callers may run before the goroutine that
 // closes the channel.
 func (k *Renewer) Lost() <-chan struct{} {
-	if time.Since(k.sent) >= time.Duration(k.validFor.Load()) {
+	if k.expired() {
 		return k.closed
 	}
 	return k.lost
 }
+
+func (k *Renewer) expired() bool { return time.Since(k.sent) >= time.Duration(k.validFor.Load()) }
 
 // Stop ends the renewals, closes Lost, and waits for all goroutines. Release the lock after Stop,
 // not before: everything that depends on Lost being open must have stopped before another client
@@ -85,12 +87,10 @@ func (k *Renewer) run(ctx context.Context, sent time.Time) {
 			})
 		case err := <-results:
 			switch {
-			case errors.Is(err, ErrLost):
+			case errors.Is(err, ErrLost), k.expired(): // a late renewal must not bring a lost lock back
 				return
 			case err != nil:
 				next.Reset(k.ttl / 20)
-			case time.Since(sent) >= k.ttl:
-				return
 			default:
 				k.validFor.Store(int64(sent.Sub(k.sent) + k.ttl))
 				end.Reset(time.Until(sent.Add(k.ttl)))

@@ -91,14 +91,16 @@ func TestRenewer_survivesTemporaryFailures(t *testing.T) {
 
 func TestRenewer_startsLostIfTheResponseCameTooLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := kvstore.NewRenewer(ttl, time.Now().Add(-2*ttl), func(context.Context) error { return nil })
-		synctest.Wait()
-		select {
-		case <-k.Lost():
-		default:
-			t.Error("the lock isn't lost although it had expired before the start")
+		for range 2000 { // a renewal is due too, and seldom finishes before the expiry is handled
+			k := kvstore.NewRenewer(ttl, time.Now().Add(-2*ttl), func(context.Context) error { return nil })
+			synctest.Wait()
+			select {
+			case <-k.Lost():
+			default:
+				t.Error("the lock isn't lost although it had expired before the start")
+			}
+			k.Stop()
 		}
-		k.Stop()
 	})
 }
 
