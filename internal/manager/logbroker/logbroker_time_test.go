@@ -99,8 +99,10 @@ func TestListenSubscriptions_waitsForANewLeader(t *testing.T) {
 		early := listen(t, b, "n0")
 		time.Sleep(time.Second)
 		stop := run(t, b)
-		read(t, b, web, nil)
+		reader := read(t, b, web, nil)
 		<-early.sent
+		reader.hangUp()
+		<-early.sent // the end of the subscription
 		stop()
 		if err := <-early.ended; status.Code(err) != codes.Aborted {
 			t.Errorf("after the loss of leadership the call ended with %v, want Aborted", err)
