@@ -3,6 +3,7 @@ package agent_test
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,7 +20,7 @@ import (
 type unresponsiveManager struct {
 	swarmv1.UnimplementedDispatcherServer
 	began chan time.Time
-	beats int
+	beats atomic.Int32
 	last  time.Time
 }
 
@@ -33,7 +34,7 @@ func (m *unresponsiveManager) Session(_ *swarmv1.SessionRequest, stream grpc.Ser
 }
 
 func (m *unresponsiveManager) Heartbeat(ctx context.Context, _ *swarmv1.HeartbeatRequest) (*swarmv1.HeartbeatResponse, error) {
-	if m.beats++; m.beats > 3 {
+	if m.beats.Add(1) > 3 {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
