@@ -188,7 +188,9 @@ func (n *node) engine(args ...string) result { return n.dockerAt("unix://"+n.soc
 func (n *node) dockerAt(host string, args ...string) result {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
-	return run(n.name+"$ docker "+strings.Join(args, " "), n.dockerCommand(ctx, host, args...))
+	began := time.Now()
+	out, complaint, err := labtest.RunDocker(func() *exec.Cmd { return n.dockerCommand(ctx, host, args...) })
+	return newResult(n.name+"$ docker "+strings.Join(args, " "), time.Since(began), out, complaint, err)
 }
 
 func (n *node) dockerCommand(ctx context.Context, host string, args ...string) *exec.Cmd {
@@ -241,7 +243,11 @@ func run(line string, cmd *exec.Cmd) result {
 	cmd.Stdout, cmd.Stderr = &out, &complaint
 	began := time.Now()
 	err := cmd.Run()
-	r := result{line: line, took: time.Since(began), out: strings.TrimSpace(out.String()), err: strings.TrimSpace(complaint.String())}
+	return newResult(line, time.Since(began), out.String(), complaint.String(), err)
+}
+
+func newResult(line string, took time.Duration, stdout, stderr string, err error) result {
+	r := result{line: line, took: took, out: strings.TrimSpace(stdout), err: strings.TrimSpace(stderr)}
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit):

@@ -4,7 +4,6 @@ package swarm_test
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -40,14 +39,15 @@ func (n *node) engine(args ...string) result {
 func (n *node) dockerWith(cli labtest.CLI, stdin string, args ...string) result {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
-	cmd := n.command(ctx, cli, args...)
-	var out, complaint bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &complaint
 	began := time.Now()
-	err := cmd.Run()
+	out, complaint, err := labtest.RunDocker(func() *exec.Cmd {
+		cmd := n.command(ctx, cli, args...)
+		cmd.Stdin = strings.NewReader(stdin)
+		return cmd
+	})
 	r := result{
 		line: fmt.Sprintf("%s$ docker %s", n.name, strings.Join(args, " ")), took: time.Since(began),
-		out: strings.TrimSpace(out.String()), err: strings.TrimSpace(complaint.String()),
+		out: strings.TrimSpace(out), err: strings.TrimSpace(complaint),
 	}
 	var exit *exec.ExitError
 	switch {

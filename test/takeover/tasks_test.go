@@ -94,13 +94,13 @@ func (l *tasksLab) docker(t *testing.T, host string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	var out, complaint bytes.Buffer
-	cmd := exec.CommandContext(ctx, l.cli, append([]string{"-H", host}, args...)...)
-	cmd.Stdout, cmd.Stderr = &out, &complaint
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("docker %s: %v\n%s", strings.Join(args, " "), err, complaint.String())
+	out, complaint, err := labtest.RunDocker(func() *exec.Cmd {
+		return exec.CommandContext(ctx, l.cli, append([]string{"-H", host}, args...)...)
+	})
+	if err != nil {
+		t.Fatalf("docker %s: %v\n%s", strings.Join(args, " "), err, complaint)
 	}
-	return strings.TrimSpace(out.String())
+	return strings.TrimSpace(out)
 }
 
 // deploy deploys the stack, and returns the IDs of its services, networks and running tasks when all run.

@@ -55,11 +55,27 @@ const outputTimeout = 2 * time.Minute
 func (c CLI) Output(host, home string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), outputTimeout)
 	defer cancel()
-	cmd := c.Command(ctx, host, home, args...)
-	var out, complaint bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaint
-	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("docker -H %s %s: %w: %s%s", host, strings.Join(args, " "), err, &out, &complaint)
+	out, complaint, err := RunDocker(func() *exec.Cmd { return c.Command(ctx, host, home, args...) })
+	if err != nil {
+		return "", fmt.Errorf("docker -H %s %s: %w: %s%s", host, strings.Join(args, " "), err, out, complaint)
 	}
-	return strings.TrimSpace(out.String()), nil
+	return strings.TrimSpace(out), nil
+}
+
+// maxAttempts is how often RunDocker runs a command.
+const maxAttempts = 3
+
+// RunDocker runs the docker command that newCommand returns, and repeats it after "update out of
+// sequence", as scripts do. The client reads an object and then updates it, and the swarm may have changed
+// it in between: a node may have renewed its certificate, for example.
+func RunDocker(newCommand func() *exec.Cmd) (stdout, stderr string, err error) {
+	for attempt := 1; ; attempt++ {
+		var out, complaint bytes.Buffer
+		cmd := newCommand()
+		cmd.Stdout, cmd.Stderr = &out, &complaint
+		err := cmd.Run()
+		if err == nil || attempt == maxAttempts || !strings.Contains(complaint.String(), "update out of sequence") {
+			return out.String(), complaint.String(), err
+		}
+	}
 }
