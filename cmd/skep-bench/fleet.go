@@ -115,6 +115,25 @@ func (f *fleet) cutPower(number int) (ids []string, tasks int) {
 	return ids, tasks
 }
 
+// resetConnections breaks the connections of all running nodes, and returns the number of these.
+func (f *fleet) resetConnections() (nodes int) {
+	for _, w := range f.nodes {
+		if !w.cable.cut.Load() {
+			w.cable.close()
+			nodes++
+		}
+	}
+	return nodes
+}
+
+// dials returns how often nodes have tried to connect.
+func (f *fleet) dials() (all int) {
+	for _, w := range f.nodes {
+		all += int(w.cable.dials.Load())
+	}
+	return all
+}
+
 // tasks returns the number of running tasks on running nodes.
 func (f *fleet) tasks() int {
 	running := 0

@@ -22,8 +22,8 @@ type axis struct {
 
 func axes() []axis {
 	return []axis{
-		{"nodes", func(r result) int { return r.Nodes }, []string{joined, atRest, "memory of a manager " + withNodes}},
-		{"tasks", func(r result) int { return r.Tasks }, []string{created, createdBy, "memory of a manager " + withTasks}},
+		{"nodes", func(r result) int { return r.Nodes }, []string{joined, joinedBy, atRest, "memory of a manager " + withNodes}},
+		{"tasks", func(r result) int { return r.Tasks }, []string{created, createdBy, atRest, "memory of a manager " + withTasks}},
 	}
 }
 

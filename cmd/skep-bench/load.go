@@ -204,6 +204,10 @@ func (l *load) join(ctx context.Context) error {
 	if l.wire, err = deviceTo(to.RemoteAddrs[0]); err != nil {
 		return err
 	}
+	before, err := l.processor()
+	if err != nil {
+		return err
+	}
 	began := time.Now()
 	if err := l.fleet.join(ctx, l.nodes, l.joiners, l.timing, l.engineAPI, to); err != nil {
 		return err
@@ -213,6 +217,11 @@ func (l *load) join(ctx context.Context) error {
 	}
 	took := time.Since(began)
 	l.record(joined, float64(l.nodes)/took.Seconds(), "", true)
+	after, err := l.processor()
+	if err != nil {
+		return err
+	}
+	l.recordTime(joinedBy, after-before)
 	return l.recordMemory(withNodes)
 }
 

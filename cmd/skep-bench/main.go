@@ -20,6 +20,7 @@
 //	rotate  docker swarm ca --rotate, until all nodes have new certificates
 //	remove  half of the services are removed
 //	lose    every twentieth node fails, until its tasks run elsewhere
+//	reset   all connections of nodes break at once, until a new global service runs everywhere
 //	kill    the leader of three managers is killed, until another one accepts a config
 //	list    docker ps -a at a skep manager that is not the leader
 //

@@ -8,10 +8,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 )
@@ -26,7 +24,7 @@ type step struct {
 func steps() []step {
 	return []step{
 		{"list", (*load).list}, {"create", (*load).create}, {"rest", (*load).measureIdle}, {"scale", (*load).scale}, {"update", (*load).update},
-		{"rotate", (*load).rotate}, {"remove", (*load).remove}, {"lose", (*load).lose}, {"kill", (*load).kill},
+		{"rotate", (*load).rotate}, {"remove", (*load).remove}, {"lose", (*load).lose}, {"reset", (*load).reset}, {"kill", (*load).kill},
 	}
 }
 
@@ -133,6 +131,7 @@ func (l *load) create(ctx context.Context) error {
 // Names of figures that growth also uses.
 const (
 	joined    = "nodes that join in a second, until all are ready"
+	joinedBy  = "processor time of managers until all are ready"
 	withNodes = "with all nodes"
 	atRest    = "processor time of managers at rest"
 	created   = "all services created → all tasks run"
@@ -314,89 +313,6 @@ func (l *load) remove(ctx context.Context) error {
 	}
 	l.recordTime("processor time of managers until they are removed", after-before)
 	return nil
-}
-
-// lose stops every twentieth node.
-func (l *load) lose(ctx context.Context) error {
-	number := max(1, l.nodes/20)
-	if number == l.nodes {
-		return errors.New("there must be nodes left: have two at least")
-	}
-	l.fleet.starts.reset()
-	for _, name := range l.names {
-		l.fleet.starts.markRequested(name)
-	}
-	began := time.Now()
-	ids, tasks := l.fleet.cutPower(number)
-	if err := l.awaitStarts(ctx, tasks); err != nil {
-		return err
-	}
-	l.recordTime(fmt.Sprintf("%d nodes lost → their tasks run elsewhere", number), time.Since(began))
-	var noticed time.Duration
-	for _, id := range ids {
-		if err := until(ctx, 50*time.Millisecond, func(ctx context.Context) error {
-			is, err := l.api().NodeInspect(ctx, id, client.NodeInspectOptions{})
-			if err == nil && is.Node.Status.State != swarm.NodeStateDown {
-				err = fmt.Errorf("node %s is %s", id, is.Node.Status.State)
-			}
-			noticed = max(noticed, is.Node.UpdatedAt.Sub(began))
-			return err
-		}); err != nil {
-			return err
-		}
-	}
-	l.recordTime(fmt.Sprintf("%d nodes lost → the last one is down", number), noticed)
-	return nil
-}
-
-// kill kills the leader and waits until another manager accepts a write.
-func (l *load) kill(ctx context.Context) error {
-	if len(l.managers) < 3 {
-		return errors.New("a swarm lives on without its leader only if it has three managers: name them all with -H")
-	}
-	leader, err := l.leader(ctx)
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	if err := syscall.Kill(leader.pid, syscall.SIGKILL); err != nil {
-		return fmt.Errorf("kill the leader: %w", err)
-	}
-	leader.dead = true
-	name := fmt.Sprint(label, "-", began.UnixNano())
-	err = until(ctx, 10*time.Millisecond, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		_, err := l.api().ConfigCreate(ctx, client.ConfigCreateOptions{Spec: config(name)})
-		if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
-			return nil // an earlier attempt succeeded, but its response was lost
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	l.recordTime("the leader killed → a write is accepted", time.Since(began))
-	_, err = l.api().ConfigRemove(ctx, name, client.ConfigRemoveOptions{})
-	return err
-}
-
-func (l *load) leader(ctx context.Context) (*manager, error) {
-	list, err := l.api().NodeList(ctx, client.NodeListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range list.Items {
-		if n.ManagerStatus == nil || !n.ManagerStatus.Leader {
-			continue
-		}
-		for _, m := range l.managers {
-			if m.id == n.ID {
-				return m, nil
-			}
-		}
-	}
-	return nil, errors.New("the leader is not among the managers in -H")
 }
 
 func config(name string) swarm.ConfigSpec {
