@@ -15,20 +15,15 @@ import (
 	"github.com/skep/skep/internal/tlsbatch"
 )
 
-const (
-	// maxHandshakes is how many handshakes may run at once; further connections are closed.
-	// Established connections are not affected by a flood of new ones.
-	maxHandshakes = 4096
-	// maxCalls is how many concurrent calls one connection may have, unless it is a manager's.
-	maxCalls = 256
-)
+// maxCalls is how many concurrent calls one connection may have, unless it is a manager's.
+const maxCalls = 256
 
 // serverCredentials sets up accepted connections: with TLS, or without on a Pipe, which stays within
 // the process.
 type serverCredentials struct {
 	config     *tls.Config
 	server     ServerConfig
-	handshakes atomic.Int32
+	handshakes *handshakeQueue
 }
 
 func newServerCredentials(cfg ServerConfig) *serverCredentials {
@@ -36,7 +31,7 @@ func newServerCredentials(cfg ServerConfig) *serverCredentials {
 	for protocol := range cfg.Others {
 		config.NextProtos = append(config.NextProtos, protocol)
 	}
-	return &serverCredentials{config: config, server: cfg}
+	return &serverCredentials{config: config, server: cfg, handshakes: newHandshakeQueue()}
 }
 
 // ServerHandshake does not require an ALPN protocol as gRPC's own credentials do: engines before
@@ -45,13 +40,8 @@ func (h *serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials
 	if _, inside := raw.(*pipeConn); inside {
 		return raw, &connection{level: credentials.NoSecurity}, nil
 	}
-	defer h.handshakes.Add(-1)
-	if h.handshakes.Add(1) > maxHandshakes {
-		_ = raw.Close()
-		return nil, nil, errors.New("too many concurrent handshakes")
-	}
 	conn := tlsbatch.New(tls.Server, raw, h.config)
-	if err := conn.Handshake(); err != nil {
+	if err := h.handshakes.run(conn.Handshake); err != nil {
 		_ = raw.Close()
 		return nil, nil, err
 	}

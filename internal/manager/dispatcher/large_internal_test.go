@@ -41,3 +41,22 @@ func TestSessionTracker_inALargeSwarmWaitsOnlyIfTheNodesAreProbablyAlive(t *test
 		}
 	}
 }
+
+func TestSessionTracker_waitsForTheLastNodesOfALargeSwarmToReconnect(t *testing.T) {
+	const nodes, perSecond = 10_000, 350
+	r, began := newSessionTracker(), time.Now()
+	for i := range nodes {
+		r.expect(fmt.Sprint(i), began, began.Add(time.Duration(i)*time.Millisecond+missedHeartbeats*maxPeriod), maxPeriod)
+	}
+	down := 0
+	for second := range nodes/perSecond + 2 {
+		now := began.Add(time.Duration(second) * time.Second)
+		for i := range min(second*perSecond, nodes) {
+			_, _ = r.heartbeat(fmt.Sprint(i*7919%nodes), "", now, maxPeriod) // not in the order of their deadlines
+		}
+		r.expire(now, func(string) { down++ })
+	}
+	if down > 0 {
+		t.Errorf("%d nodes went down while others were still reconnecting", down)
+	}
+}

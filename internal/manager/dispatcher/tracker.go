@@ -170,7 +170,12 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isDue := func() bool { return len(r.deadlines) > 0 && !r.deadlines[0].deadline.After(now) }
-	lenient := isDue() && (now.Before(r.lenientUntil) || r.manySilent(now))
+	outage := isDue() && r.manySilent(now)
+	if outage && len(r.nodes) >= skepv1.LargeSwarm {
+		// The nodes return one after the other, and the last ones are no longer many.
+		r.lenientUntil = now.Add(outageTimeout)
+	}
+	lenient := outage || now.Before(r.lenientUntil)
 	for isDue() {
 		a := r.deadlines[0]
 		if last := a.lastSeen.Add(max(outageTimeout, time.Duration(len(r.nodes))*outagePerNode)); last.After(now) && (lenient || r.managerSilent(a, now)) {
