@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"crypto/tls"
+	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -96,11 +97,15 @@ func TestTLSVerify_acceptsOnlyCertificatesOfItsCA(t *testing.T) {
 		{"TLS 1.1 is refused", outdated, "protocol version"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := &http.Client{Transport: &http.Transport{TLSClientConfig: tc.cfg, DisableKeepAlives: true}}
-			resp, err := client.Get("https://" + l.Addr().String() + "/_ping")
+			// An http.Client may report a closed connection instead of the server's alert.
+			conn, err := tls.Dial("tcp", l.Addr().String(), tc.cfg)
+			if err == nil {
+				defer conn.Close()
+				_, _ = io.WriteString(conn, "GET /_ping HTTP/1.0\r\n\r\n") // Read returns the cause of an error
+				_, err = conn.Read(make([]byte, 1))
+			}
 			switch {
 			case err == nil:
-				resp.Body.Close()
 				if tc.want != "" {
 					t.Errorf("the request succeeded, want an error that contains %q", tc.want)
 				}

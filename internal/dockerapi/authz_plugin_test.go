@@ -82,7 +82,8 @@ func TestFindPlugin_overTLS(t *testing.T) {
 		fmt.Fprintf(w, `{"Implements":["authz"],"Allow":%t}`, len(r.TLS.PeerCertificates) == 1)
 	}))
 	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
-	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+	// With TLS 1.3 a client is refused after its handshake, and may see only a closed connection.
+	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
 	server.StartTLS()
 	defer server.Close()
 	dir := t.TempDir()
@@ -115,7 +116,7 @@ func TestFindPlugin_overTLS(t *testing.T) {
 	for name, want := range map[string]string{
 		"known": "", "unasked": "",
 		"stranger": "name the CA of its certificate as CAFile", // the plugin's certificate is signed by an unknown CA
-		"nobody":   "certificate",                              // the plugin requires a client certificate
+		"nobody":   "remote error: tls",                        // the plugin requires a client certificate
 	} {
 		found, err := dockerapi.FindPlugin(context.Background(), name, dirs)
 		if err != nil {

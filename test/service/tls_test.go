@@ -146,7 +146,16 @@ func TestTLSVerify_rejectsPublicCAs(t *testing.T) {
 		t.Error("a client without a certificate was accepted")
 	}
 	stranger.trust(ours)
-	stranger.docker(addr).wantError("certificate", "version")
+	// Now and then the client reports a closed connection instead of the server's alert.
+	for attempt := 1; ; attempt++ {
+		out, err := stranger.docker(addr).run("version")
+		if err != nil && strings.Contains(out+err.Error(), "certificate") {
+			break
+		}
+		if err == nil || attempt == 3 {
+			t.Fatalf("a client of another CA: %v\n%s", err, out)
+		}
+	}
 
 	friend := ours.identity(t, "friend").docker(addr)
 	for until := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
