@@ -76,6 +76,10 @@ type conn struct {
 // length, protocol version, and session timeout in milliseconds, 4 bytes each, big-endian.
 const connectResponseLen = 12
 
+// firstResponseTimeout leaves a long session time for another attempt, if a server accepts a connection
+// and then does not respond.
+const firstResponseTimeout = 10 * time.Second
+
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if missing := connectResponseLen - len(c.begin); missing > 0 && n > 0 {
@@ -99,7 +103,11 @@ func parseSessionTimeout(b []byte) int32 {
 // SetReadDeadline limits every deadline, including none, to the dialer's limit. A working server
 // responds to pings several times within it.
 func (c *conn) SetReadDeadline(t time.Time) error {
-	latest := time.Now().Add(c.dialer.limit)
+	limit := c.dialer.limit
+	if len(c.begin) == 0 {
+		limit = min(limit, firstResponseTimeout)
+	}
+	latest := time.Now().Add(limit)
 	if t.IsZero() || t.After(latest) {
 		t = latest
 	}
