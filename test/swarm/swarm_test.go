@@ -166,9 +166,13 @@ func TestSwarm(t *testing.T) {
 			n.kill(t)
 		}
 		last := others[1]
-		for range 2 { // immediately, and again after it has noticed
-			last.dockerWith(s.clis[0], "x", "config", "create", "lost", "-").wantError(t, "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.")
+		const noLeader = "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online."
+		create := func() result { return last.dockerWith(s.clis[0], "x", "config", "create", "lost", "-") }
+		// The first request may still be forwarded to the leader that is gone.
+		if r := create(); !strings.Contains(r.err, "connection to the swarm's leader lost before it answered") {
+			r.wantError(t, noLeader)
 		}
+		create().wantError(t, noLeader)
 		leader.start(t)
 		others[0].start(t)
 		last.waitForMembers(t, all)
