@@ -16,7 +16,7 @@ const (
 	slowHandshake = 500 * time.Millisecond
 	// maxHandshakes is how many handshakes may wait or run; further connections are closed.
 	maxHandshakes = 16384
-	// maxHandshakeWait is shorter than setupTimeout: no work is spent on clients that have given up.
+	// maxHandshakeWait leaves a handshake a part of handshakeTimeout, which includes the wait.
 	maxHandshakeWait = 20 * time.Second
 )
 

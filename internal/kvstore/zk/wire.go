@@ -76,8 +76,8 @@ type conn struct {
 // length, protocol version, and session timeout in milliseconds, 4 bytes each, big-endian.
 const connectResponseLen = 12
 
-// firstResponseTimeout leaves a long session time for another attempt, if a server accepts a connection
-// and then does not respond.
+// firstResponseTimeout limits the wait for a server that accepts a connection and does not respond. The
+// client can then try again before its session expires.
 const firstResponseTimeout = 10 * time.Second
 
 func (c *conn) Read(p []byte) (int, error) {

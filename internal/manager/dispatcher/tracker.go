@@ -38,8 +38,8 @@ type sessionTracker struct {
 	deadlines deadlineHeap
 	// earlier is notified when the earliest deadline has moved forward.
 	earlier wake.Signal
-	// Until lenientUntil, this manager's own delays are a likelier cause of missed heartbeats than
-	// the nodes.
+	// Until lenientUntil, missed heartbeats are probably not the nodes' fault: this manager was
+	// late, or a large swarm is still reconnecting.
 	lenientUntil time.Time
 }
 
@@ -172,7 +172,7 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	isDue := func() bool { return len(r.deadlines) > 0 && !r.deadlines[0].deadline.After(now) }
 	outage := isDue() && r.manySilent(now)
 	if outage && len(r.nodes) >= skepv1.LargeSwarm {
-		// The nodes return one after the other, and the last ones are no longer many.
+		// Reconnecting takes long. Keep waiting when fewer than a tenth of the nodes are left.
 		r.lenientUntil = now.Add(outageTimeout)
 	}
 	lenient := outage || now.Before(r.lenientUntil)
