@@ -230,18 +230,22 @@ func (l *listedContainer) state() ContainerState {
 	return s
 }
 
-// containerNames returns the container's own name first. Engines list names in no particular
-// order.
-func containerNames(own string, listed []string) []string {
-	own = strings.TrimPrefix(own, "/")
-	names := make([]string, 0, len(listed)+1)
-	if own != "" {
-		names = append(names, own)
-	}
+// containerNames returns the container's own name, followed by its aliases. Engines list names
+// in no particular order. The name from inspect replaces the listed one, because the container
+// may have been renamed between the two requests.
+func containerNames(inspected string, listed []string) []string {
+	own := strings.TrimPrefix(inspected, "/")
+	var aliases []string
 	for _, n := range listed {
-		if n = strings.TrimPrefix(n, "/"); n != "" && n != own {
-			names = append(names, n)
+		switch n = strings.TrimPrefix(n, "/"); {
+		case strings.Contains(n, "/"):
+			aliases = append(aliases, n)
+		case own == "":
+			own = n
 		}
 	}
-	return names
+	if own == "" {
+		return aliases
+	}
+	return append([]string{own}, aliases...)
 }

@@ -108,6 +108,19 @@ func TestInventory_omitsContainersRemovedMeanwhile(t *testing.T) {
 	})
 }
 
+func TestInventory_dropsTheOldNameOfAContainerRenamedMeanwhile(t *testing.T) {
+	inVirtualTime(t, func(f *fake, _ *engine.Config) {
+		f.put(fakeContainer{ID: "c1", Name: "old"})
+		f.Handle("GET", "/containers/c1/json", func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, `{"Name":"/new"}`)
+		})
+	}, func(t *testing.T, _ *fake, e *engine.Engine, _ *recorder) {
+		if got := e.Container("c1").Names; !slices.Equal(got, []string{"new"}) {
+			t.Errorf("names %q, want only the one that inspect returned", got)
+		}
+	})
+}
+
 func TestInventory_keepsOtherContainersIfAnInspectionFails(t *testing.T) {
 	for _, tc := range []struct{ name, answer string }{
 		{"an error", ""},
