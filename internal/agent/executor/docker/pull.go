@@ -109,7 +109,9 @@ func (p *pulls) fetch(ctx context.Context, pull *pull) {
 
 // awaitPull returns when a pull has ended. It calls progressed at each progress message.
 func awaitPull(ctx context.Context, progress client.ImagePullResponse, progressed func()) error {
-	for message, err := range progress.JSONMessages(ctx) {
+	// The request's context already ends the read. With the same one, the client would also close the
+	// body during the read, which in Go 1.27 can stop the clock of a test in virtual time.
+	for message, err := range progress.JSONMessages(context.WithoutCancel(ctx)) {
 		if err != nil {
 			return err
 		}
