@@ -3,6 +3,7 @@ package simengine
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"time"
 
 	api "github.com/moby/moby/api/types/container"
@@ -92,14 +93,14 @@ func (e *Engine) RemoveContainer(id string) {
 	}
 }
 
-// Containers returns the engine's containers by ID.
+// Containers returns copies of the engine's containers by ID.
 func (e *Engine) Containers() map[string]Container {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	out := make(map[string]Container, len(e.containers))
 	for id, c := range e.containers {
 		out[id] = Container{
-			ID: id, Name: c.name, Image: c.image, ImageID: c.imageID, Created: c.created.Unix(), Labels: c.labels,
+			ID: id, Name: c.name, Image: c.image, ImageID: c.imageID, Created: c.created.Unix(), Labels: maps.Clone(c.labels),
 			Running: c.alive(), Config: c.body,
 		}
 	}
