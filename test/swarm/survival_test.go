@@ -70,6 +70,7 @@ func TestContainersSurviveFailures(t *testing.T) {
 
 	t.Run("a disconnected node keeps its containers until it learns that they were replaced", func(t *testing.T) {
 		mgr.docker("swarm", "update", "--dispatcher-heartbeat", "5s").ok(t)
+		restartAll(t, worker) // else the long period counts for it until its next heartbeat
 		if err := s.lab.Cut(t.Context(), worker.name); err != nil {
 			t.Fatal(err)
 		}
