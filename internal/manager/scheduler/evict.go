@@ -14,7 +14,7 @@ import (
 // evict rejects the tasks on changed nodes that can no longer stay there.
 func (cs *clusterState) evict(r *round, view *store.View) {
 	rejected := r.status(swarmv1.TaskState_REJECTED, tasks.EvictedMessage, tasks.EvictedMessage)
-	wanted := map[*swarmv1.Service]constraint.Set{}
+	constraints := constraintCache{}
 	for id, before := range cs.changedNodes {
 		n := view.Nodes.Get(id)
 		if n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE {
@@ -22,15 +22,19 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 		}
 		unwanted := func(t *swarmv1.Task) bool {
 			s := view.Services.Get(t.GetServiceId())
-			set, known := wanted[s]
-			if !known {
-				set = constraintsOf(s)
-				wanted[s] = set
+			current := constraints.of(s.GetSpec().GetTask())
+			if current.Match(n) {
+				return false
 			}
-			// If only an update has excluded the node, the update replaces the task at its own
-			// pace.
-			outdated := t.GetSpecVersion().GetIndex() != s.GetSpecVersion().GetIndex()
-			return !set.Match(n) && (!outdated || before != nil && set.Match(before))
+			if t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex() {
+				return true
+			}
+			// If only an update has excluded the node, the update replaces the task at its own pace.
+			if before != nil {
+				return current.Match(before)
+			}
+			// A new leader has not seen the node change, but the node once met the task's own constraints.
+			return !constraints.of(t.GetSpec()).Match(n)
 		}
 		for _, t := range tasksToEvict(n, slices.Collect(view.Tasks.ByNode(id)), unwanted) {
 			r.updates = append(r.updates, statusUpdate{task: t, status: rejected, placement: nodeset.Placement{Node: n}})
@@ -39,12 +43,17 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 	clear(cs.changedNodes)
 }
 
-// constraintsOf returns the constraints in the current spec of a service, which may differ from
-// those of its tasks.
-func constraintsOf(s *swarmv1.Service) constraint.Set {
-	set, err := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
-	if err != nil {
-		return constraint.Set{} // invalid constraints are no reason to stop running tasks
+// constraintCache has the parsed constraints of specs, which many tasks share.
+type constraintCache map[*swarmv1.TaskSpec]constraint.Set
+
+func (c constraintCache) of(spec *swarmv1.TaskSpec) constraint.Set {
+	set, known := c[spec]
+	if !known {
+		var err error
+		if set, err = constraint.Parse(spec.GetPlacement().GetConstraints()); err != nil {
+			set = constraint.Set{} // invalid constraints are no reason to stop running tasks
+		}
+		c[spec] = set
 	}
 	return set
 }

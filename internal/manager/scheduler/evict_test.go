@@ -67,6 +67,25 @@ func TestRun_doesNotEvictTasksThatAnUpdateReplaces(t *testing.T) {
 	s.until("the node has left the zone that the service wants now", func(v *store.View) bool { return len(rejected(v)) == 3 })
 }
 
+// The update may never replace the task: with start-first, it stays while its replacements fail.
+func TestRun_evictsOutdatedTasksIfTheirNodeChangedBeforeALeaderChange(t *testing.T) {
+	s := newSwarm(t, ready("a", label("zone", "one")))
+	s.create(service("web", 1, constrained("node.labels.zone==one"))...)
+	s.settled()
+	s.stop()
+	s.do(func(tx *store.Tx) error {
+		web := store.Copy(tx.Services.Get("web"))
+		web.SpecVersion = &swarmv1.Version{Index: 2}
+		return tx.Update(web)
+	})
+	s.node("a", label("zone", "two"))
+	s = start(t, s.Store, scheduler.Config{})
+	s.create(service("late", 1, &swarmv1.TaskSpec{})...)
+	if got := rejected(s.settled()); !slices.Equal(got, []string{"web.1"}) {
+		t.Errorf("got the evicted tasks %v, want web.1", got)
+	}
+}
+
 func TestRun_evictsAsFewTasksAsPossibleFromNodesThatHaveShrunk(t *testing.T) {
 	for _, c := range []struct {
 		name    string
