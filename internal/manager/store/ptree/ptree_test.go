@@ -1,6 +1,8 @@
 package ptree_test
 
 import (
+	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -57,6 +59,25 @@ func TestCollections_matchAMapAndKeepOldCopies(t *testing.T) {
 			s.check(t, rapid.IntRange(0, highest).Draw(t, "look from"))
 		}
 	})
+}
+
+// Nodes share their items with earlier ones, which must not keep whole earlier trees alive.
+func TestSet_freesEarlierVersions(t *testing.T) {
+	const items = 100_000
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	var set ptree.Set
+	random := rand.New(rand.NewPCG(1, 2))
+	for i := range items {
+		set.Insert(ptree.Edit(1+i/100), ptree.Item{Head: random.Uint64()}, nil)
+	}
+	runtime.GC()
+	runtime.ReadMemStats(&after)
+	if size := (int(after.HeapAlloc) - int(before.HeapAlloc)) / set.Len(); size > 32 {
+		t.Errorf("the set needs %d bytes for each item, want at most 32", size)
+	}
+	runtime.KeepAlive(set)
 }
 
 // item returns an item that shares its head with some others.

@@ -26,6 +26,8 @@ type node struct {
 	items []Item
 	// Nil in a leaf, else one more than items.
 	kids []*node
+	// The items belong to a node of an earlier edit.
+	sharesItems bool
 }
 
 func (s *Set) Len() int { return s.len }
@@ -133,11 +135,11 @@ func (s *Set) insert(edit Edit, n *node, e Item, order Order) (left *node, up It
 	i, found := n.search(e, order)
 	if !found && n.kids != nil {
 		kid, kidUp, kidRight := s.insert(edit, n.kids[i], e, order)
+		if kidRight == nil {
+			return n.withKid(edit, i, kid), up, nil
+		}
 		n = n.own(edit)
 		n.kids[i] = kid
-		if kidRight == nil {
-			return n, up, nil
-		}
 		n.items = slices.Insert(n.items, i, kidUp)
 		n.kids = slices.Insert(n.kids, i+1, kidRight)
 		return n.split(edit, i)
@@ -176,7 +178,7 @@ func (n *node) split(edit Edit, inserted int) (left *node, up Item, right *node)
 // shorten truncates s and clears the removed elements.
 func shorten[S ~[]E, E any](s S, length int) S { return slices.Delete(s, length, len(s)) }
 
-// newNode allocates a node together with space for one item more than width.
+// newNode returns a node with space for one item more than width.
 func newNode(edit Edit, leaf bool) *node {
 	if leaf {
 		n := &struct {
@@ -186,18 +188,35 @@ func newNode(edit Edit, leaf bool) *node {
 		n.edit, n.node.items = edit, n.items[:0]
 		return &n.node
 	}
+	return newInnerNode(edit, make([]Item, 0, width+1))
+}
+
+// newInnerNode does not allocate the items together with the node: later nodes may share them, and
+// must not keep this node's children alive.
+func newInnerNode(edit Edit, items []Item) *node {
 	n := &struct {
 		node
-		items [width + 1]Item
-		kids  [width + 2]*node
+		kids [width + 2]*node
 	}{}
-	n.edit, n.node.items, n.node.kids = edit, n.items[:0], n.kids[:0]
+	n.edit, n.items, n.node.kids = edit, items, n.kids[:0]
 	return &n.node
 }
 
-// own returns n if it was created by this edit, else a copy.
+// withKid replaces child i, in a copy of n unless this edit has created n. The copy shares n's items:
+// in a large set, most copies are made for nothing but a new child.
+func (n *node) withKid(edit Edit, i int, kid *node) *node {
+	if n.edit != edit {
+		own := newInnerNode(edit, n.items)
+		own.kids, own.sharesItems = append(own.kids, n.kids...), true
+		n = own
+	}
+	n.kids[i] = kid
+	return n
+}
+
+// own returns n if this edit may modify all of it, else a copy.
 func (n *node) own(edit Edit) *node {
-	if n.edit == edit {
+	if n.edit == edit && !n.sharesItems {
 		return n
 	}
 	own := newNode(edit, n.kids == nil)
