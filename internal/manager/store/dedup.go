@@ -1,6 +1,7 @@
 package store
 
 import (
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -34,7 +35,31 @@ func (v *View) share(t, last *swarmv1.Task) {
 	if t.Status = sharedMessage(t.GetStatus(), old.GetStatus()); t.Status != nil && t.Status != old.GetStatus() {
 		t.Status.AppliedBy = sharedString(t.Status.AppliedBy, last.GetStatus().GetAppliedBy())
 		t.Status.Message = sharedString(t.Status.Message, last.GetStatus().GetMessage())
+		t.Status = packStatus(t.GetStatus(), last.GetStatus())
 	}
+}
+
+// packStatus returns a copy of a container's status that is one allocation instead of five, and
+// shares equal parts with last. The time of garbage collection and of snapshots depends on the number
+// of allocations, and most of a large swarm's belong to statuses. Other statuses are returned as they
+// are: many tasks share each.
+func packStatus(s, last *swarmv1.TaskStatus) *swarmv1.TaskStatus {
+	if s.GetContainer() == nil || s.GetTimestamp() == nil || s.GetAppliedAt() == nil {
+		return s
+	}
+	packed := &struct {
+		status               swarmv1.TaskStatus
+		runtime              swarmv1.TaskStatus_Container
+		container            swarmv1.ContainerStatus
+		timestamp, appliedAt timestamppb.Timestamp
+	}{}
+	to := &packed.status
+	packed.runtime.Container = &packed.container
+	to.RuntimeStatus, to.Timestamp, to.AppliedAt = &packed.runtime, &packed.timestamp, &packed.appliedAt
+	proto.Merge(to, s)
+	to.Message = sharedString(to.GetMessage(), last.GetMessage())
+	to.PortStatus = sharedMessage(to.GetPortStatus(), last.GetPortStatus())
+	return to
 }
 
 // sharedMessage returns the first of the stored messages that is equal to m, or m.

@@ -74,7 +74,7 @@ func newView() *View {
 		))}},
 		Tasks: Tasks{newTable(newSchema(seed, false,
 			index[*swarmv1.Task]{one: func(t *swarmv1.Task) key { return key{text: t.GetServiceId()} }, position: (*swarmv1.Task).GetSlot},
-			single(func(t *swarmv1.Task) key { return key{text: t.GetNodeId()} }),
+			index[*swarmv1.Task]{one: func(t *swarmv1.Task) key { return key{text: t.GetNodeId()} }, hasFrequent: true},
 			several(func(t *swarmv1.Task, into []key) []key {
 				for _, a := range t.GetNetworks() {
 					into = append(into, key{text: a.GetNetwork().GetId()})
@@ -105,7 +105,7 @@ func several[T Object](of func(o T, into []key) []key) index[T] { return index[T
 func numbered[T Object, N ~int32](frequent N, of func(o T) N) index[T] {
 	return index[T]{
 		one:         func(o T) key { return key{number: uint64(of(o))} },
-		frequent:    uint64(frequent),
+		frequent:    key{number: uint64(frequent)},
 		hasFrequent: true,
 	}
 }

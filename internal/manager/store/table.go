@@ -43,13 +43,13 @@ type index[T Object] struct {
 	many func(o T, into []key) []key
 	// position sorts the objects with one key, so that those at one position can be found. It may be nil.
 	position func(o T) uint64
-	// An index that finds most of the objects is useless. So an index of numbers can exclude its
-	// most frequent value; lookups of that value scan all objects.
-	frequent    uint64
+	// An index can exclude one key that most objects have, or have had, to save their entries.
+	// Lookups of that key scan all objects.
+	frequent    key
 	hasFrequent bool
 }
 
-func (i *index[T]) excludes(k key) bool { return i.hasFrequent && k.number == i.frequent }
+func (i *index[T]) excludes(k key) bool { return i.hasFrequent && k == i.frequent }
 
 // key is a value in an index, or a class of counted objects.
 type key struct {

@@ -19,6 +19,10 @@ type Tx struct {
 	now     *timestamppb.Timestamp
 	// Meta of all created objects.
 	created *swarmv1.Meta
+	// Meta of the last updated object, which those that were created together with it can share.
+	updated *swarmv1.Meta
+	// Status of the last updated task.
+	status *swarmv1.TaskStatus
 
 	actions   []*swarmv1.StoreAction
 	events    []Event
@@ -85,7 +89,14 @@ func (tx *Tx) Update(o Object) error {
 		}
 	}
 	before := o.GetMeta()
-	setMeta(o, &swarmv1.Meta{Version: tx.version, CreatedAt: old.GetMeta().GetCreatedAt(), UpdatedAt: tx.now})
+	if created := old.GetMeta().GetCreatedAt(); tx.updated == nil || tx.updated.GetCreatedAt() != created {
+		tx.updated = &swarmv1.Meta{Version: tx.version, CreatedAt: created, UpdatedAt: tx.now}
+	}
+	setMeta(o, tx.updated)
+	if t, ok := o.(*swarmv1.Task); ok && t.GetStatus() != old.(*swarmv1.Task).GetStatus() {
+		t.Status = packStatus(t.GetStatus(), tx.status)
+		tx.status = t.GetStatus()
+	}
 	if err := tx.record(kind, swarmv1.StoreActionKind_STORE_ACTION_UPDATE, o, Event{Action: Update, Object: o, Old: old}); err != nil {
 		setMeta(o, before)
 		return err

@@ -157,7 +157,7 @@ func (t Tasks) BySlot(serviceID string, slot uint64) iter.Seq[*swarmv1.Task] {
 	return t.at(taskService, key{text: serviceID}, slot)
 }
 
-// ByNode yields the tasks of a node. An empty ID yields the tasks without a node.
+// ByNode yields the tasks of a node. An empty ID yields the tasks without a node, by a scan.
 func (t Tasks) ByNode(id string) iter.Seq[*swarmv1.Task] {
 	return t.by(taskNode, key{text: id})
 }
