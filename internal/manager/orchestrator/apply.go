@@ -14,7 +14,7 @@ type action struct {
 	serviceID string
 	planned   *swarmv1.Service // the service as it was when the plan was made; nil if removed
 	changed   *swarmv1.Service // nil for a step
-	step      step
+	step      *step
 }
 
 // apply writes actions to the store, in few transactions. It returns the services that have changed

@@ -114,6 +114,7 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 			p.steps = p.steps[:maxSteps]
 			q.enqueue(id, began)
 		}
+		actions = slices.Grow(actions, len(p.steps))
 		for _, s := range p.steps {
 			actions = append(actions, action{serviceID: id, planned: service, step: s})
 		}

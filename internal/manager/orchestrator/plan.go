@@ -31,7 +31,7 @@ type plan struct {
 	service *swarmv1.Service
 	// Each step is applied entirely or not at all, and does not depend on the others. So if a
 	// leader fails after a part of them, the next plan has the rest.
-	steps []step
+	steps []*step
 	// When to reconcile the service again even if nothing changes; zero for never.
 	requeueAt time.Time
 	// watchesTaskStart is set if the service must be reconciled when one of its tasks starts
@@ -149,7 +149,7 @@ func (p *planner) removeTask(t *swarmv1.Task) {
 
 func (p *planner) addStep(s *step) {
 	if s != nil {
-		p.plan.steps = append(p.plan.steps, *s)
+		p.plan.steps = append(p.plan.steps, s)
 	}
 }
 

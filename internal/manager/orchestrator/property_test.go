@@ -99,7 +99,7 @@ func (o *randomSwarm) applyFully() {
 
 // checkStart checks that no task starts beside one that has not stopped, unless the update starts
 // new tasks first or the stop timeout has expired.
-func (o *randomSwarm) checkStart(s step) {
+func (o *randomSwarm) checkStart(s *step) {
 	starting := s.create
 	since := o.now
 	for _, r := range s.setDesiredState {

@@ -111,7 +111,7 @@ func (w *swarm) plan() plan {
 	return p
 }
 
-func (w *swarm) applyStep(s step) {
+func (w *swarm) applyStep(s *step) {
 	w.t.Helper()
 	for _, r := range s.setDesiredState {
 		i := slices.Index(w.tasks, r.task)

@@ -25,6 +25,9 @@ const (
 	lockFile = "lock"
 )
 
+// maxBuffer is the most bytes that a log keeps for its next write.
+const maxBuffer = 1 << 20
+
 // Config locates a log and its keys.
 type Config struct {
 	// Dir is the folder raft/ of the state directory. It is created if missing.
@@ -65,7 +68,8 @@ type Log struct {
 	seq     uint64 // sequence number of the base
 	write   uint64 // number of the last write with entries
 	failure error
-	saving  bool // a snapshot is being written: the entries after it must stay in memory
+	saving  bool   // a snapshot is being written: the entries after it must stay in memory
+	buffer  []byte // for the encrypted entries of a write
 
 	// Saved without sync: in log, but not on disk.
 	waiting []*raftpb.Entry
@@ -111,9 +115,14 @@ func (l *Log) flush() error {
 	if len(l.waiting) > 0 {
 		l.write++ // writes without entries have no nonce that could carry the number
 	}
-	sealed := make([]*raftpb.Entry, len(l.waiting))
+	sealed, buffer := make([]*raftpb.Entry, len(l.waiting)), l.buffer[:0]
 	for i, entry := range l.waiting {
-		sealed[i] = sealEntry(entry, l.keys, mark{write: l.write, first: i == 0})
+		begin := len(buffer)
+		buffer = l.keys.seal(buffer, entry.GetData(), mark{write: l.write, first: i == 0})
+		sealed[i] = withData(entry, buffer[begin:])
+	}
+	if cap(buffer) <= maxBuffer {
+		l.buffer = buffer
 	}
 	err := guard(func() error {
 		// Each write includes the hard state, so that each segment has one.

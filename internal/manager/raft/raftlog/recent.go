@@ -33,7 +33,7 @@ func (r *recent) added(all []*raftpb.Entry, n int, forget bool) {
 	for forget && r.size > cmp.Or(r.limit, maxRecent) {
 		entry := all[r.first]
 		r.size -= len(entry.GetData())
-		all[r.first] = &raftpb.Entry{Type: entry.Type, Term: entry.Term, Index: entry.Index}
+		all[r.first] = withData(entry, nil)
 		r.first++
 	}
 }

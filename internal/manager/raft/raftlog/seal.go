@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"golang.org/x/crypto/nacl/secretbox"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -70,13 +71,13 @@ func markOf(nonce []byte) mark {
 	return mark{write: n >> 1, first: n&1 == 1}
 }
 
-// seal returns plain as an encrypted MaybeEncryptedRecord. It encodes the message by hand, to
-// encrypt directly into the result.
-func (k keyring) seal(plain []byte, m mark) []byte {
+// seal appends plain to record as an encrypted MaybeEncryptedRecord. It encodes the message by hand,
+// to encrypt directly into the result.
+func (k keyring) seal(record, plain []byte, m mark) []byte {
 	const algorithm = uint64(swarmv1.MaybeEncryptedRecord_SECRETBOX_SALSA20_POLY1305)
 	boxed := len(plain) + secretbox.Overhead
 	nonce := m.nonce()
-	record := make([]byte, 0, 3+protowire.SizeBytes(boxed)+1+protowire.SizeBytes(nonceSize))
+	record = slices.Grow(record, 3+protowire.SizeBytes(boxed)+1+protowire.SizeBytes(nonceSize))
 	record = protowire.AppendTag(record, 1, protowire.VarintType)
 	record = protowire.AppendVarint(record, algorithm)
 	record = protowire.AppendTag(record, 2, protowire.BytesType)

@@ -120,8 +120,10 @@ func writeBase(dir string, seq uint64, keys keyring, log image) error {
 		w.write(wal.CrcType, nil)
 		w.message(wal.SnapshotType, log.start)
 		w.write(wal.MetadataType, log.member)
+		var sealed []byte
 		for _, entry := range log.entries {
-			w.message(wal.EntryType, sealEntry(entry, keys, mark{}))
+			sealed = keys.seal(sealed[:0], entry.GetData(), mark{})
+			w.message(wal.EntryType, withData(entry, sealed))
 		}
 		if !raft.IsEmptyHardState(log.hard) {
 			w.message(wal.StateType, log.hard)
@@ -130,8 +132,9 @@ func writeBase(dir string, seq uint64, keys keyring, log image) error {
 	})
 }
 
-func sealEntry(entry *raftpb.Entry, keys keyring, m mark) *raftpb.Entry {
-	return &raftpb.Entry{Type: entry.Type, Term: entry.Term, Index: entry.Index, Data: keys.seal(entry.Data, m)}
+// withData returns a copy of entry with other data.
+func withData(entry *raftpb.Entry, data []byte) *raftpb.Entry {
+	return &raftpb.Entry{Type: entry.Type, Term: entry.Term, Index: entry.Index, Data: data}
 }
 
 // recordWriter writes records in the framing of etcd's wal: a length, the record with a checksum of
