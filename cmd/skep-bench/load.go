@@ -28,7 +28,7 @@ type load struct {
 	nodes, joiners       int
 	tasks, services      int
 	containers           int
-	rest                 time.Duration
+	rest, heartbeat      time.Duration
 	timingFile, jsonFile string
 
 	managers []*manager
@@ -87,6 +87,7 @@ func (l *load) otherFlags(flags *flag.FlagSet, steps string) {
 	flags.IntVar(&l.joiners, "joiners", 64, "number of nodes that join concurrently")
 	flags.IntVar(&l.containers, "containers", 0, "number of containers of each simulated engine, for the step list")
 	flags.DurationVar(&l.rest, "rest", 30*time.Second, "duration of the step rest")
+	flags.DurationVar(&l.heartbeat, "heartbeat", 0, "heartbeat period to set in the swarm before the nodes join; 0: no change")
 	flags.StringVar(&l.profiles, "profiles", "", "directory for profiles of skep's managers, one for each step")
 	flags.StringVar(&l.timingFile, "timing", "", "file of skep-bench timing with the start times of tasks; empty: tasks start immediately")
 	flags.StringVar(&l.steps, "steps", steps, "the steps to run once the nodes have joined, from "+allSteps()+"; list works only with skep, and kill sends SIGKILL to the leader")
@@ -97,7 +98,7 @@ func (l *load) args() []string {
 	return []string{
 		"-nodes", strconv.Itoa(l.nodes), "-tasks", strconv.Itoa(l.tasks), "-services", strconv.Itoa(l.services),
 		"-joiners", strconv.Itoa(l.joiners), "-containers", strconv.Itoa(l.containers), "-rest", l.rest.String(),
-		"-timing", l.timingFile, "-profiles", l.profiles, "-steps", l.steps,
+		"-heartbeat", l.heartbeat.String(), "-timing", l.timingFile, "-profiles", l.profiles, "-steps", l.steps,
 	}
 }
 
@@ -189,6 +190,12 @@ func (l *load) join(ctx context.Context) error {
 	is, err := l.api().SwarmInspect(ctx, client.SwarmInspectOptions{})
 	if err != nil {
 		return err
+	}
+	if l.heartbeat > 0 {
+		is.Swarm.Spec.Dispatcher.HeartbeatPeriod = l.heartbeat
+		if _, err := l.api().SwarmUpdate(ctx, client.SwarmUpdateOptions{Version: is.Swarm.Version, Spec: is.Swarm.Spec}); err != nil {
+			return fmt.Errorf("set the heartbeat period: %w", err)
+		}
 	}
 	info, err := l.api().Info(ctx, client.InfoOptions{})
 	if err != nil {
