@@ -74,6 +74,6 @@ tour_swarm() {
 	say "And comes back"
 	run "${LAB[@]}" start n3
 	daemon n3
-	retry 60 eval 'docker node ls | grep -c Ready | grep -qx 3'
+	retry 60 eval 'docker node ls | grep -cE "Ready .*(Leader|Reachable)" | grep -qx 3'
 	run docker node ls
 }
