@@ -41,6 +41,9 @@ func (b *bench) compare(ctx context.Context, ways ...*client.Client) error {
 		{name: fmt.Sprintf("%d docker exec at a time", b.parallel), do: b.manyExecs, last: true},
 	}
 	figures = slices.DeleteFunc(figures, func(f *figure) bool { return !strings.Contains(f.name, b.only) })
+	if _, err := b.copyTo(ctx, ways[0]); err != nil {
+		return fmt.Errorf("write the file that is copied from the container: %w", err)
+	}
 	for run := range b.runs + 1 {
 		for _, f := range figures {
 			if f.last && run < b.runs {
