@@ -1,7 +1,10 @@
 package rpc
 
 import (
+	"crypto/tls"
 	"errors"
+	"io"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -66,6 +69,20 @@ func TestHandshakeQueue_refusesClientsWhenItIsFull(t *testing.T) {
 	if err := q.run(func() error { return nil }); err != nil {
 		t.Errorf("with room for one more: %v", err)
 	}
+}
+
+func TestServerHandshake_waitsForItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, began := &serverCredentials{config: &tls.Config{}, handshakes: newHandshakeQueue()}, time.Now()
+		_, end := stall(server.handshakes, activeHandshakes)
+		defer end()
+		accepted, client := net.Pipe()
+		_ = client.Close()
+		_, _, err := server.ServerHandshake(accepted)
+		if took := time.Since(began); !errors.Is(err, io.EOF) || took != slowHandshake {
+			t.Errorf("got %v after %v, want EOF after %v", err, took, slowHandshake)
+		}
+	})
 }
 
 // stall queues handshakes that last until end is called.
