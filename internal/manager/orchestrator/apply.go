@@ -12,7 +12,7 @@ import (
 // action is one part of a plan: a change of the service, or a step.
 type action struct {
 	serviceID string
-	planned   *swarmv1.Service // the service as it was when the plan was made; nil if removed
+	planned   *swarmv1.Service // the service as the plan expects it; nil if removed
 	changed   *swarmv1.Service // nil for a step
 	step      *step
 }
@@ -76,13 +76,11 @@ const metaOverhead = 64
 // changed since the plan was made.
 func (e *action) apply(tx *store.Tx) (bool, error) {
 	now := tx.Services.Get(e.serviceID)
-	if (now == nil) != (e.planned == nil) || now.GetSpec() != e.planned.GetSpec() || now.GetJobStatus() != e.planned.GetJobStatus() {
+	if (now == nil) != (e.planned == nil) || now.GetSpec() != e.planned.GetSpec() || now.GetJobStatus() != e.planned.GetJobStatus() ||
+		now.GetUpdateStatus() != e.planned.GetUpdateStatus() {
 		return false, nil
 	}
 	if e.changed != nil {
-		if now.GetUpdateStatus() != e.planned.GetUpdateStatus() {
-			return false, nil
-		}
 		s := store.Copy(now)
 		s.UpdateStatus, s.JobStatus = e.changed.GetUpdateStatus(), e.changed.GetJobStatus()
 		s.Spec, s.SpecVersion = e.changed.GetSpec(), e.changed.GetSpecVersion()

@@ -106,6 +106,7 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 		if p.service != nil {
 			o.log.Info("service update status changed", "service", id, "state", p.service.GetUpdateStatus().GetMessage())
 			actions = append(actions, action{serviceID: id, planned: service, changed: p.service})
+			service = p.service // the steps are valid only after this change
 		}
 		if !p.requeueAt.IsZero() {
 			q.setDue(id, p.requeueAt)

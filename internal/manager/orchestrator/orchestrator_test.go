@@ -144,6 +144,25 @@ func TestRun_followsTheSpec(t *testing.T) {
 	eventually(t, s, func(v *store.View) bool { return v.Tasks.Len() == 0 })
 }
 
+// After another update and its rollback, the service has the planned spec again, but the parallelism
+// of rollbacks applies.
+func TestApply_skipsStepsIfTheUpdateHasBecomeARollback(t *testing.T) {
+	s := storetest.New(t)
+	create(t, s, service("web", replicated(1)))
+	planned := s.View().Services.Get("web")
+	write(t, s, func(tx *store.Tx) error {
+		web := store.Copy(planned)
+		web.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_ROLLBACK_STARTED}
+		return tx.Update(web)
+	})
+	stale, err := New(Config{Store: s}).apply(t.Context(), []action{
+		{serviceID: "web", planned: planned, step: &step{create: &swarmv1.Task{Id: "t", ServiceId: "web"}}},
+	})
+	if n := s.View().Tasks.Len(); err != nil || !stale["web"] || n > 0 {
+		t.Errorf("got %d tasks, the stale services %v and the error %v; want no task, and web", n, stale, err)
+	}
+}
+
 func TestRun_endsWithAnErrorWhenItCannotWrite(t *testing.T) {
 	s := storetest.New(t)
 	create(t, s, readyNode("a"), service("web", replicated(1)))
