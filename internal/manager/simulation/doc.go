@@ -1,5 +1,5 @@
 // Package simulation contains only tests. They simulate whole swarms for some minutes of virtual
-// time each, thousands of them in a minute. Three managers share a simulated Raft log, in which
+// time each, about a thousand of them in a minute. Three managers share a simulated Raft log, in which
 // leaders fail and the outcome of proposals may stay unknown. The leader runs the real orchestrator,
 // scheduler, allocator and dispatcher. Nodes run the real agent with a simulated engine, which
 // keeps running when the agent stops, over connections that are slow, break or lose messages.
@@ -32,7 +32,8 @@
 //
 // An update never replaces more working tasks at a time than its parallelism allows, and none while
 // it is paused. With start-first, the new task has been running before the old one is asked to stop,
-// unless the old one has a host port that the new one needs.
+// unless the old one has a host port that the new one needs. A slot no longer counts as being updated
+// once a user has removed its old task.
 //
 // A failed task is replaced no more often than its restart policy allows, even if the leader
 // changes. The count starts at zero with a new spec, and in a slot that was removed and comes back.

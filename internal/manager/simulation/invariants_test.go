@@ -25,6 +25,7 @@ type invariants struct {
 	unreachable   map[string]bool         // tasks that others need not wait for: their node was down or removed, or they were evicted
 	stopRequested map[string]time.Time    // when tasks got a stop request
 	changed       map[string]time.Time    // when a node was last changed
+	excluded      map[string]time.Time    // when a node was last drained or down
 	allocated     map[string]string       // which task has an address or port
 	restarts      map[slotKey]uint64      // replacements of failed tasks under the current spec
 	followed      map[string]bool         // failed tasks that are counted in restarts
@@ -34,7 +35,7 @@ type invariants struct {
 
 func newInvariants(t *transcript) *invariants {
 	return &invariants{
-		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{}, stopRequested: map[string]time.Time{}, changed: map[string]time.Time{},
+		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{}, stopRequested: map[string]time.Time{}, changed: map[string]time.Time{}, excluded: map[string]time.Time{},
 		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{}, versions: map[slotKey]uint64{}, updates: map[string]*updateState{},
 	}
 }
@@ -63,6 +64,9 @@ func (r *invariants) onCommit(c *store.Commit) {
 		switch o := e.Object.(type) {
 		case *swarmv1.Node:
 			r.changed[o.GetId()] = time.Now()
+			if old, _ := e.Old.(*swarmv1.Node); old.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN || old.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {
+				r.excluded[o.GetId()] = time.Now()
+			}
 			if e.Action == store.Remove || o.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {
 				for t := range view.Tasks.ByNode(o.GetId()) {
 					r.unreachable[t.GetId()] = true
@@ -70,7 +74,8 @@ func (r *invariants) onCommit(c *store.Commit) {
 			}
 		case *swarmv1.Service:
 			old, _ := e.Old.(*swarmv1.Service)
-			if old.GetUpdateStatus() != nil && o.GetUpdateStatus() == nil { // a user has requested another attempt
+			resumed := old.GetUpdateStatus() != nil && o.GetUpdateStatus() == nil
+			if resumed || old.GetSpecVersion().GetIndex() != o.GetSpecVersion().GetIndex() { // a user has requested another attempt
 				maps.DeleteFunc(r.restarts, func(p slotKey, _ uint64) bool { return p.service == o.GetId() })
 			}
 			if was, is := old.GetJobStatus(), o.GetJobStatus(); e.Action == store.Update && was.GetLastExecution() != nil && was.GetJobIteration().GetIndex() != is.GetJobIteration().GetIndex() &&

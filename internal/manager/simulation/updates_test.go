@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -54,9 +53,9 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 					delete(u.pending, p)
 				}
 			}
-			maps.DeleteFunc(r.restarts, func(p slotKey, _ uint64) bool { return p.service == s.GetId() })
 		}
 		p := slotKeyOf(t)
+		old, _ := e.Old.(*swarmv1.Task)
 		switch {
 		case e.Action == store.Create:
 			before := stopped[p]
@@ -68,6 +67,9 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			}
 			if before == nil || !serves(view, before) || before.GetSpecVersion().GetIndex() == t.GetSpecVersion().GetIndex() {
 				continue
+			}
+			if time.Since(r.excluded[before.GetNodeId()]) < time.Second {
+				continue // the plan may be from before the node came back
 			}
 			u.pending[p] = t.GetId()
 			if state := s.GetUpdateStatus().GetState(); state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED {
@@ -83,6 +85,8 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			if most := configOf(s).GetParallelism(); most > 0 && uint64(len(u.pending)) > most {
 				broken = append(broken, fmt.Sprintf("%s is replaced by %s as number %d of %d at a time", taskName(before), taskName(t), len(u.pending), most))
 			}
+		case e.Action == store.Update && t.GetDesiredState() == swarmv1.TaskState_REMOVE && old.GetDesiredState() != swarmv1.TaskState_REMOVE:
+			delete(u.pending, p) // a user has removed the old task, which showed that the slot is being updated
 		case u.pending[p] == t.GetId() && (e.Action == store.Remove || !tasks.Wanted(t) || t.GetStatus().GetState() >= swarmv1.TaskState_RUNNING):
 			delete(u.pending, p)
 		}
