@@ -54,9 +54,9 @@ var allSteps = []step{
 	save(hard(1, 7, 0), entries(1, 1, 3)),
 	save(hard(1, 7, 3), entries(1, 4, 30)),
 	save(hard(2, 9, 3), nil),
-	save(hard(2, 9, 10), entries(2, 12, 50)), // a new leader replaces some entries
+	save(hard(2, 9, 20), entries(2, 12, 50)), // a new leader replaces some entries
 	rotate,
-	saveSnapshot(snapshot(1, 10, "first"), hard(2, 9, 10), 10),
+	saveSnapshot(snapshot(1, 10, "first"), hard(2, 9, 20), 10),
 	save(hard(2, 9, 50), entries(2, 51, 52)),
 	rotate,
 	saveSnapshot(snapshot(2, 50, "second"), hard(2, 9, 50), 40),

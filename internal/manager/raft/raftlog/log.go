@@ -186,12 +186,30 @@ func (l *Log) WriteSnapshot(meta *raftpb.SnapshotMetadata, write func(io.Writer)
 	if own != nil {
 		return own
 	}
+	var base *baseWriter
+	if err == nil {
+		base, err = beginBase(filepath.Join(l.dir, walDir), keyring{*key}, l.committedAfter(start))
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil {
 		return l.fail(err)
 	}
-	return l.rebase(start)
+	defer base.close()
+	return l.rebase(start, base.commit)
+}
+
+// committedAfter returns the part of the next base that can be written while Save goes on: committed
+// entries never change. After a large snapshot they are tens of megabytes.
+func (l *Log) committedAfter(start *walpb.Snapshot) image {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	next := image{member: l.log.member, start: start}
+	after := entriesAfter(l.log, start)
+	if commit := l.log.hard.GetCommit(); commit > start.GetIndex() && l.recent.has(l.log.entries, after) {
+		next.entries = after[:min(uint64(len(after)), commit-start.GetIndex())]
+	}
+	return next
 }
 
 func writeAll(data []byte) func(io.Writer) error {
@@ -215,7 +233,7 @@ func (k *errorKeeper) Write(p []byte) (int, error) {
 
 // rebase makes the log consist of the snapshot start, whose file must exist, and the entries after
 // it. The caller must hold snapshots and mu.
-func (l *Log) rebase(start *walpb.Snapshot) error {
+func (l *Log) rebase(start *walpb.Snapshot, write func(seq uint64, log image) error) error {
 	next := l.log
 	next.start, next.hard = start, covering(l.log.hard, start)
 	next.entries = entriesAfter(l.log, start)
@@ -229,11 +247,11 @@ func (l *Log) rebase(start *walpb.Snapshot) error {
 		}
 		next.entries = entriesAfter(found.image, start)
 	}
-	return l.replace(next)
+	return l.replace(next, write)
 }
 
 // replace writes next as a new base, and continues after it. The caller must hold snapshots and mu.
-func (l *Log) replace(next image) error {
+func (l *Log) replace(next image, write func(seq uint64, log image) error) error {
 	if l.failure != nil {
 		return l.failure
 	}
@@ -242,7 +260,7 @@ func (l *Log) replace(next image) error {
 		return l.fail(err)
 	}
 	seq := all[len(all)-1].seq + 1
-	if err := writeBase(filepath.Join(l.dir, walDir), seq, l.keys, next); err != nil {
+	if err := write(seq, next); err != nil {
 		return l.fail(err)
 	}
 	l.log, l.seq, l.write, l.waiting, l.stale = next, seq, 0, nil, false
@@ -256,6 +274,11 @@ func (l *Log) replace(next image) error {
 		return l.fail(err)
 	}
 	return nil
+}
+
+// writeBase writes a whole base. The caller must hold snapshots and mu.
+func (l *Log) writeBase(seq uint64, log image) error {
+	return writeBase(filepath.Join(l.dir, walDir), seq, l.keys, log)
 }
 
 // covering returns a hard state that is not behind a snapshot: everything in it is committed, and
@@ -339,7 +362,7 @@ func (l *Log) rewrite(keys raftkeys.Keys) error {
 	if err != nil {
 		return l.fail(err)
 	}
-	if err := l.rebase(start); err != nil {
+	if err := l.rebase(start, l.writeBase); err != nil {
 		return err
 	}
 	l.keys = ring[:1]

@@ -122,7 +122,7 @@ func (r *Recovery) Apply() error {
 	next.entries = slices.Concat(l.log.entries, r.entries)
 	next.hard = proto.CloneOf(l.log.hard)
 	next.hard.Commit = new(r.Report.Last + uint64(len(r.entries)))
-	return l.replace(next)
+	return l.replace(next, l.writeBase)
 }
 
 // Close unlocks the log.

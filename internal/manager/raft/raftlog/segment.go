@@ -1,9 +1,7 @@
 package raftlog
 
 import (
-	"bufio"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -14,7 +12,6 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 )
@@ -100,96 +97,43 @@ func current(dir string) (start *walpb.Snapshot, live, old []segment, err error)
 	return nil, nil, nil, damaged(dir, errors.New("its first segments are missing"))
 }
 
-// image is the complete content of a log, as written to a new base.
-type image struct {
-	member  []byte // a marshaled RaftMember
-	start   *walpb.Snapshot
-	hard    *raftpb.HardState
-	entries []*raftpb.Entry // not encrypted
-}
-
-// writeBase atomically replaces the log in dir by this image. It takes effect when the rename is on
-// disk.
-func writeBase(dir string, seq uint64, keys keyring, log image) error {
-	return replaceFile(filepath.Join(dir, segmentName(seq, log.start.GetIndex())), func(file *os.File) error {
-		// Preallocate space for appended entries, like etcd's wal.
-		if err := fileutil.Preallocate(file, wal.SegmentSizeBytes, true); err != nil {
-			return err
-		}
-		w := recordWriter{out: bufio.NewWriterSize(file, 1<<16)}
-		w.write(wal.CrcType, nil)
-		w.message(wal.SnapshotType, log.start)
-		w.write(wal.MetadataType, log.member)
-		var sealed []byte
-		for _, entry := range log.entries {
-			sealed = keys.seal(sealed[:0], entry.GetData(), mark{})
-			w.message(wal.EntryType, withData(entry, sealed))
-		}
-		if !raft.IsEmptyHardState(log.hard) {
-			w.message(wal.StateType, log.hard)
-		}
-		return errors.Join(w.err, w.out.Flush())
-	})
-}
-
 // withData returns a copy of entry with other data.
 func withData(entry *raftpb.Entry, data []byte) *raftpb.Entry {
 	return &raftpb.Entry{Type: entry.Type, Term: entry.Term, Index: entry.Index, Data: data}
 }
 
-// recordWriter writes records in the framing of etcd's wal: a length, the record with a checksum of
-// all data so far, and padding to a multiple of eight bytes.
-type recordWriter struct {
-	out *bufio.Writer
-	crc uint32
-	err error
-}
-
-func (w *recordWriter) message(kind int64, m proto.Message) {
-	data, err := proto.Marshal(m)
-	if err != nil && w.err == nil {
-		w.err = err
-	}
-	w.write(kind, data)
-}
-
-func (w *recordWriter) write(kind int64, data []byte) {
-	w.crc = crc32.Update(w.crc, castagnoli, data)
-	record, err := proto.Marshal(&walpb.Record{Type: &kind, Crc: &w.crc, Data: data})
-	if w.err != nil || err != nil {
-		w.err = errors.Join(w.err, err)
-		return
-	}
-	length := uint64(len(record))
-	if padding := -len(record) & 7; padding != 0 {
-		length |= uint64(0x80|padding) << 56
-		record = append(record, make([]byte, padding)...)
-	}
-	// A bufio.Writer returns its first error again from Flush.
-	w.out.Write(binary.LittleEndian.AppendUint64(nil, length))
-	w.out.Write(record)
-}
-
 // replaceFile writes a file under a temporary name, syncs it and renames it.
 func replaceFile(path string, write func(*os.File) error) error {
-	temporary := path + ".tmp"
-	file, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	file, err := createFile(path + ".tmp")
 	if err != nil {
 		return err
 	}
-	err = write(file)
-	if err == nil {
-		err = file.Sync()
+	defer discardFile(file)
+	if err := write(file); err != nil {
+		return err
 	}
-	err = errors.Join(err, file.Close())
-	if err == nil {
-		err = os.Rename(temporary, path)
+	return commitFile(file, path)
+}
+
+func createFile(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+}
+
+// commitFile syncs and closes a temporary file, and renames it to path.
+func commitFile(file *os.File, path string) error {
+	if err := errors.Join(file.Sync(), file.Close()); err != nil {
+		return err
 	}
-	if err != nil {
-		os.Remove(temporary) // Open removes it if this fails
+	if err := os.Rename(file.Name(), path); err != nil {
 		return err
 	}
 	return syncDir(filepath.Dir(path))
+}
+
+// discardFile removes a temporary file, unless it was committed. If that fails, Open removes it.
+func discardFile(file *os.File) {
+	file.Close()
+	os.Remove(file.Name())
 }
 
 func syncDir(path string) error {
