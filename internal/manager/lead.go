@@ -46,17 +46,16 @@ const leadRetry = time.Second
 func (m *Manager) lead(ctx context.Context, s *services) {
 	m.retry(ctx, "create default objects", m.ensureDefaults)
 	var wg sync.WaitGroup
+	taskScheduler := scheduler.New(scheduler.Config{Store: m.store, Network: s.allocator, Others: m.cfg.Others, Strategy: m.cfg.Strategy, Logger: m.log})
 	work := map[string]func(context.Context) error{
 		"issue certificates":         s.issuer.Run,
 		"dispatch tasks":             s.dispatcher.Run,
 		"change roles":               roles.New(roles.Config{Store: m.store, Raft: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Logger: m.log}).Run,
 		"rotate network keys":        keymanager.New(keymanager.Config{Store: m.store, Logger: m.log}).Run,
-		"orchestrate services":       orchestrator.New(orchestrator.Config{Store: m.store, Logger: m.log}).Run,
+		"orchestrate services":       orchestrator.New(orchestrator.Config{Store: m.store, Blocks: taskScheduler.Blocks, Logger: m.log}).Run,
 		"allocate network resources": s.allocator.Run,
-		"schedule tasks": scheduler.New(scheduler.Config{
-			Store: m.store, Network: s.allocator, Others: m.cfg.Others, Strategy: m.cfg.Strategy, Logger: m.log,
-		}).Run,
-		"broker logs": s.logs.Run,
+		"schedule tasks":             taskScheduler.Run,
+		"broker logs":                s.logs.Run,
 	}
 	if m.cfg.Measure != nil {
 		work["scale services"] = autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.cfg.Measure, Logger: m.log}).Run

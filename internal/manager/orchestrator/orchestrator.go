@@ -8,25 +8,30 @@ import (
 	"sync"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/manager/store"
 )
 
 // Orchestrator reconciles all services. It runs on the leader.
 type Orchestrator struct {
 	store      *store.Store
+	blocks     func(view *store.View, old, next *swarmv1.Task) bool
 	log        *slog.Logger
 	workspaces sync.Pool // of *workspace; a pool, so that unused memory is released
 }
 
 // Config configures an Orchestrator. Logger is optional.
 type Config struct {
-	Store  *store.Store
+	Store *store.Store
+	// Blocks is the scheduler's method of that name. A start-first update stops an old task early if it
+	// blocks the next one.
+	Blocks func(view *store.View, old, next *swarmv1.Task) bool
 	Logger *slog.Logger
 }
 
 // New returns an Orchestrator. It does nothing until Run is called.
 func New(cfg Config) *Orchestrator {
-	o := &Orchestrator{store: cfg.Store, log: cfg.Logger, workspaces: sync.Pool{New: func() any { return &workspace{} }}}
+	o := &Orchestrator{store: cfg.Store, blocks: cfg.Blocks, log: cfg.Logger, workspaces: sync.Pool{New: func() any { return &workspace{} }}}
 	if o.log == nil {
 		o.log = slog.New(slog.DiscardHandler)
 	}
@@ -155,6 +160,7 @@ func (o *Orchestrator) takeSnapshot(view *store.View, q *workqueue, service stri
 		now: now, service: view.Services.Get(service), tasks: scratch.tasks[:0], workspace: scratch,
 		node: view.Nodes.Get, nodes: view.Nodes.All(),
 		runningSince: func(id string) time.Time { return q.runningSince[id] },
+		blocks:       func(old, next *swarmv1.Task) bool { return o.blocks(view, old, next) },
 	}
 	if part := q.parts[service]; part != nil && part.service == s.service {
 		s.part = part

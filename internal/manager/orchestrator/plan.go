@@ -21,6 +21,8 @@ type snapshot struct {
 	// runningSince returns when a task started running that has ended since the last plan, by its
 	// node's clock; zero if this manager has not seen it running.
 	runningSince func(id string) time.Time
+	// blocks is Config.Blocks for the view of this snapshot.
+	blocks func(old, next *swarmv1.Task) bool
 	// workspace is scratch memory. It can be reused as soon as reconcile has returned.
 	workspace *workspace
 }

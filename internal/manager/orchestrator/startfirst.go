@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/manager/tasks"
@@ -67,31 +68,21 @@ func (p *planner) failedStartFirst(slot *taskSlot) *swarmv1.Task {
 	return slot.last
 }
 
+// recheckBlocked is how often a new task that finds no node is checked again. Anything that changes
+// on the old task's node may make room there, and the new task's status need not change with it.
+const recheckBlocked = 3 * time.Second
+
 // blocksNewTask reports whether the new task finds no node until the old one stops, so that it
 // cannot start first: each host port can be open once per node, and a service may limit its tasks
 // per node. It is true only if stopping the old task makes room for the new one.
 func (p *planner) blocksNewTask(slot *taskSlot) bool {
-	node := p.node(slot.old.GetNodeId())
-	takes := !isDown(node) && node.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE && p.constraints.Match(node)
-	if slot.current.GetStatus().GetState() != swarmv1.TaskState_PENDING || !takes {
+	status := slot.current.GetStatus()
+	if status.GetState() != swarmv1.TaskState_PENDING || !strings.HasPrefix(status.GetErr(), nodeset.NoSuitableNode) {
 		return false
 	}
-	why := slot.current.GetStatus().GetErr()
-	return strings.Contains(why, nodeset.PortInUse) && slices.ContainsFunc(hostPorts(slot.old), func(p hostPort) bool { return slices.Contains(hostPorts(slot.current), p) }) ||
-		strings.Contains(why, nodeset.LimitReached) && slot.current.GetSpec().GetPlacement().GetMaxReplicas() == slot.old.GetSpec().GetPlacement().GetMaxReplicas()
-}
-
-type hostPort struct {
-	protocol swarmv1.PortConfig_Protocol
-	number   uint32
-}
-
-// hostPorts returns the ports that a task publishes on its node.
-func hostPorts(t *swarmv1.Task) (ports []hostPort) {
-	for _, p := range t.GetEndpoint().GetSpec().GetPorts() {
-		if p.GetPublishMode() == swarmv1.PortConfig_HOST && p.GetPublishedPort() != 0 {
-			ports = append(ports, hostPort{p.GetProtocol(), p.GetPublishedPort()})
-		}
+	if p.blocks(slot.old, slot.current) {
+		return true
 	}
-	return ports
+	p.requeueAt(p.now.Add(recheckBlocked))
+	return false
 }

@@ -43,6 +43,8 @@ type swarm struct {
 	names   int
 	// says is the status message of running tasks.
 	says string
+	// blocked is the scheduler's answer to whether an old task blocks the next one.
+	blocked bool
 }
 
 func newSwarm(t testing.TB, spec *swarmv1.ServiceSpec, nodes ...string) *swarm {
@@ -93,6 +95,7 @@ func (w *swarm) snapshot() snapshot {
 	return snapshot{
 		now: w.now, cluster: w.cluster, service: w.service, tasks: slices.Clone(w.tasks), node: w.node, nodes: slices.Values(w.nodes),
 		runningSince: func(id string) time.Time { return w.ran[id] },
+		blocks:       func(_, _ *swarmv1.Task) bool { return w.blocked },
 		workspace:    &workspace{},
 	}
 }

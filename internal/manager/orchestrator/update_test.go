@@ -327,28 +327,31 @@ func TestUpdate_keepsToItsParallelismWithoutAHistory(t *testing.T) {
 	w.expect("1 a RUNNING/RUNNING", "2 a RUNNING/RUNNING", "3 a RUNNING/RUNNING", "4 a RUNNING/RUNNING")
 }
 
-// A host port can be open only once per node, and a service may limit its tasks per node.
-func TestUpdate_startsFirstOnlyWhereBothTasksFit(t *testing.T) {
-	for _, c := range []struct {
-		why   string
-		stops bool
-	}{
-		{"no suitable node (host-mode port already in use on 1 node)", true},
-		{"no suitable node (max replicas per node limit exceed on 1 node)", true},
-		{"no suitable node (insufficient resources on 1 node)", false},
+// The new task's reason may be outdated, so it only shows that the scheduler has found no node.
+func TestUpdate_thatStartsFirstStopsTheOldTaskOnceItBlocksTheNewOne(t *testing.T) {
+	for why, stops := range map[string]bool{
+		"no suitable node (host-mode port already in use on 1 node)": true,
+		"no suitable node (insufficient resources on 1 node)":        true,
+		"waits for service db, which has no healthy task":            false,
 	} {
 		for name, spec := range map[string]*swarmv1.ServiceSpec{"a slot": replicated(1), "a node": global()} {
-			t.Run(name+": "+c.why, func(t *testing.T) {
+			t.Run(name+": "+why, func(t *testing.T) {
 				spec.Update = &swarmv1.UpdateConfig{Parallelism: 1, Order: swarmv1.UpdateConfig_START_FIRST}
-				spec.Endpoint = &swarmv1.EndpointSpec{Ports: []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80, PublishMode: swarmv1.PortConfig_HOST}}}
 				w := newSwarm(t, spec, "a")
 				w.work()
+				old := w.tasks[0]
 				w.updateSpec(newImage)
 				w.settle()
-				w.report(w.tasks[1], swarmv1.TaskState_PENDING).Status.Err = c.why
-				w.settle()
-				if got := w.tasks[0].GetDesiredState() == stateShutdown; got != c.stops {
-					t.Errorf("the old task was stopped: %v, want %v:\n%s", got, c.stops, w)
+				w.report(w.tasks[1], swarmv1.TaskState_PENDING).Status.Err = why
+				if w.settle(); w.stopped(old) {
+					t.Fatalf("the old task was stopped although it blocks nothing:\n%s", w)
+				}
+				if stops && !w.again.Equal(w.now.Add(recheckBlocked)) {
+					t.Errorf("the next plan is at %v, want it %v after %v", w.again, recheckBlocked, w.now)
+				}
+				w.blocked = true
+				if w.settle(); w.stopped(old) != stops {
+					t.Errorf("the old task was stopped: %v, want %v:\n%s", !stops, stops, w)
 				}
 			})
 		}

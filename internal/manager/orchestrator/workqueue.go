@@ -204,9 +204,9 @@ func phaseOf(t *swarmv1.Task) phase {
 	return waiting
 }
 
-// onNodeEvent enqueues the services with tasks on a node if the node was removed, drained or
-// activated, or if it went down or came back. If a node changes in a way that matters to placement, it
-// enqueues all global services, and those with tasks on the node that wait for a task to start.
+// onNodeEvent enqueues all global services if a node changes in a way that matters to placement. It
+// enqueues the services with tasks on a node if the node was removed, drained or activated, or if it
+// went down or came back.
 func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Time) {
 	gone := v.Nodes.Get(n.GetId()) == nil
 	if gone || old != nil && (keepsTasks(old) != keepsTasks(n) || isDown(old) != isDown(n)) {
@@ -217,11 +217,6 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 	if old != nil && !gone && isDown(old) == isDown(n) && proto.Equal(old.GetSpec(), n.GetSpec()) &&
 		proto.Equal(old.GetDescription(), n.GetDescription()) && old.GetRole() == n.GetRole() && old.GetStatus().GetAddr() == n.GetStatus().GetAddr() {
 		return
-	}
-	for t := range v.Tasks.ByNode(n.GetId()) {
-		if q.watchesTaskStart[t.GetServiceId()] {
-			q.enqueueSlot(t, now) // stopping it may now make room for its replacement
-		}
 	}
 	for s := range v.Services.All() {
 		if tasks.IsGlobal(s) {

@@ -79,21 +79,6 @@ func TestWorkqueue_ignoresChangesThatAffectNoPlan(t *testing.T) {
 	}
 }
 
-// A start-first update that waits for a host port stops the old task once its node takes tasks again.
-// The new task's status need not change then.
-func TestWorkqueue_enqueuesAWaitingUpdateIfTheNodeOfATaskChanges(t *testing.T) {
-	s := storetest.New(t)
-	paused := readyNode("a")
-	paused.Spec.Availability = swarmv1.NodeSpec_PAUSE
-	create(t, s, paused, service("web", startFirst(1)), &swarmv1.Task{Id: "t", ServiceId: "web", NodeId: "a"})
-	q := newWorkqueue(storetest.New(t).View(), time.Now())
-	q.watchesTaskStart["web"] = true
-	q.onNodeEvent(s.View(), paused, readyNode("a"), time.Now())
-	if services, _ := q.dequeue(time.Now()); !slices.Equal(services, []string{"web"}) {
-		t.Errorf("%v are due, want web", services)
-	}
-}
-
 func taskTo(state swarmv1.TaskState) func(tx *store.Tx) error {
 	return func(tx *store.Tx) error {
 		t := store.Copy(tx.Tasks.Get("t"))

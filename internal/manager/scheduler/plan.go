@@ -245,20 +245,25 @@ func driverOf(n *swarmv1.Network) string {
 	return cmp.Or(n.GetDriverState().GetName(), n.GetSpec().GetDriverConfig().GetName())
 }
 
-// setRequirements sets the requirements of a group from its first task.
-func (cs *clusterState) setRequirements(view *store.View, g *group) {
-	t := g.tasks[slices.IndexFunc(g.tasks, func(t *swarmv1.Task) bool { return t != nil })]
+// driversOf returns the driver of each network of a task.
+func driversOf(view *store.View, t *swarmv1.Task) (drivers []string) {
 	networks := t.GetSpec().GetNetworks()
 	if len(networks) == 0 {
 		networks = view.Services.Get(t.GetServiceId()).GetSpec().GetNetworks()
 	}
-	g.needsNetwork = len(networks) > 0 || len(t.GetEndpoint().GetSpec().GetPorts()) > 0
-	if g.requirements = cs.requirements[g.key.specKey]; g.requirements != nil {
-		return
-	}
-	var drivers []string
 	for _, a := range networks {
 		drivers = append(drivers, driverOf(view.Networks.Find(a.GetTarget())))
+	}
+	return drivers
+}
+
+// setRequirements sets the requirements of a group from its first task.
+func (cs *clusterState) setRequirements(view *store.View, g *group) {
+	t := g.tasks[slices.IndexFunc(g.tasks, func(t *swarmv1.Task) bool { return t != nil })]
+	drivers := driversOf(view, t)
+	g.needsNetwork = len(drivers) > 0 || len(t.GetEndpoint().GetSpec().GetPorts()) > 0
+	if g.requirements = cs.requirements[g.key.specKey]; g.requirements != nil {
+		return
 	}
 	g.requirements = nodeset.NewGroup(t, drivers, cs.strategy)
 	cs.requirements[g.key.specKey] = g.requirements

@@ -73,6 +73,7 @@ func (m *manager) lead(r *raftLog) {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.resign = cancel
 	m.working.Go(func() { p.run(m) })
+	taskScheduler := scheduler.New(scheduler.Config{Store: m.store, Network: m.allocator, Logger: m.log})
 	for what, run := range map[string]func(context.Context) error{
 		"predefined networks": func(ctx context.Context) error {
 			if err := control.EnsurePredefined(ctx, m.store); err != nil {
@@ -85,8 +86,8 @@ func (m *manager) lead(r *raftLog) {
 		"autoscaler":   autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.measure, Logger: m.log}).Run,
 		"dispatcher":   m.dispatcher.Run,
 		"allocator":    m.allocator.Run,
-		"orchestrator": orchestrator.New(orchestrator.Config{Store: m.store, Logger: m.log}).Run,
-		"scheduler":    scheduler.New(scheduler.Config{Store: m.store, Network: m.allocator, Logger: m.log}).Run,
+		"orchestrator": orchestrator.New(orchestrator.Config{Store: m.store, Blocks: taskScheduler.Blocks, Logger: m.log}).Run,
+		"scheduler":    taskScheduler.Run,
 	} {
 		m.working.Go(func() { m.runWithRetry(ctx, what, run) })
 	}

@@ -118,6 +118,17 @@ func (f *Set) check(g *Group, n *node) reason {
 	if answer != fits {
 		return answer
 	}
+	if why := f.conflict(g, n); why != fits {
+		return why
+	}
+	if g.volumes {
+		return volumes
+	}
+	return fits
+}
+
+// conflict returns ports or replicas if that keeps a task of the group off a node, else fits.
+func (f *Set) conflict(g *Group, n *node) reason {
 	for _, p := range g.claim.Ports {
 		if key, ok := hostPort(p); ok && n.ports[key] > 0 {
 			return ports
@@ -126,10 +137,22 @@ func (f *Set) check(g *Group, n *node) reason {
 	if g.most > 0 && f.tasksOf(g.service, n) >= g.most {
 		return replicas
 	}
-	if g.volumes {
-		return volumes
-	}
 	return fits
+}
+
+// Conflicts reports whether a host port of the group is in use on a node, or the node has as many
+// tasks of the service as it may.
+func (f *Set) Conflicts(g *Group, nodeID string) bool {
+	n := f.nodes[nodeID]
+	return n != nil && f.conflict(g, n) != fits
+}
+
+// MayConflict reports whether the group's tasks have a host port or a limit per node.
+func (g *Group) MayConflict() bool {
+	return g.most > 0 || slices.ContainsFunc(g.claim.Ports, func(p *swarmv1.PortConfig) bool {
+		_, ok := hostPort(p)
+		return ok
+	})
 }
 
 func (g *Group) hasRoom(n *node) bool {

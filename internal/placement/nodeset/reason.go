@@ -24,12 +24,8 @@ const (
 	reasons // number of reasons
 )
 
-// Why a node does not take another task like one that it has.
-const (
-	// Reasons that apply to a node because of a task of the same kind.
-	PortInUse    = "host-mode port already in use"
-	LimitReached = "max replicas per node limit exceed"
-)
+// NoSuitableNode begins the message of every Refusal.
+const NoSuitableNode = "no suitable node"
 
 // messages are worded like Docker's messages, which users know.
 var messages = [reasons]string{
@@ -39,8 +35,8 @@ var messages = [reasons]string{
 	runOptions:  "label skep.run not supported",
 	constraints: "scheduling constraints not satisfied",
 	platforms:   "unsupported platform",
-	ports:       PortInUse,
-	replicas:    LimitReached,
+	ports:       "host-mode port already in use",
+	replicas:    "max replicas per node limit exceed",
 	volumes:     "cluster volumes not supported",
 }
 
@@ -75,9 +71,9 @@ func (r Refusal) Error() string {
 		}
 	}
 	if parts == nil {
-		return "no suitable node"
+		return NoSuitableNode
 	}
-	return "no suitable node (" + strings.Join(parts, "; ") + ")"
+	return NoSuitableNode + " (" + strings.Join(parts, "; ") + ")"
 }
 
 // Reason returns the most frequent reason without the number of nodes, or "" if there is none.
