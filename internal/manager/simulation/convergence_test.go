@@ -136,20 +136,21 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 	return ""
 }
 
-// noNodeFits reports whether no node has the memory that a task reserves, or its preassigned node
-// has not.
+// noNodeFits reports whether no node has the memory and the host port that a task needs, or its
+// preassigned node has not. An old task of the same slot must give way if it has the port.
 func noNodeFits(view *store.View, t *swarmv1.Task) bool {
 	for n := range view.Nodes.All() {
 		if t.GetNodeId() != "" && t.GetNodeId() != n.GetId() {
 			continue
 		}
-		free := int64(nodeMemory)
+		free, portFree := int64(nodeMemory), true
 		for other := range view.Tasks.ByNode(n.GetId()) {
-			if tasks.Occupies(other) {
-				free -= reserved(other)
+			samePort := hasPort(t) && hasPort(other) && other.GetServiceId() == t.GetServiceId()
+			if tasks.Occupies(other) && !(samePort && slotKeyOf(other) == slotKeyOf(t)) {
+				free, portFree = free-reserved(other), portFree && !samePort
 			}
 		}
-		if free >= reserved(t) {
+		if free >= reserved(t) && portFree {
 			return false
 		}
 	}

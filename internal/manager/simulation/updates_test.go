@@ -78,7 +78,7 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
 			for p, id := range u.pending {
 				// The slot is updated when its node is back, or the service no longer uses it.
-				if r.unreachable[id] || p.node != "" && !constraints.Match(view.Nodes.Get(p.node)) {
+				if r.unreachable[id] || p.node != "" && !wantsNode(constraints, view.Nodes.Get(p.node)) {
 					delete(u.pending, p)
 				}
 			}
@@ -92,6 +92,11 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 		}
 	}
 	return broken
+}
+
+// wantsNode reports whether a global service should have a task on a node.
+func wantsNode(constraints constraint.Set, n *swarmv1.Node) bool {
+	return constraints.Match(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
 }
 
 func configOf(s *swarmv1.Service) *swarmv1.UpdateConfig {
