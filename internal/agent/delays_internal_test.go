@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 func TestReconnectDelay_onlyInLargeSwarmsThatLostAManager(t *testing.T) {
@@ -29,17 +31,31 @@ func TestReconnectDelay_onlyInLargeSwarmsThatLostAManager(t *testing.T) {
 	}
 }
 
-func TestAwaitStarts_endsWithTheLastStartOrAtItsLimit(t *testing.T) {
-	for start, want := range map[time.Duration]time.Duration{time.Millisecond: time.Millisecond, time.Minute: maxReportDelay} {
+func TestAwaitReports_waitsForStatusesThatMayReplaceThePendingOne(t *testing.T) {
+	const soon = 300 * time.Millisecond
+	for _, c := range []struct {
+		name       string
+		state      swarmv1.TaskState // that a starting task gets soon
+		otherStart time.Duration     // when the start of another task ends
+		want       time.Duration
+	}{
+		{"the task runs", swarmv1.TaskState_RUNNING, 0, soon},
+		{"the task fails", swarmv1.TaskState_FAILED, 0, soon},
+		{"the task is still starting", swarmv1.TaskState_STARTING, 0, maxProgressDelay},
+		{"another task runs a moment later", swarmv1.TaskState_RUNNING, soon + time.Millisecond, soon + time.Millisecond},
+		{"another task takes long", swarmv1.TaskState_RUNNING, time.Minute, soon + maxReportDelay},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			w, began := newWorker(Config{}), time.Now()
-			w.usedSlots = 1
-			time.AfterFunc(start, func() {
+			w, began, task := newWorker(Config{}), time.Now(), &taskState{}
+			w.sessionSynced, w.usedSlots = true, 1
+			w.setStatus(task, swarmv1.TaskState_PREPARING, "", stepResult{})
+			time.AfterFunc(soon, func() { w.updateAll(func() { w.setStatus(task, c.state, "", stepResult{}) }) })
+			time.AfterFunc(c.otherStart, func() {
 				w.updateAll(func() { w.usedSlots = 0 })
 				w.reportWake.Notify()
 			})
-			if w.awaitStarts(t.Context()); time.Since(began) != want {
-				t.Errorf("with a start of %v, reports waited for %v, want %v", start, time.Since(began), want)
+			if w.awaitReports(t.Context()); time.Since(began) != c.want {
+				t.Errorf("%s: the report waited for %v, want %v", c.name, time.Since(began), c.want)
 			}
 		})
 	}

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -55,34 +56,46 @@ func (w *worker) receiveAssignments(ctx context.Context, client swarmv1.Dispatch
 // request are sent together in the next one, with only the latest status of each task.
 func (w *worker) reportStatuses(ctx context.Context, client swarmv1.DispatcherClient, sessionID string) error {
 	for {
-		w.awaitStarts(ctx)
+		if w.awaitReports(ctx); ctx.Err() != nil {
+			return ctx.Err()
+		}
 		if updates := w.takeReports(); len(updates) > 0 {
 			_, err := client.UpdateTaskStatus(ctx, &swarmv1.UpdateTaskStatusRequest{SessionId: sessionID, Updates: updates})
 			if err != nil { // the next session reports again what the managers lack
 				return fmt.Errorf("report task statuses: %w", err)
 			}
-			continue
-		}
-		select {
-		case <-w.reportWake:
-		case <-ctx.Done():
-			return ctx.Err()
 		}
 	}
 }
 
-// maxReportDelay is how long statuses wait while tasks start. More statuses follow then, and each one
-// that replaces another saves the managers a write.
-const maxReportDelay = 50 * time.Millisecond
+// Statuses wait before they are reported: each one that replaces another saves the managers a write.
+const (
+	// maxProgressDelay is for the states before RUNNING, which only show progress to users. Most
+	// containers start within it.
+	maxProgressDelay = time.Second
+	// maxReportDelay is for the other states, which wait only while more tasks start.
+	maxReportDelay = 50 * time.Millisecond
+)
 
-// awaitStarts blocks while tasks are being prepared or started, for at most maxReportDelay.
-func (w *worker) awaitStarts(ctx context.Context) {
-	starting := func() bool {
+// awaitReports blocks until statuses are due to be reported, or ctx is done.
+func (w *worker) awaitReports(ctx context.Context) {
+	w.waitWhile(ctx, nil, func() bool { return !w.sessionSynced || len(w.pendingReports) == 0 })
+	w.waitWhile(ctx, time.After(maxProgressDelay), func() bool {
+		return !slices.ContainsFunc(w.pendingReports, func(c *taskState) bool { return c.status.GetState() >= swarmv1.TaskState_RUNNING })
+	})
+	w.waitWhile(ctx, time.After(maxReportDelay), func() bool { return w.usedSlots > 0 })
+}
+
+// waitWhile blocks while holds returns true, at most until late. It calls holds with w.mu held, after
+// each new status.
+func (w *worker) waitWhile(ctx context.Context, late <-chan time.Time, holds func() bool) {
+	for {
 		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.usedSlots > 0
-	}
-	for late := time.After(maxReportDelay); starting(); {
+		waits := holds()
+		w.mu.Unlock()
+		if !waits {
+			return
+		}
 		select {
 		case <-w.reportWake:
 		case <-late:
