@@ -304,13 +304,12 @@ func (p *DataPlane) neighbours(n *networkclient.Network) map[netip.Addr]driver.N
 	if n == nil {
 		return nil
 	}
-	ends := map[string]netip.Addr{}
+	ends := make(map[string]netip.Addr, len(n.Hosts))
 	for id, h := range n.Hosts {
 		end, ok := netip.AddrFromSlice(h.GetTunnel())
-		if key, err := wgtypes.NewKey(h.GetKey()); isEncrypted(n) && err == nil {
-			end = wireguard.AddressOf(key)
-		} else if isEncrypted(n) {
-			ok = false // never unencrypted
+		if isEncrypted(n) {
+			key, err := wgtypes.NewKey(h.GetKey())
+			end, ok = wireguard.AddressOf(key), ok && err == nil // never unencrypted
 		}
 		if ok && id != p.node {
 			ends[id] = end

@@ -45,7 +45,8 @@ func BenchmarkNetworkState_changeOfOneTask(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		change(board, benchTask("service-00000000000000000", 7, states[i%2]))
-		for id := range board.takeDirty() {
+		dirty, _ := board.takeDirty()
+		for id := range dirty {
 			updates, left := board.diff(id, told[id])
 			for _, m := range pack(updates, left, maxMessage) {
 				if _, err := proto.Marshal(m); err != nil || len(m.GetNetworks()) != 1 {

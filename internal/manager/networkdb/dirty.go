@@ -1,5 +1,7 @@
 package networkdb
 
+import "maps"
+
 // forEachNode calls f for each node that needs the network.
 func (b *networkState) forEachNode(n *network, f func(node string)) {
 	for id := range n.nodes {
@@ -15,18 +17,22 @@ func (b *networkState) forEachNode(n *network, f func(node string)) {
 }
 
 func (b *networkState) markDirty(n *network) {
-	b.forEachNode(n, func(node string) { b.dirtyNodes[node] = true })
+	if b.ingress[n] {
+		b.allDirty = true
+		return
+	}
+	maps.Copy(b.dirtyNodes, n.nodes)
 }
 
-// takeDirty returns the nodes that may have updates since its last call.
-func (b *networkState) takeDirty() map[string]bool {
+// takeDirty returns the nodes that may have updates since its last call. If all is set, every node may.
+func (b *networkState) takeDirty() (nodes map[string]bool, all bool) {
 	for n := range b.dirtyNetworks {
 		if allocated(n.object) {
 			b.markDirty(n)
 		}
 	}
-	nodes := b.dirtyNodes
-	b.dirtyNodes = map[string]bool{}
+	nodes, all = b.dirtyNodes, b.allDirty
+	b.dirtyNodes, b.allDirty = map[string]bool{}, false
 	clear(b.dirtyNetworks)
-	return nodes
+	return nodes, all
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -125,7 +126,12 @@ func (s *Server) apply(c *store.Commit) {
 func (s *Server) wakeFollowers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for node := range s.state.takeDirty() {
+	dirty, all := s.state.takeDirty()
+	nodes := maps.Keys(dirty)
+	if all {
+		nodes = maps.Keys(s.followers)
+	}
+	for node := range nodes {
 		if f := s.followers[node]; f != nil {
 			f.changed.Notify()
 		}

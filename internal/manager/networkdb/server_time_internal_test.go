@@ -29,6 +29,20 @@ func TestFollow_sendsHeartbeats(t *testing.T) {
 	})
 }
 
+func TestFollow_sendsChangesOfTheIngressNetworkWithoutWaitingForAHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startManager(t, hasLeader, overlay("ingress"), node("n1", "ingress"))
+		f := m.follow("n1", "", replica{})
+		f.next()
+		began := time.Now()
+		m.write(node("n2", "ingress"))
+		f.until("n2 is in the network", func(l replica) bool { return l["ingress"].items["n2"] != nil })
+		if took := time.Since(began); took >= heartbeatInterval {
+			t.Errorf("the change took %v, want less than %v", took, heartbeatInterval)
+		}
+	})
+}
+
 func TestFollow_batchesChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := startManager(t, hasLeader, overlay("red"), node("n1", "red"))

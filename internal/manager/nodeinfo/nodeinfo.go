@@ -82,7 +82,7 @@ func follow(ctx context.Context, s *store.Store, update func([]Node)) error {
 
 // nodeSet tracks nodes and reservations from the store's events.
 type nodeSet struct {
-	nodes        map[string]*swarmv1.Node
+	nodes        map[string]Node // without reservations
 	reservations map[string]*reservations
 }
 
@@ -105,9 +105,9 @@ type portUse struct {
 }
 
 func newNodeSet(view *store.View) *nodeSet {
-	b := &nodeSet{nodes: map[string]*swarmv1.Node{}, reservations: map[string]*reservations{}}
+	b := &nodeSet{nodes: map[string]Node{}, reservations: map[string]*reservations{}}
 	for n := range view.Nodes.All() {
-		b.nodes[n.GetId()] = n
+		b.nodes[n.GetId()] = machineOf(n)
 	}
 	for t := range view.Tasks.Unordered() {
 		b.reserve(t, 1)
@@ -122,7 +122,7 @@ func (b *nodeSet) apply(c *store.Commit) (changed bool) {
 		switch o := e.Object.(type) {
 		case *swarmv1.Node:
 			changed = true
-			if b.nodes[o.GetId()] = o; e.Action == store.Remove {
+			if b.nodes[o.GetId()] = machineOf(o); e.Action == store.Remove {
 				delete(b.nodes, o.GetId())
 			}
 		case *swarmv1.Task:
@@ -183,7 +183,9 @@ func (p *reservations) use(port *swarmv1.PortConfig, times int) {
 func (b *nodeSet) machines() []Node {
 	all := make([]Node, 0, len(b.nodes))
 	for _, id := range slices.Sorted(maps.Keys(b.nodes)) {
-		all = append(all, machineOf(b.nodes[id], b.reservations[id].result()))
+		n := b.nodes[id]
+		n.Reserved = b.reservations[id].result()
+		all = append(all, n)
 	}
 	return all
 }
@@ -201,11 +203,11 @@ func (p *reservations) result() *Reserved {
 	return p.held
 }
 
-func machineOf(n *swarmv1.Node, held *Reserved) Node {
+func machineOf(n *swarmv1.Node) Node {
 	m := Node{
 		ID: n.GetId(), Name: n.GetDescription().GetHostname(), Addr: n.GetStatus().GetAddr(),
 		Labels: n.GetSpec().GetAnnotations().GetLabels(),
-		Active: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE, Reserved: held,
+		Active: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE,
 	}
 	for _, p := range n.GetDescription().GetEngine().GetPlugins() {
 		if strings.EqualFold(p.GetType(), swarmv1.PluginEngineAPI) {
