@@ -41,6 +41,10 @@ const (
 )
 
 func main() {
+	if len(os.Args) == 4 && os.Args[1] == "relay" { // see startRelay
+		fmt.Fprintln(os.Stderr, "bench/oneapi: relay:", relay(os.Args[2], os.Args[3]))
+		os.Exit(1)
+	}
 	var b bench
 	flag.IntVar(&b.runs, "runs", 3, "number of measurements of each path")
 	flag.IntVar(&b.size, "size", 128, "MiB per transfer")
@@ -103,13 +107,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer engine.Close()
-	socket := filepath.Join(b.dir, "relay.sock")
-	r, err := startRelay(socket, b.lab.Machines()[1].Socket)
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	relayed, err := client.New(client.WithHost("unix://" + socket))
+	relayed, err := b.startRelay(ctx)
 	if err != nil {
 		return err
 	}
@@ -131,18 +129,26 @@ func (b *bench) saveImage(ctx context.Context) (tar string, err error) {
 	return tar, lab.SaveImage(tar, map[string][]byte{"bin/tiny": text}, image)
 }
 
+// startDaemon starts a program on a machine. It runs until the end of the benchmark: a context would end
+// it before the lab.
+func (b *bench) startDaemon(machine, program string, args ...string) error {
+	cmd := b.lab.Command(context.Background(), machine, program, args...)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	b.daemons = append(b.daemons, cmd)
+	return nil
+}
+
 // found creates a swarm of both machines, and starts the containers on the second one.
 func (b *bench) found(ctx context.Context) (*client.Client, error) {
 	machines := b.lab.Machines()
 	var nodes []*client.Client
 	for _, m := range machines {
 		host := "unix://" + filepath.Join(b.dir, m.Name+".sock")
-		// It runs until the end of the benchmark: a context would end it before the lab.
-		cmd := b.lab.Command(context.Background(), m.Name, b.exe, "daemon", "-H", host, "--state-dir", filepath.Join(b.dir, m.Name))
-		if err := cmd.Start(); err != nil {
+		if err := b.startDaemon(m.Name, b.exe, "daemon", "-H", host, "--state-dir", filepath.Join(b.dir, m.Name)); err != nil {
 			return nil, err
 		}
-		b.daemons = append(b.daemons, cmd)
 		api, err := client.New(client.WithHost(host))
 		if err != nil {
 			return nil, err

@@ -1,52 +1,71 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
 	"sync"
+
+	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/rawstream"
 )
 
-// relay is the least that any proxy to another machine must do: it copies the bytes of a unix socket
-// over TLS to another unix socket, without looking at them. Both of its ends are in this process.
-type relay struct {
-	listeners []net.Listener
-	running   sync.WaitGroup
+// relayPort is where the relay's far end listens.
+const relayPort = 2400
+
+// startRelay starts the least that any proxy to another machine must do: it copies the bytes of a unix
+// socket over TLS to the worker's engine, without looking at them. Like skep, it has a process on each
+// machine.
+func (b *bench) startRelay(ctx context.Context) (*client.Client, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	manager, worker := b.lab.Machines()[0], b.lab.Machines()[1]
+	near, far := filepath.Join(b.dir, "relay.sock"), netip.AddrPortFrom(worker.Addr, relayPort).String()
+	if err := b.startDaemon(worker.Name, self, "relay", far, worker.Socket); err != nil {
+		return nil, err
+	}
+	if err := b.startDaemon(manager.Name, self, "relay", near, far); err != nil {
+		return nil, err
+	}
+	api, err := client.New(client.WithHost("unix://" + near))
+	if err != nil {
+		return nil, err
+	}
+	return api, until(ctx, func() error { _, err := api.Ping(ctx, client.PingOptions{}); return err })
 }
 
-// startRelay listens on the socket from, and forwards connections to the socket to.
-func startRelay(from, to string) (*relay, error) {
-	certified := httptest.NewTLSServer(nil) // only for its certificate
-	defer certified.Close()
+// relay is one end of the relay. Of from and to, one is the path of a unix socket, and the other a TCP
+// address with TLS. It runs until the process is terminated.
+func relay(from, to string) error {
+	certified := httptest.NewTLSServer(nil) // only for its certificate, which is the same in all processes
+	certified.Close()
 	clientTLS := certified.Client().Transport.(*http.Transport).TLSClientConfig
-	far, err := tls.Listen("tcp", "127.0.0.1:0", certified.TLS)
-	if err != nil {
-		return nil, err
+	clientTLS.ServerName = certified.Certificate().DNSNames[0]
+	listen := func() (net.Listener, error) { return tls.Listen("tcp", from, certified.TLS) }
+	dial := func() (net.Conn, error) { return net.Dial("unix", to) }
+	if filepath.IsAbs(from) {
+		listen = func() (net.Listener, error) { return net.Listen("unix", from) }
+		dial = func() (net.Conn, error) { return tls.Dial("tcp", to, clientTLS) }
 	}
-	near, err := net.Listen("unix", from)
+	l, err := listen()
 	if err != nil {
-		far.Close()
-		return nil, err
+		return err
 	}
-	r := &relay{listeners: []net.Listener{near, far}}
-	r.running.Go(func() {
-		r.serve(near, func() (net.Conn, error) { return tls.Dial("tcp", far.Addr().String(), clientTLS) })
-	})
-	r.running.Go(func() { r.serve(far, func() (net.Conn, error) { return net.Dial("unix", to) }) })
-	return r, nil
-}
-
-func (r *relay) serve(l net.Listener, dial func() (net.Conn, error)) {
 	for {
 		in, err := l.Accept()
 		if err != nil {
-			return
+			return err
 		}
-		r.running.Go(func() {
+		go func() {
 			defer in.Close()
 			out, err := dial()
 			if err != nil {
@@ -57,7 +76,7 @@ func (r *relay) serve(l net.Listener, dial func() (net.Conn, error)) {
 			back.Go(func() { pass(in, out) })
 			pass(out, in)
 			back.Wait()
-		})
+		}()
 	}
 }
 
@@ -65,12 +84,4 @@ func (r *relay) serve(l net.Listener, dial func() (net.Conn, error)) {
 func pass(to, from net.Conn) {
 	_, _ = io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 256<<10)) // the client sees errors
 	rawstream.CloseWrite(to)
-}
-
-// close returns once the clients have closed their connections.
-func (r *relay) close() {
-	for _, l := range r.listeners {
-		l.Close()
-	}
-	r.running.Wait()
 }
