@@ -9,10 +9,16 @@ const dockerTick = 10
 func (c *core) tick(takeover bool) {
 	c.ticks++
 	c.takeover = takeover
+	leader, extra := c.leader(), uint64(suspectSpeed-1)
+	if leader != 0 {
+		extra += c.extraTicks
+	}
+	c.extraTicks = 0
 	if !takeover || c.ticks%dockerTick == 0 {
 		c.raw.Tick()
 	}
-	for i := 1; i < suspectSpeed && c.suspectsLeader(); i++ {
+	// The extra ticks may start an election, but must not also make it time out.
+	for ; extra > 0 && c.suspectsLeader() && c.leader() == leader; extra-- {
 		c.raw.Tick()
 	}
 	if c.leader() != 0 {
@@ -30,9 +36,15 @@ const suspectSpeed = 4
 // message ends the suspicion, and members that receive its heartbeats vote for no other.
 func (c *core) unreachable(id uint64) {
 	c.raw.ReportUnreachable(id)
-	if id == c.leader() {
-		c.suspectUntil = c.ticks + uint64(c.election)
+	if id != c.leader() {
+		return
 	}
+	if !c.suspectsLeader() {
+		// The time since the leader's last message counts at the higher speed too: the kernel may need
+		// half a second to close the connections of a leader with thousands of nodes.
+		c.extraTicks = (suspectSpeed - 1) * (c.ticks - c.lastSeen[id])
+	}
+	c.suspectUntil = c.ticks + uint64(c.election)
 }
 
 // suspectsLeader is also true for candidates, so that a split vote is repeated soon.

@@ -3,6 +3,8 @@ package raft
 import (
 	"slices"
 	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 func TestUnreachable_leaderIsReplacedWithinAnElectionTimeout(t *testing.T) {
@@ -24,6 +26,24 @@ func TestUnreachable_leaderIsReplacedWithinAnElectionTimeout(t *testing.T) {
 	}
 	if slices.Sort(took); took[len(took)/2] > 900 {
 		t.Errorf("elections took %v ms, want less than 900 for most", took)
+	}
+}
+
+func TestUnreachable_countsTheTimeSinceTheLeadersLastMessage(t *testing.T) {
+	for silentTicks, wantElection := range map[int]bool{0: false, 5: true} {
+		w := newSimulation(t, 1, 3)
+		w.run(5000)
+		leader := w.awaitLeader()
+		follower := w.node(leader.id%3 + 1).core
+		follower.step(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &leader.id, To: &follower.me, Term: &leader.core.term})
+		for range silentTicks {
+			follower.tick(false)
+		}
+		follower.unreachable(leader.id)
+		follower.tick(false)
+		if got := follower.leader() == 0; got != wantElection {
+			t.Errorf("after %d ticks without a message, the follower stands for election: %v, want %v", silentTicks, got, wantElection)
+		}
 	}
 }
 

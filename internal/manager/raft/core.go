@@ -43,6 +43,7 @@ type core struct {
 	lastSeen map[uint64]uint64 // tick of the last message from each member
 	// suspectUntil is the tick until which the leader counts as failed; see unreachable.
 	suspectUntil uint64
+	extraTicks   uint64 // to add to the next tick, if the leader is still suspect then
 	lastLeader   uint64 // tick at which a leader was last known
 
 	config *configuration // as of the last entry that was emitted to the applier
