@@ -8,8 +8,8 @@
 // are measured alternately in one run. The lab is removed at the end.
 //
 // The goals are 75 % of the throughput of the engine's socket, and 5 ms until the first byte of
-// logs. On two processors even the relay misses the first for uploads, because it shares them with
-// the client and the engine.
+// logs. On two processors even the relay misses the first, because it shares them with the client and
+// the engine.
 package main
 
 import (
