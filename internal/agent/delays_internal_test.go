@@ -60,3 +60,16 @@ func TestAwaitReports_waitsForStatusesThatMayReplaceThePendingOne(t *testing.T) 
 		})
 	}
 }
+
+func TestAwaitReports_doesNotHoldBackTheStartOfATaskWithAVolume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		container := &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: "data"}}}
+		task := &taskState{task: &swarmv1.Task{Spec: &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}}}}
+		w, began := newWorker(Config{}), time.Now()
+		w.sessionSynced, w.usedSlots = true, 1
+		w.setStatus(task, swarmv1.TaskState_STARTING, "", stepResult{})
+		if w.awaitReports(t.Context()); time.Since(began) != maxReportDelay {
+			t.Errorf("the report waited for %v, want %v", time.Since(began), maxReportDelay)
+		}
+	})
+}

@@ -70,20 +70,28 @@ func (w *worker) reportStatuses(ctx context.Context, client swarmv1.DispatcherCl
 
 // Statuses wait before they are reported: each one that replaces another saves the managers a write.
 const (
-	// maxProgressDelay is for the states before RUNNING, which only show progress to users. Most
-	// containers start within it.
+	// maxProgressDelay is for statuses that only show progress to users. Most containers start
+	// within it.
 	maxProgressDelay = time.Second
-	// maxReportDelay is for the other states, which wait only while more tasks start.
+	// maxReportDelay is for the other statuses, which wait only while more tasks start.
 	maxReportDelay = 50 * time.Millisecond
 )
 
 // awaitReports blocks until statuses are due to be reported, or ctx is done.
 func (w *worker) awaitReports(ctx context.Context) {
 	w.waitWhile(ctx, nil, func() bool { return !w.sessionSynced || len(w.pendingReports) == 0 })
-	w.waitWhile(ctx, time.After(maxProgressDelay), func() bool {
-		return !slices.ContainsFunc(w.pendingReports, func(c *taskState) bool { return c.status.GetState() >= swarmv1.TaskState_RUNNING })
-	})
+	w.waitWhile(ctx, time.After(maxProgressDelay), func() bool { return !slices.ContainsFunc(w.pendingReports, managersActOn) })
 	w.waitWhile(ctx, time.After(maxReportDelay), func() bool { return w.usedSlots > 0 })
+}
+
+// managersActOn reports whether a task's status is more than progress. STARTING tells the managers
+// that this node may have data in the task's volumes.
+func managersActOn(c *taskState) bool {
+	if c.status.GetState() == swarmv1.TaskState_STARTING {
+		isVolume := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_VOLUME }
+		return slices.ContainsFunc(c.task.GetSpec().GetContainer().GetMounts(), isVolume)
+	}
+	return c.status.GetState() >= swarmv1.TaskState_RUNNING
 }
 
 // waitWhile blocks while holds returns true, at most until late. It calls holds with w.mu held, after
