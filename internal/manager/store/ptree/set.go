@@ -1,6 +1,9 @@
 package ptree
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Maximum number of items in a node. Wider nodes are faster to read and slower to copy. With this
 // width, leaf nodes fit the allocator's size classes.
@@ -85,34 +88,38 @@ func (n *node) rest(i int, yield func(Item) bool) bool {
 	return true
 }
 
-// search returns the position of e, or the one to insert it at.
+// search returns the position of e, or the one to insert it at. Reading the heads in order is faster
+// than a binary search, which waits for memory at each step. Only items with equal heads need one.
 func (n *node) search(e Item, order Order) (int, bool) {
 	low, high := 0, len(n.items)
+	for low < high && n.items[low].Head < e.Head {
+		low++
+	}
+	if low == high || n.items[low].Head > e.Head {
+		return low, false
+	}
 	for low < high {
 		middle := int(uint(low+high) / 2)
-		at := n.items[middle]
-		before := at.Head < e.Head
-		if at.Head == e.Head {
-			if order == nil {
-				before = at.Value < e.Value
-				if at.Value == e.Value {
-					return middle, true
-				}
-			} else {
-				c := order(at.Value)
-				if c == 0 {
-					return middle, true
-				}
-				before = c < 0
-			}
-		}
-		if before {
+		switch c := n.items[middle].compare(e, order); {
+		case c == 0:
+			return middle, true
+		case c < 0:
 			low = middle + 1
-		} else {
+		default:
 			high = middle
 		}
 	}
 	return low, false
+}
+
+func (at Item) compare(e Item, order Order) int {
+	switch {
+	case at.Head != e.Head:
+		return cmp.Compare(at.Head, e.Head)
+	case order == nil:
+		return cmp.Compare(at.Value, e.Value)
+	}
+	return order(at.Value)
 }
 
 // Insert adds e, or replaces the item that is equal to it.
