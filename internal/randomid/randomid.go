@@ -4,17 +4,37 @@ package randomid
 
 import (
 	"crypto/rand"
-	"math/big"
+	"encoding/binary"
 )
 
 // Len is how long an identifier is, in characters.
 const Len = 25
 
+const (
+	digits = "0123456789abcdefghijklmnopqrstuvwxyz"
+	base   = uint64(len(digits))
+)
+
 // New is a new identifier: Len characters of 0-9 and a-z, with more than 128
 // random bits.
 func New() string {
-	var b [17]byte
+	id := random()
+	return string(id[:])
+}
+
+// InGroup is like New, but the first two characters depend only on group. Identifiers of one group
+// are neighbors when they are sorted, and have 118 random bits.
+func InGroup(group uint64) string {
+	id := random()
+	id[0], id[1] = digits[group/base%base], digits[group%base]
+	return string(id[:])
+}
+
+func random() (id [Len]byte) {
+	var b [4 * Len]byte
 	_, _ = rand.Read(b[:]) // never fails: crypto/rand ends the process instead
-	b[0] |= 0x80           // so that it has at least 26 digits
-	return new(big.Int).SetBytes(b[:]).Text(36)[1 : Len+1]
+	for i := range id {
+		id[i] = digits[uint64(binary.BigEndian.Uint32(b[4*i:]))%base]
+	}
+	return id
 }

@@ -2,6 +2,7 @@
 package tasks
 
 import (
+	"hash/crc32"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -15,7 +16,7 @@ import (
 // that a hundred thousand tasks need only one copy. cluster may be nil.
 func New(cluster *swarmv1.Cluster, s *swarmv1.Service, slot uint64, nodeID string, now time.Time) *swarmv1.Task {
 	t := &swarmv1.Task{
-		Id: randomid.New(), Spec: s.GetSpec().GetTask(), SpecVersion: s.GetSpecVersion(),
+		Id: newID(s.GetId(), slot), Spec: s.GetSpec().GetTask(), SpecVersion: s.GetSpecVersion(),
 		ServiceId: s.GetId(), ServiceAnnotations: s.GetSpec().GetAnnotations(), Annotations: &swarmv1.Annotations{},
 		Slot: slot, NodeId: nodeID,
 		Status:       &swarmv1.TaskStatus{State: swarmv1.TaskState_NEW, Timestamp: timestamppb.New(now), Message: "created"},
@@ -33,6 +34,20 @@ func New(cluster *swarmv1.Cluster, s *swarmv1.Service, slot uint64, nodeID strin
 		t.JobIteration = s.GetJobStatus().GetJobIteration()
 	}
 	return t
+}
+
+// slotsPerGroup is how many slots of a large service have task IDs that begin alike.
+const slotsPerGroup = 500
+
+// newID returns the ID for a task. The tasks of neighboring slots are created, placed and started
+// together. With IDs that begin alike they are neighbors in the store's index too, so that a change
+// copies and reads few of its pages. The first slots get fully random IDs: in a service of ordinary
+// size, users tell tasks apart by their first characters.
+func newID(service string, slot uint64) string {
+	if slot <= slotsPerGroup {
+		return randomid.New()
+	}
+	return randomid.InGroup(uint64(crc32.ChecksumIEEE([]byte(service))) + slot/slotsPerGroup)
 }
 
 // IsJob reports whether a service is a job, whose tasks run to completion.
@@ -92,7 +107,7 @@ func ShouldAnswer(next, old *swarmv1.Task) bool {
 // equal.
 func Like(t *swarmv1.Task, slot uint64, nodeID string) *swarmv1.Task {
 	other := &swarmv1.Task{
-		Id: randomid.New(), Slot: slot, NodeId: nodeID,
+		Id: newID(t.GetServiceId(), slot), Slot: slot, NodeId: nodeID,
 		Spec: t.GetSpec(), SpecVersion: t.GetSpecVersion(), JobIteration: t.GetJobIteration(),
 		ServiceId: t.GetServiceId(), ServiceAnnotations: t.GetServiceAnnotations(), Annotations: t.GetAnnotations(),
 		Status: t.GetStatus(), DesiredState: t.GetDesiredState(), LogDriver: t.GetLogDriver(), Endpoint: t.GetEndpoint(),
