@@ -23,6 +23,7 @@ const labelEngine = "skep.engine"
 type engineDirectory struct {
 	mu        sync.Mutex
 	byAddress map[string]*engineEntry // guarded by mu, as are all below
+	addresses map[string]string       // by node ID
 	missing   []string                // warnings for `docker info`: which engines are unreachable, and why
 }
 
@@ -40,7 +41,7 @@ func (p *engineDirectory) update(all []node.Machine) (addresses []string, others
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before := p.byAddress
-	p.byAddress, p.missing = map[string]*engineEntry{}, nil
+	p.byAddress, p.addresses, p.missing = make(map[string]*engineEntry, len(all)), make(map[string]string, len(all)), nil
 	for i := range all {
 		m := &all[i]
 		address, err := addressOf(m)
@@ -55,7 +56,7 @@ func (p *engineDirectory) update(all []node.Machine) (addresses []string, others
 		if before[address] != nil && before[address] != now {
 			changed = append(changed, address)
 		}
-		p.byAddress[address] = now
+		p.byAddress[address], p.addresses[m.ID] = now, address
 	}
 	addresses = slices.Sorted(maps.Keys(p.byAddress))
 	return addresses, before == nil || !slices.Equal(addresses, slices.Sorted(maps.Keys(before))), changed
@@ -123,12 +124,8 @@ func (p *engineDirectory) attributes(address string) *state.NodeAttributes {
 func (p *engineDirectory) addressOfNode(nodeID string) (string, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for address, found := range p.byAddress {
-		if found.nodeID == nodeID {
-			return address, true
-		}
-	}
-	return "", false
+	address, ok := p.addresses[nodeID]
+	return address, ok
 }
 
 // nodeIDByName returns the ID of the node with this name or ID.

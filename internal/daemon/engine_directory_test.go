@@ -32,6 +32,11 @@ func TestEngineDirectory_containsReachableEngines(t *testing.T) {
 			t.Errorf("no warning contains %q: %q", want, gaps)
 		}
 	}
+	for id, want := range map[string]string{"a": "node://a", "b": "", "d": "10.0.0.4:2376", "f": ""} {
+		if got, ok := p.addressOfNode(id); got != want || ok != (want != "") {
+			t.Errorf("the address of node %s is %q, %v; want %q", id, got, ok, want)
+		}
+	}
 	at := p.attributes("node://a")
 	if at.IP != "10.0.0.1" || at.Unschedulable || at.Reserved.Memory != 5 || !slices.Equal(at.Reserved.Ports, []placement.Port{{First: 80, Last: 80, Protocol: "udp"}}) {
 		t.Errorf("the first is at %+v", at)
