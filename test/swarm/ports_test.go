@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -68,7 +69,20 @@ func TestPorts(t *testing.T) {
 	visitor.waitForAll(t, nodes, "8082", 3)
 	visitor.waitForRefused(t, nodes, "8080")
 
-	mgr.docker("service", "rm", "web", "own").ok(t)
+	// The new task lacks both the port and the memory of the old one, so it cannot start first.
+	var memory int64
+	if _, err := fmt.Sscan(second.engine("info", "--format", "{{.MemTotal}}").ok(t), &memory); err != nil {
+		t.Fatal(err)
+	}
+	create("--name", "large", "--constraint", "node.role==worker", "--reserve-memory", fmt.Sprint(memory*2/3),
+		"--publish", "mode=host,target=80,published=8083", image, "tiny", "serve")
+	before := visitor.waitForAll(t, nodes[1:], "8083", 1)
+	mgr.docker("service", "update", "--detach=false", "--force", "--update-order", "start-first", "--update-monitor", "1s", "large").ok(t)
+	if after := visitor.waitForAll(t, nodes[1:], "8083", 1); maps.Equal(after, before) {
+		t.Errorf("the old task still answers: %v", after)
+	}
+
+	mgr.docker("service", "rm", "web", "own", "large").ok(t)
 	visitor.waitForRefused(t, nodes, "8081")
 	visitor.waitForRefused(t, nodes, "8082")
 }
