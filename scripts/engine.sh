@@ -13,7 +13,7 @@ version=${1:-newest}
 cache=${SKEP_ENGINES:-/var/cache/skep/engines}
 runc=github.com/opencontainers/runc@v1.4.4 # Debian's newer ones need a newer libc
 # The newest release of Engine 29 whose modules can all be downloaded.
-moby=github.com/moby/moby/v2 moby_tag=v2.0.0-beta.15 moby_version=29.5
+moby=github.com/moby/moby/v2 moby_tag=v2.0.0-beta.24 moby_version=29.8
 
 PATH=$PATH:/usr/sbin:/sbin
 say() { echo "skep: $*" >&2; }

@@ -102,6 +102,18 @@ func TestBuildKit(t *testing.T) {
 			u.t.Errorf("the build's output is %q, %v", got, err)
 		}
 	})
+	// Before any build fails: Engine 29.8 never releases the caches of such a build.
+	u.sub("builder prune removes caches on all nodes", func(u *user) {
+		caches := func() (n int) {
+			for _, m := range u.testEnv.lab.Machines() {
+				n += u.onEngine(m.Name).buildCaches()
+			}
+			return n
+		}
+		equal(u.t, "build caches", u.buildCaches(), caches())
+		u.docker("builder", "prune", "-af").ok().wantOutput("Total reclaimed space:")
+		equal(u.t, "build caches that are left", caches(), 0)
+	})
 	u.sub("a failed build reports the failed step", func(u *user) {
 		u.docker("build", u.buildContext("FROM tiny:1\nRUN [\"tiny\", \"exit\", \"3\"]\n")).wantStatus(1).wantStderr("exit code: 3")
 		u.docker("build", u.buildContext("FROM tiny:1\nCOPY nothing /\n")).wantStatus(1).wantStderr("nothing")
@@ -129,17 +141,6 @@ func TestBuildKit(t *testing.T) {
 			u.t.Errorf("%s", r)
 		}
 		u.eventually(commandTimeout, func() error { return checkProcess(lasting, false) })
-	})
-	u.sub("builder prune removes caches on all nodes", func(u *user) {
-		caches := func() (n int) {
-			for _, m := range u.testEnv.lab.Machines() {
-				n += u.onEngine(m.Name).buildCaches()
-			}
-			return n
-		}
-		equal(u.t, "build caches", u.buildCaches(), caches())
-		u.docker("builder", "prune", "-af").ok().wantOutput("Total reclaimed space:")
-		equal(u.t, "build caches that are left", caches(), 0)
 	})
 	u.sub("a cancel without an ID is rejected", func(u *user) {
 		resp, err := u.mgr.client().Post("http://skep/build/cancel", "", nil)

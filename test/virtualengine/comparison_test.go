@@ -181,7 +181,9 @@ func normalize(s string) string {
 	s = longID.ReplaceAllString(s, "<id>")
 	s = shortID.ReplaceAllString(s, "<id>")
 	s = allNodes.ReplaceAllString(s, "")
-	s = strings.ReplaceAll(s, "Invalid filter", "invalid filter") // by version
+	// Engines word these two by their version.
+	s = strings.ReplaceAll(s, "Invalid filter", "invalid filter")
+	s = strings.ReplaceAll(s, "invalid value for filter 'type': must be 'builtin' or 'custom'", "invalid filter: 'type'='x'")
 	s = onNode.ReplaceAllString(s, "")
 	s = psNumbers.ReplaceAllString(s, "${1}<pid>")
 	return timeOfNow.ReplaceAllString(s, "<time>")
