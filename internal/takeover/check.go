@@ -6,17 +6,19 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	api "github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/apiversion"
+	"github.com/skep/skep/internal/backoff"
 )
 
 // Check returns an error if the takeover must not begin, and otherwise says what it will do.
 func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
-	v, err := t.look(ctx)
+	v, err := t.lookOnceReachable(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -41,6 +43,23 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		problems = append(problems, t.checkPort())
 	}
 	return t.plan(v), errors.Join(problems...)
+}
+
+// joinTime is how long a manager may be unreachable because it has only just joined.
+const joinTime = 10 * time.Second
+
+// lookOnceReachable reads the swarm when all managers are reachable, or after joinTime. The takeover
+// on another machine may be adding a manager at this moment.
+func (t *Takeover) lookOnceReachable(ctx context.Context) (*view, error) {
+	for began := time.Now(); ; {
+		v, err := t.look(ctx)
+		if err != nil || unreachable(v.filter(isManager)) == nil || time.Since(began) >= joinTime {
+			return v, err
+		}
+		if err := backoff.Sleep(ctx, pause); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // checkOutside checks a machine without a manager.

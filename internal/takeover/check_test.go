@@ -1,0 +1,47 @@
+package takeover
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	api "github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+)
+
+// lateManager is a Docker API whose swarm has one manager, which is unreachable until this time.
+type lateManager time.Time
+
+func (m lateManager) RoundTrip(r *http.Request) (*http.Response, error) {
+	status := &api.ManagerStatus{Reachability: api.ReachabilityReachable}
+	if time.Now().Before(time.Time(m)) {
+		status.Reachability = api.ReachabilityUnreachable
+	}
+	node := api.Node{ID: "a", Spec: api.NodeSpec{Role: api.NodeRoleManager}, ManagerStatus: status}
+	w := httptest.NewRecorder()
+	err := json.NewEncoder(w).Encode(map[string]any{
+		"info":  map[string]any{"Swarm": api.Info{NodeID: "a", ControlAvailable: true}},
+		"nodes": []api.Node{node},
+	}[path.Base(r.URL.Path)])
+	return w.Result(), err
+}
+
+func TestCheck_waitsForAManagerThatHasJustJoined(t *testing.T) {
+	for late, refused := range map[time.Duration]bool{2 * time.Second: false, time.Hour: true} {
+		synctest.Test(t, func(t *testing.T) {
+			c, err := client.New(client.WithHTTPClient(&http.Client{Transport: lateManager(time.Now().Add(late))}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = (&Takeover{engine: c, skep: c}).Check(t.Context())
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "is unreachable") {
+				t.Errorf("a manager that is unreachable for %v: got %v", late, err)
+			}
+		})
+	}
+}
