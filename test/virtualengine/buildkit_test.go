@@ -102,7 +102,7 @@ func TestBuildKit(t *testing.T) {
 			u.t.Errorf("the build's output is %q, %v", got, err)
 		}
 	})
-	// Before any build fails: Engine 29.8 never releases the caches of such a build.
+	// Before any build fails: Engine 29.8 keeps the caches of such a build in use.
 	u.sub("builder prune removes caches on all nodes", func(u *user) {
 		caches := func() (n int) {
 			for _, m := range u.testEnv.lab.Machines() {
