@@ -60,6 +60,8 @@ var allowed = map[string][]string{
 	"dockerhost":                {"textfile"},
 	"runoptions":                {api},
 	"engine":                    {"apiversion", "backoff", "rawjson", "rawstream", "wake"},
+	"imagearchive":              {},
+	"imagearchive/archivetest":  {},
 	"enginetest":                {"apiversion", "cluster", "placement", "simengine"},
 	"cluster":                   {"cluster/...", "engine", "placement"},
 	"cluster/fanout":            {"engine", "rawjson"},

@@ -1,0 +1,156 @@
+package imagearchive
+
+import (
+	"archive/tar"
+	"encoding/json"
+	"fmt"
+
+	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
+	"github.com/opencontainers/image-spec/specs-go"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+)
+
+// image is a verified image of one platform.
+type image struct {
+	config string   // file name
+	layers []string // file names
+	// root is the manifest or index by which the image was found; nil if it was found by its
+	// configuration.
+	root *ocispec.Descriptor
+}
+
+// document has the fields of an index, a manifest and a configuration that lead to other blobs.
+type document struct {
+	MediaType string
+	Manifests []ocispec.Descriptor // of an index
+	Config    struct{ Digest digest.Digest }
+	Layers    []ocispec.Descriptor // of a manifest
+
+	ocispec.Platform // of a configuration
+	RootFS           *ocispec.RootFS
+}
+
+// resolve returns the image with this digest for a platform. It fails unless all its blobs are there.
+func (bs blobs) resolve(sum digest.Digest, platform ocispec.Platform) (*image, error) {
+	doc, err := bs.document(sum)
+	if err != nil {
+		return nil, err
+	}
+	if doc.RootFS != nil {
+		return bs.image(sum, doc.RootFS.DiffIDs, platform)
+	}
+	root := &ocispec.Descriptor{MediaType: doc.mediaType(), Digest: sum, Size: bs[sum].size}
+	img, err := bs.imageOf(doc, platform)
+	if err != nil {
+		return nil, err
+	}
+	img.root = root
+	return img, nil
+}
+
+func (d *document) mediaType() string {
+	switch {
+	case d.MediaType != "":
+		return d.MediaType
+	case d.Manifests != nil:
+		return ocispec.MediaTypeImageIndex
+	}
+	return ocispec.MediaTypeImageManifest
+}
+
+// imageOf returns the image of a manifest, or the best one of an index for a platform.
+func (bs blobs) imageOf(doc *document, platform ocispec.Platform) (*image, error) {
+	if doc.Manifests == nil {
+		layers := make([]digest.Digest, len(doc.Layers))
+		for i, l := range doc.Layers {
+			layers[i] = l.Digest
+		}
+		return bs.image(doc.Config.Digest, layers, platform)
+	}
+	// An engine has only some of the platforms of an index.
+	for _, candidate := range runnable(platform) {
+		for _, m := range doc.Manifests {
+			if m.Platform != nil && !matches(*m.Platform, candidate) {
+				continue
+			}
+			// This ends: a document cannot contain its own digest.
+			if next, err := bs.document(m.Digest); err == nil {
+				if img, err := bs.imageOf(next, platform); err == nil {
+					return img, nil
+				}
+			}
+		}
+	}
+	return nil, &PlatformError{Want: platform}
+}
+
+// image returns the image with this configuration and these layers.
+func (bs blobs) image(config digest.Digest, layers []digest.Digest, platform ocispec.Platform) (*image, error) {
+	doc, err := bs.document(config)
+	if err != nil {
+		return nil, err
+	}
+	if !Runs(doc.Platform, platform) {
+		return nil, &PlatformError{Have: doc.Platform, Want: platform}
+	}
+	img := &image{config: bs[config].name, layers: []string{}}
+	for _, sum := range layers {
+		layer, ok := bs[sum]
+		if !ok {
+			return nil, fmt.Errorf("the archive lacks layer %s", sum)
+		}
+		img.layers = append(img.layers, layer.name)
+	}
+	return img, nil
+}
+
+func (bs blobs) document(sum digest.Digest) (*document, error) {
+	b, ok := bs[sum]
+	if !ok {
+		return nil, fmt.Errorf("the archive does not contain %s", sum)
+	}
+	var doc document
+	if err := json.Unmarshal(b.document, &doc); err != nil {
+		return nil, fmt.Errorf("decode %s: %w", sum, err)
+	}
+	return &doc, nil
+}
+
+// writeMetadata writes the files by which engines find the image: manifest.json for Docker's classic
+// image store, and the index of the OCI layout for containerd's, which then keeps the image's ID.
+func (img *image) writeMetadata(out *tar.Writer, tag string) error {
+	entry := map[string]any{"Config": img.config, "Layers": img.layers}
+	var annotations map[string]string
+	if tag != "" {
+		named, err := reference.ParseNormalizedNamed(tag)
+		if err != nil {
+			return err
+		}
+		entry["RepoTags"] = []string{tag}
+		annotations = map[string]string{"io.containerd.image.name": named.String()}
+	}
+	if err := writeJSON(out, "manifest.json", []any{entry}); err != nil || img.root == nil {
+		return err
+	}
+	if err := writeJSON(out, ocispec.ImageLayoutFile, ocispec.ImageLayout{Version: ocispec.ImageLayoutVersion}); err != nil {
+		return err
+	}
+	root := *img.root
+	root.Annotations = annotations
+	return writeJSON(out, ocispec.ImageIndexFile, ocispec.Index{
+		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageIndex, Manifests: []ocispec.Descriptor{root},
+	})
+}
+
+func writeJSON(out *tar.Writer, name string, value any) error {
+	content, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	if err := writeHeader(out, name, int64(len(content))); err != nil {
+		return err
+	}
+	_, err = out.Write(content)
+	return err
+}
