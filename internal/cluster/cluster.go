@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"log/slog"
 	"sync"
 	"time"
@@ -44,7 +45,7 @@ type Config struct {
 	// times as long for an engine that this manager has never connected to.
 	RescheduleAfter time.Duration
 	// Store persists the state of rescheduling across restarts; nil to persist
-	// nothing. It must not be shared with another cluster.
+	// nothing. It must not be shared with another cluster. A swarm uses its own records instead.
 	RescheduleStore reschedule.Store
 	// Term reports whether this manager may now reschedule and remove containers on its own
 	// initiative. It returns a context for these operations, with which no further requests
@@ -59,9 +60,10 @@ type Config struct {
 	// NodeAttributes, if set, returns additional properties of the engine at an address.
 	// [Cluster.NodeAttributesChanged] must be called when they change.
 	NodeAttributes func(address string) *state.NodeAttributes
-	// Swarm is set if the engines are nodes of a swarm: NodeAttributes then reports the resources
-	// reserved by tasks, and only the swarm may change the containers of tasks.
-	Swarm bool
+	// Swarm is set if the engines are nodes of a swarm. NodeAttributes then identifies them and
+	// reports the resources reserved by tasks, and only the swarm may change the containers of tasks.
+	// [Cluster.Trigger] must be called when its records have changed.
+	Swarm state.Swarm
 	// EnsureNetwork makes a network, given by name, available on an engine before a
 	// container is created on it there, and until release is called. An engine of a swarm
 	// knows only those networks of the swarm that it uses. Nil does nothing.
@@ -109,7 +111,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.Broker = events.New(c.Cluster)
 	c.Images = images.New(c.Cluster)
-	c.Networks = networks.New(c.Cluster)
+	c.Networks = networks.New(c.Cluster, (*clusterObserver)(c).recordNetwork)
 	c.Volumes = volumes.New(c.Cluster)
 	c.Builds = builds.New(c.Cluster, c.Networks)
 	c.Containers = containers.New(c.Cluster, c.Images, cfg.ListRefresh)
@@ -152,6 +154,14 @@ func (o *clusterObserver) EngineEvent(e *engine.Engine, ev engine.Event) { o.Bro
 
 func (o *clusterObserver) ContainerCreated(e *engine.Engine, id string, r *create.Request) {
 	o.Rescheduler.ContainerCreated(e, id, r)
+}
+
+func (o *clusterObserver) RecordContainer(ctx context.Context, e *engine.Engine, id string, r *create.Request) error {
+	return o.Rescheduler.RecordContainer(ctx, e, id, r)
+}
+
+func (o *clusterObserver) recordNetwork(ctx context.Context, found *state.Container, network string, endpoint json.RawMessage) error {
+	return o.Rescheduler.RecordNetwork(ctx, found, network, endpoint)
 }
 
 func (o *clusterObserver) CreateFailed(e *engine.Engine, swarmID string, err error) {

@@ -239,7 +239,7 @@ func TestNames_containersAreOnTheSwarmsNetwork(t *testing.T) {
 			"wide": map[string]string{"NetworkID": own, "EndpointID": "e1"},
 		}})
 	}
-	c := enginetest.Cluster(t, cluster.Config{Swarm: true}, engines...)
+	c := enginetest.Cluster(t, cluster.Config{Swarm: &clustertest.Swarm{Networks: map[string]string{id: "wide"}}}, engines...)
 	body, err := clustertest.ListJSON(c, containers.ListOptions{Filters: apifilter.New("network=" + id)})
 	if err != nil || strings.Count(string(body), `"NetworkID":"`+id+`"`) != 2 || !json.Valid(body) {
 		t.Errorf("listed are %s, %v", body, err)

@@ -29,9 +29,7 @@ type engineDirectory struct {
 
 type engineEntry struct {
 	state.NodeAttributes
-	nodeID string
-	name   string // host name
-	held   any    // the source of NodeAttributes.Reserved, to detect changes
+	held any // the source of NodeAttributes.Reserved, to detect changes
 }
 
 // update replaces the directory by the given nodes. It returns the addresses of all engines,
@@ -46,7 +44,7 @@ func (p *engineDirectory) update(all []node.Machine) (addresses []string, others
 		m := &all[i]
 		address, err := addressOf(m)
 		if err == nil && p.byAddress[address] != nil {
-			err = fmt.Errorf("its engine's address %s is that of node %s, too", address, p.byAddress[address].nodeID)
+			err = fmt.Errorf("its engine's address %s is that of node %s, too", address, p.byAddress[address].ID)
 		}
 		if err != nil {
 			p.missing = append(p.missing, fmt.Sprintf("The containers of node %s are not shown: %v", m.Name, err))
@@ -87,13 +85,15 @@ func addressOf(m *node.Machine) (string, error) {
 // newEngineEntry returns the entry of a node. It returns before itself if nothing has changed,
 // so that callers can compare pointers.
 func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
-	now := &engineEntry{nodeID: m.ID, name: m.Name, held: m.Reserved, NodeAttributes: state.NodeAttributes{
-		IP: m.Addr, Labels: m.Labels,
-		Unschedulable: !m.Active || m.Skep && m.EngineAPI != string(engineproxy.Full),
+	readOnly := m.Skep && m.EngineAPI != string(engineproxy.Full)
+	now := &engineEntry{held: m.Reserved, NodeAttributes: state.NodeAttributes{
+		ID: m.ID, Name: m.Name, IP: m.Addr, Labels: m.Labels, ReadOnly: readOnly, Unschedulable: readOnly || !m.Active,
 	}}
 	if before != nil && before.held == now.held {
 		now.Reserved = before.Reserved
-		if before.nodeID == now.nodeID && before.name == now.name && before.IP == now.IP && before.Unschedulable == now.Unschedulable && maps.Equal(before.Labels, now.Labels) {
+		sameNode := before.ID == now.ID && before.Name == now.Name && before.IP == now.IP
+		sameAccess := before.Unschedulable == now.Unschedulable && before.ReadOnly == now.ReadOnly
+		if sameNode && sameAccess && maps.Equal(before.Labels, now.Labels) {
 			return before
 		}
 		return now
@@ -133,8 +133,8 @@ func (p *engineDirectory) nodeIDByName(name string) (nodeID string, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, found := range p.byAddress {
-		if found.nodeID == name || found.name == name {
-			return found.nodeID, true
+		if found.ID == name || found.Name == name {
+			return found.ID, true
 		}
 	}
 	return "", false
@@ -146,7 +146,7 @@ func (p *engineDirectory) nodeIDs() map[string]string {
 	defer p.mu.Unlock()
 	ids := make(map[string]string, len(p.byAddress))
 	for address, found := range p.byAddress {
-		ids[address] = found.nodeID
+		ids[address] = found.ID
 	}
 	return ids
 }

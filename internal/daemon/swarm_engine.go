@@ -22,6 +22,7 @@ import (
 	"github.com/skep/skep/internal/manager/autoscaler"
 	"github.com/skep/skep/internal/node"
 	"github.com/skep/skep/internal/placement"
+	"github.com/skep/skep/internal/swarmstate"
 )
 
 const (
@@ -36,6 +37,7 @@ const (
 type swarmEngine struct {
 	http.Handler
 	node          *node.Node
+	state         *swarmstate.State
 	cluster       *cluster.Cluster
 	includesLocal bool // the local engine is one of them
 	engines       engineDirectory
@@ -68,8 +70,9 @@ func newSwarmEngine(cfg swarmEngineConfig) (*swarmEngine, error) {
 		return nil, err
 	}
 	w := &swarmEngine{reservations: newReservations(), includesLocal: cfg.Offered, ready: make(chan struct{})}
+	w.state = swarmstate.New(func() swarmstate.Manager { return w.node })
 	w.cluster, err = cluster.New(cluster.Config{
-		Policy: policy, Logger: cfg.Logger, NodeAttributes: w.engines.attributes, Swarm: true, NodeNames: cfg.NodeNames, OnRequest: record(cfg.Audit),
+		Policy: policy, Logger: cfg.Logger, NodeAttributes: w.engines.attributes, Swarm: w.state, NodeNames: cfg.NodeNames, OnRequest: record(cfg.Audit),
 		Dial: func(ctx context.Context, network, target string) (net.Conn, error) {
 			switch {
 			case network != engine.NodeNetwork:
@@ -132,6 +135,7 @@ func (w *swarmEngine) run(ctx context.Context) {
 			if first {
 				first = false
 				settling.Go(func() { w.waitUntilReady(managing) })
+				settling.Go(func() { w.state.FollowRecords(managing, w.cluster.Trigger) })
 			}
 		})
 		over()
@@ -215,7 +219,9 @@ func (w *swarmEngine) Ready(ctx context.Context) {
 func (w *swarmEngine) APIVersion() apiversion.Version { return w.cluster.APIVersion() }
 
 // Missing implements engineproxy.SwarmEngine.
-func (w *swarmEngine) Missing() []string { return w.engines.warnings() }
+func (w *swarmEngine) Missing() []string {
+	return slices.Concat(w.engines.warnings(), w.cluster.Unrecorded())
+}
 
 // measure returns the use of a task's container; see autoscaler.MeasureFunc.
 func (w *swarmEngine) measure(ctx context.Context, t *swarmv1.Task) (autoscaler.Usage, error) {

@@ -50,6 +50,11 @@ func (e *Engine) httpRequest(ctx context.Context, r Request) (*http.Request, err
 	if r.Header != nil {
 		req.Header = r.Header.Clone()
 	}
+	if e.cfg.Node != nil {
+		// These authenticate a client to a proxy in front of the manager, and must not reach workers.
+		req.Header.Del("Authorization")
+		req.Header.Del("Cookie")
+	}
 	if r.Body != nil {
 		req.ContentLength = r.Length
 	}
@@ -137,7 +142,16 @@ func (e *Engine) send(ctx context.Context, r Request) (*http.Response, error) {
 		return nil, err
 	}
 	resp.Body = &bodyWithCancel{resp.Body, cancel}
+	e.dropRedirect(resp)
 	return resp, nil
+}
+
+// dropRedirect removes the target of a redirect by a node of a swarm. Clients would repeat their
+// request there, for example for a container of another node.
+func (e *Engine) dropRedirect(resp *http.Response) {
+	if e.cfg.Node != nil {
+		resp.Header.Del("Location")
+	}
 }
 
 // callError classifies a failed round trip: cancellation by the caller is returned as it is, any
@@ -209,7 +223,7 @@ func (e *Engine) readAnswer(ctx context.Context, r *Request, resp *http.Response
 		defer e.cfg.Shared.bodies.put(answer)
 	}
 	limit := int64(maxAnswer)
-	if e.addr.Network == NodeNetwork {
+	if e.cfg.Node != nil {
 		limit = maxAnswerSwarm
 	}
 	if err := readInto(answer, resp.Body, limit); err != nil {

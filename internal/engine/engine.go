@@ -46,6 +46,9 @@ type Config struct {
 	// IP returns the address at which the engine's published ports are reachable; nil means the
 	// host of Address.
 	IP func() string
+	// Node returns the ID and the name under which a swarm knows the engine's node. They replace
+	// those that the engine reports. Nil for an engine outside a swarm.
+	Node func() (id, name string)
 	// Sent is called after each request sent through [Engine.Do], [Engine.Call] or
 	// [Engine.Hijack], with the status of the response, or an error if there was none. May be
 	// nil.
@@ -287,7 +290,7 @@ func (e *Engine) probeUntil(ctx context.Context, changedID <-chan error) error {
 			nextFull = now.Add(e.refreshDelay())
 		}
 		if now.After(nextIdentity) {
-			e.dirty.mark(func(d *dirtySet) { d.identity = true })
+			e.ReadIdentitySoon()
 			nextIdentity = now.Add(identityInterval)
 		}
 	}
@@ -408,6 +411,9 @@ func (e *Engine) setIdentity(id *Identity) {
 	e.identity.Store(id)
 	e.cfg.Observer.EngineObjects(e)
 }
+
+// ReadIdentitySoon makes the engine read its identity again in the background.
+func (e *Engine) ReadIdentitySoon() { e.dirty.mark(func(d *dirtySet) { d.identity = true }) }
 
 // RetryNow triggers an immediate probe or connection attempt.
 func (e *Engine) RetryNow() { e.poke.Notify() }

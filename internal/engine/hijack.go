@@ -61,6 +61,7 @@ func (e *Engine) hijack(ctx context.Context, r Request) (*Hijacked, error) {
 		conn.Close()
 		return nil, e.callError(ctx, err)
 	}
+	e.dropRedirect(resp)
 	return &Hijacked{Response: resp, Conn: conn, Reader: reader, Upgraded: rawstream.Begins(resp)}, nil
 }
 

@@ -14,7 +14,7 @@ import (
 
 // Identity describes an engine. It is immutable.
 type Identity struct {
-	ID     string // engine ID, independent of the address; node ID if reached through a swarm
+	ID     string // engine ID, independent of the address; in a swarm, the node ID
 	Name   string // host name
 	IP     string // address at which published ports are reachable; "" if unknown
 	Labels map[string]string
@@ -84,10 +84,9 @@ func (e *Engine) askIdentity(ctx context.Context) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("engine at %s: %w", e.addr, err)
 	}
-	if e.addr.Network == NodeNetwork {
-		// The node ID is verified by the node's certificate. Engine IDs are not: they may be
-		// identical on cloned machines, or forged.
-		id.ID = e.addr.Target
+	if e.cfg.Node != nil {
+		// Engine IDs may be identical on cloned machines, or forged.
+		id.ID, id.Name = e.cfg.Node()
 	}
 	id.IP = e.resolveIP(ctx)
 	answered := time.Now()

@@ -14,7 +14,8 @@ import (
 )
 
 // BringFunc copies an image to a node from another node that has it, and returns the image's ID. If
-// no node has it, it returns an error of kind errdefs.ErrNotFound.
+// no node has it, it returns an error of kind errdefs.ErrNotFound. If the image must not be copied,
+// the kind is errdefs.ErrFailedPrecondition.
 type BringFunc func(ctx context.Context, nodeID, image string) (imageID string, err error)
 
 // images copies images to nodes whose tasks need them. Nodes send the ID of a task, not the name of
@@ -37,10 +38,16 @@ func (i *images) Bring(ctx context.Context, r *skepv1.BringRequest) (*skepv1.Bri
 	id, err := i.copyImage(ctx, t.GetNodeId(), image)
 	if err != nil {
 		code := codes.Unavailable
-		if errdefs.IsNotFound(err) {
+		switch {
+		case errdefs.IsNotFound(err):
 			code = codes.NotFound
+		case errdefs.IsFailedPrecondition(err):
+			code = codes.FailedPrecondition
 		}
 		return nil, status.Error(code, err.Error())
 	}
 	return &skepv1.BringResponse{ImageId: id}, nil
 }
+
+// Store returns this manager's replica of the swarm's state. Callers only read it.
+func (m *Manager) Store() *store.Store { return m.store }

@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/ca"
 	"github.com/skep/skep/internal/manager"
 	"github.com/skep/skep/internal/manager/nodeinfo"
+	"github.com/skep/skep/internal/manager/store"
 	"github.com/skep/skep/internal/remotes"
 	"github.com/skep/skep/internal/tlsbatch"
 	"github.com/skep/skep/internal/tunnel"
@@ -156,6 +157,15 @@ func (n *Node) BringImage(ctx context.Context, t *swarmv1.Task) (string, error) 
 	answer, err := skepv1.NewImagesClient(conn).Bring(ctx, &skepv1.BringRequest{TaskId: t.GetId()})
 	done(true) // a manager without the image is healthy nevertheless
 	return answer.GetImageId(), err
+}
+
+// Store returns the state of the swarm as this node's manager has it, or nil without a manager.
+// Callers only read it.
+func (n *Node) Store() *store.Store {
+	if it := n.runningManager(); it != nil {
+		return it.Store()
+	}
+	return nil
 }
 
 // Leads reports whether this node is the swarm's leader.

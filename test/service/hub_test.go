@@ -87,6 +87,28 @@ func TestHub_withItsClientsOverTLS(t *testing.T) {
 	hub.waitForExit()
 }
 
+// With --tlsverify, a token lets its holder list an address, but not add an engine.
+func TestHub_aTokenAddsNoEngineWithoutACertificate(t *testing.T) {
+	addr := freePort(t)
+	background(t, "hub", "--listen", addr, "--data", filepath.Join(t.TempDir(), "hub.db")).waitForLog("the hub is ready")
+	at := "token://" + addr + "/" + strings.TrimSpace(skep(t, "create", "--hub", "http://"+addr))
+	stranger := newAuthority(t, "other CA").identity(t, "engine")
+	listed := engineTLS(t, &tls.Config{Certificates: stranger.client().Certificates})
+	background(t, "join", "--advertise", listed, "--ttl", "1h", at)
+
+	ours, api := newAuthority(t, "our CA"), freePort(t)
+	manage(t, append(ours.identity(t, "manager").flags(), "-H", api, "--heartbeat", "1s", at)...)
+	docker := ours.identity(t, "client").docker(api)
+	var info string
+	await(t, "the manager has tried the engine", func() bool {
+		info, _ = docker.run("info", "--format", "{{.Containers}} {{.SystemStatus}}")
+		return strings.Contains(info, "certificate") || strings.Contains(info, "Healthy")
+	})
+	if !strings.HasPrefix(info, "0 ") || !strings.Contains(info, "Pending") {
+		t.Errorf("the manager uses the engine: %s", info)
+	}
+}
+
 func TestHub_ignoresSIGHUPWithoutTLS(t *testing.T) {
 	addr := freePort(t)
 	hub := background(t, "hub", "--listen", addr, "--data", filepath.Join(t.TempDir(), "hub.db"))

@@ -17,7 +17,6 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/longtest"
-	"github.com/skep/skep/test/programs"
 )
 
 // containerCommands lists the commands that must work on containers of every node,
@@ -251,9 +250,9 @@ func (w serviceTest) portReservations(t *testing.T, cli labtest.CLI) {
 
 // images distributes images from node to node, because there is no registry.
 func (w serviceTest) images(t *testing.T, cli labtest.CLI) {
-	n3, n4 := w.nodes[2], w.nodes[3]
-	n4.docker("load", "-i", programs.TinyImage(t, "special:1")).ok(t) // on a worker, docker commands reach only its own engine
-	eventually(t, func() error { return w.mgr.docker("image", "inspect", "special:1").asError() })
+	n1, n3 := w.nodes[0], w.nodes[2]
+	w.mgr.docker("commit", "on-n4", "special:1").ok(t) // on a worker
+	eventually(t, func() error { return n1.docker("image", "inspect", "special:1").asError() })
 	w.service(t, cli, "special", "--constraint", "node.hostname==n3", "special:1", "tiny", "tick")
 	w.waitForTasks(t, "special", 1)
 	n3.engine("image", "inspect", "special:1").wantError(t, "No such image") // the image was transferred by ID, without its tags

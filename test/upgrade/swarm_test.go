@@ -42,12 +42,17 @@ func testSwarm(t *testing.T, c *testCluster) {
 	s := &swarm{testCluster: c}
 	s.start(t)
 	s.docker(t, s.nodes[0].host, "network", "create", "-d", "overlay", "--attachable", "plain")
-	s.docker(t, s.nodes[0].host, "run", "-d", "--name", "plain", "--network", "plain", image, "tiny", "sleep")
+	s.runPlain(t, "plain")
 	s.deploy(t, "old")
 	s.check(t)
 	oldBackup := s.backup(t, s.released)
 	requests := s.startRequests(t, "old_web")
 	s.replaceAll(t, s.new)
+	s.runPlain(t, "recorded")
+	// The released version has recorded nothing, so its container would no longer move.
+	if got := s.docker(t, s.nodes[0].host, "info", "--format", "{{.Warnings}}"); !strings.Contains(got, `recorded them: ["plain"]`) {
+		t.Errorf("docker info has the warnings %s", got)
+	}
 	s.deploy(t, "new")
 	newBackup := s.backup(t, s.new)
 	s.replaceAll(t, s.released)
@@ -57,6 +62,14 @@ func testSwarm(t *testing.T, c *testCluster) {
 	}
 	t.Run("the new version restores a backup of the released one", func(t *testing.T) { s.restore(t, s.new, oldBackup) })
 	t.Run("the released version restores a backup of the new one", func(t *testing.T) { s.restore(t, s.released, newBackup) })
+}
+
+// runPlain runs a container that asks to be rescheduled. Its constraint keeps it in place when a
+// busy machine restarts a daemon slowly.
+func (s *swarm) runPlain(t *testing.T, name string) {
+	t.Helper()
+	s.docker(t, s.nodes[0].host, "run", "-d", "--name", name, "--network", "plain",
+		"-e", "reschedule:on-node-failure", "-e", "constraint:node=="+s.nodes[0].Name, image, "tiny", "sleep")
 }
 
 // replaceAll restarts the daemons as another version, the leader last. So new and old managers lead

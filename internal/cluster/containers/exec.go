@@ -2,7 +2,9 @@ package containers
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -37,11 +39,19 @@ func (x *execIndex) put(id string, e *engine.Engine) {
 	x.engines[id] = e
 }
 
-// RememberExec records the engine of an exec.
-func (cs *Containers) RememberExec(id string, e *engine.Engine) {
+// RememberExec records the engine of a new exec. It refuses an ID that is invalid, or that belongs
+// to an exec of another engine.
+func (cs *Containers) RememberExec(id string, e *engine.Engine) error {
+	if err := cs.cluster.CheckID(e, id); err != nil {
+		return err
+	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+	if other := cs.execs.engines[id]; other != nil && other != e && cs.cluster.InSwarm() {
+		return fmt.Errorf("engine %s reported the ID of an exec on %s for a new one", e.Name(), other.Name())
+	}
 	cs.execs.put(id, e)
+	return nil
 }
 
 // ExecEngine returns the engine of an exec. It asks all engines if this manager has not
@@ -52,7 +62,10 @@ func (cs *Containers) ExecEngine(ctx context.Context, id string) (*engine.Engine
 	cs.mu.Unlock()
 	if e == nil || e.State() == engine.Disconnected || e.State() == engine.Pending {
 		// Unknown, or on an engine that may have returned under another address.
-		e = cs.findExec(ctx, id)
+		var err error
+		if e, err = cs.findExec(ctx, id); err != nil {
+			return nil, err
+		}
 	}
 	switch {
 	case e == nil:
@@ -63,25 +76,35 @@ func (cs *Containers) ExecEngine(ctx context.Context, id string) (*engine.Engine
 	return e, nil
 }
 
-func (cs *Containers) findExec(ctx context.Context, id string) *engine.Engine {
+// findExec asks the engines for an exec. It returns nil if none has it.
+func (cs *Containers) findExec(ctx context.Context, id string) (*engine.Engine, error) {
 	if len(id) != state.FullIDLen {
-		return nil
+		return nil, nil
 	}
-	// The first engine that has the exec ends the search on the others.
+	// The answer of a trusted engine ends the search. A worker could claim every exec, so its
+	// answer counts only if no other engine has the exec.
 	ctx, found := context.WithCancel(ctx)
 	defer found()
 	replies := fanout.Ask(ctx, cs.cluster.Answering(), fanout.AnswerTimeout, func(ctx context.Context, e *engine.Engine) (struct{}, error) {
 		err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/exec/" + id + "/json"}, nil, nil)
-		if err == nil {
+		if err == nil && cs.cluster.Trusted(e) {
 			found()
 		}
 		return struct{}{}, err
 	})
-	for _, r := range replies {
-		if r.Err == nil {
-			cs.RememberExec(id, r.From)
-			return r.From
-		}
+	claims, _ := fanout.Split(replies)
+	if i := slices.IndexFunc(claims, func(r fanout.Reply[struct{}]) bool { return cs.cluster.Trusted(r.From) }); i >= 0 {
+		claims = claims[i : i+1]
 	}
-	return nil
+	switch len(claims) {
+	case 0:
+		return nil, nil
+	case 1:
+		cs.mu.Lock()
+		defer cs.mu.Unlock()
+		cs.execs.put(id, claims[0].From)
+		return claims[0].From, nil
+	}
+	return nil, state.Errorf(errdefs.ErrConflict, "exec %s is ambiguous: the nodes %s claim it; use the manager that created it",
+		id, state.SomeOf(fanout.Names(claims)))
 }

@@ -79,7 +79,7 @@ func (cs *Containers) Inspect(ctx context.Context, ref string, query url.Values,
 	if body, err = images.SetInInspect(body, found); err != nil {
 		return nil, fmt.Errorf("engine %s: inspect: %w", found.Engine.Name(), err)
 	}
-	return cs.inspectView(found.Engine, body)
+	return cs.inspectView(found, body)
 }
 
 // inspectTimeout returns the timeout of an inspect request. Computing the container's size
@@ -91,10 +91,14 @@ func inspectTimeout(query url.Values) (d time.Duration) {
 	return fanout.AnswerTimeout
 }
 
-func (cs *Containers) inspectView(e *engine.Engine, body []byte) ([]byte, error) {
+func (cs *Containers) inspectView(found *state.Container, body []byte) ([]byte, error) {
+	e := found.Engine
 	o, err := rawjson.ParseObject(body)
 	if err != nil {
 		return nil, fmt.Errorf("engine %s: inspect: %w", e.Name(), err)
+	}
+	if cs.cluster.InSwarm() {
+		rawjson.Must(o.Set("Id", found.ID)) // clients send their next requests for this ID
 	}
 	rawjson.Must(o.Set("Node", state.NodeInfoOf(e)))
 	settings, err := o.Object("NetworkSettings")

@@ -2,23 +2,21 @@ package containers
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/skep/skep/internal/apiversion"
 	"github.com/skep/skep/internal/cluster/fanout"
 	"github.com/skep/skep/internal/cluster/state"
 	"github.com/skep/skep/internal/engine"
 )
 
 // Rename renames a container. It fails if another container on any engine has the name.
-func (cs *Containers) Rename(ctx context.Context, ref, name string) error {
-	found, err := cs.cluster.Reachable(ref)
-	if err != nil {
-		return err
-	}
+func (cs *Containers) Rename(ctx context.Context, found *state.Container, name string) error {
 	name = state.PlainName(name)
 	res, err := cs.cluster.ReserveName(name, found.ID)
 	if err != nil {
@@ -39,13 +37,20 @@ func (cs *Containers) Rename(ctx context.Context, ref, name string) error {
 	return nil
 }
 
-// Remove removes a container.
-func (cs *Containers) Remove(ctx context.Context, ref string, query url.Values) error {
-	found, err := cs.cluster.Reachable(ref)
-	if err != nil {
-		return err
+// Update changes the resources or the restart policy of a container, and returns the engine's response.
+func (cs *Containers) Update(ctx context.Context, found *state.Container, body []byte, v apiversion.Version) ([]byte, error) {
+	var answer []byte
+	r := engine.Request{Method: http.MethodPost, Path: "/containers/" + found.ID + "/update", Version: v}
+	if err := found.Engine.Call(ctx, r, json.RawMessage(body), &answer); err != nil {
+		return nil, err
 	}
-	err = found.Engine.Call(ctx, engine.Request{Method: http.MethodDelete, Path: "/containers/" + found.ID, Query: query}, nil, nil)
+	cs.cluster.Refresh(ctx, found.Engine, found.ID)
+	return answer, nil
+}
+
+// Remove removes a container.
+func (cs *Containers) Remove(ctx context.Context, found *state.Container, query url.Values) error {
+	err := found.Engine.Call(ctx, engine.Request{Method: http.MethodDelete, Path: "/containers/" + found.ID, Query: query}, nil, nil)
 	if err == nil && query.Get("link") == "" { // with link, only one of its names is removed
 		cs.formerNames.add(found)
 		found.Engine.ForgetContainer(found.ID)

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -29,6 +30,9 @@ type Config struct {
 // Observer is notified of creates on engines.
 type Observer interface {
 	ContainerCreated(e *engine.Engine, id string, r *Request)
+	// RecordContainer is called when a new container has its final name. An error means that the
+	// container will not move when its engine fails, although the request asks for that.
+	RecordContainer(ctx context.Context, e *engine.Engine, id string, r *Request) error
 	// CreateFailed is called when an engine has refused a create, or has not answered it.
 	CreateFailed(e *engine.Engine, swarmID string, err error)
 }
@@ -62,6 +66,9 @@ func (cr *Creator) Create(ctx context.Context, o Options) ([]byte, error) {
 		cr.cluster.Config.Logger.Warn("create failed; retrying", "name", r.Name, "retry", retry+1, "err", err)
 		answer, err = cr.retryCreate(ctx, r)
 	}
+	if missing, ok := errors.AsType[*missingImageError](err); ok {
+		cr.images.ExpectPull(missing.engine, r.image)
+	}
 	return answer, err
 }
 
@@ -86,13 +93,34 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 	if err := json.Unmarshal(answer, &created); err != nil || created.ID == "" {
 		return nil, fmt.Errorf("engine %s: create gave no container ID: %s", chosen.Name(), answer)
 	}
+	if err := cr.cluster.CheckNewContainerID(chosen, created.ID); err != nil {
+		return nil, err
+	}
 	cr.cfg.Observer.ContainerCreated(chosen, created.ID, r)
 	cr.refreshVolumes(ctx, chosen, r)
 	shown = cr.cluster.Refresh(ctx, chosen, created.ID)
 	if r.Name == "" {
 		cr.makeNameUnique(ctx, created.ID)
 	}
+	if err := cr.cfg.Observer.RecordContainer(ctx, chosen, created.ID, r); err != nil {
+		if r.RescheduledID != "" {
+			return nil, err // the next attempt removes the container
+		}
+		answer = withWarning(answer, err.Error())
+	}
 	return cr.addSharesWarning(answer, r, chosen), nil
+}
+
+// withWarning adds a warning to an engine's response to a create.
+func withWarning(answer []byte, warning string) []byte {
+	o, err := rawjson.ParseObject(answer)
+	if err != nil {
+		return answer
+	}
+	var warnings []string
+	_, _ = o.Decode("Warnings", &warnings) // an invalid list is replaced
+	rawjson.Must(o.Set("Warnings", append(warnings, warning)))
+	return o.Bytes()
 }
 
 // sendCreate sends the create request to an engine. image is the image's name on that
@@ -102,10 +130,7 @@ func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request,
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 	defer cancel()
 	for _, name := range r.networks {
-		if cr.cfg.EnsureNetwork == nil {
-			break
-		}
-		release, err := cr.cfg.EnsureNetwork(ctx, e, name)
+		release, err := cr.EnsureNetwork(ctx, e, name)
 		if err != nil {
 			return nil, err
 		}
@@ -126,6 +151,14 @@ func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request,
 	return answer, err
 }
 
+// EnsureNetwork makes a network of the swarm available on an engine until release is called.
+func (cr *Creator) EnsureNetwork(ctx context.Context, e *engine.Engine, name string) (release func(), err error) {
+	if cr.cfg.EnsureNetwork == nil {
+		return func() {}, nil
+	}
+	return cr.cfg.EnsureNetwork(ctx, e, name)
+}
+
 // BodyFor returns the body of the create request for e.
 func (cr *Creator) BodyFor(e *engine.Engine, r *Request) *rawjson.Object {
 	return WithShares(r.body, cr.cluster.Shares().ToEngine(r.host.CpuShares, e.Identity().CPUs))
@@ -138,7 +171,7 @@ func (cr *Creator) makeNameUnique(ctx context.Context, id string) {
 	if found == nil || unique {
 		return
 	}
-	if err := cr.containers.Rename(ctx, id, found.Name()+"_"+id[:min(6, len(id))]); err != nil {
+	if err := cr.containers.Rename(ctx, found, found.Name()+"_"+id[:min(6, len(id))]); err != nil {
 		cr.cluster.Config.Logger.Warn("container name is not unique", "name", found.Name(), "container", id, "err", err)
 	}
 }

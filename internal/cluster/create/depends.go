@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/cluster/state"
+	"github.com/skep/skep/internal/engine"
 	"github.com/skep/skep/internal/placement"
 	"github.com/skep/skep/internal/rawjson"
 )
@@ -26,6 +27,15 @@ func (cr *Creator) readDependencies(r *Request) error {
 	}
 	if len(r.Dependencies) == 0 {
 		return nil
+	}
+	for _, d := range r.Dependencies {
+		// The name that one engine reports is sent to no other engine.
+		found, err := cr.cluster.Container(d.Target())
+		if err == nil && r.RescheduledID == "" && cr.cluster.InSwarm() {
+			if err := r.Restrict([]*engine.Engine{found.Engine}, "container "+d.Target()); err != nil {
+				return err
+			}
+		}
 	}
 	host, err := r.body.Object("HostConfig")
 	if err != nil {

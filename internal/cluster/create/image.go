@@ -102,24 +102,38 @@ func (cr *Creator) createOn(ctx context.Context, e *engine.Engine, r *Request) (
 	if !isMissingImage(err, r.image) {
 		return answer, err
 	}
-	image := r.image
-	var bringErr error
+	image, bringErr := cr.bringImage(ctx, e, r)
+	switch {
+	case bringErr == nil:
+		return cr.sendCreate(ctx, e, r, image)
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case r.copyImage && images.NeedsUser(bringErr):
+		return nil, bringErr // for "no such image", clients would pull and show only the registry's error
+	}
+	return nil, &missingImageError{e, err, bringErr, r.copyImage}
+}
+
+// bringImage pulls or copies the image of a request to an engine, and returns its name there.
+func (cr *Creator) bringImage(ctx context.Context, e *engine.Engine, r *Request) (string, error) {
+	platform := r.Query.Get("platform")
 	if r.copyImage {
-		image, bringErr = cr.images.CopyTo(ctx, e, r.image)
-	} else {
-		bringErr = cr.images.PullOn(ctx, e, r.image, r.Query.Get("platform"), r.RegistryAuth)
+		return cr.images.CopyTo(ctx, e, r.image, platform)
 	}
-	if bringErr != nil {
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+	pullErr := cr.images.PullOn(ctx, e, r.image, platform, r.RegistryAuth)
+	if pullErr != nil && cr.cluster.InSwarm() {
+		// As for tasks. Otherwise all containers of a private image would gather on the few nodes
+		// that were given a login.
+		if id, err := cr.images.CopyTo(ctx, e, r.image, platform); err == nil {
+			return id, nil
 		}
-		return nil, &missingImageError{err, bringErr, r.copyImage}
 	}
-	return cr.sendCreate(ctx, e, r, image)
+	return r.image, pullErr
 }
 
 // missingImageError is returned if an engine lacks an image and the pull or copy failed.
 type missingImageError struct {
+	engine         *engine.Engine
 	missing, bring error
 	copied         bool // copied from another engine instead of pulled
 }

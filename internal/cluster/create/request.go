@@ -99,7 +99,7 @@ func (cr *Creator) identify(r *Request) error {
 	r.SwarmID = r.Labels[state.LabelSwarmID]
 	if r.RescheduledID == "" {
 		delete(r.Labels, state.LabelGeneration)
-		if cr.cluster.HasSwarmID(r.SwarmID) {
+		if len(cr.cluster.WithSwarmID(r.SwarmID)) > 0 {
 			r.SwarmID = ""
 		}
 	}

@@ -30,17 +30,8 @@ func WithShares(body *rawjson.Object, shares int64) *rawjson.Object {
 // a value is next to nothing.
 func (cr *Creator) addSharesWarning(answer []byte, r *Request, e *engine.Engine) []byte {
 	n := r.host.CpuShares
-	if cr.cluster.Config.StandaloneSwarm || cr.cluster.Config.Swarm || n <= 0 || n > int64(e.Identity().CPUs) {
+	if cr.cluster.Config.StandaloneSwarm || cr.cluster.InSwarm() || n <= 0 || n > int64(e.Identity().CPUs) {
 		return answer
 	}
-	o, err := rawjson.ParseObject(answer)
-	if err != nil {
-		return answer
-	}
-	var warnings []string
-	if _, err := o.Decode("Warnings", &warnings); err != nil {
-		return answer
-	}
-	rawjson.Must(o.Set("Warnings", append(warnings, fmt.Sprintf("CPU shares are a weight, by default %d, not a number of processors: for %d of them use --cpus %d, or start skep manage with --standalone-swarm", state.SharesPerCPU, n, n))))
-	return o.Bytes()
+	return withWarning(answer, fmt.Sprintf("CPU shares are a weight, by default %d, not a number of processors: for %d of them use --cpus %d, or start skep manage with --standalone-swarm", state.SharesPerCPU, n, n))
 }

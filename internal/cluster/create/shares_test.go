@@ -56,7 +56,7 @@ func TestCreate_warnsOfCPUSharesThatLookLikeProcessors(t *testing.T) {
 		"a weight":            {cluster.Config{}, `{"CpuShares":512}`, false},
 		"nothing":             {cluster.Config{}, `{}`, false},
 		"as standalone Swarm": {cluster.Config{StandaloneSwarm: true}, `{"CpuShares":1}`, false},
-		"in a swarm":          {cluster.Config{Swarm: true}, `{"CpuShares":1}`, false},
+		"in a swarm":          {cluster.Config{Swarm: &clustertest.Swarm{}}, `{"CpuShares":1}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := enginetest.Start(t, enginetest.Config{Name: "n1", CPUs: 4})

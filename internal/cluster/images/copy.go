@@ -2,15 +2,17 @@ package images
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"sync"
 
 	"github.com/containerd/errdefs"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/skep/skep/internal/cluster/state"
 	"github.com/skep/skep/internal/engine"
@@ -44,36 +46,6 @@ func (c *imageCopies) of(e *engine.Engine) *engineCopies {
 	return c.byEngine[e]
 }
 
-// CopyImage copies an image, with the name given, from a node that has it to the given nodes,
-// or to all nodes that lack it if none are given. No registry is contacted.
-func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, emit Emit) error {
-	found, ref, err := im.findImage(name)
-	if err != nil {
-		return err
-	}
-	var to []*engine.Engine
-	for _, node := range nodes {
-		e, err := im.cluster.Node(node)
-		if err != nil {
-			return err
-		}
-		if !slices.Contains(to, e) {
-			to = append(to, e)
-		}
-	}
-	if len(nodes) == 0 {
-		to = im.cluster.Answering()
-	}
-	to = slices.DeleteFunc(to, func(e *engine.Engine) bool {
-		return slices.ContainsFunc(found, func(h imageHolder) bool { return h.Engine == e && sameImage(h.image, found[0].image) })
-	})
-	if len(to) == 0 {
-		done := progressMessage{Status: "Every node that was asked for has " + name + " already"}
-		return emit(done.encode())
-	}
-	return im.distributeImage(ctx, found[0].Engine, ref, to, emit)
-}
-
 // BringImage copies an image from another engine to the engine at address. It returns the
 // image's ID there; the copy has no name.
 func (im *Images) BringImage(ctx context.Context, address, name string) (id string, err error) {
@@ -81,12 +53,13 @@ func (im *Images) BringImage(ctx context.Context, address, name string) (id stri
 	if to == nil || !to.Answers() {
 		return "", state.Errorf(errdefs.ErrUnavailable, "the engine at %s does not answer", address)
 	}
-	return im.CopyTo(ctx, to, name)
+	return im.CopyTo(ctx, to, name, "")
 }
 
 // CopyTo copies an image to an engine without its name and returns its ID there. With the
-// name, that engine would keep offering the old image after a new one is built elsewhere.
-func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, name string) (id string, err error) {
+// name, that engine would keep offering the old image after a new one is built elsewhere. platform
+// is the one that a client has asked for, or "" for that of the engine.
+func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, name, platform string) (id string, err error) {
 	// Containers of one image are often created together, and need the same copy.
 	copies := im.copies.of(to)
 	select {
@@ -95,23 +68,29 @@ func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, name string) (i
 	case <-ctx.Done():
 		return "", context.Cause(ctx)
 	}
-	found, _, err := im.findImage(name)
+	wanted := platformOf(to, platform)
+	sources, err := im.sources(ctx, name, wanted)
 	if err != nil {
 		return "", err
 	}
-	from := found[0]
-	if to.Images().ByID(from.image.ID) != nil {
-		return from.image.ID, nil // copied earlier
+	sourceID := sources[0].image.ID
+	if to.Images().ByID(sourceID) != nil {
+		return sourceID, nil // copied earlier
 	}
-	if id := copies.ids[from.image.ID]; to.Images().ByID(id) != nil {
+	if id := copies.ids[sourceID]; to.Images().ByID(id) != nil {
 		return id, nil
 	}
-	id, err = transferImage(ctx, from.Engine, to, from.image.ID)
+	for _, from := range sources {
+		if id, err = im.transferImage(ctx, from, to, wanted); err == nil {
+			break
+		}
+		im.cluster.Config.Logger.Warn("copying an image failed", "image", name, "from", from.Name(), "to", to.Name(), "err", err)
+	}
 	if err != nil {
 		return "", err
 	}
-	if id != from.image.ID {
-		copies.ids[from.image.ID] = id
+	if id != sourceID {
+		copies.ids[sourceID] = id
 	}
 	im.cluster.RefreshImages(ctx, to)
 	return id, nil
@@ -122,23 +101,21 @@ var loadedImageID = regexp.MustCompile(`^Loaded image ID: (sha256:[0-9a-f]{64})`
 // transferImage copies an image without its names and returns its ID on the target engine. The
 // ID can differ: some image stores identify an image by the digest of its configuration, others
 // by the digest of its manifest.
-func transferImage(ctx context.Context, from, to *engine.Engine, id string) (string, error) {
-	ctx, stopFrom := engineContext(ctx, from)
-	defer stopFrom()
-	ctx, stopTo := engineContext(ctx, to)
-	defer stopTo()
-	saved, err := from.Do(ctx, engine.Request{Method: http.MethodGet, Path: "/images/get", Query: url.Values{"names": {id}}})
+func (im *Images) transferImage(ctx context.Context, from source, to *engine.Engine, platform ocispec.Platform) (string, error) {
+	ctx, stop := engineContext(ctx, to)
+	defer stop()
+	saved, err := im.save(ctx, from, "", platform)
 	if err != nil {
 		return "", err
 	}
-	if saved.StatusCode >= 400 {
-		return "", engine.ReadError(saved)
-	}
-	defer saved.Body.Close()
+	defer saved.Close()
 	loaded, err := to.Do(ctx, engine.Request{
 		Method: http.MethodPost, Path: "/images/load", Query: url.Values{"quiet": {"1"}},
-		Header: http.Header{"Content-Type": {"application/x-tar"}}, Body: saved.Body, Length: -1,
+		Header: http.Header{"Content-Type": {"application/x-tar"}}, Body: io.NopCloser(saved), Length: -1,
 	})
+	if refused, ok := errors.AsType[*sourceError](err); ok {
+		return "", refused // the target has not failed
+	}
 	if err != nil {
 		return "", err
 	}

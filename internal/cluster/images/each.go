@@ -26,11 +26,18 @@ func (im *Images) TagImage(ctx context.Context, name string, query url.Values, v
 	if err != nil {
 		return err
 	}
+	var accepted []acceptedImage
+	if im.cluster.InSwarm() {
+		accepted = im.accepted(parseImageRef(name))
+	}
 	replies := fanout.Ask(ctx, engines, fanout.AnswerTimeout, func(ctx context.Context, e *engine.Engine) (struct{}, error) {
 		defer im.cluster.RefreshImages(ctx, e)
 		return struct{}{}, e.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/images/" + refs[e] + "/tag", Query: query, Version: v}, nil, nil)
 	})
 	done, failed := fanout.Split(replies)
+	if len(done) > 0 {
+		im.record(ctx, newName(query), accepted)
+	}
 	return imageActionError(name, failed, fanout.Names(done), "tagged")
 }
 
@@ -50,11 +57,16 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 			return items, err
 		})
 	}
-	image := parseImageRef(name).find(engines[0].Images())
+	ref := parseImageRef(name)
+	image := ref.find(engines[0].Images())
+	if image != nil && im.cluster.InSwarm() && !containsID(im.accepted(ref), image.ID) {
+		image = nil // a worker does not choose what other nodes delete
+	}
 	done, failed := fanout.Split(remove(engines, func(e *engine.Engine) string { return refs[e] }, query))
 	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
 		return nil, err
 	}
+	im.record(ctx, name, nil)
 	if image != nil {
 		// Removing the last name deletes the image on that engine only, so delete the untagged
 		// copies on other engines too. Engines where a container uses its copy keep it.

@@ -7,11 +7,12 @@ import "github.com/skep/skep/internal/cluster/state"
 // Images manages the images of all engines of a cluster. Its methods are safe for concurrent
 // use.
 type Images struct {
-	cluster *state.Cluster
-	merged  imageCache
-	local   localImages
-	origins imageOrigins
-	copies  imageCopies
+	cluster  *state.Cluster
+	merged   imageCache
+	local    localImages
+	origins  imageOrigins
+	copies   imageCopies
+	expected expectedPulls
 }
 
 // New returns the images of a cluster.

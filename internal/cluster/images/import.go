@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -29,7 +30,7 @@ type ImportOptions struct {
 // Importing the archive on each engine would create images with different IDs, because the ID
 // depends on the creation time.
 func (im *Images) ImportImage(ctx context.Context, o ImportOptions, emit Emit) error {
-	engines := im.cluster.Answering()
+	engines := im.cluster.Writable()
 	if len(engines) == 0 {
 		return state.NoHealthyNode()
 	}
@@ -42,7 +43,8 @@ func (im *Images) ImportImage(ctx context.Context, o ImportOptions, emit Emit) e
 		return err
 	}
 	others := slices.DeleteFunc(engines, func(e *engine.Engine) bool { return e == first })
-	copyErr := im.distributeImage(ctx, first, importedName(o.Query, id), others, emit)
+	im.recordFrom(ctx, newName(o.Query), []*engine.Engine{first})
+	copyErr := im.distributeImport(ctx, first, id, FamiliarName(newName(o.Query)), others, emit)
 	// Clients read the image ID from the last message.
 	if err := emit(append(last, '\n')); err != nil {
 		return err
@@ -53,17 +55,17 @@ func (im *Images) ImportImage(ctx context.Context, o ImportOptions, emit Emit) e
 	return nil
 }
 
-// importedName returns the name under which to copy the image, so that its tag is copied too.
-func importedName(query url.Values, id string) string {
-	repo, tag := query.Get("repo"), query.Get("tag")
-	switch {
-	case repo == "":
-		return id
-	case tag == "":
-		return repo
-	default:
-		return repo + ":" + tag
+// distributeImport copies an imported image as it is: it comes from a trusted engine, and has the
+// platform that the client has named, whatever its files are for.
+func (im *Images) distributeImport(ctx context.Context, from *engine.Engine, id, tag string, to []*engine.Engine, emit Emit) error {
+	if len(to) == 0 {
+		return nil
 	}
+	saved, err := saveUnchecked(ctx, from, cmp.Or(tag, id))
+	if err != nil {
+		return err
+	}
+	return im.loadCopy(ctx, saved, to, emit)
 }
 
 // importOn imports an image on one engine. It forwards the progress except for the last
@@ -103,22 +105,4 @@ func (im *Images) importOn(ctx context.Context, e *engine.Engine, o ImportOption
 		return "", nil, fmt.Errorf("engine %s did not report the ID of the imported image", e.Name())
 	}
 	return id, last, nil
-}
-
-// distributeImage copies an image from one engine to others.
-func (im *Images) distributeImage(ctx context.Context, from *engine.Engine, name string, to []*engine.Engine, emit Emit) error {
-	if len(to) == 0 {
-		return nil
-	}
-	ctx, stop := engineContext(ctx, from)
-	defer stop()
-	resp, err := from.Do(ctx, engine.Request{Method: http.MethodGet, Path: "/images/get", Query: url.Values{"names": {name}}})
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode >= 400 {
-		return engine.ReadError(resp)
-	}
-	job := &imageJob{title: loading, countsOnly: true}
-	return im.loadFrom(ctx, resp.Body, job, to, LoadOptions{Query: url.Values{}}, emit)
 }

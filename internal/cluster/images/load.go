@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 
 	"github.com/skep/skep/internal/apiversion"
@@ -25,12 +26,19 @@ type LoadOptions struct {
 // once, at the client's speed, while each engine loads it at its own speed. Nothing is emitted
 // until the archive has been read, unless all engines have finished before.
 func (im *Images) LoadImages(ctx context.Context, o LoadOptions, emit Emit) error {
-	engines := im.cluster.Answering()
+	engines := im.cluster.Writable()
 	if len(engines) == 0 {
 		return state.NoHealthyNode()
 	}
 	job := &imageJob{title: loading, quiet: o.Quiet, doneStatus: loaded, afterUpload: true}
-	return im.loadFrom(ctx, o.Body, job, engines, o, emit)
+	err := im.loadFrom(ctx, o.Body, job, engines, o, emit)
+	for _, line := range job.verbatim {
+		// Any engine may have reported the name, but the image is read from trusted ones.
+		if name, ok := strings.CutPrefix(line, "Loaded image: "); ok {
+			im.recordFrom(ctx, strings.TrimSpace(name), im.cluster.TrustedEngines())
+		}
+	}
+	return err
 }
 
 // Status messages of an engine that loads an image.

@@ -43,7 +43,7 @@ func (h *localImages) put(image string, at uint64, by []*engine.Engine) {
 // its containers must run there. It returns nil if the image does not restrict the choice of
 // engine. An image counts as local if it was requested by ID, or if the engines that have it
 // did not pull or push it under its name. It is an error if those engines do not answer:
-// pulling the image instead could yield a different one.
+// pulling the image instead could yield a different one. In a swarm, only accepted images count.
 func (im *Images) LocalOnly(ctx context.Context, image string) ([]*engine.Engine, error) {
 	at := im.cluster.Changes()
 	if by, known := im.local.get(image, at); known {
@@ -57,6 +57,13 @@ func (im *Images) LocalOnly(ctx context.Context, image string) ([]*engine.Engine
 }
 
 func (im *Images) findLocalOnly(ctx context.Context, ref imageRef) ([]*engine.Engine, error) {
+	var accepted []acceptedImage
+	if im.cluster.InSwarm() {
+		if accepted = im.accepted(ref); len(accepted) == 0 {
+			return nil, nil
+		}
+	}
+	onManager := len(holdersBy(im.cluster.TrustedEngines(), ref.find)) > 0
 	choosable := 0
 	var silent *engine.Engine // has the image, but no registry digest that identifies it
 	for _, e := range im.cluster.Engines() {
@@ -66,12 +73,13 @@ func (im *Images) findLocalOnly(ctx context.Context, ref imageRef) ([]*engine.En
 		}
 		choosable++
 		img := ref.find(e.Images())
-		if img == nil {
+		if img == nil || im.cluster.InSwarm() && !containsID(accepted, img.ID) {
 			continue
 		}
-		// One engine that knows a registry digest for the image is enough.
+		// One engine that knows a registry digest for the image is enough, but a worker does not
+		// overrule a manager.
 		manifest := idIsManifest(img)
-		if !manifest && len(ref.registryDigests(img)) > 0 {
+		if !manifest && len(ref.registryDigests(img)) > 0 && (!onManager || im.cluster.Trusted(e)) {
 			return nil, nil
 		}
 		if !manifest && !e.Answers() {

@@ -11,12 +11,12 @@ import (
 // Names finds the image names to show for containers. Images that skep copies to an engine
 // have no name there, so the engine shows an ID where clients expect the name they gave.
 type Names struct {
-	cluster *state.Cluster
-	names   map[string]string // by image ID
+	images *Images
+	names  map[string]string // by image ID
 }
 
 // Names returns a lookup of image names for containers, which is for a single response.
-func (im *Images) Names() Names { return Names{cluster: im.cluster} }
+func (im *Images) Names() Names { return Names{images: im} }
 
 // name returns the name that other engines have for the container's image, or "" if the
 // container's own engine shows the right one.
@@ -29,17 +29,28 @@ func (s *Names) name(found *state.Container) string {
 	}
 	name, known := s.names[found.ImageID]
 	if !known {
-		for _, e := range s.cluster.Answering() {
-			if img := e.Images().ByID(found.ImageID); img != nil && name == "" {
-				name = shortTag(img.RepoTags)
-			}
-		}
+		name = s.images.tagOf(found.ImageID)
 		if s.names == nil {
 			s.names = map[string]string{}
 		}
 		s.names[found.ImageID] = name
 	}
 	return name
+}
+
+// tagOf returns a name of the image with this ID, or "". In a swarm, it must be an accepted one.
+func (im *Images) tagOf(id string) string {
+	for _, e := range im.cluster.Answering() {
+		img := e.Images().ByID(id)
+		if img == nil {
+			continue
+		}
+		tag := shortTag(img.RepoTags)
+		if tag != "" && (im.cluster.Trusted(e) || containsID(im.accepted(parseImageRef(tag)), id)) {
+			return tag
+		}
+	}
+	return ""
 }
 
 // shortTag returns an image's first tag without ":latest", or "" if it has none.

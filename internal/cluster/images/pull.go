@@ -24,14 +24,16 @@ type PullOptions struct {
 	Version      apiversion.Version
 }
 
-// PullImage pulls an image on every engine that answers. A failure of one engine does not stop
-// the others. If an error is returned before anything was emitted, all engines failed.
+// PullImage pulls an image on every engine that answers, unless it must not get the login; see
+// login.go. A failure of one engine does not stop the others. If an error is returned before
+// anything was emitted, all engines failed.
 func (im *Images) PullImage(ctx context.Context, o PullOptions, emit Emit) error {
-	engines := im.cluster.Answering()
+	image := pullReference(o.Query)
+	engines, skipped := im.pullTargets(im.cluster.Writable(), image, o.RegistryAuth)
 	if len(engines) == 0 {
 		return state.NoHealthyNode()
 	}
-	job := &imageJob{title: "Pulling " + pullReference(o.Query) + "..."}
+	job := &imageJob{title: "Pulling " + image + "..."}
 	failed := job.run(ctx, engines, emit, func(ctx context.Context, e *engine.Engine, reporter *progressReporter) error {
 		defer im.cluster.RefreshImages(ctx, e)
 		header := http.Header{}
@@ -42,7 +44,13 @@ func (im *Images) PullImage(ctx context.Context, o PullOptions, emit Emit) error
 			Method: http.MethodPost, Path: "/images/create", Query: o.Query, Header: header, Version: o.Version,
 		}, reporter)
 	})
-	return imageJobError(failed, len(engines))
+	if len(failed) < len(engines) {
+		im.recordFrom(ctx, image, im.cluster.TrustedEngines())
+	}
+	if err := imageJobError(failed, len(engines)); err != nil || len(skipped) == 0 {
+		return err
+	}
+	return emitStatus(emit, "Not pulled on nodes that do not need the registry login now: "+state.SomeOf(namesOf(skipped)))
 }
 
 // PullOn pulls an image on one engine to create a container. If other engines already
@@ -70,12 +78,12 @@ func (im *Images) PullOn(ctx context.Context, e *engine.Engine, image, platform,
 	return e.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/images/" + pinned + "/tag", Query: tag}, nil, nil)
 }
 
-// knownDigests returns the registry digests that engines have for a tag.
+// knownDigests returns the registry digests that trusted engines have for a tag.
 func (im *Images) knownDigests(ref imageRef) (known []string) {
 	if strings.Contains(ref.familiar, "@") {
 		return nil // the name contains the digest
 	}
-	for _, e := range im.cluster.Engines() {
+	for _, e := range im.cluster.TrustedEngines() {
 		if img := ref.byName(e.Images()); img != nil {
 			for _, digest := range ref.registryDigests(img) {
 				if !slices.Contains(known, digest) {

@@ -46,6 +46,9 @@ func familiarName(named reference.Named) string {
 	return reference.FamiliarString(reference.TagNameOnly(named))
 }
 
+// isID reports whether the reference has the form of an ID, at least as long as lists show it.
+func (r imageRef) isID() bool { return len(r.idPrefix) >= len("sha256:")+state.ShortIDLen }
+
 // find returns the matching image of the set, or nil. Names take precedence over ID prefixes.
 func (r imageRef) find(set engine.ImageSet) *engine.Image {
 	if img := r.byName(set); img != nil {
@@ -88,14 +91,19 @@ type imageHolder struct {
 	image *engine.Image
 }
 
-// holders returns the answering engines that have the image. If any of them knows the reference
-// as a name, matches by ID prefix on other engines are ignored.
+// holders returns the answering engines that have the image, trusted ones first. If any of them
+// knows the reference as a name, matches by ID prefix on other engines are ignored. But a name that
+// only workers have does not hide an ID.
 func (im *Images) holders(ref imageRef) []imageHolder {
 	answering := im.cluster.Answering()
-	if found := holdersBy(answering, ref.byName); len(found) > 0 {
-		return found
+	found := holdersBy(answering, ref.byName)
+	if len(found) == 0 || ref.isID() && len(im.trusted(found)) == 0 {
+		if byID := holdersBy(answering, ref.byID); len(byID) > 0 {
+			found = byID
+		}
 	}
-	return holdersBy(answering, ref.byID)
+	im.sortTrustedFirst(found)
+	return found
 }
 
 func holdersBy(engines []*engine.Engine, find func(engine.ImageSet) *engine.Image) []imageHolder {
@@ -117,7 +125,7 @@ func (im *Images) findImage(name string) (found []imageHolder, ref string, err e
 	if len(found) == 0 {
 		return nil, "", noSuchImage(name)
 	}
-	if parsed.byName(found[0].Images()) != nil {
+	if parsed.byName(found[0].Images()) == found[0].image {
 		return found, name, nil
 	}
 	id := found[0].image.ID
@@ -129,11 +137,11 @@ func (im *Images) findImage(name string) (found []imageHolder, ref string, err e
 	return found, id, nil
 }
 
-// ImageHolders returns the answering engines that have an image, and the reference to send to
-// them. There is at least one engine if the error is nil.
+// ImageHolders returns the answering engines that should answer for an image, and the reference to
+// send to them. There is at least one engine if the error is nil.
 func (im *Images) ImageHolders(name string) (engines []*engine.Engine, ref string, err error) {
 	found, ref, err := im.findImage(name)
-	return enginesOf(found), ref, err
+	return enginesOf(im.mostTrusted(parseImageRef(name), found)), ref, err
 }
 
 // EnginesWith returns the answering engines that have an image which this reference may mean.
@@ -162,7 +170,7 @@ func (im *Images) HoldersOfAll(names []string) (engines []*engine.Engine, refs [
 			return nil, nil, err
 		}
 		refs = append(refs, ref)
-		for _, h := range found {
+		for _, h := range im.mostTrusted(parseImageRef(name), found) {
 			count[h.Engine]++
 		}
 	}
@@ -201,6 +209,9 @@ func (im *Images) PushHolders(name, tag string) ([]*engine.Engine, error) {
 		return nil, noSuchImage(pushed)
 	}
 	slices.SortStableFunc(engines, func(a, b *engine.Engine) int { return count[b] - count[a] })
+	if im.cluster.InSwarm() {
+		return im.pushTargets(engines, parseImageRef(pushed)), nil
+	}
 	return engines, nil
 }
 

@@ -91,7 +91,7 @@ func (im *Images) findOnAllStores(name string) (engines []*engine.Engine, refs m
 	for _, h := range found {
 		engines, refs[h.Engine] = append(engines, h.Engine), ref
 	}
-	if image := found[0].image; ref == image.ID {
+	if image := found[0].image; ref == image.ID && im.cluster.Trusted(found[0].Engine) {
 		for _, e := range im.cluster.Answering() {
 			if refs[e] != "" {
 				continue

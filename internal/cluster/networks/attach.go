@@ -29,7 +29,14 @@ func (ns *Networks) ConnectNetwork(ctx context.Context, ref string, body []byte,
 	if err != nil {
 		return err
 	}
-	return ns.attach(ctx, found.Engine, n, "/connect", a, found.ID, v)
+	if err := ns.attach(ctx, found.Engine, n, "/connect", a, found.ID, v); err != nil {
+		return err
+	}
+	endpoint, ok := a.body.Get("EndpointConfig")
+	if !ok || string(endpoint) == "null" {
+		endpoint = []byte("{}")
+	}
+	return ns.attached(ctx, found, ns.requestedName(ref), endpoint)
 }
 
 // DisconnectNetwork disconnects a container from a network. With force, this also works for a
@@ -50,7 +57,21 @@ func (ns *Networks) DisconnectNetwork(ctx context.Context, ref string, body []by
 	if err != nil {
 		return err
 	}
-	return ns.attach(ctx, found.Engine, n, "/disconnect", a, found.ID, v)
+	if err := ns.attach(ctx, found.Engine, n, "/disconnect", a, found.ID, v); err != nil {
+		return err
+	}
+	// A node's name for a network may remove it from a record, but never adds one.
+	if err := ns.attached(ctx, found, n.Name, nil); err != nil || ns.requestedName(ref) == n.Name {
+		return err
+	}
+	return ns.attached(ctx, found, ns.requestedName(ref), nil)
+}
+
+// requestedName returns the name of a network as far as it follows from a client's reference and
+// the swarm's state. The ID of a local network stays an ID.
+func (ns *Networks) requestedName(ref string) string {
+	name, _ := ns.FindLocal(ref)
+	return name
 }
 
 func (ns *Networks) disconnectStale(ctx context.Context, ref string, a *attachment, v apiversion.Version) error {

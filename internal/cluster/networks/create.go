@@ -64,6 +64,9 @@ func (ns *Networks) CreateNetwork(ctx context.Context, body []byte, v apiversion
 	if err := json.Unmarshal(answer, &created); err != nil || created.ID == "" {
 		return nil, fmt.Errorf("engine %s: create returned no network ID: %s", e.Name(), answer)
 	}
+	if err := ns.cluster.CheckID(e, created.ID); err != nil {
+		return nil, err
+	}
 	if spansEngines(e, created.ID) {
 		ns.cluster.RefreshEach(ctx, "networks", ns.cluster.Answering(), (*engine.Engine).RefreshNetworks)
 	}

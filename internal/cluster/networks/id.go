@@ -47,7 +47,7 @@ func ShownID(c *state.Cluster, e *engine.Engine, name, id string) string {
 	if shown := builtinIDs[name]; shown != "" {
 		return shown
 	}
-	if c.Config.Swarm {
+	if c.InSwarm() {
 		for _, n := range e.Networks() {
 			if n.ID == id {
 				return cmp.Or(n.Labels[labelSwarmNetwork], id)

@@ -67,7 +67,7 @@ func (ns *Networks) InspectNetwork(ctx context.Context, ref string, query url.Va
 		names.asked = []string{state.PlainName(ref)} // the client may use the name in the response for further requests
 	}
 	rawjson.Must(merged.Set("Name", names.name(n)))
-	if n.everywhere {
+	if n.everywhere || ns.cluster.InSwarm() {
 		rawjson.Must(merged.Set("Id", n.shownID()))
 	}
 	if n.Local() && ns.cluster.Config.NodeNames {

@@ -4,6 +4,8 @@ package networks
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,14 +24,21 @@ const requestTimeout = 2 * time.Minute
 // Networks manages the networks of all engines of a cluster. Its methods are safe for concurrent
 // use.
 type Networks struct {
-	cluster *state.Cluster
+	cluster  *state.Cluster
+	attached AttachFunc
 
 	mu       sync.Mutex
 	creating map[string]bool // names of networks that are being created; guarded by mu
 }
 
+// AttachFunc is called when a container was connected to a network with these endpoint settings,
+// or disconnected from it if they are nil. Its error is returned to the client.
+type AttachFunc func(ctx context.Context, found *state.Container, network string, endpoint json.RawMessage) error
+
 // New returns the networks of a cluster.
-func New(c *state.Cluster) *Networks { return &Networks{cluster: c, creating: map[string]bool{}} }
+func New(c *state.Cluster, attached AttachFunc) *Networks {
+	return &Networks{cluster: c, attached: attached, creating: map[string]bool{}}
+}
 
 // Network is a network of the cluster. A local network exists on one engine; any other is the
 // same network on all engines that have it.
@@ -37,6 +46,7 @@ type Network struct {
 	*engine.Network // as the first engine lists it
 	engines         []*engine.Engine
 	swarmNetworkID  string // ID of the swarm network that it is a part of, or ""
+	local           bool
 	// everywhere is set if each engine creates a network of this name by itself. Clients see
 	// these as one network with an ID from builtinIDs.
 	everywhere bool
@@ -48,7 +58,7 @@ type Network struct {
 const labelSwarmNetwork = "skep.network"
 
 // Local reports whether the network exists on one engine only.
-func (n *Network) Local() bool { return n.Scope == localScope && n.swarmNetworkID == "" }
+func (n *Network) Local() bool { return n.local }
 
 // id returns the name or ID that identifies the network on all of its engines.
 func (n *Network) id() string {
@@ -84,9 +94,9 @@ func (ns *Networks) All() []*Network {
 	spanning := map[string]*Network{}
 	for _, e := range ns.cluster.Engines() {
 		for _, n := range e.Networks() {
-			found := &Network{Network: n, engines: []*engine.Engine{e}}
-			if ns.cluster.Config.Swarm {
-				found.swarmNetworkID = n.Labels[labelSwarmNetwork]
+			found := ns.classify(e, n)
+			if found == nil {
+				continue
 			}
 			id := cmp.Or(found.swarmNetworkID, n.ID)
 			if known := spanning[id]; known != nil && !found.Local() {
@@ -101,6 +111,37 @@ func (ns *Networks) All() []*Network {
 		}
 	}
 	return all
+}
+
+// classify returns the network that an engine lists, or nil if its ID is invalid. In a swarm, a
+// network spans engines only if the managers have a network of that ID and name: otherwise a
+// node could decide which network the containers of other nodes join.
+func (ns *Networks) classify(e *engine.Engine, n *engine.Network) *Network {
+	found := &Network{Network: n, engines: []*engine.Engine{e}, local: n.Scope == localScope}
+	if !ns.cluster.InSwarm() {
+		return found
+	}
+	claimed := cmp.Or(n.Labels[labelSwarmNetwork], n.ID)
+	id, name := ns.cluster.Config.Swarm.Network(claimed)
+	found.local = id != claimed || name != n.Name
+	if !found.local {
+		found.swarmNetworkID = id
+	}
+	if found.swarmNetworkID != n.ID && ns.cluster.CheckID(e, n.ID) != nil {
+		return nil
+	}
+	return found
+}
+
+// InSwarm reports whether a network of the swarm has this name or ID. Every node can join it.
+func (ns *Networks) InSwarm(ref string) bool { return ns.swarmNetworkName(ref) != "" }
+
+func (ns *Networks) swarmNetworkName(ref string) string {
+	if !ns.cluster.InSwarm() {
+		return ""
+	}
+	_, name := ns.cluster.Config.Swarm.Network(ref)
+	return name
 }
 
 // findNetworks returns the networks that ref may refer to: by full ID or its first twelve

@@ -246,7 +246,7 @@ func TestNetworks_partsOfASwarmNetworkAreOne(t *testing.T) {
 		e.AddNetwork(enginetest.Network{Name: "front", Driver: "bridge", Labels: map[string]string{"skep.network": "swarms-id"}})
 		clustertest.AddBusybox(e)
 	}
-	c := enginetest.Cluster(t, cluster.Config{Swarm: true}, engines...)
+	c := enginetest.Cluster(t, cluster.Config{Swarm: &clustertest.Swarm{Networks: map[string]string{"swarms-id": "front"}}}, engines...)
 	for _, ref := range []string{"front", "swarms-id"} {
 		if _, err := c.InspectNetwork(t.Context(), ref, nil, c.APIVersion()); err != nil {
 			t.Errorf("%s: %v", ref, err)

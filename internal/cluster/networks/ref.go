@@ -21,29 +21,24 @@ func (ns *Networks) FindLocal(ref string) (name string, on []*engine.Engine) {
 		return ref, nil
 	}
 	node, bare := ns.cluster.SplitNode(ref)
-	name = bare
+	if name := ns.swarmNetworkName(bare); name != "" && node == "" {
+		return name, nil
+	}
 	for _, e := range ns.cluster.Engines() {
 		if node != "" && !state.IsEngine(e, node) {
 			continue
 		}
 		for _, n := range e.Networks() {
-			of := ""
-			if ns.cluster.Config.Swarm {
-				of = n.Labels[labelSwarmNetwork]
-			}
-			if n.Name != bare && n.ID != bare && of != bare && !(len(bare) == state.ShortIDLen && strings.HasPrefix(n.ID, bare)) {
+			if n.Name != bare && n.ID != bare && !(len(bare) == state.ShortIDLen && strings.HasPrefix(n.ID, bare)) {
 				continue
 			}
-			if n.Scope != localScope {
+			if n.Scope != localScope && !ns.cluster.InSwarm() {
 				return ref, nil
-			}
-			if of != "" {
-				return n.Name, nil
 			}
 			on = append(on, e)
 		}
 	}
-	return name, on
+	return bare, on
 }
 
 // IsPredefined reports whether a network mode does not refer to a user-defined network.

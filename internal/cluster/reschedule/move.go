@@ -49,15 +49,15 @@ func (s *Rescheduler) apply(ctx context.Context, a action, of ContainerRecord) e
 	case stepMove:
 		return s.move(ctx, of, a.run)
 	case stepStart:
-		on, err := s.cluster.Container(a.survivor.id)
-		if err != nil {
-			return err
+		on, _ := s.findOnEngine(a.survivor)
+		if on == nil {
+			return fmt.Errorf("%w: the container no longer exists", errNotNeeded)
 		}
-		if err := s.startReplacement(ctx, on.Engine, a.survivor.id, of); err != nil {
+		if err := s.startReplacement(ctx, on, a.survivor.id, of); err != nil {
 			return err
 		}
 		if a.survivor.generation > a.replaced.generation {
-			s.recordMove(on.Engine, a.survivor.id, of)
+			s.recordMove(on, a.survivor.id, of)
 		}
 		return nil
 	case stepSupersede:
@@ -87,6 +87,9 @@ func (s *Rescheduler) move(ctx context.Context, of ContainerRecord, run bool) er
 		return err
 	}
 	if err := s.checkStillFailed(of); err != nil {
+		return err
+	}
+	if err := s.removeUnrecordedReplacements(ctx, of); err != nil {
 		return err
 	}
 	answer, err := s.creator.CreateParsed(ctx, r)
@@ -154,7 +157,11 @@ func (s *Rescheduler) replacementRequest(of ContainerRecord) (*create.Request, e
 	} else {
 		body.Delete("NetworkingConfig")
 	}
-	r, err := s.creator.Parse(create.Options{Query: url.Values{"name": {of.Name}}, Body: body.Bytes()}, of.ID)
+	query := url.Values{"name": {of.Name}}
+	if of.Platform != "" {
+		query.Set("platform", of.Platform)
+	}
+	r, err := s.creator.Parse(create.Options{Query: query, Body: body.Bytes(), Version: of.APIVersion}, of.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -163,11 +170,17 @@ func (s *Rescheduler) replacementRequest(of ContainerRecord) (*create.Request, e
 
 // firstNetwork returns the endpoint settings of the network that the container is created on.
 func firstNetwork(of ContainerRecord, mode string) (name string, endpoint json.RawMessage, ok bool) {
+	name = networkOfMode(mode)
+	endpoint, ok = of.Networks[name]
+	return name, endpoint, ok
+}
+
+// networkOfMode returns the name of the network that a network mode stands for.
+func networkOfMode(mode string) string {
 	if mode == "" || mode == "default" {
-		mode = "bridge"
+		return "bridge"
 	}
-	endpoint, ok = of.Networks[mode]
-	return mode, endpoint, ok
+	return mode
 }
 
 // restrictToNetworks restricts the request to answering engines that have, or can join, all
@@ -179,7 +192,8 @@ func (s *Rescheduler) restrictToNetworks(r *create.Request, of ContainerRecord) 
 	for _, e := range s.cluster.Answering() {
 		lacks := ""
 		for name := range of.Networks {
-			if !networks.IsPredefined(name) && !slices.ContainsFunc(all, func(n *networks.Network) bool { return n.Name == name && (!n.Local() || n.Has(e)) }) {
+			usable := func(n *networks.Network) bool { return n.Name == name && (!n.Local() || n.Has(e)) }
+			if !networks.IsPredefined(name) && !s.networks.InSwarm(name) && !slices.ContainsFunc(all, usable) {
 				lacks = name
 				break
 			}
@@ -218,7 +232,7 @@ func (s *Rescheduler) connectNetworks(ctx context.Context, on *engine.Engine, id
 		if known == nil {
 			break
 		}
-		if known.OnNetwork(name) || known.Host.NetworkMode == name || name == "bridge" && known.Host.NetworkMode == "default" {
+		if known.OnNetwork(name) || networkOfMode(known.Host.NetworkMode) == name {
 			continue
 		}
 		if err := s.checkStillFailed(of); err != nil {
@@ -227,8 +241,13 @@ func (s *Rescheduler) connectNetworks(ctx context.Context, on *engine.Engine, id
 		if i := slices.IndexFunc(all, func(n *networks.Network) bool { return n.Name == name && !n.Local() }); i >= 0 {
 			s.releaseEndpoint(ctx, on, all[i].ID, of)
 		}
+		release, err := s.creator.EnsureNetwork(ctx, on, name)
+		if err != nil {
+			return fmt.Errorf("connect to network %s: %w", name, err)
+		}
 		body := map[string]any{"Container": id, "EndpointConfig": of.Networks[name]}
-		err := on.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/networks/" + url.PathEscape(name) + "/connect"}, body, nil)
+		err = on.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/networks/" + url.PathEscape(name) + "/connect"}, body, nil)
+		release()
 		if err != nil && !strings.Contains(err.Error(), "already exists in network") && !strings.Contains(err.Error(), "already attached") {
 			return fmt.Errorf("connect to network %s: %w", name, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skep/skep/internal/apiversion"
 	"github.com/skep/skep/internal/cluster/create"
 	"github.com/skep/skep/internal/cluster/state"
 	"github.com/skep/skep/internal/engine"
@@ -23,14 +24,17 @@ type ContainerRecord struct {
 	EngineCPUs                          int // 0 in records of older releases
 
 	Generation       int
+	Created          time.Time // by the engine's clock; in a swarm, by the manager's
 	Running, Started bool      // whether it is running; whether it has ever run
-	Created          time.Time // by the engine's clock
 	// Lost is set if the engine has failed. Such an engine may then leave the discovery, because
 	// its registration expires.
 	Lost bool
 	// Body is the body of the create request. It is empty until the container has been
 	// inspected.
 	Body json.RawMessage
+	// APIVersion and Platform are those of the create request; only set in a swarm.
+	APIVersion apiversion.Version `json:",omitzero"`
+	Platform   string             `json:",omitzero"`
 	// Networks are the endpoint settings of the container's networks, by network name.
 	Networks map[string]json.RawMessage
 
@@ -46,13 +50,18 @@ type Store interface {
 	Apply(put []ContainerRecord, gone []string) error
 }
 
-// update copies the container's current state from the engine's inventory.
-func (r *ContainerRecord) update(e *engine.Engine, c *engine.Container) {
-	r.ID, r.SwarmID, r.Name, r.Created = c.ID, c.Labels[state.LabelSwarmID], c.Name(), c.Created
-	r.Generation = state.Generation(c.Labels)
+// observe copies the container's current state from the engine's inventory.
+func (r *ContainerRecord) observe(c *engine.Container) {
 	r.Running = c.State.Running || c.State.Restarting
 	r.Started = r.Started || state.HasStarted(&c.State)
 	r.Lost, r.seen = false, true
+}
+
+// update copies the container's identity and state from the inventory of a trusted engine.
+func (r *ContainerRecord) update(e *engine.Engine, c *engine.Container) {
+	r.ID, r.SwarmID, r.Name, r.Created = c.ID, c.Labels[state.LabelSwarmID], c.Name(), c.Created
+	r.Generation = state.Generation(c.Labels)
+	r.observe(c)
 	r.EngineName, r.EngineAddress = e.Name(), e.Address().String()
 	if id := e.Identity(); id != nil {
 		r.EngineID, r.EngineCPUs = id.ID, id.CPUs

@@ -1,5 +1,8 @@
 // Package reschedule recreates the containers of failed engines on other engines, if their
 // policy asks for it, and removes the duplicates when a failed engine returns.
+//
+// It works on a record of each such container. Without a swarm, records are read from the engines,
+// which are trusted. In a swarm, they hold what a manager has accepted; see accepted.go.
 package reschedule
 
 import (
@@ -122,6 +125,8 @@ func (s *Rescheduler) EngineContainers(e *engine.Engine, put, gone []*engine.Con
 		}
 		known := s.records[ec.ID]
 		switch {
+		case s.cluster.InSwarm():
+			changed = changed || known != nil // the pass reads the container's state
 		case state.IsRescheduled(ec.Labels) && !state.IsSuperseded(ec):
 			rec := &ContainerRecord{}
 			if known != nil {
@@ -145,7 +150,7 @@ func (s *Rescheduler) ContainerCreated(e *engine.Engine, id string, r *create.Re
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.doubts.acknowledge(r.SwarmID, id)
-	if !state.IsRescheduled(r.Labels) || r.Name == "" {
+	if !state.IsRescheduled(r.Labels) || r.Name == "" || s.cluster.InSwarm() {
 		return
 	}
 	if s.records[id] == nil {
@@ -191,11 +196,13 @@ func (s *Rescheduler) forgetLocked(id string) {
 // Run executes passes until ctx is done, then waits for the actions in progress.
 func (s *Rescheduler) Run(ctx context.Context) {
 	var work sync.WaitGroup
-	defer s.save()
+	defer s.save(ctx)
 	defer work.Wait()
 	for {
 		next := s.pass(ctx, &work)
-		s.save()
+		if !s.save(ctx) {
+			next = cmp.Or(next, maxPassInterval)
+		}
 		if !waitFor(ctx, minPassInterval, nil) || !waitFor(ctx, next, s.wake) {
 			return
 		}
@@ -220,9 +227,9 @@ func waitFor(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
 	return true
 }
 
-// save writes changed records to the store. What cannot be written is retried with the next
-// change.
-func (s *Rescheduler) save() {
+// save writes changed records to the store, and reports whether that has succeeded. Otherwise the
+// next call writes them.
+func (s *Rescheduler) save(ctx context.Context) bool {
 	s.mu.Lock()
 	var put []ContainerRecord
 	var gone []string
@@ -235,20 +242,27 @@ func (s *Rescheduler) save() {
 	}
 	clear(s.unsaved)
 	s.mu.Unlock()
-	if s.cfg.Store == nil || len(put)+len(gone) == 0 {
-		return
+	var err error
+	switch {
+	case len(put)+len(gone) == 0:
+	case s.cluster.InSwarm():
+		err = s.saveAccepted(ctx, put, gone)
+	case s.cfg.Store != nil:
+		err = s.cfg.Store.Apply(put, gone)
 	}
-	if err := s.cfg.Store.Apply(put, gone); err != nil {
-		s.cluster.Config.Logger.Error("cannot save rescheduling records, which a restarted manager needs; retrying with the next change", "err", err)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, rec := range put {
-			s.unsaved[rec.ID] = true
-		}
-		for _, id := range gone {
-			s.unsaved[id] = true
-		}
+	if err == nil {
+		return true
 	}
+	s.cluster.Config.Logger.Error("cannot save rescheduling records, which a restarted manager needs; retrying", "err", err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, rec := range put {
+		s.unsaved[rec.ID] = true
+	}
+	for _, id := range gone {
+		s.unsaved[id] = true
+	}
+	return false
 }
 
 // engineSnapshot is the state of all engines during one pass.
@@ -346,6 +360,9 @@ func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time
 	h := s.snapshot()
 	s.mu.Lock()
 	maps.DeleteFunc(s.retry, func(_ string, r retryState) bool { return time.Since(r.due) > moveRetryMax })
+	if s.cluster.InSwarm() {
+		s.loadAccepted(h)
+	}
 	groups := s.groupReplicas(h)
 	var actions []action
 	hidden := map[string]bool{}
@@ -360,6 +377,7 @@ func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time
 		actions = append(actions, d.actions...)
 	}
 	waiting := len(actions) > 0 || len(s.toInspect) > 0 || h.down && len(s.records) > 0 || s.doubts.any()
+	waiting = waiting || s.cluster.InSwarm() && len(s.unsaved) > 0 // this manager may become the leader
 	s.mu.Unlock()
 
 	s.cluster.Hide(hidden)
@@ -391,7 +409,9 @@ func (s *Rescheduler) groupReplicas(h *engineSnapshot) map[string][]replica {
 				continue
 			}
 		}
-		if host == hostAnswers && e.Container(id) == nil && (rec.seen || time.Since(rec.Created) > state.ListingTimeout) {
+		// An engine's inventory is cleared when it is disconnected, which may be later than the snapshot.
+		missing := host == hostAnswers && e.Container(id) == nil && e.Answers()
+		if missing && (rec.seen || time.Since(rec.Created) > state.ListingTimeout) {
 			s.forgetLocked(id)
 			continue
 		}

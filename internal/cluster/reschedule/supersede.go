@@ -17,21 +17,24 @@ import (
 	"github.com/skep/skep/internal/rawjson"
 )
 
-// findOnEngine returns the container with this ID and its engine, even if the container is
-// hidden.
-func (s *Rescheduler) findOnEngine(id string) (*engine.Engine, *engine.Container) {
-	for _, e := range s.cluster.Answering() {
-		if ec := e.Container(id); ec != nil {
-			return e, ec
-		}
+// findOnEngine returns the container of a replica and its engine, even if the container is hidden.
+// Both are nil if the engine does not answer or lacks the container.
+func (s *Rescheduler) findOnEngine(r replica) (*engine.Engine, *engine.Container) {
+	e, err := s.cluster.EngineOfNode(r.engine)
+	if err != nil || !e.Answers() {
+		return nil, nil
 	}
-	return nil, nil
+	ec := e.Container(r.id)
+	if ec == nil {
+		return nil, nil
+	}
+	return e, ec
 }
 
 // supersede retires a container that was replaced while its engine did not answer. The
 // container is stopped and renamed, and removed only if it holds no data.
 func (s *Rescheduler) supersede(ctx context.Context, a action) error {
-	e, ec := s.findOnEngine(a.replaced.id)
+	e, ec := s.findOnEngine(a.replaced)
 	if e == nil {
 		return fmt.Errorf("%w: the container no longer exists", errNotNeeded)
 	}
@@ -86,7 +89,7 @@ func (s *Rescheduler) supersede(ctx context.Context, a action) error {
 // checkSurvivor asks the engine for the current state of the container that stays, because the
 // cached state may be outdated and no other replica will be left.
 func (s *Rescheduler) checkSurvivor(ctx context.Context, a action) error {
-	e, ec := s.findOnEngine(a.survivor.id)
+	e, ec := s.findOnEngine(a.survivor)
 	if e == nil {
 		return fmt.Errorf("%w: the container to be kept no longer exists", errNotNeeded)
 	}
@@ -140,7 +143,7 @@ func (s *Rescheduler) holdsData(ctx context.Context, e *engine.Engine, id string
 // discard removes a container that has never run. The removal is not forced, so the engine
 // rejects it if the container is running by now.
 func (s *Rescheduler) discard(ctx context.Context, a action) error {
-	e, ec := s.findOnEngine(a.replaced.id)
+	e, ec := s.findOnEngine(a.replaced)
 	if e == nil {
 		return fmt.Errorf("%w: the container no longer exists", errNotNeeded)
 	}

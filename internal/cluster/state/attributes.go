@@ -9,12 +9,16 @@ import (
 
 // NodeAttributes describes an engine beyond what the engine reports itself. It is immutable.
 type NodeAttributes struct {
+	// ID and Name identify the engine's node in a swarm, whatever the engine itself reports.
+	ID, Name string
 	// IP is the address at which the engine's published ports are reachable.
 	IP string
-	// Labels are additional labels for constraints. The engine's own labels take precedence.
+	// Labels are additional labels for constraints. They take precedence over the engine's own.
 	Labels map[string]string
 	// Unschedulable engines get no new containers.
 	Unschedulable bool
+	// ReadOnly engines refuse all changes.
+	ReadOnly bool
 	// Reserved are the resources reserved by the swarm's tasks, including tasks whose containers
 	// don't exist yet; nil for none.
 	Reserved *Resources
@@ -32,8 +36,8 @@ func (p *NodeAttributes) addTo(node *placement.Node) {
 		return
 	}
 	if len(p.Labels) > 0 {
-		labels := maps.Clone(p.Labels)
-		maps.Copy(labels, node.Labels)
+		labels := maps.Clone(node.Labels)
+		maps.Copy(labels, p.Labels)
 		node.Labels = labels
 	}
 	if p.Reserved != nil {
@@ -59,6 +63,28 @@ func (c *Cluster) addressOf(m *Member) func() string {
 	return func() string { return m.attributes.Load().IP }
 }
 
+// nodeOf returns the function for engine.Config.Node, or nil if the member is no node of a swarm.
+func (c *Cluster) nodeOf(m *Member) func() (id, name string) {
+	if at := m.attributes.Load(); at == nil || at.ID == "" {
+		return nil
+	}
+	return func() (id, name string) {
+		at := m.attributes.Load()
+		return at.ID, at.Name
+	}
+}
+
+// Writable returns the answering engines that accept changes, sorted by name.
+func (c *Cluster) Writable() []*engine.Engine {
+	var engines []*engine.Engine
+	for _, m := range c.Members() {
+		if at := m.attributes.Load(); m.Answers() && (at == nil || !at.ReadOnly) {
+			engines = append(engines, m.Engine)
+		}
+	}
+	return engines
+}
+
 // NodeAttributesChanged reloads the attributes of an engine. Call it when the result of
 // Config.NodeAttributes has changed.
 func (c *Cluster) NodeAttributesChanged(address string) {
@@ -69,7 +95,9 @@ func (c *Cluster) NodeAttributesChanged(address string) {
 	if m == nil || at == nil {
 		return
 	}
-	m.attributes.Store(at)
+	if before := m.attributes.Swap(at); before != nil && (before.ID != at.ID || before.Name != at.Name) {
+		m.ReadIdentitySoon()
+	}
 	m.view.objectsChanged()
 	c.roster.mark(m)
 	m.SetMaintenance(at.Unschedulable)

@@ -32,7 +32,7 @@ type Config struct {
 	FailureRetry           int
 
 	NodeAttributes  func(address string) *NodeAttributes
-	Swarm           bool
+	Swarm           Swarm
 	OnRequest       func(context.Context, *engine.Engine, *engine.Request, int, error)
 	NodeNames       bool
 	StandaloneSwarm bool
@@ -208,7 +208,7 @@ func (c *Cluster) add(ctx context.Context, addr string) error {
 	m := &Member{view: newNodeCache(&c.Config)}
 	m.attributes.Store(c.attributesOf(addr))
 	e, err := engine.New(engine.Config{
-		Sent: c.Config.OnRequest, IP: c.addressOf(m),
+		Sent: c.Config.OnRequest, IP: c.addressOf(m), Node: c.nodeOf(m),
 		Address: addr, TLS: c.Config.TLS, Observer: (*observer)(c), Admit: c.admit,
 		Logger: c.Config.Logger, Dial: c.Config.Dial, Inspects: c.inspects, Inventories: c.inventories, Shared: &c.shared,
 		RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,

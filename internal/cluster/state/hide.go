@@ -10,16 +10,18 @@ import (
 )
 
 // addToIndex adds a container to the index, unless it is hidden because another has replaced
-// it. The caller must hold c.mu.
+// it, or its ID is invalid. The caller must hold c.mu.
 func (c *Cluster) addToIndex(e *engine.Engine, ec *engine.Container) {
-	if c.hidden[ec.ID] {
+	if c.hidden[ec.ID] || c.CheckID(e, ec.ID) != nil {
 		return
 	}
 	shown := newContainer(e, ec)
 	if IsSuperseded(ec) {
 		shown.SwarmID = "" // the swarm ID refers to the container that replaced it
 	}
-	c.hideReplacedLocked(ec)
+	if !c.InSwarm() { // there, only the managers' records say which container replaces another
+		c.hideReplacedLocked(ec)
+	}
 	c.index.put(shown)
 }
 
@@ -36,7 +38,7 @@ func (c *Cluster) hideReplacedLocked(ec *engine.Container) {
 				c.hidden = map[string]bool{}
 			}
 			c.hidden[other.ID] = true
-			c.index.remove(other.ID)
+			c.index.remove(other.key)
 		}
 	}
 }
@@ -49,7 +51,9 @@ func (c *Cluster) Hide(ids map[string]bool) {
 	before := c.hidden
 	c.hidden = ids
 	for id := range ids {
-		c.index.remove(id)
+		for _, found := range c.index.withID(id) {
+			c.index.remove(found.key)
+		}
 	}
 	for id := range before {
 		if ids[id] {

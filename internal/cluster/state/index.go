@@ -31,11 +31,20 @@ type Container struct {
 	SwarmID string
 	// ShownPorts is the Ports field of the container's list entry; nil for none.
 	ShownPorts []byte
+
+	key string // see containerKey
 }
 
 func newContainer(e *engine.Engine, ec *engine.Container) *Container {
-	return &Container{Container: ec, Engine: e, SwarmID: ec.Labels[LabelSwarmID], ShownPorts: SetAddress(ec.RawPorts, "IP", PublicIP(e))}
+	return &Container{
+		Container: ec, Engine: e, SwarmID: ec.Labels[LabelSwarmID], key: containerKey(e, ec.ID),
+		ShownPorts: SetAddress(ec.RawPorts, "IP", PublicIP(e)),
+	}
 }
+
+// containerKey identifies a container in the index. It includes the engine, so that an engine
+// cannot replace a container of another one by listing its ID.
+func containerKey(e *engine.Engine, id string) string { return id + "\x00" + e.Address().Target }
 
 // FullName returns NODE/name, which is unique in the cluster. The name alone may not be.
 func (c *Container) FullName() string { return FullName(c.Engine, c.Name()) }
@@ -43,8 +52,8 @@ func (c *Container) FullName() string { return FullName(c.Engine, c.Name()) }
 // index finds containers by ID, name and task. It has no lock; its owner must synchronize
 // access.
 type index struct {
-	byID      *btree.Map[string, *Container]
-	bySwarmID *btree.Map[string, *Container] // key: swarm ID, NUL, container ID
+	byID      *btree.Map[string, *Container] // key: containerKey
+	bySwarmID *btree.Map[string, *Container] // key: swarm ID, NUL, containerKey
 	byName    map[string][]*Container        // each name and alias, without the node
 	byTask    map[string][]*Container        // each of taskNames
 	byAge     *btree.BTreeG[*Container]      // newest first
@@ -65,14 +74,14 @@ func Newer(a, b *Container) bool {
 	if !a.Created.Equal(b.Created) {
 		return a.Created.After(b.Created)
 	}
-	return a.ID < b.ID
+	return a.key < b.key
 }
 
-func swarmKey(c *Container) string { return c.SwarmID + "\x00" + c.ID }
+func swarmKey(c *Container) string { return c.SwarmID + "\x00" + c.key }
 
 func (x *index) put(c *Container) {
-	x.remove(c.ID)
-	x.byID.Set(c.ID, c)
+	x.remove(c.key)
+	x.byID.Set(c.key, c)
 	x.byAge.Set(c)
 	if c.SwarmID != "" {
 		x.bySwarmID.Set(swarmKey(c), c)
@@ -85,8 +94,11 @@ func (x *index) put(c *Container) {
 	}
 }
 
-func (x *index) remove(id string) {
-	c, ok := x.byID.Delete(id)
+// withID returns the containers with exactly this ID.
+func (x *index) withID(id string) []*Container { return withPrefix(x.byID, id+"\x00", maxMatches) }
+
+func (x *index) remove(key string) {
+	c, ok := x.byID.Delete(key)
 	if !ok {
 		return
 	}

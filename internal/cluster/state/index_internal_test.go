@@ -74,7 +74,7 @@ func TestIndex_matchesALinearSearch(tb *testing.T) {
 			}
 			names, swarmIDs := 0, 0
 			for _, x := range model {
-				if got, _ := c.index.byID.Get(x.ID); got != x {
+				if got, _ := c.index.byID.Get(x.key); got != x {
 					t.Fatalf("%s is not what was put", x.ID)
 				}
 				for _, n := range x.Names {
@@ -108,10 +108,10 @@ func TestIndex_matchesALinearSearch(tb *testing.T) {
 				}
 				x := newContainer(rapid.SampledFrom(engines).Draw(t, "engine"), ec)
 				c.index.put(x)
-				model[x.ID] = x
+				model[x.key] = x
 			},
 			"remove": func(t *rapid.T) {
-				gone := id.Draw(t, "id")
+				gone := containerKey(rapid.SampledFrom(engines).Draw(t, "engine"), id.Draw(t, "id"))
 				c.index.remove(gone)
 				delete(model, gone)
 			},

@@ -40,6 +40,9 @@ const (
 // Container returns the container that ref refers to: a full ID or its first twelve characters,
 // a swarm ID likewise, a name, NODE/name, a task's name or ID, or a unique ID prefix. These are
 // tried in this order, so names take precedence over ID prefixes.
+//
+// In a swarm, the names of tasks come first and are resolved by the managers' state. If ref is
+// an ID on one node and a name on another, it is ambiguous.
 func (c *Cluster) Container(ref string) (*Container, error) {
 	c.mu.RLock()
 	found := c.findLocked(strings.TrimPrefix(ref, "/"))
@@ -60,11 +63,11 @@ func (c *Cluster) Container(ref string) (*Container, error) {
 	}
 }
 
-// HasSwarmID reports whether a container has this swarm ID.
-func (c *Cluster) HasSwarmID(id string) bool {
+// WithSwarmID returns the containers with this swarm ID, at most maxMatches of them.
+func (c *Cluster) WithSwarmID(id string) []*Container {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return id != "" && len(withPrefix(c.index.bySwarmID, id+"\x00", 1)) > 0
+	return withPrefix(c.index.bySwarmID, id+"\x00", maxMatches)
 }
 
 // ByIDPrefix returns the only container whose ID starts with prefix, or nil.
@@ -90,8 +93,11 @@ func (c *Cluster) EachContainer(yield func(*Container) bool) {
 func (c *Cluster) HasUniqueName(id string) (found *Container, unique bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	found, ok := c.index.byID.Get(id)
-	return found, !ok || len(c.index.byName[found.Name()]) == 1
+	all := c.index.withID(id)
+	if len(all) != 1 {
+		return nil, true
+	}
+	return all[0], len(c.index.byName[all[0].Name()]) == 1
 }
 
 // maxMatches bounds the candidates that are listed when a reference is ambiguous.
@@ -101,24 +107,41 @@ func (c *Cluster) findLocked(ref string) []*Container {
 	if ref == "" {
 		return nil
 	}
-	if len(ref) == FullIDLen || len(ref) == ShortIDLen {
-		if found := withPrefix(c.index.byID, ref, maxMatches); len(found) > 0 {
-			return found
-		}
-		if found := withPrefix(c.index.bySwarmID, ref, maxMatches); len(found) > 0 {
-			return found
-		}
+	if tasks := c.tasksNamed(ref); len(tasks) > 0 {
+		return c.containerOfTask(tasks)
 	}
-	if found := c.findByName(ref); len(found) > 0 {
+	if found := c.findExact(ref); len(found) > 0 {
 		return found
 	}
-	if found := latest(c.index.byTask[ref]); len(found) > 0 {
+	if found := latest(c.index.byTask[ref]); len(found) > 0 && !c.InSwarm() {
 		return found
 	}
 	found := withPrefix(c.index.byID, ref, maxMatches)
 	for _, s := range withPrefix(c.index.bySwarmID, ref, maxMatches) {
 		if !slices.Contains(found, s) {
 			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// findExact finds containers by ID or swarm ID, in full or short, or by name. The caller must hold
+// c.mu.
+func (c *Cluster) findExact(ref string) []*Container {
+	if len(ref) != FullIDLen && len(ref) != ShortIDLen {
+		return c.findByName(ref)
+	}
+	found := withPrefix(c.index.byID, ref, maxMatches)
+	for _, next := range [][]*Container{withPrefix(c.index.bySwarmID, ref, maxMatches), c.findByName(ref)} {
+		if len(found) == 0 {
+			found = next
+			continue
+		}
+		// A node chooses its own IDs and labels, so they take no precedence over other nodes' names.
+		for _, other := range next {
+			if c.InSwarm() && other.Engine != found[0].Engine && !slices.Contains(found, other) {
+				found = append(found, other)
+			}
 		}
 	}
 	return found

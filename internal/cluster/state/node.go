@@ -53,7 +53,7 @@ const maxChanged = 64
 const maxVolumes = 10_000
 
 func newNodeCache(cfg *Config) nodeCache {
-	return nodeCache{all: true, swarm: cfg.Swarm, shares: CPUShares(cfg.StandaloneSwarm)}
+	return nodeCache{all: true, swarm: cfg.Swarm != nil, shares: CPUShares(cfg.StandaloneSwarm)}
 }
 
 // objectsChanged invalidates the cache after a change to anything but containers.

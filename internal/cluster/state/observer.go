@@ -70,9 +70,7 @@ func (o *observer) EngineContainers(e *engine.Engine, put, gone []*engine.Contai
 // dropContainers removes containers of an engine from the index; c.mu must be held.
 func (c *Cluster) dropContainers(e *engine.Engine, gone []*engine.Container) {
 	for _, ec := range gone {
-		if known, ok := c.index.byID.Get(ec.ID); ok && known.Engine == e {
-			c.index.remove(ec.ID)
-		}
+		c.index.remove(containerKey(e, ec.ID))
 	}
 }
 

@@ -5,30 +5,40 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/cluster/fanout"
 	"github.com/skep/skep/internal/engine"
 )
 
-// AnyEngine returns a random reachable engine, for requests that every engine answers alike.
+// AnyEngine returns a random engine that is reachable and trusted, for requests that every engine
+// answers alike. Such requests may carry a registry login.
 func (c *Cluster) AnyEngine() (*engine.Engine, error) {
-	engines := c.Answering()
-	if len(engines) == 0 {
-		return nil, NoHealthyNode()
+	engines, err := c.answeringAndTrusted()
+	if err != nil {
+		return nil, err
 	}
 	return engines[rand.IntN(len(engines))], nil
 }
 
-// AnyEngines returns all reachable engines in random order, for failover.
+// AnyEngines returns all engines that AnyEngine chooses from in random order, for failover.
 func (c *Cluster) AnyEngines() ([]*engine.Engine, error) {
-	members := c.Answering()
-	if len(members) == 0 {
+	engines, err := c.answeringAndTrusted()
+	rand.Shuffle(len(engines), func(i, j int) { engines[i], engines[j] = engines[j], engines[i] })
+	return engines, err
+}
+
+func (c *Cluster) answeringAndTrusted() ([]*engine.Engine, error) {
+	engines := c.Writable()
+	if len(engines) == 0 {
 		return nil, NoHealthyNode()
 	}
-	engines := make([]*engine.Engine, len(members))
-	for i, n := range rand.Perm(len(members)) {
-		engines[i] = members[n]
+	engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !c.Trusted(e) })
+	if len(engines) == 0 {
+		return nil, Errorf(errdefs.ErrUnavailable, "this request needs the engine of a manager, and none answers with --engine-api full")
 	}
 	return engines, nil
 }

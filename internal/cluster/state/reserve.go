@@ -44,6 +44,10 @@ func (c *Cluster) checkNameFree(name, exceptID string) error {
 	if name == "" {
 		return nil
 	}
+	if tasks := c.tasksNamed(name); len(tasks) > 0 && exceptID == "" {
+		return Errorf(errdefs.ErrConflict, "Conflict. The container name %q refers to task %s of a service. Choose another name.",
+			"/"+name, tasks[0].ID)
+	}
 	c.mu.RLock()
 	for _, other := range c.index.byName[name] {
 		if other.ID != exceptID {

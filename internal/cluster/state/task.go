@@ -33,8 +33,32 @@ func taskNames(labels map[string]string) []string {
 	return names
 }
 
-// latest returns the container that the name of a task slot refers to. A slot may have had
-// several: the running one is returned, otherwise the newest.
+// tasksNamed returns the tasks of the swarm that ref names.
+func (c *Cluster) tasksNamed(ref string) []Task {
+	if !c.InSwarm() {
+		return nil
+	}
+	return c.Config.Swarm.Tasks(ref)
+}
+
+// containerOfTask returns the container of the first task that has one on the task's own node.
+// The caller must hold c.mu.
+func (c *Cluster) containerOfTask(tasks []Task) []*Container {
+	for _, task := range tasks {
+		var onNode []*Container
+		for _, found := range c.index.byTask[task.ID] {
+			if NodeInfoOf(found.Engine).ID == task.NodeID {
+				onNode = append(onNode, found)
+			}
+		}
+		if len(onNode) > 0 {
+			return latest(onNode)
+		}
+	}
+	return nil
+}
+
+// latest returns the running container among those of a task or a slot, otherwise the newest.
 func latest(found []*Container) []*Container {
 	if len(found) < 2 {
 		return found
@@ -56,7 +80,7 @@ func latest(found []*Container) []*Container {
 // set.
 func (c *Cluster) Unowned(ref string, force bool) (*Container, error) {
 	found, err := c.Reachable(ref)
-	if err != nil || force || !c.Config.Swarm || !IsTask(found) {
+	if err != nil || force || !c.InSwarm() || !IsTask(found) {
 		return found, err
 	}
 	service := found.Labels[labelServiceName]

@@ -28,7 +28,11 @@ func TestContainer_isFoundByItsTask(t *testing.T) {
 	const old, now = "aaaaaaaaaaaaaaaaaaaaaaaaa", "bbbbbbbbbbbbbbbbbbbbbbbbb"
 	engines[0].AddContainer(enginetest.Container{Name: "web.3." + old, Labels: taskLabels("web", "3", old)})
 	id := engines[1].AddContainer(enginetest.Container{Name: "web.3." + now, Labels: taskLabels("web", "3", now), Running: true})
-	c := enginetest.Cluster(t, cluster.Config{Swarm: true}, engines...)
+	task := []state.Task{{ID: now, NodeID: "n2"}}
+	swarm := &clustertest.Swarm{Slots: map[string][]state.Task{
+		"web.3": {task[0], {ID: old, NodeID: "n1"}}, now: task, now[:12]: task, "web.3." + now: task,
+	}}
+	c := swarm.Manage(t, cluster.Config{}, engines...)
 	for _, ref := range []string{"web.3", now, now[:12], "web.3." + now, "n2/web.3." + now} {
 		if found, err := c.Container(ref); err != nil || found.ID != id {
 			t.Errorf("%s is %v, %v", ref, found, err)
@@ -60,7 +64,7 @@ func TestReservedResources_countsEachOnce(t *testing.T) {
 		engines[0].Address(): {Reserved: &state.Resources{Memory: 7 << 30, Ports: []placement.Port{{First: 80, Last: 80}}}},
 		engines[1].Address(): {Labels: map[string]string{"disk": "ssd"}},
 	}
-	c := enginetest.Cluster(t, cluster.Config{Swarm: true, NodeAttributes: func(address string) *state.NodeAttributes {
+	c := enginetest.Cluster(t, cluster.Config{Swarm: &clustertest.Swarm{}, NodeAttributes: func(address string) *state.NodeAttributes {
 		mu.Lock()
 		defer mu.Unlock()
 		return attributes[address]

@@ -159,7 +159,7 @@ func (vs *Volumes) volumeNodes(r *volumeRequest, labels map[string]string) (to [
 	if node, _, ok := strings.Cut(name, "/"); ok && (r.driver == "" || r.driver == LocalDriver) {
 		return nil, "", state.Invalidf("create %s: no node %s is known, and the slash in a local volume's name stands between node and volume", r.requestedName, node)
 	}
-	if to = vs.cluster.Answering(); len(to) == 0 {
+	if to = vs.cluster.Writable(); len(to) == 0 {
 		return nil, "", state.NoHealthyNode()
 	}
 	whitelists, err := parseWhitelists(labels[state.LabelWhitelists])

@@ -72,6 +72,25 @@ func (c *Router) rename(w http.ResponseWriter, r *http.Request, vars map[string]
 	return nil
 }
 
+func (c *Router) update(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	found, err := c.unowned(r, vars["name"])
+	if err != nil {
+		return err
+	}
+	body, err := dockerapi.ReadJSON(r)
+	if err != nil {
+		return err
+	}
+	if body == nil {
+		body = []byte("{}")
+	}
+	answer, err := c.cluster.Update(r.Context(), found, body, dockerapi.VersionOf(r))
+	if err != nil {
+		return engine.RenameInError(err, found.ID, vars["name"])
+	}
+	return dockerapi.WriteRaw(w, http.StatusOK, answer)
+}
+
 func (c *Router) remove(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
 	if dockerapi.Bool(r, "link") {
 		return c.removeLink(w, r, vars["name"])
@@ -142,7 +161,9 @@ func (c *Router) createExec(w http.ResponseWriter, r *http.Request, vars map[str
 	if err := json.Unmarshal(answer, &created); err != nil {
 		return err
 	}
-	c.cluster.RememberExec(created.ID, found.Engine)
+	if err := c.cluster.RememberExec(created.ID, found.Engine); err != nil {
+		return err
+	}
 	return dockerapi.WriteRaw(w, http.StatusCreated, answer)
 }
 

@@ -24,13 +24,14 @@ type Backend interface {
 	Inspect(ctx context.Context, ref string, query url.Values, v apiversion.Version) ([]byte, error)
 	Create(context.Context, create.Options) ([]byte, error)
 	Rename(ctx context.Context, ref, name string) error
+	Update(ctx context.Context, found *state.Container, body []byte, v apiversion.Version) ([]byte, error)
 	Remove(ctx context.Context, ref string, query url.Values) error
 	Unowned(ref string, force bool) (*state.Container, error)
 	Reachable(ref string) (*state.Container, error)
 	Refresh(ctx context.Context, e *engine.Engine, id string) (ok bool)
-	RefreshImages(ctx context.Context, e *engine.Engine)
+	RecordCommit(ctx context.Context, e *engine.Engine, query url.Values)
 	RefreshUntrackedBuilds(context.Context)
-	RememberExec(id string, e *engine.Engine)
+	RememberExec(id string, e *engine.Engine) error
 	FollowStats(ctx context.Context, found *state.Container, v apiversion.Version, emit func(sample []byte) error) error
 	PruneContainers(context.Context, apifilter.Args) ([]byte, error)
 }
@@ -60,7 +61,7 @@ func (c *Router) Routes() []dockerapi.Route {
 		{Method: http.MethodPost, Path: name + "/exec", Handler: c.createExec},
 		{Method: http.MethodPost, Path: name + "/start", Handler: c.start},
 		{Method: http.MethodPost, Path: name + "/rename", Handler: c.rename},
-		{Method: http.MethodPost, Path: name + "/update", Handler: c.operate("/update", c.unowned)},
+		{Method: http.MethodPost, Path: name + "/update", Handler: c.update},
 		{Method: http.MethodPost, Path: name + "/wait", Handler: c.wait},
 		{Method: http.MethodDelete, Path: name + "/checkpoints/{checkpoint}", Handler: c.deleteCheckpoint},
 	}
@@ -71,7 +72,7 @@ func (c *Router) Routes() []dockerapi.Route {
 		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.forward("/" + suffix)})
 	}
 	for _, suffix := range []string{"kill", "pause", "unpause", "restart", "stop"} {
-		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.operate("/"+suffix, c.reachable)})
+		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.operate("/" + suffix)})
 	}
 	return append(routes,
 		dockerapi.Route{Method: http.MethodHead, Path: name + "/archive", Handler: c.forward("/archive")},
@@ -93,10 +94,6 @@ func (c *Router) forward(suffix string) dockerapi.Handler {
 	}
 }
 
-func (c *Router) reachable(_ *http.Request, ref string) (*state.Container, error) {
-	return c.cluster.Reachable(ref)
-}
-
 // unowned returns the container ref. It returns an error for a task's container, unless
 // the request is forced: such operations must go through the task's service.
 func (c *Router) unowned(r *http.Request, ref string) (*state.Container, error) {
@@ -104,9 +101,9 @@ func (c *Router) unowned(r *http.Request, ref string) (*state.Container, error) 
 }
 
 // operate is forward for requests that change the container.
-func (c *Router) operate(suffix string, find func(*http.Request, string) (*state.Container, error)) dockerapi.Handler {
+func (c *Router) operate(suffix string) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		found, err := find(r, vars["name"])
+		found, err := c.cluster.Reachable(vars["name"])
 		if err != nil {
 			return err
 		}
@@ -168,6 +165,6 @@ func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]str
 	query.Set("container", found.ID)
 	return dockerapi.Forward(w, r, found.Engine, "/commit", dockerapi.ForwardOptions{
 		Query:    query,
-		Answered: func(*http.Response) { c.cluster.RefreshImages(r.Context(), found.Engine) },
+		Answered: func(*http.Response) { c.cluster.RecordCommit(r.Context(), found.Engine, query) },
 	})
 }

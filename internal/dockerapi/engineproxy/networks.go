@@ -192,7 +192,8 @@ func (f *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string
 		}
 		return err
 	case standIn != nil:
-		if err := answer(swarmNetworkID(standIn)); !errdefs.IsNotFound(err) {
+		// The swarm resolves ref itself: the label of a worker's network could name any other one.
+		if err := answer(ref); !errdefs.IsNotFound(err) {
 			return err
 		}
 		return f.forward(w, r) // left over from a deleted swarm network

@@ -12,6 +12,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/agent/executor"
@@ -68,26 +70,29 @@ func (e *Executor) createWithImage(ctx context.Context, t *swarmv1.Task, options
 		return err
 	}
 	// The image does not exist on this node.
-	if err := e.pulls.getOrStart(t, name, began).wait(ctx); err != nil {
-		if options.Config.Image = e.imageFromNode(ctx, t); options.Config.Image == "" {
+	if pullErr := e.pulls.getOrStart(t, name, began).wait(ctx); pullErr != nil {
+		if options.Config.Image, err = e.imageFromNode(ctx, t, pullErr); err != nil {
 			return err
 		}
 	}
 	return e.createContainer(ctx, t, options)
 }
 
-// imageFromNode copies a task's image from another node, and returns its ID; "" if no node has
-// it.
-func (e *Executor) imageFromNode(ctx context.Context, t *swarmv1.Task) string {
+// imageFromNode copies a task's image from another node after a failed pull, and returns its ID. Its
+// error is that of the pull, with the reason if another node has the image but it was not copied.
+func (e *Executor) imageFromNode(ctx context.Context, t *swarmv1.Task, pullErr error) (string, error) {
 	if e.bring == nil || ctx.Err() != nil {
-		return ""
+		return "", pullErr
 	}
 	id, err := e.bring(ctx, t)
-	if err != nil {
-		e.log.Warn("no registry and no other node provides a task's image", "task", t.GetId(), "image", t.GetSpec().GetContainer().GetImage(), "err", err)
-		return ""
+	if err == nil {
+		return id, nil
 	}
-	return id
+	e.log.Warn("no registry and no other node provides a task's image", "task", t.GetId(), "image", t.GetSpec().GetContainer().GetImage(), "err", err)
+	if refused := status.Convert(err); refused.Code() == codes.FailedPrecondition {
+		return "", fmt.Errorf("%w; %s", pullErr, refused.Message())
+	}
+	return "", pullErr
 }
 
 // createContainer creates the task's container with the local image, and connects it to its

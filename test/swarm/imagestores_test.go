@@ -1,0 +1,55 @@
+//go:build linux
+
+package swarm_test
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/programs"
+)
+
+// TestImageCopies_betweenAllKindsOfEngines copies images in each direction between the three formats
+// of `docker save`: that of old engines, the OCI layout of the classic image store, and containerd's.
+func TestImageCopies_betweenAllKindsOfEngines(t *testing.T) {
+	old, newest := labtest.Engine(t, "20.10"), labtest.Engine(t, "newest")
+	s := newClusterWith(t, 1, lab.Config{Dockerd: newest, DockerdFlags: []string{"--feature=containerd-snapshotter=false"}}, image)
+	for i, cfg := range []lab.Config{{Dockerd: old}, {Dockerd: newest, DockerdFlags: []string{"--feature=containerd-snapshotter"}}} {
+		cfg.Name, cfg.Dir, cfg.Exe, cfg.Images = s.lab.Name(), s.lab.Dir(), programs.LabHelper(t), s.images
+		l, err := lab.New(cfg)
+		if err == nil {
+			err = l.Up(t.Context(), i+2)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	nodes := []*node{s.newNode(t, 1), s.newNode(t, 2), s.newNode(t, 3)}
+	mgr := nodes[0]
+	mgr.docker("swarm", "init", "--advertise-addr", mgr.addr).ok(t)
+	for _, n := range nodes[1:] {
+		n.join(t, mgr, "worker")
+	}
+	for _, from := range nodes {
+		// No registry is asked for long at this address.
+		name := "localhost:1/from-" + from.name + ":1"
+		eventually(t, func() error {
+			return mgr.docker("run", "--name", from.name, "-e", "constraint:node=="+from.name, image, "tiny", "write", "/made", from.name).asError()
+		})
+		mgr.docker("commit", from.name, name).ok(t)
+		for _, to := range nodes {
+			if to != from {
+				mgr.docker("run", "--rm", "-e", "constraint:node=="+to.name, name, "tiny", "cat", "/made").wantOutput(t, from.name)
+				to.engine("image", "inspect", name).wantError(t, "No such image")
+			}
+		}
+		if out, err := exec.Command(s.exe, "image", "copy", "-H", mgr.host, name).CombinedOutput(); err != nil {
+			t.Fatalf("skep image copy: %v\n%s", err, out)
+		}
+		for _, n := range nodes {
+			n.engine("image", "inspect", name).ok(t)
+		}
+	}
+}
