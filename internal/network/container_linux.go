@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -268,39 +267,17 @@ type containerNames struct {
 func (k containerNames) Find(name string) (found []netip.Addr, is bool) {
 	k.dataPlane.mu.RLock()
 	defer k.dataPlane.mu.RUnlock()
-	if found, is = k.lookup(name, false); is {
-		return found, is
-	}
-	return k.lookup(name, true)
-}
-
-func (k containerNames) lookup(name string, host bool) (found []netip.Addr, is bool) {
-	for _, id := range k.container.networks {
-		r := k.dataPlane.networks[id]
-		if r == nil {
-			continue
-		}
-		all, has := r.lookup(name, host)
-		if !has {
-			if short, ok := strings.CutSuffix(name, "."+strings.ToLower(r.name)); ok {
-				all, has = r.lookup(short, host)
-			}
-		}
-		if is = is || has; len(all) > 0 {
-			return all, true
-		}
-	}
-	return nil, is
+	return k.networks().resolve(name)
 }
 
 // NameOf implements dns.Names.
 func (k containerNames) NameOf(a netip.Addr) string {
 	k.dataPlane.mu.RLock()
 	defer k.dataPlane.mu.RUnlock()
-	for _, id := range k.container.networks {
-		if r := k.dataPlane.networks[id]; r != nil && r.owners[a] != "" {
-			return r.owners[a] + "." + r.name
-		}
-	}
-	return ""
+	return k.networks().nameOf(a)
+}
+
+// networks returns the container's networks. DataPlane.mu is held.
+func (k containerNames) networks() visibleNetworks {
+	return visibleNetworks{ids: k.container.networks, views: k.dataPlane.networks}
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -23,24 +22,18 @@ type networkView struct {
 	hosts    map[string]*skepv1.Host
 	tasks    map[string]map[string]*skepv1.Member // by service
 	names    map[string][]nameOwner               // in lower case
-	owners   map[netip.Addr]string                // for reverse lookups
+	owners   map[netip.Addr]reverseName           // for reverse lookups
 	backends map[netip.Addr]loadbalancer.Backends
 	// Set while tasks move from engines to skep: the subnets of tasks on skep's nodes and of those on
 	// engines.
 	skep, engines netip.Prefix
 }
 
-// nameOwner is a service or a member that has a DNS name.
-type nameOwner struct {
-	service, member string
-	tasks           bool // resolves to the addresses of all tasks, not to the virtual IP
-	host            bool // the name is the hostname of a task's container
-}
-
 func newNetworkView() *networkView {
 	return &networkView{
 		members: map[string]*skepv1.Member{}, services: map[string]*skepv1.Balanced{}, tasks: map[string]map[string]*skepv1.Member{},
-		names: map[string][]nameOwner{}, owners: map[netip.Addr]string{}, backends: map[netip.Addr]loadbalancer.Backends{},
+		names: map[string][]nameOwner{}, owners: map[netip.Addr]reverseName{},
+		backends: map[netip.Addr]loadbalancer.Backends{},
 	}
 }
 
@@ -120,8 +113,9 @@ func movingSubnets(s *skepv1.NetworkSettings) (skep, engines netip.Prefix) {
 func (r *networkView) addMember(m *skepv1.Member) {
 	r.members[m.GetId()] = m
 	eachName(m, r.addName)
+	ofName, _ := precedencesOf(m)
 	for _, a := range parseAddrs(m.GetAddresses()) {
-		r.owners[a] = m.GetName()
+		r.owners[a] = reverseName{m.GetName(), ofName}
 	}
 	if id := m.GetServiceId(); id != "" {
 		if r.tasks[id] == nil {
@@ -135,7 +129,7 @@ func (r *networkView) removeMember(m *skepv1.Member) {
 	delete(r.members, m.GetId())
 	eachName(m, r.removeName)
 	for _, a := range parseAddrs(m.GetAddresses()) {
-		if r.owners[a] == m.GetName() {
+		if r.owners[a].name == m.GetName() {
 			delete(r.owners, a)
 		}
 	}
@@ -146,15 +140,6 @@ func (r *networkView) removeMember(m *skepv1.Member) {
 	}
 }
 
-// eachName calls do with each name of a member. Older managers send the aliases of a service
-// with its tasks, too. This is harmless, as the service itself takes precedence.
-func eachName(m *skepv1.Member, do func(name string, b nameOwner)) {
-	do(m.GetName(), nameOwner{member: m.GetId()})
-	for _, alias := range m.GetAliases() {
-		do(alias, nameOwner{member: m.GetId(), host: m.GetServiceId() != ""})
-	}
-}
-
 func (r *networkView) addService(s *skepv1.Balanced) {
 	r.services[s.GetId()] = s
 	for _, name := range append([]string{s.GetName()}, s.GetAliases()...) {
@@ -162,7 +147,7 @@ func (r *networkView) addService(s *skepv1.Balanced) {
 		r.addName("tasks."+name, nameOwner{service: s.GetId(), tasks: true})
 	}
 	for _, a := range parseAddrs(s.GetAddresses()) {
-		r.owners[a] = s.GetName()
+		r.owners[a] = reverseName{s.GetName(), serviceName}
 	}
 }
 
@@ -174,24 +159,9 @@ func (r *networkView) removeService(s *skepv1.Balanced) {
 	}
 	for _, a := range parseAddrs(s.GetAddresses()) {
 		delete(r.backends, a)
-		if r.owners[a] == s.GetName() {
+		if r.owners[a].name == s.GetName() {
 			delete(r.owners, a)
 		}
-	}
-}
-
-func (r *networkView) addName(name string, b nameOwner) {
-	name = strings.ToLower(name)
-	if name != "" && !slices.Contains(r.names[name], b) {
-		r.names[name] = append(slices.Clip(r.names[name]), b)
-	}
-}
-
-func (r *networkView) removeName(name string, b nameOwner) {
-	name = strings.ToLower(name)
-	left := slices.DeleteFunc(slices.Clone(r.names[name]), func(other nameOwner) bool { return other == b })
-	if r.names[name] = left; len(left) == 0 {
-		delete(r.names, name)
 	}
 }
 
@@ -213,37 +183,6 @@ func (r *networkView) updateBackends(s *skepv1.Balanced) {
 		}
 		r.backends[virtual] = b
 	}
-}
-
-// lookup returns the addresses of a name, and whether the name exists. With host, it looks up
-// hostnames of tasks' containers instead. These count only if there is no other owner of the
-// name: a service and its containers often have the same one.
-func (r *networkView) lookup(name string, host bool) (all []netip.Addr, known bool) {
-	for _, b := range r.names[name] {
-		if b.host != host {
-			continue
-		}
-		known = true
-		s := r.services[b.service]
-		switch {
-		case s == nil:
-			all = appendReady(all, r.members[b.member])
-		case !b.tasks && len(s.GetAddresses()) > 0:
-			all = append(all, parseAddrs(s.GetAddresses())...)
-		default:
-			for _, m := range r.tasks[b.service] {
-				all = appendReady(all, m)
-			}
-		}
-	}
-	return all, known
-}
-
-func appendReady(all []netip.Addr, m *skepv1.Member) []netip.Addr {
-	if m.GetState() != skepv1.Member_READY {
-		return all
-	}
-	return append(all, parseAddrs(m.GetAddresses())...)
 }
 
 func parseAddrs(all [][]byte) []netip.Addr {

@@ -92,11 +92,7 @@ func TestNetworkView_looksUpNames(t *testing.T) {
 		{"no name", "", "", false, web},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := viewOf(networkWith(c.in...))
-			found, known := r.lookup(c.ask, false)
-			if !known {
-				found, known = r.lookup(c.ask, true)
-			}
+			found, known := visible(networkWith(c.in...)).resolve(c.ask)
 			var all []string
 			for _, a := range found {
 				all = append(all, a.String())
@@ -126,10 +122,10 @@ func TestNetworkView_balancesOverReadyTasks(t *testing.T) {
 
 func TestNetworkView_movesANameToItsNewOwner(t *testing.T) {
 	r := viewOf(networkWith(member("old", "", 1, ready, "db")), networkWith(member("new", "", 1, ready, "db")))
-	if found, _ := r.lookup("db", false); len(found) != 2 || found[0].String() != "10.0.0.1" {
+	if found, _ := r.lookup("db", attachmentName); len(found) != 2 || found[0].String() != "10.0.0.1" {
 		t.Errorf("lookup(\"db\") = %v", found)
 	}
-	if _, known := r.lookup("name-of-old", false); known || r.owners[netip.MustParseAddr("10.0.0.1")] != "name-of-new" {
+	if _, known := r.lookup("name-of-old", attachmentName); known || r.owners[netip.MustParseAddr("10.0.0.1")].name != "name-of-new" {
 		t.Errorf("the address still belongs to the removed container: %v", r.owners)
 	}
 }

@@ -28,10 +28,24 @@ func (w networkTest) containerNames(t *testing.T) {
 	first, last := w.nodes[0], w.nodes[len(w.nodes)-1]
 	name := first.containerName("desk")
 	first.docker("run", "-d", "--name", name, "--network", "webnet", "--network-alias", "reception", "--hostname", "bell", "-e", "constraint:node=="+first.name,
+		"--network-alias", "WEB", "--network-alias", "tasks.web", "--network-alias", "site.webnet",
 		image, "tiny", "serve").ok(t)
 	t.Cleanup(func() { first.engine("rm", "-f", name) })
 	for _, called := range []string{name, "reception", "bell"} {
 		eventually(t, func() error { return last.in("probe", "get", "http://"+called+"/").asError() })
+	}
+	// The container's other aliases are names of a service, which keeps them.
+	rows, err := last.resolve("probe", 1, "web", "site.webnet")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for called, row := range rows {
+		if !sameElements(row.addresses, rows["web"].addresses) || len(row.addresses) != 1 {
+			t.Errorf("%s is %+v, want the service's virtual address", called, row)
+		}
+	}
+	if tasks := rows["web"].tasks; len(tasks) != 2 {
+		t.Errorf("tasks.web is %v, want the two tasks", tasks)
 	}
 	old, name := name, first.containerName("office")
 	first.engine("rename", old, name).ok(t)

@@ -1,0 +1,160 @@
+//go:build linux
+
+package network
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+)
+
+// precedence decides between the owners of one DNS name: only those with the lowest value count.
+// Names that a manager has accepted come before those that a node has reported.
+type precedence uint8
+
+const (
+	// serviceName is the name or an alias of a service, either of them after "tasks.", or the name of
+	// a task.
+	serviceName precedence = iota
+	// taskHostname is the hostname of a task's container, which often equals the name of its service.
+	taskHostname
+	// attachmentName is any name of a container that is not a task's.
+	attachmentName
+	precedences // number of precedences
+)
+
+// nameOwner is a service or a member that has a DNS name.
+type nameOwner struct {
+	service, member string
+	tasks           bool // resolves to the addresses of all tasks, not to the virtual IP
+	precedence      precedence
+}
+
+// reverseName is the name of an address.
+type reverseName struct {
+	name       string
+	precedence precedence
+}
+
+// precedencesOf returns the precedence of a member's name, and that of its aliases.
+func precedencesOf(m *skepv1.Member) (name, aliases precedence) {
+	if m.GetServiceId() == "" {
+		return attachmentName, attachmentName
+	}
+	return serviceName, taskHostname
+}
+
+// eachName calls do with each name of a member. Older managers send the aliases of a service
+// with its tasks, too. This is harmless, as the service itself takes precedence.
+func eachName(m *skepv1.Member, do func(name string, b nameOwner)) {
+	ofName, ofAliases := precedencesOf(m)
+	do(m.GetName(), nameOwner{member: m.GetId(), precedence: ofName})
+	for _, alias := range m.GetAliases() {
+		do(alias, nameOwner{member: m.GetId(), precedence: ofAliases})
+	}
+}
+
+// visibleNetworks are the networks of one container.
+type visibleNetworks struct {
+	ids   []string // in the order in which they are searched
+	views map[string]*networkView
+}
+
+// resolve returns the addresses of a name in lower case, and whether the name exists. The name may be
+// qualified with the name of its network. An owner without addresses, such as a service without
+// running tasks, still hides the owners of lower precedence in all networks.
+func (v visibleNetworks) resolve(name string) (found []netip.Addr, known bool) {
+	for p := range precedences {
+		if found, known = v.lookup(name, p); known {
+			return found, true
+		}
+	}
+	return nil, false
+}
+
+// lookup is resolve for the owners of one precedence. The first network with addresses answers.
+func (v visibleNetworks) lookup(name string, p precedence) (found []netip.Addr, known bool) {
+	for _, id := range v.ids {
+		r := v.views[id]
+		if r == nil {
+			continue
+		}
+		all, has := r.lookup(name, p)
+		if !has {
+			if short, ok := strings.CutSuffix(name, "."+strings.ToLower(r.name)); ok {
+				all, has = r.lookup(short, p)
+			}
+		}
+		if len(all) > 0 {
+			return all, true
+		}
+		known = known || has
+	}
+	return nil, known
+}
+
+// nameOf returns the qualified name of an address, or "". A container has none if its name resolves
+// to a service or a task.
+func (v visibleNetworks) nameOf(a netip.Addr) string {
+	for _, id := range v.ids {
+		r := v.views[id]
+		if r == nil || r.owners[a].name == "" {
+			continue
+		}
+		owner := r.owners[a]
+		name := owner.name + "." + r.name
+		for p := range owner.precedence {
+			if _, taken := v.lookup(strings.ToLower(name), p); taken {
+				return ""
+			}
+		}
+		return name
+	}
+	return ""
+}
+
+func (r *networkView) addName(name string, b nameOwner) {
+	name = strings.ToLower(name)
+	if name != "" && !slices.Contains(r.names[name], b) {
+		r.names[name] = append(slices.Clip(r.names[name]), b)
+	}
+}
+
+func (r *networkView) removeName(name string, b nameOwner) {
+	name = strings.ToLower(name)
+	left := slices.DeleteFunc(slices.Clone(r.names[name]), func(other nameOwner) bool { return other == b })
+	if r.names[name] = left; len(left) == 0 {
+		delete(r.names, name)
+	}
+}
+
+// lookup returns the addresses of a name's owners with precedence p, and whether there are such owners.
+func (r *networkView) lookup(name string, p precedence) (all []netip.Addr, known bool) {
+	for _, b := range r.names[name] {
+		if b.precedence != p {
+			continue
+		}
+		known = true
+		s := r.services[b.service]
+		switch {
+		case s == nil:
+			all = appendReady(all, r.members[b.member])
+		case !b.tasks && len(s.GetAddresses()) > 0:
+			all = append(all, parseAddrs(s.GetAddresses())...)
+		default:
+			for _, m := range r.tasks[b.service] {
+				all = appendReady(all, m)
+			}
+		}
+	}
+	return all, known
+}
+
+func appendReady(all []netip.Addr, m *skepv1.Member) []netip.Addr {
+	if m.GetState() != skepv1.Member_READY {
+		return all
+	}
+	return append(all, parseAddrs(m.GetAddresses())...)
+}
