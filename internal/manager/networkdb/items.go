@@ -89,7 +89,9 @@ func hostnamesOf(t *swarmv1.Task, on *swarmv1.Node) (all []string) {
 	if name := template.Hostname(t, on.GetDescription()); name != "" && len(name) <= maxHostname {
 		all = append(all, name)
 	}
-	if id := t.GetStatus().GetContainer().GetContainerId(); len(id) >= shortID {
+	// The node reports the ID. Anything but hexadecimal digits could be a name that is in use elsewhere.
+	id := t.GetStatus().GetContainer().GetContainerId()
+	if len(id) >= shortID && strings.Trim(id[:shortID], "0123456789abcdef") == "" {
 		all = append(all, id[:shortID])
 	}
 	return all
@@ -128,9 +130,7 @@ func hostOf(n *swarmv1.Node, network string) *skepv1.Host {
 	for _, p := range n.GetDescription().GetEngine().GetPlugins() {
 		switch p.GetType() {
 		case swarmv1.PluginNetworkAddress:
-			if a := bytesOf(p.GetName()); len(a) > 0 {
-				h.Tunnel = a[0]
-			}
+			h.Tunnel = tunnelOf(p.GetName())
 		case swarmv1.PluginNetworkKey:
 			h.Key = keyOf(p.GetName())
 		case swarmv1.PluginNetworkOtherKey:
@@ -138,6 +138,17 @@ func hostOf(n *swarmv1.Node, network string) *skepv1.Host {
 		}
 	}
 	return h
+}
+
+// tunnelOf returns nil if text is not the address of one other machine. Nodes would send the packets
+// for such an address to themselves, or to a whole network.
+func tunnelOf(text string) []byte {
+	bare, _, _ := strings.Cut(text, "/")
+	a, _ := netip.ParseAddr(bare)
+	if a = a.Unmap(); !a.IsGlobalUnicast() && !a.IsLinkLocalUnicast() {
+		return nil
+	}
+	return a.AsSlice()
 }
 
 // keyOf returns nil if text is not a valid key.
