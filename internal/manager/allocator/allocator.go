@@ -8,6 +8,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/manager/reported"
 	"github.com/skep/skep/internal/manager/store"
 )
 
@@ -24,6 +25,8 @@ type Allocator struct {
 	store *store.Store
 	log   *slog.Logger
 	now   func() time.Time
+	// writes limits how fast nodes create and rename attachments.
+	writes reported.Limiter
 
 	mu sync.Mutex // guards the allocations; in transactions it is locked last
 	// nil until they are needed.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/manager/reported"
 	"github.com/skep/skep/internal/manager/store"
 	"github.com/skep/skep/internal/manager/tasks"
 	"github.com/skep/skep/internal/randomid"
@@ -27,6 +28,9 @@ func (a *Allocator) AttachNetwork(ctx context.Context, req *swarmv1.AttachNetwor
 }
 
 func (a *Allocator) attachContainer(ctx context.Context, config *swarmv1.NetworkAttachmentConfig, containerID string) (*swarmv1.Task, error) {
+	if err := checkRequested(config.GetAddresses()); err != nil {
+		return nil, err
+	}
 	now := timestamppb.Now()
 	t := &swarmv1.Task{
 		Id: randomid.New(), NodeId: rpc.CallerFrom(ctx).NodeID,
@@ -45,13 +49,17 @@ func (a *Allocator) attachContainer(ctx context.Context, config *swarmv1.Network
 			return status.Errorf(codes.PermissionDenied, "network %s not manually attachable", config.GetTarget())
 		}
 		to := proto.CloneOf(config)
+		reported.DropUnknown(to)
 		to.Target = n.GetId()
 		t.Spec = &swarmv1.TaskSpec{
 			Runtime:  &swarmv1.TaskSpec_Attachment{Attachment: &swarmv1.NetworkAttachmentSpec{ContainerId: containerID}},
 			Networks: []*swarmv1.NetworkAttachmentConfig{to},
 		}
-		if err := a.Attach(tx, t); err != nil {
-			return status.Error(codes.ResourceExhausted, err.Error())
+		if err := a.attachWithinShare(tx, t); err != nil {
+			return err
+		}
+		if err := a.admit(tx, t); err != nil {
+			return err
 		}
 		return tx.Create(t)
 	})
@@ -64,6 +72,25 @@ func (a *Allocator) attachContainer(ctx context.Context, config *swarmv1.Network
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	return t, nil
+}
+
+// attachWithinShare is Attach for a new attachment. The caller must call releaseFailed after an error.
+func (a *Allocator) attachWithinShare(tx *store.Tx, t *swarmv1.Task) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	b := a.allocationsFor(tx)
+	if err := b.attach(tx, t, a.now()); err != nil {
+		return status.Error(codes.ResourceExhausted, err.Error())
+	}
+	return b.checkShare(tx.View, t)
+}
+
+// admit returns an error if writing the attachment t would exceed a limit of its node.
+func (a *Allocator) admit(tx *store.Tx, t *swarmv1.Task) error {
+	if err := checkLimits(tx.View, t); err != nil {
+		return err
+	}
+	return a.writes.Allow(t.GetNodeId(), t.SizeVT(), a.now())
 }
 
 // releaseFailed releases the addresses of a task that was not stored. If the result is unknown, it

@@ -45,6 +45,9 @@ func (a Attachments) Name(ctx context.Context, r *skepv1.NameRequest) (*skepv1.N
 			DriverAttachmentOpts: t.Networks[0].GetDriverAttachmentOpts(),
 		}
 		t.Networks = append([]*swarmv1.NetworkAttachment{in}, t.Networks[1:]...)
+		if err := a.admit(tx, t); err != nil {
+			return err
+		}
 		return tx.Update(t)
 	})
 	if err != nil {

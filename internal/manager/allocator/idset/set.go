@@ -83,5 +83,11 @@ func (s *Set) Resume(n uint64) {
 	}
 }
 
+// Available returns how many numbers Allocate can still allocate.
+func (s *Set) Available() uint64 { return s.free }
+
+// InRange reports whether n is in the range of Allocate.
+func (s *Set) InRange(n uint64) bool { return n >= s.first && n <= s.last }
+
 // InUse reports whether a number is in use.
 func (s *Set) InUse(n uint64) bool { return s.words[n/64]>>(n%64)&1 != 0 }

@@ -67,6 +67,15 @@ func (p *Pool) Resume(a netip.Addr) {
 	}
 }
 
+// Available returns how many addresses Allocate can still allocate.
+func (p *Pool) Available() uint64 { return p.hosts.Available() }
+
+// InRange reports whether an address is in the range of Allocate.
+func (p *Pool) InRange(a netip.Addr) bool {
+	n, ok := p.distance(a)
+	return ok && p.hosts.InRange(n)
+}
+
 // InUse reports whether an address is in use.
 func (p *Pool) InUse(a netip.Addr) bool {
 	n, ok := p.distance(a)
