@@ -36,8 +36,9 @@ type networkAddr struct {
 type attachment struct {
 	ID        string
 	Places    []networkAddr
-	Freed     bool // the container has left, and the addresses are to be released
-	releasing bool // a release request is in progress
+	Freed     bool   // the container has left, and the addresses are to be released
+	releasing bool   // a release request is in progress
+	refusal   string // why the managers have refused the container's names; "" if they have not
 }
 
 // addressStore tracks the addresses of this node's containers: those of tasks, and those that
@@ -229,8 +230,38 @@ func (s *addressStore) setName(ctx context.Context, r *skepv1.NameRequest) error
 		return err
 	}
 	_, err = skepv1.NewAttachmentsClient(conn).Name(ctx, r)
-	done(err == nil || status.Code(err) == codes.NotFound)
+	code := status.Code(err)
+	refused := code == codes.InvalidArgument || code == codes.ResourceExhausted
+	done(err == nil || refused || code == codes.NotFound)
+	switch {
+	case err == nil:
+		s.setRefusal(r.GetAttachmentId(), "")
+	case refused:
+		why := fmt.Sprintf("Other nodes cannot resolve container %s: %s", r.GetName(), status.Convert(err).Message())
+		s.setRefusal(r.GetAttachmentId(), why)
+	}
 	return err
+}
+
+func (s *addressStore) setRefusal(attachmentID, why string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a := s.attachments[attachmentID]; a != nil {
+		a.refusal = why
+	}
+}
+
+// warnings returns a sentence for each container with names that the managers have refused.
+func (s *addressStore) warnings() (all []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.attachments {
+		if a.refusal != "" && !a.Freed {
+			all = append(all, a.refusal)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // isAttached reports whether an attachment exists and its container has not left.

@@ -31,6 +31,7 @@ type manager struct {
 	net      *bufconn.Listener
 	attach   func(*skepv1.AttachRequest) (*skepv1.AttachResponse, error)
 	released chan string           // IDs of released attachments
+	name     error                 // the response to Name
 	detach   func(id string) error // the response to a release; nil for success
 
 	mu      sync.Mutex // guards what follows
@@ -53,6 +54,10 @@ func newManager(t testing.TB) *manager {
 
 func (m *manager) Attach(_ context.Context, r *skepv1.AttachRequest) (*skepv1.AttachResponse, error) {
 	return m.attach(r)
+}
+
+func (m *manager) Name(context.Context, *skepv1.NameRequest) (*skepv1.NameResponse, error) {
+	return &skepv1.NameResponse{}, m.name
 }
 
 func (m *manager) DetachNetwork(_ context.Context, r *swarmv1.DetachNetworkRequest) (*swarmv1.DetachNetworkResponse, error) {
@@ -213,5 +218,29 @@ func TestOpenAddressStore_readsVersion1(t *testing.T) {
 	a := s.findAttachment(networkAddr{"1x3twb9mcao1tz1b5qu4s6n17", netip.MustParseAddr("10.20.0.99")})
 	if a == nil || a.ID != "pz4lga6agy1ozf1te7jh32lqc" || !s.isAttached(a.ID) {
 		t.Errorf("found %+v", a)
+	}
+}
+
+func TestWarnings_showWhatTheManagersHaveRefused(t *testing.T) {
+	m := newManager(t)
+	m.attach, m.name = allocatePair, status.Error(codes.InvalidArgument, "too many aliases")
+	p := &DataPlane{node: "n1", addresses: open(t, filepath.Join(t.TempDir(), "given"))}
+	p.addresses.setConnect(m.connect)
+	_, err := p.addresses.Take(t.Context(), "red", netip.Addr{})
+	must(t, err)
+	_ = p.Name(t.Context(), "a1", "proxy", nil)
+	if got := p.Warnings(); len(got) != 1 || got[0] != "Other nodes cannot resolve container proxy: too many aliases" {
+		t.Errorf("got the warnings %q for refused names", got)
+	}
+	m.name = nil
+	must(t, p.Name(t.Context(), "a1", "proxy", nil))
+	if got := p.Warnings(); len(got) != 0 {
+		t.Errorf("got the warnings %q for accepted names", got)
+	}
+	keyless := networkWith()
+	keyless.Hosts["n1"] = &skepv1.Host{Id: "n1", Tunnel: four.AsSlice()}
+	p.networks = map[string]*networkView{"red": viewOf(keyless)}
+	if got := p.Warnings(); len(got) != 1 {
+		t.Errorf("got the warnings %q for a refused key, want one", got)
 	}
 }

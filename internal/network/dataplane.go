@@ -186,12 +186,20 @@ const contactTimeout = 10 * time.Second
 
 // Warnings returns the warnings about this node's networks for docker info.
 func (p *DataPlane) Warnings() []string {
+	all := p.addresses.warnings()
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if since := time.Since(p.lastMessage); p.node != "" && since > contactTimeout && !p.lastMessage.IsZero() {
-		return []string{fmt.Sprintf("No manager has sent this node updates of its networks for %s: names and addresses may be outdated", since.Round(time.Second))}
+		all = append(all, fmt.Sprintf("No manager has sent this node updates of its networks for %s: "+
+			"names and addresses may be outdated", since.Round(time.Second)))
 	}
-	return nil
+	for _, r := range p.networks {
+		if self := r.hosts[p.node]; len(self.GetTunnel()) > 0 && len(self.GetKey()) == 0 {
+			return append(all, "The managers have refused this node's key, so it cannot use encrypted networks: "+
+				"docker node inspect shows the reason")
+		}
+	}
+	return all
 }
 
 // onMessage records the time of a message from a manager.

@@ -80,6 +80,26 @@ func (s *encryption) replaceKey(to wgtypes.Key) error {
 	return s.link.SetKey(to)
 }
 
+// renewKey replaces the key at once, for a node that has left its swarm. If it joins again, the managers
+// may still list its former node with the old key, and give no key to two nodes.
+func (s *encryption) renewKey() error {
+	path := s.path + ".new"
+	key, err := wireguard.LoadKey(path)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := os.Rename(path, s.path); err != nil {
+		return err
+	}
+	s.key, s.otherKey = key, wgtypes.Key{}
+	if s.link == nil {
+		return nil
+	}
+	return s.link.SetKey(key)
+}
+
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

@@ -48,3 +48,17 @@ func TestEncryption_announcesAKeyBeforeUsingIt(t *testing.T) {
 		}
 	})
 }
+
+func TestEncryption_keepsARenewedKey(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "key")
+	s, err := newEncryption(path)
+	must(t, err)
+	before, _ := s.publicKeys()
+	must(t, s.renewKey())
+	restarted, err := newEncryption(path)
+	must(t, err)
+	now, _ := s.publicKeys()
+	if stored, _ := restarted.publicKeys(); now == before || stored != now {
+		t.Errorf("the key was %s, is %s, and is %s after a restart", before, now, stored)
+	}
+}

@@ -23,6 +23,9 @@ func (p *DataPlane) Leave() {
 	p.mu.Unlock()
 	p.addresses.setConnect(nil)
 	p.encryption.close()
+	if err := p.encryption.renewKey(); err != nil {
+		p.log.Warn("cannot replace the key of encrypted networks; this node keeps its key", "err", err)
+	}
 	for id := range networks {
 		if err := p.driver.SetNeighbours(id, nil); err != nil {
 			p.log.Warn("cannot remove the neighbours of a network", "network", id, "err", err)

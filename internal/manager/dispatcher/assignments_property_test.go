@@ -82,7 +82,7 @@ func TestAssignments_matchTheStoreAfterAnyChanges(t *testing.T) {
 				}
 			},
 			"report": func(rt *rapid.T) {
-				if old := any(rt); old.GetNodeId() == "n0" {
+				if old := any(rt); old.GetNodeId() == "n0" && old.GetStatus().GetState() >= assigned {
 					state := rapid.SampledFrom([]swarmv1.TaskState{running, failed}).Draw(rt, "state")
 					must(a.report(d, old.GetId(), &swarmv1.TaskStatus{State: state}))
 					await(rt, s, func(v *store.View) bool { return v.Tasks.Get(old.GetId()).GetStatus().GetState() >= state })

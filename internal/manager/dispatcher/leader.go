@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/manager/reported"
 	"github.com/skep/skep/internal/manager/store"
 )
 
@@ -32,6 +33,7 @@ type leaderState struct {
 	statusWriter *statusWriter
 	done         chan struct{} // closed when the term ends
 	previous     *previousPeriod
+	writes       reported.Limiter // of descriptions, and of statuses without a new state
 
 	refreshMu sync.Mutex // serializes refresh, so that the newest information is kept
 	// shared is nil until a cluster object and managers are known.
@@ -48,8 +50,9 @@ type sharedInfo struct {
 func newLeaderState(cfg Config, former *previousPeriod) *leaderState {
 	over := make(chan struct{})
 	return &leaderState{
-		cfg: cfg, sessions: newSessionTracker(), changes: newTaskChanges(), nodeWriter: newNodeWriter(cfg.Store), statusWriter: newStatusWriter(cfg, over), done: over,
-		previous: former,
+		cfg: cfg, sessions: newSessionTracker(), changes: newTaskChanges(),
+		nodeWriter: newNodeWriter(cfg), statusWriter: newStatusWriter(cfg, over),
+		done: over, previous: former,
 	}
 }
 

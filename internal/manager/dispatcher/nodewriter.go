@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -50,8 +51,10 @@ func (c nodeUpdate) appliedTo(n *swarmv1.Node) bool {
 // nodeWriter writes changed node statuses. While a batch is written, further changes are collected
 // for the next batch. A single change is written at once.
 type nodeWriter struct {
-	store *store.Store
-	wake  wake.Signal // next is not empty
+	store  *store.Store
+	wake   wake.Signal // next is not empty
+	log    *slog.Logger
+	claims claimIndex // used only by run
 
 	mu      sync.Mutex // guards the fields below
 	next    *batch     // at most one update for each node
@@ -68,8 +71,8 @@ type batch struct {
 
 func newBatch() *batch { return &batch{changes: map[string]nodeUpdate{}, done: make(chan struct{})} }
 
-func newNodeWriter(s *store.Store) *nodeWriter {
-	return &nodeWriter{store: s, wake: wake.New(), next: newBatch(), writing: newBatch()}
+func newNodeWriter(cfg Config) *nodeWriter {
+	return &nodeWriter{store: cfg.Store, log: cfg.Logger, wake: wake.New(), next: newBatch(), writing: newBatch()}
 }
 
 // enqueue queues an update, which replaces an earlier one that still waits. It returns the batch
@@ -127,10 +130,20 @@ func (w *nodeWriter) write(ctx context.Context, changes map[string]nodeUpdate) e
 
 func (w *nodeWriter) commit(ctx context.Context, ids []string, changes map[string]nodeUpdate) error {
 	return w.store.UpdateBatch(ctx, func(tx *store.Tx) error {
+		w.claims.refresh(tx.View)
 		for _, id := range ids {
 			old, c := tx.Nodes.Get(id), changes[id]
-			if old == nil || c.appliedTo(old) { // don't recreate removed nodes
+			if old == nil { // don't recreate removed nodes
 				continue
+			}
+			if c.description != nil {
+				c = w.claims.admit(tx.View, old, c)
+			}
+			if c.appliedTo(old) {
+				continue
+			}
+			if conflict := c.status.GetMessage(); conflict != changes[id].status.GetMessage() {
+				w.log.Warn("node reports the hostname or key of another node", "node", id, "conflict", conflict)
 			}
 			n := store.Copy(old)
 			n.Status = c.status

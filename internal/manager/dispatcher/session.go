@@ -13,14 +13,9 @@ import (
 	"github.com/skep/skep/internal/rpc"
 )
 
-const (
-	// writeTimeout limits how long Session waits for the node's status to be committed. Engines
-	// give up if a session doesn't start within 5 seconds, so it is better to answer before the
-	// commit.
-	writeTimeout = 4 * time.Second
-	// maxDescription is the largest node description in bytes, far above what engines send.
-	maxDescription = 256 << 10
-)
+// writeTimeout limits how long Session waits for the node's status to be committed. Engines give up if
+// a session doesn't start within 5 seconds, so it is better to answer before the commit.
+const writeTimeout = 4 * time.Second
 
 var (
 	errDisconnect = status.Error(codes.Aborted, "node must disconnect: this manager is no longer the leader")
@@ -36,13 +31,15 @@ func (d *Dispatcher) Session(request *swarmv1.SessionRequest, stream grpc.Server
 		return err
 	}
 	caller := rpc.CallerFrom(ctx)
+	node := r.cfg.Store.View().Nodes.Get(caller.NodeID)
 	switch {
-	case r.cfg.Store.View().Nodes.Get(caller.NodeID) == nil:
+	case node == nil:
 		return errNodeRemoved
 	case r.shared.Load() == nil:
 		return errNotReady
-	case request.GetDescription().SizeVT() > maxDescription:
-		return status.Errorf(codes.InvalidArgument, "the description of the node has more than %d bytes", maxDescription)
+	}
+	if err := r.checkDescription(node, request.GetDescription()); err != nil {
+		return err
 	}
 	ready := nodeUpdate{
 		status:      &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY, Addr: r.nodeHost(caller.NodeID, caller.Addr)},

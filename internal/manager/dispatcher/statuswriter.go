@@ -59,7 +59,6 @@ func newStatusWriter(cfg Config, over <-chan struct{}) *statusWriter {
 // enqueue takes ownership of s. It returns once s is queued, or at once if s has nothing new. It
 // blocks while the queue is full.
 func (r *statusWriter) enqueue(ctx context.Context, taskID string, s *swarmv1.TaskStatus) error {
-	s.Message, s.Err = truncate(s.GetMessage()), truncate(s.GetErr())
 	s.AppliedBy, s.AppliedAt = r.nodeID, timestamppb.Now()
 	for {
 		space := r.tryEnqueue(taskID, s)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/manager/reported"
 	"github.com/skep/skep/internal/manager/store"
 	"github.com/skep/skep/internal/manager/tasks"
 	"github.com/skep/skep/internal/rpc"
@@ -44,10 +45,20 @@ func (d *Dispatcher) UpdateTaskStatus(ctx context.Context, request *swarmv1.Upda
 		}
 	}
 	for _, u := range request.GetUpdates() {
-		if known.Get(u.GetTaskId()) == nil || !reportable(u.GetStatus().GetState()) {
+		t, s := known.Get(u.GetTaskId()), u.GetStatus()
+		// A task of a global service has its node before the scheduler has assigned it.
+		if !assigned(t) || !reportable(s.GetState()) {
 			continue
 		}
-		if err := r.statusWriter.enqueue(ctx, u.GetTaskId(), u.GetStatus()); err != nil {
+		reported.DropUnknown(s)
+		s.Message, s.Err = truncate(s.GetMessage()), truncate(s.GetErr())
+		// States only advance, but the rest of a status can change any number of times.
+		if s.GetState() == t.GetStatus().GetState() && isNewer(t.GetStatus(), s) {
+			if err := r.writes.Allow(nodeID, t.SizeVT()+s.SizeVT(), time.Now()); err != nil {
+				return nil, err
+			}
+		}
+		if err := r.statusWriter.enqueue(ctx, u.GetTaskId(), s); err != nil {
 			return nil, err
 		}
 	}
@@ -56,7 +67,8 @@ func (d *Dispatcher) UpdateTaskStatus(ctx context.Context, request *swarmv1.Upda
 
 // reportable reports whether nodes may set state s. The others are set by managers.
 func reportable(s swarmv1.TaskState) bool {
-	return s > swarmv1.TaskState_ASSIGNED && s <= swarmv1.TaskState_REJECTED
+	_, defined := swarmv1.TaskState_name[int32(s)]
+	return defined && s > swarmv1.TaskState_ASSIGNED && s <= swarmv1.TaskState_REJECTED
 }
 
 // UpdateVolumeStatus accepts volume statuses and ignores them: no volumes are assigned.
