@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/wake"
@@ -15,7 +16,7 @@ import (
 const (
 	// maxBuffer is the size in bytes from which on a reader's buffer blocks its nodes.
 	maxBuffer = 1 << 20
-	overhead  = 300 // overhead is the approximate size of a message without its data, in bytes
+	overhead  = 300 // overhead is the approximate size of a message beyond its encoded size, in bytes
 	// readTimeout is how long a reader may pause, as with a pager.
 	readTimeout = 10 * time.Minute
 )
@@ -44,7 +45,7 @@ func newBuffer() *buffer {
 func (b *buffer) put(ctx context.Context, messages []*swarmv1.LogMessage) error {
 	size := 0
 	for _, m := range messages {
-		size += len(m.GetData()) + overhead
+		size += proto.Size(m) + overhead
 	}
 	late := time.NewTimer(readTimeout)
 	defer late.Stop()

@@ -138,6 +138,8 @@ func TestPublishLogs_acceptsOnlyRequestedLogsOfTheNode(t *testing.T) {
 	n0 := listen(t, b, "n0")
 	read(t, b, &swarmv1.LogSelector{TaskIds: []string{"a"}}, follow)
 	id := (<-n0.sent).GetId()
+	mislabeled := line("a", "n0", "x", 1)
+	mislabeled.Context.ServiceId = "db"
 	for name, c := range map[string]struct {
 		node string
 		say  *swarmv1.PublishLogsMessage
@@ -147,6 +149,7 @@ func TestPublishLogs_acceptsOnlyRequestedLogsOfTheNode(t *testing.T) {
 		"a node that was not asked":      {"n1", lines(id, line("b", "n1", "x", 1)), codes.NotFound},
 		"another node's name":            {"n0", lines(id, line("a", "n1", "x", 1)), codes.PermissionDenied},
 		"another node's task":            {"n0", lines(id, line("b", "n0", "x", 1)), codes.PermissionDenied},
+		"another service's name":         {"n0", lines(id, mislabeled), codes.PermissionDenied},
 		"a task that was not requested":  {"n0", lines(id, line("c", "n0", "x", 1)), codes.PermissionDenied},
 		"a task that there is not":       {"n0", lines(id, line("z", "n0", "x", 1)), codes.PermissionDenied},
 		"a message that says of nothing": {"n0", lines(id, &swarmv1.LogMessage{}), codes.PermissionDenied},

@@ -154,7 +154,8 @@ func (r *leaderState) deliver(stream grpc.ServerStream, s *subscription, nodeID 
 		if t == nil { // deleted since the subscription started
 			t = &swarmv1.Task{Id: from.GetTaskId(), ServiceId: from.GetServiceId(), NodeId: nodeID}
 		}
-		if from.GetNodeId() != nodeID || t.GetNodeId() != nodeID || !selects(s.selector, t) {
+		own := from.GetNodeId() == nodeID && t.GetNodeId() == nodeID && from.GetServiceId() == t.GetServiceId()
+		if !own || !selects(s.selector, t) {
 			return status.Errorf(codes.PermissionDenied, "node %s may only publish the requested logs of its own tasks", nodeID)
 		}
 	}
