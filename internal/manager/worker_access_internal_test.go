@@ -160,7 +160,10 @@ func (s *twoWorkers) wantCallsRefused(w *testWorker, ofDB *skepv1.AttachResponse
 		},
 		{skepv1.Attachments_Name_FullMethodName, &skepv1.NameRequest{AttachmentId: id, Name: "x"}, codes.NotFound},
 		{skepv1.Attachments_Name_FullMethodName, &skepv1.NameRequest{AttachmentId: s.task, Name: "x"}, codes.NotFound},
-		{swarmv1.ResourceAllocator_DetachNetwork_FullMethodName, &swarmv1.DetachNetworkRequest{AttachmentId: id}, denied},
+		{
+			swarmv1.ResourceAllocator_DetachNetwork_FullMethodName,
+			&swarmv1.DetachNetworkRequest{AttachmentId: id}, denied,
+		},
 		{
 			swarmv1.ResourceAllocator_DetachNetwork_FullMethodName,
 			&swarmv1.DetachNetworkRequest{AttachmentId: s.task}, codes.NotFound,

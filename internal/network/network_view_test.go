@@ -125,7 +125,8 @@ func TestNetworkView_movesANameToItsNewOwner(t *testing.T) {
 	if found, _ := r.lookup("db", attachmentName); len(found) != 2 || found[0].String() != "10.0.0.1" {
 		t.Errorf("lookup(\"db\") = %v", found)
 	}
-	if _, known := r.lookup("name-of-old", attachmentName); known || r.owners[netip.MustParseAddr("10.0.0.1")].name != "name-of-new" {
+	_, known := r.lookup("name-of-old", attachmentName)
+	if known || r.owners[netip.MustParseAddr("10.0.0.1")].name != "name-of-new" {
 		t.Errorf("the address still belongs to the removed container: %v", r.owners)
 	}
 }

@@ -110,14 +110,16 @@ func TestSession_givesNoNodeTheHostnameOrKeyOfAnother(t *testing.T) {
 				}
 				var first *swarmv1.Node
 				for range 2 {
-					if _, err := describe(d, "second-node", c.addr, &swarmv1.SessionRequest{Description: c.after}); err != nil {
+					_, err := describe(d, "second-node", c.addr, &swarmv1.SessionRequest{Description: c.after})
+					if err != nil {
 						t.Fatal(err)
 					}
 					n := s.View().Nodes.Get("second-node")
 					if !n.GetDescription().EqualVT(c.want) {
 						t.Errorf("got %v, want %v", n.GetDescription(), c.want)
 					}
-					if got := n.GetStatus().GetMessage(); !strings.Contains(got, c.message) || c.message == "" && got != "" {
+					got := n.GetStatus().GetMessage()
+					if !strings.Contains(got, c.message) || c.message == "" && got != "" {
 						t.Errorf("got the message %q, want %q", got, c.message)
 					}
 					if first != nil && n != first {
@@ -189,7 +191,8 @@ func TestSession_checksDescriptions(t *testing.T) {
 func TestUpdateTaskStatus_checksStatuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := swarmWithoutTimeouts(t)
-		create(t, s, task("pending", "n0", swarmv1.TaskState_PENDING), task("a", "n0", assigned), task("b", "n0", assigned))
+		create(t, s, task("pending", "n0", swarmv1.TaskState_PENDING))
+		create(t, s, task("a", "n0", assigned), task("b", "n0", assigned))
 		d, stop := lead(t, s)
 		defer stop()
 		a := join(t, d, "n0")
@@ -207,7 +210,8 @@ func TestUpdateTaskStatus_checksStatuses(t *testing.T) {
 		ports := &swarmv1.PortStatus{}
 		ports.ProtoReflect().SetUnknown([]byte(wrongType))
 		got, err := report("a", &swarmv1.TaskStatus{State: running, PortStatus: ports})
-		if stored, _ := got.MarshalVT(); got.GetState() != running || new(swarmv1.TaskStatus).UnmarshalVT(stored) != nil {
+		stored, _ := got.MarshalVT()
+		if got.GetState() != running || new(swarmv1.TaskStatus).UnmarshalVT(stored) != nil {
 			t.Errorf("got %v, %v, want a status that other managers can decode", got, err)
 		}
 
