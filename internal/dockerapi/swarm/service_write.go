@@ -126,6 +126,10 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if hasLostRollback(service, answer.GetService()) {
+		warnings = append(warnings, "this update is paused instead of rolled back if it fails: "+
+			"the managers forbid options that the label "+swarmv1.LabelRun+" had before (--allow-run-options)")
+	}
 	if asked, got := request.Spec.GetReplicated().GetReplicas(), answer.GetService().GetSpec().GetReplicated().GetReplicas(); asked != got && request.Rollback == swarmv1.UpdateServiceRequest_NONE {
 		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, swarmv1.LabelAutoscale))
 	}
@@ -155,4 +159,10 @@ func setRegistryAuth(spec *swarmv1.ServiceSpec, auth string) {
 	if container := spec.GetTask().GetContainer(); container != nil && auth != "" {
 		container.PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: auth}
 	}
+}
+
+// hasLostRollback reports whether the manager has dropped the previous spec because of its options of docker run.
+func hasLostRollback(old, updated *swarmv1.Service) bool {
+	options := func(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelRun] }
+	return updated.GetPreviousSpec() == nil && options(old) != options(updated)
 }

@@ -28,11 +28,6 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err != nil {
 			return err
 		}
-		if req.GetRollback() == swarmv1.UpdateServiceRequest_NONE {
-			if err := s.allowRunOptions(old.GetSpec(), req.GetSpec()); err != nil {
-				return err
-			}
-		}
 		service = store.Copy(old)
 		switch req.GetRollback() {
 		case swarmv1.UpdateServiceRequest_NONE:
@@ -45,6 +40,10 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err != nil {
 			return err
 		}
+		if err := s.allowRunOptions(old.GetSpec(), service.GetSpec()); err != nil {
+			return err
+		}
+		s.preventForbiddenRollback(service)
 		if err := checkDependencies(tx.View, service); err != nil {
 			return err
 		}
@@ -70,6 +69,15 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		return nil, err
 	}
 	return &swarmv1.UpdateServiceResponse{Service: service}, nil
+}
+
+// preventForbiddenRollback drops the previous spec if an automatic rollback to it would bring back an option of
+// docker run that the managers forbid. An update that fails is paused then.
+func (s *Server) preventForbiddenRollback(service *swarmv1.Service) {
+	automatic := service.GetSpec().GetUpdate().GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK
+	if automatic && s.allowRunOptions(service.GetSpec(), service.GetPreviousSpec()) != nil {
+		service.PreviousSpec, service.PreviousSpecVersion = nil, nil
+	}
 }
 
 // runsAgain reports whether an update with a new spec runs a job again. One with a schedule waits for its
