@@ -73,7 +73,7 @@ func (s *Server) UpdateConfig(ctx context.Context, req *swarmv1.UpdateConfigRequ
 		if former.id != "" {
 			err = this.updateUsers(tx, former)
 		}
-		return cmp.Or(err, tx.Update(config), this.dropFormer(tx))
+		return cmp.Or(err, replace(tx, old, config), this.dropFormer(tx))
 	})
 	if err != nil && former.id != "" {
 		_ = s.update(ctx, this.dropFormer) // if this fails, the next change does it

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/manager/control/validate"
 	"github.com/skep/skep/internal/manager/store"
 )
 
@@ -49,11 +50,22 @@ func (s *Server) create(ctx context.Context, o store.Object, kind, name string) 
 }
 
 func create(tx *store.Tx, o store.Object, kind, name string) error {
+	if err := validate.Size(nil, o); err != nil {
+		return err
+	}
 	err := tx.Create(o)
 	if errors.Is(err, store.ErrNameConflict) {
 		return status.Errorf(codes.AlreadyExists, "%s %s already exists", kind, name)
 	}
 	return err
+}
+
+// replace stores an object that a user has changed.
+func replace(tx *store.Tx, old, o store.Object) error {
+	if err := validate.Size(old, o); err != nil {
+		return err
+	}
+	return tx.Update(o)
 }
 
 // checkUnused returns an error if a service refers to the object.

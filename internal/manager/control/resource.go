@@ -78,7 +78,7 @@ func (s *Server) UpdateResource(ctx context.Context, req *swarmv1.UpdateResource
 		if req.GetPayload() != nil {
 			resource.Payload = proto.CloneOf(req.GetPayload())
 		}
-		return tx.Update(resource)
+		return replace(tx, old, resource)
 	})
 	if err != nil {
 		return nil, err

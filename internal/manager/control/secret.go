@@ -77,7 +77,7 @@ func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequ
 		if former.id != "" {
 			err = this.updateUsers(tx, former)
 		}
-		return cmp.Or(err, tx.Update(secret), this.dropFormer(tx))
+		return cmp.Or(err, replace(tx, old, secret), this.dropFormer(tx))
 	})
 	if err != nil && former.id != "" {
 		_ = s.update(ctx, this.dropFormer) // if this fails, the next change does it

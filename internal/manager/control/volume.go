@@ -76,7 +76,7 @@ func (s *Server) UpdateVolume(ctx context.Context, req *swarmv1.UpdateVolumeRequ
 		volume.Spec = swarmv1.Shallow(old.GetSpec())
 		volume.Spec.Annotations = withLabels(old.GetSpec().GetAnnotations(), req.GetSpec().GetAnnotations().GetLabels())
 		volume.Spec.Availability = req.GetSpec().GetAvailability()
-		return tx.Update(volume)
+		return replace(tx, old, volume)
 	})
 	if err != nil {
 		return nil, err
