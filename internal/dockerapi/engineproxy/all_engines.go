@@ -2,18 +2,13 @@ package engineproxy
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
-	"path"
 	"strings"
 
 	"github.com/skep/skep/internal/apiversion"
-	"github.com/skep/skep/internal/dockerapi"
-	"github.com/skep/skep/internal/dockerapi/swarm"
 	"github.com/skep/skep/internal/engine"
 	"github.com/skep/skep/internal/rawjson"
 )
@@ -178,54 +173,4 @@ func (f *Proxy) warnings() []string {
 		all = append(all, "WARNING: "+why)
 	}
 	return all
-}
-
-// Access is the level of access that managers have to this node's engine.
-type Access string
-
-// Levels of access.
-const (
-	Full Access = "full"
-	Read Access = "read" // read-only: no changes, and no processes
-	None Access = "none"
-)
-
-// permits reports whether managers may send a request to this node's engine. Each node
-// decides this for itself. Managers never need an engine's plugins or its own swarm mode.
-func (a Access) permits(method, path string) bool {
-	switch {
-	case a == None, swarm.Owns(path), path == "/session", path == "/grpc", strings.HasPrefix(path, "/plugins"):
-		return false
-	case a == Full:
-		return true
-	}
-	return (method == http.MethodGet || method == http.MethodHead) && !strings.HasSuffix(path, "/attach/ws")
-}
-
-// ManagerHandler returns a handler that gives the swarm's managers access to this node's engine.
-// The remote address of a request is the manager's node ID.
-func (f *Proxy) ManagerHandler(access Access) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, asked, _ := apiversion.CutPath(r.URL.Path)
-		// The engine could resolve a path that is not clean to a different one.
-		allowed := asked == path.Clean(asked) && access.permits(r.Method, asked)
-		if f.logger.Enabled(r.Context(), slog.LevelDebug) {
-			f.logger.Debug("engine request from a manager", "manager", r.RemoteAddr, "method", r.Method, "path", asked, "allowed", allowed)
-		}
-		if !allowed {
-			w.Header().Set("Content-Type", "application/json")
-			w.WriteHeader(http.StatusForbidden)
-			_ = json.NewEncoder(w).Encode(map[string]string{"message": fmt.Sprintf(
-				"this node lets managers have %s access to its engine, and %s %s is not part of that: see --engine-api of its skep daemon", access, r.Method, asked)})
-			return
-		}
-		answer := f.forwardToEngine
-		if asked == doctorPath {
-			r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
-			answer = f.doctor
-		}
-		if err := answer(w, r); err != nil {
-			dockerapi.WriteError(w, r, err)
-		}
-	})
 }

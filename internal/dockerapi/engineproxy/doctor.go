@@ -6,9 +6,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"path"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/skep/skep/internal/apiversion"
 	"github.com/skep/skep/internal/dockerapi"
 	"github.com/skep/skep/internal/engine"
 )
@@ -28,9 +30,23 @@ type Doctor struct {
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 }
 
-// doctor handles requests for the report of this node or, on a manager, of another node.
+// mendAsPost turns the GET with which earlier releases ask a node to mend into a POST, so that access levels,
+// authorization plugins and the audit log treat it as a change.
+func mendAsPost(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, asked, _ := apiversion.CutPath(path.Clean(r.URL.Path))
+		if asked == doctorPath && r.Method == http.MethodGet && dockerapi.Bool(r, "mend") {
+			r = r.Clone(r.Context())
+			r.Method = http.MethodPost
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// doctor handles requests for the report of this node or, on a manager, of another node. A POST
+// also mends.
 func (f *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
-	mend := dockerapi.Bool(r, "mend")
+	mend := r.Method == http.MethodPost
 	node := r.URL.Query().Get("node")
 	var conn net.Conn
 	if node != "" {
@@ -51,11 +67,11 @@ func (f *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 	defer conn.Close()
 	stop := context.AfterFunc(r.Context(), func() { conn.Close() })
 	defer stop()
-	query := url.Values{}
+	address := "http://node" + doctorPath
 	if mend {
-		query.Set("mend", "1")
+		address += "?mend=1" // earlier releases look at this, and accept any method
 	}
-	out, err := http.NewRequestWithContext(r.Context(), http.MethodGet, "http://node"+doctorPath+"?"+query.Encode(), http.NoBody)
+	out, err := http.NewRequestWithContext(r.Context(), r.Method, address, http.NoBody)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func New(cfg Config) (*Proxy, error) {
 		options.Logger = cfg.Logger
 	}
 	f.routes = dockerapi.Routes(options, f.swarm)
-	f.handler = dockerapi.Guard(options, http.HandlerFunc(f.route))
+	f.handler = mendAsPost(dockerapi.Guard(options, http.HandlerFunc(f.route)))
 	return f, nil
 }
 
@@ -117,7 +117,7 @@ func (f *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return f.ping, false
 	case method == http.MethodGet && path == "/version":
 		return f.version, false
-	case method == http.MethodGet && path == doctorPath:
+	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
 		return f.doctor, false
 	case method == http.MethodGet && path == "/info":
 		return f.info, false

@@ -11,7 +11,7 @@ func TestWatch_hasNoTimeLimitAndIsNotForOtherManagers(t *testing.T) {
 	if _, lasting := (&Proxy{}).handlerOf(http.MethodGet, swarm.WatchPath); !lasting {
 		t.Error("the stream of the swarm's objects has a timeout")
 	}
-	if Full.permits(http.MethodGet, swarm.WatchPath) {
+	if Full.permits(&http.Request{Method: http.MethodGet}, swarm.WatchPath) {
 		t.Error("managers may follow the swarm at the engines of nodes")
 	}
 }
