@@ -1,20 +1,15 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 
-	"github.com/moby/moby/client"
 	"github.com/moby/moby/client/pkg/jsonmessage"
 	"github.com/spf13/cobra"
-
-	"github.com/skep/skep/internal/dockerhost"
 )
 
 func newImageCommand() *cobra.Command {
@@ -25,7 +20,7 @@ func newImageCommand() *cobra.Command {
 }
 
 func newImageCopyCommand() *cobra.Command {
-	var host string
+	var api apiFlags
 	var to []string
 	cmd := &cobra.Command{
 		Use:   "copy [flags] IMAGE",
@@ -33,34 +28,29 @@ func newImageCopyCommand() *cobra.Command {
 		Long: `Copy an image to other nodes without a registry.
 
 At least one node must have the image. Without --to, it is copied to every node that
-does not have it. The command connects to a swarm manager or to skep manage, and uses
-$DOCKER_HOST, $DOCKER_TLS_VERIFY and $DOCKER_CERT_PATH in the same way as docker.`,
+does not have it. This needs a swarm manager or skep manage.
+
+` + apiHelp,
 		Example: `  skep image copy shop:7
   skep image copy --to n4 --to n5 shop:7`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			host = cmp.Or(host, os.Getenv(client.EnvOverrideHost), defaultDaemonHost)
-			return copyImage(cmd.Context(), host, args[0], to, cmd.OutOrStdout())
+			manager, err := api.extensions()
+			if err != nil {
+				return err
+			}
+			return copyImage(cmd.Context(), manager, args[0], to, cmd.OutOrStdout())
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&host, "host", "H", "", "`ADDRESS` of the manager (default: $DOCKER_HOST, then "+defaultDaemonHost+")")
+	api.add(flags)
 	flags.StringArrayVar(&to, "to", nil, "name of a `NODE` to copy the image to; can be repeated (default: all nodes)")
 	return cmd
 }
 
-func copyImage(ctx context.Context, host, image string, to []string, out io.Writer) error {
-	docker, err := client.New(client.WithTLSClientConfigFromEnv(), client.WithHost(host))
-	if err != nil {
-		return fmt.Errorf("--host %s: %w", host, err)
-	}
-	defer docker.Close()
-	u := url.URL{Scheme: "http", Host: "manager", Path: "/images/" + image + "/copy", RawQuery: url.Values{"to": to}.Encode()}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), http.NoBody)
-	if err != nil {
-		return err
-	}
-	resp, err := dockerhost.RawClient(docker).Do(r)
+func copyImage(ctx context.Context, manager *extensionClient, image string, to []string, out io.Writer) error {
+	host := manager.endpoint
+	resp, err := manager.send(ctx, http.MethodPost, "/images/"+image+"/copy", url.Values{"to": to})
 	if err != nil {
 		return fmt.Errorf("request to the manager at %s: %w", host, err)
 	}

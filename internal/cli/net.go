@@ -9,14 +9,11 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"text/tabwriter"
 
-	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/dockerhost"
 	"github.com/skep/skep/internal/network"
 )
 
@@ -28,7 +25,8 @@ func newNetCommand() *cobra.Command {
 }
 
 func newDoctorCommand() *cobra.Command {
-	var host, node string
+	var api apiFlags
+	var node string
 	var mend bool
 	cmd := &cobra.Command{
 		Use:   "doctor [flags]",
@@ -36,15 +34,19 @@ func newDoctorCommand() *cobra.Command {
 		Long: `Check the networks of a node.
 
 The command compares the node's view of its networks with the managers' state and with
-the kernel's configuration. The exit status is 1 if there is a problem. The command
-uses $DOCKER_HOST, $DOCKER_TLS_VERIFY and $DOCKER_CERT_PATH in the same way as docker.`,
+the kernel's configuration. The exit status is 1 if there is a problem.
+
+` + apiHelp,
 		Example: `  skep net doctor
   skep net doctor --node n3
   skep net doctor --mend`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			host = cmp.Or(host, os.Getenv(client.EnvOverrideHost), defaultDaemonHost)
-			report, err := askDoctor(cmd.Context(), host, node, mend)
+			daemon, err := api.extensions()
+			if err != nil {
+				return err
+			}
+			report, err := askDoctor(cmd.Context(), daemon, node, mend)
 			if err != nil {
 				return err
 			}
@@ -52,30 +54,27 @@ uses $DOCKER_HOST, $DOCKER_TLS_VERIFY and $DOCKER_CERT_PATH in the same way as d
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&host, "host", "H", "", "`ADDRESS` of a node (default: $DOCKER_HOST, then "+defaultDaemonHost+")")
+	api.add(flags)
 	flags.StringVar(&node, "node", "", "name or ID of a `NODE` to check through the manager at --host (default: the node at --host)")
 	flags.BoolVar(&mend, "mend", false, "repair differences in the kernel's configuration")
 	return cmd
 }
 
-func askDoctor(ctx context.Context, host, node string, mend bool) (*network.Report, error) {
-	docker, err := client.New(client.WithTLSClientConfigFromEnv(), client.WithHost(host))
-	if err != nil {
-		return nil, fmt.Errorf("--host %s: %w", host, err)
-	}
-	defer docker.Close()
-	query := url.Values{}
+func askDoctor(ctx context.Context, daemon *extensionClient, node string, mend bool) (*network.Report, error) {
+	const path = "/skep/networks"
+	host, method, query := daemon.endpoint, http.MethodGet, url.Values{}
 	if node != "" {
 		query.Set("node", node)
 	}
 	if mend {
+		method = http.MethodPost
 		query.Set("mend", "1")
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/skep/networks?"+query.Encode(), http.NoBody)
-	if err != nil {
-		return nil, err
+	resp, err := daemon.send(ctx, method, path, query)
+	if err == nil && mend && resp.StatusCode == http.StatusNotFound { // earlier releases mend with GET
+		resp.Body.Close()
+		resp, err = daemon.send(ctx, http.MethodGet, path, query)
 	}
-	resp, err := dockerhost.RawClient(docker).Do(r)
 	if err != nil {
 		return nil, fmt.Errorf("request to the node at %s: %w", host, err)
 	}

@@ -11,14 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/dockerhost"
 	"github.com/skep/skep/internal/ui"
 	"github.com/skep/skep/internal/ui/browser"
 )
 
 func newUICommand() *cobra.Command {
 	config := ui.Config{}
-	docker := dockerhost.Options{Getenv: os.Getenv, Socket: strings.TrimPrefix(defaultDaemonHost, "unix://")}
+	var docker apiFlags
 	var listen, passwordFile string
 	var port uint16
 	var noBrowser bool
@@ -52,8 +51,7 @@ Only this machine can open the page, with the link that the command prints.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&docker.Host, "host", "H", "", "`ADDRESS` of a Docker API: unix://, tcp:// or ssh:// (default: $DOCKER_HOST, then the docker context)")
-	flags.StringVar(&docker.Context, "context", "", "`NAME` of a docker context (default: $DOCKER_CONTEXT, then that of docker context use)")
+	docker.add(flags)
 	flags.BoolVar(&config.ReadOnly, "read-only", false, "forbid changes and terminals")
 	flags.BoolVar(&noBrowser, "no-browser", false, "only print the link")
 	flags.Uint16Var(&port, "port", 0, "`PORT` of the page (default: a free one)")
@@ -75,8 +73,8 @@ func listenAddress(listen string, port uint16) (string, error) {
 	return net.JoinHostPort(strings.Trim(listen, "[]"), strconv.Itoa(int(port))), nil
 }
 
-func runUI(cmd *cobra.Command, config ui.Config, docker dockerhost.Options, open bool) error {
-	endpoint, err := dockerhost.Find(docker)
+func runUI(cmd *cobra.Command, config ui.Config, docker apiFlags, open bool) error {
+	endpoint, err := docker.find(os.Getenv)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/user"
 	"path/filepath"
 	"strings"
 	"time"
@@ -81,6 +82,10 @@ func configDir(getenv func(string) string) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
+		// System services have no $HOME.
+		if account, unknown := user.Current(); unknown == nil {
+			return filepath.Join(account.HomeDir, ".docker"), nil
+		}
 		return "", fmt.Errorf("find docker's configuration: %w; set DOCKER_CONFIG to its directory", err)
 	}
 	return filepath.Join(home, ".docker"), nil

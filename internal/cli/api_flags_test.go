@@ -1,0 +1,101 @@
+package cli_test
+
+import (
+	"crypto/tls"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/skep/skep/internal/certtest"
+)
+
+// fakeAPI records the requests that it receives.
+type fakeAPI struct {
+	*httptest.Server
+	mu       sync.Mutex
+	requests []string // guarded by mu
+}
+
+// newFakeAPI returns a server that is not started yet, and clears the variables that would name another API.
+func newFakeAPI(t *testing.T, answer http.HandlerFunc) *fakeAPI {
+	for _, name := range []string{"HOST", "CONTEXT", "TLS", "TLS_VERIFY", "CERT_PATH"} {
+		t.Setenv("DOCKER_"+name, "")
+	}
+	t.Setenv("DOCKER_CONFIG", t.TempDir())
+	f := &fakeAPI{}
+	f.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		f.mu.Lock()
+		f.requests = append(f.requests, r.Method+" "+r.URL.RequestURI())
+		f.mu.Unlock()
+		answer(w, r)
+	}))
+	f.Config.ErrorLog = log.New(io.Discard, "", 0)
+	t.Cleanup(f.Close)
+	return f
+}
+
+func (f *fakeAPI) received() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.requests)
+}
+
+func (f *fakeAPI) host() string { return "tcp://" + f.Listener.Addr().String() }
+
+func TestCommands_useTLSIfTheEnvironmentAsksForIt(t *testing.T) {
+	files := certtest.NewAuthority(t, "test").Files("user")
+	pair, err := tls.LoadX509KeyPair(filepath.Join(files, "cert.pem"), filepath.Join(files, "key.pem"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	verify := map[string]string{"DOCKER_TLS_VERIFY": "1", "DOCKER_CONFIG": files}
+	pathOnly := map[string]string{"DOCKER_CERT_PATH": files}
+	for _, tc := range []struct {
+		line string
+		env  map[string]string
+	}{
+		{"image copy -H HOST shop:7", verify},
+		{"image copy -H HOST shop:7", pathOnly},
+		{"net doctor -H HOST", verify},
+		{"net doctor -H HOST", pathOnly},
+	} {
+		t.Run(tc.line, func(t *testing.T) {
+			api := newFakeAPI(t, http.NotFound)
+			api.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert}
+			api.StartTLS()
+			for name, value := range tc.env {
+				t.Setenv(name, value)
+			}
+			_, _, errs := skep(strings.ReplaceAll(tc.line, "HOST", api.host()))
+			if len(api.received()) == 0 {
+				t.Errorf("with %v, no request has arrived over TLS: %s", tc.env, errs)
+			}
+		})
+	}
+}
+
+func TestNetDoctor_mendsWithPOSTOrOnOlderNodesWithGET(t *testing.T) {
+	for known, want := range map[string][]string{
+		"POST": {"POST /skep/networks?mend=1"},
+		"GET":  {"POST /skep/networks?mend=1", "GET /skep/networks?mend=1"},
+	} {
+		api := newFakeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method != known {
+				http.Error(w, `{"message":"page not found"}`, http.StatusNotFound)
+				return
+			}
+			_, _ = io.WriteString(w, "{}")
+		})
+		api.Start()
+		code, _, errs := skep("net doctor --mend -H " + api.host())
+		if got := api.received(); code != 0 || !slices.Equal(got, want) {
+			t.Errorf("a node that knows %s: status %d, requests %q, %s", known, code, got, errs)
+		}
+	}
+}
