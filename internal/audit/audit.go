@@ -1,60 +1,46 @@
-// Package audit records every engine API request made on behalf of a user, with its result, as JSON
-// lines. It omits bodies, which may contain secrets.
+// Package audit keeps a log of API requests as JSON lines: the user, the object and the outcome of each. Entries
+// have no field for bodies, headers or queries, which may contain secrets.
 package audit
 
 import (
 	"encoding/json"
-	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
-// maxSize is the file size in bytes at which the log is rotated. One rotated file is kept: this
-// limits disk usage and always preserves the latest entries.
-const maxSize = 64 << 20
+// Requests that change nothing cost a client little, and need no permission if they are refused. Each class of
+// them has a budget in the log, so that a flood takes weeks to rotate the changes out. Entries above the budget
+// go to the overflow file.
+const (
+	budgetBurst  = 2 << 20 // bytes, about 8,000 entries
+	budgetPerDay = 1 << 20 // bytes
+)
 
-// Entry is one request.
-type Entry struct {
-	Time   time.Time `json:"time"`
-	User   string    `json:"user"`
-	Method string    `json:"method"`
-	Path   string    `json:"path"` // path of the engine API request, without its query
-	Node   string    `json:"node"`
-	Status int       `json:"status,omitempty"` // HTTP status; 0 without a response
-	Error  string    `json:"error,omitempty"`  // why there was no response
-}
-
-// Log is an audit log file. A nil Log discards all entries.
+// Log is an audit log. A nil Log discards all entries.
 type Log struct {
-	path   string
 	logger *slog.Logger
 
-	mu     sync.Mutex
-	file   *os.File // guarded by mu, like all fields below
-	size   int64
-	failed bool // the last write failed, and this was logged
+	mu       sync.Mutex // guards the fields below
+	main     *rotatingFile
+	overflow *rotatingFile // nil until it is needed
+	budgets  map[class]*rate.Limiter
+	failed   bool // the last write failed, and this was logged
 }
 
-// Open creates the file at path or appends to it. Rotation uses path.1.
+// Open creates the file at path or appends to it. It also uses path.1, path.overflow and path.overflow.1.
 func Open(path string, logger *slog.Logger) (*Log, error) {
-	l := &Log{path: path, logger: logger}
-	return l, l.open()
-}
-
-func (l *Log) open() error {
-	file, err := os.OpenFile(l.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	main, err := openRotating(path)
 	if err != nil {
-		return fmt.Errorf("open the audit log: %w", err)
+		return nil, err
 	}
-	info, err := file.Stat()
-	if err != nil {
-		file.Close()
-		return fmt.Errorf("open the audit log: %w", err)
+	l := &Log{logger: logger, main: main, budgets: map[class]*rate.Limiter{}}
+	for _, c := range []class{reads, credentials, failures} {
+		l.budgets[c] = rate.NewLimiter(rate.Limit(budgetPerDay/(24*time.Hour).Seconds()), budgetBurst)
 	}
-	l.file, l.size = file, info.Size()
-	return nil
+	return l, nil
 }
 
 // Write appends an entry. Errors are logged.
@@ -62,16 +48,11 @@ func (l *Log) Write(e Entry) {
 	if l == nil {
 		return
 	}
-	line, err := json.Marshal(e)
+	line, err := json.Marshal(e.shortened())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err == nil && l.size+int64(len(line)) > maxSize {
-		err = l.rotate()
-	}
 	if err == nil {
-		var n int
-		n, err = l.file.Write(append(line, '\n'))
-		l.size += int64(n)
+		err = l.append(e.class(), append(line, '\n'))
 	}
 	if err != nil && !l.failed {
 		l.logger.Error("cannot write audit log", "err", err)
@@ -79,24 +60,34 @@ func (l *Log) Write(e Entry) {
 	l.failed = err != nil
 }
 
-// rotate renames the full file and creates a new one; l.mu must be held.
-func (l *Log) rotate() error {
-	if err := os.Rename(l.path, l.path+".1"); err != nil {
-		return err
+// append writes a line to the main file, or to the overflow file if its class has used up its budget. l.mu must
+// be held.
+func (l *Log) append(c class, line []byte) error {
+	budget := l.budgets[c]
+	if budget == nil || !l.main.regular || budget.AllowN(time.Now(), len(line)) {
+		return l.main.write(line)
 	}
-	full := l.file
-	if err := l.open(); err != nil {
-		return err // keep writing to the renamed file
+	if l.overflow == nil {
+		overflow, err := openRotating(l.main.path + ".overflow")
+		if err != nil {
+			return err
+		}
+		l.overflow = overflow
+		l.logger.Warn("audit log has many reads or failed requests; more of them go to another file",
+			"file", overflow.path)
 	}
-	return full.Close()
+	return l.overflow.write(line)
 }
 
-// Close closes the file.
+// Close closes the files.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.file.Close()
+	if l.overflow != nil {
+		_ = l.overflow.file.Close() // writes are not buffered, so nothing is lost
+	}
+	return l.main.file.Close()
 }

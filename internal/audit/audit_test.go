@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -45,8 +46,8 @@ func TestLog_isRotated(t *testing.T) {
 	}
 	defer l.Close()
 	for _, user := range []string{"first", "second", "third"} {
-		l.Write(Entry{User: user})
-		l.size = maxSize
+		l.Write(Entry{User: user, Status: 200})
+		l.main.size = maxSize
 	}
 	now, _ := os.ReadFile(path)
 	before, _ := os.ReadFile(path + ".1")
@@ -60,5 +61,53 @@ func TestLog_nilDiscards(t *testing.T) {
 	l.Write(Entry{})
 	if err := l.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestLog_keepsChangesDuringAFlood(t *testing.T) {
+	long := strings.Repeat("x", 1<<20)
+	floods := []Entry{
+		{Status: 403, Outcome: Denied}, {Status: 404, Outcome: Failed}, {Outcome: Started},
+		{Status: 200, Effect: Read}, {Status: 200, Effect: Credentials},
+	}
+	for _, flood := range floods {
+		synctest.Test(t, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "audit.log")
+			l, err := Open(path, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			flood.User, flood.Path, flood.Name, flood.Target = long, long, long, long
+			for range 2 * budgetBurst / (4 * maxText) {
+				l.Write(flood)
+			}
+			if l.main.size > budgetBurst || l.overflow == nil || l.overflow.size < budgetBurst {
+				t.Fatalf("status %d: the flood has %d bytes in the log, and the overflow is %v",
+					flood.Status, l.main.size, l.overflow)
+			}
+			written := func(e Entry) bool {
+				before := l.main.size
+				l.Write(e)
+				return l.main.size > before
+			}
+			for _, other := range append(floods, Entry{Status: 201, Outcome: OK}) {
+				other.Path, other.User, other.Name, other.Target, other.ID = long, long, long, long, long
+				if got, want := written(other), other.class() != flood.class(); got != want {
+					t.Errorf("after a flood of status %d, status %d is in the log: %v", flood.Status, other.Status, got)
+				}
+			}
+			time.Sleep(time.Hour)
+			if !written(flood) {
+				t.Error("the budget has not grown again")
+			}
+		})
+	}
+}
+
+func TestEntry_keepsBothEndsOfLongTexts(t *testing.T) {
+	e := Entry{Path: "/containers/" + strings.Repeat("ä", 1<<20) + "/kill"}.shortened()
+	if len(e.Path) > maxText+len("…") || !strings.HasPrefix(e.Path, "/containers/") || !strings.HasSuffix(e.Path, "/kill") {
+		t.Errorf("the path is %s", e.Path)
 	}
 }

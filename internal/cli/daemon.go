@@ -126,7 +126,8 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.unlockKeyFile, "unlock-key-file", "", "`FILE` with the unlock key")
 	flags.StringVar(&f.engineAPI, "engine-api", "full", "access of the swarm's managers to this machine's engine API: full, read (read-only) or none")
 	flags.BoolVar(&f.noEngineAPI, "no-engine-api", false, "same as --engine-api none")
-	flags.StringVar(&f.auditLog, "audit-log", "", "`FILE` for a manager's audit log of the engine API requests of users, or none (default: audit.log in --state-dir)")
+	flags.StringVar(&f.auditLog, "audit-log", "",
+		"`FILE` for the audit log of changes and denied requests, or none (default: audit.log in --state-dir)")
 	registerNodeNames(flags, &f.nodeNames)
 	flags.StringVar(&f.heartbeatTick, "heartbeat-tick", "100ms", "`DURATION` between heartbeats of the Raft leader; must be the same on all managers")
 	flags.IntVar(&f.electionTick, "election-tick", 10, "`NUMBER` of missed heartbeats after which a new leader is elected; must be the same on all managers")

@@ -74,12 +74,30 @@ type authzRequest struct {
 type requestError struct {
 	status  int
 	message string
+	plugin  string // that has rejected it; "" if none was called
 }
 
 func (r *requestError) Error() string { return r.message }
 
 func newRequestError(status int, format string, args ...any) *requestError {
-	return &requestError{status, fmt.Sprintf(format, args...)}
+	return &requestError{status: status, message: fmt.Sprintf(format, args...)}
+}
+
+// by returns the error as that of a plugin.
+func (r *requestError) by(p *Plugin) *requestError {
+	r.plugin = p.name
+	return r
+}
+
+// summary returns the reason without the message, in which plugins may quote the request.
+func (r *requestError) summary() string {
+	switch {
+	case r.plugin == "":
+		return "denied because authorization plugins cannot be shown the request"
+	case r.status == http.StatusForbidden:
+		return "denied by plugin " + r.plugin
+	}
+	return "denied because plugin " + r.plugin + " has failed"
 }
 
 // wrap returns a handler that has the plugins authorize each request before next.
@@ -90,7 +108,7 @@ func (a *Authorizer) wrap(next http.Handler) http.Handler {
 			err = a.ask(r.Context(), "AuthZPlugin.AuthZReq", q)
 		}
 		if err != nil {
-			a.writeDenied(w, q, err)
+			a.writeDenied(r.Context(), w, q, err)
 			return
 		}
 		answer := &authzResponseWriter{w: w, authorizer: a, question: q, ctx: r.Context()}
@@ -99,7 +117,10 @@ func (a *Authorizer) wrap(next http.Handler) http.Handler {
 	})
 }
 
-func (a *Authorizer) writeDenied(w http.ResponseWriter, q *authzRequest, err *requestError) {
+func (a *Authorizer) writeDenied(ctx context.Context, w http.ResponseWriter, q *authzRequest, err *requestError) {
+	if record := recordOf(ctx); record != nil {
+		record.denial = err
+	}
 	a.logger.Warn("request not authorized", "user", q.User, "method", q.RequestMethod, "reason", err.message)
 	writeError(w, err.status, err.message)
 }
@@ -230,9 +251,11 @@ func (a *Authorizer) ask(ctx context.Context, method string, q *authzRequest) *r
 		}
 		switch {
 		case err != nil:
-			return newRequestError(http.StatusInternalServerError, "plugin %s failed with error: %s: %v", p.name, method, err)
+			return newRequestError(http.StatusInternalServerError,
+				"plugin %s failed with error: %s: %v", p.name, method, err).by(p)
 		case !verdict.Allow:
-			return newRequestError(http.StatusForbidden, "authorization denied by plugin %s: %s", p.name, verdict.Msg)
+			return newRequestError(http.StatusForbidden,
+				"authorization denied by plugin %s: %s", p.name, verdict.Msg).by(p)
 		}
 	}
 	return nil

@@ -142,11 +142,11 @@ func (a *authzResponseWriter) authorize(body []byte) {
 	if err := a.authorizer.ask(a.ctx, "AuthZPlugin.AuthZRes", a.question); err != nil {
 		a.state, a.buffered = stateDenied, nil
 		for name := range a.Header() {
-			if !isServerHeader(name) && name != "X-Request-Id" {
+			if !isServerHeader(name) && name != requestIDHeader {
 				a.Header().Del(name)
 			}
 		}
-		a.authorizer.writeDenied(a.w, a.question, err)
+		a.authorizer.writeDenied(a.ctx, a.w, a.question, err)
 		return
 	}
 	a.state = stateAllowed

@@ -28,17 +28,19 @@ type Options struct {
 	Authorizer *Authorizer
 	// Observe is called once for each request, when its response starts; nil for none.
 	Observe func(Observation)
+	Audit   Audit
 }
 
 // Guard wraps h in all middleware except the one that removes the API version from the
 // path. It is for handlers that forward requests unchanged, for example to another
 // manager: requests must be authorized here, where the client is known.
 func Guard(o Options, h http.Handler) http.Handler {
+	h = o.Audit.responses(h)
 	if o.Authorizer != nil {
 		// Plugins see the path with its version, so they are called before it is removed.
 		h = o.Authorizer.wrap(h)
 	}
-	h = o.headers(h)
+	h = o.headers(o.Audit.requests(h))
 	if o.CORS {
 		h = cors(h)
 	}
@@ -95,16 +97,24 @@ func (w *startRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // log logs each request without its query and body, which may have secrets.
 func (o Options) log(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		id := make([]byte, 8)
-		_, _ = rand.Read(id)
+		id := newRequestID()
 		began := time.Now()
-		w.Header().Set("X-Request-Id", hex.EncodeToString(id))
+		w.Header().Set(requestIDHeader, id)
 		// Read before next runs: the version middleware removes the version from the
 		// path.
 		path := r.URL.Path
 		next.ServeHTTP(w, r)
-		o.Logger.Debug("request", "id", hex.EncodeToString(id), "method", r.Method, "path", path, "took", time.Since(began))
+		o.Logger.Debug("request", "id", id, "method", r.Method, "path", path, "took", time.Since(began))
 	})
+}
+
+// requestIDHeader is the response header with the ID that logs have for the request.
+const requestIDHeader = "X-Request-Id"
+
+func newRequestID() string {
+	id := make([]byte, 8)
+	_, _ = rand.Read(id)
+	return hex.EncodeToString(id)
 }
 
 func cors(next http.Handler) http.Handler {

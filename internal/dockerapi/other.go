@@ -2,5 +2,5 @@
 
 package dockerapi
 
-// peerUID is implemented on Linux only.
-func peerUID(uintptr) (int, bool) { return 0, false }
+// peerCredentials is implemented on Linux only.
+func peerCredentials(uintptr) (uid int, container string, ok bool) { return 0, "", false }

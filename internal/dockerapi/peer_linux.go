@@ -1,12 +1,20 @@
 package dockerapi
 
-import "golang.org/x/sys/unix"
+import (
+	"os"
+	"strconv"
 
-// peerUID returns the user ID of the client on a unix socket.
-func peerUID(fd uintptr) (int, bool) {
+	"golang.org/x/sys/unix"
+)
+
+// peerCredentials returns the user ID of the client on a unix socket, and the ID of its container if it has one.
+func peerCredentials(fd uintptr) (uid int, container string, ok bool) {
 	peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 	if err != nil {
-		return 0, false
+		return 0, "", false
 	}
-	return int(peer.Uid), true
+	// This fails for a process outside of skep's PID namespace; its container stays unknown.
+	cgroups, _ := os.ReadFile("/proc/" + strconv.Itoa(int(peer.Pid)) + "/cgroup")
+	own, _ := os.ReadFile("/proc/self/cgroup")
+	return int(peer.Uid), containerIn(string(cgroups), string(own)), true
 }

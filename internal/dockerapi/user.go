@@ -5,7 +5,10 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"regexp"
 	"strconv"
+	"strings"
+	"sync"
 )
 
 type (
@@ -21,9 +24,10 @@ func UserOf(ctx context.Context) string {
 	return user
 }
 
-// withUser returns a copy of ctx that carries the user of r, for work that must not use
-// r's own context.
+// withUser returns a copy of ctx that carries the user and the audit record of r, for work that
+// must not use r's own context.
 func withUser(ctx context.Context, r *http.Request) context.Context {
+	ctx = context.WithValue(ctx, auditKey{}, recordOf(r.Context()))
 	return context.WithValue(ctx, userKey{}, UserOf(r.Context()))
 }
 
@@ -31,8 +35,8 @@ func withUser(ctx context.Context, r *http.Request) context.Context {
 func withUserMiddleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user := r.RemoteAddr
-		if local, ok := r.Context().Value(peerKey{}).(string); ok {
-			user = local
+		if local := peerOf(r.Context()); local != nil {
+			user = local.user
 		}
 		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 			user = r.TLS.PeerCertificates[0].Subject.CommonName
@@ -41,7 +45,23 @@ func withUserMiddleware(next http.Handler) http.Handler {
 	})
 }
 
-// withPeer adds the user ID of a client on a unix socket to the connection's context.
+// peer is the client of a connection to a unix socket.
+type peer struct {
+	user      string
+	container string // ID of the container in which it runs; "" for none
+
+	lookup   sync.Once
+	taskName string // set by lookup
+}
+
+// peerOf returns the client of the connection of ctx, or nil if that is not to a unix socket.
+func peerOf(ctx context.Context) *peer {
+	client, _ := ctx.Value(peerKey{}).(*peer)
+	return client
+}
+
+// withPeer adds the client on a unix socket to the connection's context. Its container is looked up at once,
+// because the process may exit before its request is logged.
 func withPeer(ctx context.Context, conn net.Conn) context.Context {
 	if secured, ok := conn.(*tls.Conn); ok {
 		conn = secured.NetConn()
@@ -54,11 +74,32 @@ func withPeer(ctx context.Context, conn net.Conn) context.Context {
 	if err != nil {
 		return ctx
 	}
-	peer := "a user of this machine"
+	client := &peer{user: "a user of this machine"}
 	_ = raw.Control(func(fd uintptr) {
-		if uid, ok := peerUID(fd); ok {
-			peer = "uid " + strconv.Itoa(uid)
+		if uid, container, ok := peerCredentials(fd); ok {
+			client.user, client.container = "uid "+strconv.Itoa(uid), container
 		}
 	})
-	return context.WithValue(ctx, peerKey{}, peer)
+	return context.WithValue(ctx, peerKey{}, client)
+}
+
+// task returns the name of the client's task, or "". It calls taskOf at most once for a connection.
+func (p *peer) task(ctx context.Context, taskOf func(context.Context, string) string) string {
+	if p.container != "" && taskOf != nil {
+		p.lookup.Do(func() { p.taskName = taskOf(context.WithoutCancel(ctx), p.container) })
+	}
+	return p.taskName
+}
+
+var containerID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
+
+// containerIn returns the ID of the container in the cgroups of a process, or "". It skips containers that are also in
+// own, the cgroups of this process, and takes the outermost: a container can name its inner cgroups as it likes.
+func containerIn(cgroups, own string) string {
+	for _, id := range containerID.FindAllString(cgroups, -1) {
+		if !strings.Contains(own, id) {
+			return id
+		}
+	}
+	return ""
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/apiversion"
+	"github.com/skep/skep/internal/audit"
 	"github.com/skep/skep/internal/dockerapi"
 	"github.com/skep/skep/internal/dockerapi/swarm"
 )
@@ -28,11 +29,12 @@ const (
 // ManagerHandler returns a handler that gives the swarm's managers access to this node's engine.
 // The remote address of a request is the manager's node ID.
 func (f *Proxy) ManagerHandler(access Access) http.Handler {
-	return mendAsPost(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	audited := dockerapi.Audit{Log: f.auditLog, Via: audit.ViaManagers}
+	return mendAsPost(audited.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := f.serveManager(w, r, access); err != nil {
 			dockerapi.WriteError(w, r, err)
 		}
-	}))
+	})))
 }
 
 func (f *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {

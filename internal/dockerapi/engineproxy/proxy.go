@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/apiversion"
+	"github.com/skep/skep/internal/audit"
 	"github.com/skep/skep/internal/dockerapi"
 	"github.com/skep/skep/internal/dockerapi/swarm"
 	"github.com/skep/skep/internal/engine"
@@ -27,7 +28,7 @@ type Config struct {
 	// networks.
 	Networks func(ctx context.Context, name string) (release func(), err error)
 	Doctor   Doctor
-	// Options configure the middleware. New sets APIVersion and MaxVersion.
+	// Options configure the middleware. New sets APIVersion, MaxVersion and Audit.TaskOf.
 	Options dockerapi.Options
 	Logger  *slog.Logger // nil discards
 }
@@ -43,6 +44,7 @@ type Proxy struct {
 	logger     *slog.Logger
 	networks   func(ctx context.Context, name string) (release func(), err error)
 	examiner   Doctor
+	auditLog   *audit.Log
 	handler    http.Handler // all routes, with middleware
 	routes     http.Handler // the swarm's routes only
 }
@@ -64,6 +66,8 @@ func New(cfg Config) (*Proxy, error) {
 	f.swarm = swarm.New(cfg.Node, upstream)
 	options := cfg.Options
 	options.APIVersion = f.apiVersion
+	options.Audit.TaskOf = upstream.taskOf
+	f.auditLog = options.Audit.Log
 	// On workers, clients use the engine's API versions, which may be newer than any that
 	// skep knows. They may keep using those when the node becomes a manager.
 	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}

@@ -43,6 +43,7 @@ func findConfig(c call) (*swarmv1.Config, error) {
 	}
 	return lookup[*swarmv1.Config]{
 		kind: "config",
+		name: func(o *swarmv1.Config) string { return o.GetSpec().GetAnnotations().GetName() },
 		get: func(id string) (*swarmv1.Config, error) {
 			found, err := c.control.GetConfig(c.ctx, &swarmv1.GetConfigRequest{ConfigId: id})
 			return found.GetConfig(), err
@@ -53,7 +54,7 @@ func findConfig(c call) (*swarmv1.Config, error) {
 		byPrefix: func(prefix string) ([]*swarmv1.Config, error) {
 			return choose(&swarmv1.ListConfigsRequest_Filters{IdPrefixes: []string{prefix}})
 		},
-	}.find(c.ref)
+	}.find(c)
 }
 
 func inspectConfig(c call, w http.ResponseWriter, _ *http.Request) error {

@@ -18,13 +18,23 @@ func (notFound) Unwrap() error   { return errdefs.ErrNotFound }
 
 // lookup finds one object as engines do: by full ID, then by exact name, then by ID
 // prefix.
-type lookup[T any] struct {
+type lookup[T interface{ GetId() string }] struct {
 	kind             string
+	name             func(T) string // for the audit log; nil if the objects cannot be changed
 	get              func(id string) (T, error)
 	byName, byPrefix func(string) ([]T, error)
 }
 
-func (l lookup[T]) find(ref string) (T, error) {
+// find returns the object that a call refers to.
+func (l lookup[T]) find(c call) (T, error) {
+	found, err := l.resolve(c.ref)
+	if err == nil && l.name != nil {
+		dockerapi.Identify(c.ctx, found.GetId(), l.name(found))
+	}
+	return found, err
+}
+
+func (l lookup[T]) resolve(ref string) (T, error) {
 	found, err := l.get(ref)
 	if status.Code(err) != codes.NotFound {
 		return found, err

@@ -55,6 +55,7 @@ func findNode(c call) (*swarmv1.Node, error) {
 	}
 	return lookup[*swarmv1.Node]{
 		kind: "node",
+		name: func(o *swarmv1.Node) string { return o.GetDescription().GetHostname() },
 		get: func(id string) (*swarmv1.Node, error) {
 			n, err := c.control.GetNode(c.ctx, &swarmv1.GetNodeRequest{NodeId: id})
 			return n.GetNode(), err
@@ -65,7 +66,7 @@ func findNode(c call) (*swarmv1.Node, error) {
 		byPrefix: func(prefix string) ([]*swarmv1.Node, error) {
 			return choose(&swarmv1.ListNodesRequest_Filters{IdPrefixes: []string{prefix}})
 		},
-	}.find(c.ref)
+	}.find(c)
 }
 
 func inspectNode(c call, w http.ResponseWriter, _ *http.Request) error {

@@ -43,6 +43,7 @@ func findSecret(c call) (*swarmv1.Secret, error) {
 	}
 	return lookup[*swarmv1.Secret]{
 		kind: "secret",
+		name: func(o *swarmv1.Secret) string { return o.GetSpec().GetAnnotations().GetName() },
 		get: func(id string) (*swarmv1.Secret, error) {
 			found, err := c.control.GetSecret(c.ctx, &swarmv1.GetSecretRequest{SecretId: id})
 			return found.GetSecret(), err
@@ -53,7 +54,7 @@ func findSecret(c call) (*swarmv1.Secret, error) {
 		byPrefix: func(prefix string) ([]*swarmv1.Secret, error) {
 			return choose(&swarmv1.ListSecretsRequest_Filters{IdPrefixes: []string{prefix}})
 		},
-	}.find(c.ref)
+	}.find(c)
 }
 
 func inspectSecret(c call, w http.ResponseWriter, _ *http.Request) error {

@@ -106,6 +106,7 @@ func findService(c call) (*swarmv1.Service, error) {
 	}
 	return lookup[*swarmv1.Service]{
 		kind: "service",
+		name: func(o *swarmv1.Service) string { return o.GetSpec().GetAnnotations().GetName() },
 		get: func(id string) (*swarmv1.Service, error) {
 			found, err := c.control.GetService(c.ctx, &swarmv1.GetServiceRequest{ServiceId: id})
 			return found.GetService(), err
@@ -116,7 +117,7 @@ func findService(c call) (*swarmv1.Service, error) {
 		byPrefix: func(prefix string) ([]*swarmv1.Service, error) {
 			return choose(&swarmv1.ListServicesRequest_Filters{IdPrefixes: []string{prefix}})
 		},
-	}.find(c.ref)
+	}.find(c)
 }
 
 func inspectService(c call, w http.ResponseWriter, r *http.Request) error {

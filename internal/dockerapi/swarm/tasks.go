@@ -79,7 +79,7 @@ func findTask(c call) (*swarmv1.Task, error) {
 		byPrefix: func(prefix string) ([]*swarmv1.Task, error) {
 			return choose(&swarmv1.ListTasksRequest_Filters{IdPrefixes: []string{prefix}})
 		},
-	}.find(c.ref)
+	}.find(c)
 }
 
 func inspectTask(c call, w http.ResponseWriter, _ *http.Request) error {
