@@ -38,8 +38,7 @@ type DaemonConfig struct {
 	PreferLocalImages bool
 	// EngineAPI limits which requests the swarm's managers may send to the engine.
 	EngineAPI engineproxy.Access
-	// AuditLog is the file in which a manager records the engine API requests of users; empty
-	// disables the log.
+	// AuditLog is the file in which the node records changes and denied requests; empty disables the log.
 	AuditLog string
 	// NodeNames is passed to cluster.Config for the engines of all nodes.
 	NodeNames bool
@@ -126,8 +125,9 @@ const taskRecoveryTime = 3 * time.Second
 func assemble(cfg DaemonConfig, server *apiServer, address engine.Address, records *audit.Log) (c components, err error) {
 	options := server.options(nil) // the API version is the engine's
 	options.Server = "skep/" + version.Version + " (linux)"
+	options.Audit = dockerapi.Audit{Log: records, Via: audit.ViaAPI}
 	c.swarmEngine, err = newSwarmEngine(swarmEngineConfig{
-		Own: address, Offered: cfg.EngineAPI != engineproxy.None, Dial: server.credentials.Dial, Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Audit: records, Logger: cfg.Logger,
+		Own: address, Offered: cfg.EngineAPI != engineproxy.None, Dial: server.credentials.Dial, Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return c, err
@@ -179,7 +179,9 @@ func assemble(cfg DaemonConfig, server *apiServer, address engine.Address, recor
 	proxy := engineproxy.Config{
 		Engine: cfg.Engine, TLS: server.credentials.Client(), Node: swarmNode{c.node}, Networks: provide, Doctor: networkDoctor(c), Options: options, Logger: cfg.Logger,
 	}
-	if c.taskHandler, err = engineproxy.New(proxy); err != nil {
+	forTasks := proxy
+	forTasks.Options.Audit.Via = audit.ViaTasks
+	if c.taskHandler, err = engineproxy.New(forTasks); err != nil {
 		return c, err
 	}
 	proxy.SwarmEngine = c.swarmEngine

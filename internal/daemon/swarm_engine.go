@@ -14,7 +14,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/apiversion"
-	"github.com/skep/skep/internal/audit"
 	"github.com/skep/skep/internal/cluster"
 	"github.com/skep/skep/internal/dockerapi"
 	"github.com/skep/skep/internal/dockerapi/engineproxy"
@@ -59,7 +58,6 @@ type swarmEngineConfig struct {
 	// NodeNames is passed to cluster.Config.
 	NodeNames bool
 	Options   dockerapi.Options
-	Audit     *audit.Log
 	Logger    *slog.Logger
 }
 
@@ -72,7 +70,8 @@ func newSwarmEngine(cfg swarmEngineConfig) (*swarmEngine, error) {
 	w := &swarmEngine{reservations: newReservations(), includesLocal: cfg.Offered, ready: make(chan struct{})}
 	w.state = swarmstate.New(func() swarmstate.Manager { return w.node })
 	w.cluster, err = cluster.New(cluster.Config{
-		Policy: policy, Logger: cfg.Logger, NodeAttributes: w.engines.attributes, Swarm: w.state, NodeNames: cfg.NodeNames, OnRequest: record(cfg.Audit),
+		Policy: policy, Logger: cfg.Logger, NodeAttributes: w.engines.attributes, Swarm: w.state, NodeNames: cfg.NodeNames,
+		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log),
 		Dial: func(ctx context.Context, network, target string) (net.Conn, error) {
 			switch {
 			case network != engine.NodeNetwork:
@@ -101,21 +100,6 @@ func newSwarmEngine(cfg swarmEngineConfig) (*swarmEngine, error) {
 	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}
 	w.Handler = dockerapi.Routes(options, virtualEngine(w.cluster)...)
 	return w, nil
-}
-
-// record returns a callback that writes the engine API requests of users to the audit log.
-func record(log *audit.Log) func(context.Context, *engine.Engine, *engine.Request, int, error) {
-	return func(ctx context.Context, e *engine.Engine, r *engine.Request, status int, err error) {
-		user := dockerapi.UserOf(ctx)
-		if log == nil || user == "" {
-			return
-		}
-		entry := audit.Entry{Time: time.Now().UTC(), User: user, Method: r.Method, Path: r.Path, Node: e.Name(), Status: status}
-		if err != nil {
-			entry.Error = err.Error()
-		}
-		log.Write(entry)
-	}
 }
 
 // run follows the nodes of the swarm until ctx is done.
