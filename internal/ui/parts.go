@@ -9,14 +9,15 @@ import (
 	"github.com/skep/skep/internal/ui/streams"
 )
 
-// assemble returns the handler of all pages, and the model that they show.
-func assemble(config Config) (http.Handler, *model.Model) {
+// assemble returns the handler of all pages, and the model that they show. Links begin with root.
+func assemble(config Config, root string) (http.Handler, *model.Model) {
 	feed := model.New(config.API, config.Logger)
+	layout := pages.Layout(root)
 	mux := http.NewServeMux()
-	mux.Handle("/actions/", actions.New(feed, config.API, config.ReadOnly, pages.Layout))
-	follow := streams.New(feed, config.API, pages.Layout)
+	mux.Handle("/actions/", actions.New(feed, config.API, config.ReadOnly, root, layout))
+	follow := streams.New(feed, config.API, root, layout)
 	mux.Handle("/logs/", follow)
 	mux.Handle("/terminal/", follow)
-	mux.Handle("/", pages.New(feed, pages.Options{ReadOnly: config.ReadOnly, Stats: config.API}))
+	mux.Handle("/", pages.New(feed, pages.Options{Root: root, ReadOnly: config.ReadOnly, Stats: config.API}))
 	return mux, feed
 }

@@ -144,7 +144,7 @@ func (s *Server) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	handler, feed := assemble(s.config)
+	handler, feed := assemble(s.config, s.guard.Root())
 	running.Go(func() { _ = feed.Run(ctx) }) // ends only with ctx
 	server := &http.Server{
 		Handler:           s.guard.Wrap(handler),

@@ -56,10 +56,11 @@ func TestRun_servesWhileTheClusterIsAway(t *testing.T) {
 		transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // a test
 		browser := http.Client{Jar: jar, Transport: transport}
 		page, _, _ := strings.Cut(first, "?")
+		root := page + s.guard.Root()[1:] + "/"
 		for _, step := range []struct {
 			address string
 			refused bool
-		}{{page, true}, {first, false}, {page, false}} {
+		}{{root, true}, {first, false}, {root, false}} {
 			resp, err := browser.Get(step.address)
 			if err != nil {
 				t.Fatal(err)

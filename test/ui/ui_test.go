@@ -3,9 +3,15 @@
 package ui_test
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 )
@@ -52,6 +58,9 @@ func TestUI(t *testing.T) {
 		b.press(t, "Terminal in web.1")
 		useTerminal(t, b)
 	})
+	step("other ports get no cookie, and addresses without the secret path lead to the page", func(t *testing.T) {
+		visitOtherPort(t, b)
+	})
 	step("drain a node", func(t *testing.T) {
 		b.press(t, "Nodes")
 		b.press(t, "n2")
@@ -79,7 +88,7 @@ func TestUI_dockerSwarm(t *testing.T) {
 	b.wantText(t, "main", "2 of 2")
 	terminalOn := func(node string) {
 		link, err := evaluate[string](b, `[...document.querySelectorAll('main tr')].find(r => r.innerText.includes('`+node+`'))
-			.querySelector('a[href^="/terminal/"]').getAttribute('aria-label')`)
+			.querySelector('a[href*="/terminal/"]').getAttribute('aria-label')`)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,6 +107,32 @@ func TestUI_dockerSwarm(t *testing.T) {
 	b.press(t, "web")
 	followLogs(t, b)
 	b.wantText(t, "#log-lines", "on n2")
+}
+
+func visitOtherPort(t *testing.T, b *browser) {
+	t.Helper()
+	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "<html><main>%d cookies</main>", len(r.Cookies()))
+	}))
+	defer other.Close()
+	open := func(address, text string) {
+		// As if the user typed it. chromedp.Navigate would wait for a page that its script replaces.
+		if _, err := chromedp.Call(b.ctx, page.Navigate, page.NavigateParams{URL: address}); err != nil {
+			t.Fatal(err)
+		}
+		b.wantText(t, "main", text)
+	}
+	home, _, _ := strings.Cut(b.link, "?")
+	for _, address := range []string{b.link, home + "services"} {
+		open(other.URL, "0 cookies")
+		open(address, "broken")
+	}
+	// Both addresses were refused before the script led on.
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.problems = slices.DeleteFunc(b.problems, func(p string) bool {
+		return strings.HasSuffix(p, b.link) || strings.HasSuffix(p, home+"services")
+	})
 }
 
 func followLogs(t *testing.T, b *browser) {

@@ -29,12 +29,14 @@ type handler struct {
 	feed     model.Feed
 	api      *client.Client
 	readOnly bool
+	root     string
 	layout   Layout
 }
 
-// New returns the handler of everything below /actions/. With readOnly it refuses all actions.
-func New(feed model.Feed, api *client.Client, readOnly bool, layout Layout) http.Handler {
-	h := &handler{feed: feed, api: api, readOnly: readOnly, layout: layout}
+// New returns the handler of everything below /actions/. With readOnly it refuses all actions. Links begin
+// with root.
+func New(feed model.Feed, api *client.Client, readOnly bool, root string, layout Layout) http.Handler {
+	h := &handler{feed: feed, api: api, readOnly: readOnly, root: root, layout: layout}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /actions/{kind}/{id}/{action}", h.show)
 	mux.HandleFunc("POST /actions/{kind}/{id}/{action}", h.do)
@@ -50,7 +52,7 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 		h.fail(w, r, err)
 		return
 	}
-	h.write(w, r, http.StatusOK, dialog{plan: p, Back: backFrom(r, p)})
+	h.write(w, r, http.StatusOK, dialog{plan: p, Back: h.backFrom(r, p)})
 }
 
 // do carries the action out if its object still is what the form has shown.
@@ -86,7 +88,7 @@ func (h *handler) do(w http.ResponseWriter, r *http.Request) {
 	case len(warnings) > 0:
 		h.write(w, r, http.StatusOK, dialog{plan: &plan{Title: p.Title, Effects: warnings}, Done: true, Back: d.Back})
 	default:
-		http.Redirect(w, r, d.Back, http.StatusSeeOther)
+		http.Redirect(w, r, h.root+d.Back, http.StatusSeeOther)
 	}
 }
 
@@ -109,15 +111,15 @@ func (h *handler) plan(ctx context.Context, r *http.Request) (*plan, error) {
 
 // backFrom returns the page to return to after the action: where the user comes from, unless that is the
 // page of what the action removes.
-func backFrom(r *http.Request, p *plan) string {
+func (h *handler) backFrom(r *http.Request, p *plan) string {
 	from, err := url.Parse(r.Referer())
-	if err != nil || from.Host != r.Host || strings.HasPrefix(from.Path, "/actions/") {
+	if err != nil || from.Host != r.Host || strings.HasPrefix(from.Path, h.root+"/actions/") {
 		return p.home
 	}
 	if id := r.PathValue("id"); p.removes && strings.HasSuffix(from.Path, "/"+id) {
 		return p.home
 	}
-	return localPath(from.RequestURI(), p.home)
+	return localPath(strings.TrimPrefix(from.RequestURI(), h.root), p.home)
 }
 
 // localPath returns path if it is one on this server, and otherwise the alternative.

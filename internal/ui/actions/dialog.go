@@ -15,13 +15,14 @@ type dialog struct {
 	*plan
 	Problem string // why it was not done
 	Done    bool   // with warnings, which are the plan's effects
+	Root    string // the path before Back and Action
 	Back    string
 	Action  string // address of the form, which may be shown on any page
 }
 
 // write renders a dialog as a page.
 func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, d dialog) {
-	d.Action = r.URL.RequestURI()
+	d.Root, d.Action = h.root, r.URL.RequestURI()
 	page, err := template.New("dialog").Parse(dialogText)
 	var text strings.Builder
 	if err == nil {

@@ -86,7 +86,7 @@ func newPage(t *testing.T, view *model.View, objects map[string]any, readOnly bo
 	layout := func(w http.ResponseWriter, _ *http.Request, title string, content template.HTML) {
 		_, _ = io.WriteString(w, "<title>"+template.HTMLEscapeString(title)+"</title>"+string(content))
 	}
-	return &page{New(fixedFeed{view}, api, readOnly, layout), docker, "http://example.com/nodes?sort=name"}
+	return &page{New(fixedFeed{view}, api, readOnly, "", layout), docker, "http://example.com/nodes?sort=name"}
 }
 
 func (p *page) get(path string) *httptest.ResponseRecorder {

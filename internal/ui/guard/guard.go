@@ -3,6 +3,9 @@
 //
 // The browser shows that it is the user's by a token in the first link, or by a password. It then gets a
 // cookie, which each further request must have.
+//
+// Browsers send a cookie to every port of its host. So the page is below a random path, to which the cookie is
+// limited, and which only admitted browsers learn.
 package guard
 
 import (
@@ -40,6 +43,7 @@ const (
 type Guard struct {
 	config   Config
 	cookie   string // name
+	root     string // the secret path of the page, without a slash at its end
 	attempts *attempts
 
 	mu       sync.Mutex
@@ -56,6 +60,7 @@ func New(config Config) (*Guard, error) {
 		config: config,
 		// Cookies are shared by all ports of a host, so each process has a name of its own.
 		cookie:   "skep-ui-" + rand.Text()[:8],
+		root:     "/" + rand.Text(),
 		attempts: newAttempts(),
 		token:    rand.Text(),
 		sessions: map[string]time.Time{},
@@ -73,16 +78,26 @@ func (g *Guard) Token() string {
 	return g.token
 }
 
-// Wrap returns a handler that passes on the requests of the user's browser.
+// Root returns the path with which all links of the page must begin. It is a secret.
+func (g *Guard) Root() string { return g.root }
+
+// Wrap returns a handler that passes on the requests of the user's browser, without Root in their path.
 func (g *Guard) Wrap(next http.Handler) http.Handler {
+	admitted := http.StripPrefix(g.root, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if g.config.ReadOnly && changes(r) {
+			refuse(w, http.StatusForbidden, "skep ui runs with --read-only, which forbids changes and terminals.")
+			return
+		}
+		next.ServeHTTP(w, r)
+	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setHeaders(w.Header())
 		if refusal := g.checkHost(r.Host); refusal != "" {
 			refuse(w, http.StatusMisdirectedRequest, refusal)
 			return
 		}
-		if r.URL.Path == stylePath {
-			serveStyle(w, r)
+		if r.URL.Path == "/guard.css" || r.URL.Path == "/guard.js" {
+			http.ServeFileFS(w, r, assets, r.URL.Path)
 			return
 		}
 		if r.Method == http.MethodGet && r.URL.Path == "/" && r.URL.Query().Has("token") {
@@ -101,11 +116,7 @@ func (g *Guard) Wrap(next http.Handler) http.Handler {
 			g.askForLogin(w, r)
 			return
 		}
-		if g.config.ReadOnly && changes(r) {
-			refuse(w, http.StatusForbidden, "skep ui runs with --read-only, which forbids changes and terminals.")
-			return
-		}
-		next.ServeHTTP(w, r)
+		admitted.ServeHTTP(w, r)
 	})
 }
 
@@ -127,10 +138,10 @@ func setHeaders(h http.Header) {
 	h.Set("Referrer-Policy", "same-origin")
 }
 
-// admitted reports whether a request has the cookie of a session.
+// admitted reports whether a request is for the secret path, and has the cookie of a session.
 func (g *Guard) admitted(r *http.Request) bool {
 	cookie, err := r.Cookie(g.cookie)
-	if err != nil {
+	if err != nil || !strings.HasPrefix(r.URL.Path, g.root+"/") {
 		return false
 	}
 	g.mu.Lock()
@@ -141,22 +152,17 @@ func (g *Guard) admitted(r *http.Request) bool {
 
 // redeem exchanges the token of a link for a cookie.
 func (g *Guard) redeem(w http.ResponseWriter, r *http.Request) {
-	if !g.admitted(r) {
-		next, ok := g.useToken(r.URL.Query().Get("token"))
-		if !ok {
-			refuse(w, http.StatusForbidden, "This link has been used, or is of an earlier skep ui. Open the newest link that skep ui "+
-				"shows in its terminal. If you have not used this one, another user of this machine may have: end skep ui.")
-			return
-		}
-		g.admit(w, time.Time{})
-		if g.config.NewToken != nil {
-			g.config.NewToken(next)
-		}
+	next, ok := g.useToken(r.URL.Query().Get("token"))
+	if !ok {
+		g.turnAway(w, http.StatusForbidden, page{Title: "skep", Text: "This link has been used, or is of an earlier " +
+			"skep ui. Open the newest link that skep ui shows in its terminal. If you have not used this one, " +
+			"another user of this machine may have: end skep ui."})
+		return
 	}
-	// A redirect would count as a request from the site with the link, if it was on one, and have no
-	// cookie. A page that leads on does not.
-	w.Header().Set("Refresh", "0; url=/")
-	write(w, http.StatusOK, page{Title: "skep", Text: "This browser may now see the cluster.", Link: "Go on"})
+	if g.config.NewToken != nil {
+		g.config.NewToken(next)
+	}
+	g.admit(w, time.Time{})
 }
 
 // useToken checks a token, and replaces it so that it is valid only once.
@@ -170,8 +176,28 @@ func (g *Guard) useToken(token string) (next string, ok bool) {
 	return g.token, true
 }
 
-// admit starts a session that lasts until end, or as long as the Guard if that is zero.
+// admit starts a session, and leads the browser to the page.
 func (g *Guard) admit(w http.ResponseWriter, end time.Time) {
+	http.SetCookie(w, &http.Cookie{
+		Name: g.cookie, Value: g.newSession(end), Path: g.root + "/",
+		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: g.config.Certificate != nil,
+	})
+	// A redirect would count as a request from the site with the link, if it was on one, and have no
+	// cookie. A page that leads on does not.
+	w.Header().Set("Refresh", "0; url="+g.root+"/")
+	write(w, http.StatusOK, page{
+		Title: "skep", Text: "This browser may now see the cluster.", Link: "Go on", Instance: g.cookie, Root: g.root,
+	})
+}
+
+// turnAway answers a request without a session. The page's script leads on if the browser has one.
+func (g *Guard) turnAway(w http.ResponseWriter, status int, p page) {
+	p.Instance = g.cookie
+	write(w, status, p)
+}
+
+// newSession returns the cookie's value for a session that lasts until end, or as long as the Guard if that is zero.
+func (g *Guard) newSession(end time.Time) string {
 	value := rand.Text()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -181,7 +207,5 @@ func (g *Guard) admit(w http.ResponseWriter, end time.Time) {
 		}
 	}
 	g.sessions[value] = end
-	http.SetCookie(w, &http.Cookie{
-		Name: g.cookie, Value: value, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: g.config.Certificate != nil,
-	})
+	return value
 }

@@ -63,7 +63,7 @@ func (s *site) send(method, path string, headers map[string]string, form url.Val
 		if name == "Host" {
 			r.Host = value
 			// The jar has no cookies for other hosts. An attacker's page could not send them either.
-			for _, cookie := range s.Client().Jar.Cookies(mustParse(s.T, s.URL)) {
+			for _, cookie := range s.Client().Jar.Cookies(mustParse(s.T, s.URL+path)) {
 				r.AddCookie(cookie)
 			}
 			continue
@@ -128,7 +128,7 @@ func TestWrap_admitsOnlyTheUsersBrowser(t *testing.T) {
 		"a WebSocket without an origin":   {"GET", map[string]string{"Connection": "Upgrade", "Upgrade": "websocket"}, 403},
 		"a form with a foreign Sec-Fetch": {"POST", map[string]string{"Origin": s.URL, "Sec-Fetch-Site": "cross-site"}, 403},
 	} {
-		status, body := s.send(tc.method, "/services", tc.headers, nil)
+		status, body := s.send(tc.method, s.guard.Root()+"/services", tc.headers, nil)
 		if status != tc.want || strings.Contains(body, content) != (tc.want == 200) {
 			t.Errorf("%s: status %d instead of %d, %s", name, status, tc.want, body)
 		}
@@ -137,7 +137,7 @@ func TestWrap_admitsOnlyTheUsersBrowser(t *testing.T) {
 
 func TestWrap_refusesRequestsWithoutCookie(t *testing.T) {
 	s := serve(t, guard.Config{}, false)
-	for _, path := range []string{"/", "/services", "/live", "/login", "/?token=", "/?token=wrong", "/services?token=" + s.guard.Token()} {
+	for _, path := range []string{s.guard.Root() + "/", "/", "/services", "/live", "/login", "/?token=", "/?token=wrong", "/services?token=" + s.guard.Token()} {
 		if status, body := s.send("GET", path, nil, nil); status < 400 || strings.Contains(body, content) {
 			t.Errorf("%s: status %d, %s", path, status, body)
 		}
@@ -158,7 +158,7 @@ func TestWrap_acceptsATokenOnce(t *testing.T) {
 	if next == first || next != s.guard.Token() {
 		t.Errorf("the next token is %q after %q", next, first)
 	}
-	if status, _ := s.send("GET", "/?token="+first, nil, nil); status != 200 || next != s.guard.Token() {
+	if status, _ := s.send("GET", "/?token="+first, nil, nil); status != 403 || next != s.guard.Token() {
 		t.Errorf("the same browser loads the link again: status %d, and the token %q became %q", status, next, s.guard.Token())
 	}
 	s.Client().Jar = nil // another browser
@@ -181,7 +181,7 @@ func TestWrap_readOnly(t *testing.T) {
 		"GET /%74erminal/web": 403, "GET /x/../terminal/web": 403,
 	} {
 		method, path, _ := strings.Cut(request, " ")
-		if status, _ := s.send(method, path, own, nil); status != want {
+		if status, _ := s.send(method, s.guard.Root()+path, own, nil); status != want {
 			t.Errorf("%s: status %d instead of %d", request, status, want)
 		}
 	}
@@ -206,10 +206,10 @@ func TestWrap_asksForThePassword(t *testing.T) {
 	if status := logIn("wrong", s.URL); status != 403 {
 		t.Errorf("a wrong password: status %d", status)
 	}
-	if status := logIn(password, s.URL); status != 303 {
+	if status := logIn(password, s.URL); status != 200 {
 		t.Errorf("the right password: status %d", status)
 	}
-	if status, _ := s.send("GET", "/services", nil, nil); status != 200 {
+	if status, _ := s.send("GET", s.guard.Root()+"/services", nil, nil); status != 200 {
 		t.Errorf("after the login: status %d", status)
 	}
 	var last int
@@ -228,7 +228,7 @@ func TestWrap_acceptsTheNamesOfItsCertificate(t *testing.T) {
 	s := serve(t, guard.Config{}, true) // its certificate is for example.com, 127.0.0.1 and ::1
 	s.open()
 	for host, want := range map[string]int{"example.com": 200, "example.com:8443": 200, "192.0.2.1": 200, "rebound.example": 421, "": 200} {
-		if status, _ := s.send("GET", "/", map[string]string{"Host": host}, nil); status != want {
+		if status, _ := s.send("GET", s.guard.Root()+"/", map[string]string{"Host": host}, nil); status != want {
 			t.Errorf("host %q: status %d instead of %d", host, status, want)
 		}
 	}
@@ -245,6 +245,34 @@ func TestWrap_protectsItsCookie(t *testing.T) {
 		cookies := resp.Cookies()
 		if len(cookies) != 1 || !cookies[0].HttpOnly || cookies[0].SameSite != http.SameSiteStrictMode || cookies[0].Secure != secure {
 			t.Errorf("secure %v: cookies %v", secure, cookies)
+		}
+	}
+}
+
+// Browsers send cookies to all ports of a host.
+func TestWrap_keepsItsCookieFromOtherPorts(t *testing.T) {
+	for _, password := range []string{"", "correct horse battery"} {
+		s := serve(t, guard.Config{Password: password}, false)
+		own := map[string]string{"Origin": s.URL}
+		for _, path := range []string{"/", "/services", "/login", "/?token=wrong", "/guard.js", "/guard.css", "//"} {
+			for _, method := range []string{"GET", "POST"} {
+				if _, body := s.send(method, path, own, nil); strings.Contains(body, s.guard.Root()[1:]) {
+					t.Errorf("%s %s shows the secret path without a login", method, path)
+				}
+			}
+		}
+		if password == "" {
+			s.open()
+		} else {
+			s.send("POST", "/login", own, url.Values{"password": {password}})
+		}
+		if status, _ := s.send("GET", s.guard.Root()+"/", nil, nil); status != http.StatusOK {
+			t.Errorf("the page: status %d", status)
+		}
+		for _, path := range []string{"/", "/services", "/login"} {
+			if cookies := s.Client().Jar.Cookies(mustParse(t, "http://127.0.0.1:1"+path)); len(cookies) > 0 {
+				t.Errorf("%s of another port gets %v", path, cookies)
+			}
 		}
 	}
 }

@@ -16,9 +16,12 @@ const maxForm = 4 << 10
 func (g *Guard) askForLogin(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case g.config.Password == "":
-		refuse(w, http.StatusUnauthorized, "This browser has not been admitted. Open the newest link that skep ui shows in its terminal.")
+		g.turnAway(w, http.StatusUnauthorized, page{
+			Title: "skep",
+			Text:  "This browser has not been admitted. Open the newest link that skep ui shows in its terminal.",
+		})
 	case r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") != "empty" && r.Header.Get("Upgrade") == "":
-		write(w, http.StatusUnauthorized, page{Title: "Log in to skep", Form: true})
+		g.turnAway(w, http.StatusUnauthorized, page{Title: "Log in to skep", Form: true})
 	default:
 		refuse(w, http.StatusUnauthorized, "You are not logged in any more. Load the page again.")
 	}
@@ -42,5 +45,4 @@ func (g *Guard) login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	g.admit(w, time.Now().Add(sessionTime))
-	http.Redirect(w, r, "/", http.StatusSeeOther)
 }

@@ -22,7 +22,7 @@ func (g *Guard) checkHost(host string) (refusal string) {
 		if strings.EqualFold(name, "localhost") || ip != nil && ip.IsLoopback() {
 			return ""
 		}
-		return fmt.Sprintf("skep ui answers only answers at 127.0.0.1 and localhost, not at %q.", name)
+		return fmt.Sprintf("skep ui answers only at 127.0.0.1 and localhost, not at %q.", name)
 	}
 	if ip != nil || g.config.Certificate.VerifyHostname(name) == nil {
 		return ""

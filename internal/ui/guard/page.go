@@ -1,7 +1,7 @@
 package guard
 
 import (
-	_ "embed" // the page and its style
+	"embed"
 	"html/template"
 	"net/http"
 )
@@ -9,10 +9,8 @@ import (
 //go:embed page.html
 var pageHTML string
 
-//go:embed guard.css
-var style []byte
-
-const stylePath = "/guard.css"
+//go:embed guard.css guard.js
+var assets embed.FS
 
 var pageTemplate = template.Must(template.New("page").Parse(pageHTML))
 
@@ -21,6 +19,9 @@ type page struct {
 	Title, Text string
 	Link        string // text of a link to the first page; "" for none
 	Form        bool   // asks for the password
+	// Instance identifies this process to the page's script, and is no secret; "" for no script.
+	Instance string
+	Root     string // only for a browser that has just been admitted
 }
 
 func refuse(w http.ResponseWriter, status int, text string) {
@@ -31,9 +32,4 @@ func write(w http.ResponseWriter, status int, p page) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	_ = pageTemplate.Execute(w, p) // fails only if the browser has gone
-}
-
-func serveStyle(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/css; charset=utf-8")
-	_, _ = w.Write(style)
 }

@@ -6,7 +6,6 @@ import (
 	"html/template"
 	"net/http"
 	"strings"
-	"sync"
 
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -14,10 +13,11 @@ import (
 //go:embed templates
 var templateFiles embed.FS
 
-// templates parses the templates when they are first needed.
-var templates = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("").Funcs(functions()).ParseFS(templateFiles, "templates/*.html"))
-})
+// parseTemplates returns the templates of pages whose addresses begin with root.
+func parseTemplates(root string) *template.Template {
+	all := template.New("").Funcs(functions()).Funcs(template.FuncMap{"root": func() string { return root }})
+	return template.Must(all.ParseFS(templateFiles, "templates/*.html"))
+}
 
 // layout is what surrounds the content of a page.
 type layout struct {
@@ -47,9 +47,13 @@ func (l layout) Links() []link {
 	return []link{all[0], all[3], all[4], all[5], all[6], all[9]}
 }
 
-// Layout writes a full page with a title and content of another package.
-func Layout(w http.ResponseWriter, r *http.Request, title string, content template.HTML) {
-	writeLayout(w, http.StatusOK, layout{Title: title, Section: sectionOf(r.URL.Path), Content: content})
+// Layout returns a function that writes a full page with a title and content of another package. root is that of
+// [Options].
+func Layout(root string) func(w http.ResponseWriter, r *http.Request, title string, content template.HTML) {
+	templates := parseTemplates(root)
+	return func(w http.ResponseWriter, r *http.Request, title string, content template.HTML) {
+		layout{Title: title, Section: sectionOf(r.URL.Path), Content: content}.write(w, http.StatusOK, templates)
+	}
 }
 
 // sectionOf returns where the object of a page belongs, such as services for /logs/service/web.
@@ -62,9 +66,9 @@ func sectionOf(path string) string {
 	return object + "s"
 }
 
-func writeLayout(w http.ResponseWriter, status int, l layout) {
+func (l layout) write(w http.ResponseWriter, status int, templates *template.Template) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = templates().ExecuteTemplate(w, "layout", l) // fails only if the browser has left
+	_ = templates.ExecuteTemplate(w, "layout", l) // fails only if the browser has left
 }

@@ -30,23 +30,26 @@ import (
 
 // Options change what pages have.
 type Options struct {
+	// Root is the path that browsers put before each address, and that is removed from their requests; "" for none.
+	Root     string
 	ReadOnly bool     // no links to actions and terminals
 	Stats    StatsAPI // for charts of what a container uses; nil for none
 	Static   fs.FS    // served below /static/ besides the assets of this package; may be nil
 }
 
 type handler struct {
-	feed    model.Feed
-	options Options
-	seed    maphash.Seed
-	loaded  loadedPages
+	feed      model.Feed
+	options   Options
+	templates *template.Template
+	seed      maphash.Seed
+	loaded    loadedPages
 }
 
 // New returns the handler of all pages that show the cluster.
 func New(feed model.Feed, o Options) http.Handler { return newHandler(feed, o).routes() }
 
 func newHandler(feed model.Feed, o Options) *handler {
-	return &handler{feed: feed, options: o, seed: maphash.MakeSeed()}
+	return &handler{feed: feed, options: o, templates: parseTemplates(o.Root), seed: maphash.MakeSeed()}
 }
 
 func (h *handler) routes() http.Handler {
@@ -54,7 +57,7 @@ func (h *handler) routes() http.Handler {
 	mux.HandleFunc("GET /live", h.live)
 	mux.Handle("GET /static/", staticFiles(h.options.Static))
 	mux.HandleFunc("GET /favicon.ico", func(w http.ResponseWriter, r *http.Request) { // of pages without this package's layout
-		http.Redirect(w, r, static("icon.svg"), http.StatusFound)
+		http.Redirect(w, r, h.options.Root+static("icon.svg"), http.StatusFound)
 	})
 	mux.HandleFunc("GET /", h.show)
 	return mux
@@ -76,17 +79,17 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 		status = http.StatusNotFound
 	}
 	live := url.Values{"page": {r.URL.RequestURI()}, "loaded": {h.loaded.add(content)}}
-	writeLayout(w, status, layout{
+	layout{
 		Title: page.Title, Section: page.Section, Cluster: view.Name, Server: view.Server, Kind: view.Kind,
 		Live: "/live?" + live.Encode(), Content: template.HTML(text.String()), //nolint:gosec // of templates
-	})
+	}.write(w, status, h.templates)
 }
 
 // render executes the template of a page.
 func (h *handler) render(p *page) (*part, error) {
 	var text strings.Builder
 	text.WriteString(markPart + `<main id="page" tabindex="-1">`)
-	if err := templates().ExecuteTemplate(&text, p.template, p); err != nil {
+	if err := h.templates.ExecuteTemplate(&text, p.template, p); err != nil {
 		return nil, err
 	}
 	text.WriteString("</main>" + markEndPart)

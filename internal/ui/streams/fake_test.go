@@ -46,7 +46,7 @@ func newServer(t *testing.T, view *model.View, docker map[string]http.HandlerFun
 	layout := func(w http.ResponseWriter, _ *http.Request, _ string, content template.HTML) {
 		_, _ = io.WriteString(w, string(content))
 	}
-	server := httptest.NewServer(New(fixedFeed{view}, api, layout))
+	server := httptest.NewServer(New(fixedFeed{view}, api, "", layout))
 	t.Cleanup(server.Close)
 	return server
 }

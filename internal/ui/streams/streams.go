@@ -34,11 +34,12 @@ type handler struct {
 	assets string // address of the assets, with a hash of them
 }
 
-// New returns the handler of everything below /logs/ and /terminal/.
-func New(feed model.Feed, api *client.Client, layout Layout) http.Handler {
+// New returns the handler of everything below /logs/ and /terminal/. Links begin with root.
+func New(feed model.Feed, api *client.Client, root string, layout Layout) http.Handler {
+	templates := template.New("").Funcs(template.FuncMap{"root": func() string { return root }})
 	h := &handler{
 		feed: feed, api: api, layout: layout,
-		pages:  template.Must(template.ParseFS(pages, "*.html")),
+		pages:  template.Must(templates.ParseFS(pages, "*.html")),
 		assets: "/logs/assets/" + hashOf(assets) + "/",
 	}
 	mux := http.NewServeMux()
