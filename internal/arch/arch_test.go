@@ -71,7 +71,7 @@ var allowed = map[string][]string{
 	"cluster/clustertest":       {"apifilter", "apiversion", "cluster", "cluster/...", "enginetest", "placement"},
 	"dockerapi":                 {"apiversion", "audit", "engine", "rawstream"},
 	"dockerapi/...":             {"apifilter", "apiversion", "cluster", "cluster/...", "dockerapi", "engine", "version"},
-	"dockerapi/swarm":           {api, "apifilter", "apiversion", "ca", "dockerapi", "dockerapi/swarm/convert"},
+	"dockerapi/swarm":           {api, "apifilter", "apiversion", "ca", "dockerapi", "dockerapi/swarm/convert", "manager/control/validate"},
 	"dockerapi/swarm/convert":   {api, "apiversion", "dockerapi"},
 	"dockerapi/swarm/swarmtest": {api, "ca", "dockerapi/swarm", "manager/control", "manager/store", "manager/store/storetest", "manager/watchapi", "rpc"},
 	"dockerapi/engineproxy":     {api, "apifilter", "apiversion", "audit", "dockerapi", "dockerapi/swarm", "engine", "rawjson", "rawstream"},

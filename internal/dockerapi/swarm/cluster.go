@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/ca"
 	"github.com/skep/skep/internal/dockerapi"
 	"github.com/skep/skep/internal/dockerapi/swarm/convert"
+	"github.com/skep/skep/internal/manager/control/validate"
 )
 
 func (s *Router) initSwarm(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
@@ -22,6 +23,9 @@ func (s *Router) initSwarm(w http.ResponseWriter, r *http.Request, _ map[string]
 	req.Spec.EncryptionConfig.AutoLockManagers = req.Spec.EncryptionConfig.AutoLockManagers || req.AutoLockManagers
 	spec, err := convert.StoredClusterSpec(req.Spec, nil)
 	if err != nil {
+		return err
+	}
+	if err := validate.Size(nil, &swarmv1.Cluster{Spec: spec}); err != nil {
 		return err
 	}
 	availability, err := convert.StoredAvailability(req.Availability)

@@ -118,6 +118,14 @@ func TestInit_rejectsInvalidParameters(t *testing.T) {
 	}
 }
 
+func TestInit_limitsLabels(t *testing.T) {
+	body := `{"Spec":{"Labels":{"a":"` + strings.Repeat("x", 256<<10) + `"}}}`
+	refusal := ask[map[string]string](open(t), "POST", "/swarm/init", body, http.StatusBadRequest)
+	if !strings.Contains(refusal["message"], "can have at most") {
+		t.Errorf("the error is %v", refusal)
+	}
+}
+
 func TestSwarm_showsTokensAndNoKeys(t *testing.T) {
 	d := openWithSwarm(t)
 	_, text := d.Call("GET", "/swarm", nil)
