@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -136,6 +137,8 @@ type responseLine struct {
 	ImagesDeleted                                      []struct{ Untagged, Deleted string }
 }
 
+var imageID = regexp.MustCompile(`^sha256:[0-9a-f]{64}\n$`)
+
 // add reads one line of the response to a request for path.
 func (f *findings) add(text []byte, status int, path string) {
 	var line responseLine
@@ -153,6 +156,8 @@ func (f *findings) add(text []byte, status int, path string) {
 		f.id, f.name = line.ID, line.Name
 	case strings.HasSuffix(path, "/build") && line.Aux.ID != "":
 		f.id = line.Aux.ID
+	case strings.HasSuffix(path, "/build") && imageID.MatchString(line.Stream): // with --quiet
+		f.id = strings.TrimSpace(line.Stream)
 	case strings.HasSuffix(path, "/images/create") && strings.HasPrefix(line.Status, "sha256:"): // an import
 		f.id = line.Status
 	case strings.HasSuffix(path, "/images/load") && strings.HasPrefix(line.Stream, "Loaded image"):

@@ -62,6 +62,7 @@ func wantEntries(t *testing.T, got []string, want ...string) {
 
 func TestAudit_namesObjectAndOutcomeWithoutSecrets(t *testing.T) {
 	const failure = `{"errorDetail":{"message":"hunter2"},"error":"hunter2"}`
+	image := "sha256:" + strings.Repeat("1", 64)
 	const failed = " error=the response stream reports an error"
 	for _, tc := range []struct {
 		request, body string
@@ -88,6 +89,7 @@ func TestAudit_namesObjectAndOutcomeWithoutSecrets(t *testing.T) {
 		{"POST /images/create?fromSrc=http://u:hunter2@h", "", 200, `{"status":"sha256:1"}`, "ok image id=sha256:1"},
 		{"POST /build?t=a&t=b&buildargs=hunter2&remote=hunter2", "", 200,
 			`{"stream":"hunter2 \"error\":"}` + "\n" + `{"aux":{"ID":"i1"}}`, "ok image a,b id=i1"},
+		{"POST /build?q=1", "", 200, `{"stream":"` + image + `\n"}`, "ok image id=" + image},
 		{"POST /build?t=a", "", 200, failure, "failed image a" + failed},
 		{"POST /build?t=long", "", 200, `{"error":"` + strings.Repeat("x", 2<<20) + `"}`, "failed image long" + failed},
 		{"POST /images/load", "", 200, `{"stream":"Loaded image: a:1\n"}`, "ok image|ok image a:1"},

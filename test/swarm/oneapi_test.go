@@ -343,6 +343,15 @@ func TestOneAPI_nodesLimitAccess(t *testing.T) {
 	n1.docker("logs", "on-n2").wantOutput(t, "tick")
 	n1.docker("exec", "on-n2", "tiny", "echo").wantError(t, "lets managers have read access")
 	n1.docker("create", "-e", "constraint:node==n2", image).wantError(t, "")
+	out, err := exec.Command(s.exe, "net", "doctor", "-H", n1.host, "--node", "n2", "--mend").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "lets managers have read access") {
+		t.Errorf("net doctor --mend: %v, %s", err, out)
+	}
+	n1.docker("kill", "on-n3").wantError(t, "No such container")
+	for _, n := range []*node{n1, n2} {
+		n.wantAudited(t, `"outcome":"denied"`, `"object":"exec"`)
+	}
+	n3.wantAudited(t, `"path":"/swarm/join"`, `"outcome":"ok"`)
 	if got := names().out; got != "on-n2" {
 		t.Errorf("docker ps shows\n%s", got)
 	}

@@ -34,6 +34,7 @@ func (w serviceTest) programs(t *testing.T) {
 	if err := swarm(); err != nil {
 		t.Error(err)
 	}
+	w.auditsTask(t, "swarm")
 	if err := engine(); err == nil || !strings.Contains(err.Error(), "This node is not a swarm manager") {
 		t.Errorf("a task with the label does not get the engine's own socket: %v", err)
 	}
