@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/dockerhost"
 	"github.com/skep/skep/internal/takeover"
 	"github.com/skep/skep/internal/takeover/tasks"
 )
@@ -85,7 +85,7 @@ and the engines leave the swarm. There is no way back from that.`,
 // runMove moves the tasks from engines to skep.
 func runMove(cmd *cobra.Command, host string, o tasks.Options, dryRun bool) error {
 	out := cmd.OutOrStdout()
-	api, err := client.New(client.WithHost(host))
+	api, err := dockerhost.ConnectTo(host)
 	if err != nil {
 		return fmt.Errorf("--host %s: %w", host, err)
 	}

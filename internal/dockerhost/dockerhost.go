@@ -177,6 +177,17 @@ func (e *Endpoint) Connect() (*client.Client, error) {
 	return api, nil
 }
 
+// ConnectTo returns a client of the API at host, with TLS if docker's variables ask for it. It is for commands that
+// need an API of their own choice, and negotiate its version.
+func ConnectTo(host string) (*client.Client, error) {
+	e, err := Find(Options{Host: host, Getenv: os.Getenv})
+	if err != nil {
+		return nil, err
+	}
+	e.apiVersion = ""
+	return e.Connect()
+}
+
 // String describes the endpoint for people.
 func (e *Endpoint) String() string {
 	if e.Context != "" {
