@@ -107,7 +107,8 @@ func TestLog_keepsChangesDuringAFlood(t *testing.T) {
 
 func TestEntry_keepsBothEndsOfLongTexts(t *testing.T) {
 	e := Entry{Path: "/containers/" + strings.Repeat("ä", 1<<20) + "/kill"}.shortened()
-	if len(e.Path) > maxText+len("…") || !strings.HasPrefix(e.Path, "/containers/") || !strings.HasSuffix(e.Path, "/kill") {
+	hasEnds := strings.HasPrefix(e.Path, "/containers/") && strings.HasSuffix(e.Path, "/kill")
+	if len(e.Path) > maxText+len("…") || !hasEnds {
 		t.Errorf("the path is %s", e.Path)
 	}
 }

@@ -71,7 +71,8 @@ func TestAudit_namesObjectAndOutcomeWithoutSecrets(t *testing.T) {
 		want          string // entries, with | between them
 	}{
 		{"POST /secrets/create", `{"Data":"hunter2","name":"db"}`, 201, `{"ID":"s1"}`, "ok secret db id=s1"},
-		{"POST /services/create", `{"Name":"web","Env":["hunter2"]}`, 400, `{"message":"hunter2"}`, "failed service web"},
+		{"POST /services/create", `{"Name":"web","Env":["hunter2"]}`, 400, `{"message":"hunter2"}`,
+			"failed service web"},
 		{"POST /volumes/create", `{}`, 201, `{"Name":"v","Labels":{"error":"hunter2"}}`, "ok volume v"},
 		{"POST /containers/create?name=db", `{"Env":["hunter2"]}`, 201, `{"Id":"c1"}` + "\n", "ok container db id=c1"},
 		{"POST /containers/n1/db/exec", `{"Cmd":["hunter2"]}`, 201, `{"Id":"e1"}`, "ok exec id=e1 target=n1/db"},
@@ -82,8 +83,8 @@ func TestAudit_namesObjectAndOutcomeWithoutSecrets(t *testing.T) {
 		{"POST /commit?container=db&repo=c", "", 201, `{"Id":"i1"}`, "ok image c id=i1 target=db"},
 		{"POST /networks/front/connect", `{"Container":"db"}`, 200, "", "ok network front target=db"},
 		{"POST /swarm/join", `{"JoinToken":"hunter2"}`, 200, "", "ok swarm"},
-		{"POST /auth", `{"password":"hunter2","serveraddress":"https://u:hunter2@r"}`, 200, `{"IdentityToken":"hunter2"}`,
-			"ok registry https://r"},
+		{"POST /auth", `{"password":"hunter2","serveraddress":"https://u:hunter2@r"}`, 200,
+			`{"IdentityToken":"hunter2"}`, "ok registry https://r"},
 		{"POST /images/create?fromImage=a&tag=sha256:1", "", 200, `{"id":"layer"}`, "ok image a@sha256:1"},
 		{"POST /images/create?fromImage=a&tag=1", "", 200, "{}\r\n" + failure + "\r\n", "failed image a:1" + failed},
 		{"POST /images/create?fromSrc=http://u:hunter2@h", "", 200, `{"status":"sha256:1"}`, "ok image id=sha256:1"},

@@ -40,7 +40,8 @@ func newSession(t *testing.T, readOnly bool) *session {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = api.Close() })
-	server, err := Listen(Config{API: api, Address: "127.0.0.1:0", ReadOnly: readOnly, Logger: slog.New(slog.DiscardHandler)})
+	logger := slog.New(slog.DiscardHandler)
+	server, err := Listen(Config{API: api, Address: "127.0.0.1:0", ReadOnly: readOnly, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +164,8 @@ func TestPages_linkOnlyBelowTheSecretPath(t *testing.T) {
 	address := regexp.MustCompile(`(?:href|src|action|data-live|data-stream|data-connect)="([^#][^"]*)"`)
 	for _, path := range allPaths(t) {
 		for _, found := range address.FindAllSubmatch(s.send("GET", path, nil), -1) {
-			if rest, ok := bytes.CutPrefix(found[1], []byte(s.root+"/")); !ok || bytes.Contains(rest, []byte(s.root[1:])) {
+			rest, ok := bytes.CutPrefix(found[1], []byte(s.root+"/"))
+			if !ok || bytes.Contains(rest, []byte(s.root[1:])) {
 				t.Errorf("%s has the link %s", path, found[1])
 			}
 		}

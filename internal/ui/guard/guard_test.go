@@ -137,7 +137,10 @@ func TestWrap_admitsOnlyTheUsersBrowser(t *testing.T) {
 
 func TestWrap_refusesRequestsWithoutCookie(t *testing.T) {
 	s := serve(t, guard.Config{}, false)
-	for _, path := range []string{s.guard.Root() + "/", "/", "/services", "/live", "/login", "/?token=", "/?token=wrong", "/services?token=" + s.guard.Token()} {
+	for _, path := range []string{
+		s.guard.Root() + "/", "/", "/services", "/live", "/login",
+		"/?token=", "/?token=wrong", "/services?token=" + s.guard.Token(),
+	} {
 		if status, body := s.send("GET", path, nil, nil); status < 400 || strings.Contains(body, content) {
 			t.Errorf("%s: status %d, %s", path, status, body)
 		}
