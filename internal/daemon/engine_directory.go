@@ -42,6 +42,11 @@ func (p *engineDirectory) update(all []node.Machine) (addresses []string, others
 	p.byAddress, p.addresses, p.missing = make(map[string]*engineEntry, len(all)), make(map[string]string, len(all)), nil
 	for i := range all {
 		m := &all[i]
+		if isNodeID(all, m.Name) {
+			renamed := *m
+			renamed.Name = m.ID // users name nodes by hostname or ID, so it would stand for the other node, too
+			m = &renamed
+		}
 		address, err := addressOf(m)
 		if err == nil && p.byAddress[address] != nil {
 			err = fmt.Errorf("its engine's address %s is that of node %s, too", address, p.byAddress[address].ID)
@@ -58,6 +63,12 @@ func (p *engineDirectory) update(all []node.Machine) (addresses []string, others
 	}
 	addresses = slices.Sorted(maps.Keys(p.byAddress))
 	return addresses, before == nil || !slices.Equal(addresses, slices.Sorted(maps.Keys(before))), changed
+}
+
+// isNodeID reports whether one of the nodes, which are sorted by ID, has this ID.
+func isNodeID(all []node.Machine, id string) bool {
+	_, found := slices.BinarySearchFunc(all, id, func(m node.Machine, id string) int { return strings.Compare(m.ID, id) })
+	return found
 }
 
 // addressOf returns the address of a node's engine, or an error that says why managers cannot

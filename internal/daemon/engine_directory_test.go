@@ -85,3 +85,11 @@ func TestReservations_reportOnlyChanges(t *testing.T) {
 		t.Errorf("got the reservations %+v, want none", claims)
 	}
 }
+
+func TestEngineDirectory_aHostnameDoesNotStandForAnotherNodesID(t *testing.T) {
+	var p engineDirectory
+	p.update([]node.Machine{{ID: "a", Name: "n1", Skep: true}, {ID: "b", Name: "a", Skep: true}})
+	if a, b := p.attributes("node://a").Name, p.attributes("node://b").Name; a != "n1" || b != "b" {
+		t.Errorf("the nodes are called %s and %s", a, b)
+	}
+}

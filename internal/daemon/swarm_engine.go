@@ -202,8 +202,8 @@ func (w *swarmEngine) Ready(ctx context.Context) {
 // APIVersion implements engineproxy.SwarmEngine.
 func (w *swarmEngine) APIVersion() apiversion.Version { return w.cluster.APIVersion() }
 
-// Missing implements engineproxy.SwarmEngine.
-func (w *swarmEngine) Missing() []string {
+// Warnings implements engineproxy.SwarmEngine.
+func (w *swarmEngine) Warnings() []string {
 	return slices.Concat(w.engines.warnings(), w.cluster.Unrecorded())
 }
 

@@ -23,9 +23,8 @@ type SwarmEngine interface {
 	Ready(context.Context)
 	// APIVersion returns the newest API version that all engines support.
 	APIVersion() apiversion.Version
-	// Missing returns a description of each node whose engine is not included, with the
-	// reason.
-	Missing() []string
+	// Warnings returns warnings for docker info, such as the nodes whose engines are not included.
+	Warnings() []string
 }
 
 // servesAllEngines reports whether requests apply to all engines, because this node is a manager.
@@ -169,7 +168,7 @@ func (f *Proxy) warnings() []string {
 	if !f.servesAllEngines() {
 		return all
 	}
-	for _, why := range f.allEngines.Missing() {
+	for _, why := range f.allEngines.Warnings() {
 		all = append(all, "WARNING: "+why)
 	}
 	return all
