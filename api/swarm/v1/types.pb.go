@@ -4180,7 +4180,10 @@ type Certificate struct {
 	// PEM; intermediates follow the leaf.
 	Certificate []byte `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// The node's ID.
-	Cn            string `protobuf:"bytes,5,opt,name=cn,proto3" json:"cn,omitempty"`
+	Cn string `protobuf:"bytes,5,opt,name=cn,proto3" json:"cn,omitempty"`
+	// Only skep has this field: the SHA-256 digest, in hex, of the certificate with which the node
+	// requested this one, or "token".
+	RequestedWith string `protobuf:"bytes,1000,opt,name=requested_with,json=requestedWith,proto3" json:"requested_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4246,6 +4249,13 @@ func (x *Certificate) GetCertificate() []byte {
 func (x *Certificate) GetCn() string {
 	if x != nil {
 		return x.Cn
+	}
+	return ""
+}
+
+func (x *Certificate) GetRequestedWith() string {
+	if x != nil {
+		return x.RequestedWith
 	}
 	return ""
 }
@@ -6881,13 +6891,14 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\vjoin_tokens\x18\x04 \x01(\v2\x1e.docker.swarmkit.v1.JoinTokensR\n" +
 	"joinTokens\x12E\n" +
 	"\rroot_rotation\x18\x05 \x01(\v2 .docker.swarmkit.v1.RootRotationR\frootRotation\x120\n" +
-	"\x14last_forced_rotation\x18\x06 \x01(\x04R\x12lastForcedRotation\"\xbf\x01\n" +
+	"\x14last_forced_rotation\x18\x06 \x01(\x04R\x12lastForcedRotation\"\xe7\x01\n" +
 	"\vCertificate\x120\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x1c.docker.swarmkit.v1.NodeRoleR\x04role\x12\x10\n" +
 	"\x03csr\x18\x02 \x01(\fR\x03csr\x12:\n" +
 	"\x06status\x18\x03 \x01(\v2\".docker.swarmkit.v1.IssuanceStatusR\x06status\x12 \n" +
 	"\vcertificate\x18\x04 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02cn\x18\x05 \x01(\tR\x02cn\"\xcb\x01\n" +
+	"\x02cn\x18\x05 \x01(\tR\x02cn\x12&\n" +
+	"\x0erequested_with\x18\xe8\a \x01(\tR\rrequestedWith\"\xcb\x01\n" +
 	"\rEncryptionKey\x12\x1c\n" +
 	"\tsubsystem\x18\x01 \x01(\tR\tsubsystem\x12I\n" +
 	"\talgorithm\x18\x02 \x01(\x0e2+.docker.swarmkit.v1.EncryptionKey.AlgorithmR\talgorithm\x12\x10\n" +
