@@ -132,7 +132,7 @@ var allowed = map[string][]string{
 	"manager/dispatcher":     {api, "backoff", "manager/reported", "manager/store", "manager/tasks", "manager/leaderstate", "randomid", "rpc", "wake"},
 	"manager/keymanager":     {api, "backoff", "manager/store"},
 	"manager/nodeinfo":       {api, "manager/store", "manager/tasks", "placement/nodeset"},
-	"manager":                {api, "backoff", "ca", "manager/...", "randomid", "rpc", "runoptions", "tunnel"},
+	"manager":                {api, "backoff", "ca", "manager/...", "randomid", "rpc", "runoptions", "tunnel", "wake"},
 	"node":                   {api, "agent", "agent/executor", "backoff", "backup", "ca", "ca/enroll", "dockerswarm", "format", "manager", "manager/autoscaler", "manager/nodeinfo", "manager/raft/raftkeys", "manager/raft/raftlog", "manager/scheduler", "manager/store", "randomid", "remotes", "rpc", "runoptions", "tunnel", "wake", "tlsbatch"},
 
 	"daemon":                   {api, "agent/executor/docker", "agent/ingress", "apiversion", "audit", "backoff", "cluster", "cluster/...", "discovery", "dockerapi", "dockerapi/...", "election", "engine", "kvstore", "kvstore/stores", "leaderproxy", "manager/autoscaler", "metrics", "network", "node", "placement", "placement/nodeset", "reschedulestore", "runoptions", "swarmstate", "version"},

@@ -12,6 +12,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/ca"
 	"github.com/skep/skep/internal/ca/catest"
+	"github.com/skep/skep/internal/manager/store"
 	"github.com/skep/skep/internal/rpc"
 )
 
@@ -32,6 +33,7 @@ type running struct {
 }
 
 // config returns the configuration of a manager with a new certificate, which joins through via.
+// via must lead, and gets a record of the node.
 func config(t *testing.T, root *ca.Root, id string, via *running) Config {
 	t.Helper()
 	files, err := ca.OpenFiles(filepath.Join(t.TempDir(), "certificates"))
@@ -53,6 +55,9 @@ func config(t *testing.T, root *ca.Root, id string, via *running) Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if via != nil {
+		via.record(identity)
+	}
 	return Config{
 		Dir: filepath.Join(t.TempDir(), "raft"), Files: files, Identity: identity,
 		Listen: "127.0.0.1:0", Advertise: "127.0.0.1:0", Tick: tick, ElectionTicks: electionTicks,
@@ -63,6 +68,18 @@ func config(t *testing.T, root *ca.Root, id string, via *running) Config {
 			conn, err := rpc.Dial(*via.bound.Load(), identity.ClientTLS(ca.ManagerName))
 			return conn, func(bool) { _ = conn.Close() }, err
 		},
+	}
+}
+
+// record stores a node as if it had joined and got the certificate of identity.
+func (m *running) record(identity *ca.Identity) {
+	m.t.Helper()
+	who := identity.Subject()
+	node := NewNode(who.NodeID, nil, swarmv1.NodeSpec_ACTIVE)
+	node.Role, node.Spec.DesiredRole, node.Certificate.Certificate = who.Role, who.Role, identity.Chain()
+	err := m.store.Update(m.t.Context(), func(tx *store.Tx) error { return tx.Create(node) })
+	if err != nil && !errors.Is(err, store.ErrExist) {
+		m.t.Fatal(err)
 	}
 }
 

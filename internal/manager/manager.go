@@ -161,7 +161,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	member, err := m.openRaft(ctx)
+	member, err := m.openRaft(ctx, services.issuer)
 	if err != nil {
 		servers.close()
 		if ctx.Err() != nil {
@@ -179,6 +179,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	})
 	wg.Go(func() { m.followLeadership(working, member.raft, services) })
 	wg.Go(func() { m.followCluster(working, member.log, servers.ready, services.dispatcher.PeriodChanged) })
+	wg.Go(func() { m.enforceRevocations(working, member.raft, servers.remote) })
 	wg.Go(func() { _ = services.networks.Run(working) }) // returns when working is canceled
 	select {
 	case <-ctx.Done():

@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/ca"
 	"github.com/skep/skep/internal/manager/control"
+	"github.com/skep/skep/internal/manager/issuer"
 	"github.com/skep/skep/internal/manager/raft"
 	"github.com/skep/skep/internal/manager/raft/raftlog"
 	"github.com/skep/skep/internal/manager/roles"
@@ -131,13 +132,17 @@ type raftMember struct {
 
 // openRaft creates the raft node: from an existing log, as the first member of a new swarm, or by
 // joining one. The manager must already serve at its address.
-func (m *Manager) openRaft(ctx context.Context) (*raftMember, error) {
+func (m *Manager) openRaft(ctx context.Context, certificates *issuer.Issuer) (*raftMember, error) {
 	cfg := raft.Config{
 		Store: m.store, Tick: m.cfg.Tick, ElectionTicks: m.cfg.ElectionTicks, Logger: m.log,
 		Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {
 			return rpc.Dial(addr, m.cfg.Identity.ClientTLS(ca.ManagerName))
 		},
 		Locate: m.locate,
+		KnownCertificate: func(ctx context.Context) bool {
+			peer := rpc.PeerFrom(ctx)
+			return peer != nil && certificates.Knows(peer)
+		},
 	}
 	files := raftlog.Config{Dir: m.cfg.Dir, Keys: m.cfg.Files, Logger: m.log}
 	var log *raftlog.Log

@@ -83,7 +83,10 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		}
 	}
 	m.bound.Store(new(tcp.Addr().String()))
-	cfg := rpc.ServerConfig{Identity: m.cfg.Identity, Blocked: m.blocked, Demoted: m.demoted, Leader: &m.raft, Logger: m.log}
+	cfg := rpc.ServerConfig{
+		Identity: m.cfg.Identity, Leader: &m.raft, Logger: m.log,
+		Blocked: m.blocked, Demoted: m.demoted, Superseded: func(p *ca.Peer) bool { return m.superseded(s.issuer, p) },
+	}
 	d := &servers{local: rpc.NewLocalServer(cfg), ready: rpc.NewHealth(), nodes: tcp, listen: m.cfg.Listen}
 	cfg.Others = map[string]func(net.Conn, string){tunnel.Protocol: m.hub.HandleConn}
 	d.remote = rpc.NewServer(cfg)
@@ -181,20 +184,6 @@ func listenControl(path string) (net.Listener, error) {
 func (m *Manager) hasLeader() bool {
 	_, _, err := m.raft.LeaderConn(context.Background())
 	return err == nil
-}
-
-// blocked reports whether a node was removed, which revokes its certificate.
-func (m *Manager) blocked(nodeID string) bool {
-	cluster := m.store.View().Clusters.Get(m.cfg.Identity.Subject().ClusterID)
-	_, gone := cluster.GetBlacklistedCertificates()[nodeID]
-	return gone
-}
-
-// demoted reports whether a node is a worker, whatever its certificate says. A promoted node has
-// the role of a manager here before it gets its new certificate.
-func (m *Manager) demoted(nodeID string) bool {
-	node := m.store.View().Nodes.Get(nodeID)
-	return node != nil && node.GetRole() == swarmv1.NodeRole_WORKER
 }
 
 // advertised returns the advertised address, with the actual port if that was chosen by the system.

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,14 +22,19 @@ const (
 	forwardedCN   = "forwarded_cert_cn"
 	forwardedOrg  = "forwarded_cert_org"
 	forwardedOU   = "forwarded_cert_ou"
+	forwardedSum  = "forwarded_cert_fingerprint" // missing from Docker's managers and older releases
 	remoteAddrKey = "remote_addr"
 	redirectKey   = "redirect" // set in every forwarded call
 )
 
-// authorize identifies the caller and checks it against r. forwarded reports whether another manager
-// forwarded the call; c is then the original caller.
-func (s *Server) authorize(ctx context.Context, r rule) (c Caller, forwarded bool, err error) {
-	forwarded = len(metadata.ValueFromIncomingContext(ctx, redirectKey)) > 0 || len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
+var errSuperseded = status.Error(codes.Unauthenticated, "the swarm's root certificate is being rotated or was "+
+	"rotated, and the managers have no record of this node's certificate: let the node leave, then join again")
+
+// identify returns the caller, if it is anonymous or a node of the swarm. forwarded reports whether
+// another manager forwarded the call; c is then the original caller.
+func (s *Server) identify(ctx context.Context) (c Caller, forwarded bool, err error) {
+	forwarded = len(metadata.ValueFromIncomingContext(ctx, redirectKey)) > 0 ||
+		len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
 	own := s.cfg.Identity.Subject()
 	if s.local {
 		if forwarded {
@@ -37,35 +43,49 @@ func (s *Server) authorize(ctx context.Context, r rule) (c Caller, forwarded boo
 		return Caller{NodeID: own.NodeID, ClusterID: own.ClusterID, Role: managerRole, Local: true}, false, nil
 	}
 	c, err = s.authenticate(ctx, own.ClusterID)
-	if !forwarded && err == nil {
-		return c, false, r.check(c)
+	if !forwarded {
+		return c, false, err
 	}
-	if forwarded && err == nil && (c.Anonymous || c.Role != managerRole) {
+	if err == nil && (c.Anonymous || c.Role != managerRole) {
 		err = status.Error(codes.PermissionDenied, "only managers of this swarm may forward calls")
 	}
 	if err != nil {
 		// Without this trailer, the forwarding manager would return the error to the original caller
 		// as the leader's answer.
-		_ = grpc.SetTrailer(ctx, metadata.Pairs(statusKey, statusNotMember))
-		return c, forwarded, err
-	}
-	md, _ := metadata.FromIncomingContext(ctx)
-	if c, err = s.identifyForwarded(md, c, own.ClusterID); err != nil {
+		verdict := statusNotMember
+		if errors.Is(err, errSuperseded) {
+			verdict = statusNotLeader // it retries, soon over a connection with its current certificate
+		}
+		_ = grpc.SetTrailer(ctx, metadata.Pairs(statusKey, verdict))
 		return c, true, err
 	}
-	return c, true, r.check(c)
+	md, _ := metadata.FromIncomingContext(ctx)
+	c, err = s.identifyForwarded(md, c, own.ClusterID)
+	return c, true, err
 }
 
-func (r rule) check(c Caller) error {
+// checkRole returns an error unless c may use a method with the rule r now.
+func (s *Server) checkRole(r rule, c Caller) error {
 	switch {
-	case r.allowed == anyone || c.Local:
+	case c.Local:
+		return nil
+	case c.ForwardedBy != "" && !r.leader:
+		// Followers serve these methods, and cannot tell whether the forwarder is still a manager.
+		return status.Error(codes.PermissionDenied, "only calls for the leader may be forwarded")
+	case c.ForwardedBy != "" && c.ForwardedBy != c.NodeID && s.cfg.Demoted(c.ForwardedBy):
+		return errNotMember // with PermissionDenied, the caller would conclude that it was removed
+	case r.allowed == anyone:
 		return nil
 	case r.allowed == socket:
 		return status.Error(codes.PermissionDenied, "only available through the control socket on the manager's machine")
 	case c.Anonymous:
 		return status.Error(codes.PermissionDenied, "only available to nodes of this swarm, and no client certificate was presented")
-	case r.allowed == managers && c.Role != managerRole:
+	case r.allowed == nodes:
+		return nil
+	case c.Role != managerRole:
 		return status.Errorf(codes.PermissionDenied, "only available to managers, and node %s is a worker", c.NodeID)
+	case r.allowed == managers && s.cfg.Demoted(c.NodeID):
+		return status.Errorf(codes.PermissionDenied, "only available to managers, and node %s has been demoted or is unknown", c.NodeID)
 	}
 	return nil
 }
@@ -77,11 +97,17 @@ func (s *Server) authenticate(ctx context.Context, clusterID string) (Caller, er
 	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil {
 		c.Addr = p.Addr.String()
 	}
-	connection := connectionOf(ctx)
-	if connection == nil || !connection.authenticated {
+	conn := connectionOf(ctx)
+	if conn.peer == nil {
 		return c, nil
 	}
-	return s.checkMember(c, connection.subject, clusterID)
+	c.Certificate = conn.peer.Fingerprint
+	c, err := s.checkMember(c, conn.peer.Subject, clusterID)
+	if err == nil && s.cfg.Superseded(conn.peer) {
+		conn.closeIn(closeGrace) // the node may have a newer certificate by now
+		return c, errSuperseded
+	}
+	return c, err
 }
 
 func (s *Server) checkMember(c Caller, subject ca.Subject, clusterID string) (Caller, error) {
@@ -120,6 +146,7 @@ func (s *Server) identifyForwarded(md metadata.MD, by Caller, clusterID string) 
 	default:
 		return c, status.Errorf(codes.PermissionDenied, "forwarded call has the unknown node role %q", unit)
 	}
+	c.Certificate = ca.Fingerprint(firstValue(md, forwardedSum))
 	return s.checkMember(c, subject, clusterID)
 }
 
@@ -140,6 +167,7 @@ func forwardedMetadata(c Caller) metadata.MD {
 	md[forwardedCN] = []string{c.NodeID}
 	md[forwardedOrg] = []string{c.ClusterID}
 	md[forwardedOU] = []string{unit}
+	md[forwardedSum] = []string{string(c.Certificate)}
 	md[remoteAddrKey] = []string{c.Addr}
 	return md
 }

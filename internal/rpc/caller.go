@@ -4,6 +4,7 @@ import (
 	"context"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/ca"
 )
 
 // Caller is the authenticated origin of a call.
@@ -11,6 +12,9 @@ type Caller struct {
 	NodeID    string
 	ClusterID string
 	Role      swarmv1.NodeRole
+	// Certificate identifies the certificate that the caller presented. It is empty for local
+	// callers, and if Docker's manager or one of an older release has forwarded the call.
+	Certificate ca.Fingerprint
 	// Addr is the caller's host:port, preserved when the call is forwarded. It is empty for callers
 	// on this machine.
 	Addr string

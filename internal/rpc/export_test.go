@@ -2,6 +2,12 @@ package rpc
 
 import "google.golang.org/grpc/metadata"
 
+// Limits of clients that are no nodes of the swarm.
+const (
+	MaxAnonymousCalls = maxAnonymousCalls
+	MaxAnonymousBytes = maxAnonymousBytes
+)
+
 // HasRule reports whether a method has a rule.
 func HasRule(method string) bool {
 	_, ok := rules[method]

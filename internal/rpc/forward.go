@@ -51,7 +51,6 @@ type call struct {
 	caller       Caller
 	forwarded    bool // by another manager
 	leader       Leader
-	demoted      func(nodeID string) bool
 	wait         time.Duration
 	request      *frame      // set once it was read for forwarding
 	responding   atomic.Bool // the leader's first message has arrived
@@ -86,9 +85,6 @@ func (c *call) serve(local func(grpc.ServerStream) error) error {
 		case err == nil && self:
 			if c.forwarded {
 				c.SetTrailer(metadata.Pairs(statusKey, statusHandled))
-			}
-			if c.rule.allowed == managers && !c.caller.Local && c.demoted(c.caller.NodeID) {
-				return status.Errorf(codes.PermissionDenied, "only available to managers, and node %s has been demoted", c.caller.NodeID)
 			}
 			if c.request != nil {
 				return local(&replay{call: c})

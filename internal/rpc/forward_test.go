@@ -54,7 +54,10 @@ func TestForward_sendsTheCallersIdentity(t *testing.T) {
 			if host, _, err := net.SplitHostPort(got[0].Addr); err != nil || host != "127.0.0.1" {
 				t.Errorf("the leader sees the caller's address %q, want one of 127.0.0.1", got[0].Addr)
 			}
-			got[0].Addr = ""
+			if (got[0].Certificate == "") != c.want.Anonymous {
+				t.Errorf("the leader sees the certificate %q", got[0].Certificate)
+			}
+			got[0].Addr, got[0].Certificate = "", ""
 			if got[0] != c.want {
 				t.Errorf("got %+v, want %+v", got[0], c.want)
 			}

@@ -60,6 +60,7 @@ type member struct {
 	callers []rpc.Caller
 	// onWrite is called by UpdateNode, onRead by GetNode.
 	onWrite, onRead func(context.Context) error
+	onPublish       func() // called when PublishLogs begins
 }
 
 var errNoLeader = errors.New("no leader")
@@ -223,6 +224,9 @@ func (m *member) UpdateNode(ctx context.Context, r *swarmv1.UpdateNodeRequest) (
 
 func (m *member) PublishLogs(stream grpc.ClientStreamingServer[swarmv1.PublishLogsMessage, swarmv1.PublishLogsResponse]) error {
 	m.record(stream.Context())
+	if m.onPublish != nil {
+		m.onPublish()
+	}
 	for {
 		if r, err := stream.Recv(); err != nil {
 			return err

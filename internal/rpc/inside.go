@@ -47,7 +47,7 @@ func (s *Server) isLeader(ctx context.Context) bool {
 // callLocal calls the handler of m and makes into share the response's memory.
 func (s *Server) callLocal(ctx context.Context, method string, m directMethod, request, into any) (err error) {
 	defer s.recoverPanic(method, &err)
-	caller, _, err := s.authorize(ctx, rules[method])
+	caller, _, err := s.identify(ctx) // a local caller may use all methods
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,9 @@ type callers uint8
 const (
 	// managers permits managers of this swarm, and the control socket.
 	managers callers = iota
+	// raftPeers permits all certificates of managers, and leaves the rest to package raft: a demoted
+	// manager votes until it has left the quorum, and must then learn that it has.
+	raftPeers
 	// nodes permits workers and managers of this swarm.
 	nodes
 	// anyone permits every client of the port: joining nodes have no certificate yet.
@@ -56,13 +59,13 @@ var rules = map[string]rule{
 	swarmv1.ResourceAllocator_DetachNetwork_FullMethodName: {allowed: nodes, leader: true},
 
 	// Each Raft member answers for itself.
-	swarmv1.Raft_ProcessRaftMessage_FullMethodName: {allowed: managers},
-	swarmv1.Raft_StreamRaftMessage_FullMethodName:  {allowed: managers},
+	swarmv1.Raft_ProcessRaftMessage_FullMethodName: {allowed: raftPeers},
+	swarmv1.Raft_StreamRaftMessage_FullMethodName:  {allowed: raftPeers},
 	swarmv1.Raft_ResolveAddress_FullMethodName:     {allowed: managers},
 
-	skepv1.RaftTransport_Hello_FullMethodName:    {allowed: managers},
-	skepv1.RaftTransport_Messages_FullMethodName: {allowed: managers},
-	skepv1.RaftTransport_Snapshot_FullMethodName: {allowed: managers},
+	skepv1.RaftTransport_Hello_FullMethodName:    {allowed: raftPeers},
+	skepv1.RaftTransport_Messages_FullMethodName: {allowed: raftPeers},
+	skepv1.RaftTransport_Snapshot_FullMethodName: {allowed: raftPeers},
 
 	skepv1.Backup_Read_FullMethodName:  {allowed: socket},
 	skepv1.Images_Bring_FullMethodName: {allowed: nodes, leader: true, idempotent: true},

@@ -1,7 +1,9 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"net"
@@ -11,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -54,9 +57,12 @@ type ServerConfig struct {
 	// Blocked reports whether a node was removed from the swarm, which revokes its certificates. It
 	// is called for each call. Nil blocks no node.
 	Blocked func(nodeID string) bool
-	// Demoted reports whether a node with a manager's certificate is now a worker; such a
-	// certificate may be valid for months. It is called only while this manager leads, because
-	// followers may not know of a promotion yet. Nil means that no node was demoted.
+	// Superseded reports whether a rotation of the root has revoked a certificate. It is called for
+	// each call. Nil revokes none.
+	Superseded func(*ca.Peer) bool
+	// Demoted reports whether a node with a manager's certificate is known to be no manager; such a
+	// certificate may be valid for months. It keeps the rights of a worker. Nil means that no node was
+	// demoted.
 	Demoted func(nodeID string) bool
 	// Leader is nil if this server serves all methods itself.
 	Leader Leader
@@ -76,6 +82,9 @@ type Server struct {
 	cfg    ServerConfig
 	local  bool
 	direct map[string]directMethod // methods of the Control service, by full name
+	// The open connections; a local server tracks none.
+	members   *memberConns
+	anonymous *anonymousConns
 }
 
 // NewServer returns the server for the port where nodes and other managers connect.
@@ -98,8 +107,15 @@ func newServer(cfg ServerConfig, local bool) *Server {
 	if cfg.Demoted == nil {
 		cfg.Demoted = func(string) bool { return false }
 	}
+	if cfg.Superseded == nil {
+		cfg.Superseded = func(*ca.Peer) bool { return false }
+	}
+	s := &Server{
+		cfg: cfg, local: local, direct: map[string]directMethod{},
+		members: &memberConns{open: map[*connection]struct{}{}}, anonymous: newAnonymousConns(maxAnonymousConns),
+	}
 	options := []grpc.ServerOption{
-		grpc.Creds(newServerCredentials(cfg)),
+		grpc.Creds(newServerCredentials(s)),
 		grpc.ForceServerCodecV2(codec{}),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.MaxRecvMsgSize(maxMessage),
@@ -114,7 +130,8 @@ func newServer(cfg ServerConfig, local bool) *Server {
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idleTimeout, Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 	}
-	return &Server{Server: grpc.NewServer(options...), cfg: cfg, local: local, direct: map[string]directMethod{}}
+	s.Server = grpc.NewServer(options...)
+	return s
 }
 
 // Serve implements grpc.Server.
@@ -139,11 +156,11 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 		guarded.Streams = append(guarded.Streams, grpc.StreamDesc{
 			StreamName:    m.MethodName,
 			ServerStreams: true,
-			Handler:       s.wrap(method, false, unaryHandler(m)),
+			Handler:       s.wrap(method, grpc.StreamDesc{Handler: unaryHandler(m)}),
 		})
 	}
 	for _, m := range desc.Streams {
-		m.Handler = s.wrap("/"+desc.ServiceName+"/"+m.StreamName, m.ClientStreams, m.Handler)
+		m.Handler = s.wrap("/"+desc.ServiceName+"/"+m.StreamName, m)
 		guarded.Streams = append(guarded.Streams, m)
 	}
 	s.Server.RegisterService(&guarded, impl)
@@ -160,33 +177,57 @@ func unaryHandler(m grpc.MethodDesc) grpc.StreamHandler {
 }
 
 // wrap authorizes each call, and forwards it if only the leader serves the method.
-func (s *Server) wrap(method string, manyRequests bool, handler grpc.StreamHandler) grpc.StreamHandler {
+func (s *Server) wrap(method string, desc grpc.StreamDesc) grpc.StreamHandler {
 	rule, known := rules[method]
-	return func(impl any, stream grpc.ServerStream) (err error) {
+	return func(impl any, raw grpc.ServerStream) (err error) {
 		defer s.recoverPanic(method, &err)
+		conn := connectionOf(raw.Context())
+		if !s.local {
+			defer conn.endCall()
+			if err := s.beginCall(conn); err != nil {
+				return err
+			}
+		}
 		if !known {
 			return status.Errorf(codes.PermissionDenied, "%s has no access rule", method)
 		}
-		caller, passedOn, err := s.authorize(stream.Context(), rule)
+		caller, forwarded, err := s.identify(raw.Context())
 		if err != nil {
 			return err
 		}
-		if c := connectionOf(stream.Context()); c != nil && !s.local && !c.isManager() {
-			if !c.acquire() {
-				return status.Errorf(codes.ResourceExhausted, "more than %d concurrent calls on one connection", maxCalls)
-			}
-			defer c.release()
+		stream := &authorizedStream{ServerStream: raw, ctx: WithCaller(raw.Context(), caller), rule: rule}
+		// Other calls are short, and one of them may be the caller's own demotion.
+		if !s.local && (desc.ClientStreams || desc.ServerStreams) {
+			defer conn.track(stream)()
 		}
-		stream = &authorizedStream{ServerStream: stream, ctx: WithCaller(stream.Context(), caller)}
-		if !rule.leader || s.cfg.Leader == nil {
-			return handler(impl, stream)
-		}
-		c := &call{
-			ServerStream: stream, method: method, rule: rule, manyRequests: manyRequests,
-			caller: caller, forwarded: passedOn, leader: s.cfg.Leader, wait: s.cfg.LeaderWait, demoted: s.cfg.Demoted,
-		}
-		return c.serve(func(stream grpc.ServerStream) error { return handler(impl, stream) })
+		err = s.serve(stream, method, desc, impl, forwarded)
+		return cmp.Or(stream.revocation(), err)
 	}
+}
+
+// serve checks the caller's role, and handles the call here or on the leader.
+func (s *Server) serve(stream *authorizedStream, method string, desc grpc.StreamDesc, impl any, forwarded bool) error {
+	rule, caller := stream.rule, CallerFrom(stream.ctx)
+	if err := s.checkRole(rule, caller); err != nil {
+		if errors.Is(err, errNotMember) {
+			stream.SetTrailer(metadata.Pairs(statusKey, statusNotMember)) // else the forwarder would retry
+		}
+		return err
+	}
+	if !rule.leader || s.cfg.Leader == nil {
+		return desc.Handler(impl, stream)
+	}
+	c := &call{
+		ServerStream: stream, method: method, rule: rule, manyRequests: desc.ClientStreams,
+		caller: caller, forwarded: forwarded, leader: s.cfg.Leader, wait: s.cfg.LeaderWait,
+	}
+	return c.serve(func(stream grpc.ServerStream) error {
+		// This manager may have become the leader only now, and know more.
+		if err := s.checkRole(rule, caller); err != nil {
+			return err
+		}
+		return desc.Handler(impl, stream)
+	})
 }
 
 // recoverPanic turns a panic into an error. It must be deferred.
@@ -196,11 +237,3 @@ func (s *Server) recoverPanic(method string, err *error) {
 		*err = status.Errorf(codes.Internal, "%s failed with an internal error: see the manager's log", method)
 	}
 }
-
-// authorizedStream is a stream whose context carries the caller.
-type authorizedStream struct {
-	grpc.ServerStream
-	ctx context.Context
-}
-
-func (s *authorizedStream) Context() context.Context { return s.ctx }

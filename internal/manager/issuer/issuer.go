@@ -6,6 +6,9 @@
 // share raft entries. Only certificates that can't be signed at once, because an external CA is
 // slow or unreachable, are left to Run on the leader.
 //
+// The key of the old root may be in other hands when a rotation begins. So from then on its signature
+// proves nothing, and only the certificates that are on record in the store are accepted and renewed.
+//
 // After a rotation of the root certificate, nodes that were down have certificates of a root that
 // is no longer trusted. But the store has a copy of each node's certificate, and managers accept
 // exact matches, so these nodes can reconnect and renew. A node whose renewal was interrupted after
@@ -13,10 +16,7 @@
 package issuer
 
 import (
-	"bytes"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -93,13 +93,6 @@ func (i *Issuer) rememberOwn(ctx context.Context) error {
 		return fmt.Errorf("store the certificate of this manager: %w", err)
 	}
 	return nil
-}
-
-// isTrusted reports whether leaf is the last certificate that its node got.
-func (i *Issuer) isTrusted(leaf *x509.Certificate) bool {
-	node := i.store.View().Nodes.Get(leaf.Subject.CommonName)
-	block, _ := pem.Decode(node.GetCertificate().GetCertificate())
-	return block != nil && bytes.Equal(block.Bytes, leaf.Raw)
 }
 
 // cluster returns the cluster object, or nil if this manager doesn't have it yet.

@@ -187,6 +187,8 @@ func (n *nextRoot) rotate(ctx context.Context, cert, key []byte) (*swarmv1.RootC
 	}
 	return with(n.current, func(r *swarmv1.RootCA) {
 		r.RootRotation = &swarmv1.RootRotation{CaCert: cert, CaKey: key, CrossSignedCaCert: cross}
+		// The tokens were stored with the old key, and would get certificates of the new root.
+		r.JoinTokens = newTokens(r.GetCaCert())
 	}), nil
 }
 

@@ -121,7 +121,10 @@ func unsigned(node *swarmv1.Node) bool {
 // signOne returns an error if a retry may succeed; permanent errors are stored for the node.
 func (i *Issuer) signOne(ctx context.Context, signer *authority, node *swarmv1.Node) error {
 	before := node.GetCertificate()
-	signed := &swarmv1.Certificate{Role: node.GetRole(), Csr: before.GetCsr(), Cn: node.GetId(), Certificate: before.GetCertificate()}
+	signed := &swarmv1.Certificate{
+		Role: node.GetRole(), Csr: before.GetCsr(), Cn: node.GetId(),
+		Certificate: before.GetCertificate(), RequestedWith: before.GetRequestedWith(),
+	}
 	chain, err := i.sign(ctx, signer, signed.GetCsr(), i.subjectOf(node))
 	var refused *refusedError
 	switch {

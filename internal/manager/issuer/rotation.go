@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -19,6 +20,9 @@ const (
 	// renewTimeout is how long a node counts for the window. After twice that time it is asked again,
 	// and then after growing delays.
 	renewTimeout = 10 * time.Second
+	// workerTimeout is how long a rotation waits for a worker that was asked to renew, so that no worker
+	// can keep the old root alive. It leaves time for several retries.
+	workerTimeout = 2 * time.Minute
 	// Least times between two scans of all nodes, during a rotation and otherwise.
 	rotationInterval = 100 * time.Millisecond
 	idleInterval     = 5 * time.Second
@@ -34,6 +38,8 @@ type attempt struct {
 type rotation struct {
 	signer string // public key of the signer
 	asked  map[string]attempt
+	// since has the time at which a node was first asked. It is kept whatever the node reports.
+	since map[string]time.Time
 }
 
 // progress is the result of a scan.
@@ -41,13 +47,14 @@ type progress struct {
 	ask     []*swarmv1.Node
 	waiting int // number of nodes that are up and have no certificate of the current signer
 	behind  int // number of nodes that are down and have none either
+	overdue int // number of waiting nodes that are workers and have exceeded workerTimeout
 }
 
 // scan scans all nodes and decides which to ask. It doesn't wait for nodes that are down, which can
 // reconnect with their old certificate, or that have never connected.
 func (r *rotation) scan(nodes iter.Seq[*swarmv1.Node], signer issuerInfo, now time.Time) progress {
 	if r.signer != string(signer.publicKey) { // renewals for another signer don't count
-		r.signer, r.asked = string(signer.publicKey), map[string]attempt{}
+		r.signer, r.asked, r.since = string(signer.publicKey), map[string]attempt{}, map[string]time.Time{}
 	}
 	var p progress
 	underway := 0
@@ -71,6 +78,9 @@ func (r *rotation) scan(nodes iter.Seq[*swarmv1.Node], signer issuerInfo, now ti
 			before = attempt{at: now, times: 1}
 			r.asked[node.GetId()] = before
 		}
+		if r.isOverdue(node, before, now) {
+			p.overdue++
+		}
 		again := renewTimeout << min(before.times, 14)
 		switch {
 		case before.times > 0 && now.Sub(before.at) < renewTimeout:
@@ -82,6 +92,20 @@ func (r *rotation) scan(nodes iter.Seq[*swarmv1.Node], signer issuerInfo, now ti
 	p.ask = p.ask[:min(len(p.ask), max(0, maxRenewals-underway))]
 	return p
 }
+
+// isOverdue reports whether node is a worker that has exceeded workerTimeout. Managers are waited for:
+// their certificates show that the new root can sign.
+func (r *rotation) isOverdue(node *swarmv1.Node, last attempt, now time.Time) bool {
+	since, known := r.since[node.GetId()]
+	if !known && last.times > 0 {
+		since, known = last.at, true
+		r.since[node.GetId()] = since
+	}
+	return known && node.GetRole() == swarmv1.NodeRole_WORKER && now.Sub(since) >= workerTimeout
+}
+
+// complete reports whether the rotation waits for no node.
+func (p progress) complete() bool { return p.waiting == p.overdue }
 
 // followRoot makes nodes renew that don't have a certificate of the current signer, and ends a
 // rotation when all have one. After that it watches for nodes that reconnect.
@@ -146,8 +170,8 @@ func (i *Issuer) step(ctx context.Context, r *rotation) (rotating, waiting bool)
 	for _, node := range p.ask {
 		r.asked[node.GetId()] = attempt{at: time.Now(), times: r.asked[node.GetId()].times + 1}
 	}
-	if rotating && p.waiting == 0 {
-		if err := i.finish(ctx, signer, p.behind); err != nil && ctx.Err() == nil {
+	if rotating && p.complete() {
+		if err := i.finish(ctx, signer, r, p); err != nil && ctx.Err() == nil {
 			i.log.Warn("cannot complete the rotation of the root certificate; retrying", "err", err)
 		}
 	}
@@ -168,7 +192,8 @@ func (i *Issuer) requestRenewal(ctx context.Context, id string) error {
 		c := stored.GetCertificate()
 		next.Certificate = &swarmv1.Certificate{
 			Role: c.GetRole(), Csr: c.GetCsr(), Certificate: c.GetCertificate(), Cn: c.GetCn(),
-			Status: &swarmv1.IssuanceStatus{State: swarmv1.IssuanceStatus_ROTATE},
+			RequestedWith: c.GetRequestedWith(),
+			Status:        &swarmv1.IssuanceStatus{State: swarmv1.IssuanceStatus_ROTATE},
 		}
 		return tx.Update(next)
 	})
@@ -177,16 +202,17 @@ func (i *Issuer) requestRenewal(ctx context.Context, id string) error {
 var errNotYet = errors.New("a node without a certificate of the new root has come back")
 
 // finish makes the new root the current one. The join tokens include its digest, so they are
-// replaced. Nodes that are down are asked to renew when they have reconnected.
-func (i *Issuer) finish(ctx context.Context, signer *authority, behind int) error {
+// replaced. Nodes that are down or overdue can still renew with the certificates on record.
+func (i *Issuer) finish(ctx context.Context, signer *authority, r *rotation, p progress) error {
+	since := maps.Clone(r.since) // the transaction may run after ctx is done
 	next := signer.rootCA.GetRootRotation()
 	err := i.store.Update(ctx, func(tx *store.Tx) error {
 		cluster := tx.Clusters.Get(i.identity.Subject().ClusterID)
 		if cluster.GetRootCa() != signer.rootCA {
 			return nil // the rotation was changed or canceled
 		}
-		fresh := rotation{}
-		if fresh.scan(tx.Nodes.All(), signer.issuer, time.Now()).waiting > 0 {
+		fresh := rotation{signer: string(signer.issuer.publicKey), asked: map[string]attempt{}, since: since}
+		if !fresh.scan(tx.Nodes.All(), signer.issuer, time.Now()).complete() {
 			return errNotYet
 		}
 		cluster = store.Copy(cluster)
@@ -200,7 +226,8 @@ func (i *Issuer) finish(ctx context.Context, signer *authority, behind int) erro
 		return nil
 	}
 	if err == nil {
-		i.log.Info("completed the rotation of the root certificate", "digest", ca.Digest(next.GetCaCert()), "down", behind)
+		i.log.Info("completed the rotation of the root certificate",
+			"digest", ca.Digest(next.GetCaCert()), "down", p.behind, "overdue", p.overdue)
 	}
 	return err
 }

@@ -82,3 +82,22 @@ func TestScan_limitsConcurrentRenewals(t *testing.T) {
 		t.Errorf("scan after two timeouts: got %d nodes to renew, want node 7 first", len(asked))
 	}
 }
+
+func TestScan_waitsForAWorkerOnlySoLong(t *testing.T) {
+	for role, complete := range map[swarmv1.NodeRole]bool{swarmv1.NodeRole_WORKER: true, swarmv1.NodeRole_MANAGER: false} {
+		var r rotation
+		scan := func(key string, after time.Duration) progress {
+			node := seen("n", key, swarmv1.NodeStatus_READY, swarmv1.IssuanceStatus_ROTATE)
+			node.Role = role
+			return r.scan(slices.Values([]*swarmv1.Node{node}), signer, began.Add(after))
+		}
+		scan("old key", 0)
+		scan("new key", time.Second) // a report that it takes back does not start the time again
+		if p := scan("old key", workerTimeout-time.Second); p.complete() {
+			t.Errorf("a %v is not waited for: %+v", role, p)
+		}
+		if p := scan("old key", workerTimeout); p.complete() != complete {
+			t.Errorf("a %v after the timeout: got %+v", role, p)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"testing"
+	"testing/synctest"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/ca"
@@ -199,4 +200,34 @@ func TestRotation_nodesCanReconnectAlthoughOthersMissedMoreRotations(t *testing.
 	if err := late.renew(); err != nil {
 		t.Errorf("the node doesn't trust the root of its new certificate: %v", err)
 	}
+}
+
+func TestRotation_endsAlthoughAWorkerNeverRenews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSwarm(t)
+		stalling := must(s.join(s.cluster().GetRootCa().GetJoinTokens().GetWorker()))(t)
+		if err := stalling.report(swarmv1.NodeStatus_READY); err != nil {
+			t.Fatal(err)
+		}
+		s.run()
+		s.live([]*node{s.firstNode()})
+		if err := s.updateSpec(&swarmv1.CAConfig{ForceRotate: 1}); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitRotation()
+	})
+}
+
+func TestRotation_replacesTheJoinTokensAtItsBeginning(t *testing.T) {
+	s := newSwarm(t)
+	before := s.cluster().GetRootCa().GetJoinTokens()
+	if err := s.updateSpec(&swarmv1.CAConfig{ForceRotate: 1}); err != nil {
+		t.Fatal(err)
+	}
+	for _, token := range []string{before.GetWorker(), before.GetManager()} {
+		if _, err := s.join(token); err == nil {
+			t.Error("a token from before the rotation has got a certificate of the new root")
+		}
+	}
+	must(s.join(s.cluster().GetRootCa().GetJoinTokens().GetWorker()))(t)
 }

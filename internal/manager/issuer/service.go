@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -86,7 +87,7 @@ func (i *Issuer) issue(ctx context.Context, r *swarmv1.IssueNodeCertificateReque
 		if _, blocked := cluster.GetBlacklistedCertificates()[caller.NodeID]; blocked {
 			return nil, status.Errorf(codes.PermissionDenied, "node %s was removed from the swarm: let it leave, then join again", caller.NodeID)
 		}
-		return i.renew(ctx, signer, caller.NodeID, r.GetCsr())
+		return i.renew(ctx, signer, caller, r.GetCsr())
 	}
 	role, ok := roleOf(cluster.GetRootCa().GetJoinTokens(), r.GetToken())
 	if !ok {
@@ -120,6 +121,7 @@ func (i *Issuer) admit(ctx context.Context, cluster *swarmv1.Cluster, signer *au
 	if err != nil {
 		return nil, err
 	}
+	certificate.RequestedWith = requestedWithToken
 	node := &swarmv1.Node{
 		Id: id, Role: role, Certificate: certificate, VXLANUDPPort: cluster.GetVXLANUDPPort(),
 		Spec: &swarmv1.NodeSpec{DesiredRole: role, Membership: swarmv1.NodeSpec_ACCEPTED, Availability: r.GetAvailability()},
@@ -143,8 +145,12 @@ func nodeID(csr []byte, role swarmv1.NodeRole) string {
 	return new(big.Int).SetBytes(sum[:]).Text(36)[1 : randomid.Len+1]
 }
 
+var errNotOnRecord = status.Error(codes.Unauthenticated, "the swarm's root certificate is being rotated, and "+
+	"the managers have no record of this node's certificate: let the node leave, then join again")
+
 // renew issues a certificate for the node's current role.
-func (i *Issuer) renew(ctx context.Context, signer *authority, id string, csr []byte) (*swarmv1.IssueNodeCertificateResponse, error) {
+func (i *Issuer) renew(ctx context.Context, signer *authority, caller rpc.Caller, csr []byte) (*swarmv1.IssueNodeCertificateResponse, error) {
+	id, rotation := caller.NodeID, signer.rootCA.GetRootRotation()
 	node := i.store.View().Nodes.Get(id)
 	if node == nil {
 		return nil, status.Errorf(codes.NotFound, "node %s is not part of the swarm any more", id)
@@ -160,7 +166,11 @@ func (i *Issuer) renew(ctx context.Context, signer *authority, id string, csr []
 			return store.ErrNotExist
 		case stored.GetRole() != node.GetRole() || !i.isCurrent(tx, signer):
 			return errConcurrentChange
+		case rotation != nil && caller.Certificate != "" && !mayRenewWith(stored, caller.Certificate, rotation):
+			return errNotOnRecord // a follower that has forwarded the call may not know of the rotation yet
 		}
+		previous := ca.FingerprintOf(stored.GetCertificate().GetCertificate())
+		certificate.RequestedWith = string(cmp.Or(caller.Certificate, previous, requestedWithToken))
 		if len(certificate.Certificate) == 0 {
 			// Until the new certificate is signed, the node is identified by its old one.
 			certificate.Certificate = stored.GetCertificate().GetCertificate()
@@ -220,6 +230,8 @@ func (i *Issuer) NodeCertificateStatus(ctx context.Context, r *swarmv1.NodeCerti
 				return nil, status.FromContextError(err).Err()
 			}
 			node = i.store.View().Nodes.Get(r.GetNodeId())
+		} else {
+			watch.Close()
 		}
 	}
 }
@@ -266,7 +278,7 @@ func (i *Issuer) untilChanged(ctx context.Context, watch *store.Watch, id string
 // statusOf converts errors of the store to the codes that nodes expect, to retry or not.
 func statusOf(err error) error {
 	switch {
-	case errors.Is(err, errConcurrentChange):
+	case errors.Is(err, errConcurrentChange), errors.Is(err, errNotOnRecord):
 		return err
 	case errors.Is(err, store.ErrNotExist):
 		return status.Error(codes.NotFound, "the node is not part of the swarm any more")

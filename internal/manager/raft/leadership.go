@@ -73,6 +73,9 @@ func (l *leadership) run() {
 
 func (l *leadership) close() { close(l.quit) }
 
+// Leads reports whether this member is the leader and its store accepts changes.
+func (n *Node) Leads() bool { return n.status.Load().leading }
+
 // LeaderConn implements rpc.Leader. It returns a connection to the leader, or self if this manager
 // leads. The connection is closed when that manager is no longer the leader.
 func (n *Node) LeaderConn(ctx context.Context) (conn *grpc.ClientConn, self bool, err error) {

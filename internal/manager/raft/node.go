@@ -38,7 +38,10 @@ type Config struct {
 	// Locate asks any other manager for the address of a member. It is called while neither Members
 	// nor the log has it. It may be nil.
 	Locate func(ctx context.Context, raftID uint64) (addr string, err error)
-	Store  *store.Store
+	// KnownCertificate reports whether the caller of ctx has a certificate that is not newer than
+	// Store. If Store has its node as a worker, it was demoted since. It may be nil.
+	KnownCertificate func(ctx context.Context) bool
+	Store            *store.Store
 	// Dial returns a connection to another manager, like rpc.Dial.
 	Dial func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 
@@ -74,6 +77,7 @@ type Node struct {
 	changed            broadcast // after each change of the leader, the leadership or the configuration
 	leadership         *leadership
 	leader             leaderConn
+	unverified         senders
 	membersLock        chan struct{} // holds an element while the members are being changed
 	snapshots          sync.WaitGroup
 	savingSnapshot     atomic.Bool

@@ -144,10 +144,8 @@ func (r *receiver) Admit(ctx context.Context, from, to uint64, addr string) erro
 	if s.config.removed[from] {
 		return transport.ErrRemoved
 	}
-	// An unknown sender may have been added by an entry that this member doesn't have yet.
-	caller := rpc.CallerFrom(ctx)
-	if m := s.config.members[from]; m != nil && m.GetNodeId() != caller.NodeID {
-		return status.Errorf(codes.PermissionDenied, "member %x is node %s, not the calling node %s", from, m.GetNodeId(), caller.NodeID)
+	if err := n.checkSender(ctx, s, from); err != nil {
+		return err
 	}
 	n.learnAddr(from, addr)
 	if !usableAddr(addr) && len(s.config.members) == 0 && n.transport.Addr(from) == "" {

@@ -33,14 +33,15 @@ type Member struct {
 
 // coreStatus is a snapshot of the core for other goroutines. It is immutable.
 type coreStatus struct {
-	config     *configuration
-	term       uint64
-	leader     uint64
-	leading    bool
-	newLeader  bool // it leads for less than an election timeout, and may not have heard from all members
-	leaderless bool
-	active     map[uint64]bool
-	stopped    bool
+	config       *configuration
+	term         uint64
+	leader       uint64
+	leading      bool
+	newLeader    bool // it leads for less than an election timeout, and may not have heard from all members
+	leaderless   bool
+	leaderActive bool // this member leads, or the leader has sent a message within an election timeout
+	active       map[uint64]bool
+	stopped      bool
 }
 
 func (c *core) changedSince(s *coreStatus) bool {
@@ -55,6 +56,7 @@ func (n *Node) publish(stopped bool) {
 		config: c.config, term: c.raw.BasicStatus().GetTerm(), leader: c.leader(), leading: c.leading && !stopped,
 		newLeader:  c.leading && c.ticks-c.termStart <= uint64(c.election),
 		leaderless: c.leaderless() || stopped, active: make(map[uint64]bool, len(c.config.members)), stopped: stopped,
+		leaderActive: c.leader() != 0 && c.active(c.leader()),
 	}
 	for id := range c.config.members {
 		next.active[id] = c.active(id)

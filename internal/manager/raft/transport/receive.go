@@ -103,7 +103,9 @@ func Snapshot(stream grpc.ClientStreamingServer[skepv1.SnapshotPiece, skepv1.Sna
 		return status.Error(codes.InvalidArgument, "the snapshot is incomplete")
 	}
 	m.Snapshot.Data = data
-	r.Receive(m)
+	if err := deliver(stream.Context(), m, r); err != nil {
+		return err
+	}
 	return stream.SendAndClose(&skepv1.SnapshotResponse{})
 }
 
@@ -142,7 +144,9 @@ func StreamRaftMessage(stream grpc.ClientStreamingServer[swarmv1.StreamRaftMessa
 	if whole == nil {
 		return status.Error(codes.InvalidArgument, "no message was sent")
 	}
-	r.Receive(whole)
+	if err := deliver(stream.Context(), whole, r); err != nil {
+		return err
+	}
 	return stream.SendAndClose(&swarmv1.StreamRaftMessageResponse{})
 }
 
@@ -162,6 +166,16 @@ func join(whole *raftpb.Message, data []byte) error {
 		return errSnapshotTooLarge
 	}
 	whole.Snapshot.Data = append(whole.Snapshot.Data, piece.Snapshot.Data...)
+	return nil
+}
+
+// deliver admits a message again when its stream has ended: the sender may have kept that open until
+// after its removal.
+func deliver(ctx context.Context, m *raftpb.Message, r Receiver) error {
+	if err := r.Admit(ctx, m.GetFrom(), m.GetTo(), ""); err != nil {
+		return err
+	}
+	r.Receive(m)
 	return nil
 }
 
