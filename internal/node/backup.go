@@ -186,6 +186,7 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
+	requestRenewals(from.state.GetStore().GetNodes())
 	data, err := proto.Marshal(from.state)
 	if err != nil {
 		return nil, err
@@ -204,6 +205,16 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 		r.Managers = append(r.Managers, former.GetNodeId())
 	}
 	return r, nil
+}
+
+// requestRenewals makes nodes renew their certificates when they return. They may have done so since
+// the backup, and a rotation of the root refuses certificates that are not on record.
+func requestRenewals(nodes []*swarmv1.Node) {
+	for _, node := range nodes {
+		if record := node.GetCertificate(); record.GetStatus().GetState() == swarmv1.IssuanceStatus_ISSUED {
+			record.Status = &swarmv1.IssuanceStatus{State: swarmv1.IssuanceStatus_ROTATE}
+		}
+	}
 }
 
 var errExternalCA = errors.New("this swarm uses an external CA, so a backup alone cannot restore it: restore the state directory of a manager, and use skep recover")

@@ -72,9 +72,11 @@ func (m *membership) dialManager(ctx context.Context, to tunnel.Manager) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	conn := tlsbatch.New(tls.Client, raw, config)
+	watched := m.conns.watch(config)
+	m.conns.add(watched, raw)
+	conn := &tunnelConn{Conn: tlsbatch.New(tls.Client, raw, config), release: func() { m.conns.remove(watched) }}
 	if err := conn.HandshakeContext(ctx); err != nil {
-		raw.Close()
+		conn.Close()
 		return nil, err
 	}
 	state := conn.ConnectionState()
@@ -83,6 +85,17 @@ func (m *membership) dialManager(ctx context.Context, to tunnel.Manager) (net.Co
 		return nil, fmt.Errorf("%s is node %s, with protocol %q", addr, peer.NodeID, state.NegotiatedProtocol)
 	}
 	return conn, nil
+}
+
+// tunnelConn calls release when it is closed.
+type tunnelConn struct {
+	*tlsbatch.Conn
+	release func()
+}
+
+func (c *tunnelConn) Close() error {
+	c.release()
+	return c.Conn.Close()
 }
 
 // Machine is a node as the managers see it.

@@ -41,6 +41,7 @@ type membership struct {
 	renewer *enroll.Renewer
 	remotes *remotes.Remotes
 
+	conns          managerConns
 	managerChanged wake.Signal // wakes the manager loop
 
 	mu         sync.Mutex
@@ -125,6 +126,7 @@ func (m *membership) run(ctx context.Context) {
 			case <-changed:
 				changed = identity.Changed()
 				worker.Refresh()
+				m.conns.keepVerified()
 			case <-ctx.Done():
 				return
 			}
@@ -257,11 +259,15 @@ func (m *membership) connectOwn(own *manager.Manager) (*grpc.ClientConn, func(go
 }
 
 func (m *membership) connectTo(peer *swarmv1.Peer) (*grpc.ClientConn, func(good bool), error) {
-	conn, err := rpc.Dial(peer.GetAddr(), m.identity.ClientTLS(ca.ManagerName), m.node.cfg.DialOptions...)
+	config := m.identity.ClientTLS(ca.ManagerName)
+	watched := m.conns.watch(config)
+	conn, err := rpc.Dial(peer.GetAddr(), config, m.node.cfg.DialOptions...)
 	if err != nil {
 		return nil, nil, err
 	}
+	m.conns.add(watched, conn)
 	return conn, func(good bool) {
+		m.conns.remove(watched)
 		conn.Close()
 		m.remotes.Observe(peer, good)
 	}, nil
@@ -328,6 +334,9 @@ func (m *membership) onSessionMessage(msg *swarmv1.SessionMessage) {
 		managers = append(managers, w.GetPeer())
 	}
 	m.remotes.Set(managers)
+	if len(managers) > 0 {
+		m.conns.keepManagers(managers)
+	}
 	identity := m.identity
 	if roots := msg.GetRootCA(); len(roots) > 0 && string(roots) != string(identity.Roots()) {
 		// Roots that do not verify this node's certificate are sent again after its renewal.
