@@ -21,6 +21,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/ca"
 	"github.com/skep/skep/internal/ca/catest"
+	"github.com/skep/skep/internal/rpc"
 )
 
 // access names the callers that a method serves on the port of a manager.
@@ -149,8 +150,8 @@ func TestAccess_tableHasEveryMethod(t *testing.T) {
 		t.Errorf("accessTable has the rows\n%v\nbut the methods are\n%v", got, want)
 	}
 	servers := found(t, catest.Root(t)).servers.Load()
-	for _, services := range []map[string]grpc.ServiceInfo{servers.remote.GetServiceInfo(), servers.local.GetServiceInfo()} {
-		for service, info := range services {
+	for _, server := range []*rpc.Server{servers.remote, servers.local} {
+		for service, info := range server.GetServiceInfo() {
 			for _, method := range info.Methods {
 				name := service[strings.LastIndex(service, ".")+1:] + "/" + method.Name
 				if _, ok := table[name]; !ok {
@@ -168,11 +169,12 @@ func TestAccess_isAsInTheTable(t *testing.T) {
 	p := foundPair(t)
 	manager, worker := p.node("manager", managerRole), p.node("worker", workerRole)
 	demoted, removed := p.node("demoted", managerRole), p.node("removed", managerRole)
-	removedWorker := p.node("removed-worker", workerRole)
+	removedWorker, unknown := p.node("removed-worker", workerRole), p.signed("unknown", managerRole)
 	p.demote("demoted")
 	p.remove("removed")
 	p.remove("removed-worker")
 	asWorker := []access{forAnyone, forNodes}
+	asManager := []access{forAnyone, forNodes, forManagers, forManagerCertificates}
 	callers := map[string]struct {
 		identity *ca.Identity
 		forwards bool // in the name of the other manager of the pair
@@ -182,9 +184,9 @@ func TestAccess_isAsInTheTable(t *testing.T) {
 	}{
 		"no certificate":                 {served: []access{forAnyone}},
 		"a worker":                       {identity: worker, served: asWorker},
-		"a manager":                      {identity: manager, served: append(asWorker, forManagers, forManagerCertificates)},
+		"a manager":                      {identity: manager, served: asManager},
 		"a demoted manager":              {identity: demoted, served: asWorker, formerManager: true},
-		"an unknown manager":             {identity: p.signed("unknown", managerRole), served: asWorker, formerManager: true},
+		"an unknown manager":             {identity: unknown, served: asWorker, formerManager: true},
 		"a removed manager":              {identity: removed},
 		"a removed worker":               {identity: removedWorker},
 		"a worker as forwarder":          {identity: worker, forwards: true},

@@ -115,7 +115,7 @@ func (m *running) dial(as *ca.Identity) *grpc.ClientConn {
 	return conn
 }
 
-// forwardedFor returns a copy of ctx whose calls claim to be forwarded for a node.
+// forwardedFor returns a copy of ctx with the metadata of calls that are forwarded for a node.
 func forwardedFor(ctx context.Context, id, role string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "redirect", "@", "forwarded_cert", "true",
 		"forwarded_cert_cn", id, "forwarded_cert_org", "cluster", "forwarded_cert_ou", role)

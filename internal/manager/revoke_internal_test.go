@@ -202,7 +202,9 @@ func TestRotation_revokesCertificatesThatAreNotOnRecordAtItsBeginning(t *testing
 	p := foundPair(t)
 	worker := p.node("worker", workerRole)
 	p.node("manager", managerRole)
-	forged := []*ca.Identity{p.signed("worker", workerRole), p.signed("manager", managerRole), p.signed("new", managerRole)}
+	forged := []*ca.Identity{
+		p.signed("worker", workerRole), p.signed("manager", managerRole), p.signed("new", managerRole),
+	}
 	end := p.session(p.follower.dial(forged[0]), "")
 	closed := p.leader.tunnel(forged[0])
 	p.beginRotation()

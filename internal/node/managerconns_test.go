@@ -40,14 +40,19 @@ func connectionTo(m *machine, from node.NetworkMember) *grpc.ClientConn {
 		}
 		m.t.Cleanup(func() { done(true) })
 		var server peer.Peer
-		_, err = swarmv1.NewCAClient(conn).GetRootCACertificate(m.ctx(), &swarmv1.GetRootCACertificateRequest{}, grpc.Peer(&server))
+		client := swarmv1.NewCAClient(conn)
+		_, err = client.GetRootCACertificate(m.ctx(), &swarmv1.GetRootCACertificateRequest{}, grpc.Peer(&server))
 		found = conn
 		return err == nil && server.Addr.String() == m.addr
 	})
 	return found
 }
 
-// A connection is in the state Shutdown only if the node itself has closed it.
+// isShutdown returns a function that reports whether the node itself has closed conn.
+func isShutdown(conn *grpc.ClientConn) func() bool {
+	return func() bool { return conn.GetState() == connectivity.Shutdown }
+}
+
 func TestWorker_closesConnectionsToFormerManagersAndOfTheOldRoot(t *testing.T) {
 	t.Parallel()
 	m1, m2, w1 := newMachine(t, "m1"), newMachine(t, "m2"), newMachine(t, "w1")
@@ -61,12 +66,12 @@ func TestWorker_closesConnectionsToFormerManagersAndOfTheOldRoot(t *testing.T) {
 	stays, leaves := connectionTo(m1, member), connectionTo(m2, member)
 
 	m1.setRole(m2, worker)
-	until(t, "the worker has left the demoted manager", func() bool { return leaves.GetState() == connectivity.Shutdown })
-	if stays.GetState() == connectivity.Shutdown {
+	until(t, "the worker has left the demoted manager", isShutdown(leaves))
+	if isShutdown(stays)() {
 		t.Error("the worker has closed a connection to a manager")
 	}
 	m1.updateCluster(func(spec *swarmv1.ClusterSpec) { spec.CaConfig.ForceRotate++ })
-	until(t, "the worker has closed the connection of the old root", func() bool { return stays.GetState() == connectivity.Shutdown })
+	until(t, "the worker has closed the connection of the old root", isShutdown(stays))
 }
 
 // Otherwise a node that has renewed its certificate since the backup would be refused by the next rotation.
@@ -91,7 +96,8 @@ func TestRestore_makesNodesRenewTheirCertificates(t *testing.T) {
 	m2 := newMachine(t, "m2")
 	m2.stop()
 	m2.addr = m1.addr
-	if _, err := node.Restore(node.RestoreRequest{Dir: m2.dir, Listen: m2.addr, Advertise: m2.addr}, &file, key); err != nil {
+	request := node.RestoreRequest{Dir: m2.dir, Listen: m2.addr, Advertise: m2.addr}
+	if _, err := node.Restore(request, &file, key); err != nil {
 		t.Fatal(err)
 	}
 	m2.start()

@@ -85,7 +85,8 @@ func (s *Server) checkRole(r rule, c Caller) error {
 	case c.Role != managerRole:
 		return status.Errorf(codes.PermissionDenied, "only available to managers, and node %s is a worker", c.NodeID)
 	case r.allowed == managers && s.cfg.Demoted(c.NodeID):
-		return status.Errorf(codes.PermissionDenied, "only available to managers, and node %s has been demoted or is unknown", c.NodeID)
+		return status.Errorf(codes.PermissionDenied,
+			"only available to managers, and node %s has been demoted or is unknown", c.NodeID)
 	}
 	return nil
 }

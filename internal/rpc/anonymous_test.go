@@ -31,7 +31,8 @@ func (s *swarm) dialAnonymously(m *member) *grpc.ClientConn {
 // getRoot sends a request of about size bytes.
 func getRoot(t *testing.T, conn *grpc.ClientConn, size int) error {
 	request := &swarmv1.HeartbeatRequest{SessionId: strings.Repeat("x", size)} // an unknown field there
-	return conn.Invoke(within(t), swarmv1.CA_GetRootCACertificate_FullMethodName, request, &swarmv1.GetRootCACertificateResponse{})
+	response := &swarmv1.GetRootCACertificateResponse{}
+	return conn.Invoke(within(t), swarmv1.CA_GetRootCACertificate_FullMethodName, request, response)
 }
 
 func TestServer_limitsTheCallsOfClientsThatAreNoNodes(t *testing.T) {

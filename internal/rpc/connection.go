@@ -22,7 +22,8 @@ const (
 	closeGrace = 100 * time.Millisecond
 )
 
-var errTooManyCalls = status.Errorf(codes.ResourceExhausted, "more than %d concurrent calls on one connection", maxCalls)
+var errTooManyCalls = status.Errorf(codes.ResourceExhausted,
+	"more than %d concurrent calls on one connection", maxCalls)
 
 // connection is the state that all calls over one connection share.
 type connection struct {

@@ -69,8 +69,7 @@ func (c *memberConn) Close() error {
 	return c.Conn.Close()
 }
 
-// authorizedStream is a stream whose context carries the caller. No message passes once it is
-// revoked.
+// authorizedStream is a stream with the caller in its context. No message passes once it is revoked.
 type authorizedStream struct {
 	grpc.ServerStream
 	ctx    context.Context

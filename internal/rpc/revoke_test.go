@@ -45,7 +45,9 @@ func TestForward_reconnectsIfTheLeaderRefusesAnOlderCertificate(t *testing.T) {
 func TestRecheck_letsNoFurtherMessageOfARevokedStreamPass(t *testing.T) {
 	s := newSwarm(t)
 	var demoted atomic.Bool
-	leader := s.member("leader", func(cfg *rpc.ServerConfig) { cfg.Demoted = func(string) bool { return demoted.Load() } })
+	leader := s.member("leader", func(cfg *rpc.ServerConfig) {
+		cfg.Demoted = func(string) bool { return demoted.Load() }
+	})
 	follower := s.member("follower")
 	s.setLeaderTo(follower, leader)
 	begun := make(chan struct{})

@@ -70,7 +70,8 @@ func TestLostManager(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(lost.state), os.Rename(disk, lost.state)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := s.lab.Command(t.Context(), lost.name, s.exe, "recover", "--state-dir", lost.state, "--apply").CombinedOutput(); err != nil {
+	recovery := s.lab.Command(t.Context(), lost.name, s.exe, "recover", "--state-dir", lost.state, "--apply")
+	if out, err := recovery.CombinedOutput(); err != nil {
 		t.Fatalf("recover: %v\n%s", err, out)
 	}
 	lost.start(t)
@@ -84,7 +85,8 @@ func TestLostManager(t *testing.T) {
 	eventually(t, func() error {
 		rotated := kept.docker("swarm", "ca").ok(t)
 		trusted := kept.docker("node", "inspect", "-f", "{{.Description.TLSInfo.TrustRoot}}", work.name).ok(t)
-		return errorUnless(rotated != strings.TrimSpace(string(root.Bundle())) && trusted == rotated, "the worker trusts the old root")
+		old := strings.TrimSpace(string(root.Bundle()))
+		return errorUnless(rotated != old && trusted == rotated, "the worker trusts the old root")
 	})
 	wantNoPowers("the rotation", kept.dialAs(t, own))
 	wantNoPowers("the rotation", kept.dialAs(t, forged))
@@ -94,7 +96,8 @@ func TestLostManager(t *testing.T) {
 		t.Error("the lost machine still reaches the worker's engine")
 	}
 	lost.docker("swarm", "leave", "--force").ok(t)
-	lost.docker("swarm", "join", "--advertise-addr", lost.addr, "--token", token, kept.addr+":2377").wantError(t, "join token")
+	lost.docker("swarm", "join", "--advertise-addr", lost.addr, "--token", token, kept.addr+":2377").
+		wantError(t, "join token")
 	kept.waitForMembers(t, map[string]string{kept.name: "Ready Active Leader", work.name: worker})
 	eventually(t, func() error {
 		return errorUnless(reachesWorker(kept), "the remaining manager does not reach the worker")
@@ -114,10 +117,10 @@ func tryPowers(t *testing.T, conn *grpc.ClientConn, victim ca.Subject) map[strin
 	defer cancel()
 	forwarded := metadata.AppendToOutgoingContext(ctx, "redirect", "@", "forwarded_cert", "true",
 		"forwarded_cert_cn", victim.NodeID, "forwarded_cert_org", victim.ClusterID, "forwarded_cert_ou", ca.ManagerName)
-	tried := map[string]error{}
+	tried, control := map[string]error{}, swarmv1.NewControlClient(conn)
 	_, tried["read the unlock key"] = swarmv1.NewCAClient(conn).GetUnlockKey(ctx, &swarmv1.GetUnlockKeyRequest{})
-	_, tried["read the join tokens"] = swarmv1.NewControlClient(conn).ListClusters(ctx, &swarmv1.ListClustersRequest{})
-	_, tried["call as another manager"] = swarmv1.NewControlClient(conn).ListSecrets(forwarded, &swarmv1.ListSecretsRequest{})
+	_, tried["read the join tokens"] = control.ListClusters(ctx, &swarmv1.ListClustersRequest{})
+	_, tried["call as another manager"] = control.ListSecrets(forwarded, &swarmv1.ListSecretsRequest{})
 	_, tried["report heartbeats"] = skepv1.NewHeartbeatsClient(conn).Record(ctx, &skepv1.RecordRequest{})
 	tried["send raft messages"] = sendRaftMessages(ctx, conn)
 	return tried
@@ -139,7 +142,7 @@ func sendRaftMessages(ctx context.Context, conn *grpc.ClientConn) error {
 	return err
 }
 
-// rotateToKnownRoot gives the swarm a root whose key the test has, as each manager does.
+// rotateToKnownRoot gives the swarm a new root, so that the test has its key, as each manager does.
 func (n *node) rotateToKnownRoot(t *testing.T) *ca.Root {
 	t.Helper()
 	root := catest.Root(t)

@@ -84,7 +84,8 @@ func TestScan_limitsConcurrentRenewals(t *testing.T) {
 }
 
 func TestScan_waitsForAWorkerOnlySoLong(t *testing.T) {
-	for role, complete := range map[swarmv1.NodeRole]bool{swarmv1.NodeRole_WORKER: true, swarmv1.NodeRole_MANAGER: false} {
+	for _, role := range []swarmv1.NodeRole{swarmv1.NodeRole_WORKER, swarmv1.NodeRole_MANAGER} {
+		complete := role == swarmv1.NodeRole_WORKER
 		var r rotation
 		scan := func(key string, after time.Duration) progress {
 			node := seen("n", key, swarmv1.NodeStatus_READY, swarmv1.IssuanceStatus_ROTATE)

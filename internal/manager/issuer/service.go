@@ -149,7 +149,9 @@ var errNotOnRecord = status.Error(codes.Unauthenticated, "the swarm's root certi
 	"the managers have no record of this node's certificate: let the node leave, then join again")
 
 // renew issues a certificate for the node's current role.
-func (i *Issuer) renew(ctx context.Context, signer *authority, caller rpc.Caller, csr []byte) (*swarmv1.IssueNodeCertificateResponse, error) {
+func (i *Issuer) renew(
+	ctx context.Context, signer *authority, caller rpc.Caller, csr []byte,
+) (*swarmv1.IssueNodeCertificateResponse, error) {
 	id, rotation := caller.NodeID, signer.rootCA.GetRootRotation()
 	node := i.store.View().Nodes.Get(id)
 	if node == nil {

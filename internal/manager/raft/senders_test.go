@@ -25,7 +25,8 @@ func newSenderCheck(named ...*swarmv1.RaftMember) *senderCheck {
 
 func (c *senderCheck) admits(s *coreStatus, from uint64, nodeID string) bool {
 	c.status.Store(s)
-	return c.checkSender(rpc.WithCaller(context.Background(), rpc.Caller{NodeID: nodeID, Certificate: "sum"}), s, from) == nil
+	ctx := rpc.WithCaller(context.Background(), rpc.Caller{NodeID: nodeID, Certificate: "sum"})
+	return c.checkSender(ctx, s, from) == nil
 }
 
 func withMembers(members ...*swarmv1.RaftMember) *configuration {

@@ -47,7 +47,8 @@ func TestSnapshot_isDroppedIfItsSenderWasRemovedMeanwhile(t *testing.T) {
 			}, m)
 		},
 		"SwarmKit": func(m *manager) error {
-			return transport.StreamRaftMessage(&heldStream[swarmv1.StreamRaftMessageRequest, swarmv1.StreamRaftMessageResponse]{
+			type held = heldStream[swarmv1.StreamRaftMessageRequest, swarmv1.StreamRaftMessageResponse]
+			return transport.StreamRaftMessage(&held{
 				request: &swarmv1.StreamRaftMessageRequest{Message: message}, receiver: m,
 			}, m)
 		},
