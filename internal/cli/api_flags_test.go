@@ -64,6 +64,7 @@ func TestCommands_useTLSIfTheEnvironmentAsksForIt(t *testing.T) {
 		{"image copy -H HOST shop:7", pathOnly},
 		{"net doctor -H HOST", verify},
 		{"net doctor -H HOST", pathOnly},
+		{"takeover --dry-run -H HOST --engine HOST", verify},
 		{"takeover --tasks --dry-run -H HOST --engine HOST", verify},
 	} {
 		t.Run(tc.line, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/backoff"
+	"github.com/skep/skep/internal/dockerhost"
 )
 
 // Takeover moves the managers of a swarm, as seen from one machine.
@@ -45,10 +46,10 @@ const (
 // Connect prepares the clients. Close releases them.
 func (t *Takeover) Connect() error {
 	var err error
-	if t.engine, err = client.New(client.WithHost(t.Engine)); err != nil {
+	if t.engine, err = dockerhost.ConnectTo(t.Engine); err != nil {
 		return fmt.Errorf("--engine %s: %w", t.Engine, err)
 	}
-	if t.skep, err = client.New(client.WithHost(t.Skep)); err != nil {
+	if t.skep, err = dockerhost.ConnectTo(t.Skep); err != nil {
 		return fmt.Errorf("--host %s: %w", t.Skep, err)
 	}
 	return nil

@@ -65,7 +65,7 @@ func (s *Server) UpdateCluster(ctx context.Context, req *swarmv1.UpdateClusterRe
 	cluster.RootCa = s.rotateTokens(cluster.GetRootCa(), req.GetRotation())
 	removeSigner(cluster.GetSpec())
 
-	if err := s.update(ctx, func(tx *store.Tx) error { return tx.Update(cluster) }); err != nil {
+	if err := s.update(ctx, func(tx *store.Tx) error { return replace(tx, old, cluster) }); err != nil {
 		return nil, err
 	}
 	return &swarmv1.UpdateClusterResponse{Cluster: withoutKeys(cluster)}, nil

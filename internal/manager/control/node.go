@@ -108,7 +108,7 @@ func (s *Server) UpdateNode(ctx context.Context, req *swarmv1.UpdateNodeRequest)
 			return unmet("node %s is in this swarm by its engine's own swarm mode, which cannot manage it: "+
 				"leave the swarm there and join it by skep daemon, or return to Docker's managers with skep takeover --back", node.GetId())
 		}
-		return tx.Update(node)
+		return replace(tx, old, node)
 	})
 	if err != nil {
 		return nil, err

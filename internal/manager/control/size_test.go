@@ -119,6 +119,24 @@ func TestUpdate_limitsLabelsUnlessTheyWereTooLargeBefore(t *testing.T) {
 				}))
 			},
 		},
+		"node": {
+			func(a labels) store.Object { return &swarmv1.Node{Id: id, Spec: &swarmv1.NodeSpec{Annotations: a}} },
+			func(s *swarm, v *swarmv1.Version, a labels) error {
+				return errorOf(s.UpdateNode(t.Context(), &swarmv1.UpdateNodeRequest{
+					NodeId: id, NodeVersion: v, Spec: &swarmv1.NodeSpec{Annotations: a},
+				}))
+			},
+		},
+		"cluster": {
+			func(a labels) store.Object {
+				return &swarmv1.Cluster{Id: id, Spec: &swarmv1.ClusterSpec{Annotations: a}}
+			},
+			func(s *swarm, v *swarmv1.Version, a labels) error {
+				return errorOf(s.UpdateCluster(t.Context(), &swarmv1.UpdateClusterRequest{
+					ClusterId: id, ClusterVersion: v, Spec: &swarmv1.ClusterSpec{Annotations: a},
+				}))
+			},
+		},
 		"resource": {
 			func(a labels) store.Object { return &swarmv1.Resource{Id: id, Annotations: a} },
 			func(s *swarm, v *swarmv1.Version, a labels) error {
