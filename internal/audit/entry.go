@@ -54,6 +54,8 @@ const (
 	ViaAPI      Via = "api"      // an address of --host
 	ViaTasks    Via = "tasks"    // the socket that tasks mount
 	ViaManagers Via = "managers" // the connection of a manager to this node's engine
+	ViaControl  Via = "control"  // a manager's control socket
+	ViaNodes    Via = "nodes"    // a manager's port for nodes
 )
 
 // Effect is what a request does if it succeeds.

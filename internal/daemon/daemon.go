@@ -76,6 +76,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 		return err
 	}
 	defer records.Close()
+	cfg.Node.Audit = records
 	c, err := assemble(cfg, server, address, records)
 	if err != nil {
 		return err

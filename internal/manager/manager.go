@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/audit"
 	"github.com/skep/skep/internal/ca"
 	"github.com/skep/skep/internal/manager/autoscaler"
 	"github.com/skep/skep/internal/manager/nodeinfo"
@@ -36,6 +37,8 @@ type Config struct {
 	Listen, Advertise string
 	// ControlSocket is the path of a unix socket for local programs; "" means none.
 	ControlSocket string
+	// Audit receives the changes that arrive by gRPC; nil for none.
+	Audit *audit.Log
 
 	// Founding is set on the first manager of a new swarm. It is ignored if there is a raft log
 	// already.

@@ -84,7 +84,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 	}
 	m.bound.Store(new(tcp.Addr().String()))
 	cfg := rpc.ServerConfig{
-		Identity: m.cfg.Identity, Leader: &m.raft, Logger: m.log,
+		Identity: m.cfg.Identity, Leader: &m.raft, Audit: m.cfg.Audit, Logger: m.log,
 		Blocked: m.blocked, Demoted: m.demoted, Superseded: func(p *ca.Peer) bool { return m.superseded(s.issuer, p) },
 	}
 	d := &servers{local: rpc.NewLocalServer(cfg), ready: rpc.NewHealth(), nodes: tcp, listen: m.cfg.Listen}

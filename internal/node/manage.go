@@ -148,7 +148,7 @@ func (m *membership) runManager(ctx context.Context) error {
 	it := manager.New(manager.Config{
 		Dir: log, Files: m.files, Identity: m.identity,
 		Listen: set.Listen, Advertise: set.Advertise, ControlSocket: m.node.cfg.ControlSocket,
-		Founding: found, Join: m.connect,
+		Founding: found, Join: m.connect, Audit: m.node.cfg.Audit,
 		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions, Others: m.node.cfg.Others, Bring: m.node.cfg.Bring, Measure: m.node.cfg.Measure,
 		Tick: m.node.cfg.Tick, ElectionTicks: m.node.cfg.ElectionTicks, Logger: m.log,
 	})

@@ -14,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/agent/executor"
+	"github.com/skep/skep/internal/audit"
 	"github.com/skep/skep/internal/ca"
 	"github.com/skep/skep/internal/manager"
 	"github.com/skep/skep/internal/manager/autoscaler"
@@ -31,6 +32,8 @@ type Config struct {
 	Listen, Advertise string
 	// ControlSocket is the path of the manager's unix socket for local programs; "" for none.
 	ControlSocket string
+	// Audit is passed to the manager.
+	Audit *audit.Log
 	// UnlockKey unlocks the manager at startup; if empty, call [Node.Unlock].
 	UnlockKey string
 	// Joins means that Join is called after the start. An earlier join that did not succeed is then

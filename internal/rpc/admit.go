@@ -33,8 +33,7 @@ var errSuperseded = status.Error(codes.Unauthenticated, "the swarm's root certif
 // identify returns the caller, if it is anonymous or a node of the swarm. forwarded reports whether
 // another manager forwarded the call; c is then the original caller.
 func (s *Server) identify(ctx context.Context) (c Caller, forwarded bool, err error) {
-	forwarded = len(metadata.ValueFromIncomingContext(ctx, redirectKey)) > 0 ||
-		len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
+	forwarded = isForwarded(ctx)
 	own := s.cfg.Identity.Subject()
 	if s.local {
 		if forwarded {
@@ -62,6 +61,11 @@ func (s *Server) identify(ctx context.Context) (c Caller, forwarded bool, err er
 	md, _ := metadata.FromIncomingContext(ctx)
 	c, err = s.identifyForwarded(md, c, own.ClusterID)
 	return c, true, err
+}
+
+func isForwarded(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, redirectKey)) > 0 ||
+		len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
 }
 
 // checkRole returns an error unless c may use a method with the rule r now.

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/audit"
 	"github.com/skep/skep/internal/ca"
 )
 
@@ -72,6 +73,8 @@ type ServerConfig struct {
 	// Others handle connections of nodes that negotiate a protocol other than gRPC's, by ALPN name.
 	// A handler owns the connection and must not block.
 	Others map[string]func(conn net.Conn, nodeID string)
+	// Audit receives changes, joins, reads of credentials, and refusals of these; nil for none.
+	Audit  *audit.Log
 	Logger *slog.Logger
 }
 
@@ -156,11 +159,12 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 		guarded.Streams = append(guarded.Streams, grpc.StreamDesc{
 			StreamName:    m.MethodName,
 			ServerStreams: true,
-			Handler:       s.wrap(method, grpc.StreamDesc{Handler: unaryHandler(m)}),
+			Handler:       s.audited(method, s.wrap(method, grpc.StreamDesc{Handler: unaryHandler(m)})),
 		})
 	}
 	for _, m := range desc.Streams {
-		m.Handler = s.wrap("/"+desc.ServiceName+"/"+m.StreamName, m)
+		method := "/" + desc.ServiceName + "/" + m.StreamName
+		m.Handler = s.audited(method, s.wrap(method, m))
 		guarded.Streams = append(guarded.Streams, m)
 	}
 	s.Server.RegisterService(&guarded, impl)
