@@ -50,15 +50,8 @@ func recordKey(name string) string {
 
 // accepted returns the images that a reference means in a swarm, the best first.
 func (im *Images) accepted(ref imageRef) (images []acceptedImage) {
-	add := func(holders []imageHolder) {
-		for _, h := range holders {
-			if !containsID(images, h.image.ID) {
-				images = append(images, acceptedImage{h.image.ID, h.image.Size})
-			}
-		}
-	}
 	managers := im.cluster.TrustedEngines()
-	add(holdersBy(managers, ref.byName))
+	images = imagesOf(holdersBy(managers, ref.byName))
 	if _, digest, pinned := strings.Cut(ref.familiar, "@"); pinned && !containsID(images, digest) {
 		return append(images, acceptedImage{ID: digest})
 	}
@@ -66,11 +59,11 @@ func (im *Images) accepted(ref imageRef) (images []acceptedImage) {
 		images = im.recorded(ref)
 	}
 	if len(images) == 0 {
-		add(holdersBy(managers, ref.byID))
+		images = imagesOf(holdersBy(managers, ref.byID))
 	}
 	if len(images) == 0 && ref.isID() {
-		if found := holdersBy(im.cluster.Engines(), ref.byID); len(found) > 0 && haveOneID(found) {
-			images = []acceptedImage{{ID: found[0].image.ID}}
+		if found := imagesOf(holdersBy(im.cluster.Engines(), ref.byID)); len(found) == 1 {
+			images = []acceptedImage{{ID: found[0].ID}} // without the size, which is a worker's claim
 		}
 	}
 	return images
@@ -92,8 +85,14 @@ func containsID(images []acceptedImage, id string) bool {
 	return slices.ContainsFunc(images, func(a acceptedImage) bool { return a.ID == id })
 }
 
-func haveOneID(holders []imageHolder) bool {
-	return !slices.ContainsFunc(holders, func(h imageHolder) bool { return h.image.ID != holders[0].image.ID })
+// imagesOf returns the different images of some holders.
+func imagesOf(holders []imageHolder) (images []acceptedImage) {
+	for _, h := range holders {
+		if !containsID(images, h.image.ID) {
+			images = append(images, acceptedImage{h.image.ID, h.image.Size})
+		}
+	}
+	return images
 }
 
 // mostTrusted returns the holders of an image that should answer for it: trusted engines, or else
@@ -116,6 +115,19 @@ func (im *Images) mostTrusted(ref imageRef, holders []imageHolder) []imageHolder
 // trusted returns the holders whose engines are trusted.
 func (im *Images) trusted(holders []imageHolder) []imageHolder {
 	return slices.DeleteFunc(slices.Clone(holders), func(h imageHolder) bool { return !im.cluster.Trusted(h.Engine) })
+}
+
+// trustedFirst returns the holders with trusted engines, followed by the others.
+func (im *Images) trustedFirst(holders []imageHolder) []imageHolder {
+	var trusted, others []imageHolder
+	for _, h := range holders {
+		if im.cluster.Trusted(h.Engine) {
+			trusted = append(trusted, h)
+		} else {
+			others = append(others, h)
+		}
+	}
+	return append(trusted, others...)
 }
 
 // record stores the images that a name means in a swarm, or deletes its record if there are none.
@@ -164,16 +176,9 @@ func (im *Images) deleteUnusedRecords(ctx context.Context) {
 	}
 }
 
-// recordFrom records the images that some engines have under a name, if they have any. They must
-// be trusted, or have been chosen by the user.
-func (im *Images) recordFrom(ctx context.Context, name string, engines []*engine.Engine) {
-	var images []acceptedImage
-	for _, h := range holdersBy(engines, parseImageRef(name).byName) {
-		if !containsID(images, h.image.ID) {
-			images = append(images, acceptedImage{h.image.ID, h.image.Size})
-		}
-	}
-	if len(images) > 0 {
+// recordTrusted records the images that trusted engines have under a name, if they have any.
+func (im *Images) recordTrusted(ctx context.Context, name string) {
+	if images := imagesOf(holdersBy(im.cluster.TrustedEngines(), parseImageRef(name).byName)); len(images) > 0 {
 		im.record(ctx, name, images)
 	}
 }
@@ -181,7 +186,9 @@ func (im *Images) recordFrom(ctx context.Context, name string, engines []*engine
 // RecordCommit reads the images of an engine after a commit with this query, and accepts the new one.
 func (im *Images) RecordCommit(ctx context.Context, e *engine.Engine, query url.Values) {
 	im.cluster.RefreshImages(ctx, e)
-	im.recordFrom(ctx, newName(query), []*engine.Engine{e})
+	if made := parseImageRef(newName(query)).byName(e.Images()); made != nil {
+		im.record(ctx, newName(query), []acceptedImage{{ID: made.ID}}) // without the size, which may be a worker's claim
+	}
 }
 
 // newName returns the name that an import, a tag or a commit gives to an image, or "".

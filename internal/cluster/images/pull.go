@@ -45,7 +45,7 @@ func (im *Images) PullImage(ctx context.Context, o PullOptions, emit Emit) error
 		}, reporter)
 	})
 	if len(failed) < len(engines) {
-		im.recordFrom(ctx, image, im.cluster.TrustedEngines())
+		im.recordTrusted(ctx, image)
 	}
 	if err := imageJobError(failed, len(engines)); err != nil || len(skipped) == 0 {
 		return err

@@ -102,8 +102,7 @@ func (im *Images) holders(ref imageRef) []imageHolder {
 			found = byID
 		}
 	}
-	im.sortTrustedFirst(found)
-	return found
+	return im.trustedFirst(found)
 }
 
 func holdersBy(engines []*engine.Engine, find func(engine.ImageSet) *engine.Image) []imageHolder {

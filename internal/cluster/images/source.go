@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -55,7 +54,7 @@ func (im *Images) sourcesOf(ctx context.Context, ref imageRef, images []accepted
 	var unsuitable error
 	for _, image := range images {
 		holders := holdersBy(im.cluster.Answering(), func(s engine.ImageSet) *engine.Image { return s.ByID(image.ID) })
-		im.sortTrustedFirst(holders)
+		holders = im.trustedFirst(holders)
 		var found []source
 		for _, h := range holders[:min(len(holders), maxSources)] {
 			if err := checkPlatform(ctx, h, platform); err != nil {
@@ -72,12 +71,6 @@ func (im *Images) sourcesOf(ctx context.Context, ref imageRef, images []accepted
 		return nil, unsuitable
 	}
 	return nil, im.noSource(ctx, ref, images)
-}
-
-func (im *Images) sortTrustedFirst(holders []imageHolder) {
-	trusted := im.trusted(holders)
-	others := slices.DeleteFunc(slices.Clone(holders), func(h imageHolder) bool { return slices.Contains(trusted, h) })
-	copy(holders, append(trusted, others...))
 }
 
 // noSource returns the reason why no engine can provide an image.

@@ -20,7 +20,7 @@ import (
 type fakeAllEngines struct{ http.HandlerFunc }
 
 func (fakeAllEngines) Ready(context.Context)          {}
-func (fakeAllEngines) Warnings() []string              { return []string{"n9 is missing"} }
+func (fakeAllEngines) Warnings() []string             { return []string{"n9 is missing"} }
 func (fakeAllEngines) APIVersion() apiversion.Version { return apiversion.Version{Major: 1, Minor: 41} }
 
 func TestAllEngines_handleRequestsOnManagers(t *testing.T) {
