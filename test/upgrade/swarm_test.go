@@ -50,9 +50,13 @@ func testSwarm(t *testing.T, c *testCluster) {
 	s.replaceAll(t, s.new)
 	s.runPlain(t, "recorded")
 	// The released version has recorded nothing, so its container would no longer move.
-	if got := s.docker(t, s.nodes[0].host, "info", "--format", "{{.Warnings}}"); !strings.Contains(got, `recorded them: ["plain"]`) {
-		t.Errorf("docker info has the warnings %s", got)
-	}
+	labtest.Eventually(t, waitTimeout, func() error { // until the record has reached this manager
+		got, err := s.tryDocker(s.nodes[0].host, "info", "--format", "{{.Warnings}}")
+		if err == nil && (!strings.Contains(got, `"plain"`) || strings.Contains(got, `"recorded"`)) {
+			err = fmt.Errorf("docker info has the warnings %s", got)
+		}
+		return err
+	})
 	s.deploy(t, "new")
 	newBackup := s.backup(t, s.new)
 	s.replaceAll(t, s.released)
