@@ -29,6 +29,8 @@ type Entry struct {
 	Name   string `json:"name,omitempty"`   // of the object; its ID if the client has used that
 	ID     string `json:"id,omitempty"`
 	Target string `json:"target,omitempty"` // a second object or a new name, such as the container of an exec
+	// Settings are the values that an update of a node or of the swarm asks for, as far as they concern access.
+	Settings string `json:"settings,omitempty"`
 
 	Effect Effect `json:"-"`
 }

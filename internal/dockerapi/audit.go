@@ -175,7 +175,7 @@ func (a *auditRecord) entry() audit.Entry {
 	_, path, _ := apiversion.CutPath(a.request.URL.Path)
 	entry := audit.Entry{
 		Time: time.Now().UTC(), User: UserOf(ctx), Method: a.request.Method, Path: path,
-		Request: a.requestID, Via: a.Via, Effect: s.effect, Object: s.object, Target: plainName(s.target),
+		Request: a.requestID, Via: a.Via, Effect: s.effect, Object: s.object, Target: plainName(s.target), Settings: s.settings,
 	}
 	if client := peerOf(ctx); client != nil {
 		entry.Container, entry.Task = client.container, client.task(ctx, a.TaskOf)

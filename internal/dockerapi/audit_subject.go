@@ -3,11 +3,13 @@ package dockerapi
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -20,6 +22,7 @@ import (
 type subject struct {
 	effect               audit.Effect
 	object, name, target string
+	settings             string
 	fromBody             func(*subject, bodyNames) // completes the subject; nil if the body has no names
 }
 
@@ -53,6 +56,13 @@ func subjectOf(r *http.Request) subject {
 		s.fromBody = func(s *subject, body bodyNames) { s.name = body.Name }
 	case "networks connect", "networks disconnect":
 		s.fromBody = func(s *subject, body bodyNames) { s.target = body.Container }
+	case "nodes update":
+		s.fromBody = func(s *subject, body bodyNames) {
+			s.settings = "role=" + oneOf(body.Role, "worker", "manager") +
+				" availability=" + oneOf(body.Availability, "active", "pause", "drain")
+		}
+	case "swarm update":
+		s.fromBody = func(s *subject, body bodyNames) { s.settings = swarmSettings(r, body) }
 	case "auth ":
 		s.object = "registry"
 		s.fromBody = func(s *subject, body bodyNames) { s.name = body.ServerAddress }
@@ -128,8 +138,33 @@ func plainName(name string) string {
 	})
 }
 
-// bodyNames are the fields of request bodies that name objects.
-type bodyNames struct{ Name, Container, ServerAddress string }
+// bodyNames are the fields of request bodies that the log may have.
+type bodyNames struct {
+	Name, Container, ServerAddress string
+
+	Role, Availability string
+	EncryptionConfig   struct{ AutoLockManagers bool }
+	CAConfig           struct{ ForceRotate uint64 }
+}
+
+// oneOf returns a value in lower case if it is a known one, and "" otherwise.
+func oneOf(value string, known ...string) string {
+	if value = strings.ToLower(value); slices.Contains(known, value) {
+		return value
+	}
+	return ""
+}
+
+// swarmSettings describes an update of the swarm. ForceRotate grows with each rotation of the root certificate.
+func swarmSettings(r *http.Request, body bodyNames) string {
+	settings := fmt.Sprintf("autolock=%t forceRotate=%d", body.EncryptionConfig.AutoLockManagers, body.CAConfig.ForceRotate)
+	for _, flag := range []string{"rotateWorkerToken", "rotateManagerToken", "rotateManagerUnlockKey"} {
+		if Bool(r, flag) {
+			settings += " " + flag
+		}
+	}
+	return settings
+}
 
 // recordedBody keeps the first maxJSON bytes that are read from a request body. A proxy may still read it when
 // the request has ended.

@@ -217,7 +217,7 @@ func TestOneAPI(t *testing.T) {
 			}
 			all += string(text)
 		}
-		for _, want := range []string{`"user":"uid 0"`, `"node":"n4"`, "/exec", `"path":"/containers/create"`, `"status":201`} {
+		for _, want := range []string{`"user":"uid 0"`, `"settings":"role=worker availability=drain"`, `"node":"n4"`, "/exec", `"path":"/containers/create"`, `"status":201`} {
 			if !strings.Contains(all, want) {
 				t.Errorf("%s is not in the audit logs", want)
 			}
