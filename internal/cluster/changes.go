@@ -6,9 +6,10 @@ import (
 
 	"github.com/skep/skep/internal/apiversion"
 	"github.com/skep/skep/internal/cluster/state"
+	"github.com/skep/skep/internal/engine"
 )
 
-// The methods of this file change a container, and then the record from which it is rescheduled.
+// The methods of this file change a container or an image, and then its record in a swarm.
 
 // Rename renames a container. It fails if another container on any engine has the name.
 func (c *Cluster) Rename(ctx context.Context, ref, name string) error {
@@ -44,4 +45,13 @@ func (c *Cluster) Remove(ctx context.Context, ref string, query url.Values) erro
 		c.RecordRemoval(ctx, found)
 	}
 	return nil
+}
+
+// BeginUntrackedBuild is like [builds.Builds.BeginUntrackedBuild]. done also accepts the built images.
+func (c *Cluster) BeginUntrackedBuild(e *engine.Engine) (done func()) {
+	before, ended := e.Images(), c.Builds.BeginUntrackedBuild(e)
+	return func() {
+		ended()
+		c.RecordBuilt(context.Background(), e, before)
+	}
 }

@@ -111,12 +111,12 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.Broker = events.New(c.Cluster)
 	c.Images = images.New(c.Cluster)
-	c.Networks = networks.New(c.Cluster, (*clusterObserver)(c).recordNetwork)
+	c.Networks = networks.New(c.Cluster, networks.Config{Attached: (*clusterObserver)(c).recordNetwork, Ensure: cfg.EnsureNetwork})
 	c.Volumes = volumes.New(c.Cluster)
 	c.Builds = builds.New(c.Cluster, c.Networks)
 	c.Containers = containers.New(c.Cluster, c.Images, cfg.ListRefresh)
 	c.Creator = create.New(c.Cluster, c.Images, c.Networks, c.Containers, create.Config{
-		Retries: cfg.CreateRetry, EnsureNetwork: cfg.EnsureNetwork, Observer: (*clusterObserver)(c),
+		Retries: cfg.CreateRetry, Observer: (*clusterObserver)(c),
 	})
 	c.Rescheduler, err = reschedule.New(c.Cluster, c.Creator, c.Networks, c.Broker, reschedule.Config{
 		After: cfg.RescheduleAfter, Store: cfg.RescheduleStore, Term: cfg.Term,
@@ -160,8 +160,8 @@ func (o *clusterObserver) RecordContainer(ctx context.Context, e *engine.Engine,
 	return o.Rescheduler.RecordContainer(ctx, e, id, r)
 }
 
-func (o *clusterObserver) recordNetwork(ctx context.Context, found *state.Container, network string, endpoint json.RawMessage) error {
-	return o.Rescheduler.RecordNetwork(ctx, found, network, endpoint)
+func (o *clusterObserver) recordNetwork(ctx context.Context, c *state.Container, name string, endpoint json.RawMessage) error {
+	return o.Rescheduler.RecordNetwork(ctx, c, name, endpoint)
 }
 
 func (o *clusterObserver) CreateFailed(e *engine.Engine, swarmID string, err error) {

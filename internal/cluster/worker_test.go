@@ -43,6 +43,12 @@ func TestWorker_cannotTakeTheNamesOfATask(t *testing.T) {
 	if node := clustertest.NodeOf(t, c, "n2/web.1"); node != "n2" {
 		t.Errorf("n2/web.1 is on %s", node)
 	}
+	for _, near := range []string{`"Env":["affinity:container==web.1"]`, `"HostConfig":{"VolumesFrom":["web.1"]}`} {
+		created, err := clustertest.Create(t.Context(), c, "", `{"Image":"busybox",`+near+`}`)
+		if err != nil || clustertest.NodeOf(t, c, created) != "n3" {
+			t.Errorf("%s does not lead to n3: %v", near, err)
+		}
+	}
 	engines[2].RemoveContainer(id)
 	enginetest.Eventually(t, "the task has no container", func() bool {
 		_, err := c.Container("web.1")
@@ -51,6 +57,12 @@ func TestWorker_cannotTakeTheNamesOfATask(t *testing.T) {
 	swarm.Slots["web.2"] = swarm.Slots["web.1"]
 	if _, err := clustertest.Create(t.Context(), c, "web.2", `{"Image":"busybox"}`); !errdefs.IsConflict(err) {
 		t.Errorf("a new container with a task's name: %v", err)
+	}
+	if err := c.Rename(t.Context(), "n2/web.1", "web.2"); !errdefs.IsConflict(err) {
+		t.Errorf("a rename to a task's name: %v", err)
+	}
+	if id, err := clustertest.Create(t.Context(), c, "", `{"Image":"busybox","Env":["affinity:container==web.1"]}`); err == nil {
+		t.Errorf("beside a task without a container, %s was created", id)
 	}
 }
 

@@ -128,7 +128,8 @@ func assemble(cfg DaemonConfig, server *apiServer, address engine.Address, recor
 	options.Server = "skep/" + version.Version + " (linux)"
 	options.Audit = dockerapi.Audit{Log: records, Via: audit.ViaAPI}
 	c.swarmEngine, err = newSwarmEngine(swarmEngineConfig{
-		Own: address, Offered: cfg.EngineAPI != engineproxy.None, Dial: server.credentials.Dial, Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
+		Own: address, Offered: cfg.EngineAPI != engineproxy.None, Dial: server.credentials.Dial,
+		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return c, err

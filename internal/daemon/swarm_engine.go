@@ -204,7 +204,7 @@ func (w *swarmEngine) APIVersion() apiversion.Version { return w.cluster.APIVers
 
 // Warnings implements engineproxy.SwarmEngine.
 func (w *swarmEngine) Warnings() []string {
-	return slices.Concat(w.engines.warnings(), w.cluster.Unrecorded())
+	return slices.Concat(w.engines.warnings(), w.cluster.Unrecorded(), w.cluster.FailedMoves())
 }
 
 // measure returns the use of a task's container; see autoscaler.MeasureFunc.

@@ -78,7 +78,8 @@ func (s *State) register(ctx context.Context, control swarmv1.ControlClient, kin
 	if s.view().Extensions.ByName(kindPrefix+kind) != nil {
 		return nil
 	}
-	_, err := control.CreateExtension(ctx, &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: kindPrefix + kind}})
+	name := &swarmv1.Annotations{Name: kindPrefix + kind}
+	_, err := control.CreateExtension(ctx, &swarmv1.CreateExtensionRequest{Annotations: name})
 	if status.Code(err) == codes.AlreadyExists {
 		return nil
 	}

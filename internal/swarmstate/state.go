@@ -41,6 +41,9 @@ func (s *State) view() *store.View {
 	return s.empty
 }
 
+// HasNode implements state.Swarm.
+func (s *State) HasNode(nodeID string) bool { return s.view().Nodes.Get(nodeID) != nil }
+
 // IsManager implements state.Swarm. A node is no manager from the request to demote it on.
 func (s *State) IsManager(nodeID string) bool {
 	n := s.view().Nodes.Get(nodeID)

@@ -94,7 +94,6 @@ func TestWorker_harmsOnlyItself(t *testing.T) {
 		n1.docker("rename", "first", "mover").ok(t)
 		n1.docker("update", "--cpu-shares", "512", "mover").ok(t)
 		n1.docker("network", "create", "-d", "overlay", "--attachable", "back").ok(t)
-		n1.docker("run", "-d", "--network", "back", "-e", "constraint:node==n2", image, "tiny", "sleep").ok(t)
 		n1.docker("network", "connect", "back", "mover").ok(t)
 		n2.engine("update", "--cpu-shares", "4096", "mover").ok(t)
 		eventually(t, func() error {

@@ -23,6 +23,7 @@ type Swarm struct {
 	mu         sync.Mutex
 	records    map[string]map[string][]byte // by kind and key; guarded by mu, as are all below
 	leaderless bool
+	removed    string // a node
 	managers   []*cluster.Cluster
 }
 
@@ -35,7 +36,9 @@ func (s *Swarm) Config(cfg cluster.Config, engines ...*enginetest.Engine) cluste
 		for _, e := range engines {
 			if e.Address() == address {
 				readOnly := e.Name() == s.ReadOnly
-				return &state.NodeAttributes{ID: e.Name(), Name: e.Name(), ReadOnly: readOnly, Unschedulable: readOnly || e.Name() == s.Drained}
+				return &state.NodeAttributes{
+					ID: e.Name(), Name: e.Name(), ReadOnly: readOnly, Unschedulable: readOnly || e.Name() == s.Drained,
+				}
 			}
 		}
 		return nil
@@ -70,6 +73,20 @@ func (s *Swarm) SetLeaderless(leaderless bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leaderless = leaderless
+}
+
+// RemoveNode removes a node from the swarm's state.
+func (s *Swarm) RemoveNode(nodeID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removed = nodeID
+}
+
+// HasNode implements state.Swarm.
+func (s *Swarm) HasNode(nodeID string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return nodeID != s.removed
 }
 
 // IsManager implements state.Swarm.

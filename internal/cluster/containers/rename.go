@@ -50,7 +50,8 @@ func (cs *Containers) Update(ctx context.Context, found *state.Container, body [
 
 // Remove removes a container.
 func (cs *Containers) Remove(ctx context.Context, found *state.Container, query url.Values) error {
-	err := found.Engine.Call(ctx, engine.Request{Method: http.MethodDelete, Path: "/containers/" + found.ID, Query: query}, nil, nil)
+	r := engine.Request{Method: http.MethodDelete, Path: "/containers/" + found.ID, Query: query}
+	err := found.Engine.Call(ctx, r, nil, nil)
 	if err == nil && query.Get("link") == "" { // with link, only one of its names is removed
 		cs.formerNames.add(found)
 		found.Engine.ForgetContainer(found.ID)

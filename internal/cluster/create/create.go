@@ -21,8 +21,7 @@ import (
 
 // Config configures a Creator. The fields are described in cluster.Config.
 type Config struct {
-	Retries       int
-	EnsureNetwork func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
+	Retries int
 	// Observer is notified of creates.
 	Observer Observer
 }
@@ -130,7 +129,7 @@ func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request,
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 	defer cancel()
 	for _, name := range r.networks {
-		release, err := cr.EnsureNetwork(ctx, e, name)
+		release, err := cr.networks.EnsureNetwork(ctx, e, name)
 		if err != nil {
 			return nil, err
 		}
@@ -149,14 +148,6 @@ func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request,
 		Body:   bytes.NewReader(body), Length: int64(len(body)),
 	}, nil, &answer)
 	return answer, err
-}
-
-// EnsureNetwork makes a network of the swarm available on an engine until release is called.
-func (cr *Creator) EnsureNetwork(ctx context.Context, e *engine.Engine, name string) (release func(), err error) {
-	if cr.cfg.EnsureNetwork == nil {
-		return func() {}, nil
-	}
-	return cr.cfg.EnsureNetwork(ctx, e, name)
 }
 
 // BodyFor returns the body of the create request for e.

@@ -28,14 +28,8 @@ func (cr *Creator) readDependencies(r *Request) error {
 	if len(r.Dependencies) == 0 {
 		return nil
 	}
-	for _, d := range r.Dependencies {
-		// The name that one engine reports is sent to no other engine.
-		found, err := cr.cluster.Container(d.Target())
-		if err == nil && r.RescheduledID == "" && cr.cluster.InSwarm() {
-			if err := r.Restrict([]*engine.Engine{found.Engine}, "container "+d.Target()); err != nil {
-				return err
-			}
-		}
+	if err := cr.restrictToDependencies(r); err != nil {
+		return err
 	}
 	host, err := r.body.Object("HostConfig")
 	if err != nil {
@@ -58,6 +52,41 @@ func (cr *Creator) readDependencies(r *Request) error {
 	}
 	rawjson.Must(r.body.Set("HostConfig", host))
 	return nil
+}
+
+// restrictToDependencies restricts a container of a swarm to the nodes of the containers that it depends
+// on. Placement would also accept any other node with a container of that name, and knows no tasks.
+func (cr *Creator) restrictToDependencies(r *Request) error {
+	if !cr.cluster.InSwarm() || r.RescheduledID != "" {
+		return nil
+	}
+	var unresolved []placement.Dependency
+	for _, d := range r.Dependencies {
+		found, err := cr.cluster.Container(d.Target())
+		if err != nil {
+			unresolved = append(unresolved, d)
+			continue
+		}
+		if err := r.Restrict([]*engine.Engine{found.Engine}, "container "+d.Target()); err != nil {
+			return err
+		}
+	}
+	r.Dependencies = unresolved
+	return nil
+}
+
+// resolveTaskAffinities replaces the names of tasks in affinities by the IDs of their containers, or
+// by a value that matches nothing if they have none.
+func (cr *Creator) resolveTaskAffinities(r *Request) {
+	for i, e := range r.Affinities {
+		if !strings.EqualFold(e.Key, "container") || !cr.cluster.NamesTask(e.Value) {
+			continue
+		}
+		r.Affinities[i].Value += " (a task without a container)"
+		if found, err := cr.cluster.Container(e.Value); err == nil {
+			r.Affinities[i].Value = found.ID
+		}
+	}
 }
 
 // nameOnEngine returns the name by which a container's engine knows it. It returns ref

@@ -41,6 +41,7 @@ func (cr *Creator) CreateParsed(ctx context.Context, r *Request) ([]byte, error)
 // suitable, the image is copied to another engine.
 func (cr *Creator) createAtHolders(ctx context.Context, r *Request, by []*engine.Engine) ([]byte, error) {
 	there := *r
+	there.copyImage = cr.cluster.InSwarm() // there, a holder may have the image without its name
 	refused := there.Restrict(by, "image "+r.image)
 	if refused == nil {
 		answer, err := cr.placeAndCreate(ctx, &there)

@@ -67,6 +67,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	if err := r.ReadExpressions(expressions); err != nil {
 		return nil, err
 	}
+	cr.resolveTaskAffinities(r)
 	if err := cr.identify(r); err != nil {
 		return nil, err
 	}

@@ -64,5 +64,5 @@ func emptyCreator(t testing.TB) *Creator {
 		t.Fatal(err)
 	}
 	images := images.New(c)
-	return New(c, images, networks.New(c, nil), containers.New(c, images, containers.ListRefresh{}), Config{})
+	return New(c, images, networks.New(c, networks.Config{}), containers.New(c, images, containers.ListRefresh{}), Config{})
 }

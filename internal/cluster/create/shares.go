@@ -33,5 +33,6 @@ func (cr *Creator) addSharesWarning(answer []byte, r *Request, e *engine.Engine)
 	if cr.cluster.Config.StandaloneSwarm || cr.cluster.InSwarm() || n <= 0 || n > int64(e.Identity().CPUs) {
 		return answer
 	}
-	return withWarning(answer, fmt.Sprintf("CPU shares are a weight, by default %d, not a number of processors: for %d of them use --cpus %d, or start skep manage with --standalone-swarm", state.SharesPerCPU, n, n))
+	return withWarning(answer, fmt.Sprintf("CPU shares are a weight, by default %d, not a number of processors: "+
+		"for %d of them use --cpus %d, or start skep manage with --standalone-swarm", state.SharesPerCPU, n, n))
 }

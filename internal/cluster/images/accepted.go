@@ -30,6 +30,8 @@ type acceptedImage struct {
 type nameRecord struct {
 	Name   string
 	Images []acceptedImage // one for each image store and platform
+	// Pulled is set if the name is that of a registry, where it may mean a newer image by now.
+	Pulled bool `json:",omitzero"`
 }
 
 const (
@@ -37,7 +39,7 @@ const (
 	// recordTimeout bounds the write of a record, and so the delay of a command without a leader.
 	recordTimeout = 3 * time.Second
 	// maxUnusedRecords is the number of records from which each write also deletes some records of
-	// names that no engine has any more; recordsDeletedPerWrite is how many.
+	// images that no engine has any more; recordsDeletedPerWrite is how many.
 	maxUnusedRecords       = 1000
 	recordsDeletedPerWrite = 4
 )
@@ -69,15 +71,34 @@ func (im *Images) accepted(ref imageRef) (images []acceptedImage) {
 	return images
 }
 
-// recorded returns the recorded images of a name, as far as an engine still has them under it.
+// recorded returns the recorded images of a name, as far as an engine still has them. A pulled image
+// counts only while an engine has it under that name.
 func (im *Images) recorded(ref imageRef) []acceptedImage {
 	var rec nameRecord
 	if json.Unmarshal(im.cluster.Config.Swarm.Record(recordKind, recordKey(ref.familiar)), &rec) != nil {
 		return nil
 	}
-	named := holdersBy(im.cluster.Engines(), ref.byName)
-	return slices.DeleteFunc(rec.Images, func(a acceptedImage) bool {
-		return !slices.ContainsFunc(named, func(h imageHolder) bool { return h.image.ID == a.ID })
+	return slices.DeleteFunc(rec.Images, func(a acceptedImage) bool { return !im.isHeld(rec, a) })
+}
+
+func (im *Images) isHeld(rec nameRecord, image acceptedImage) bool {
+	return slices.ContainsFunc(im.cluster.Engines(), func(e *engine.Engine) bool {
+		held := e.Images().ByID(image.ID)
+		return held != nil && (!rec.Pulled || e.Images().ByRef(rec.Name) == held)
+	})
+}
+
+// acceptedHolders returns the answering engines that have an accepted image: under its name or, if
+// there are none, without it.
+func (im *Images) acceptedHolders(ref imageRef, accepted []acceptedImage) []imageHolder {
+	all := im.holders(ref)
+	exact := slices.DeleteFunc(slices.Clone(all), func(h imageHolder) bool { return !containsID(accepted, h.image.ID) })
+	if len(exact) == 0 {
+		return holdersBy(im.cluster.Answering(), func(s engine.ImageSet) *engine.Image { return s.ByID(accepted[0].ID) })
+	}
+	// It has another ID in the other image store.
+	return slices.DeleteFunc(all, func(h imageHolder) bool {
+		return !containsID(accepted, h.image.ID) && !sameImage(h.image, exact[0].image)
 	})
 }
 
@@ -132,14 +153,15 @@ func (im *Images) trustedFirst(holders []imageHolder) []imageHolder {
 
 // record stores the images that a name means in a swarm, or deletes its record if there are none.
 // A failure is only logged: a copy that needs the record fails with the remedy.
-func (im *Images) record(ctx context.Context, name string, images []acceptedImage) {
-	name = FamiliarName(name)
+func (im *Images) record(ctx context.Context, rec nameRecord) {
+	name := FamiliarName(rec.Name)
 	if !im.cluster.InSwarm() || name == "" {
 		return
 	}
 	var value []byte
-	if len(images) > 0 {
-		value, _ = json.Marshal(nameRecord{name, images}) // cannot fail
+	rec.Name = name
+	if len(rec.Images) > 0 {
+		value, _ = json.Marshal(rec) // cannot fail
 	}
 	if slices.Equal(value, im.cluster.Config.Swarm.Record(recordKind, recordKey(name))) {
 		return
@@ -157,7 +179,7 @@ func (im *Images) writeRecord(ctx context.Context, key string, value []byte) err
 	return im.cluster.Config.Swarm.UpdateRecord(ctx, recordKind, key, func([]byte) ([]byte, error) { return value, nil })
 }
 
-// deleteUnusedRecords deletes some records of names that no engine has, such as pruned ones.
+// deleteUnusedRecords deletes some records of images that no engine has, such as pruned ones.
 func (im *Images) deleteUnusedRecords(ctx context.Context) {
 	all := im.cluster.Config.Swarm.Records(recordKind)
 	if len(all) <= maxUnusedRecords {
@@ -167,7 +189,7 @@ func (im *Images) deleteUnusedRecords(ctx context.Context) {
 	for key, value := range all {
 		var rec nameRecord
 		_ = json.Unmarshal(value, &rec) // an invalid record has no name, and is deleted
-		if len(holdersBy(im.cluster.Engines(), parseImageRef(rec.Name).byName)) > 0 {
+		if slices.ContainsFunc(rec.Images, func(a acceptedImage) bool { return im.isHeld(rec, a) }) {
 			continue
 		}
 		if deleted++; im.writeRecord(ctx, key, nil) != nil || deleted == recordsDeletedPerWrite {
@@ -177,9 +199,26 @@ func (im *Images) deleteUnusedRecords(ctx context.Context) {
 }
 
 // recordTrusted records the images that trusted engines have under a name, if they have any.
-func (im *Images) recordTrusted(ctx context.Context, name string) {
-	if images := imagesOf(holdersBy(im.cluster.TrustedEngines(), parseImageRef(name).byName)); len(images) > 0 {
-		im.record(ctx, name, images)
+func (im *Images) recordTrusted(ctx context.Context, rec nameRecord) {
+	rec.Images = imagesOf(holdersBy(im.cluster.TrustedEngines(), parseImageRef(rec.Name).byName))
+	if len(rec.Images) > 0 {
+		im.record(ctx, rec)
+	}
+}
+
+// RecordBuilt records the names that a trusted engine has gained since it had the images before.
+func (im *Images) RecordBuilt(ctx context.Context, e *engine.Engine, before engine.ImageSet) {
+	if !im.cluster.InSwarm() || !im.cluster.Trusted(e) {
+		return
+	}
+	for _, img := range e.Images().All {
+		for _, tag := range img.RepoTags {
+			old := before.ByRef(tag)
+			if old == nil || old.ID != img.ID {
+				pulled := !idIsManifest(img) && len(parseImageRef(tag).registryDigests(img)) > 0
+				im.record(ctx, nameRecord{Name: tag, Images: []acceptedImage{{img.ID, img.Size}}, Pulled: pulled})
+			}
+		}
 	}
 }
 
@@ -187,7 +226,8 @@ func (im *Images) recordTrusted(ctx context.Context, name string) {
 func (im *Images) RecordCommit(ctx context.Context, e *engine.Engine, query url.Values) {
 	im.cluster.RefreshImages(ctx, e)
 	if made := parseImageRef(newName(query)).byName(e.Images()); made != nil {
-		im.record(ctx, newName(query), []acceptedImage{{ID: made.ID}}) // without the size, which may be a worker's claim
+		// Without the size, which may be a worker's claim.
+		im.record(ctx, nameRecord{Name: newName(query), Images: []acceptedImage{{ID: made.ID}}})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"sync"
 
 	"github.com/containerd/errdefs"
@@ -52,6 +53,10 @@ func (im *Images) BringImage(ctx context.Context, address, name string) (id stri
 	to := im.cluster.ByAddress()[address]
 	if to == nil || !to.Answers() {
 		return "", state.Errorf(errdefs.ErrUnavailable, "the engine at %s does not answer", address)
+	}
+	if len(im.holders(parseImageRef(name))) > 0 && !slices.Contains(im.cluster.Writable(), to) {
+		return "", state.Errorf(errdefs.ErrFailedPrecondition,
+			"image %s is not copied to node %s, which has --engine-api read", name, to.Name())
 	}
 	return im.CopyTo(ctx, to, name, "")
 }

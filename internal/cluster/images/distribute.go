@@ -75,7 +75,12 @@ func (im *Images) acceptForCopy(ctx context.Context, ref imageRef, found []image
 		return images, nil
 	}
 	if accepted := im.accepted(ref); len(accepted) > 0 {
-		return accepted, nil
+		named := slices.ContainsFunc(found, func(h imageHolder) bool { return containsID(accepted, h.image.ID) })
+		if named || strings.Contains(ref.familiar, "@") {
+			return accepted, nil
+		}
+		return nil, state.Invalidf("image %s is ambiguous: managers have accepted %s, and worker %s has %s; "+
+			"choose one with docker tag ID %s", ref.given, accepted[0].ID, first.Name(), first.image.ID, ref.given)
 	}
 	for _, h := range found {
 		if !sameImage(h.image, first.image) {
@@ -83,12 +88,14 @@ func (im *Images) acceptForCopy(ctx context.Context, ref imageRef, found []image
 				ref.given, first.image.ID, first.Name(), h.image.ID, h.Name(), ref.given)
 		}
 	}
-	im.record(ctx, ref.given, images)
+	im.record(ctx, nameRecord{Name: ref.given, Images: images})
 	return images, emitStatus(emit, fmt.Sprintf("Accepting %s of worker %s as %s", first.image.ID, first.Name(), ref.given))
 }
 
 // distributeByPlatform copies to each engine the first of some images that runs on its platform.
-func (im *Images) distributeByPlatform(ctx context.Context, ref imageRef, images []acceptedImage, tag string, to []*engine.Engine, emit Emit) error {
+func (im *Images) distributeByPlatform(
+	ctx context.Context, ref imageRef, images []acceptedImage, tag string, to []*engine.Engine, emit Emit,
+) error {
 	groups := map[string][]*engine.Engine{}
 	for _, e := range to {
 		p := platformOf(e, "")

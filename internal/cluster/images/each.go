@@ -36,7 +36,7 @@ func (im *Images) TagImage(ctx context.Context, name string, query url.Values, v
 	})
 	done, failed := fanout.Split(replies)
 	if len(done) > 0 {
-		im.record(ctx, newName(query), accepted)
+		im.record(ctx, nameRecord{Name: newName(query), Images: accepted})
 	}
 	return imageActionError(name, failed, fanout.Names(done), "tagged")
 }
@@ -66,7 +66,7 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
 		return nil, err
 	}
-	im.record(ctx, name, nil)
+	im.record(ctx, nameRecord{Name: name})
 	if image != nil {
 		// Removing the last name deletes the image on that engine only, so delete the untagged
 		// copies on other engines too. Engines where a container uses its copy keep it.

@@ -35,7 +35,7 @@ func (im *Images) LoadImages(ctx context.Context, o LoadOptions, emit Emit) erro
 	for _, line := range job.verbatim {
 		// Any engine may have reported the name, but the image is read from trusted ones.
 		if name, ok := strings.CutPrefix(line, "Loaded image: "); ok {
-			im.recordTrusted(ctx, strings.TrimSpace(name))
+			im.recordTrusted(ctx, nameRecord{Name: strings.TrimSpace(name)})
 		}
 	}
 	return err

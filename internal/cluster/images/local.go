@@ -2,6 +2,8 @@ package images
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/skep/skep/internal/cluster/state"
@@ -59,7 +61,8 @@ func (im *Images) LocalOnly(ctx context.Context, image string) ([]*engine.Engine
 func (im *Images) findLocalOnly(ctx context.Context, ref imageRef) ([]*engine.Engine, error) {
 	var accepted []acceptedImage
 	if im.cluster.InSwarm() {
-		if accepted = im.accepted(ref); len(accepted) == 0 {
+		accepted = im.accepted(ref)
+		if len(accepted) == 0 || strings.Contains(ref.familiar, "@") { // a digest can be pulled anywhere
 			return nil, nil
 		}
 	}
@@ -86,8 +89,13 @@ func (im *Images) findLocalOnly(ctx context.Context, ref imageRef) ([]*engine.En
 			silent = e
 		}
 	}
-	switch holders := im.holders(ref); {
-	case len(holders) == choosable:
+	holders := im.holders(ref)
+	if im.cluster.InSwarm() {
+		holders = im.acceptedHolders(ref, accepted)
+	}
+	unnamed := slices.ContainsFunc(holders, func(h imageHolder) bool { return ref.find(h.Images()) == nil })
+	switch {
+	case len(holders) == choosable && !unnamed:
 		return nil, nil
 	case len(holders) > 0:
 		if im.origins.inRegistry(ctx, ref, holders[0]) {

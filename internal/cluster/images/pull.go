@@ -45,7 +45,7 @@ func (im *Images) PullImage(ctx context.Context, o PullOptions, emit Emit) error
 		}, reporter)
 	})
 	if len(failed) < len(engines) {
-		im.recordTrusted(ctx, image)
+		im.recordTrusted(ctx, nameRecord{Name: image, Pulled: true})
 	}
 	if err := imageJobError(failed, len(engines)); err != nil || len(skipped) == 0 {
 		return err

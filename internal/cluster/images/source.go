@@ -50,7 +50,9 @@ func (im *Images) sources(ctx context.Context, name string, platform ocispec.Pla
 }
 
 // sourcesOf is like sources, for the first of some images that runs on the platform.
-func (im *Images) sourcesOf(ctx context.Context, ref imageRef, images []acceptedImage, platform ocispec.Platform) ([]source, error) {
+func (im *Images) sourcesOf(
+	ctx context.Context, ref imageRef, images []acceptedImage, platform ocispec.Platform,
+) ([]source, error) {
 	var unsuitable error
 	for _, image := range images {
 		holders := holdersBy(im.cluster.Answering(), func(s engine.ImageSet) *engine.Image { return s.ByID(image.ID) })
@@ -82,8 +84,13 @@ func (im *Images) noSource(ctx context.Context, ref imageRef, accepted []accepte
 	h := holders[0]
 	text := fmt.Sprintf("image %s is not copied from worker %s, because no manager has accepted that image; ", ref.given, h.Name())
 	pulled := !idIsManifest(h.image) && len(ref.registryDigests(h.image)) > 0 || im.origins.inRegistry(ctx, ref, h)
-	if pulled || strings.Contains(ref.familiar, "@") {
-		return state.Errorf(errdefs.ErrFailedPrecondition, "%srun docker pull %s on a manager", text, ref.given)
+	if strings.Contains(ref.familiar, "@") {
+		return state.Errorf(errdefs.ErrFailedPrecondition, "%srun docker pull %s on a manager; without the registry, "+
+			"give the image a name with docker tag %s NAME, and use that", text, ref.given, h.image.ID)
+	}
+	if pulled {
+		return state.Errorf(errdefs.ErrFailedPrecondition,
+			"%srun docker pull %s on a manager, or skep image copy %[2]s", text, ref.given)
 	}
 	if len(accepted) > 0 {
 		return state.Errorf(errdefs.ErrUnavailable, "no node that answers has image %s with the ID %s", ref.given, accepted[0].ID)

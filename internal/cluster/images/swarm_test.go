@@ -124,6 +124,31 @@ func TestSwarm_copiesFromAWorkerWhatAManagerHasAccepted(t *testing.T) {
 	}
 }
 
+func TestSwarm_keepsAnAcceptedImageWhenAWorkerReusesItsName(t *testing.T) {
+	engines := enginetest.StartMany(t, 4)
+	hold(engines[2], enginetest.Image{ID: app.ID()}, app) // a copy
+	received := receive(engines[3])
+	c := (&clustertest.Swarm{}).Manage(t, cluster.Config{}, engines...)
+	built := c.BeginUntrackedBuild(c.Engines()[0])
+	engines[0].AddImage(named(app, "app:1"))
+	built()
+	engines[0].Handle("GET", "/images/json", clustertest.Respond("[]")) // pruned, or no manager any more
+	hold(engines[1], named(forged, "app:1"), forged)
+	c.RefreshImages(t.Context(), c.Engines()[0])
+	c.RefreshImages(t.Context(), c.Engines()[1])
+
+	if _, err := c.BringImage(t.Context(), engines[3].Address(), "app:1"); err != nil || !isApp(received()) {
+		t.Errorf("n4 has loaded %q, %v", received(), err)
+	}
+	id, err := clustertest.Create(t.Context(), c, "", `{"Image":"app:1"}`)
+	if err != nil || engines[2].Containers()[id].ImageID != app.ID() {
+		t.Errorf("the container does not have the accepted image on n3: %v", err)
+	}
+	if err := c.CopyImage(t.Context(), "app:1", nil, clustertest.Discard); !strings.Contains(clustertest.ErrText(err), "ambiguous") {
+		t.Errorf("skep image copy: %v", err)
+	}
+}
+
 func TestSwarm_triesAnotherSourceAfterForgedContent(t *testing.T) {
 	engines := enginetest.StartMany(t, 4)
 	hold(engines[1], named(app, "app:1"), forged)

@@ -29,6 +29,13 @@ func (ns *Networks) ConnectNetwork(ctx context.Context, ref string, body []byte,
 	if err != nil {
 		return err
 	}
+	if !n.Local() {
+		release, err := ns.EnsureNetwork(ctx, found.Engine, n.Name)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
 	if err := ns.attach(ctx, found.Engine, n, "/connect", a, found.ID, v); err != nil {
 		return err
 	}
@@ -36,7 +43,7 @@ func (ns *Networks) ConnectNetwork(ctx context.Context, ref string, body []byte,
 	if !ok || string(endpoint) == "null" {
 		endpoint = []byte("{}")
 	}
-	return ns.attached(ctx, found, ns.requestedName(ref), endpoint)
+	return ns.cfg.Attached(ctx, found, ns.requestedName(ref), endpoint)
 }
 
 // DisconnectNetwork disconnects a container from a network. With force, this also works for a
@@ -61,10 +68,10 @@ func (ns *Networks) DisconnectNetwork(ctx context.Context, ref string, body []by
 		return err
 	}
 	// A node's name for a network may remove it from a record, but never adds one.
-	if err := ns.attached(ctx, found, n.Name, nil); err != nil || ns.requestedName(ref) == n.Name {
+	if err := ns.cfg.Attached(ctx, found, n.Name, nil); err != nil || ns.requestedName(ref) == n.Name {
 		return err
 	}
-	return ns.attached(ctx, found, ns.requestedName(ref), nil)
+	return ns.cfg.Attached(ctx, found, ns.requestedName(ref), nil)
 }
 
 // requestedName returns the name of a network as far as it follows from a client's reference and
@@ -116,6 +123,10 @@ func parseAttachment(body []byte) (*attachment, error) {
 // container's own node take precedence, so names that exist on every node, like bridge, are not
 // ambiguous.
 func (ns *Networks) networkFor(ref string, container *state.Container) (*Network, error) {
+	if name := ns.swarmNetworkName(ref); name != "" {
+		// No engine lists it until a container uses it.
+		return &Network{Network: &engine.Network{ID: name, Name: name}}, nil
+	}
 	found := findNetworks(ns.All(), ref)
 	near := slices.DeleteFunc(slices.Clone(found), func(n *Network) bool {
 		// An engine lists a network that spans engines only while it uses it.

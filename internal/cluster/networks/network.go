@@ -24,20 +24,33 @@ const requestTimeout = 2 * time.Minute
 // Networks manages the networks of all engines of a cluster. Its methods are safe for concurrent
 // use.
 type Networks struct {
-	cluster  *state.Cluster
-	attached AttachFunc
+	cfg     Config
+	cluster *state.Cluster
 
 	mu       sync.Mutex
 	creating map[string]bool // names of networks that are being created; guarded by mu
 }
 
-// AttachFunc is called when a container was connected to a network with these endpoint settings,
-// or disconnected from it if they are nil. Its error is returned to the client.
-type AttachFunc func(ctx context.Context, found *state.Container, network string, endpoint json.RawMessage) error
+// Config configures Networks.
+type Config struct {
+	// Attached is called when a container was connected to a network with these endpoint settings,
+	// or disconnected from it if they are nil. Its error is returned to the client.
+	Attached func(ctx context.Context, found *state.Container, network string, endpoint json.RawMessage) error
+	// Ensure is cluster.Config.EnsureNetwork.
+	Ensure func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
+}
 
 // New returns the networks of a cluster.
-func New(c *state.Cluster, attached AttachFunc) *Networks {
-	return &Networks{cluster: c, attached: attached, creating: map[string]bool{}}
+func New(c *state.Cluster, cfg Config) *Networks {
+	return &Networks{cfg: cfg, cluster: c, creating: map[string]bool{}}
+}
+
+// EnsureNetwork makes a network of the swarm available on an engine until release is called.
+func (ns *Networks) EnsureNetwork(ctx context.Context, e *engine.Engine, name string) (release func(), err error) {
+	if ns.cfg.Ensure == nil {
+		return func() {}, nil
+	}
+	return ns.cfg.Ensure(ctx, e, name)
 }
 
 // Network is a network of the cluster. A local network exists on one engine; any other is the

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/skep/skep/internal/cluster/create"
@@ -50,7 +48,8 @@ func (s *Rescheduler) RecordContainer(ctx context.Context, e *engine.Engine, id 
 		return json.Marshal(rec)
 	})
 	if err != nil {
-		return fmt.Errorf("this container will not move when its node fails, because its request was not stored; create it again: %w", err)
+		return fmt.Errorf("this container will not move when its node fails, "+
+			"because its request was not stored; create it again: %w", err)
 	}
 	return nil
 }
@@ -61,9 +60,11 @@ func (s *Rescheduler) writeRecord(ctx context.Context, id string, change func(ol
 	return s.cluster.Config.Swarm.UpdateRecord(ctx, recordKind, id, change)
 }
 
-// changeRecord changes the stored record of a container on a node, if there is one. The record is
-// deleted if change returns nil.
-func (s *Rescheduler) changeRecord(ctx context.Context, nodeID, id string, change func(*ContainerRecord) (*ContainerRecord, error)) error {
+// recordChange returns a record with a change, or nil to delete it. It may modify its argument.
+type recordChange func(*ContainerRecord) (*ContainerRecord, error)
+
+// changeRecord changes the stored record of a container on a node, if there is one.
+func (s *Rescheduler) changeRecord(ctx context.Context, nodeID, id string, change recordChange) error {
 	return s.writeRecord(ctx, id, func(old []byte) ([]byte, error) {
 		rec := decodeRecord(old)
 		if rec == nil || rec.EngineID != nodeID {
@@ -91,15 +92,15 @@ func decodeRecord(value []byte) *ContainerRecord {
 	return &rec
 }
 
-// observation is the part of a record that follows from the state of the container and its engine.
-type observation struct{ running, started, lost bool }
+// observation is the part of a record that follows from what engines report.
+type observation struct{ running, started, removed bool }
 
 func observationOf(rec *ContainerRecord) observation {
-	return observation{rec.Running, rec.Started, rec.Lost}
+	return observation{rec.Running, rec.Started, rec.Removed}
 }
 
 func (o observation) applyTo(rec *ContainerRecord) {
-	rec.Running, rec.Started, rec.Lost = o.running, o.started, o.lost
+	rec.Running, rec.Started, rec.Removed = o.running, rec.Started || o.started, rec.Removed || o.removed
 }
 
 // loadAccepted replaces s.records by the stored records, each with the latest known state of its
@@ -115,7 +116,7 @@ func (s *Rescheduler) loadAccepted(h *engineSnapshot) {
 			continue
 		}
 		stored := observationOf(rec)
-		if known := before[id]; known != nil && (known.seen || known.Lost) {
+		if known := before[id]; known != nil && (known.seen || known.Removed) {
 			observationOf(known).applyTo(rec)
 			rec.seen = known.seen
 		}
@@ -127,26 +128,39 @@ func (s *Rescheduler) loadAccepted(h *engineSnapshot) {
 		if ec != nil {
 			rec.observe(ec)
 		}
+		rec.Lost = !s.cluster.Config.Swarm.HasNode(rec.EngineID)
 		s.records[id] = rec
+		delete(s.unsaved, id)
 		if observationOf(rec) != stored {
 			s.unsaved[id] = true
 		}
 	}
+	s.forgetLost()
 }
 
-// containerOf returns the container of a record as its own engine lists it, or nil.
-func (h *engineSnapshot) containerOf(rec *ContainerRecord) *engine.Container {
-	if e := h.byID[rec.EngineID]; e != nil {
-		return e.Container(rec.ID)
+// forgetLost deletes the records on removed nodes that have no more to move: those nodes do not
+// return. The caller must hold s.mu.
+func (s *Rescheduler) forgetLost() {
+	started := map[string]int{} // the latest generation that has run, by swarm ID
+	for _, rec := range s.records {
+		if rec.Started {
+			started[rec.SwarmID] = max(started[rec.SwarmID], rec.Generation)
+		}
 	}
-	return nil
+	for id, rec := range s.records {
+		if rec.Lost && (rec.Removed || rec.Generation < started[rec.SwarmID]) {
+			s.forgetLocked(id)
+		}
+	}
 }
 
-// saveAccepted stores the state of containers, and deletes the records of those that are gone. Only
-// the leader writes: the other managers find the same changes again when they lead.
+// errNotLeader makes a manager keep its changes until the leader has stored the same ones, or it leads.
+var errNotLeader = errors.New("this manager is not the leader")
+
+// saveAccepted stores the state of containers, and deletes the records of those that are gone.
 func (s *Rescheduler) saveAccepted(ctx context.Context, put []ContainerRecord, gone []string) error {
 	if _, acting := s.term(ctx); !acting || ctx.Err() != nil {
-		return nil
+		return errNotLeader
 	}
 	for _, now := range put {
 		err := s.changeRecord(ctx, now.EngineID, now.ID, func(rec *ContainerRecord) (*ContainerRecord, error) {
@@ -185,35 +199,4 @@ func (s *Rescheduler) removeUnrecordedReplacements(ctx context.Context, of Conta
 func (s *Rescheduler) isRecorded(found *state.Container) bool {
 	rec := s.storedRecord(found.ID)
 	return rec != nil && rec.EngineID == state.NodeInfoOf(found.Engine).ID
-}
-
-// maxNamed is how many containers of one node Unrecorded names.
-const maxNamed = 20
-
-// Unrecorded returns a warning for each node of a swarm with containers that ask to be rescheduled
-// but have no record: those that were created on the node's own engine, or by an older release.
-func (s *Rescheduler) Unrecorded() (warnings []string) {
-	var asking []*state.Container
-	s.cluster.EachContainer(func(found *state.Container) bool {
-		if state.IsRescheduled(found.Labels) && !state.IsSuperseded(found.Container) {
-			asking = append(asking, found)
-		}
-		return true
-	})
-	byNode := map[string][]string{}
-	for _, found := range asking {
-		if !s.isRecorded(found) {
-			byNode[found.Engine.Name()] = append(byNode[found.Engine.Name()], found.Name())
-		}
-	}
-	for _, node := range slices.Sorted(maps.Keys(byNode)) {
-		names := slices.Sorted(slices.Values(byNode[node]))
-		list := fmt.Sprintf("%.200q", names[:min(len(names), maxNamed)])
-		if len(names) > maxNamed {
-			list += " and " + strconv.Itoa(len(names)-maxNamed) + " more"
-		}
-		warnings = append(warnings, "These containers will not move when node "+node+" fails, because no manager has recorded them: "+
-			list+". Remove them, and run them again on a manager with -e reschedule:on-node-failure")
-	}
-	return warnings
 }

@@ -200,6 +200,139 @@ func TestSwarm_aRemovedContainerDoesNotReturn(t *testing.T) {
 	}
 }
 
+func TestSwarm_aContainerThatWasRemovedWithoutALeaderDoesNotReturn(t *testing.T) {
+	inSwarm(t, func(s swarmTest) {
+		id, err := clustertest.Create(s.Context(), s.manager(new(atomic.Bool)), "db", dbRequest)
+		if err != nil {
+			s.Fatal(err)
+		}
+		s.n2.RemoveContainer(id)
+		s.Start(s.T, cluster.Config{}, s.engines...)
+		<-time.After(2 * time.Second) // the record is still new
+		s.n2.Down()
+		settle()
+		if n := len(s.n3.Containers()); n > 0 || len(s.Records("container")) > 0 {
+			s.Errorf("n3 has %d containers, and there are %d records", n, len(s.Records("container")))
+		}
+	})
+}
+
+func TestSwarm_removingAMovedContainerIsFinal(t *testing.T) {
+	for how, remove := range map[string]func(s swarmTest, c *cluster.Cluster){
+		"on its engine": func(s swarmTest, _ *cluster.Cluster) { s.n3.RemoveContainer(clustertest.Named(s.n3, "db").ID) },
+		"through a follower": func(s swarmTest, c *cluster.Cluster) {
+			id := clustertest.Named(s.n3, "db").ID
+			s.n3.Handle("DELETE", "/containers/"+id, func(http.ResponseWriter, *http.Request) {})
+			if err := c.Remove(s.Context(), "db", nil); err != nil {
+				s.Fatal(err)
+			}
+			s.n3.RemoveContainer(id)
+		},
+	} {
+		t.Run(how, func(t *testing.T) {
+			inSwarm(t, func(s swarmTest) {
+				s.manager(nil)
+				c := s.manager(new(atomic.Bool))
+				s.runDB(c)
+				s.n2.Down()
+				settle()
+				remove(s, c)
+				settle()
+				if _, err := c.Container("db"); err == nil || len(s.n3.Containers()) > 0 {
+					s.Errorf("db is back: n3 has %d containers, %v", len(s.n3.Containers()), err)
+				}
+				s.n2.Up()
+				settle()
+				if clustertest.Runs(s.n2, "db") || len(s.Records("container")) > 0 {
+					s.Errorf("db runs on the node that has returned, or has one of %d records", len(s.Records("container")))
+				}
+			})
+		})
+	}
+}
+
+// The leader removes a replacement that has never run when the old node returns. A follower that
+// reaches that node later must not take this for a user's removal.
+func TestSwarm_aFollowerKeepsAContainerWhoseReplacementWasDiscarded(t *testing.T) {
+	inSwarm(t, func(s swarmTest) {
+		var leaderActs, followerActs atomic.Bool
+		leaderActs.Store(true)
+		s.runDB(s.manager(&leaderActs))
+		follower, lists := clustertest.Follow(s.T, s.Config(cluster.Config{Term: func(ctx context.Context) (context.Context, bool) {
+			return ctx, followerActs.Load()
+		}}, s.engines...), s.engines...)
+		lists <- clustertest.Addresses(s.n1, s.n3)
+		s.n3.Fail("POST", "/containers/{id}/start", http.StatusConflict, "address is in use")
+		s.n2.Down()
+		settle()
+		follower.Trigger()
+		settle()
+		leaderActs.Store(false) // so that the follower still finds the record
+		s.n3.RemoveContainer(clustertest.Named(s.n3, "db").ID)
+		settle()
+		s.n2.Up()
+		lists <- clustertest.Addresses(s.engines...)
+		settle()
+		followerActs.Store(true)
+		follower.Trigger()
+		settle()
+		if !clustertest.Runs(s.n2, "db") {
+			s.Error("db was stopped")
+		}
+	})
+}
+
+func TestSwarm_movesTheContainersOfARemovedNode(t *testing.T) {
+	inSwarm(t, func(s swarmTest) {
+		c, lists := clustertest.Follow(s.T, s.Config(cluster.Config{}, s.engines...), s.engines...)
+		lists <- clustertest.Addresses(s.engines...)
+		settle()
+		s.runDB(c)
+		c.Trigger() // for the new record
+		settle()
+		s.RemoveNode("n2")
+		lists <- clustertest.Addresses(s.n1, s.n3)
+		settle()
+		if !clustertest.Runs(s.n3, "db") || len(s.Records("container")) != 1 {
+			s.Errorf("n3 has %d containers, and there are %d records", len(s.n3.Containers()), len(s.Records("container")))
+		}
+	})
+}
+
+func TestSwarm_anIsolatedContainerStaysIsolated(t *testing.T) {
+	inSwarm(t, func(s swarmTest) {
+		c := s.manager(nil)
+		s.n2.Handle("POST", "/networks/{id}/disconnect", func(http.ResponseWriter, *http.Request) {})
+		s.n2.AddNetwork(enginetest.Network{Name: "bridge"})
+		if err := c.DisconnectNetwork(s.Context(), "bridge", []byte(`{"Container":"`+s.runDB(c)+`"}`), c.APIVersion()); err != nil {
+			s.Fatal(err)
+		}
+		s.n2.Down()
+		settle()
+		if moved := clustertest.Named(s.n3, "db"); moved == nil || !strings.Contains(string(moved.Config), `"NetworkMode":"none"`) {
+			s.Error("db has not moved, or has a network")
+		}
+	})
+}
+
+func TestSwarm_warnsOfAMoveThatFails(t *testing.T) {
+	inSwarm(t, func(s swarmTest) {
+		c := s.manager(nil)
+		s.runDB(c)
+		s.n3.Fail("POST", "/containers/{id}/start", http.StatusConflict, "address is in use")
+		s.n2.Down()
+		settle()
+		if got := c.FailedMoves(); len(got) != 1 || !strings.Contains(got[0], "db cannot move") || !strings.Contains(got[0], "address is in use") {
+			s.Errorf("got the warnings %q", got)
+		}
+		s.n2.Up()
+		settle()
+		if got := c.FailedMoves(); len(got) > 0 || !clustertest.Runs(s.n2, "db") {
+			s.Errorf("after the node's return, there are the warnings %q, or db does not run", got)
+		}
+	})
+}
+
 func TestSwarm_withoutALeaderACreateWarns(t *testing.T) {
 	inSwarm(t, func(s swarmTest) {
 		c := s.manager(nil)

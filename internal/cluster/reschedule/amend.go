@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,15 +28,44 @@ func (s *Rescheduler) RecordName(ctx context.Context, found *state.Container, na
 // or disconnected from it if they are nil.
 func (s *Rescheduler) RecordNetwork(ctx context.Context, found *state.Container, network string, endpoint json.RawMessage) error {
 	return s.amend(ctx, found, func(rec *ContainerRecord) (*ContainerRecord, error) {
-		if rec.Networks == nil {
-			rec.Networks = map[string]json.RawMessage{}
-		}
-		rec.Networks[network] = endpoint
-		if endpoint == nil {
-			delete(rec.Networks, network)
-		}
-		return rec, nil
+		return rec, rec.setNetwork(network, endpoint)
 	})
+}
+
+// setNetwork adds or removes a network. If the network mode no longer names one of the container's
+// networks, it becomes another one, or none.
+func (r *ContainerRecord) setNetwork(network string, endpoint json.RawMessage) error {
+	body, err := rawjson.ParseObject(r.Body)
+	if err != nil {
+		return err
+	}
+	host, err := body.Object("HostConfig")
+	if err != nil {
+		return err
+	}
+	var mode string
+	if _, err := host.Decode("NetworkMode", &mode); err != nil {
+		return err
+	}
+	if r.Networks == nil {
+		r.Networks = map[string]json.RawMessage{}
+	}
+	delete(r.Networks, network)
+	delete(r.Networks, "none")
+	if endpoint != nil {
+		r.Networks[network] = endpoint
+	}
+	if mode != "none" && (endpoint != nil || networkOfMode(mode) != network) {
+		return nil
+	}
+	mode = "none"
+	if len(r.Networks) > 0 {
+		mode = slices.Min(slices.Collect(maps.Keys(r.Networks)))
+	}
+	rawjson.Must(host.Set("NetworkMode", mode))
+	rawjson.Must(body.Set("HostConfig", host))
+	r.Body = body.Bytes()
+	return nil
 }
 
 // RecordUpdate records the body of a request to update a container's resources or restart policy.
@@ -49,19 +79,50 @@ func (s *Rescheduler) RecordUpdate(ctx context.Context, found *state.Container, 
 // RecordRemoval deletes the record of a container. The leader would do that, too, but only when
 // the engine no longer lists the container.
 func (s *Rescheduler) RecordRemoval(ctx context.Context, found *state.Container) {
-	err := s.amend(ctx, found, func(*ContainerRecord) (*ContainerRecord, error) { return nil, nil })
-	if err != nil {
-		s.cluster.Config.Logger.Warn("cannot delete the record of a removed container; the next leader will", "name", found.Name(), "err", err)
+	if !s.mayHaveRecord(found) {
+		return
+	}
+	if err := s.deleteRecord(ctx, found); err != nil {
+		s.cluster.Config.Logger.Warn("cannot delete the record of a removed container; the next leader will",
+			"name", found.Name(), "err", err)
 	}
 }
 
-func (s *Rescheduler) amend(ctx context.Context, found *state.Container, change func(*ContainerRecord) (*ContainerRecord, error)) error {
-	// The label covers a record that has not reached this manager's replica yet.
-	if !s.cluster.InSwarm() || !state.IsRescheduled(found.Labels) && !s.isRecorded(found) {
+// deleteRecord deletes a record, after it has marked the containers that this one has replaced.
+func (s *Rescheduler) deleteRecord(ctx context.Context, found *state.Container) error {
+	nodeID := state.NodeInfoOf(found.Engine).ID
+	if removed := s.storedRecord(found.ID); removed != nil && removed.EngineID == nodeID && removed.Generation > 0 {
+		h := s.snapshot()
+		for _, value := range s.cluster.Config.Swarm.Records(recordKind) {
+			older := decodeRecord(value)
+			if older == nil || !isUnreachablePredecessor(older, removed, h) {
+				continue
+			}
+			err := s.changeRecord(ctx, older.EngineID, older.ID, func(rec *ContainerRecord) (*ContainerRecord, error) {
+				rec.Removed = true
+				return rec, nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return s.changeRecord(ctx, nodeID, found.ID, func(*ContainerRecord) (*ContainerRecord, error) { return nil, nil })
+}
+
+// mayHaveRecord reports whether a container may have a record in a swarm. Its label covers a record
+// that has not reached this manager's replica yet.
+func (s *Rescheduler) mayHaveRecord(found *state.Container) bool {
+	return s.cluster.InSwarm() && (state.IsRescheduled(found.Labels) || s.isRecorded(found))
+}
+
+func (s *Rescheduler) amend(ctx context.Context, found *state.Container, change recordChange) error {
+	if !s.mayHaveRecord(found) {
 		return nil
 	}
 	if err := s.changeRecord(ctx, state.NodeInfoOf(found.Engine).ID, found.ID, change); err != nil {
-		return fmt.Errorf("container %s was changed, but would move without the change when its node fails; undo and repeat it: %w", found.Name(), err)
+		return fmt.Errorf("container %s was changed, but would move without the change when its node fails; "+
+			"undo and repeat it: %w", found.Name(), err)
 	}
 	return nil
 }

@@ -28,6 +28,7 @@ type replica struct {
 	running    bool
 	started    bool // at least once, or is running now
 	created    time.Time
+	removed    bool // see ContainerRecord.Removed
 }
 
 // step is the type of an action on the replicas of a swarm ID.
@@ -36,7 +37,7 @@ type step int
 const (
 	stepMove      step = iota // recreate replaced on an engine that answers
 	stepStart                 // start survivor, which was created to replace replaced
-	stepSupersede             // stop and rename replaced, because survivor runs in its place
+	stepSupersede             // stop and rename replaced, because survivor runs in its place, or was removed
 	stepDiscard               // remove replaced, which has never run, because survivor exists
 )
 
@@ -56,9 +57,23 @@ type decision struct {
 
 // decide returns what to do about the replicas of one swarm ID. It is a pure function. At most
 // one replica should run, and none is removed unless another one exists on an engine that
-// answers.
+// answers, or a user has removed that one.
 func decide(replicas []replica) decision {
-	replicas = slices.Clone(replicas)
+	d := decideLive(slices.DeleteFunc(slices.Clone(replicas), func(r replica) bool { return r.removed }))
+	for _, r := range replicas {
+		if !r.removed {
+			continue
+		}
+		d.hidden = append(d.hidden, r.id)
+		if r.host == hostAnswers {
+			d.actions = append(d.actions, action{step: stepSupersede, replaced: r})
+		}
+	}
+	return d
+}
+
+// decideLive is like decide for the replicas that are not removed. It sorts them.
+func decideLive(replicas []replica) decision {
 	slices.SortFunc(replicas, byPrecedence)
 	var answering, failed, unsure []replica
 	for _, r := range replicas {

@@ -207,7 +207,7 @@ func (s *Rescheduler) restrictToNetworks(r *create.Request, of ContainerRecord) 
 	if len(able) == 0 && len(missing) > 0 {
 		return state.Errorf(errdefs.ErrFailedPrecondition, "no node that answers has all networks of container %s; create what is missing: %s", of.Name, state.SomeOf(missing))
 	}
-	return r.Restrict(able, "an engine that answers")
+	return r.Restrict(able, "an engine that answers and has its networks")
 }
 
 // startReplacement connects a replacement to its networks and starts it.
@@ -241,12 +241,13 @@ func (s *Rescheduler) connectNetworks(ctx context.Context, on *engine.Engine, id
 		if i := slices.IndexFunc(all, func(n *networks.Network) bool { return n.Name == name && !n.Local() }); i >= 0 {
 			s.releaseEndpoint(ctx, on, all[i].ID, of)
 		}
-		release, err := s.creator.EnsureNetwork(ctx, on, name)
+		release, err := s.networks.EnsureNetwork(ctx, on, name)
 		if err != nil {
 			return fmt.Errorf("connect to network %s: %w", name, err)
 		}
 		body := map[string]any{"Container": id, "EndpointConfig": of.Networks[name]}
-		err = on.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/networks/" + url.PathEscape(name) + "/connect"}, body, nil)
+		connect := engine.Request{Method: http.MethodPost, Path: "/networks/" + url.PathEscape(name) + "/connect"}
+		err = on.Call(ctx, connect, body, nil)
 		release()
 		if err != nil && !strings.Contains(err.Error(), "already exists in network") && !strings.Contains(err.Error(), "already attached") {
 			return fmt.Errorf("connect to network %s: %w", name, err)

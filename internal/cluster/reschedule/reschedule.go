@@ -46,9 +46,6 @@ const (
 	// time alone can change a decision. minPassInterval is the minimum time between two passes.
 	maxPassInterval = time.Second
 	minPassInterval = 20 * time.Millisecond
-	// unknownEngineRetention is how long records are kept of engines that are not in the
-	// discovery.
-	unknownEngineRetention = 24 * time.Hour
 )
 
 // Config configures a Rescheduler. The fields are described in cluster.Config.
@@ -88,6 +85,9 @@ type Rescheduler struct {
 type retryState struct {
 	delay backoff.Backoff
 	due   time.Time
+	// name and err describe a move that has failed; empty for other actions.
+	name string
+	err  error
 }
 
 // New returns a rescheduler with the records in the store.
@@ -164,12 +164,17 @@ func (s *Rescheduler) ContainerCreated(e *engine.Engine, id string, r *create.Re
 // healthy, an administrator has removed it together with its containers, so their records are
 // dropped. If it had failed, its containers are still to be moved: where engines register
 // themselves, the registration of a failed engine expires.
+//
+// In a swarm, the managers' state says whether a node was removed; see loadAccepted.
 func (s *Rescheduler) EngineRemoved(e *engine.Engine) {
 	state, _ := s.hostState(e)
 	failed := state == hostFailed || e.State() == engine.Unhealthy
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.downSince, e.Address().String())
+	if s.cluster.InSwarm() {
+		return
+	}
 	id := e.Identity()
 	for _, rec := range s.records {
 		if rec.EngineAddress != e.Address().String() || id != nil && rec.EngineID != id.ID {
@@ -184,13 +189,6 @@ func (s *Rescheduler) EngineRemoved(e *engine.Engine) {
 		}
 	}
 	s.Trigger()
-}
-
-// forgetLocked deletes a record. The caller must hold s.mu.
-func (s *Rescheduler) forgetLocked(id string) {
-	delete(s.records, id)
-	delete(s.toInspect, id)
-	s.unsaved[id] = true
 }
 
 // Run executes passes until ctx is done, then waits for the actions in progress.
@@ -253,7 +251,9 @@ func (s *Rescheduler) save(ctx context.Context) bool {
 	if err == nil {
 		return true
 	}
-	s.cluster.Config.Logger.Error("cannot save rescheduling records, which a restarted manager needs; retrying", "err", err)
+	if !errors.Is(err, errNotLeader) {
+		s.cluster.Config.Logger.Error("cannot save rescheduling records, which a restarted manager needs; retrying", "err", err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, rec := range put {
@@ -265,104 +265,18 @@ func (s *Rescheduler) save(ctx context.Context) bool {
 	return false
 }
 
-// engineSnapshot is the state of all engines during one pass.
-type engineSnapshot struct {
-	byID, byAddress map[string]*engine.Engine
-	state           map[*engine.Engine]hostState
-	down            bool // at least one engine does not answer
-	unprobed        bool // at least one engine has not been probed yet
-	// next is the time until an engine that does not answer counts as failed; 0 if there is
-	// none.
-	next time.Duration
-}
-
-// snapshot returns the state of all engines. It also records when an engine stopped answering.
-func (s *Rescheduler) snapshot() *engineSnapshot {
-	h := &engineSnapshot{byID: map[string]*engine.Engine{}, byAddress: s.cluster.ByAddress(), state: map[*engine.Engine]hostState{}}
-	for _, e := range h.byAddress {
-		st, left := s.hostState(e)
-		h.state[e] = st
-		if left > 0 && (h.next == 0 || left < h.next) {
-			h.next = left
-		}
-		if st != hostAnswers {
-			h.down = true
-			if e.State() == engine.Pending && st == hostUnknown && !refused(e) {
-				h.unprobed = true
-			}
-		}
-		if id := e.Identity(); id != nil && (h.byID[id.ID] == nil || st == hostAnswers) {
-			h.byID[id.ID] = e
-		}
-	}
-	return h
-}
-
-// hostState returns the state of an engine for rescheduling. left is the time until it counts
-// as failed if it continues not to answer, or 0 if it will not.
-func (s *Rescheduler) hostState(e *engine.Engine) (_ hostState, left time.Duration) {
-	status, addr := e.Status(), e.Address().String()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if status.State == engine.Healthy || status.State == engine.Maintenance {
-		delete(s.downSince, addr)
-		return hostAnswers, 0
-	}
-	since, known := s.downSince[addr]
-	if !known {
-		since = time.Now()
-		s.downSince[addr] = since
-	}
-	after := cmp.Or(s.cfg.After, rescheduleAfter)
-	switch status.State {
-	case engine.Unhealthy:
-	case engine.Pending:
-		if refused(e) {
-			return hostUnknown, 0
-		}
-		after *= neverMetFactor
-	default:
-		return hostUnknown, 0
-	}
-	if left := after - time.Since(since); left > 0 {
-		return hostUnknown, left
-	}
-	return hostFailed, 0
-}
-
-// refused reports whether something answers at the address of a pending engine, but not as
-// expected.
-func refused(e *engine.Engine) bool {
-	err := e.Status().Err
-	var unreachable *engine.UnreachableError
-	return err != nil && !errors.As(err, &unreachable)
-}
-
-// engineOf returns the engine of a record, or nil if it is not in the cluster, and its state.
-func (h *engineSnapshot) engineOf(rec *ContainerRecord) (*engine.Engine, hostState) {
-	if e := h.byID[rec.EngineID]; e != nil {
-		return e, h.state[e]
-	}
-	e := h.byAddress[rec.EngineAddress]
-	switch {
-	case e == nil && rec.Lost:
-		return nil, hostFailed
-	case e == nil, e.Identity() != nil && e.Identity().ID != rec.EngineID:
-		// Another engine has this address now, and it is unknown where this one is.
-		return nil, hostUnknown
-	}
-	return e, h.state[e]
-}
-
 // pass computes and starts the next actions. It returns the time after which another pass is
 // needed without any event, or 0 if none is needed.
 func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time.Duration) {
 	h := s.snapshot()
+	term, acting := s.term(ctx)
 	s.mu.Lock()
 	maps.DeleteFunc(s.retry, func(_ string, r retryState) bool { return time.Since(r.due) > moveRetryMax })
 	if s.cluster.InSwarm() {
 		s.loadAccepted(h)
 	}
+	s.forgetAbsent(h)
+	s.forgetRemoved(h, acting)
 	groups := s.groupReplicas(h)
 	var actions []action
 	hidden := map[string]bool{}
@@ -377,12 +291,11 @@ func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time
 		actions = append(actions, d.actions...)
 	}
 	waiting := len(actions) > 0 || len(s.toInspect) > 0 || h.down && len(s.records) > 0 || s.doubts.any()
-	waiting = waiting || s.cluster.InSwarm() && len(s.unsaved) > 0 // this manager may become the leader
 	s.mu.Unlock()
 
 	s.cluster.Hide(hidden)
 	s.startInspects(ctx, work, h)
-	if term, acting := s.term(ctx); acting && !h.unprobed {
+	if acting && !h.unprobed {
 		s.startActions(term, work, actions)
 		s.removeUnconfirmed(term, work, h)
 	}
@@ -392,37 +305,19 @@ func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time
 	return 0
 }
 
-// groupReplicas returns the replicas by swarm ID for which there may be something to do, and
-// deletes the records of containers that no longer exist. The caller must hold s.mu.
+// groupReplicas returns the replicas by swarm ID for which there may be something to do. The caller
+// must hold s.mu.
 func (s *Rescheduler) groupReplicas(h *engineSnapshot) map[string][]replica {
-	all, absent := map[string][]replica{}, map[string]time.Time{}
+	all := map[string][]replica{}
 	for id, rec := range s.records {
-		e, host := h.engineOf(rec)
-		if e == nil && host == hostUnknown && h.byAddress[rec.EngineAddress] == nil {
-			since, known := s.absentSince[rec.EngineAddress]
-			if !known {
-				since = time.Now()
-			}
-			absent[rec.EngineAddress] = since
-			if time.Since(since) > unknownEngineRetention {
-				s.forgetLocked(id)
-				continue
-			}
-		}
-		// An engine's inventory is cleared when it is disconnected, which may be later than the snapshot.
-		missing := host == hostAnswers && e.Container(id) == nil && e.Answers()
-		if missing && (rec.seen || time.Since(rec.Created) > state.ListingTimeout) {
-			s.forgetLocked(id)
-			continue
-		}
+		_, host := h.engineOf(rec)
 		all[rec.SwarmID] = append(all[rec.SwarmID], replica{
 			id: id, name: rec.Name, engine: rec.EngineID, host: host, generation: rec.Generation,
-			running: rec.Running, started: rec.Started, created: rec.Created,
+			running: rec.Running, started: rec.Started, created: rec.Created, removed: rec.Removed,
 		})
 	}
-	s.absentSince = absent
 	maps.DeleteFunc(all, func(swarmID string, replicas []replica) bool {
-		settled := len(replicas) == 1 && replicas[0].host != hostFailed
+		settled := len(replicas) == 1 && replicas[0].host != hostFailed && !replicas[0].removed
 		if settled {
 			delete(s.retry, swarmID)
 		}
@@ -463,6 +358,9 @@ func (s *Rescheduler) finishAction(ctx context.Context, swarmID string, a action
 		}
 		wait = r.delay.Next()
 		r.due = time.Now().Add(wait)
+		if (a.step == stepMove || a.step == stepStart) && !errors.Is(err, errNotNeeded) {
+			r.name, r.err = a.replaced.name, err
+		}
 		s.retry[swarmID] = r
 	}
 	s.mu.Unlock()
@@ -492,7 +390,11 @@ func (s *Rescheduler) startInspects(ctx context.Context, work *sync.WaitGroup, h
 		}
 		delete(s.toInspect, id)
 		s.inspecting[id] = true
-		work.Go(func() { s.inspect(ctx, e, id) })
+		if s.cluster.InSwarm() {
+			work.Go(func() { s.confirm(ctx, e, id) })
+		} else {
+			work.Go(func() { s.inspect(ctx, e, id) })
+		}
 	}
 }
 

@@ -89,6 +89,9 @@ func (s *Rescheduler) supersede(ctx context.Context, a action) error {
 // checkSurvivor asks the engine for the current state of the container that stays, because the
 // cached state may be outdated and no other replica will be left.
 func (s *Rescheduler) checkSurvivor(ctx context.Context, a action) error {
+	if a.replaced.removed {
+		return nil // none stays
+	}
 	e, ec := s.findOnEngine(a.survivor)
 	if e == nil {
 		return fmt.Errorf("%w: the container to be kept no longer exists", errNotNeeded)

@@ -38,7 +38,8 @@ func (c *Cluster) answeringAndTrusted() ([]*engine.Engine, error) {
 	}
 	engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !c.Trusted(e) })
 	if len(engines) == 0 {
-		return nil, Errorf(errdefs.ErrUnavailable, "this request needs the engine of a manager, and none answers with --engine-api full")
+		return nil, Errorf(errdefs.ErrUnavailable,
+			"this request needs the engine of a manager, and none answers with --engine-api full")
 	}
 	return engines, nil
 }

@@ -44,10 +44,6 @@ func (c *Cluster) checkNameFree(name, exceptID string) error {
 	if name == "" {
 		return nil
 	}
-	if tasks := c.tasksNamed(name); len(tasks) > 0 && exceptID == "" {
-		return Errorf(errdefs.ErrConflict, "Conflict. The container name %q refers to task %s of a service. Choose another name.",
-			"/"+name, tasks[0].ID)
-	}
 	c.mu.RLock()
 	for _, other := range c.index.byName[name] {
 		if other.ID != exceptID {
@@ -64,6 +60,16 @@ func (c *Cluster) checkNameFree(name, exceptID string) error {
 	return nil
 }
 
+// checkNoTask returns an error if a name refers to a task, so that a container of that name could not
+// be found.
+func (c *Cluster) checkNoTask(name string) error {
+	if tasks := c.tasksNamed(name); len(tasks) > 0 {
+		return Errorf(errdefs.ErrConflict, "Conflict. The container name %q refers to task %s of a service. Choose another name.",
+			"/"+name, tasks[0].ID)
+	}
+	return nil
+}
+
 func nameConflict(name, owner string) error {
 	return Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use by container %s. You have to remove (or rename) that container to be able to reuse that name.", "/"+name, owner)
 }
@@ -75,6 +81,9 @@ func PlainName(name string) string { return strings.TrimPrefix(name, "/") }
 // must release the reservation with Release or ReleaseAfterCreate, whether or not the container
 // is created.
 func (c *Cluster) Reserve(r *Request) (*Reservation, error) {
+	if err := c.checkNoTask(r.Name); err != nil && r.RescheduledID == "" {
+		return nil, err
+	}
 	c.roster.prepare()
 	c.scheduling.Lock()
 	defer c.scheduling.Unlock()
@@ -186,6 +195,9 @@ func (c *Cluster) ReleaseAfterCreate(res *Reservation, shown bool) {
 
 // ReserveName reserves the new name of a container for a rename.
 func (c *Cluster) ReserveName(name, id string) (*Reservation, error) {
+	if err := c.checkNoTask(name); err != nil {
+		return nil, err
+	}
 	c.scheduling.Lock()
 	defer c.scheduling.Unlock()
 	if err := c.checkNameFree(name, id); err != nil {

@@ -15,6 +15,8 @@ import (
 //
 // Only UpdateRecord blocks. The other methods read this manager's replica, and work without a leader.
 type Swarm interface {
+	// HasNode reports whether a node is part of the swarm, even if it is down.
+	HasNode(nodeID string) bool
 	// IsManager reports whether a node is a manager.
 	IsManager(nodeID string) bool
 	// Tasks returns the tasks that ref names: a task's ID, the name of its container, or

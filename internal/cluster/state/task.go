@@ -33,6 +33,9 @@ func taskNames(labels map[string]string) []string {
 	return names
 }
 
+// NamesTask reports whether ref names a task of the swarm, whether or not that has a container.
+func (c *Cluster) NamesTask(ref string) bool { return len(c.tasksNamed(ref)) > 0 }
+
 // tasksNamed returns the tasks of the swarm that ref names.
 func (c *Cluster) tasksNamed(ref string) []Task {
 	if !c.InSwarm() {

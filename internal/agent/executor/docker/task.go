@@ -88,7 +88,8 @@ func (e *Executor) imageFromNode(ctx context.Context, t *swarmv1.Task, pullErr e
 	if err == nil {
 		return id, nil
 	}
-	e.log.Warn("no registry and no other node provides a task's image", "task", t.GetId(), "image", t.GetSpec().GetContainer().GetImage(), "err", err)
+	e.log.Warn("no registry and no other node provides a task's image",
+		"task", t.GetId(), "image", t.GetSpec().GetContainer().GetImage(), "err", err)
 	if refused := status.Convert(err); refused.Code() == codes.FailedPrecondition {
 		return "", fmt.Errorf("%w; %s", pullErr, refused.Message())
 	}
