@@ -81,7 +81,9 @@ func (j *imageJob) run(ctx context.Context, engines []*engine.Engine, emit Emit,
 		wg.Go(func() {
 			defer p.cancel(nil)
 			err := work(p.ctx, p.m, &progressReporter{j, p})
-			if cause := context.Cause(p.ctx); err != nil && cause != nil {
+			// The stream of an unresponsive engine may end without an error when it is canceled.
+			cause := context.Cause(p.ctx)
+			if errors.Is(cause, errUnresponsive) || err != nil && cause != nil {
 				err = cause
 			}
 			j.finishPart(p, err)
