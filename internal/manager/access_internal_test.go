@@ -199,7 +199,7 @@ func TestAccess_isAsInTheTable(t *testing.T) {
 		if m == p.leader {
 			other = p.follower
 		}
-		for who, c := range callers {
+		for kind, c := range callers {
 			ctx, sender := p.ctx(), uint64(1) // no member has this raft ID
 			if c.forwards {
 				ctx, sender = forwardedFor(ctx, other.cfg.Identity.Subject().NodeID, ca.ManagerName), other.raftID()
@@ -216,7 +216,7 @@ func TestAccess_isAsInTheTable(t *testing.T) {
 				}
 				err := try(ctx, conn, methods[name], requestFor(t, name, sender, m))
 				if isServed(err) != want {
-					t.Errorf("%s on the %s for %s: got %v, want served=%t", name, where, who, err, want)
+					t.Errorf("%s on the %s for %s: got %v, want served=%t", name, where, kind, err, want)
 				}
 			}
 		}

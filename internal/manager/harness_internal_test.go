@@ -74,9 +74,9 @@ func config(t *testing.T, root *ca.Root, id string, via *running) Config {
 // record stores a node as if it had joined and got the certificate of identity.
 func (m *running) record(identity *ca.Identity) {
 	m.t.Helper()
-	who := identity.Subject()
-	node := NewNode(who.NodeID, nil, swarmv1.NodeSpec_ACTIVE)
-	node.Role, node.Spec.DesiredRole, node.Certificate.Certificate = who.Role, who.Role, identity.Chain()
+	subject := identity.Subject()
+	node := NewNode(subject.NodeID, nil, swarmv1.NodeSpec_ACTIVE)
+	node.Role, node.Spec.DesiredRole, node.Certificate.Certificate = subject.Role, subject.Role, identity.Chain()
 	err := m.store.Update(m.t.Context(), func(tx *store.Tx) error { return tx.Create(node) })
 	if err != nil && !errors.Is(err, store.ErrExist) {
 		m.t.Fatal(err)

@@ -25,14 +25,7 @@ func (m *Manager) blocked(nodeID string) bool {
 // leader can tell: followers may not know of a promotion or a join yet.
 func (m *Manager) demoted(nodeID string) bool {
 	n := m.raft.node.Load()
-	return n != nil && n.Leads() && !isManager(m.store.View().Nodes.Get(nodeID))
-}
-
-// isManager reports whether a node, which may be nil, has the rights of a manager. A promoted node has
-// them before it gets its new certificate. A demoted one loses them before it has left the quorum, so
-// that it cannot undo its demotion.
-func isManager(node *swarmv1.Node) bool {
-	return node.GetRole() == swarmv1.NodeRole_MANAGER && node.GetSpec().GetDesiredRole() == swarmv1.NodeRole_MANAGER
+	return n != nil && n.Leads() && !swarmv1.IsManager(m.store.View().Nodes.Get(nodeID))
 }
 
 // superseded reports whether a rotation of the root has revoked a certificate. A manager with an
@@ -93,5 +86,5 @@ func mayRevoke(e store.Event) bool {
 		return true
 	}
 	old, _ := e.Old.(*swarmv1.Node)
-	return isManager(old) && !isManager(node)
+	return swarmv1.IsManager(old) && !swarmv1.IsManager(node)
 }

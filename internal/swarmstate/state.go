@@ -44,11 +44,8 @@ func (s *State) view() *store.View {
 // HasNode implements state.Swarm.
 func (s *State) HasNode(nodeID string) bool { return s.view().Nodes.Get(nodeID) != nil }
 
-// IsManager implements state.Swarm. A node is no manager from the request to demote it on.
-func (s *State) IsManager(nodeID string) bool {
-	n := s.view().Nodes.Get(nodeID)
-	return n.GetRole() == swarmv1.NodeRole_MANAGER && n.GetSpec().GetDesiredRole() == swarmv1.NodeRole_MANAGER
-}
+// IsManager implements state.Swarm.
+func (s *State) IsManager(nodeID string) bool { return swarmv1.IsManager(s.view().Nodes.Get(nodeID)) }
 
 // Network implements state.Swarm.
 func (s *State) Network(ref string) (id, name string) {

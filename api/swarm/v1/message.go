@@ -42,3 +42,10 @@ func TaskPlace(t *Task) string {
 	}
 	return t.GetNodeId()
 }
+
+// IsManager reports whether a node, which may be nil, has the rights of a manager. A promoted node has
+// them before it gets its new certificate. A demoted one loses them before it has left the quorum, so
+// that it cannot undo its demotion.
+func IsManager(node *Node) bool {
+	return node.GetRole() == NodeRole_MANAGER && node.GetSpec().GetDesiredRole() == NodeRole_MANAGER
+}

@@ -104,7 +104,7 @@ func (o observation) applyTo(rec *ContainerRecord) {
 }
 
 // loadAccepted replaces s.records by the stored records, each with the latest known state of its
-// container. It marks those as unsaved whose stored state is outdated. The caller must hold s.mu.
+// container. A record with an outdated stored state becomes unsaved. The caller must hold s.mu.
 func (s *Rescheduler) loadAccepted(h *engineSnapshot) {
 	before := s.records
 	s.records = map[string]*ContainerRecord{}
