@@ -58,14 +58,14 @@ check:
 	  if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
-	$(GO) test ./internal/arch
+	$(GO) test ./internal/testing/arch
 	$(GO) mod tidy -diff
 	@$(GO) run ./cmd/skep-docs | diff docs/commands.md - || { echo "docs/commands.md is out of date: run make docs"; exit 1; }
 
 # The reference of the command line, from the commands themselves, and the lists of features.
 docs:
 	$(GO) run ./cmd/skep-docs >docs/commands.md
-	$(GO) test ./internal/arch -run '^(TestFeatures|TestProtocol)' -update
+	$(GO) test ./internal/testing/arch -run '^(TestFeatures|TestProtocol)' -update
 
 # An answer in about a minute: checks, the unit tests of packages that have changed, and a swarm
 # of one real engine.
@@ -82,7 +82,7 @@ test-unit: export GOTOOLCHAIN = $(shell GOTOOLCHAIN=go1.27.4 $(GO) version >/dev
 test-unit: export GORACE = atexit_sleep_ms=0
 # Two packages at a time would leave the processors idle for a third of the time.
 test-unit: setup-tests build
-	$(WITH_ENGINE) $(GOTEST) -race -p 3 -timeout 10m $$($(GO) list $(UNIT) | grep -v /internal/arch$$) # that one is a check
+	$(WITH_ENGINE) $(GOTEST) -race -p 3 -timeout 10m $$($(GO) list $(UNIT) | grep -v /internal/testing/arch$$) # that one is a check
 
 # The longest packages start first, and with them those that mostly wait for timeouts: at the end they
 # would leave the processors idle. TestSmoke is part of TestServices.

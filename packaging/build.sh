@@ -9,7 +9,7 @@ mkdir -p "$out" "$built/man"
 rm -f "$out"/skep[-_]* # of other commits: apt install ./skep_*.deb is to find one
 
 # Without a tag, the version comes before the release that it leads to.
-release=$(sed -n 's/^const Version = "\(.*\)"/\1/p' internal/version/version.go)
+release=$(sed -n 's/^const Version = "\(.*\)"/\1/p' internal/lib/version/version.go)
 case " $(git tag --points-at HEAD | tr '\n' ' ')" in
 *" v$release "*) VERSION=$release ;;
 *) VERSION=$release~$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S).$(git rev-parse --short HEAD) ;;

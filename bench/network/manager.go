@@ -14,9 +14,9 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/manager/networkdb"
-	"github.com/skep/skep/internal/manager/store"
-	"github.com/skep/skep/internal/rpc"
+	"github.com/skep/skep/internal/swarm/manager/networkdb"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/rpc"
 )
 
 // The large network.

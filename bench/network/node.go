@@ -22,9 +22,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/skep/skep/internal/network"
-	"github.com/skep/skep/internal/network/driver"
-	"github.com/skep/skep/internal/network/loadbalancer"
+	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/network/driver"
+	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 )
 
 // runNode runs only the network part of a node, with one container. Its arguments are a

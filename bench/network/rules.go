@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/skep/skep/internal/network/loadbalancer"
+	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/rawstream"
+	"github.com/skep/skep/internal/docker/rawstream"
 )
 
 // relayPort is where the relay's far end listens.

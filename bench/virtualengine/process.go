@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/skep/skep/internal/simengine"
+	"github.com/skep/skep/internal/testing/simengine"
 )
 
 // simulate runs the simulator: it prints its addresses as one line of JSON and serves until

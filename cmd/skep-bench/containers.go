@@ -13,8 +13,8 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/node"
-	"github.com/skep/skep/internal/simengine"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/testing/simengine"
 )
 
 // listed is the number of container lists that are requested from a manager.

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/agent/executor"
-	"github.com/skep/skep/internal/agent/executor/sim"
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // label is an engine label of simulated nodes, so that services can be kept off real ones.

@@ -15,9 +15,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/agent/executor/sim"
 	"github.com/skep/skep/internal/lab"
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/swarm/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // load is one run against existing managers.

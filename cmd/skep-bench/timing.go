@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/agent/executor/sim"
 )
 
 // sample has the durations that a real engine needed for a number of containers, in milliseconds.

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/cli"
-	"github.com/skep/skep/internal/version"
+	"github.com/skep/skep/internal/lib/version"
 )
 
 const intro = `# Commands

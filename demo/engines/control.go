@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/skep/skep/internal/simengine"
+	"github.com/skep/skep/internal/testing/simengine"
 )
 
 // control accepts commands from other processes: HTTP on a socket in the directory, which only the

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/leaktest"
+	"github.com/skep/skep/internal/testing/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

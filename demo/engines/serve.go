@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/skep/skep/internal/simengine"
+	"github.com/skep/skep/internal/testing/simengine"
 )
 
 // racks are assigned to the engines in turn.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/skep/skep/internal/dockerhost"
+	"github.com/skep/skep/internal/docker/dockerhost"
 )
 
 // apiFlags name the Docker API that a command connects to.

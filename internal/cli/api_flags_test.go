@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/skep/skep/internal/certtest"
+	"github.com/skep/skep/internal/testing/certtest"
 )
 
 // fakeAPI records the requests that it receives.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/backup"
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/node/backup"
 )
 
 // backupKeyEnv is the environment variable that holds the backup key, so that the key does not

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/skep/skep/internal/textfile"
+	"github.com/skep/skep/internal/lib/textfile"
 )
 
 // maxConfigFile is the maximum size of a --config file in bytes.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/kvstore/consul/consultest"
+	"github.com/skep/skep/internal/standalone/kvstore/consul/consultest"
 )
 
 func TestJoinAndList_workWithConsul(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/discovery/token"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/discovery/token"
 )
 
 func newCreateCommand() *cobra.Command {

@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/daemon"
-	"github.com/skep/skep/internal/dockerapi/engineproxy"
-	"github.com/skep/skep/internal/format"
-	"github.com/skep/skep/internal/node"
-	"github.com/skep/skep/internal/runoptions"
-	"github.com/skep/skep/internal/textfile"
+	"github.com/skep/skep/internal/lib/format"
+	"github.com/skep/skep/internal/lib/textfile"
+	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
 // daemonFlags are the unparsed flags of `skep daemon`.

@@ -31,7 +31,7 @@ func content(t *testing.T, dir string) map[string]string {
 
 func TestSkep_refusesDirectoriesOfANewerVersionAndChangesNothing(t *testing.T) {
 	state, run := t.TempDir(), t.TempDir()
-	if err := os.CopyFS(state, os.DirFS("../node/testdata/v1")); err != nil {
+	if err := os.CopyFS(state, os.DirFS("../swarm/node/testdata/v1")); err != nil {
 		t.Fatal(err)
 	}
 	for dir, header := range map[string]string{state: "skep state 2 0.4.0\n", run: "skep run 2\n"} {

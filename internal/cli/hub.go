@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/hub"
+	"github.com/skep/skep/internal/standalone/hub"
 )
 
 func newHubCommand() *cobra.Command {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/backoff"
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/discovery/backends"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/discovery/backends"
 )
 
 const (

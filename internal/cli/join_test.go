@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/discovery"
+	"github.com/skep/skep/internal/standalone/discovery"
 )
 
 // All flags are invalid at first; each step corrects the one that was reported.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/skep/skep/internal/discovery"
+	"github.com/skep/skep/internal/standalone/discovery"
 )
 
 // joinFor runs a join that is interrupted after a given time, and returns its

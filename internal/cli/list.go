@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/discovery/backends"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/discovery/backends"
 )
 
 func newListCommand() *cobra.Command {

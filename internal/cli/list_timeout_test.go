@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/skep/skep/internal/discovery"
+	"github.com/skep/skep/internal/standalone/discovery"
 )
 
 // silent is a discovery service that never answers.

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/daemon"
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/discovery/backends"
-	"github.com/skep/skep/internal/placement"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/discovery/backends"
 )
 
 // manageFlags are the unparsed flags of `skep manage`. Durations and numbers are parsed later,

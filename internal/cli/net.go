@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/network"
+	"github.com/skep/skep/internal/swarm/network"
 )
 
 func newNetCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 func newRestoreCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // defaultSwarmDir is where Docker Engine keeps its swarm, unless it has another data directory.

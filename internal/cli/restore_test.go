@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/backup"
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/node/backup"
 )
 
-const dockerFixture = "../dockerswarm/testdata/"
+const dockerFixture = "../swarm/node/dockerstate/testdata/"
 
 func runRestore(t *testing.T, args ...string) (string, error) {
 	t.Helper()

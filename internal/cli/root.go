@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/version"
+	"github.com/skep/skep/internal/lib/version"
 )
 
 // Streams are the standard streams of a command.

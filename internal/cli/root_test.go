@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/cli"
-	"github.com/skep/skep/internal/version"
+	"github.com/skep/skep/internal/lib/version"
 )
 
 // skep runs a command line.

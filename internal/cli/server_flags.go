@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/daemon"
-	"github.com/skep/skep/internal/format"
+	"github.com/skep/skep/internal/lib/format"
 )
 
 // serverFlags are the flags of the API endpoint, which manage and daemon have in common.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/dockerhost"
+	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/takeover"
 	"github.com/skep/skep/internal/takeover/tasks"
 )

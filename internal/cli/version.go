@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/version"
+	"github.com/skep/skep/internal/lib/version"
 )
 
 func newVersionCommand() *cobra.Command {

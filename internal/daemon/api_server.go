@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/skep/skep/internal/apiversion"
-	"github.com/skep/skep/internal/cluster/info"
-	"github.com/skep/skep/internal/dockerapi"
-	"github.com/skep/skep/internal/metrics"
+	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/multiengine/info"
 )
 
 // ServerConfig configures the Docker API endpoint that users connect to.

@@ -12,18 +12,18 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/agent/executor/docker"
-	"github.com/skep/skep/internal/agent/ingress"
-	"github.com/skep/skep/internal/audit"
-	"github.com/skep/skep/internal/backoff"
-	"github.com/skep/skep/internal/dockerapi"
-	"github.com/skep/skep/internal/dockerapi/engineproxy"
-	"github.com/skep/skep/internal/dockerapi/swarm"
-	"github.com/skep/skep/internal/engine"
-	"github.com/skep/skep/internal/metrics"
-	"github.com/skep/skep/internal/network"
-	"github.com/skep/skep/internal/node"
-	"github.com/skep/skep/internal/version"
+	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/version"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/swarmapi"
 )
 
 // DaemonConfig configures `skep daemon`.
@@ -261,19 +261,19 @@ func joinAtStart(ctx context.Context, here *node.Node, r node.JoinRequest, logge
 // swarmNode adapts node.Node to the interface that the API handlers need.
 type swarmNode struct{ *node.Node }
 
-var _ swarm.Node = swarmNode{}
+var _ swarmapi.Node = swarmNode{}
 
-func (n swarmNode) Local() swarm.LocalState {
+func (n swarmNode) Local() swarmapi.LocalState {
 	l := n.Node.Local()
-	return swarm.LocalState{
-		State: swarm.State(l.State), NodeID: l.NodeID, NodeAddr: l.NodeAddr, Error: l.Error, Manager: l.Manager, Remotes: l.Remotes,
+	return swarmapi.LocalState{
+		State: swarmapi.State(l.State), NodeID: l.NodeID, NodeAddr: l.NodeAddr, Error: l.Error, Manager: l.Manager, Remotes: l.Remotes,
 	}
 }
 
-func (n swarmNode) Init(ctx context.Context, r swarm.InitRequest) (string, error) {
+func (n swarmNode) Init(ctx context.Context, r swarmapi.InitRequest) (string, error) {
 	return n.Node.Init(ctx, node.InitRequest(r))
 }
 
-func (n swarmNode) Join(ctx context.Context, r swarm.JoinRequest) error {
+func (n swarmNode) Join(ctx context.Context, r swarmapi.JoinRequest) error {
 	return n.Node.Join(ctx, node.JoinRequest(r))
 }

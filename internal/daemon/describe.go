@@ -16,9 +16,9 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/apiversion"
-	"github.com/skep/skep/internal/engine"
-	"github.com/skep/skep/internal/runoptions"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
 // engineView reads the description of this machine from the local engine, for the swarm's

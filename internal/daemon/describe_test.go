@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/engine"
+	"github.com/skep/skep/internal/docker/engine"
 )
 
 func viewOf(t *testing.T, server *httptest.Server) *engineView {

@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/cluster/state"
-	"github.com/skep/skep/internal/dockerapi/engineproxy"
-	"github.com/skep/skep/internal/engine"
-	"github.com/skep/skep/internal/node"
-	"github.com/skep/skep/internal/placement"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // labelEngine is the node label that holds the address of an engine that runs without skep.

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/cluster/state"
-	"github.com/skep/skep/internal/manager/nodeinfo"
-	"github.com/skep/skep/internal/node"
-	"github.com/skep/skep/internal/placement"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 func TestEngineDirectory_containsReachableEngines(t *testing.T) {

@@ -7,21 +7,21 @@ import (
 	"sync"
 	"time"
 
-	"github.com/skep/skep/internal/cluster"
-	"github.com/skep/skep/internal/cluster/containers"
-	"github.com/skep/skep/internal/cluster/info"
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/dockerapi"
-	"github.com/skep/skep/internal/dockerapi/build"
-	"github.com/skep/skep/internal/dockerapi/container"
-	"github.com/skep/skep/internal/dockerapi/exec"
-	"github.com/skep/skep/internal/dockerapi/image"
-	"github.com/skep/skep/internal/dockerapi/network"
-	"github.com/skep/skep/internal/dockerapi/noswarm"
-	"github.com/skep/skep/internal/dockerapi/system"
-	"github.com/skep/skep/internal/dockerapi/volume"
-	"github.com/skep/skep/internal/metrics"
-	"github.com/skep/skep/internal/placement"
+	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/containers"
+	"github.com/skep/skep/internal/multiengine/info"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/multiengine/router/build"
+	"github.com/skep/skep/internal/multiengine/router/container"
+	"github.com/skep/skep/internal/multiengine/router/exec"
+	"github.com/skep/skep/internal/multiengine/router/image"
+	"github.com/skep/skep/internal/multiengine/router/network"
+	"github.com/skep/skep/internal/multiengine/router/system"
+	"github.com/skep/skep/internal/multiengine/router/volume"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/noswarm"
 )
 
 // ManageConfig configures `skep manage`.
@@ -59,7 +59,7 @@ type ManageConfig struct {
 type manager struct {
 	*apiServer
 	cfg         ManageConfig
-	cluster     *cluster.Cluster
+	cluster     *multiengine.Cluster
 	replication *replication // nil for a single manager
 }
 
@@ -70,7 +70,7 @@ func Manage(ctx context.Context, cfg ManageConfig) error {
 		return err
 	}
 	m := &manager{apiServer: p, cfg: cfg}
-	clusterConfig := cluster.Config{
+	clusterConfig := multiengine.Config{
 		Policy: cfg.Policy, Dial: m.credentials.Dial, Logger: cfg.Logger, CreateRetry: cfg.CreateRetry,
 		RefreshMin: cfg.RefreshMin, RefreshMax: cfg.RefreshMax, FailureRetry: cfg.FailureRetry,
 		Experimental: cfg.Experimental, NodeNames: cfg.NodeNames, StandaloneSwarm: cfg.StandaloneSwarm,
@@ -91,7 +91,7 @@ func Manage(ctx context.Context, cfg ManageConfig) error {
 	if r := m.replication; r != nil {
 		clusterConfig.Term, clusterConfig.Role = r.term, r.election.Role
 	}
-	if m.cluster, err = cluster.New(clusterConfig); err != nil {
+	if m.cluster, err = multiengine.New(clusterConfig); err != nil {
 		return err
 	}
 	m.metrics = metrics.New(info.ServerVersion, clusterCounts{m.cluster})
@@ -126,7 +126,7 @@ func (m *manager) run(ctx context.Context) error {
 }
 
 // clusterCounts adapts a cluster to metrics.Source.
-type clusterCounts struct{ *cluster.Cluster }
+type clusterCounts struct{ *multiengine.Cluster }
 
 var _ metrics.Source = clusterCounts{}
 
@@ -143,12 +143,12 @@ func (m *manager) handler(ctx, stopping context.Context, wg *sync.WaitGroup) htt
 }
 
 // ManageRouters returns the routers of `skep manage`.
-func ManageRouters(c *cluster.Cluster) []dockerapi.Router {
+func ManageRouters(c *multiengine.Cluster) []dockerapi.Router {
 	return append(virtualEngine(c), noswarm.New())
 }
 
 // virtualEngine returns the routers that present many engines as one.
-func virtualEngine(c *cluster.Cluster) []dockerapi.Router {
+func virtualEngine(c *multiengine.Cluster) []dockerapi.Router {
 	return []dockerapi.Router{
 		system.New(c),
 		container.New(c),

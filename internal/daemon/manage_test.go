@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/enginetest"
-	"github.com/skep/skep/internal/placement"
-	"github.com/skep/skep/internal/simengine"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/testing/enginetest"
+	"github.com/skep/skep/internal/testing/simengine"
 )
 
 // discovered is a discovery backend that sends an error and then this engine.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/skep/skep/internal/dockerapi/engineproxy"
-	"github.com/skep/skep/internal/network"
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // networks adapts network.DataPlane to node.Networks.

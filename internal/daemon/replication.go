@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/skep/skep/internal/cluster"
-	"github.com/skep/skep/internal/election"
-	"github.com/skep/skep/internal/engine"
-	"github.com/skep/skep/internal/kvstore"
-	"github.com/skep/skep/internal/kvstore/stores"
-	"github.com/skep/skep/internal/leaderproxy"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/standalone/election"
+	"github.com/skep/skep/internal/standalone/kvstore"
+	"github.com/skep/skep/internal/standalone/kvstore/stores"
+	"github.com/skep/skep/internal/standalone/leaderproxy"
 )
 
 // Replication configures a manager that is one of several replicas.
@@ -70,7 +70,7 @@ const handoverTimeout = time.Second
 // handler returns the handler of this manager: local while it is the primary, otherwise a proxy to
 // the primary. Its goroutines end with ctx and are added to wg. When stopping is done, this
 // manager resigns while requests may still be in progress.
-func (r *replication) handler(ctx, stopping context.Context, wg *sync.WaitGroup, c *cluster.Cluster, local http.Handler, dial engine.DialFunc) http.Handler {
+func (r *replication) handler(ctx, stopping context.Context, wg *sync.WaitGroup, c *multiengine.Cluster, local http.Handler, dial engine.DialFunc) http.Handler {
 	local = serveStranded(c, local)
 	wg.Go(func() { r.syncStranded(ctx, c, dial) })
 	h := leaderproxy.New(leaderproxy.Config{

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/cluster"
-	"github.com/skep/skep/internal/election"
-	"github.com/skep/skep/internal/kvstore"
-	"github.com/skep/skep/internal/metrics"
-	"github.com/skep/skep/internal/placement"
+	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/standalone/election"
+	"github.com/skep/skep/internal/standalone/kvstore"
 )
 
 func TestReplication_localRequestsPassTheMiddlewareOnce(t *testing.T) {
@@ -22,7 +22,7 @@ func TestReplication_localRequestsPassTheMiddlewareOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := cluster.New(cluster.Config{Policy: policy})
+	c, err := multiengine.New(multiengine.Config{Policy: policy})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/skep/skep/internal/reschedulestore"
+	"github.com/skep/skep/internal/multiengine/reschedulestore"
 )
 
 // openRescheduleStore opens the database in which this manager remembers its containers across

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/cluster"
-	"github.com/skep/skep/internal/cluster/state"
-	"github.com/skep/skep/internal/placement"
-	"github.com/skep/skep/internal/placement/nodeset"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
 // reservationInterval is the minimum time between two updates of the reservations.
@@ -41,7 +41,7 @@ func (b *reservations) Held() (map[string]*nodeset.Allocation, <-chan struct{}) 
 }
 
 // run follows the reservations of a cluster's engines until ctx is done.
-func (b *reservations) run(ctx context.Context, c *cluster.Cluster, at *engineDirectory) {
+func (b *reservations) run(ctx context.Context, c *multiengine.Cluster, at *engineDirectory) {
 	for {
 		select {
 		case <-c.ReservationsChanged():

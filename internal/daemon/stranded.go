@@ -9,9 +9,9 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/skep/skep/internal/cluster"
-	"github.com/skep/skep/internal/cluster/reschedule"
-	"github.com/skep/skep/internal/engine"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/reschedule"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 )
 
 // serveStranded serves strandedPath and passes all other requests to next.
-func serveStranded(c *cluster.Cluster, next http.Handler) http.Handler {
+func serveStranded(c *multiengine.Cluster, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != strandedPath || r.Method != http.MethodGet {
 			next.ServeHTTP(w, r)
@@ -44,7 +44,7 @@ func serveStranded(c *cluster.Cluster, next http.Handler) http.Handler {
 // syncStranded periodically copies the primary's records of containers on unreachable engines,
 // until ctx is done. Without them, a replica that was started after such an engine failed could
 // not reschedule its containers after a failover.
-func (r *replication) syncStranded(ctx context.Context, c *cluster.Cluster, dial engine.DialFunc) {
+func (r *replication) syncStranded(ctx context.Context, c *multiengine.Cluster, dial engine.DialFunc) {
 	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
 	ticker := time.NewTicker(max(syncMinInterval, r.cfg.TTL/syncsPerTTL))
 	defer ticker.Stop()

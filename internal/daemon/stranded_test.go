@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/cluster"
-	"github.com/skep/skep/internal/cluster/reschedule"
-	"github.com/skep/skep/internal/placement"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/multiengine/reschedule"
 )
 
 func TestStranded_isServedToReplicas(t *testing.T) {
@@ -20,7 +20,7 @@ func TestStranded_isServedToReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	known := readOnlyStore{{ID: "c1", SwarmID: "s1", EngineID: "e1", EngineAddress: "192.0.2.1:2375", Lost: true}}
-	c, err := cluster.New(cluster.Config{Policy: policy, RescheduleStore: known})
+	c, err := multiengine.New(multiengine.Config{Policy: policy, RescheduleStore: known})
 	if err != nil {
 		t.Fatal(err)
 	}

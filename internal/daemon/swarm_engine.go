@@ -13,15 +13,15 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/apiversion"
-	"github.com/skep/skep/internal/cluster"
-	"github.com/skep/skep/internal/dockerapi"
-	"github.com/skep/skep/internal/dockerapi/engineproxy"
-	"github.com/skep/skep/internal/engine"
-	"github.com/skep/skep/internal/manager/autoscaler"
-	"github.com/skep/skep/internal/node"
-	"github.com/skep/skep/internal/placement"
-	"github.com/skep/skep/internal/swarmstate"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/manager/autoscaler"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/swarmstate"
 )
 
 const (
@@ -37,7 +37,7 @@ type swarmEngine struct {
 	http.Handler
 	node          *node.Node
 	state         *swarmstate.State
-	cluster       *cluster.Cluster
+	cluster       *multiengine.Cluster
 	includesLocal bool // the local engine is one of them
 	engines       engineDirectory
 	reservations  *reservations
@@ -69,7 +69,7 @@ func newSwarmEngine(cfg swarmEngineConfig) (*swarmEngine, error) {
 	}
 	w := &swarmEngine{reservations: newReservations(), includesLocal: cfg.Offered, ready: make(chan struct{})}
 	w.state = swarmstate.New(func() swarmstate.Manager { return w.node })
-	w.cluster, err = cluster.New(cluster.Config{
+	w.cluster, err = multiengine.New(multiengine.Config{
 		Policy: policy, Logger: cfg.Logger, NodeAttributes: w.engines.attributes, Swarm: w.state, NodeNames: cfg.NodeNames,
 		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log),
 		Dial: func(ctx context.Context, network, target string) (net.Conn, error) {

@@ -1,8 +1,8 @@
 package daemon
 
 import (
-	"github.com/skep/skep/internal/metrics"
-	"github.com/skep/skep/internal/node"
+	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // swarmMetrics returns the metrics of a node's swarm.

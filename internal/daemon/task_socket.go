@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/skep/skep/internal/dockerapi"
+	"github.com/skep/skep/internal/docker/dockerapi"
 )
 
 // taskSocket is the name of the socket in --run-dir that tasks get in place of the engine's

@@ -11,7 +11,7 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/skep/skep/internal/engine"
+	"github.com/skep/skep/internal/docker/engine"
 )
 
 // TLSFiles are the certificate flags. They apply to both clients that connect to skep and

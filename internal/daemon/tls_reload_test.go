@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/dockerapi"
+	"github.com/skep/skep/internal/docker/dockerapi"
 )
 
 // serveTLS starts an HTTPS server with credentials that can be reloaded.

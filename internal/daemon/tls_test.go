@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/certtest"
-	"github.com/skep/skep/internal/dockerapi"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/testing/certtest"
 )
 
 func TestTLSFiles_Check(t *testing.T) {

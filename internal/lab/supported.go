@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/skep/skep/internal/apiversion"
+	"github.com/skep/skep/internal/docker/apiversion"
 )
 
 // Supported returns an error if real engines cannot run here. Tests use it to skip.

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/apiversion"
-	"github.com/skep/skep/internal/backoff"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // Check returns an error if the takeover must not begin, and otherwise says what it will do.

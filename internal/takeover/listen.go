@@ -9,7 +9,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/skep/skep/internal/dockerhost"
+	"github.com/skep/skep/internal/docker/dockerhost"
 )
 
 const maxMessage = 64 << 10 // bytes of an error message

@@ -8,7 +8,7 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // simulation is a swarm that does what steps ask for, some time later.

@@ -16,8 +16,8 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/backoff"
-	"github.com/skep/skep/internal/dockerhost"
+	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // Takeover moves the managers of a swarm, as seen from one machine.

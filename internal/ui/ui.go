@@ -18,7 +18,7 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/textfile"
+	"github.com/skep/skep/internal/lib/textfile"
 	"github.com/skep/skep/internal/ui/guard"
 )
 

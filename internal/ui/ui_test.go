@@ -14,8 +14,8 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/certtest"
-	"github.com/skep/skep/internal/leaktest"
+	"github.com/skep/skep/internal/testing/certtest"
+	"github.com/skep/skep/internal/testing/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -16,7 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
 // Clients append to lists. Each appended word is unique, and the response is the whole list,

@@ -15,16 +15,16 @@ import (
 	"go.uber.org/goleak"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/leaktest"
-	"github.com/skep/skep/internal/longtest"
-	"github.com/skep/skep/internal/manager/raft/raftlog"
-	"github.com/skep/skep/internal/manager/store"
-	"github.com/skep/skep/internal/rpc"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/testing/leaktest"
+	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/crash/faultfs"
 )
 
 var (
-	seedFlag = flag.Uint64("seed", 0, "when and how the disks fail; 0: as internal/longtest says")
+	seedFlag = flag.Uint64("seed", 0, "when and how the disks fail; 0: as internal/testing/longtest says")
 	cutsFlag = flag.Int("cuts", 0, "how often the power is cut; 0: 40 times, or 200 in the long run")
 )
 

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/manager/raft"
-	"github.com/skep/skep/internal/manager/raft/raftkeys"
-	"github.com/skep/skep/internal/manager/raft/raftlog"
-	"github.com/skep/skep/internal/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/raft"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/test/crash/faultfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 )
 
 // words appends n words to a list sequentially, and returns the expected list.

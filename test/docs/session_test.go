@@ -24,7 +24,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/simengine"
+	"github.com/skep/skep/internal/testing/simengine"
 )
 
 // images are those that the pages use. All are the program box.

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/skep/skep/internal/agent/executor/docker"
-	"github.com/skep/skep/internal/randomid"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 )
 
 // roundSize is the number of containers in a round.

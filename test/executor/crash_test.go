@@ -21,8 +21,8 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/agent/executor"
-	"github.com/skep/skep/internal/agent/executor/docker"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 )
 
 // dropResponse returns the address of a proxy to the engine that drops the response

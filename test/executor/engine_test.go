@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/agent/executor"
-	"github.com/skep/skep/internal/agent/executor/docker"
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/randomid"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 	"github.com/skep/skep/test/programs"
 )
 

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/agent/executor"
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/swarm/agent/executor"
 )
 
 // run prepares and starts tasks.

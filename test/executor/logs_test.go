@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor"
 )
 
 // readLogs returns the logs of a task, with the first letter of the stream's name

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/skep/skep/internal/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor"
 )
 
 func TestTasks(t *testing.T) {

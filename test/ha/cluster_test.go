@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/kvstore/storetest"
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 	"github.com/skep/skep/test/programs"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/kvstore/storetest"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 // manager is a `skep manage --replication` process with its own relay to the store.

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/skep/skep/internal/kvstore/storetest"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 // process is a skep process in the LAN.

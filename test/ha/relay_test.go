@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/skep/skep/internal/kvstore/storetest"
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 // startRelay starts a relay from the lab's LAN to a server on the host.

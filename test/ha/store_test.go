@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/kvstore/consul/consultest"
-	"github.com/skep/skep/internal/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/kvstore/consul/consultest"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 // store is the key-value store for the election and the engines' addresses.

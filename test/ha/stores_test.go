@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/kvstore/storetest"
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // storeFails stops the store in all ways. To the managers, a store that hangs and one behind a cut

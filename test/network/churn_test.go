@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 var (
-	seed      = flag.Uint64("seed", 0, "seed for the random choices of TestChurn; 0: that of internal/longtest")
+	seed      = flag.Uint64("seed", 0, "seed for the random choices of TestChurn; 0: that of internal/testing/longtest")
 	churnTime = flag.Duration("churn", 0, "duration of TestChurn; from 5m on, outages last longer. 0: 10m in the long run, otherwise the test is skipped")
 	services  = flag.Int("services", 4, "number of services in TestChurn")
 )

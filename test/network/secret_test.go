@@ -18,7 +18,7 @@ func (w networkTest) encrypted(t *testing.T) {
 	asks := func() error { return here.in("spy", "get", "http://safe/").asError() }
 	eventually(t, asks)
 	here.in("spy", "get", "http://safe/").wantOutput(t, "hello from safe.")
-	// The tests of internal/network/wireguard check that nothing is sent in clear
+	// The tests of internal/swarm/network/wireguard check that nothing is sent in clear
 	// text. This test takes the encrypted interface down.
 	here.shell("ip link set skep-wire down").ok(t)
 	eventually(t, asks)

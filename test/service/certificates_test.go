@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/skep/skep/internal/certtest"
+	"github.com/skep/skep/internal/testing/certtest"
 )
 
 // authority is the CA of a test.

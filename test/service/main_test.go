@@ -20,7 +20,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/skep/skep/internal/simengine"
+	"github.com/skep/skep/internal/testing/simengine"
 )
 
 // waitTimeout detects tests that hang, not busy machines.

@@ -13,9 +13,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/skep/skep/internal/kvstore"
-	"github.com/skep/skep/internal/kvstore/stores"
-	"github.com/skep/skep/internal/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/kvstore"
+	"github.com/skep/skep/internal/standalone/kvstore/stores"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 func TestEtcd_clusterSurvivesOneFailureAndReportsTwo(t *testing.T) {

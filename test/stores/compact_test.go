@@ -11,9 +11,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/skep/skep/internal/kvstore"
-	"github.com/skep/skep/internal/kvstore/etcd"
-	"github.com/skep/skep/internal/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/kvstore"
+	"github.com/skep/skep/internal/standalone/kvstore/etcd"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 // While the manager is disconnected from etcd, changes are compacted that it has not received.

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/discovery/backends"
-	"github.com/skep/skep/internal/kvstore"
-	"github.com/skep/skep/internal/kvstore/storetest"
-	"github.com/skep/skep/internal/kvstore/zk"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/discovery/backends"
+	"github.com/skep/skep/internal/standalone/kvstore"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/kvstore/zk"
 )
 
 func TestEtcd_discovery(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 // asSkep makes this test executable run as skep.

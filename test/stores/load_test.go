@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/kvstore/storetest"
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 const (

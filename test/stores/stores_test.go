@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/cli"
-	"github.com/skep/skep/internal/kvstore"
-	"github.com/skep/skep/internal/kvstore/etcd"
-	"github.com/skep/skep/internal/kvstore/kvtest"
-	"github.com/skep/skep/internal/kvstore/storetest"
-	"github.com/skep/skep/internal/kvstore/zk"
-	"github.com/skep/skep/internal/leaktest"
+	"github.com/skep/skep/internal/standalone/kvstore"
+	"github.com/skep/skep/internal/standalone/kvstore/etcd"
+	"github.com/skep/skep/internal/standalone/kvstore/kvtest"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/kvstore/zk"
+	"github.com/skep/skep/internal/testing/leaktest"
 )
 
 func TestMain(m *testing.M) {

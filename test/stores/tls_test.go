@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/certtest"
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/kvstore/stores"
-	"github.com/skep/skep/internal/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/kvstore/stores"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
+	"github.com/skep/skep/internal/testing/certtest"
 )
 
 func TestEtcd_discoveryWithCertificates(t *testing.T) {

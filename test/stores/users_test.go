@@ -14,9 +14,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/skep/skep/internal/discovery"
-	"github.com/skep/skep/internal/kvstore/stores"
-	"github.com/skep/skep/internal/kvstore/storetest"
+	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/kvstore/stores"
+	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 )
 
 // With access control, the common name of the client certificate is the user.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // The image of the tasks, under two names; it contains the program tiny.

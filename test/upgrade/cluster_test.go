@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/backup"
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/swarm/node/backup"
 	"github.com/skep/skep/test/programs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // TestClients repeats the core of the other tests, which use the first CLI, with

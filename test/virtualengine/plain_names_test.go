@@ -5,7 +5,7 @@ package virtualengine
 import (
 	"testing"
 
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // TestPlainNames tests a manager without --node-names, which the managers of all

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/apiversion"
+	"github.com/skep/skep/internal/docker/apiversion"
 )
 
 func TestVolume(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/longtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // vt is what the code without reflection adds.

@@ -3,7 +3,7 @@ package tasks_test
 import (
 	"testing"
 
-	"github.com/skep/skep/internal/leaktest"
+	"github.com/skep/skep/internal/testing/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/backoff"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // API is the part of the Docker API that Move needs. *client.Client implements it.

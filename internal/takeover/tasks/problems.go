@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/placement/constraint"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
 // ProblemsError lists the reasons why tasks cannot move yet, as sentences.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/skep/skep/internal/wake"
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/backoff"
-	"github.com/skep/skep/internal/wake"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 const (

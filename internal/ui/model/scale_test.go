@@ -15,11 +15,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/apiversion"
-	"github.com/skep/skep/internal/dockerapi"
-	"github.com/skep/skep/internal/dockerapi/swarm"
-	"github.com/skep/skep/internal/dockerapi/swarm/swarmtest"
-	"github.com/skep/skep/internal/manager/store"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/swarmapi"
+	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -34,7 +34,7 @@ const (
 // store run in the same process.
 func BenchmarkModel(b *testing.B) {
 	node := swarmtest.New(b)
-	if _, err := node.Init(b.Context(), swarm.InitRequest{Spec: &swarmv1.ClusterSpec{}}); err != nil {
+	if _, err := node.Init(b.Context(), swarmapi.InitRequest{Spec: &swarmv1.ClusterSpec{}}); err != nil {
 		b.Fatal(err)
 	}
 	fillSwarm(b, node)
@@ -42,7 +42,7 @@ func BenchmarkModel(b *testing.B) {
 	f.manage()
 	f.set(func() {
 		f.header, f.info.Swarm.Nodes = "skep/0.1.0 (linux)", manyNodes
-		f.swarm = dockerapi.Routes(dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarm.New(node, nil))
+		f.swarm = dockerapi.Routes(dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarmapi.New(node, nil))
 	})
 	for i := range manyTasks {
 		f.containers = append(f.containers, container.Summary{
@@ -58,7 +58,7 @@ func BenchmarkModel(b *testing.B) {
 		for b.Loop() {
 			ctx, cancel := context.WithCancel(b.Context())
 			w := &untilComplete{header: http.Header{}, done: cancel}
-			routes.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, swarm.WatchPath, http.NoBody))
+			routes.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, swarmapi.WatchPath, http.NoBody))
 			b.ReportMetric(float64(w.bytes)/1e6, "MB")
 		}
 		b.ReportMetric(float64((cpuTime(b)-before).Milliseconds())/float64(b.N), "cpu-ms/op")

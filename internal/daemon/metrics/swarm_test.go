@@ -1,0 +1,76 @@
+package metrics_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skep/skep/internal/daemon/metrics"
+)
+
+// leading is the state of a leader, with a different value for each count.
+var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom: time.Unix(1000, 0), CertificateTo: time.Unix(2000, 0), Leader: &metrics.Leader{
+	Nodes: map[string]int{"ready": 3, "down": 0}, Tasks: map[string]int{"running": 7}, Services: 4, Networks: 5, Secrets: 6, Configs: 8,
+	EachService: []metrics.Service{
+		{
+			Name: "web", Desired: 9, Running: 2, Pending: map[string]int{"no_node": 4, "waiting": 3}, Failed: map[string]int{"port": 1},
+			UpdateState: "paused", UpdateSince: time.UnixMilli(1700000000500),
+		},
+		{Name: "db"},
+	},
+	EachNode: []metrics.Node{{ID: "n1", Hostname: "a", State: "ready", Availability: "active"}, {ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain"}},
+	Managers: map[string]int{"reachable": 5, "unreachable": 1}, SpareManagers: 2,
+	Starts: 9, StartSeconds: 12.5, StartsWithin: map[float64]uint64{1: 6, 10: 9},
+}}
+
+func TestWatch_exposesTheMetricsOfTheNodesRole(t *testing.T) {
+	now := metrics.Swarm{}
+	m := metrics.New("1", nil)
+	m.Watch(func() metrics.Swarm { return now })
+	names := func() (all []string) {
+		for name := range scrape(t, m) {
+			if strings.HasPrefix(name, "swarm_") {
+				all = append(all, name)
+			}
+		}
+		return all
+	}
+	if got := names(); len(got) != 0 {
+		t.Errorf("without a swarm: got the metrics %v, want none", got)
+	}
+	now = metrics.Swarm{ID: "s", NodeID: "n"}
+	if f := scrape(t, m); len(names()) != 2 || f.sample("swarm_node_info", "swarm_id", "s", "node_id", "n").GetGauge().GetValue() != 1 {
+		t.Errorf("on a worker: got the metrics %v", names())
+	}
+	now.Manager = true
+	if f := scrape(t, m); len(names()) != 3 || f.sample("swarm_manager_leader").GetGauge().GetValue() != 0 {
+		t.Errorf("on a manager that isn't the leader: got the metrics %v", names())
+	}
+	now = leading
+	f := scrape(t, m)
+	for _, c := range []struct {
+		name, state string
+		want        float64
+	}{
+		{"swarm_node_manager", "", 1},
+		{"swarm_manager_leader", "", 1},
+		{"swarm_manager_nodes", "ready", 3},
+		{"swarm_manager_nodes", "down", 0},
+		{"swarm_manager_tasks_total", "running", 7},
+		{"swarm_manager_services_total", "", 4},
+		{"swarm_manager_networks_total", "", 5},
+		{"swarm_manager_secrets_total", "", 6},
+		{"swarm_manager_configs_total", "", 8},
+	} {
+		var labels []string
+		if c.state != "" {
+			labels = []string{"state", c.state}
+		}
+		if s := f.sample(c.name, labels...); s == nil || s.GetGauge().GetValue() != c.want {
+			t.Errorf("%s %s: got %v, want %v", c.name, c.state, s, c.want)
+		}
+	}
+	if h := f.sample("swarm_dispatcher_scheduling_delay_seconds").GetHistogram(); h.GetSampleCount() != 9 || h.GetSampleSum() != 12.5 || h.GetBucket()[0].GetCumulativeCount() != 6 {
+		t.Errorf("got the scheduling delays %v", h)
+	}
+}

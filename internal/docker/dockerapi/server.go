@@ -1,0 +1,153 @@
+package dockerapi
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/skep/skep/internal/docker/rawstream"
+)
+
+const (
+	readHeaderTimeout = time.Minute
+	idleTimeout       = 5 * time.Minute
+	maxHeader         = 1 << 20 // bytes; registry credentials are sent in headers
+	defaultGrace      = 10 * time.Second
+)
+
+// Server serves one handler on any number of listeners. The handler can be replaced while
+// the server runs: requests in progress keep the one they started with.
+type Server struct {
+	// Grace is how long requests in progress may continue after Serve's context is
+	// canceled. It must be set before Serve is called. GET requests, which include logs
+	// and events, and raw streams are canceled after a fifth of it.
+	Grace time.Duration
+
+	handler atomic.Pointer[http.Handler]
+	logger  *slog.Logger
+	serving requestTracker
+}
+
+// NewServer returns a server for h.
+func NewServer(h http.Handler, logger *slog.Logger) *Server {
+	s := &Server{Grace: defaultGrace, logger: logger}
+	s.Swap(h)
+	return s
+}
+
+// Swap replaces the handler for new requests.
+func (s *Server) Swap(h http.Handler) { s.handler.Store(&h) }
+
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.serving.add()
+	defer s.serving.done()
+	if r.Method == http.MethodGet {
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		defer context.AfterFunc(rawstream.StopOf(r), cancel)()
+		r = r.WithContext(ctx)
+	}
+	(*s.handler.Load()).ServeHTTP(w, r)
+}
+
+// Serve serves on all listeners until ctx is canceled or a listener fails. It then waits
+// for requests in progress, for at most Grace, and closes all listeners and connections.
+func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
+	// Two contexts: streaming is canceled soon after the server stops, base only when the
+	// grace period is over.
+	base, end := context.WithCancel(context.WithoutCancel(ctx))
+	defer end()
+	streaming, cancel := context.WithCancel(base)
+	defer cancel()
+	server := &http.Server{
+		Handler: s, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+		BaseContext: func(net.Listener) context.Context { return rawstream.WithStop(base, streaming) },
+		ConnContext: withPeer,
+		ErrorLog:    slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),
+	}
+	errs := make(chan error, len(listeners))
+	var wg sync.WaitGroup
+	for _, l := range listeners {
+		wg.Go(func() {
+			if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+				errs <- err
+			}
+		})
+	}
+	var err error
+	select {
+	case <-ctx.Done():
+	case err = <-errs:
+	}
+	grace, stop := context.WithTimeout(context.WithoutCancel(ctx), s.Grace)
+	defer stop()
+	// Without this, events and logs would always use up the grace period.
+	streams := time.AfterFunc(s.Grace/5, cancel)
+	defer streams.Stop()
+	if serr := server.Shutdown(grace); serr != nil {
+		server.Close()
+	}
+	wg.Wait()
+	// http.Server does not wait for hijacked connections.
+	if !s.serving.wait(grace) {
+		end()
+		last, stop := context.WithTimeout(context.WithoutCancel(ctx), streamGrace)
+		defer stop()
+		if !s.serving.wait(last) {
+			s.logger.Warn("stopped with requests under way", "waited", s.Grace)
+		}
+	}
+	return err
+}
+
+// streamGrace is how long streams have to end after the grace period, when they are
+// canceled.
+const streamGrace = time.Second
+
+// requestTracker counts requests in progress, including those with hijacked connections.
+type requestTracker struct {
+	mu   sync.Mutex
+	n    int           // guarded by mu
+	idle chan struct{} // closed by done when n becomes 0; nil if no wait is in progress; guarded by mu
+}
+
+func (u *requestTracker) add() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.n++
+}
+
+func (u *requestTracker) done() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.n--; u.n == 0 && u.idle != nil {
+		close(u.idle)
+		u.idle = nil
+	}
+}
+
+// wait blocks until no requests are in progress, and reports whether that was before ctx
+// was done.
+func (u *requestTracker) wait(ctx context.Context) bool {
+	u.mu.Lock()
+	if u.n == 0 {
+		u.mu.Unlock()
+		return true
+	}
+	if u.idle == nil {
+		u.idle = make(chan struct{})
+	}
+	idle := u.idle
+	u.mu.Unlock()
+	select {
+	case <-idle:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,328 @@
+package engine
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+// Event is an event from an engine's event stream.
+type Event struct {
+	Type   string
+	Action string
+	Actor  struct {
+		ID         string
+		Attributes map[string]string
+	}
+	Scope    string `json:"scope"`
+	Time     int64  `json:"time"`
+	TimeNano int64  `json:"timeNano"`
+	// Raw is the event as the engine sent it, without a newline.
+	Raw json.RawMessage `json:"-"`
+}
+
+const (
+	maxEvent   = 1 << 20 // maximum size of an event in bytes
+	lineBuffer = 512     // bytes; allocated for the lifetime of each engine
+	// resumeOverlap is subtracted from the time of the last event when the stream is resumed,
+	// because engines assign timestamps before they order events.
+	resumeOverlap = 2 * time.Second
+	resumeMin     = 100 * time.Millisecond
+	resumeMax     = 5 * time.Second
+	// pastEvents is the maximum number of past events returned for an engine that keeps more
+	// than the usual 256. The newest are returned.
+	pastEvents = 8192
+	// seenEvents is the number of events remembered to drop duplicates. An engine replays at
+	// most 256 after a reconnect.
+	seenEvents = 1024
+)
+
+// eventLog tracks the events of one engine across reconnects, so that each event is reported
+// once.
+type eventLog struct {
+	last time.Time // of the newest event, by the engine's clock
+	// seen contains hashes instead of events, because events can be long and there are many
+	// engines.
+	seed maphash.Seed
+	seen map[uint64]struct{}
+	ring []uint64 // of at most seenEvents; grows, since most engines are quiet
+	next int      // where ring begins, once it is full
+	// created has the IDs of at most seenEvents containers whose last event was their creation.
+	created map[string]bool
+}
+
+func newEventLog(start time.Time) *eventLog {
+	return &eventLog{last: start, seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}, created: map[string]bool{}}
+}
+
+// since returns the time from which to resume, in the format of the API.
+func (l *eventLog) since() string {
+	t := l.last.Add(-resumeOverlap)
+	return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond())
+}
+
+// first records an event and reports whether it is new.
+func (l *eventLog) first(ev *Event) bool {
+	key := maphash.Bytes(l.seed, ev.Raw)
+	if _, ok := l.seen[key]; ok {
+		return false
+	}
+	if len(l.ring) < seenEvents {
+		l.ring = append(l.ring, key)
+	} else {
+		delete(l.seen, l.ring[l.next])
+		l.ring[l.next] = key
+		l.next = (l.next + 1) % seenEvents
+	}
+	l.seen[key] = struct{}{}
+	if t := time.Unix(0, ev.TimeNano); t.After(l.last) {
+		l.last = t
+	}
+	return true
+}
+
+// precedesStart records an event, and reports whether it connects a new container to a network. That is
+// a step of the container's first start, whose own event follows.
+func (l *eventLog) precedesStart(ev *Event) bool {
+	switch {
+	case ev.Type == "network":
+		return ev.Action == "connect" && l.created[ev.Actor.Attributes["container"]]
+	case ev.Type == "container" && ev.Action == "create" && len(l.created) < seenEvents:
+		l.created[ev.Actor.ID] = true
+	case ev.Type == "container":
+		delete(l.created, ev.Actor.ID)
+	}
+	return false
+}
+
+// followEvents reads the event stream and reopens it whenever it ends, until ctx is done.
+// resumed is called after each reconnect. Events missed in between are replayed by the engine
+// (the last 256) or covered by the refresh that follows.
+func (e *Engine) followEvents(ctx context.Context, log *eventLog, stream io.ReadCloser, resumed func(context.Context) error) {
+	delay := backoff.Backoff{Min: resumeMin, Max: resumeMax, Jitter: 0.5}
+	for {
+		began := time.Now()
+		err := e.passEvents(log, stream)
+		stream.Close()
+		if time.Since(began) > resumeMax {
+			delay.Reset()
+		}
+		for stream = nil; stream == nil; {
+			if ctx.Err() != nil {
+				return
+			}
+			e.cfg.Logger.Debug("no event stream", "engine", e.Name(), "addr", e.addr, "err", err)
+			e.RetryNow()
+			if delay.Wait(ctx) != nil {
+				return
+			}
+			stream, err = e.resumeEvents(ctx, log, resumed)
+		}
+	}
+}
+
+func (e *Engine) resumeEvents(ctx context.Context, log *eventLog, resumed func(context.Context) error) (io.ReadCloser, error) {
+	stream, err := e.openEvents(ctx, log)
+	if errdefs.IsInvalidArgument(err) {
+		// The engine may be a newer one now, and refuse the version we ask in.
+		e.dirty.mark(func(d *dirtySet) { d.identity = true })
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := resumed(ctx); err != nil {
+		stream.Close()
+		return nil, err
+	}
+	return stream, nil
+}
+
+// openEvents opens the event stream at the end of the log. The caller closes it.
+func (e *Engine) openEvents(ctx context.Context, log *eventLog) (io.ReadCloser, error) {
+	// A timer limits the wait for the response header. A context timeout would also end the
+	// stream itself.
+	ctx, cancel := context.WithCancelCause(ctx)
+	late := time.AfterFunc(e.cfg.CallTimeout, func() {
+		cancel(fmt.Errorf("its event stream did not open within %s", e.cfg.CallTimeout))
+	})
+	defer late.Stop()
+	resp, err := e.send(ctx, Request{Method: http.MethodGet, Path: "/events", Query: url.Values{"since": {log.since()}}})
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = ReadError(resp)
+	}
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	return &bodyWithCancel{resp.Body, cancel}, nil
+}
+
+// passEvents reports the events of the stream until it ends.
+func (e *Engine) passEvents(log *eventLog, stream io.Reader) error {
+	return readEvents(stream, func(ev Event) {
+		if !log.first(&ev) {
+			return
+		}
+		e.noteEvent(ev, log.precedesStart(&ev))
+		e.cfg.Observer.EngineEvent(e, ev)
+	}, func(err error) {
+		e.cfg.Logger.Warn("event cannot be read", "engine", e.Name(), "err", err)
+		e.dirty.mark((*dirtySet).inventory)
+	})
+}
+
+// readEvents calls each for every event in a stream of JSON lines. For invalid lines it calls
+// skipped and continues, because after a reconnect the engine would send the same line again. It
+// always returns an error, io.EOF at the end of the stream.
+func readEvents(r io.Reader, each func(Event), skipped func(error)) error {
+	lines := bufio.NewReaderSize(r, lineBuffer)
+	for {
+		line, err := readLine(lines, maxEvent)
+		if line = bytes.TrimSpace(line); len(line) > 0 && err == nil {
+			ev, perr := ParseEvent(line)
+			if perr != nil {
+				skipped(perr)
+			} else {
+				each(ev)
+			}
+		}
+		switch {
+		case errors.Is(err, errLongLine):
+			skipped(err)
+		case err != nil:
+			return err
+		}
+	}
+}
+
+var errLongLine = errors.New("line is too long")
+
+// readLine reads up to the next newline. Lines longer than limit are skipped and return
+// errLongLine.
+func readLine(r *bufio.Reader, limit int) ([]byte, error) {
+	var line []byte
+	long := false
+	for {
+		part, err := r.ReadSlice('\n')
+		if long = long || len(line)+len(part) > limit; !long {
+			line = append(line, part...)
+		}
+		switch {
+		case errors.Is(err, bufio.ErrBufferFull):
+		case err != nil:
+			return nil, err // drop an incomplete line
+		case long:
+			return nil, errLongLine
+		default:
+			return line, nil
+		}
+	}
+}
+
+// ParseEvent decodes an event and keeps a copy of line.
+func ParseEvent(line []byte) (Event, error) {
+	var ev Event
+	if err := json.Unmarshal(line, &ev); err != nil {
+		return ev, fmt.Errorf("decode event: %w", err)
+	}
+	ev.Raw = append(json.RawMessage(nil), line...)
+	if ev.TimeNano == 0 {
+		ev.TimeNano = ev.Time * int64(time.Second)
+	}
+	return ev, nil
+}
+
+// PastEvents returns past events that the engine still has. query is the query of the API
+// request and must contain until.
+func (e *Engine) PastEvents(ctx context.Context, query url.Values) ([]Event, error) {
+	ctx, cancel := context.WithTimeout(ctx, e.cfg.CallTimeout)
+	defer cancel()
+	resp, err := e.Do(ctx, Request{Method: http.MethodGet, Path: "/events", Query: query})
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		return nil, ReadError(resp)
+	}
+	defer resp.Body.Close()
+	var events []Event
+	err = readEvents(resp.Body, func(ev Event) {
+		if len(events) == 2*pastEvents {
+			events = append(events[:0], events[pastEvents:]...)
+		}
+		events = append(events, ev)
+	}, func(error) {})
+	events = events[max(0, len(events)-pastEvents):]
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return events, err
+}
+
+// noteEvent marks the parts of the inventory that an event affects. If a start event is about to follow,
+// the container is left to that one.
+func (e *Engine) noteEvent(ev Event, precedesStart bool) {
+	switch ev.Type {
+	case "container":
+		e.noteContainerEvent(ev)
+	case "image":
+		e.dirty.mark(func(d *dirtySet) { d.images = true })
+	case "network":
+		id := ev.Actor.Attributes["container"]
+		// Lists of networks do not show containers. But for a network of many nodes, an engine may create
+		// docker_gwbridge without an event.
+		sameList := id != "" && slices.ContainsFunc(e.Networks(), func(n *Network) bool { return n.ID == ev.Actor.ID && n.Driver == "bridge" })
+		e.dirty.mark(func(d *dirtySet) {
+			d.networks = d.networks || !sameList
+			if id != "" && !precedesStart {
+				d.container(id, e.seq.Load())
+			}
+		})
+	case "volume":
+		e.dirty.mark(func(d *dirtySet) { d.volumes = true })
+	case "daemon":
+		e.dirty.mark(func(d *dirtySet) { d.identity = true })
+	}
+}
+
+// ignoredActions contains the container actions that do not change the inventory.
+var ignoredActions = map[string]bool{
+	"top": true, "resize": true, "export": true, "attach": true, "detach": true,
+	"extract-to-dir": true, "archive-path": true, "copy": true, "exec_detach": true,
+}
+
+func (e *Engine) noteContainerEvent(ev Event) {
+	// exec_create and similar actions include the command after a colon.
+	action, _, _ := strings.Cut(ev.Action, ":")
+	if ignoredActions[action] || strings.HasPrefix(action, "exec_") {
+		return
+	}
+	if action == "destroy" && ev.Actor.ID != "" {
+		e.ForgetContainer(ev.Actor.ID) // final, although the response to an earlier request may still list the container
+		return
+	}
+	e.dirty.mark(func(d *dirtySet) {
+		if ev.Actor.ID == "" {
+			d.allContainers = true
+			return
+		}
+		d.container(ev.Actor.ID, e.markedAt(action))
+		if action == "commit" {
+			d.images = true
+		}
+	})
+}

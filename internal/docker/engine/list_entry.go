@@ -1,0 +1,116 @@
+package engine
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"hash/maphash"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/rawjson"
+)
+
+// listEntry is an entry of an engine's container list.
+type listEntry struct {
+	id  string
+	raw json.RawMessage // refers to the response buffer; copy it to keep it
+	// sum is the hash of the entry without the parts that change only with time.
+	sum uint64
+}
+
+// readList decodes a response of /containers/json.
+func (e *Engine) readList(body []byte) ([]listEntry, error) {
+	elements, err := rawjson.Elements(body)
+	if err != nil {
+		return nil, fmt.Errorf("engine %s: answer to /containers/json: %w", e.Name(), err)
+	}
+	list := make([]listEntry, len(elements))
+	for i, element := range elements {
+		if list[i], err = e.readEntry(element); err != nil {
+			return nil, fmt.Errorf("decode listed container: %w", err)
+		}
+	}
+	return list, nil
+}
+
+func (e *Engine) readEntry(element rawjson.Element) (l listEntry, err error) {
+	l.raw = element.Raw
+	if element.Err != nil { // a duplicate key, which makes the entry ambiguous
+		var head struct {
+			ID string `json:"Id"`
+		}
+		err := json.Unmarshal(l.raw, &head)
+		l.id, l.sum = head.ID, maphash.Bytes(e.seed, l.raw)
+		return l, err
+	}
+	if _, err := element.Object.Decode("Id", &l.id); err != nil {
+		return l, err
+	}
+	l.sum, err = e.entrySum(element.Object)
+	return l, err
+}
+
+func (e *Engine) entrySum(o *rawjson.Object) (uint64, error) {
+	var h maphash.Hash
+	h.SetSeed(e.seed)
+	for name, value := range o.Members() {
+		_, _ = h.Write(name)
+		if string(name) != `"Status"` {
+			_, _ = h.Write(value)
+			continue
+		}
+		var status string
+		if err := json.Unmarshal(value, &status); err != nil {
+			return 0, err
+		}
+		_, _ = h.WriteString(stableStatus(status))
+	}
+	return h.Sum64(), nil
+}
+
+// stableStatus returns the parts of a status that do not change with time: the first word and
+// everything in parentheses. "Up 3 minutes (healthy)" becomes "Up (healthy)". The health and the
+// exit code appear nowhere else in the list.
+func stableStatus(status string) string {
+	word, rest, _ := strings.Cut(status, " ")
+	for {
+		_, after, ok := strings.Cut(rest, "(")
+		if !ok {
+			return word
+		}
+		inside, behind, _ := strings.Cut(after, ")")
+		word += " (" + inside + ")"
+		rest = behind
+	}
+}
+
+// keepEntry sets the raw fields of c from its list entry, updated with the result of inspect.
+// Data that has its own field is removed, because there are many containers.
+func (c *Container) keepEntry(raw json.RawMessage) error {
+	o, err := rawjson.ParseObject(raw)
+	if err != nil { // a duplicate key
+		o = new(rawjson.Object)
+		for key, value := range map[string]any{"Id": c.ID, "Image": c.Image, "Created": c.Created.Unix()} {
+			if err := o.Set(key, value); err != nil {
+				return err
+			}
+		}
+	}
+	if err := o.Set("Labels", c.Labels); err != nil {
+		return err
+	}
+	if c.State.Status != "" {
+		// Inspect shows a pause before the list does.
+		if err := o.Set("State", c.State.Status); err != nil {
+			return err
+		}
+	}
+	if ports, ok := o.Get("Ports"); ok && len(c.Ports) > 0 {
+		c.RawPorts = bytes.Clone(ports)
+		o.Delete("Ports")
+	}
+	o.Delete("Names")
+	o.Delete("Status")
+	c.Raw = bytes.Clone(o.Bytes())
+	return nil
+}

@@ -1,0 +1,445 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+// inspectParallel bounds the inspects one engine is asked for at a time. Through a
+// swarm, a connection costs both ends as much as some fifty answers.
+const (
+	// inspectParallel is the maximum number of concurrent inspects per engine. Through a swarm
+	// it is lower, because a connection costs both ends as much as some fifty responses.
+	inspectParallel      = 8
+	inspectParallelSwarm = 2
+)
+
+// listParallel is the maximum number of concurrent list requests per engine, because each needs
+// a connection that stays open for a while.
+const listParallel = 2
+
+// nextSeq returns the sequence number for an inventory request. It fails if the engine is not
+// part of the cluster now, because the response would fill an inventory that was cleared.
+func (e *Engine) nextSeq() (seq uint64, err error) {
+	// Increment first: if the engine leaves after this check, its inventory is cleared with a
+	// higher number, and the response is ignored.
+	seq = e.seq.Add(1)
+	if s := e.State(); s == Pending || s == Disconnected {
+		return 0, &UnreachableError{Name: e.Name(), Address: e.addr.String(), Err: fmt.Errorf("the engine is %s", s)}
+	}
+	return seq, nil
+}
+
+// RefreshAll reads the whole inventory again. Containers are inspected only if their list entry
+// has changed. If one part fails, the others are still refreshed.
+func (e *Engine) RefreshAll(ctx context.Context) error {
+	seq, err := e.nextSeq()
+	if err != nil {
+		return err
+	}
+	return e.readAll(ctx, seq)
+}
+
+func (e *Engine) readAll(ctx context.Context, seq uint64) error {
+	var g errgroup.Group
+	g.SetLimit(listParallel)
+	g.Go(func() error { return e.readAllContainers(ctx, seq) })
+	g.Go(func() error { return e.readImages(ctx, seq) })
+	g.Go(func() error { return e.readNetworks(ctx, seq) })
+	g.Go(func() error { return e.readVolumes(ctx, seq) })
+	return g.Wait()
+}
+
+// RefreshContainer reads one container again. When it returns, the inventory shows a state of
+// the container that is not older than the call.
+func (e *Engine) RefreshContainer(ctx context.Context, id string) error {
+	seq, err := e.nextSeq()
+	if err != nil {
+		return err
+	}
+	return e.readContainers(ctx, seq, []string{id})
+}
+
+// RefreshImages reads the list of images again.
+func (e *Engine) RefreshImages(ctx context.Context) error {
+	seq, err := e.nextSeq()
+	if err != nil {
+		return err
+	}
+	return e.readImages(ctx, seq)
+}
+
+func (e *Engine) readImages(ctx context.Context, seq uint64) error {
+	return e.list(ctx, "/images/json", url.Values{"all": {"1"}}, func(body []byte, sum uint64) error {
+		if e.images.isCurrent(seq, sum) {
+			return nil
+		}
+		raws, err := e.split(body, "/images/json")
+		if err != nil {
+			return err
+		}
+		images, err := decodeAll(raws, func(i *Image, raw json.RawMessage) { i.Raw = raw })
+		if err == nil {
+			e.images.putSummed(seq, sum, NewImageSet(images))
+		}
+		return err
+	})
+}
+
+// RefreshNetworks reads the list of networks again.
+func (e *Engine) RefreshNetworks(ctx context.Context) error {
+	seq, err := e.nextSeq()
+	if err != nil {
+		return err
+	}
+	return e.readNetworks(ctx, seq)
+}
+
+func (e *Engine) readNetworks(ctx context.Context, seq uint64) error {
+	return e.list(ctx, "/networks", nil, func(body []byte, sum uint64) error {
+		if e.networks.isCurrent(seq, sum) {
+			return nil
+		}
+		raws, err := e.split(body, "/networks")
+		if err != nil {
+			return err
+		}
+		networks, err := decodeAll(raws, func(n *Network, raw json.RawMessage) { n.Raw = raw })
+		if err == nil {
+			e.networks.putSummed(seq, sum, networks)
+		}
+		return err
+	})
+}
+
+// RefreshVolumes reads the list of volumes again.
+func (e *Engine) RefreshVolumes(ctx context.Context) error {
+	seq, err := e.nextSeq()
+	if err != nil {
+		return err
+	}
+	return e.readVolumes(ctx, seq)
+}
+
+func (e *Engine) readVolumes(ctx context.Context, seq uint64) error {
+	return e.list(ctx, "/volumes", nil, func(body []byte, sum uint64) error {
+		if e.volumes.isCurrent(seq, sum) {
+			return nil
+		}
+		var answer struct{ Volumes []json.RawMessage }
+		if err := json.Unmarshal(body, &answer); err != nil {
+			return fmt.Errorf("engine %s: answer to /volumes: %w", e.Name(), err)
+		}
+		volumes, err := decodeAll(answer.Volumes, func(v *Volume, raw json.RawMessage) { v.Raw = raw })
+		if err == nil {
+			e.volumes.putSummed(seq, sum, volumes)
+		}
+		return err
+	})
+}
+
+// list reads a list and calls use with the raw response and its hash. Most responses are
+// unchanged and need not be decoded again. The body is only valid until use returns.
+func (e *Engine) list(ctx context.Context, path string, query url.Values, use func(body []byte, sum uint64) error) error {
+	body := e.cfg.Shared.bodies.get()
+	defer e.cfg.Shared.bodies.put(body)
+	reading, cancel := context.WithTimeout(ctx, e.cfg.CallTimeout)
+	err := e.get(reading, path, query, body)
+	cancel()
+	if err != nil {
+		return err
+	}
+	return use(body.Bytes(), maphash.Bytes(e.seed, body.Bytes()))
+}
+
+// split returns the raw elements of a list.
+func (e *Engine) split(body []byte, path string) ([]json.RawMessage, error) {
+	raws, err := rawjson.Split(body)
+	if err != nil {
+		return nil, fmt.Errorf("engine %s: answer to %s: %w", e.Name(), path, err)
+	}
+	return raws, nil
+}
+
+func decodeAll[T any](raws []json.RawMessage, keep func(*T, json.RawMessage)) ([]*T, error) {
+	out := make([]*T, len(raws))
+	for i, raw := range raws {
+		out[i] = new(T)
+		if err := json.Unmarshal(raw, out[i]); err != nil {
+			return nil, fmt.Errorf("decode inventory: %w", err)
+		}
+		// Copy the element, because raw refers to the response buffer.
+		keep(out[i], bytes.Clone(raw))
+	}
+	return out, nil
+}
+
+// Containers.
+
+func (e *Engine) readAllContainers(ctx context.Context, seq uint64) error {
+	return e.list(ctx, "/containers/json", url.Values{"all": {"1"}}, func(body []byte, sum uint64) error {
+		if e.containers.isCurrent(seq, sum) {
+			return nil
+		}
+		list, err := e.readList(body)
+		if err != nil {
+			return err
+		}
+		present := make(map[string]bool, len(list))
+		var changed []listEntry
+		for _, l := range list {
+			present[l.id] = true
+			if old := e.containers.get(l.id); old == nil || old.listedOnly || old.sum != l.sum {
+				changed = append(changed, l)
+			}
+		}
+		fresh, err := e.inspectAll(ctx, seq, changed)
+		if err == nil {
+			e.containers.replace(seq, sum, present, fresh)
+		}
+		return err
+	})
+}
+
+// readContainers reads the given containers again and removes those that no longer exist.
+func (e *Engine) readContainers(ctx context.Context, seq uint64, ids []string) error {
+	filter, err := json.Marshal(map[string][]string{"id": ids})
+	if err != nil {
+		return err
+	}
+	var fresh []*Container
+	query := url.Values{"all": {"1"}, "filters": {string(filter)}}
+	err = e.list(ctx, "/containers/json", query, func(body []byte, _ uint64) error {
+		list, err := e.readList(body)
+		if err == nil {
+			fresh, err = e.inspectAll(ctx, seq, list)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	found := make(map[string]bool, len(fresh))
+	for _, c := range fresh {
+		found[c.ID] = true
+	}
+	var gone []string
+	for _, id := range ids {
+		if !found[id] {
+			gone = append(gone, id)
+		}
+	}
+	e.noteVolumes(fresh, gone)
+	e.containers.put(seq, fresh, gone)
+	return nil
+}
+
+// inspectAll inspects the listed containers with limited concurrency. Containers that have
+// disappeared in the meantime are omitted.
+func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []listEntry) ([]*Container, error) {
+	ctx, cancel := context.WithTimeout(ctx, e.cfg.CallTimeout+time.Duration(len(list))*e.cfg.CallTimeout/100)
+	defer cancel()
+	var mu sync.Mutex
+	fresh := make([]*Container, 0, len(list))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(inspectParallel)
+	if e.addr.Network == NodeNetwork {
+		g.SetLimit(inspectParallelSwarm)
+	}
+	for _, l := range list {
+		g.Go(func() error {
+			c, err := e.inspect(ctx, l)
+			if errdefs.IsNotFound(err) {
+				return nil
+			}
+			if err != nil && !notReached(ctx, err) {
+				// A single broken container must not hide the others of this engine.
+				e.cfg.Logger.Warn("inspecting a container failed; showing only its list entry", "engine", e.Name(), "err", err)
+				c, err = newContainer(l, nil, &e.cfg.Shared.words)
+			}
+			if err != nil {
+				return err
+			}
+			c.seq = seq
+			mu.Lock()
+			defer mu.Unlock()
+			fresh = append(fresh, c)
+			return nil
+		})
+	}
+	return fresh, g.Wait()
+}
+
+func (e *Engine) inspect(ctx context.Context, l listEntry) (*Container, error) {
+	if err := e.cfg.Inspects.Acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer e.cfg.Inspects.Release()
+	var inspected inspectedContainer
+	if err := e.get(ctx, "/containers/"+l.id+"/json", nil, &inspected); err != nil {
+		return nil, err
+	}
+	return newContainer(l, &inspected, &e.cfg.Shared.words)
+}
+
+// notReached reports whether the engine did not respond, as opposed to responding with an error.
+func notReached(ctx context.Context, err error) bool {
+	var unreachable *UnreachableError
+	return errors.As(err, &unreachable) || ctx.Err() != nil
+}
+
+const (
+	refreshRetryMin = time.Second
+	refreshRetryMax = 30 * time.Second
+	// markedAtOnce is the maximum number of containers per request, because their IDs are part
+	// of the URL.
+	markedAtOnce = 256
+)
+
+// refresher refreshes the parts of the inventory marked in its share of the dirty queue until
+// ctx is done. Failed parts are retried later and do not delay the others.
+func (e *Engine) refresher(ctx context.Context, s share, changedID chan<- error) {
+	var (
+		failed dirtySet
+		retry  <-chan time.Time // nil while nothing has failed
+		delay  = backoff.Backoff{Min: refreshRetryMin, Max: refreshRetryMax, Jitter: 0.5}
+	)
+	for {
+		var set dirtySet
+		select {
+		case <-ctx.Done():
+			return
+		case <-e.dirty.ready[s]:
+			if !debounce(ctx) {
+				return
+			}
+			set = e.dirty.take(s)
+		case <-retry:
+			set, failed, retry = failed, dirtySet{}, nil
+		}
+		left, err := e.refresh(ctx, set)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err == nil:
+			if retry == nil {
+				delay.Reset()
+			}
+			continue
+		case errors.Is(err, errAnotherEngine):
+			trySend(changedID, err)
+			e.RetryNow()
+		}
+		e.cfg.Logger.Debug("refresh failed", "engine", e.Name(), "err", err)
+		var unreachable *UnreachableError
+		if !errors.As(err, &unreachable) {
+			e.setError(err)
+		}
+		failed.add(left)
+		if retry == nil {
+			retry = time.After(delay.Next())
+		}
+	}
+}
+
+// refresh reads the marked parts concurrently. It returns those that have failed, and their
+// errors.
+func (e *Engine) refresh(ctx context.Context, set dirtySet) (left dirtySet, err error) {
+	var (
+		wg   sync.WaitGroup
+		mu   sync.Mutex // guards left and errs
+		errs []error
+	)
+	slots := NewLimiter(listParallel)
+	read := func(part dirtySet, do func(seq uint64) error) {
+		wg.Go(func() {
+			err := slots.Acquire(ctx)
+			if err == nil {
+				err = do(e.seq.Add(1))
+				slots.Release()
+			}
+			if err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				left.add(part)
+				errs = append(errs, err)
+			}
+		})
+	}
+	if set.identity {
+		read(dirtySet{identity: true}, func(uint64) error { return e.checkIdentity(ctx) })
+	}
+	if set.allContainers {
+		read(dirtySet{allContainers: true}, func(seq uint64) error { return e.readAllContainers(ctx, seq) })
+	}
+	if set.images {
+		read(dirtySet{images: true}, func(seq uint64) error { return e.readImages(ctx, seq) })
+	}
+	if set.networks {
+		read(dirtySet{networks: true}, func(seq uint64) error { return e.readNetworks(ctx, seq) })
+	}
+	if set.volumes {
+		read(dirtySet{volumes: true}, func(seq uint64) error { return e.readVolumes(ctx, seq) })
+	}
+	for ids := range slices.Chunk(e.unread(set.containers), markedAtOnce) {
+		var part dirtySet
+		for _, id := range ids {
+			part.container(id, set.containers[id])
+		}
+		read(part, func(seq uint64) error { return e.readContainers(ctx, seq, ids) })
+	}
+	wg.Wait()
+	return left, errors.Join(errs...)
+}
+
+// unread returns the marked containers that have not been read since they were marked.
+func (e *Engine) unread(marked map[string]uint64) []string {
+	var ids []string
+	for id, seq := range marked {
+		if e.containers.applied(id) <= seq {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Limiter limits the number of concurrent operations over all engines that share it, so that a
+// starting manager does not overload its network. A nil Limiter has no limit.
+type Limiter chan struct{}
+
+// NewLimiter returns a limiter that allows n concurrent operations.
+func NewLimiter(n int) Limiter { return make(Limiter, n) }
+
+// Acquire blocks until a slot is free or ctx is done.
+func (l Limiter) Acquire(ctx context.Context) error {
+	if l == nil {
+		return nil
+	}
+	select {
+	case l <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Release frees a slot.
+func (l Limiter) Release() {
+	if l != nil {
+		<-l
+	}
+}

@@ -1,6 +1,0 @@
-//go:build !linux
-
-package dockerswarm
-
-// locked returns false: managers run on Linux, so this is a copy.
-func locked(string) (bool, error) { return false, nil }

@@ -1,9 +1,0 @@
-package issuer_test
-
-import (
-	"testing"
-
-	"github.com/skep/skep/internal/leaktest"
-)
-
-func TestMain(m *testing.M) { leaktest.Main(m) }

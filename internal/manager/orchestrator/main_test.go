@@ -1,9 +1,0 @@
-package orchestrator
-
-import (
-	"testing"
-
-	"github.com/skep/skep/internal/leaktest"
-)
-
-func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -1,0 +1,143 @@
+package clustertest
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"testing"
+
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+// Swarm is a state.Swarm in memory. Its nodes have their names as IDs, and n1 is the only manager.
+type Swarm struct {
+	// Slots and Networks must not be changed while a cluster runs.
+	Slots    map[string][]state.Task // by each name of the tasks
+	Networks map[string]string       // names by ID
+	// Drained and ReadOnly are the names of such nodes.
+	Drained, ReadOnly string
+
+	mu         sync.Mutex
+	records    map[string]map[string][]byte // by kind and key; guarded by mu, as are all below
+	leaderless bool
+	removed    string // a node
+	managers   []*multiengine.Cluster
+}
+
+var _ state.Swarm = (*Swarm)(nil)
+
+// Config returns cfg for a manager of the swarm with these engines.
+func (s *Swarm) Config(cfg multiengine.Config, engines ...*enginetest.Engine) multiengine.Config {
+	cfg.Swarm, cfg.RescheduleStore = s, nil
+	cfg.NodeAttributes = func(address string) *state.NodeAttributes {
+		for _, e := range engines {
+			if e.Address() == address {
+				readOnly := e.Name() == s.ReadOnly
+				return &state.NodeAttributes{
+					ID: e.Name(), Name: e.Name(), ReadOnly: readOnly, Unschedulable: readOnly || e.Name() == s.Drained,
+				}
+			}
+		}
+		return nil
+	}
+	return cfg
+}
+
+// Manage runs a manager of the swarm until the end of the test. It returns when all engines answer.
+func (s *Swarm) Manage(t *testing.T, cfg multiengine.Config, engines ...*enginetest.Engine) *multiengine.Cluster {
+	t.Helper()
+	c := s.Start(t, cfg, engines...)
+	enginetest.Eventually(t, "all engines answer", func() bool { return len(c.Answering()) == len(engines) })
+	for _, e := range c.Engines() {
+		e.AwaitObserver()
+	}
+	return c
+}
+
+// Start is like Manage, but does not wait.
+func (s *Swarm) Start(t *testing.T, cfg multiengine.Config, engines ...*enginetest.Engine) *multiengine.Cluster {
+	t.Helper()
+	c, lists := Follow(t, s.Config(cfg, engines...), engines...)
+	s.mu.Lock()
+	s.managers = append(s.managers, c)
+	s.mu.Unlock()
+	lists <- Addresses(engines...)
+	return c
+}
+
+// SetLeaderless makes all writes fail, or succeed again.
+func (s *Swarm) SetLeaderless(leaderless bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leaderless = leaderless
+}
+
+// RemoveNode removes a node from the swarm's state.
+func (s *Swarm) RemoveNode(nodeID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removed = nodeID
+}
+
+// HasNode implements state.Swarm.
+func (s *Swarm) HasNode(nodeID string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return nodeID != s.removed
+}
+
+// IsManager implements state.Swarm.
+func (s *Swarm) IsManager(nodeID string) bool { return nodeID == "n1" }
+
+// Tasks implements state.Swarm.
+func (s *Swarm) Tasks(ref string) []state.Task { return s.Slots[ref] }
+
+// Network implements state.Swarm.
+func (s *Swarm) Network(ref string) (id, name string) {
+	for id, name := range s.Networks {
+		if ref == id || ref == name {
+			return id, name
+		}
+	}
+	return "", ""
+}
+
+// Record implements state.Swarm.
+func (s *Swarm) Record(kind, key string) []byte { return s.Records(kind)[key] }
+
+// Records implements state.Swarm.
+func (s *Swarm) Records(kind string) map[string][]byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.records[kind])
+}
+
+// UpdateRecord implements state.Swarm.
+func (s *Swarm) UpdateRecord(_ context.Context, kind, key string, change func([]byte) ([]byte, error)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.leaderless {
+		return errors.New("the swarm does not have a leader")
+	}
+	value, err := change(s.records[kind][key])
+	if err != nil {
+		return err
+	}
+	if s.records == nil {
+		s.records = map[string]map[string][]byte{}
+	}
+	if s.records[kind] == nil {
+		s.records[kind] = map[string][]byte{}
+	}
+	s.records[kind][key] = value
+	if value == nil {
+		delete(s.records[kind], key)
+	}
+	for _, c := range s.managers {
+		c.Trigger()
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package containers
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/networks"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// containerMatch holds the resolved filters of a container list.
+type containerMatch struct {
+	cluster           *state.Cluster
+	all               bool
+	older, newerThan  *state.Container // exclusive bounds
+	filters           apifilter.Args
+	exited            map[int]bool
+	ids               map[string]bool // nil without an id filter
+	ancestors         map[string]bool // image IDs; nil without an ancestor filter
+	publish, expose   []portRange
+	task              *bool
+	networks, volumes []string
+}
+
+// containerFilters are the filters of `docker ps`, plus node.
+var containerFilters = []string{
+	"ancestor", "before", "exited", "expose", "health", "id", "isolation", "is-task", "label", "name",
+	"network", "node", "publish", "since", "status", "volume",
+}
+
+// containerStates and containerHealths are the valid values of the status and health filters.
+var (
+	containerStates  = []string{"paused", "restarting", "removing", "running", "dead", "created", "exited"}
+	containerHealths = []string{"starting", "healthy", "unhealthy", "none"}
+)
+
+func (cs *Containers) newContainerMatch(o ListOptions) (*containerMatch, error) {
+	f := o.Filters
+	if err := f.Validate(containerFilters...); err != nil {
+		return nil, err
+	}
+	m := &containerMatch{cluster: cs.cluster, all: o.All || o.Limit > 0 || o.Before != "" || o.Since != "", filters: f,
+		networks: f.Get("network"), volumes: f.Get("volume")}
+	for _, s := range f.Get("status") {
+		if !slices.Contains(containerStates, s) {
+			return nil, state.Errorf(errdefs.ErrInvalidArgument, "invalid filter 'status=%s': use one of %s", s, strings.Join(containerStates, ", "))
+		}
+		m.all = true
+	}
+	for _, s := range f.Get("health") {
+		if !slices.Contains(containerHealths, s) {
+			return nil, state.Errorf(errdefs.ErrInvalidArgument, "invalid filter 'health=%s': use one of %s", s, strings.Join(containerHealths, ", "))
+		}
+	}
+	if err := m.parseExitCodes(f.Get("exited")); err != nil {
+		return nil, err
+	}
+	if f.Contains("is-task") {
+		is, err := f.GetBool("is-task", false)
+		if err != nil {
+			return nil, err
+		}
+		m.task = &is
+	}
+	var err error
+	if m.publish, err = parsePorts("publish", f.Get("publish")); err != nil {
+		return nil, err
+	}
+	if m.expose, err = parsePorts("expose", f.Get("expose")); err != nil {
+		return nil, err
+	}
+	if m.older, err = cs.resolveBound(append(f.Get("before"), o.Before)); err != nil {
+		return nil, err
+	}
+	if m.newerThan, err = cs.resolveBound(append(f.Get("since"), o.Since)); err != nil {
+		return nil, err
+	}
+	if ids := f.Get("id"); ids != nil {
+		m.ids = cs.resolveIDPrefixes(ids)
+	}
+	if f.Contains("ancestor") {
+		m.ancestors = cs.images.Descendants(f.Get("ancestor"))
+	}
+	return m, nil
+}
+
+// resolveIDPrefixes returns the IDs that the prefixes match. A prefix that matches several
+// containers is ignored.
+func (cs *Containers) resolveIDPrefixes(prefixes []string) map[string]bool {
+	ids := map[string]bool{}
+	for _, prefix := range prefixes {
+		if found := cs.cluster.ByIDPrefix(prefix); found != nil {
+			ids[found.ID] = true
+		}
+	}
+	return ids
+}
+
+func (m *containerMatch) parseExitCodes(values []string) error {
+	for _, s := range values {
+		code, err := strconv.Atoi(s)
+		if err != nil {
+			return state.Errorf(errdefs.ErrInvalidArgument, "invalid filter 'exited=%s': give an exit code", s)
+		}
+		if m.exited == nil {
+			m.exited = map[int]bool{}
+		}
+		m.exited[code] = true
+	}
+	return nil
+}
+
+// resolveBound returns the container named by a before or since filter, or nil if there is
+// none.
+func (cs *Containers) resolveBound(refs []string) (*state.Container, error) {
+	for _, ref := range refs {
+		if ref != "" {
+			return cs.cluster.Container(ref)
+		}
+	}
+	return nil, nil
+}
+
+// beforeRange reports whether the scan, newest first, has not reached the range yet.
+func (m *containerMatch) beforeRange(c *state.Container) bool {
+	return m.older != nil && !state.Newer(m.older, c)
+}
+
+// pastRange reports whether the scan has left the range.
+func (m *containerMatch) pastRange(c *state.Container) bool {
+	return m.newerThan != nil && !state.Newer(c, m.newerThan)
+}
+
+func (m *containerMatch) matches(c *state.Container) bool {
+	f := m.filters
+	s := &c.State
+	return (m.all || s.Running || s.Paused || s.Restarting) &&
+		(m.exited == nil || m.exited[s.ExitCode] && !s.Running && !s.StartedAt.IsZero()) &&
+		(m.ancestors == nil || m.ancestors[c.ImageID]) &&
+		f.ExactMatch("status", s.Status) &&
+		f.ExactMatch("health", healthOf(c)) &&
+		f.ExactMatch("isolation", c.Host.Isolation) &&
+		(m.ids == nil || m.ids[c.ID]) &&
+		(!f.Contains("name") || m.matchesName(c)) &&
+		f.MatchKVList("label", c.Labels) &&
+		(!f.Contains("node") || state.MatchesNode(f, c.Engine)) &&
+		(m.task == nil || *m.task == state.IsTask(c)) &&
+		(m.publish == nil && m.expose == nil || m.matchesPort(c)) &&
+		(len(m.networks) == 0 || m.matchesNetwork(c)) &&
+		(len(m.volumes) == 0 || m.matchesVolume(c))
+}
+
+// matchesName applies the name filter to the name as engines have it and as `docker ps` shows
+// it.
+func (m *containerMatch) matchesName(c *state.Container) bool {
+	return slices.ContainsFunc(c.Names, func(n string) bool {
+		return m.filters.Match("name", n) || m.filters.Match("name", "/"+n) || m.filters.Match("name", c.Engine.Name()+"/"+n)
+	})
+}
+
+func healthOf(c *state.Container) string {
+	if c.State.Health.Status == "" {
+		return "none"
+	}
+	return c.State.Health.Status
+}
+
+// matchesPort applies the filters publish and expose. If both are given, either may match, as
+// in Docker Engine.
+func (m *containerMatch) matchesPort(c *state.Container) bool {
+	return slices.ContainsFunc(m.publish, func(r portRange) bool { return r.matchesPublished(c) }) ||
+		slices.ContainsFunc(m.expose, func(r portRange) bool { return r.matchesExposed(c) })
+}
+
+func (m *containerMatch) matchesNetwork(c *state.Container) bool {
+	for _, wanted := range m.networks {
+		for _, n := range c.Networks {
+			if wanted == n.Name || wanted == c.Engine.Name()+"/"+n.Name ||
+				n.NetworkID != "" && (strings.HasPrefix(n.NetworkID, wanted) || strings.HasPrefix(networks.ShownID(m.cluster, c.Engine, n.Name, n.NetworkID), wanted)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (m *containerMatch) matchesVolume(c *state.Container) bool {
+	for _, wanted := range m.volumes {
+		for _, mount := range c.Mounts {
+			if wanted == mount.Destination || mount.Name != "" && wanted == mount.Name || mount.Name == "" && wanted == mount.Source {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// portRange is a value of a publish or expose filter.
+type portRange struct {
+	first, last uint16
+	protocol    string
+}
+
+func parsePorts(filter string, values []string) ([]portRange, error) {
+	var out []portRange
+	for _, v := range values {
+		first, last, protocol, ok := state.ParsePort(v)
+		if !ok {
+			return nil, state.Errorf(errdefs.ErrInvalidArgument, "invalid filter '%s=%s': write PORT[-PORT][/PROTOCOL]", filter, v)
+		}
+		out = append(out, portRange{first, last, protocol})
+	}
+	return out, nil
+}
+
+func (r portRange) contains(port uint16, protocol string) bool {
+	return r.first <= port && port <= r.last && protocol == r.protocol
+}
+
+func (r portRange) matchesPublished(c *state.Container) bool {
+	return slices.ContainsFunc(c.Ports, func(p engine.PublishedPort) bool { return p.PublicPort != 0 && r.contains(p.PublicPort, p.Type) })
+}
+
+func (r portRange) matchesExposed(c *state.Container) bool {
+	return slices.ContainsFunc(c.Exposed, func(s string) bool {
+		port, protocol, _ := strings.Cut(s, "/")
+		n, err := strconv.ParseUint(port, 10, 16)
+		return err == nil && r.contains(uint16(n), protocol)
+	})
+}

@@ -1,0 +1,168 @@
+// Package create creates containers: it reads what a request demands of an engine, reserves one,
+// and gets the image there. Failed creates are retried on other engines.
+package create
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/containers"
+	"github.com/skep/skep/internal/multiengine/images"
+	"github.com/skep/skep/internal/multiengine/networks"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// Config configures a Creator. The fields are described in cluster.Config.
+type Config struct {
+	Retries int
+	// Observer is notified of creates.
+	Observer Observer
+}
+
+// Observer is notified of creates on engines.
+type Observer interface {
+	ContainerCreated(e *engine.Engine, id string, r *Request)
+	// RecordContainer is called when a new container has its final name. An error means that the
+	// container will not move when its engine fails, although the request asks for that.
+	RecordContainer(ctx context.Context, e *engine.Engine, id string, r *Request) error
+	// CreateFailed is called when an engine has refused a create, or has not answered it.
+	CreateFailed(e *engine.Engine, swarmID string, err error)
+}
+
+// Creator creates containers. Its methods are safe for concurrent use.
+type Creator struct {
+	cfg        Config
+	cluster    *state.Cluster
+	images     *images.Images
+	networks   *networks.Networks
+	containers *containers.Containers
+}
+
+// New returns a Creator for a cluster.
+func New(c *state.Cluster, images *images.Images, networks *networks.Networks, containers *containers.Containers, cfg Config) *Creator {
+	return &Creator{cfg, c, images, networks, containers}
+}
+
+// Timeout is how long an engine may take to create a container if it has the image.
+const Timeout = 2 * time.Minute
+
+// Create places a container and creates it. It returns the engine's response to the create
+// (status 201), with a warning if the CPU shares look like a number of processors.
+func (cr *Creator) Create(ctx context.Context, o Options) ([]byte, error) {
+	r, err := cr.Parse(o, "")
+	if err != nil {
+		return nil, err
+	}
+	answer, err := cr.createNearReplaced(ctx, r)
+	for retry := 0; err != nil && isRetryable(err) && retry < cr.cfg.Retries && ctx.Err() == nil; retry++ {
+		cr.cluster.Config.Logger.Warn("create failed; retrying", "name", r.Name, "retry", retry+1, "err", err)
+		answer, err = cr.retryCreate(ctx, r)
+	}
+	if missing, ok := errors.AsType[*missingImageError](err); ok {
+		cr.images.ExpectPull(missing.engine, r.image)
+	}
+	return answer, err
+}
+
+// placeAndCreate selects an engine for the container and creates it there.
+func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, error) {
+	res, err := cr.cluster.Reserve(&r.Request)
+	if err != nil {
+		return nil, err
+	}
+	chosen := res.Engine
+	r.tried[chosen] = true
+	shown := true // false if the container exists but is not in the index yet
+	defer func() { cr.cluster.ReleaseAfterCreate(res, shown) }()
+	answer, err := cr.createOn(ctx, chosen, r)
+	if err != nil {
+		cr.cfg.Observer.CreateFailed(chosen, r.SwarmID, err)
+		return nil, err
+	}
+	var created struct {
+		ID string `json:"Id"`
+	}
+	if err := json.Unmarshal(answer, &created); err != nil || created.ID == "" {
+		return nil, fmt.Errorf("engine %s: create gave no container ID: %s", chosen.Name(), answer)
+	}
+	if err := cr.cluster.CheckNewContainerID(chosen, created.ID); err != nil {
+		return nil, err
+	}
+	cr.cfg.Observer.ContainerCreated(chosen, created.ID, r)
+	cr.refreshVolumes(ctx, chosen, r)
+	shown = cr.cluster.Refresh(ctx, chosen, created.ID)
+	if r.Name == "" {
+		cr.makeNameUnique(ctx, created.ID)
+	}
+	if err := cr.cfg.Observer.RecordContainer(ctx, chosen, created.ID, r); err != nil {
+		if r.RescheduledID != "" {
+			return nil, err // the next attempt removes the container
+		}
+		answer = withWarning(answer, err.Error())
+	}
+	return cr.addSharesWarning(answer, r, chosen), nil
+}
+
+// withWarning adds a warning to an engine's response to a create.
+func withWarning(answer []byte, warning string) []byte {
+	o, err := rawjson.ParseObject(answer)
+	if err != nil {
+		return answer
+	}
+	var warnings []string
+	_, _ = o.Decode("Warnings", &warnings) // an invalid list is replaced
+	rawjson.Must(o.Set("Warnings", append(warnings, warning)))
+	return o.Bytes()
+}
+
+// sendCreate sends the create request to an engine. image is the image's name on that
+// engine. The request continues when the client hangs up, because its outcome would
+// otherwise be unknown.
+func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request, image string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
+	defer cancel()
+	for _, name := range r.networks {
+		release, err := cr.networks.EnsureNetwork(ctx, e, name)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
+	sent := cr.BodyFor(e, r)
+	if image != r.image {
+		sent = sent.Clone()
+		rawjson.Must(sent.Set("Image", image))
+	}
+	body := sent.Bytes()
+	var answer []byte
+	err := e.Call(ctx, engine.Request{
+		Method: http.MethodPost, Path: "/containers/create", Query: r.Query, Version: r.Version,
+		Header: http.Header{"Content-Type": {"application/json"}},
+		Body:   bytes.NewReader(body), Length: int64(len(body)),
+	}, nil, &answer)
+	return answer, err
+}
+
+// BodyFor returns the body of the create request for e.
+func (cr *Creator) BodyFor(e *engine.Engine, r *Request) *rawjson.Object {
+	return WithShares(r.body, cr.cluster.Shares().ToEngine(r.host.CpuShares, e.Identity().CPUs))
+}
+
+// makeNameUnique renames a container if its engine generated a name that is in use on
+// another engine.
+func (cr *Creator) makeNameUnique(ctx context.Context, id string) {
+	found, unique := cr.cluster.HasUniqueName(id)
+	if found == nil || unique {
+		return
+	}
+	if err := cr.containers.Rename(ctx, found, found.Name()+"_"+id[:min(6, len(id))]); err != nil {
+		cr.cluster.Config.Logger.Warn("container name is not unique", "name", found.Name(), "container", id, "err", err)
+	}
+}

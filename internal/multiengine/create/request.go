@@ -1,0 +1,171 @@
+package create
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"net/url"
+	"slices"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/networks"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// Options is a create request as the client sent it.
+type Options struct {
+	Query        url.Values // name, platform and any other parameters for the engine
+	Body         []byte
+	RegistryAuth string // X-Registry-Auth, for a pull
+	Version      apiversion.Version
+}
+
+// Request is a parsed and validated create request: the input for placement and the
+// body to send.
+type Request struct {
+	Options
+	state.Request
+	image    string
+	host     engine.HostConfig
+	networks []string // that the engine may lack, but can get through EnsureNetwork
+	body     *rawjson.Object
+	// copyImage makes an engine that lacks the image get it from another engine instead of a
+	// registry.
+	copyImage bool
+	// tried are the engines that were selected so far; copies of the request share the map.
+	tried map[*engine.Engine]bool
+}
+
+// Parse parses a create request. rescheduledID is the container on a failed engine
+// that the new one replaces, or "".
+func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
+	body, err := rawjson.ParseObject(o.Body)
+	if err != nil {
+		return nil, state.Invalidf("invalid JSON: %v", err)
+	}
+	r := &Request{Options: o, body: body, tried: map[*engine.Engine]bool{}}
+	r.Name, r.Labels, r.RescheduledID = state.PlainName(o.Query.Get("name")), map[string]string{}, rescheduledID
+	var env, exposed []string
+	var ports map[string]json.RawMessage
+	for key, into := range map[string]any{
+		"Image": &r.image, "HostConfig": &r.host, "Labels": &r.Labels, "Env": &env, "ExposedPorts": &ports,
+	} {
+		if _, err := body.Decode(key, into); err != nil {
+			return nil, state.Invalidf("invalid JSON: %v", err)
+		}
+	}
+	for p := range ports {
+		exposed = append(exposed, p)
+	}
+	if r.Labels == nil {
+		r.Labels = map[string]string{}
+	}
+	expressions, rest := state.ExtractExpressions(r.Labels, env)
+	if err := r.ReadExpressions(expressions); err != nil {
+		return nil, err
+	}
+	cr.resolveTaskAffinities(r)
+	if err := cr.identify(r); err != nil {
+		return nil, err
+	}
+	rawjson.Must(body.Set("Labels", r.Labels))
+	if len(rest) < len(env) {
+		rawjson.Must(body.Set("Env", rest))
+	}
+	r.CPU, r.Memory = cr.cluster.Shares().Requested(&r.host), max(r.host.Memory, 0)
+	r.HostNetwork, r.Ports = state.RequestedPorts(&r.host, exposed)
+	r.PortsLater = rescheduledID == "" // skep itself starts rescheduled containers
+	if err := cr.readDependencies(r); err != nil {
+		return nil, err
+	}
+	if err := cr.readNetworks(r); err != nil {
+		return nil, err
+	}
+	if err := cr.readVersionedFields(r); err != nil {
+		return nil, err
+	}
+	if err := cr.resolveVolumes(r); err != nil {
+		return nil, err
+	}
+	return r, r.readDataVolumes()
+}
+
+// identify sets the swarm ID, which a container keeps when it is rescheduled. It keeps an ID
+// given by the user unless another container has it, for example because the user copied all
+// labels of that container. Otherwise the two would be treated as copies of one container.
+func (cr *Creator) identify(r *Request) error {
+	r.SwarmID = r.Labels[state.LabelSwarmID]
+	if r.RescheduledID == "" {
+		delete(r.Labels, state.LabelGeneration)
+		if len(cr.cluster.WithSwarmID(r.SwarmID)) > 0 {
+			r.SwarmID = ""
+		}
+	}
+	if r.SwarmID == "" {
+		id := make([]byte, 32)
+		if _, err := rand.Read(id); err != nil {
+			return err
+		}
+		r.SwarmID = hex.EncodeToString(id)
+		r.Labels[state.LabelSwarmID] = r.SwarmID
+	}
+	return nil
+}
+
+// readNetworks restricts the container to engines that have the requested networks, as far
+// as these exist on some engines only. It removes the prefix NODE/ from their names, which
+// engines do not know.
+func (cr *Creator) readNetworks(r *Request) error {
+	host, err := r.body.Object("HostConfig")
+	if err != nil {
+		return state.Invalidf("invalid JSON: %v", err)
+	}
+	name, on := cr.networks.FindLocal(r.host.NetworkMode)
+	if on != nil {
+		if err := r.Restrict(on, "network "+r.host.NetworkMode); err != nil {
+			return err
+		}
+	} else if !networks.IsPredefined(name) {
+		r.networks = append(r.networks, name)
+	}
+	if name != r.host.NetworkMode {
+		rawjson.Must(host.Set("NetworkMode", name))
+		rawjson.Must(r.body.Set("HostConfig", host))
+		r.host.NetworkMode = name
+	}
+	networking, err := r.body.Object("NetworkingConfig")
+	if err != nil {
+		return state.Invalidf("invalid JSON: %v", err)
+	}
+	var endpoints map[string]json.RawMessage
+	if _, err := networking.Decode("EndpointsConfig", &endpoints); err != nil {
+		return state.Invalidf("invalid JSON: %v", err)
+	}
+	renamed := false
+	for _, given := range slices.Sorted(maps.Keys(endpoints)) {
+		name, on := cr.networks.FindLocal(given)
+		if on != nil {
+			if err := r.Restrict(on, "network "+given); err != nil {
+				return err
+			}
+		} else if !networks.IsPredefined(name) && !slices.Contains(r.networks, name) {
+			r.networks = append(r.networks, name)
+		}
+		if name != given {
+			if _, twice := endpoints[name]; twice {
+				return state.Invalidf("network %s is given twice, as %s too", name, given)
+			}
+			endpoints[name] = endpoints[given]
+			delete(endpoints, given)
+			renamed = true
+		}
+	}
+	if renamed {
+		rawjson.Must(networking.Set("EndpointsConfig", endpoints))
+		rawjson.Must(r.body.Set("NetworkingConfig", networking))
+	}
+	return nil
+}

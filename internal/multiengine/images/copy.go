@@ -1,0 +1,141 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// imageCopies are the images that were copied to engines without their names. The zero value is
+// ready to use.
+type imageCopies struct {
+	mu       sync.Mutex
+	byEngine map[*engine.Engine]*engineCopies // guarded by mu
+}
+
+type engineCopies struct {
+	slot chan struct{} // has a capacity of one and is full while an image is copied to the engine
+	// ids maps the IDs of images, as the engines that they were copied from know them, to their
+	// IDs on this engine; guarded by slot.
+	ids map[string]string
+}
+
+// of returns the copies on an engine, and forgets those of engines that have left.
+func (c *imageCopies) of(e *engine.Engine) *engineCopies {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byEngine[e] == nil {
+		maps.DeleteFunc(c.byEngine, func(e *engine.Engine, _ *engineCopies) bool { return e.State() == engine.Disconnected })
+		if c.byEngine == nil {
+			c.byEngine = map[*engine.Engine]*engineCopies{}
+		}
+		c.byEngine[e] = &engineCopies{slot: make(chan struct{}, 1), ids: map[string]string{}}
+	}
+	return c.byEngine[e]
+}
+
+// BringImage copies an image from another engine to the engine at address. It returns the
+// image's ID there; the copy has no name.
+func (im *Images) BringImage(ctx context.Context, address, name string) (id string, err error) {
+	to := im.cluster.ByAddress()[address]
+	if to == nil || !to.Answers() {
+		return "", state.Errorf(errdefs.ErrUnavailable, "the engine at %s does not answer", address)
+	}
+	if len(im.holders(parseImageRef(name))) > 0 && !slices.Contains(im.cluster.Writable(), to) {
+		return "", state.Errorf(errdefs.ErrFailedPrecondition,
+			"image %s is not copied to node %s, which has --engine-api read", name, to.Name())
+	}
+	return im.CopyTo(ctx, to, name, "")
+}
+
+// CopyTo copies an image to an engine without its name and returns its ID there. With the
+// name, that engine would keep offering the old image after a new one is built elsewhere. platform
+// is the one that a client has asked for, or "" for that of the engine.
+func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, name, platform string) (id string, err error) {
+	// Containers of one image are often created together, and need the same copy.
+	copies := im.copies.of(to)
+	select {
+	case copies.slot <- struct{}{}:
+		defer func() { <-copies.slot }()
+	case <-ctx.Done():
+		return "", context.Cause(ctx)
+	}
+	wanted := platformOf(to, platform)
+	sources, err := im.sources(ctx, name, wanted)
+	if err != nil {
+		return "", err
+	}
+	sourceID := sources[0].image.ID
+	if to.Images().ByID(sourceID) != nil {
+		return sourceID, nil // copied earlier
+	}
+	if id := copies.ids[sourceID]; to.Images().ByID(id) != nil {
+		return id, nil
+	}
+	for _, from := range sources {
+		if id, err = im.transferImage(ctx, from, to, wanted); err == nil {
+			break
+		}
+		im.cluster.Config.Logger.Warn("copying an image failed", "image", name, "from", from.Name(), "to", to.Name(), "err", err)
+	}
+	if err != nil {
+		return "", err
+	}
+	if id != sourceID {
+		copies.ids[sourceID] = id
+	}
+	im.cluster.RefreshImages(ctx, to)
+	return id, nil
+}
+
+var loadedImageID = regexp.MustCompile(`^Loaded image ID: (sha256:[0-9a-f]{64})`)
+
+// transferImage copies an image without its names and returns its ID on the target engine. The
+// ID can differ: some image stores identify an image by the digest of its configuration, others
+// by the digest of its manifest.
+func (im *Images) transferImage(ctx context.Context, from source, to *engine.Engine, platform ocispec.Platform) (string, error) {
+	ctx, stop := engineContext(ctx, to)
+	defer stop()
+	saved, err := im.save(ctx, from, "", platform)
+	if err != nil {
+		return "", err
+	}
+	defer saved.Close()
+	loaded, err := to.Do(ctx, engine.Request{
+		Method: http.MethodPost, Path: "/images/load", Query: url.Values{"quiet": {"1"}},
+		Header: http.Header{"Content-Type": {"application/x-tar"}}, Body: io.NopCloser(saved), Length: -1,
+	})
+	if refused, ok := errors.AsType[*sourceError](err); ok {
+		return "", refused // the target has not failed
+	}
+	if err != nil {
+		return "", err
+	}
+	if loaded.StatusCode >= 400 {
+		return "", engine.ReadError(loaded)
+	}
+	defer loaded.Body.Close()
+	there := ""
+	err = readMessages(loaded.Body, func(_ []byte, m *progressMessage) {
+		if match := loadedImageID.FindStringSubmatch(m.Stream); match != nil {
+			there = match[1]
+		}
+	})
+	if err == nil && there == "" {
+		err = fmt.Errorf("engine %s did not report the ID of the loaded image", to.Name())
+	}
+	return there, err
+}

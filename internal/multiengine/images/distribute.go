@@ -1,0 +1,143 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/imagearchive"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// CopyImage copies an image, with the name given, from a node that has it to the given nodes,
+// or to all nodes that lack it if none are given. No registry is contacted. In a swarm, this
+// accepts an image that only workers have.
+func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, emit Emit) error {
+	found, _, err := im.findImage(name)
+	if err != nil {
+		return err
+	}
+	to, err := im.copyTargets(nodes)
+	if err != nil {
+		return err
+	}
+	ref := parseImageRef(name)
+	images, err := im.acceptForCopy(ctx, ref, found, emit)
+	if err != nil {
+		return err
+	}
+	best := im.mostTrusted(ref, found)[0]
+	to = slices.DeleteFunc(to, func(e *engine.Engine) bool {
+		return slices.ContainsFunc(found, func(h imageHolder) bool { return h.Engine == e && sameImage(h.image, best.image) })
+	})
+	if len(to) == 0 {
+		return emitStatus(emit, "Every node that was asked for has "+name+" already")
+	}
+	tag := ""
+	if ref.byName(found[0].Images()) != nil && !strings.Contains(ref.familiar, "@") {
+		tag = ref.familiar
+	}
+	if !im.cluster.InSwarm() {
+		return im.distributeImage(ctx, source{found[0].Engine, images[0]}, tag, to, emit)
+	}
+	return im.distributeByPlatform(ctx, ref, images, tag, to, emit)
+}
+
+// copyTargets returns the engines of these nodes, or all that accept changes if there are none.
+func (im *Images) copyTargets(nodes []string) (to []*engine.Engine, err error) {
+	if len(nodes) == 0 {
+		return im.cluster.Writable(), nil
+	}
+	for _, node := range nodes {
+		e, err := im.cluster.Node(node)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(to, e) {
+			to = append(to, e)
+		}
+	}
+	return to, nil
+}
+
+// acceptForCopy returns the images that a user means by asking for a copy. If only workers have an
+// image of that name, it is accepted, unless they have different ones.
+func (im *Images) acceptForCopy(ctx context.Context, ref imageRef, found []imageHolder, emit Emit) ([]acceptedImage, error) {
+	first := found[0]
+	images := []acceptedImage{{ID: first.image.ID}}
+	if !im.cluster.InSwarm() {
+		return images, nil
+	}
+	if accepted := im.accepted(ref); len(accepted) > 0 {
+		named := slices.ContainsFunc(found, func(h imageHolder) bool { return containsID(accepted, h.image.ID) })
+		if named || strings.Contains(ref.familiar, "@") {
+			return accepted, nil
+		}
+		return nil, state.Invalidf("image %s is ambiguous: managers have accepted %s, and worker %s has %s; "+
+			"choose one with docker tag ID %s", ref.given, accepted[0].ID, first.Name(), first.image.ID, ref.given)
+	}
+	for _, h := range found {
+		if !sameImage(h.image, first.image) {
+			return nil, state.Invalidf("image %s is ambiguous: it is %s on %s, and %s on %s; choose one with docker tag ID %s",
+				ref.given, first.image.ID, first.Name(), h.image.ID, h.Name(), ref.given)
+		}
+	}
+	im.record(ctx, nameRecord{Name: ref.given, Images: images})
+	return images, emitStatus(emit, fmt.Sprintf("Accepting %s of worker %s as %s", first.image.ID, first.Name(), ref.given))
+}
+
+// distributeByPlatform copies to each engine the first of some images that runs on its platform.
+func (im *Images) distributeByPlatform(
+	ctx context.Context, ref imageRef, images []acceptedImage, tag string, to []*engine.Engine, emit Emit,
+) error {
+	groups := map[string][]*engine.Engine{}
+	for _, e := range to {
+		p := platformOf(e, "")
+		key := p.OS + "/" + p.Architecture + "/" + p.Variant
+		groups[key] = append(groups[key], e)
+	}
+	var failed []error
+	for _, key := range slices.Sorted(maps.Keys(groups)) {
+		from, err := im.sourcesOf(ctx, ref, images, imagearchive.ParsePlatform(key))
+		if err == nil {
+			err = im.distributeImage(ctx, from[0], tag, groups[key], emit)
+		}
+		if err != nil {
+			failed = append(failed, fmt.Errorf("not copied to %s: %w", state.SomeOf(namesOf(groups[key])), err))
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// distributeImage copies an image from one engine to others. In a swarm, these must have one platform.
+func (im *Images) distributeImage(ctx context.Context, from source, tag string, to []*engine.Engine, emit Emit) error {
+	saved, err := im.save(ctx, from, tag, platformOf(to[0], ""))
+	if err != nil {
+		return err
+	}
+	return im.loadCopy(ctx, saved, to, emit)
+}
+
+// loadCopy loads the archive of another engine, and closes it.
+func (im *Images) loadCopy(ctx context.Context, saved io.ReadCloser, to []*engine.Engine, emit Emit) error {
+	job := &imageJob{title: loading, countsOnly: true}
+	return im.loadFrom(ctx, saved, job, to, LoadOptions{Query: url.Values{}}, emit)
+}
+
+func namesOf(engines []*engine.Engine) (names []string) {
+	for _, e := range engines {
+		names = append(names, e.Name())
+	}
+	return names
+}
+
+func emitStatus(emit Emit, status string) error {
+	m := progressMessage{Status: status}
+	return emit(m.encode())
+}

@@ -1,0 +1,148 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/multiengine/prune"
+)
+
+// removeImageTimeout is long enough for an engine to delete large layers.
+const removeImageTimeout = 2 * time.Minute
+
+// TagImage adds a tag to an image on every engine that has it.
+func (im *Images) TagImage(ctx context.Context, name string, query url.Values, v apiversion.Version) error {
+	engines, refs, err := im.findOnAllStores(name)
+	if err != nil {
+		return err
+	}
+	var accepted []acceptedImage
+	if im.cluster.InSwarm() {
+		accepted = im.accepted(parseImageRef(name))
+	}
+	replies := fanout.Ask(ctx, engines, fanout.AnswerTimeout, func(ctx context.Context, e *engine.Engine) (struct{}, error) {
+		defer im.cluster.RefreshImages(ctx, e)
+		return struct{}{}, e.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/images/" + refs[e] + "/tag", Query: query, Version: v}, nil, nil)
+	})
+	done, failed := fanout.Split(replies)
+	if len(done) > 0 {
+		im.record(ctx, nameRecord{Name: newName(query), Images: accepted})
+	}
+	return imageActionError(name, failed, fanout.Names(done), "tagged")
+}
+
+// RemoveImage removes an image, or one of its names, from every engine that has it. It returns
+// what was removed, without duplicates. If some engines fail, the image is still removed from
+// the others, and the error lists the engines that failed.
+func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values, v apiversion.Version) ([]byte, error) {
+	engines, refs, err := im.findOnAllStores(name)
+	if err != nil {
+		return nil, err
+	}
+	remove := func(from []*engine.Engine, called func(*engine.Engine) string, query url.Values) []fanout.Reply[[]byte] {
+		return fanout.Ask(ctx, from, removeImageTimeout, func(ctx context.Context, e *engine.Engine) ([]byte, error) {
+			defer im.cluster.RefreshImages(ctx, e)
+			var items []byte
+			err := e.Call(ctx, engine.Request{Method: http.MethodDelete, Path: "/images/" + called(e), Query: query, Version: v}, nil, &items)
+			return items, err
+		})
+	}
+	ref := parseImageRef(name)
+	image := ref.find(engines[0].Images())
+	if image != nil && im.cluster.InSwarm() && !containsID(im.accepted(ref), image.ID) {
+		image = nil // a worker does not choose what other nodes delete
+	}
+	done, failed := fanout.Split(remove(engines, func(e *engine.Engine) string { return refs[e] }, query))
+	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
+		return nil, err
+	}
+	im.record(ctx, nameRecord{Name: name})
+	if image != nil {
+		// Removing the last name deletes the image on that engine only, so delete the untagged
+		// copies on other engines too. Engines where a container uses its copy keep it.
+		copies, _ := fanout.Split(remove(im.untaggedCopies(image.ID), func(*engine.Engine) string { return image.ID }, nil))
+		done = append(done, copies...)
+	}
+	removed := [][]byte{}
+	for _, r := range done {
+		removed = append(removed, r.Value)
+	}
+	return joinUnique(removed)
+}
+
+// untaggedCopies returns the engines that have the image, or nil if any engine has it with a
+// name.
+func (im *Images) untaggedCopies(id string) []*engine.Engine {
+	var on []*engine.Engine
+	for _, h := range holdersBy(im.cluster.Answering(), func(s engine.ImageSet) *engine.Image { return s.ByID(id) }) {
+		if shortTag(h.image.RepoTags) != "" || shortTag(h.image.RepoDigests) != "" {
+			return nil
+		}
+		on = append(on, h.Engine)
+	}
+	return on
+}
+
+// imageActionError combines the errors of an operation that was sent to every engine with the
+// image. Engines that no longer have the image are ignored.
+func imageActionError(name string, failed []fanout.Failure, done []string, did string) error {
+	known := slices.DeleteFunc(slices.Clone(failed), func(f fanout.Failure) bool { return errdefs.IsNotFound(f.Err) })
+	switch {
+	case len(known) > 0:
+		return fanout.PartialError(known, done, did)
+	case len(done) == 0:
+		return cmp.Or(fanout.CommonError(failed), noSuchImage(name)) // the engines may lack only one platform of it
+	default:
+		return nil
+	}
+}
+
+// joinUnique joins JSON arrays and drops duplicate elements.
+func joinUnique(arrays [][]byte) ([]byte, error) {
+	var all [][]byte
+	seen := map[string]bool{}
+	for _, array := range arrays {
+		elements, err := rawjson.Split(array)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range elements {
+			if !seen[string(e)] {
+				seen[string(e)] = true
+				all = append(all, e)
+			}
+		}
+	}
+	return append(rawjson.Join(all), '\n'), nil
+}
+
+// PruneImages removes the images that no container uses, on all engines.
+func (im *Images) PruneImages(ctx context.Context, query url.Values, v apiversion.Version) ([]byte, error) {
+	answer, err := prune.SendQuery(ctx, im.cluster, "/images/prune", query, v)
+	if err != nil {
+		return nil, err
+	}
+	// Several engines may have removed the same image.
+	o, err := rawjson.ParseObject(answer)
+	if err != nil {
+		return nil, err
+	}
+	if deleted, ok := o.Get("ImagesDeleted"); ok && string(deleted) != "null" {
+		once, err := joinUnique([][]byte{deleted})
+		if err != nil {
+			return nil, err
+		}
+		o.SetRaw("ImagesDeleted", once)
+	}
+	return o.Bytes(), nil
+}

@@ -1,0 +1,229 @@
+package images
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// ListOptions select the images of a list.
+type ListOptions struct {
+	All     bool // include the intermediate images of builds
+	Filters apifilter.Args
+	Version apiversion.Version
+	// SharedSize and Manifests request fields that the cached inventories lack, so each engine
+	// is queried.
+	SharedSize, Manifests bool
+}
+
+// ListImages returns the images of all engines that answer as a JSON array, newest first. An
+// image on several engines is listed once.
+func (im *Images) ListImages(ctx context.Context, o ListOptions) ([]byte, error) {
+	match, err := im.newImageMatch(o)
+	if err != nil {
+		return nil, err
+	}
+	var out []byte
+	out = append(out, '[')
+	for _, img := range im.mergedImages(ctx, o) {
+		tags, digests, ok := match.matches(img)
+		if !ok {
+			continue
+		}
+		if len(out) > 1 {
+			out = append(out, ',')
+		}
+		out = append(out, img.entry(tags, digests, o.Version)...)
+	}
+	return append(out, ']', '\n'), nil
+}
+
+// mergedImages returns the merged images of the selected engines, before other filters are
+// applied.
+func (im *Images) mergedImages(ctx context.Context, o ListOptions) []*mergedImage {
+	engines := im.cluster.Answering()
+	byNode := o.Filters.Contains("node")
+	if byNode {
+		engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !state.MatchesNode(o.Filters, e) })
+	}
+	sets := make([]engine.ImageSet, len(engines))
+	for i, e := range engines {
+		sets[i] = e.Images()
+	}
+	if o.SharedSize || o.Manifests {
+		return mergeImages(im.fetchImageLists(ctx, o, engines, sets))
+	}
+	if byNode {
+		return mergeImages(sets)
+	}
+	return im.merged.get(sets)
+}
+
+// fetchImageLists queries the engines for their image lists. For an engine that does not
+// answer, it uses the cached inventory.
+func (im *Images) fetchImageLists(ctx context.Context, o ListOptions, engines []*engine.Engine, known []engine.ImageSet) []engine.ImageSet {
+	query := url.Values{"all": {"1"}}
+	if o.SharedSize {
+		query.Set("shared-size", "1")
+	}
+	if o.Manifests {
+		query.Set("manifests", "1")
+	}
+	replies := fanout.Ask(ctx, engines, fanout.AnswerTimeout, func(ctx context.Context, e *engine.Engine) (engine.ImageSet, error) {
+		var body []byte
+		err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/images/json", Query: query, Version: o.Version}, nil, &body)
+		if err != nil {
+			return engine.ImageSet{}, err
+		}
+		return decodeImages(body)
+	})
+	for i, r := range replies {
+		if r.Err != nil {
+			im.cluster.Config.Logger.Warn("cannot query image sizes and manifests; the list lacks them for this engine", "engine", r.From.Name(), "err", r.Err)
+			continue
+		}
+		known[i] = r.Value
+	}
+	return known
+}
+
+func decodeImages(body []byte) (engine.ImageSet, error) {
+	raws, err := rawjson.Split(body)
+	if err != nil {
+		return engine.ImageSet{}, err
+	}
+	images := make([]*engine.Image, len(raws))
+	for i, raw := range raws {
+		images[i] = &engine.Image{Raw: raw}
+		if err := json.Unmarshal(raw, images[i]); err != nil {
+			return engine.ImageSet{}, err
+		}
+	}
+	return engine.NewImageSet(images), nil
+}
+
+// mergedImage is an image merged from the lists of all engines that have it.
+type mergedImage struct {
+	*engine.Image          // as the first engine lists it
+	tags, digests []string // from all engines, without <none>
+	// leaf reports whether at least one engine has no other image built from this one.
+	leaf bool
+}
+
+// mergeImages merges the image lists of engines by image ID, newest first.
+func mergeImages(sets []engine.ImageSet) []*mergedImage {
+	byID := map[string]*mergedImage{}
+	for _, set := range sets {
+		parents := parentIDs(set)
+		for _, img := range set.All {
+			m := byID[img.ID]
+			if m == nil {
+				m = &mergedImage{Image: img}
+				byID[img.ID] = m
+			}
+			m.tags = addNames(m.tags, img.RepoTags)
+			m.digests = addNames(m.digests, img.RepoDigests)
+			m.leaf = m.leaf || !parents[img.ID]
+		}
+	}
+	merged := make([]*mergedImage, 0, len(byID))
+	for _, m := range byID {
+		merged = append(merged, m)
+	}
+	slices.SortFunc(merged, func(a, b *mergedImage) int {
+		return cmp.Or(cmp.Compare(b.Created, a.Created), strings.Compare(a.ID, b.ID))
+	})
+	return joinSameImages(merged)
+}
+
+// parentIDs returns the IDs of images that others in the set were built from. It returns nil if
+// there are none, as is usual on engines that don't build images.
+func parentIDs(set engine.ImageSet) (parents map[string]bool) {
+	for _, img := range set.All {
+		if img.ParentID != "" {
+			if parents == nil {
+				parents = map[string]bool{}
+			}
+			parents[img.ParentID] = true
+		}
+	}
+	return parents
+}
+
+func addNames(names, more []string) []string {
+	for _, n := range more {
+		if !strings.HasPrefix(n, "<none>") && !slices.Contains(names, n) {
+			names = append(names, n)
+		}
+	}
+	return names
+}
+
+// API versions at which the format of the list changed.
+var (
+	emptyNamesSince    = apiversion.Version{Major: 1, Minor: 43} // older versions: <none> for missing names
+	noVirtualSizeSince = apiversion.Version{Major: 1, Minor: 44} // older versions: VirtualSize, the same as Size
+)
+
+// entry returns the image's list entry with the given names. It is usually the engine's own
+// JSON, unchanged.
+func (i *mergedImage) entry(tags, digests []string, v apiversion.Version) []byte {
+	if len(tags)+len(digests) == 0 && v.Less(emptyNamesSince) {
+		tags, digests = []string{"<none>:<none>"}, []string{"<none>@<none>"}
+	}
+	addSize := v.Less(noVirtualSizeSince) && !bytes.Contains(i.Raw, []byte(`"VirtualSize"`))
+	sameTags, sameDigests := slices.Equal(tags, i.RepoTags), slices.Equal(digests, i.RepoDigests)
+	if sameTags && sameDigests && !addSize {
+		return i.Raw
+	}
+	o, err := rawjson.ParseObject(i.Raw)
+	if err != nil { // cannot happen: the list was split into valid objects before
+		return i.Raw
+	}
+	if !sameTags {
+		rawjson.Must(o.Set("RepoTags", append([]string{}, tags...)))
+	}
+	if !sameDigests {
+		rawjson.Must(o.Set("RepoDigests", append([]string{}, digests...)))
+	}
+	if addSize {
+		rawjson.Must(o.Set("VirtualSize", i.Size))
+	}
+	return o.Bytes()
+}
+
+// imageCache caches the merged list until an engine's images change.
+type imageCache struct {
+	mu     sync.Mutex
+	sets   []engine.ImageSet // input of merged; guarded by mu
+	merged []*mergedImage    // guarded by mu; replaced, never modified
+}
+
+func (x *imageCache) get(sets []engine.ImageSet) []*mergedImage {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.merged == nil || !slices.EqualFunc(sets, x.sets, sameSet) {
+		x.sets, x.merged = sets, mergeImages(sets)
+	}
+	return x.merged
+}
+
+// sameSet reports whether a and b are the same response of an engine. Comparing the first
+// element's address is enough: sets are never modified, and the cache keeps its sets alive, so
+// their memory is not reused.
+func sameSet(a, b engine.ImageSet) bool {
+	return len(a.All) == len(b.All) && (len(a.All) == 0 || &a.All[0] == &b.All[0])
+}

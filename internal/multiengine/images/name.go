@@ -1,0 +1,91 @@
+package images
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// Names finds the image names to show for containers. Images that skep copies to an engine
+// have no name there, so the engine shows an ID where clients expect the name they gave.
+type Names struct {
+	images *Images
+	names  map[string]string // by image ID
+}
+
+// Names returns a lookup of image names for containers, which is for a single response.
+func (im *Images) Names() Names { return Names{images: im} }
+
+// name returns the name that other engines have for the container's image, or "" if the
+// container's own engine shows the right one.
+func (s *Names) name(found *state.Container) string {
+	if !strings.HasPrefix(found.Image, "sha256:") {
+		return ""
+	}
+	if own := found.Engine.Images().ByID(found.ImageID); own != nil && shortTag(own.RepoTags) != "" {
+		return ""
+	}
+	name, known := s.names[found.ImageID]
+	if !known {
+		name = s.images.tagOf(found.ImageID)
+		if s.names == nil {
+			s.names = map[string]string{}
+		}
+		s.names[found.ImageID] = name
+	}
+	return name
+}
+
+// tagOf returns a name of the image with this ID, or "". In a swarm, it must be an accepted one.
+func (im *Images) tagOf(id string) string {
+	for _, e := range im.cluster.Answering() {
+		img := e.Images().ByID(id)
+		if img == nil {
+			continue
+		}
+		tag := shortTag(img.RepoTags)
+		if tag != "" && (im.cluster.Trusted(e) || containsID(im.accepted(parseImageRef(tag)), id)) {
+			return tag
+		}
+	}
+	return ""
+}
+
+// shortTag returns an image's first tag without ":latest", or "" if it has none.
+func shortTag(tags []string) string {
+	if len(tags) == 0 || strings.HasPrefix(tags[0], "<none>") {
+		return ""
+	}
+	return strings.TrimSuffix(tags[0], ":latest")
+}
+
+// SetInListEntry sets the image name in a container's list entry.
+func (s *Names) SetInListEntry(entry []byte, found *state.Container) []byte {
+	name := s.name(found)
+	if name == "" {
+		return entry
+	}
+	const key = `"Image":`
+	return bytes.Replace(entry, rawjson.AppendString([]byte(key), found.Image), rawjson.AppendString([]byte(key), name), 1)
+}
+
+// SetInInspect sets the image name in a container's inspect output.
+func (s *Names) SetInInspect(body []byte, found *state.Container) ([]byte, error) {
+	name := s.name(found)
+	if name == "" {
+		return body, nil
+	}
+	o, err := rawjson.ParseObject(body)
+	if err != nil {
+		return nil, err
+	}
+	config, err := o.Object("Config")
+	if err != nil {
+		return nil, err
+	}
+	rawjson.Must(config.Set("Image", name))
+	rawjson.Must(o.Set("Config", config))
+	return o.Bytes(), nil
+}

@@ -1,0 +1,119 @@
+package images
+
+import (
+	"context"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// registryDigests returns the digests under which the image can be pulled from the repository
+// of r. If the image's ID is its manifest digest, it returns only that ID, which does not mean
+// that a registry has the image.
+func (r imageRef) registryDigests(img *engine.Image) []string {
+	if idIsManifest(img) {
+		return []string{img.ID}
+	}
+	var all []string
+	for _, d := range img.RepoDigests {
+		if repository, digest, _ := strings.Cut(d, "@"); repository == r.repository() {
+			all = append(all, digest)
+		}
+	}
+	return all
+}
+
+// repository returns the name without tag and digest, or "" if the reference is not a valid
+// name.
+func (r imageRef) repository() string {
+	name, _, _ := strings.Cut(r.familiar, "@")
+	return WithoutTag(name)
+}
+
+// identitySince is the first API version in which engines report the origin of an image.
+var identitySince = apiversion.Version{Major: 1, Minor: 53}
+
+// maxOrigins bounds the cache in imageOrigins.
+const maxOrigins = 1024
+
+// imageOrigins determines which images were pulled or pushed on engines whose image lists don't
+// show it, and caches the result. The zero value is ready to use.
+type imageOrigins struct {
+	mu    sync.Mutex
+	known map[imageName]bool // guarded by mu
+}
+
+type imageName struct{ id, repository string }
+
+// inRegistry reports whether the engine has pulled the image from, or pushed it to, a
+// repository of this name. False can also mean that the engine no longer knows.
+func (o *imageOrigins) inRegistry(ctx context.Context, ref imageRef, h imageHolder) bool {
+	if !idIsManifest(h.image) {
+		return false // the image list would show it
+	}
+	key := imageName{h.image.ID, ref.repository()}
+	o.mu.Lock()
+	known := o.known[key]
+	o.mu.Unlock()
+	if known {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, fanout.AnswerTimeout)
+	defer cancel()
+	var repositories []string
+	if id := h.Identity(); id != nil && !id.API.Less(identitySince) {
+		repositories = identityRepositories(ctx, h)
+	} else {
+		repositories = eventRepositories(ctx, h)
+	}
+	same := func(r string) bool { return withoutPort(parseImageRef(r).repository()) == withoutPort(key.repository) }
+	if !slices.ContainsFunc(repositories, same) {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.known == nil || len(o.known) >= maxOrigins {
+		o.known = map[imageName]bool{}
+	}
+	o.known[key] = true
+	return true
+}
+
+var registryPort = regexp.MustCompile(`^([^/]+):[0-9]+/`)
+
+// withoutPort removes the registry's port. Engines that report an image's origin omit it too.
+func withoutPort(repository string) string { return registryPort.ReplaceAllString(repository, "$1/") }
+
+// identityRepositories returns the repositories that the engine reports as the image's origin.
+func identityRepositories(ctx context.Context, h imageHolder) (repositories []string) {
+	var image struct {
+		Identity struct{ Pull []struct{ Repository string } }
+	}
+	// Unversioned, because the API version that skep uses by default lacks this field. A failing
+	// engine is treated like one that does not know the origin.
+	_ = h.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/images/" + h.image.ID + "/json", Unversioned: true}, nil, &image)
+	for _, p := range image.Identity.Pull {
+		repositories = append(repositories, p.Repository)
+	}
+	return repositories
+}
+
+// eventRepositories returns the repositories that images were pulled from or pushed to,
+// according to the engine's past events. Engines keep only recent events.
+func eventRepositories(ctx context.Context, h imageHolder) (repositories []string) {
+	events, _ := state.PastEvents(ctx, h.Engine, time.Unix(0, 0), state.EngineNow(h.Engine))
+	for _, e := range events {
+		if e.Type == "image" && (e.Action == "pull" || e.Action == "push") {
+			repositories = append(repositories, e.Actor.Attributes["name"])
+		}
+	}
+	return repositories
+}

@@ -1,0 +1,181 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/distribution/reference"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// PullOptions are the parameters of a pull request.
+type PullOptions struct {
+	Query        url.Values // fromImage, tag, platform and any others the engine knows
+	RegistryAuth string     // value of the X-Registry-Auth header
+	Version      apiversion.Version
+}
+
+// PullImage pulls an image on every engine that answers, unless it must not get the login; see
+// login.go. A failure of one engine does not stop the others. If an error is returned before
+// anything was emitted, all engines failed.
+func (im *Images) PullImage(ctx context.Context, o PullOptions, emit Emit) error {
+	image := pullReference(o.Query)
+	engines, skipped := im.pullTargets(im.cluster.Writable(), image, o.RegistryAuth)
+	if len(engines) == 0 {
+		return state.NoHealthyNode()
+	}
+	job := &imageJob{title: "Pulling " + image + "..."}
+	failed := job.run(ctx, engines, emit, func(ctx context.Context, e *engine.Engine, reporter *progressReporter) error {
+		defer im.cluster.RefreshImages(ctx, e)
+		header := http.Header{}
+		if o.RegistryAuth != "" {
+			header.Set("X-Registry-Auth", o.RegistryAuth)
+		}
+		return streamRequest(ctx, e, engine.Request{
+			Method: http.MethodPost, Path: "/images/create", Query: o.Query, Header: header, Version: o.Version,
+		}, reporter)
+	})
+	if len(failed) < len(engines) {
+		im.recordTrusted(ctx, nameRecord{Name: image, Pulled: true})
+	}
+	if err := imageJobError(failed, len(engines)); err != nil || len(skipped) == 0 {
+		return err
+	}
+	return emitStatus(emit, "Not pulled on nodes that do not need the registry login now: "+state.SomeOf(namesOf(skipped)))
+}
+
+// PullOn pulls an image on one engine to create a container. If other engines already
+// have an image with this name, that same image is pulled by digest, even if the tag now refers
+// to a newer one in the registry: a name must refer to the same image on all engines.
+func (im *Images) PullOn(ctx context.Context, e *engine.Engine, image, platform, auth string) error {
+	ref := parseImageRef(image)
+	if ref.familiar == "" {
+		_, err := reference.ParseNormalizedNamed(image) // explains why the name is invalid
+		return cmp.Or(err, noSuchImage(image))
+	}
+	header := http.Header{}
+	if auth != "" {
+		header.Set("X-Registry-Auth", auth)
+	}
+	known := im.knownDigests(ref)
+	if len(known) == 0 || slices.Contains(known, registryDigest(ctx, e, ref.familiar, header)) {
+		return pullImage(ctx, e, ref.familiar, platform, header)
+	}
+	pinned := ref.repository() + "@" + known[0]
+	if err := pullImage(ctx, e, pinned, platform, header); err != nil {
+		return err
+	}
+	tag := url.Values{"repo": {ref.repository()}, "tag": {strings.TrimPrefix(ref.familiar, ref.repository()+":")}}
+	return e.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/images/" + pinned + "/tag", Query: tag}, nil, nil)
+}
+
+// knownDigests returns the registry digests that trusted engines have for a tag.
+func (im *Images) knownDigests(ref imageRef) (known []string) {
+	if strings.Contains(ref.familiar, "@") {
+		return nil // the name contains the digest
+	}
+	for _, e := range im.cluster.TrustedEngines() {
+		if img := ref.byName(e.Images()); img != nil {
+			for _, digest := range ref.registryDigests(img) {
+				if !slices.Contains(known, digest) {
+					known = append(known, digest)
+				}
+			}
+		}
+	}
+	return known
+}
+
+// registryDigest returns the digest that a tag currently has in the registry, or "" if it
+// cannot be determined.
+func registryDigest(ctx context.Context, e *engine.Engine, name string, header http.Header) string {
+	var there struct{ Descriptor struct{ Digest string } }
+	if err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/distribution/" + name + "/json", Header: header}, nil, &there); err != nil {
+		return ""
+	}
+	return there.Descriptor.Digest
+}
+
+// pullImage pulls an image on one engine. It returns the error that the progress stream
+// reports, if any.
+func pullImage(ctx context.Context, e *engine.Engine, name, platform string, header http.Header) error {
+	query := url.Values{"fromImage": {name}}
+	if platform != "" {
+		query.Set("platform", platform)
+	}
+	resp, err := e.Do(ctx, engine.Request{Method: http.MethodPost, Path: "/images/create", Query: query, Header: header})
+	if err != nil {
+		return err
+	}
+	if resp.StatusCode != http.StatusOK {
+		return engine.ReadError(resp)
+	}
+	defer resp.Body.Close()
+	return readMessages(resp.Body, func([]byte, *progressMessage) {})
+}
+
+// streamRequest sends a request whose response is a progress stream, and reports the progress.
+func streamRequest(ctx context.Context, e *engine.Engine, r engine.Request, reporter *progressReporter) error {
+	resp, err := e.Do(ctx, r)
+	if err != nil {
+		return err
+	}
+	if resp.StatusCode >= 400 {
+		return engine.ReadError(resp)
+	}
+	defer resp.Body.Close()
+	reporter.accepted()
+	return readMessages(resp.Body, func(_ []byte, msg *progressMessage) {
+		msg.Status = strings.TrimPrefix(msg.Status, "Status: ")
+		reporter.message(msg)
+	})
+}
+
+// pullReference returns the image reference of a pull, as users write it.
+func pullReference(query url.Values) string {
+	name, tag := query.Get("fromImage"), query.Get("tag")
+	switch {
+	case tag == "":
+		return name
+	case strings.Contains(tag, ":"):
+		return name + "@" + tag
+	default:
+		return name + ":" + tag
+	}
+}
+
+// platformMismatch matches the errors of engines for images built for another platform.
+var platformMismatch = regexp.MustCompile(OtherOS.String() + `|no matching manifest for |does not match the specified platform`)
+
+// imageJobError returns the error of an image operation on many engines. An engine that fails
+// because the image is for another platform is ignored, unless all engines failed.
+func imageJobError(failed []fanout.Failure, asked int) error {
+	if len(failed) == 0 {
+		return nil
+	}
+	if len(failed) == asked {
+		if err := fanout.CommonError(failed); err != nil {
+			return err
+		}
+		return fanout.PartialError(failed, nil, "")
+	}
+	for _, f := range failed {
+		if !platformMismatch.MatchString(f.Err.Error()) {
+			return fanout.PartialError(failed, nil, "")
+		}
+	}
+	return nil
+}
+
+// OtherOS matches the error of an engine whose operating system cannot run an image. It
+// captures that of the image.
+var OtherOS = regexp.MustCompile(`image operating system "([a-z]+)" cannot be used on this platform`)

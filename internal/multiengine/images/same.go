@@ -1,0 +1,105 @@
+package images
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/engine"
+)
+
+// Engines identify an image by the digest of its configuration or, with containerd's image
+// store, by the digest of its manifest. In a cluster with both kinds of engines, the same image
+// therefore has two IDs. Two IDs are recognized as the same image if both have the manifest's
+// digest in a registry or, for an image that was never in a registry, the same tag and creation
+// time. Images without a name cannot be matched.
+
+// idIsManifest reports whether the ID of an image with a name is the digest of its manifest.
+func idIsManifest(img *engine.Image) bool {
+	return slices.ContainsFunc(img.RepoDigests, func(d string) bool { return strings.HasSuffix(d, "@"+img.ID) })
+}
+
+// matchKeys returns the keys by which the same image is recognized under its other ID.
+func matchKeys(img *engine.Image) (keys []string) {
+	for _, d := range img.RepoDigests {
+		if _, digest, ok := strings.Cut(d, "@"); ok {
+			keys = append(keys, digest)
+		}
+	}
+	for _, tag := range img.RepoTags {
+		// Reproducible builds set no creation time that would distinguish images.
+		if img.Created > 0 && !strings.HasPrefix(tag, "<none>") {
+			keys = append(keys, tag+" "+strconv.FormatInt(img.Created, 10))
+		}
+	}
+	return keys
+}
+
+// sameImage reports whether a and b are the same image, possibly with different IDs.
+func sameImage(a, b *engine.Image) bool {
+	if a.ID == b.ID {
+		return true
+	}
+	if idIsManifest(a) == idIsManifest(b) {
+		return false
+	}
+	keys := matchKeys(a)
+	return slices.ContainsFunc(matchKeys(b), func(key string) bool { return slices.Contains(keys, key) })
+}
+
+// joinSameImages merges the two entries of an image that has two IDs. The result has the ID of
+// the configuration.
+func joinSameImages(merged []*mergedImage) []*mergedImage {
+	isManifest := func(m *mergedImage) bool { return idIsManifest(m.Image) }
+	if !slices.ContainsFunc(merged, isManifest) {
+		return merged
+	}
+	byKey := map[string]*mergedImage{}
+	for _, m := range merged {
+		if isManifest(m) {
+			continue
+		}
+		for _, key := range matchKeys(m.Image) {
+			if byKey[key] == nil {
+				byKey[key] = m
+			}
+		}
+	}
+	return slices.DeleteFunc(merged, func(m *mergedImage) bool {
+		if !isManifest(m) {
+			return false
+		}
+		for _, key := range matchKeys(m.Image) {
+			if twin := byKey[key]; twin != nil {
+				twin.tags, twin.digests = addNames(twin.tags, m.tags), addNames(twin.digests, m.digests)
+				twin.leaf = twin.leaf || m.leaf
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// findOnAllStores returns the engines that have an image, under either ID, and the reference to
+// send to each: the name as given, or the image's ID on that engine.
+func (im *Images) findOnAllStores(name string) (engines []*engine.Engine, refs map[*engine.Engine]string, err error) {
+	found, ref, err := im.findImage(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	refs = map[*engine.Engine]string{}
+	for _, h := range found {
+		engines, refs[h.Engine] = append(engines, h.Engine), ref
+	}
+	if image := found[0].image; ref == image.ID && im.cluster.Trusted(found[0].Engine) {
+		for _, e := range im.cluster.Answering() {
+			if refs[e] != "" {
+				continue
+			}
+			if i := slices.IndexFunc(e.Images().All, func(i *engine.Image) bool { return sameImage(i, image) }); i >= 0 {
+				engines, refs[e] = append(engines, e), e.Images().All[i].ID
+			}
+		}
+	}
+	return engines, refs, nil
+}

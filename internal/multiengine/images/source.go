@@ -1,0 +1,210 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/imagearchive"
+	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+const (
+	// An archive may have twice the size of its image plus archiveOverhead, which is for the tar
+	// headers of millions of files. Without a known size, it may have maxArchive.
+	archiveOverhead = 2 << 30
+	maxArchive      = 64 << 30
+	// maxSources is how many engines are tried for one copy.
+	maxSources = 3
+)
+
+// source is an engine from which an image can be copied.
+type source struct {
+	*engine.Engine
+	image acceptedImage
+}
+
+// sources returns the engines from which to copy an image for a platform, the best first. All have
+// the same image, and there is at least one if the error is nil.
+func (im *Images) sources(ctx context.Context, name string, platform ocispec.Platform) ([]source, error) {
+	if !im.cluster.InSwarm() {
+		found, _, err := im.findImage(name)
+		if err != nil {
+			return nil, err
+		}
+		return []source{{found[0].Engine, acceptedImage{ID: found[0].image.ID}}}, nil
+	}
+	ref := parseImageRef(name)
+	return im.sourcesOf(ctx, ref, im.accepted(ref), platform)
+}
+
+// sourcesOf is like sources, for the first of some images that runs on the platform.
+func (im *Images) sourcesOf(
+	ctx context.Context, ref imageRef, images []acceptedImage, platform ocispec.Platform,
+) ([]source, error) {
+	var unsuitable error
+	for _, image := range images {
+		holders := holdersBy(im.cluster.Answering(), func(s engine.ImageSet) *engine.Image { return s.ByID(image.ID) })
+		holders = im.trustedFirst(holders)
+		var found []source
+		for _, h := range holders[:min(len(holders), maxSources)] {
+			if err := checkPlatform(ctx, h, platform); err != nil {
+				unsuitable = &sourceError{h.Name(), err}
+				continue
+			}
+			found = append(found, source{h.Engine, image})
+		}
+		if len(found) > 0 {
+			return found, nil
+		}
+	}
+	if unsuitable != nil {
+		return nil, unsuitable
+	}
+	return nil, im.noSource(ctx, ref, images)
+}
+
+// noSource returns the reason why no engine can provide an image.
+func (im *Images) noSource(ctx context.Context, ref imageRef, accepted []acceptedImage) error {
+	holders := im.holders(ref)
+	if len(holders) == 0 {
+		return noSuchImage(ref.given)
+	}
+	h := holders[0]
+	text := fmt.Sprintf("image %s is not copied from worker %s, because no manager has accepted that image; ", ref.given, h.Name())
+	pulled := !idIsManifest(h.image) && len(ref.registryDigests(h.image)) > 0 || im.origins.inRegistry(ctx, ref, h)
+	if strings.Contains(ref.familiar, "@") {
+		return state.Errorf(errdefs.ErrFailedPrecondition, "%srun docker pull %s on a manager; without the registry, "+
+			"give the image a name with docker tag %s NAME, and use that", text, ref.given, h.image.ID)
+	}
+	if pulled {
+		return state.Errorf(errdefs.ErrFailedPrecondition,
+			"%srun docker pull %s on a manager, or skep image copy %[2]s", text, ref.given)
+	}
+	if len(accepted) > 0 {
+		return state.Errorf(errdefs.ErrUnavailable, "no node that answers has image %s with the ID %s", ref.given, accepted[0].ID)
+	}
+	return &unacceptedError{text + "to accept it, run: skep image copy " + ref.given}
+}
+
+// unacceptedError is returned for an image that is only on workers, and in no registry.
+type unacceptedError struct{ text string }
+
+func (e *unacceptedError) Error() string { return e.text }
+func (e *unacceptedError) Unwrap() error { return errdefs.ErrFailedPrecondition }
+
+// NeedsUser reports whether a copy has failed for a reason that a pull would not remove.
+func NeedsUser(err error) bool {
+	_, unaccepted := errors.AsType[*unacceptedError](err)
+	return unaccepted
+}
+
+// platformOf returns the platform that a client has asked for, or else that of an engine.
+func platformOf(e *engine.Engine, asked string) ocispec.Platform {
+	id := e.Identity()
+	switch {
+	case strings.Contains(asked, "/"), id == nil:
+		return imagearchive.ParsePlatform(asked)
+	case asked == "", asked == id.OSType:
+		asked = id.Architecture
+	}
+	return imagearchive.ParsePlatform(id.OSType + "/" + asked)
+}
+
+// checkPlatform returns an error if an engine reports that its image does not run on a platform.
+// This only saves a transfer: the archive is checked, too.
+func checkPlatform(ctx context.Context, h imageHolder, platform ocispec.Platform) error {
+	ctx, cancel := context.WithTimeout(ctx, fanout.AnswerTimeout)
+	defer cancel()
+	var image struct {
+		ocispec.Platform
+		GraphDriver struct{ Data map[string]string }
+	}
+	err := h.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/images/" + h.image.ID + "/json"}, nil, &image)
+	// In containerd's store, which has no data of a graph driver, an image may have further platforms.
+	if err != nil || len(image.GraphDriver.Data) == 0 || imagearchive.Runs(image.Platform, platform) {
+		return nil
+	}
+	return &imagearchive.PlatformError{Have: image.Platform, Want: platform}
+}
+
+// save returns an archive of the source's image, with this tag or without any. In a swarm, the
+// archive is verified while it is read. Closing it unblocks a pending Read.
+func (im *Images) save(ctx context.Context, from source, tag string, platform ocispec.Platform) (io.ReadCloser, error) {
+	if !im.cluster.InSwarm() {
+		return saveUnchecked(ctx, from.Engine, cmp.Or(tag, from.image.ID))
+	}
+	saved, err := saveUnchecked(ctx, from.Engine, from.image.ID)
+	if err != nil {
+		return nil, err
+	}
+	want := imagearchive.Want{Digest: digest.Digest(from.image.ID), Platform: platform, Tag: tag, MaxSize: maxArchive}
+	if from.image.Size > 0 {
+		want.MaxSize = 2*from.image.Size + archiveOverhead
+	}
+	checked, out := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		err := imagearchive.Copy(out, saved, want)
+		if err != nil {
+			err = &sourceError{from.Name(), err}
+		}
+		out.CloseWithError(err)
+	}()
+	return &archive{checked, func() {
+		checked.Close()
+		saved.Close()
+		<-done
+	}}, nil
+}
+
+// saveUnchecked returns an engine's archive of the image with this name or ID.
+func saveUnchecked(ctx context.Context, from *engine.Engine, name string) (io.ReadCloser, error) {
+	ctx, stop := engineContext(ctx, from)
+	resp, err := from.Do(ctx, engine.Request{Method: http.MethodGet, Path: "/images/get", Query: url.Values{"names": {name}}})
+	if err == nil && resp.StatusCode >= 400 {
+		err = engine.ReadError(resp)
+	}
+	if err != nil {
+		stop()
+		return nil, err
+	}
+	return &archive{resp.Body, func() {
+		stop()
+		resp.Body.Close()
+	}}, nil
+}
+
+// archive is the body of a response, with the function that releases it.
+type archive struct {
+	io.Reader
+	close func()
+}
+
+func (a *archive) Close() error {
+	a.close()
+	return nil
+}
+
+// sourceError is returned if the archive of a source has failed the check.
+type sourceError struct {
+	node string
+	err  error
+}
+
+func (e *sourceError) Error() string {
+	return "the copy from node " + e.node + " was refused: " + e.err.Error()
+}
+func (e *sourceError) Unwrap() error { return errdefs.ErrFailedPrecondition }

@@ -1,0 +1,170 @@
+// Package container handles the Docker API's routes under /containers, and /commit. It
+// reads parameters, asks the cluster on which engine a container is, and forwards the
+// request to that engine.
+package container
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/containers"
+	"github.com/skep/skep/internal/multiengine/create"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// Backend is the part of a cluster that these routes use.
+type Backend interface {
+	List(context.Context, containers.ListOptions) (*containers.Listing, error)
+	Inspect(ctx context.Context, ref string, query url.Values, v apiversion.Version) ([]byte, error)
+	Create(context.Context, create.Options) ([]byte, error)
+	Rename(ctx context.Context, ref, name string) error
+	Update(ctx context.Context, found *state.Container, body []byte, v apiversion.Version) ([]byte, error)
+	Remove(ctx context.Context, ref string, query url.Values) error
+	Unowned(ref string, force bool) (*state.Container, error)
+	Reachable(ref string) (*state.Container, error)
+	Refresh(ctx context.Context, e *engine.Engine, id string) (ok bool)
+	RecordCommit(ctx context.Context, e *engine.Engine, query url.Values)
+	RefreshUntrackedBuilds(context.Context)
+	RememberExec(id string, e *engine.Engine) error
+	FollowStats(ctx context.Context, found *state.Container, v apiversion.Version, emit func(sample []byte) error) error
+	PruneContainers(context.Context, apifilter.Args) ([]byte, error)
+}
+
+var _ Backend = (*multiengine.Cluster)(nil)
+
+// Router has the container routes.
+type Router struct{ cluster Backend }
+
+// New returns a router for a cluster.
+func New(c Backend) *Router { return &Router{c} }
+
+// Routes implements dockerapi.Router. Fixed paths come before patterns that match names.
+func (c *Router) Routes() []dockerapi.Route {
+	const name = "/containers/{name:.*}"
+	routes := []dockerapi.Route{
+		{Method: http.MethodGet, Path: "/containers/json", Handler: c.list},
+		{Method: http.MethodGet, Path: "/containers/ps", Handler: c.list},
+		{Method: http.MethodPost, Path: "/containers/create", Handler: c.create},
+		{Method: http.MethodPost, Path: "/containers/prune", Handler: c.prune},
+		{Method: http.MethodPost, Path: "/commit", Handler: c.commit},
+
+		{Method: http.MethodGet, Path: name + "/json", Handler: c.inspect},
+		{Method: http.MethodGet, Path: name + "/stats", Handler: c.stats},
+		{Method: http.MethodGet, Path: name + "/attach/ws", Handler: c.upgrade("/attach/ws")},
+		{Method: http.MethodPost, Path: name + "/attach", Handler: c.upgrade("/attach")},
+		{Method: http.MethodPost, Path: name + "/exec", Handler: c.createExec},
+		{Method: http.MethodPost, Path: name + "/start", Handler: c.start},
+		{Method: http.MethodPost, Path: name + "/rename", Handler: c.rename},
+		{Method: http.MethodPost, Path: name + "/update", Handler: c.update},
+		{Method: http.MethodPost, Path: name + "/wait", Handler: c.wait},
+		{Method: http.MethodDelete, Path: name + "/checkpoints/{checkpoint}", Handler: c.deleteCheckpoint},
+	}
+	for _, suffix := range []string{"top", "logs", "changes", "export", "archive", "checkpoints"} {
+		routes = append(routes, dockerapi.Route{Method: http.MethodGet, Path: name + "/" + suffix, Handler: c.forward("/" + suffix)})
+	}
+	for _, suffix := range []string{"copy", "resize", "checkpoints"} {
+		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.forward("/" + suffix)})
+	}
+	for _, suffix := range []string{"kill", "pause", "unpause", "restart", "stop"} {
+		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.operate("/" + suffix)})
+	}
+	return append(routes,
+		dockerapi.Route{Method: http.MethodHead, Path: name + "/archive", Handler: c.forward("/archive")},
+		dockerapi.Route{Method: http.MethodPut, Path: name + "/archive", Handler: c.forward("/archive")},
+		dockerapi.Route{Method: http.MethodDelete, Path: name, Handler: c.remove},
+	)
+}
+
+func path(found *state.Container, suffix string) string { return "/containers/" + found.ID + suffix }
+
+// forward returns a handler that forwards requests to the container's engine.
+func (c *Router) forward(suffix string) dockerapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+		found, err := c.cluster.Reachable(vars["name"])
+		if err != nil {
+			return err
+		}
+		return dockerapi.Forward(w, r, found.Engine, path(found, suffix), dockerapi.ForwardOptions{})
+	}
+}
+
+// unowned returns the container ref. It returns an error for a task's container, unless
+// the request is forced: such operations must go through the task's service.
+func (c *Router) unowned(r *http.Request, ref string) (*state.Container, error) {
+	return c.cluster.Unowned(ref, dockerapi.Bool(r, "force"))
+}
+
+// operate is forward for requests that change the container.
+func (c *Router) operate(suffix string) dockerapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+		found, err := c.cluster.Reachable(vars["name"])
+		if err != nil {
+			return err
+		}
+		return dockerapi.Forward(w, r, found.Engine, path(found, suffix), dockerapi.ForwardOptions{
+			Answered: func(*http.Response) { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
+		})
+	}
+}
+
+func (c *Router) upgrade(suffix string) dockerapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+		found, err := c.cluster.Reachable(vars["name"])
+		if err != nil {
+			return err
+		}
+		return dockerapi.Upgrade(w, r, found.Engine, path(found, suffix), dockerapi.ForwardOptions{})
+	}
+}
+
+func (c *Router) start(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	found, err := c.cluster.Reachable(vars["name"])
+	if err != nil {
+		return err
+	}
+	return dockerapi.Forward(w, r, found.Engine, path(found, "/start"), dockerapi.ForwardOptions{
+		// Old clients send the host configuration again; newer engines reject it.
+		NoBody:   true,
+		Answered: func(*http.Response) { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
+	})
+}
+
+// wait forwards status and headers at once, and the body when the container has exited. A
+// client that has read the body expects the container list to show the exit.
+func (c *Router) wait(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	found, err := c.cluster.Reachable(vars["name"])
+	if err != nil {
+		return err
+	}
+	return dockerapi.Forward(w, r, found.Engine, path(found, "/wait"), dockerapi.ForwardOptions{
+		HoldBody: true,
+		BodyRead: func() { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
+	})
+}
+
+func (c *Router) deleteCheckpoint(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	found, err := c.cluster.Reachable(vars["name"])
+	if err != nil {
+		return err
+	}
+	return dockerapi.Forward(w, r, found.Engine, path(found, "/checkpoints/"+vars["checkpoint"]), dockerapi.ForwardOptions{})
+}
+
+func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+	query := r.URL.Query()
+	found, err := c.cluster.Reachable(query.Get("container"))
+	if err != nil {
+		return err
+	}
+	query.Set("container", found.ID)
+	return dockerapi.Forward(w, r, found.Engine, "/commit", dockerapi.ForwardOptions{
+		Query:    query,
+		Answered: func(*http.Response) { c.cluster.RecordCommit(r.Context(), found.Engine, query) },
+	})
+}

@@ -1,0 +1,146 @@
+// Package system handles the Docker API's routes about the engine as a whole: ping,
+// version, info, events, disk usage, and registry logins.
+package system
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"runtime"
+	"strconv"
+
+	"github.com/moby/moby/api/types/system"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/version"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/events"
+)
+
+// Backend is the part of a cluster that these routes use.
+type Backend interface {
+	Info() system.Info
+	WriteInfo(io.Writer) error
+	APIVersion() apiversion.Version
+	Events(ctx context.Context, o events.Options, started func(), emit func(json.RawMessage) error) error
+	DiskUsage(ctx context.Context, types []string, v apiversion.Version) ([]byte, error)
+	AnyEngine() (*engine.Engine, error)
+	BuilderVersion(context.Context) string
+}
+
+var _ Backend = (*multiengine.Cluster)(nil)
+
+// Router has the system routes.
+type Router struct{ cluster Backend }
+
+// New returns a router for a cluster.
+func New(c Backend) *Router { return &Router{c} }
+
+// Routes implements dockerapi.Router.
+func (s *Router) Routes() []dockerapi.Route {
+	return []dockerapi.Route{
+		{Method: http.MethodHead, Path: "/_ping", Handler: s.ping},
+		{Method: http.MethodGet, Path: "/_ping", Handler: s.ping},
+		{Method: http.MethodGet, Path: "/version", Handler: s.version},
+		{Method: http.MethodGet, Path: "/info", Handler: s.info},
+		{Method: http.MethodGet, Path: "/events", Handler: s.events},
+		{Method: http.MethodGet, Path: "/system/df", Handler: s.diskUsage},
+		{Method: http.MethodPost, Path: "/auth", Handler: s.auth},
+	}
+}
+
+// ping returns the headers with which clients negotiate an API version.
+func (s *Router) ping(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+	h := w.Header()
+	h.Set("Builder-Version", s.cluster.BuilderVersion(r.Context()))
+	h.Set("Swarm", "inactive")
+	h.Set("Cache-Control", "no-cache, no-store, must-revalidate")
+	h.Set("Pragma", "no-cache")
+	h.Set("Content-Type", "text/plain; charset=utf-8")
+	if r.Method == http.MethodHead {
+		h.Set("Content-Length", "0")
+		return nil
+	}
+	_, _ = w.Write([]byte("OK"))
+	return nil
+}
+
+func (s *Router) version(w http.ResponseWriter, _ *http.Request, _ map[string]string) error {
+	info, api := s.cluster.Info(), s.cluster.APIVersion().String()
+	details := map[string]string{
+		"ApiVersion": api, "MinAPIVersion": apiversion.Min.String(), "GitCommit": version.Commit(), "GoVersion": runtime.Version(),
+		"Os": runtime.GOOS, "Arch": runtime.GOARCH, "KernelVersion": info.KernelVersion, "BuildTime": version.BuildTime(),
+		"Experimental": strconv.FormatBool(info.ExperimentalBuild),
+	}
+	answer := map[string]any{
+		"Platform":   map[string]string{"Name": "skep"},
+		"Components": []map[string]any{{"Name": "Engine", "Version": info.ServerVersion, "Details": details}},
+		"Version":    info.ServerVersion, "ApiVersion": api, "MinAPIVersion": apiversion.Min.String(),
+		"GitCommit": version.Commit(), "GoVersion": runtime.Version(), "Os": runtime.GOOS, "Arch": runtime.GOARCH,
+		"KernelVersion": info.KernelVersion, "BuildTime": version.BuildTime(), "Experimental": info.ExperimentalBuild,
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+func (s *Router) info(w http.ResponseWriter, _ *http.Request, _ map[string]string) error {
+	w.Header().Set("Content-Type", "application/json")
+	_ = s.cluster.WriteInfo(w) // fails only if the client has disconnected
+	return nil
+}
+
+func (s *Router) events(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+	query := r.URL.Query()
+	filters, err := apifilter.Parse(query.Get("filters"))
+	if err != nil {
+		return err
+	}
+	since, err := dockerapi.Timestamp("since", query.Get("since"))
+	if err != nil {
+		return err
+	}
+	until, err := dockerapi.Timestamp("until", query.Get("until"))
+	if err != nil {
+		return err
+	}
+	if !since.IsZero() && !until.IsZero() && until.Before(since) {
+		return dockerapi.Invalid("`since` time (%s) cannot be after `until` time (%s)", query.Get("since"), query.Get("until"))
+	}
+	flush := http.NewResponseController(w).Flush
+	started := false
+	err = s.cluster.Events(r.Context(), events.Options{Since: since, Until: until, Filters: filters}, func() {
+		started = true
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusOK)
+		_ = flush()
+	}, func(ev json.RawMessage) error {
+		if _, err := w.Write(append(ev, '\n')); err != nil {
+			return err
+		}
+		return flush()
+	})
+	if started {
+		return nil // the status has been sent; the end of the stream is the only sign of an error
+	}
+	return err
+}
+
+func (s *Router) diskUsage(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+	usage, err := s.cluster.DiskUsage(r.Context(), r.URL.Query()["type"], dockerapi.VersionOf(r))
+	if err != nil {
+		return err
+	}
+	return dockerapi.WriteRaw(w, http.StatusOK, usage)
+}
+
+// auth forwards a login to any engine: all should be able to reach the same registries.
+func (s *Router) auth(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+	e, err := s.cluster.AnyEngine()
+	if err != nil {
+		return err
+	}
+	return dockerapi.Forward(w, r, e, "/auth", dockerapi.ForwardOptions{})
+}

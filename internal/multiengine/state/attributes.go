@@ -1,0 +1,159 @@
+package state
+
+import (
+	"maps"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/placement"
+)
+
+// NodeAttributes describes an engine beyond what the engine reports itself. It is immutable.
+type NodeAttributes struct {
+	// ID and Name identify the engine's node in a swarm, whatever the engine itself reports.
+	ID, Name string
+	// IP is the address at which the engine's published ports are reachable.
+	IP string
+	// Labels are additional labels for constraints. They take precedence over the engine's own.
+	Labels map[string]string
+	// Unschedulable engines get no new containers.
+	Unschedulable bool
+	// ReadOnly engines refuse all changes.
+	ReadOnly bool
+	// Reserved are the resources reserved by the swarm's tasks, including tasks whose containers
+	// don't exist yet; nil for none.
+	Reserved *Resources
+}
+
+// Resources are reserved resources of an engine.
+type Resources struct {
+	CPU, Memory int64 // nano-CPUs and bytes
+	Ports       []placement.Port
+}
+
+// addTo adds the labels and reserved resources to the scheduler's view of the engine.
+func (p *NodeAttributes) addTo(node *placement.Node) {
+	if p == nil {
+		return
+	}
+	if len(p.Labels) > 0 {
+		labels := maps.Clone(node.Labels)
+		maps.Copy(labels, p.Labels)
+		node.Labels = labels
+	}
+	if p.Reserved != nil {
+		node.UsedCPU += p.Reserved.CPU
+		node.UsedMemory += p.Reserved.Memory
+		node.Others = &placement.Workload{Ports: p.Reserved.Ports}
+	}
+}
+
+func (c *Cluster) attributesOf(address string) *NodeAttributes {
+	if c.Config.NodeAttributes == nil {
+		return nil
+	}
+	return c.Config.NodeAttributes(address)
+}
+
+// addressOf returns the function for engine.Config.IP, or nil if there are no NodeAttributes for
+// the member.
+func (c *Cluster) addressOf(m *Member) func() string {
+	if m.attributes.Load() == nil {
+		return nil
+	}
+	return func() string { return m.attributes.Load().IP }
+}
+
+// nodeOf returns the function for engine.Config.Node, or nil if the member is no node of a swarm.
+func (c *Cluster) nodeOf(m *Member) func() (id, name string) {
+	if at := m.attributes.Load(); at == nil || at.ID == "" {
+		return nil
+	}
+	return func() (id, name string) {
+		at := m.attributes.Load()
+		return at.ID, at.Name
+	}
+}
+
+// Writable returns the answering engines that accept changes, sorted by name.
+func (c *Cluster) Writable() []*engine.Engine {
+	var engines []*engine.Engine
+	for _, m := range c.Members() {
+		if at := m.attributes.Load(); m.Answers() && (at == nil || !at.ReadOnly) {
+			engines = append(engines, m.Engine)
+		}
+	}
+	return engines
+}
+
+// NodeAttributesChanged reloads the attributes of an engine. Call it when the result of
+// Config.NodeAttributes has changed.
+func (c *Cluster) NodeAttributesChanged(address string) {
+	at := c.attributesOf(address)
+	c.mu.RLock()
+	m := c.members[address]
+	c.mu.RUnlock()
+	if m == nil || at == nil {
+		return
+	}
+	if before := m.attributes.Swap(at); before != nil && (before.ID != at.ID || before.Name != at.Name) {
+		m.ReadIdentitySoon()
+	}
+	m.view.objectsChanged()
+	c.roster.mark(m)
+	m.SetMaintenance(at.Unschedulable)
+}
+
+// ReservedResources returns the resources reserved by containers that are not tasks of the
+// swarm, including containers being created, keyed by engine address.
+func (c *Cluster) ReservedResources() map[string]Resources {
+	c.scheduling.Lock()
+	defer c.scheduling.Unlock()
+	all := map[string]Resources{}
+	for _, m := range c.Members() {
+		if s := m.State(); s == engine.Pending || s == engine.Disconnected {
+			continue
+		}
+		base := m.PlacementNode()
+		if base == nil {
+			continue
+		}
+		held := m.view.ownResources()
+		for res := range m.reservations {
+			if !hasReserved(base, res) && !res.expired() {
+				held.CPU += res.cpu
+				held.Memory += res.memory
+				held.Ports = append(held.Ports[:len(held.Ports):len(held.Ports)], res.workload.Ports...)
+			}
+		}
+		all[m.Address().String()] = held
+	}
+	return all
+}
+
+func (v *nodeCache) ownResources() Resources {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.own
+}
+
+// ReservationsChanged returns a channel that is signaled when the result of
+// [Cluster.ReservedResources] may have changed. It has a buffer of one, is for a single
+// receiver, and is never closed.
+func (c *Cluster) ReservationsChanged() <-chan struct{} { return c.roster.changed }
+
+// Probed reports whether all of these engines have been probed at least once, successfully or
+// not.
+func (c *Cluster) Probed(addresses []string) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, a := range addresses {
+		m := c.members[a]
+		if m == nil {
+			return false
+		}
+		if s := m.Status(); s.State == engine.Pending && s.Err == nil {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,177 @@
+package state
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/placement"
+)
+
+// A container is placed on the engine that has its volumes: a volume of the local driver is
+// a directory of one engine, and any other engine would create an empty one of the same
+// name.
+//
+// `docker volume create` creates a volume on all engines, so several may have it. Then the
+// container goes to the engine where a container used the volume last. That is known from
+// the containers that mount it, and for removed containers from nodeCache.
+
+// lastUse is when a container last used a volume.
+type lastUse struct {
+	running bool // a container uses it now
+	at      time.Time
+}
+
+func (u lastUse) before(v lastUse) bool {
+	if u.running != v.running {
+		return v.running
+	}
+	return u.at.Before(v.at)
+}
+
+// lastUseBy returns when a container last used its volumes.
+func lastUseBy(c *engine.Container) lastUse {
+	if c.State.Running || c.State.Restarting {
+		return lastUse{true, c.State.StartedAt}
+	}
+	at := c.Created
+	for _, t := range []time.Time{c.State.StartedAt, c.State.FinishedAt} {
+		if t.After(at) {
+			at = t
+		}
+	}
+	return lastUse{at: at}
+}
+
+func mountsVolume(c *engine.Container, name string) bool {
+	return slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Type == "volume" && m.Name == name })
+}
+
+// keepsData reports whether a volume's data exists on its engine only.
+func keepsData(v *engine.Volume) bool {
+	return placement.KeepsData(v.Driver, VolumeOptions(v))
+}
+
+// volumeHolder is an engine that has a volume or is about to create it.
+type volumeHolder struct {
+	on   *Member
+	used lastUse // zero if unknown
+}
+
+// volumeHolders returns the engines that have a volume's data; c.scheduling must be held.
+func (c *Cluster) volumeHolders(name string) (holders []volumeHolder) {
+	for _, m := range c.Members() {
+		h := volumeHolder{on: m}
+		has := slices.ContainsFunc(m.Volumes(), func(v *engine.Volume) bool { return v.Name == name && keepsData(v) })
+		for res := range m.reservations {
+			if slices.Contains(res.volumes, name) && !res.expired() {
+				has, h.used = true, lastUse{true, res.since}
+			}
+		}
+		if has {
+			holders = append(holders, h)
+		}
+	}
+	if len(holders) < 2 {
+		return holders // no need to find the latest use
+	}
+	for i := range holders {
+		h := &holders[i]
+		uses := []lastUse{h.on.view.lastVolumeUse(name)}
+		for _, ec := range h.on.Containers() {
+			if mountsVolume(ec, name) {
+				uses = append(uses, lastUseBy(ec))
+			}
+		}
+		for _, u := range uses {
+			if h.used.before(u) {
+				h.used = u
+			}
+		}
+	}
+	return holders
+}
+
+// followVolumes returns the engines on which the container finds the data of its volumes,
+// within r.Only; nil means all engines. Engines that the user's own constraints exclude are
+// ignored. reason explains the restriction by a volume, for error messages. c.scheduling
+// must be held.
+func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reason string, err error) {
+	only = r.Only
+	for _, name := range r.Volumes {
+		holders, err := c.allowedHolders(r, c.volumeHolders(name))
+		if err != nil {
+			return nil, "", err
+		}
+		if len(holders) == 0 {
+			continue
+		}
+		latest := slices.MaxFunc(holders, func(a, b volumeHolder) int {
+			switch {
+			case a.used.before(b.used):
+				return -1
+			case b.used.before(a.used):
+				return 1
+			}
+			return 0
+		})
+		if latest.used != (lastUse{}) {
+			holders = []volumeHolder{latest}
+		}
+		reason = "volume " + name + " is on node " + holders[0].on.Name()
+		if len(holders) > 1 {
+			reason = fmt.Sprintf("volume %s is on %d nodes", name, len(holders))
+		}
+		home := map[*engine.Engine]bool{}
+		answers := false
+		for _, h := range holders {
+			if only == nil || only[h.on.Engine] {
+				home[h.on.Engine] = true
+			}
+			answers = answers || h.on.Answers()
+		}
+		if !answers {
+			return nil, "", Errorf(errdefs.ErrUnavailable, "%s, which is unreachable; wait for it, or %s", reason, withoutDataHint)
+		}
+		if len(home) == 0 {
+			// If the image is what is missing there, the caller copies it.
+			return nil, "", &placement.UnplaceableError{Summary: reason + ", where the container cannot run because of its networks, image or other volumes; move the data, or " + withoutDataHint}
+		}
+		only = home
+	}
+	return only, reason, nil
+}
+
+// withoutDataHint tells users how to start a container without its data.
+const withoutDataHint = "choose another node with -e constraint:node==NAME, which has a separate volume of that name"
+
+// allowedHolders drops the engines that the user's own constraints exclude.
+func (c *Cluster) allowedHolders(r *Request, holders []volumeHolder) ([]volumeHolder, error) {
+	var known []volumeHolder
+	var nodes []*placement.Node
+	for _, h := range holders {
+		if node := h.on.PlacementNode(); node != nil {
+			known, nodes = append(known, h), append(nodes, node)
+		}
+	}
+	allowed, err := c.Config.Policy.Allowed(nodes, &r.Request)
+	if err != nil {
+		return nil, err
+	}
+	kept := make([]volumeHolder, len(allowed))
+	for i, at := range allowed {
+		kept[i] = known[at]
+	}
+	return kept, nil
+}
+
+// VolumeOptions returns the driver options of a volume.
+func VolumeOptions(v *engine.Volume) map[string]string {
+	var o struct{ Options map[string]string }
+	_ = json.Unmarshal(v.Raw, &o) // cannot fail: it was decoded before
+	return o.Options
+}

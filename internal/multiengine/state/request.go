@@ -1,0 +1,146 @@
+package state
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/placement"
+)
+
+// Request describes a container or a build for which an engine is to be chosen.
+type Request struct {
+	placement.Request
+	Labels map[string]string
+	// Only, if not nil, are the engines to choose from.
+	Only map[*engine.Engine]bool
+	// Volumes are the named volumes whose data may be on one engine only. The container is
+	// placed where the data is.
+	Volumes []string
+	// Replaced is the container on the same engine that this one replaces and whose ports and
+	// reservations it takes over; nil if there is none.
+	Replaced *Container
+	// RescheduledID is the ID of the container on a failed engine that this one replaces,
+	// taking over its name and swarm ID; "" for requests of users.
+	RescheduledID string
+}
+
+// Restrict narrows r.Only to the given engines. It fails if none is left.
+func (r *Request) Restrict(to []*engine.Engine, because string) error {
+	only := make(map[*engine.Engine]bool, len(to))
+	for _, e := range to {
+		if r.Only == nil || r.Only[e] {
+			only[e] = true
+		}
+	}
+	if len(only) == 0 {
+		return Invalidf("no node meets all requirements of the container: none of the remaining nodes has %s", because)
+	}
+	r.Only = only
+	return nil
+}
+
+// workload returns the container as placement counts it while it is being created.
+func (r *Request) workload() *placement.Workload {
+	return &placement.Workload{
+		Name: r.Name, SwarmID: r.SwarmID, Labels: r.Labels,
+		Ports: r.Ports, HostNetwork: r.HostNetwork, Phase: placement.Created,
+	}
+}
+
+// expressionSources are the prefixes of environment variables that are placement
+// expressions, and the labels that store these expressions.
+var expressionSources = []struct{ env, label string }{
+	{"affinity:", LabelAffinities},
+	{"constraint:", LabelConstraints},
+	{"reschedule:", LabelReschedule},
+	{"whitelist:", LabelWhitelists},
+}
+
+// IsExpression reports whether an environment variable or a build argument of this name is a
+// placement expression.
+func IsExpression(name string) bool {
+	for _, s := range expressionSources {
+		if strings.HasPrefix(name, s.env) {
+			return true
+		}
+	}
+	return false
+}
+
+// ExtractExpressions moves placement expressions from the environment to the labels, where
+// they stay with the container. It returns all expressions of the labels, by label, and the
+// remaining environment. Labels that are not a JSON list of strings are ignored.
+func ExtractExpressions(labels map[string]string, env []string) (said map[string][]string, rest []string) {
+	said = map[string][]string{}
+	for _, s := range expressionSources {
+		var list []string
+		if text, ok := labels[s.label]; ok && json.Unmarshal([]byte(text), &list) == nil {
+			said[s.label] = list
+		}
+	}
+	rest = make([]string, 0, len(env))
+	added := map[string]bool{}
+next:
+	for _, e := range env {
+		for _, s := range expressionSources {
+			if expression, ok := strings.CutPrefix(e, s.env); ok {
+				said[s.label], added[s.label] = append(said[s.label], expression), true
+				continue next
+			}
+		}
+		rest = append(rest, e)
+	}
+	for label := range added {
+		text, err := json.Marshal(said[label])
+		rawjson.Must(err)
+		labels[label] = string(text)
+	}
+	return said, rest
+}
+
+// ReadExpressions parses the placement expressions that [ExtractExpressions] returns.
+func (r *Request) ReadExpressions(said map[string][]string) error {
+	var err error
+	if r.Constraints, err = placement.ParseExpressions(said[LabelConstraints]); err != nil {
+		return Invalidf("constraint: %v", err)
+	}
+	if r.Affinities, err = placement.ParseExpressions(said[LabelAffinities]); err != nil {
+		return Invalidf("affinity: %v", err)
+	}
+	for _, w := range said[LabelWhitelists] {
+		names, err := placement.ParseWhitelist(w)
+		if err != nil {
+			return Invalidf("whitelist: %v", err)
+		}
+		r.Whitelists = append(r.Whitelists, names)
+	}
+	switch policies := said[LabelReschedule]; {
+	case len(policies) > 1:
+		return Invalidf("too many reschedule policies: give one, on-node-failure or off")
+	case len(policies) == 1 && policies[0] != onNodeFailure && policies[0] != "off":
+		return Invalidf("invalid reschedule policy: %s: use on-node-failure or off", policies[0])
+	}
+	return nil
+}
+
+// Dependencies returns the containers that must be on the same engine.
+func Dependencies(h *engine.HostConfig) []placement.Dependency {
+	var out []placement.Dependency
+	for _, v := range h.VolumesFrom {
+		out = append(out, placement.Dependency{Kind: "--volumes-from", Ref: v})
+	}
+	for _, l := range h.Links {
+		out = append(out, placement.Dependency{Kind: "--link", Ref: l})
+	}
+	for _, shared := range []struct{ kind, mode string }{{"--net", h.NetworkMode}, {"--ipc", h.IpcMode}, {"--pid", h.PidMode}} {
+		if strings.HasPrefix(shared.mode, ContainerMode) {
+			out = append(out, placement.Dependency{Kind: shared.kind, Ref: shared.mode})
+		}
+	}
+	return out
+}
+
+// ContainerMode is the prefix of a mode that shares the namespace of another container.
+const ContainerMode = "container:"

@@ -1,0 +1,87 @@
+package state
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/engine"
+)
+
+// Swarm is the state that the managers of a swarm have accepted and stored. In a swarm, a report of
+// an engine is a fact about that engine only. Everything that concerns other engines comes from
+// here, or from an engine that is [Cluster.Trusted].
+//
+// Only UpdateRecord blocks. The other methods read this manager's replica, and work without a leader.
+type Swarm interface {
+	// HasNode reports whether a node is part of the swarm, even if it is down.
+	HasNode(nodeID string) bool
+	// IsManager reports whether a node is a manager.
+	IsManager(nodeID string) bool
+	// Tasks returns the tasks that ref names: a task's ID, the name of its container, or
+	// SERVICE.SLOT. The first one that has a container is meant.
+	Tasks(ref string) []Task
+	// Network returns the swarm's network with this ID or name, or empty strings.
+	Network(ref string) (id, name string)
+
+	// Record returns a stored value, or nil. It must not be modified.
+	Record(kind, key string) []byte
+	// Records returns all values of a kind by key. They must not be modified.
+	Records(kind string) map[string][]byte
+	// UpdateRecord replaces a value by the result of change, which may be called several times. Nil
+	// stands for no value.
+	UpdateRecord(ctx context.Context, kind, key string, change func(old []byte) ([]byte, error)) error
+}
+
+// Task is a task of a service, and the node to which the managers have assigned it.
+type Task struct{ ID, NodeID string }
+
+// InSwarm reports whether the engines are the nodes of a swarm.
+func (c *Cluster) InSwarm() bool { return c.Config.Swarm != nil }
+
+// Trusted reports whether an engine's reports may decide what other engines do. In a swarm that
+// holds for the engines of managers, which have root on all nodes anyway. Without a swarm it holds
+// for all engines.
+func (c *Cluster) Trusted(e *engine.Engine) bool {
+	if !c.InSwarm() {
+		return true
+	}
+	id := e.Identity()
+	return id != nil && c.Config.Swarm.IsManager(id.ID)
+}
+
+// TrustedEngines returns the engines that are trusted, including those that do not answer.
+func (c *Cluster) TrustedEngines() []*engine.Engine {
+	return slices.DeleteFunc(slices.Clone(c.Engines()), func(e *engine.Engine) bool { return !c.Trusted(e) })
+}
+
+// IsFullID reports whether id has the form of the IDs that engines generate.
+func IsFullID(id string) bool {
+	return len(id) == FullIDLen && strings.Trim(id, "0123456789abcdef") == ""
+}
+
+// CheckID returns an error if a node of a swarm has reported an ID of another form than engines
+// generate. Clients send IDs back, and such an ID could be the name of an object on another node.
+func (c *Cluster) CheckID(e *engine.Engine, id string) error {
+	if c.InSwarm() && !IsFullID(id) {
+		return fmt.Errorf("engine %s reported the invalid ID %.80q", e.Name(), id)
+	}
+	return nil
+}
+
+// CheckNewContainerID is like CheckID for the answer to a create. It also refuses an ID that refers
+// to a container of another node, because the client would start that one.
+func (c *Cluster) CheckNewContainerID(e *engine.Engine, id string) error {
+	if err := c.CheckID(e, id); err != nil || !c.InSwarm() {
+		return err
+	}
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, other := range c.findLocked(id) {
+		if other.Engine != e {
+			return fmt.Errorf("engine %s reported the ID of container %s for a new one", e.Name(), other.FullName())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package volumes
+
+import (
+	"slices"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// volumeFilters are the filters of `docker volume ls`, plus node.
+var volumeFilters = []string{"dangling", "driver", "label", "name", "node"}
+
+// ListVolumes returns the volumes of all answering engines in the format of an engine's list,
+// each name once. With Config.NodeNames, or if a filter requests them as NODE/name, local
+// volumes are listed separately for each engine.
+func (vs *Volumes) ListVolumes(filters apifilter.Args) ([]byte, error) {
+	match, err := vs.newVolumeMatch(filters)
+	if err != nil {
+		return nil, err
+	}
+	asked := filters.Get("name")
+	shownName := func(v *volume) string {
+		if full := v.fullName(); vs.cluster.Config.NodeNames || slices.Contains(asked, full) {
+			return full
+		}
+		return v.Name
+	}
+	var chosen []*volume
+	listed := map[[2]string]int{} // indexes in chosen, by driver and shown name
+	for _, e := range vs.cluster.Answering() {
+		for _, v := range e.Volumes() {
+			candidate := &volume{v, e}
+			if !match.matches(candidate) {
+				continue
+			}
+			key := [2]string{v.Driver, shownName(candidate)}
+			i, twice := listed[key]
+			switch {
+			case !twice:
+				listed[key] = len(chosen)
+				chosen = append(chosen, candidate)
+			case IsLocal(v) && isPlain(chosen[i].Volume) && !isPlain(v):
+				chosen[i] = candidate // the other one was created implicitly, see isPlain
+			}
+		}
+	}
+	slices.SortStableFunc(chosen, func(a, b *volume) int { return state.CompareNatural(shownName(a), shownName(b)) })
+	entries := make([][]byte, len(chosen))
+	for i, v := range chosen {
+		o, err := rawjson.ParseObject(v.Raw)
+		if err != nil { // cannot happen: the list was split into valid objects before
+			o = new(rawjson.Object)
+		}
+		rawjson.Must(o.Set("Name", shownName(v)))
+		entries[i] = o.Bytes()
+	}
+	var answer rawjson.Object
+	answer.SetRaw("Volumes", rawjson.Join(entries))
+	rawjson.Must(answer.Set("Warnings", nil))
+	return append(answer.Bytes(), '\n'), nil
+}
+
+// volumeMatch holds the resolved filters of a volume list.
+type volumeMatch struct {
+	filters  apifilter.Args
+	dangling *bool
+	used     map[volumeUse]bool // nil without a dangling filter
+	// merged is set if local volumes with the same name are listed as one. The entry is in use
+	// if any of them is, because removing the volume by name removes all of them.
+	merged bool
+}
+
+// volumeUse identifies a volume mounted by a container, on one engine or, if on is nil, on any
+// engine.
+type volumeUse struct {
+	on   *engine.Engine
+	name string
+}
+
+func (vs *Volumes) newVolumeMatch(f apifilter.Args) (*volumeMatch, error) {
+	if err := f.Validate(volumeFilters...); err != nil {
+		return nil, err
+	}
+	m := &volumeMatch{filters: f, merged: !vs.cluster.Config.NodeNames}
+	if f.Contains("dangling") {
+		is, err := f.GetBool("dangling", false)
+		if err != nil {
+			return nil, err
+		}
+		m.dangling, m.used = &is, vs.usedVolumes()
+	}
+	return m, nil
+}
+
+// usedVolumes returns the volumes mounted by containers, running or not.
+func (vs *Volumes) usedVolumes() map[volumeUse]bool {
+	used := map[volumeUse]bool{}
+	for _, e := range vs.cluster.Engines() {
+		for _, found := range e.Containers() {
+			for _, mount := range found.Mounts {
+				if mount.Name != "" {
+					used[volumeUse{e, mount.Name}] = true
+					used[volumeUse{nil, mount.Name}] = true
+				}
+			}
+		}
+	}
+	return used
+}
+
+func (m *volumeMatch) matches(v *volume) bool {
+	f := m.filters
+	return f.ExactMatch("driver", v.Driver) &&
+		(!f.Contains("name") || f.Match("name", v.Name) || f.Match("name", v.fullName())) &&
+		f.MatchKVList("label", v.Labels) &&
+		(m.dangling == nil || *m.dangling != m.isUsed(v)) &&
+		(!f.Contains("node") || state.MatchesNode(f, v.engine))
+}
+
+func (m *volumeMatch) isUsed(v *volume) bool {
+	if IsLocal(v.Volume) && !m.merged {
+		return m.used[volumeUse{v.engine, v.Name}]
+	}
+	return m.used[volumeUse{nil, v.Name}]
+}

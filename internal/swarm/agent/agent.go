@@ -1,0 +1,163 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+)
+
+// ErrRemoved is returned by Run when the managers report that this node is no longer part of the
+// swarm. The node can only leave, and join again.
+var ErrRemoved = errors.New("this node was removed from the swarm: run \"docker swarm leave --force\" here, and join again if it should be part of it")
+
+const (
+	// The delay before the next session attempt grows from firstPause to maxPause. It is
+	// randomized to half of that on average, so that nodes which lost a manager together
+	// reconnect one after the other. A new leader waits longer than maxPause for its nodes.
+	firstPause = 100 * time.Millisecond
+	maxPause   = 4 * time.Second
+	// A swarm that accepted a session will probably soon accept the next one. So the agent
+	// reconnects immediately if the last session lasted at least stableSession, else after
+	// reconnectPause at most.
+	stableSession  = 2 * time.Second
+	reconnectPause = 500 * time.Millisecond
+	// maxRefusals is the number of consecutive refusals after which a node considers itself
+	// removed. One is not enough because a single manager's state may be outdated. Reaching it
+	// takes some seconds.
+	maxRefusals = 6
+)
+
+// Config configures an agent. All fields before Executor are required.
+type Config struct {
+	// Connect opens a connection to a manager; on a manager, to the manager itself. done closes
+	// the connection and is called exactly once; good reports whether the manager responded
+	// properly.
+	Connect func(ctx context.Context) (conn *grpc.ClientConn, done func(good bool), err error)
+	// Describe returns the current description of this node. It is called often, and must return
+	// quickly.
+	Describe func(ctx context.Context) (*swarmv1.NodeDescription, error)
+	// Messages is called with each session message, in order: this node's object, the managers,
+	// the network keys, the root certificates. It must not block for long.
+	Messages func(*swarmv1.SessionMessage)
+	// Executor runs the node's tasks; nil for a node that runs none.
+	Executor executor.Executor
+	// Replaceable reports whether another node could run the node's tasks; nil if that is unknown.
+	// If none could, the session continues while the engine does not respond.
+	Replaceable func() bool
+	// Dir is the directory for the agent's state, which is stored in worker/tasks.db. If it is
+	// "", nothing is stored: a restarted agent then knows no tasks until it has reached a
+	// manager.
+	Dir    string
+	Logger *slog.Logger
+}
+
+// Agent maintains the node's session with the managers.
+type Agent struct {
+	cfg     Config
+	refresh wake.Signal
+	worker  *worker // nil without an executor
+
+	// The fields below are used only by Run.
+	sessionID        string
+	sessionTimeout   time.Duration            // how long to wait for a session to begin
+	heartbeatTimeout time.Duration            // minimum timeout of a heartbeat
+	swarmSize        int                      // the number of nodes; 0 if no manager has sent it
+	description      *swarmv1.NodeDescription // the last one sent to the managers
+}
+
+// New returns an agent. It does nothing until Run is called.
+func New(cfg Config) *Agent {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	a := &Agent{cfg: cfg, refresh: wake.New(), sessionTimeout: initialSessionTimeout, heartbeatTimeout: minHeartbeatTimeout}
+	if cfg.Executor != nil {
+		a.worker = newWorker(cfg)
+	}
+	return a
+}
+
+// Refresh starts a new session over a new connection, with a new node description. It is called
+// when the node's certificate or role has changed.
+func (a *Agent) Refresh() { a.refresh.Notify() }
+
+// Run maintains the session until ctx is canceled, then returns nil. It returns ErrRemoved if the
+// node was removed from the swarm. The node's tasks keep running after it returns. It must be
+// called only once.
+func (a *Agent) Run(ctx context.Context) error {
+	if a.worker == nil {
+		return a.maintainSession(ctx)
+	}
+	working, cancel := context.WithCancel(ctx)
+	finish, err := a.worker.open(working, a.cfg.Dir)
+	if err != nil {
+		cancel()
+		return err
+	}
+	defer finish()
+	defer cancel()
+	return a.maintainSessionWhileEngineResponds(ctx)
+}
+
+func (a *Agent) maintainSession(ctx context.Context) error {
+	var pause time.Duration
+	refused := 0
+	for {
+		start := time.Now()
+		begun, err := a.runSession(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if errors.Is(err, errRefresh) {
+			continue
+		}
+		var turn time.Duration
+		if begun {
+			refused, pause = 0, min(pause, reconnectPause)
+			if time.Since(start) >= stableSession {
+				pause, turn = 0, reconnectDelay(a.swarmSize, err)
+			}
+		}
+		if !begun && isRemoval(err) {
+			if refused++; refused == maxRefusals {
+				return ErrRemoved
+			}
+		}
+		if pause < maxPause { // an outage may last for days
+			a.cfg.Logger.Warn("no session with the managers; retrying", "err", err)
+		}
+		pause = min(firstPause+2*pause, maxPause)
+		if backoff.Sleep(ctx, turn+rand.N(pause)) != nil {
+			return nil
+		}
+	}
+}
+
+// reconnectDelay returns how long a node waits after a stable session has ended with err. When the
+// leader fails, all sessions end at once, and thousands of TLS handshakes would delay the election. So
+// nodes take their turns after it: a millisecond for each, and at most 5 seconds in all, because
+// managers wait ten seconds from the last heartbeat for a node whose connection was closed.
+func reconnectDelay(swarmSize int, err error) time.Duration {
+	spread := min(time.Duration(swarmSize)*time.Millisecond, 3*time.Second)
+	if spread == 0 || status.Code(err) != codes.Unavailable {
+		return 0
+	}
+	return min(spread, 2*time.Second) + rand.N(spread)
+}
+
+// isRemoval reports whether a manager refused a session because the node was removed.
+func isRemoval(err error) bool {
+	code := status.Code(err)
+	return code == codes.PermissionDenied || code == codes.NotFound
+}

@@ -1,0 +1,126 @@
+package docker
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+
+	"github.com/moby/moby/client"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+)
+
+// Config configures an Executor.
+type Config struct {
+	// Address is the engine's address: unix:///path or tcp://host:port.
+	Address string
+	// Dial connects to the engine; nil means a direct connection.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Files is the directory for secrets and configs. It is kept in memory only. The engine must
+	// see it under the same path.
+	Files string
+	// PreferLocal disables the registry check for newer images if the image exists on this node.
+	PreferLocal bool
+	// Bring copies a task's image from another node, and returns its ID. It is called when the
+	// image cannot be pulled from a registry; may be nil.
+	Bring func(context.Context, *swarmv1.Task) (imageID string, err error)
+	// Carrier provides overlay networks; nil if this node has none.
+	Carrier Carrier
+	// Ingress forwards the swarm's published ports; nil creates one. The executor runs it.
+	Ingress *ingress.Ingress
+	// Logger may be nil.
+	Logger *slog.Logger
+}
+
+// Carrier implements overlay networks, which span nodes.
+type Carrier interface {
+	// Options returns what is needed to create a network in the engine: the driver (for the
+	// network and its IPAM), the driver's options and the IPAM options. The error says why this
+	// node cannot have the network.
+	Options(*swarmv1.Network) (driver string, options, ipam map[string]string, err error)
+	// SetPort sets the UDP port for traffic between nodes. It is called before the first task is
+	// prepared, and when the port changes.
+	SetPort(uint32)
+	// Expect is called before a task's container starts to use the task's addresses, and Forget
+	// when it no longer uses them.
+	Expect(*swarmv1.Task)
+	Forget(taskID string)
+	// Drain blocks until a stopping task has had no new connections for the time that its service
+	// configures.
+	Drain(context.Context, *swarmv1.Task)
+	// Reach returns the address at which this machine reaches the container with this network
+	// namespace. It is invalid if there is none.
+	Reach(sandbox string) netip.Addr
+	// Listening returns the ports of a protocol (tcp or udp) on which a container accepts traffic
+	// from outside.
+	Listening(sandbox, protocol string) (map[uint16]bool, error)
+	// Holds reports whether a user's container still uses an attachment.
+	Holds(attachmentID string) bool
+	// Name sets the DNS names of the container that uses an attachment.
+	Name(ctx context.Context, attachmentID, name string, aliases []string) error
+}
+
+// Executor runs tasks as containers of one engine.
+type Executor struct {
+	engine       *engine
+	log          *slog.Logger
+	preferLocal  bool // Config.PreferLocal
+	bring        func(context.Context, *swarmv1.Task) (string, error)
+	watch        watch
+	files        files
+	pulls        *pulls
+	networks     *networks
+	ingress      *ingress.Ingress
+	node         atomic.Pointer[string] // ID of this node; nil before Configure
+	socket       string                 // see ServeSocket
+	staleSockets bool                   // running containers may have mounted an earlier socket
+}
+
+var _ executor.Executor = (*Executor)(nil)
+
+// New returns an executor. It does not connect to the engine before Run.
+func New(cfg Config) (*Executor, error) {
+	eng, err := newEngine(cfg.Address, cfg.Dial)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Ingress == nil {
+		cfg.Ingress = ingress.New(ingress.Config{Logger: cfg.Logger})
+	}
+	return &Executor{
+		engine: eng, log: cfg.Logger, preferLocal: cfg.PreferLocal, bring: cfg.Bring,
+		files:    files{dir: cfg.Files},
+		pulls:    newPulls(eng, cfg.Logger),
+		networks: newNetworks(eng, cfg.Carrier),
+		ingress:  cfg.Ingress,
+	}, nil
+}
+
+// Ping implements [executor.Executor].
+func (e *Executor) Ping(ctx context.Context) error {
+	_, err := e.engine.api().Ping(ctx, client.PingOptions{})
+	return engineError(ctx, err)
+}
+
+// Run watches the engine's events and pulls images until ctx is canceled, then returns nil. The
+// other methods only work while it is running.
+func (e *Executor) Run(ctx context.Context) error {
+	var parts sync.WaitGroup
+	parts.Go(func() { e.watchEvents(ctx) })
+	parts.Go(func() { e.pulls.run(ctx) })
+	if e.staleSockets {
+		parts.Go(func() { e.renewSockets(ctx) })
+	}
+	parts.Go(func() { _ = e.ingress.Run(ctx) }) // always returns nil
+	parts.Wait()
+	e.engine.close()
+	return nil
+}

@@ -1,0 +1,91 @@
+//go:build linux
+
+package docker_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/moby/moby/api/types/container"
+	"golang.org/x/sys/unix"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
+)
+
+// memory returns a folder for files. It is on a disk if a tmpfs can be mounted, else in memory.
+func memoryDir(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "files")
+	if os.Geteuid() != 0 {
+		shm, err := os.MkdirTemp("/dev/shm", "files")
+		if err != nil {
+			t.Skipf("no folder in memory: %v", err)
+		}
+		dir = shm
+	}
+	t.Cleanup(func() {
+		_ = unix.Unmount(dir, unix.MNT_DETACH) // if a tmpfs was mounted
+		_ = os.RemoveAll(dir)
+	})
+	return dir
+}
+
+func TestPrepare_keepsFilesInMemoryAndBindsThem(t *testing.T) {
+	dir := memoryDir(t)
+	engine := newFake(t, "app:1")
+	e := run(t, engine, func(c *docker.Config) { c.Files, c.PreferLocal = dir, true })
+	given := task("t1", &swarmv1.ContainerSpec{Image: "app:1"})
+	files := []executor.File{{Path: "/run/secrets/word", Mode: 0o440, Data: []byte("word")}, {Path: "/etc/app", Mode: 0o444}}
+	for range 2 { // the second call finds the files
+		if err := e.Prepare(t.Context(), given, files); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var request struct{ HostConfig container.HostConfig }
+	if err := json.Unmarshal(engine.asked()[0].body, &request); err != nil {
+		t.Fatal(err)
+	}
+	mounts := request.HostConfig.Mounts
+	if len(mounts) != 2 || mounts[0].Target != "/run/secrets/word" || mounts[0].Type != "bind" || !mounts[0].ReadOnly {
+		t.Fatalf("mounts %+v", mounts)
+	}
+	info, err := os.Stat(mounts[0].Source)
+	if err != nil || info.Mode() != 0o440 {
+		t.Errorf("secret: %v, %v", info, err)
+	}
+	if data, err := os.ReadFile(mounts[0].Source); string(data) != "word" {
+		t.Errorf("content of the secret: %q, %v", data, err)
+	}
+	var system unix.Statfs_t
+	if err := unix.Statfs(mounts[0].Source, &system); err != nil || system.Type != unix.TMPFS_MAGIC {
+		t.Errorf("the secret's file system has type %x, %v", system.Type, err)
+	}
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 || info.Sys().(*syscall.Stat_t).Uid != uint32(os.Geteuid()) {
+		t.Errorf("folder: %v, %v", info, err)
+	}
+	if err := e.Remove(t.Context(), given); err != nil {
+		t.Error(err)
+	}
+	if left, err := os.ReadDir(dir); len(left) > 0 || err != nil {
+		t.Errorf("files remain after Remove: %v, %v", left, err)
+	}
+}
+
+func TestPrepare_rejectsFilesWithInvalidOwners(t *testing.T) {
+	dir := memoryDir(t)
+	e := run(t, newFake(t), func(c *docker.Config) { c.Files = dir })
+	err := e.Prepare(t.Context(), task("t1", &swarmv1.ContainerSpec{Image: "app:1"}), []executor.File{{Path: "/x", UID: "bob"}})
+	if err == nil || err.Error() != `file /x: the owner "bob" is not a number` {
+		t.Errorf("Prepare = %v", err)
+	}
+	err = e.Prepare(t.Context(), task("../t1", &swarmv1.ContainerSpec{Image: "app:1"}), []executor.File{{Path: "/x"}})
+	if err == nil || !strings.Contains(err.Error(), "is not a valid task ID") {
+		t.Errorf("Prepare = %v", err)
+	}
+}

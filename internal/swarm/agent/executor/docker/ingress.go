@@ -1,0 +1,103 @@
+package docker
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+)
+
+// containerNetworks returns the networks that a task's container joins. This excludes the swarm's
+// ingress network: published ports reach the container through another network or the engine's
+// default one.
+func containerNetworks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
+	return slices.DeleteFunc(slices.Clone(t.GetNetworks()), func(a *swarmv1.NetworkAttachment) bool {
+		return a.GetNetwork().GetSpec().GetIngress()
+	})
+}
+
+// updateIngress forwards the task's published ports to its container while that is running and
+// healthy. c is the container's current state; nil if it does not exist.
+func (e *Executor) updateIngress(t *swarmv1.Task, c *container.InspectResponse) {
+	if c == nil || !c.State.Running {
+		e.ingress.RemoveTask(t.GetId())
+		return
+	}
+	if h := c.State.Health; h != nil && h.Status != container.Healthy && h.Status != container.NoHealthcheck {
+		return
+	}
+	var overlayAddr netip.Addr
+	if e.networks.carrier != nil && slices.ContainsFunc(containerNetworks(t), isOverlay) {
+		overlayAddr = e.networks.carrier.Reach(c.NetworkSettings.SandboxKey)
+	}
+	ports := ingressRoutes(t, c, overlayAddr)
+	if len(ports) == 0 {
+		return
+	}
+	e.ingress.AddTask(ingress.Task{
+		ID: t.GetId(), Service: t.GetServiceId(), Created: t.GetMeta().GetCreatedAt().AsTime(),
+		Mode: t.GetServiceAnnotations().GetLabels()[swarmv1.LabelIngress], Ports: ports,
+	})
+}
+
+// isOverlay reports whether a network spans nodes. This machine itself is not part of such
+// networks.
+func isOverlay(a *swarmv1.NetworkAttachment) bool {
+	return swarmv1.SpansNodes(a.GetNetwork().GetSpec())
+}
+
+// isIngressPort reports whether a port is published by the swarm, and not by the container
+// itself.
+func isIngressPort(p *swarmv1.PortConfig) bool {
+	return p.GetPublishMode() == swarmv1.PortConfig_INGRESS && p.GetPublishedPort() != 0
+}
+
+// ingressRoutes maps this node's published ports to addresses in a task's container. overlayAddr
+// is where this machine reaches the container if it is in overlay networks; else invalid. It is
+// PURE.
+func ingressRoutes(t *swarmv1.Task, c *container.InspectResponse, overlayAddr netip.Addr) map[ingress.Port]netip.AddrPort {
+	where, shared := containerAddress(t, c)
+	if overlayAddr.IsValid() {
+		where = overlayAddr
+	}
+	ports := map[ingress.Port]netip.AddrPort{}
+	for _, p := range t.GetEndpoint().GetPorts() {
+		if !isIngressPort(p) || shared && p.GetPublishedPort() == p.GetTargetPort() { // the task itself listens there
+			continue
+		}
+		at := ingress.Port{Network: strings.ToLower(p.GetProtocol().String()), Number: uint16(p.GetPublishedPort())}
+		ports[at] = netip.AddrPortFrom(where, uint16(p.GetTargetPort()))
+	}
+	return ports
+}
+
+// containerAddress returns the address at which this machine reaches a container; invalid if
+// there is none. shared is true if the container uses the host's network.
+func containerAddress(t *swarmv1.Task, c *container.InspectResponse) (where netip.Addr, shared bool) {
+	names := []string{"bridge"}
+	if networks := containerNetworks(t); len(networks) > 0 {
+		names = nil
+		for _, a := range networks {
+			// The host cannot reach containers in networks of other kinds, such as macvlan.
+			if kind := a.GetNetwork().GetDriverState().GetName(); slices.Contains([]string{"", "bridge", "host"}, kind) {
+				names = append(names, a.GetNetwork().GetSpec().GetAnnotations().GetName())
+			}
+		}
+	}
+	for _, name := range names {
+		if name == "host" {
+			return netip.AddrFrom4([4]byte{127, 0, 0, 1}), true
+		}
+		if ep := c.NetworkSettings.Networks[name]; ep != nil {
+			if found := cmp.Or(ep.IPAddress, ep.GlobalIPv6Address); found.IsValid() {
+				return found, false
+			}
+		}
+	}
+	return netip.Addr{}, false
+}

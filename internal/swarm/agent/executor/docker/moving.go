@@ -1,0 +1,209 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+// While the tasks of a network move from Docker Engines to skep, this machine's engine is still in the
+// swarm by itself. It attaches the containers of skep's tasks to its own part of the network, too.
+// There, tasks that are still on engines find them under the names of their services.
+
+// movingSuffix is part of the name of skep's network in the engine while the engine has its own network
+// with the original name.
+const movingSuffix = ".skep"
+
+// announceTimeout limits the time in which a healthy container is attached again.
+const announceTimeout = 30 * time.Second
+
+// engineNetworkName returns the name with which a network is created in the engine, which has the given
+// networks. An engine may keep its own part of a network after it has left the swarm.
+func engineNetworkName(nw *swarmv1.Network, existing []network.Summary) string {
+	name := nw.GetSpec().GetAnnotations().GetName()
+	if swarmv1.Moving(nw) || slices.ContainsFunc(existing, func(other network.Summary) bool { return other.ID == nw.GetId() }) {
+		name += movingSuffix
+	}
+	return name
+}
+
+// joinEngines attaches a container that has not started to the engines' part of the task's networks.
+// The engines resolve names as soon as the container runs. So a container with a health check gets its
+// names only when it is healthy; see announceToEngines.
+func (e *Executor) joinEngines(ctx context.Context, t *swarmv1.Task, containerID string) error {
+	moving := movingNetworks(t)
+	if len(moving) == 0 {
+		return nil
+	}
+	found, err := e.engine.api().ContainerInspect(ctx, containerID, client.ContainerInspectOptions{})
+	if err != nil {
+		return engineError(ctx, err)
+	}
+	for _, a := range moving {
+		if c := found.Container; c.NetworkSettings != nil && c.NetworkSettings.Networks[a.GetNetwork().GetSpec().GetAnnotations().GetName()] != nil {
+			continue // by an earlier call
+		}
+		settings := &network.EndpointSettings{}
+		if !hasHealthcheck(found.Container.Config) {
+			settings.Aliases = aliases(t, a)
+		}
+		if err := e.joinEngineNetwork(ctx, a, containerID, settings); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *Executor) joinEngineNetwork(ctx context.Context, a *swarmv1.NetworkAttachment, containerID string, settings *network.EndpointSettings) error {
+	name := a.GetNetwork().GetSpec().GetAnnotations().GetName()
+	_, err := e.engine.api().NetworkConnect(ctx, a.GetNetwork().GetId(), client.NetworkConnectOptions{Container: containerID, EndpointConfig: settings})
+	if errdefs.IsNotFound(err) {
+		e.log.Warn("this machine's engine is not in the swarm, so a task does not reach those that are still on other engines", "network", name, "container", containerID)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("network %s of the engines: %w", name, engineError(ctx, err))
+	}
+	return nil
+}
+
+// announceToEngines gives a healthy container its names in the engines' part of the task's networks. An
+// engine cannot change the names of an endpoint, so the container is detached and attached again, with
+// the same address: for about a second it does not reach tasks on engines, but keeps its connections. A
+// failure does not end the task, which all tasks on skep's nodes find.
+func (e *Executor) announceToEngines(ctx context.Context, t *swarmv1.Task, c *container.InspectResponse) {
+	for _, a := range movingNetworks(t) {
+		at := c.NetworkSettings.Networks[a.GetNetwork().GetSpec().GetAnnotations().GetName()]
+		if at == nil || len(at.Aliases) > 1 { // engines before version 25 list the container's ID
+			continue
+		}
+		_, err := e.engine.api().NetworkDisconnect(ctx, a.GetNetwork().GetId(), client.NetworkDisconnectOptions{Container: c.ID})
+		if err != nil {
+			e.log.Warn("a healthy task has no name among tasks on engines", "task", t.GetId(), "err", err)
+			continue
+		}
+		settings := &network.EndpointSettings{Aliases: aliases(t, a)}
+		if at.IPAddress.IsValid() {
+			settings.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: at.IPAddress}
+		}
+		pause := backoff.Backoff{Min: firstReplacePause, Max: maxReplacePause}
+		limited, cancel := context.WithTimeout(ctx, announceTimeout)
+		for err = e.joinEngineNetwork(limited, a, c.ID, settings); err != nil && pause.Wait(limited) == nil; {
+			err = e.joinEngineNetwork(limited, a, c.ID, settings)
+		}
+		cancel()
+		if err != nil {
+			e.log.Warn("a task does not reach tasks on engines any more", "task", t.GetId(), "err", err)
+		}
+	}
+}
+
+func movingNetworks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
+	var all []*swarmv1.NetworkAttachment
+	for _, a := range ownNetworks(t) {
+		if swarmv1.Moving(a.GetNetwork()) {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+func hasHealthcheck(c *container.Config) bool {
+	return c != nil && c.Healthcheck != nil && len(c.Healthcheck.Test) > 0 && c.Healthcheck.Test[0] != "NONE"
+}
+
+// nameInEngine returns the name that a network has in the engine.
+func (n *networks) nameInEngine(ctx context.Context, nw *swarmv1.Network) string {
+	existing, err := n.engine.api().NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("label", labelNetwork+"="+nw.GetId())})
+	if err != nil || len(existing.Items) == 0 {
+		return nw.GetSpec().GetAnnotations().GetName()
+	}
+	return existing.Items[0].Name
+}
+
+// leaveEngineSwarm has the engine leave the swarm in which it takes part by itself, if it has this node ID
+// there. Containers keep running, and stay in skep's part of their networks.
+func (e *Executor) leaveEngineSwarm(ctx context.Context, engineNodeID string) error {
+	if engineNodeID == "" {
+		return nil
+	}
+	found, err := e.engine.api().Info(ctx, client.InfoOptions{})
+	if err != nil {
+		return engineError(ctx, err)
+	}
+	if is := found.Info.Swarm; is.NodeID != engineNodeID || is.LocalNodeState == swarm.LocalNodeStateInactive {
+		return nil
+	}
+	if err := e.leaveEngineNetworks(ctx); err != nil {
+		return err
+	}
+	_, err = e.engine.api().SwarmLeave(ctx, client.SwarmLeaveOptions{})
+	return engineError(ctx, err)
+}
+
+// leaveEngineNetworks detaches all containers from the engines' part of their networks: an engine that has
+// left the swarm could not remove networks that are in use. Containers that users have attached change to
+// skep's part.
+func (e *Executor) leaveEngineNetworks(ctx context.Context) error {
+	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{})
+	if err != nil {
+		return engineError(ctx, err)
+	}
+	networks, err := e.engine.api().NetworkList(ctx, client.NetworkListOptions{})
+	if err != nil {
+		return engineError(ctx, err)
+	}
+	skeps := map[string]string{} // names of skep's parts, by ID of the network
+	for _, nw := range networks.Items {
+		if id := nw.Labels[labelNetwork]; id != "" {
+			skeps[id] = nw.Name
+		}
+	}
+	for _, c := range running.Items {
+		for _, nw := range networks.Items {
+			if nw.Scope != "swarm" || c.NetworkSettings == nil || c.NetworkSettings.Networks[nw.Name] == nil {
+				continue
+			}
+			if c.Labels[labelSkepTask] == "" && !e.joinSkep(ctx, c.ID, nw.Name, skeps[nw.ID]) {
+				continue
+			}
+			_, err := e.engine.api().NetworkDisconnect(ctx, nw.ID, client.NetworkDisconnectOptions{Container: c.ID})
+			if err != nil && !errdefs.IsNotFound(err) {
+				return fmt.Errorf("detach container %s from network %s of the engines: %w", c.ID, nw.Name, engineError(ctx, err))
+			}
+		}
+	}
+	return nil
+}
+
+// joinSkep attaches a user's container to skep's part of a network, with the same aliases. It returns false
+// if that fails: the container then loses the network.
+func (e *Executor) joinSkep(ctx context.Context, containerID, name, skeps string) bool {
+	found, err := e.engine.api().ContainerInspect(ctx, containerID, client.ContainerInspectOptions{})
+	if err == nil && skeps == "" {
+		err = errors.New("no task on this node is in the network")
+	}
+	if err == nil {
+		settings := &network.EndpointSettings{}
+		if c := found.Container; c.NetworkSettings != nil && c.NetworkSettings.Networks[name] != nil {
+			settings.Aliases = c.NetworkSettings.Networks[name].Aliases
+		}
+		_, err = e.engine.api().NetworkConnect(ctx, skeps, client.NetworkConnectOptions{Container: containerID, EndpointConfig: settings})
+	}
+	if err != nil {
+		e.log.Warn("a container loses a network because its engine leaves the swarm; attach it again with docker network connect",
+			"container", containerID, "network", name, "err", err)
+	}
+	return err == nil
+}

@@ -1,0 +1,230 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
+	"github.com/moby/moby/client"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
+)
+
+const (
+	// registryTimeout is how long a task waits for a response of its registry if the image may
+	// already exist on this node. Only the first task waits.
+	registryTimeout = time.Second
+	// pullReuse is how long a completed pull is valid for other tasks of the same service
+	// version, which may start one after the other.
+	pullReuse = 30 * time.Second
+	// pullIdleTimeout is how long a pull may make no progress. The engine reports progress every
+	// second, except while the pull is queued behind others.
+	pullIdleTimeout = 30 * time.Minute
+)
+
+// pulls pulls images, once for all tasks of the same service version.
+type pulls struct {
+	engine *engine
+	log    *slog.Logger
+	wanted wake.Signal // queue is not empty
+
+	mu           sync.Mutex // guards the fields below
+	queue        []*pull    // not started yet
+	recent       map[pullKey]*pull
+	unresponsive map[string]bool // registries that did not respond in time
+}
+
+// pullKey identifies a pull. Tasks with the same key share it.
+type pullKey struct {
+	image, auth, service string
+	version              uint64
+}
+
+type pull struct {
+	pullKey
+	registry string
+	answered chan struct{} // closed when the registry has responded or the pull has ended
+	done     chan struct{} // closed when the pull has ended
+	// Only valid after done is closed.
+	err   error
+	ended time.Time
+}
+
+func newPulls(e *engine, log *slog.Logger) *pulls {
+	return &pulls{engine: e, log: log, wanted: wake.New(), recent: map[pullKey]*pull{}, unresponsive: map[string]bool{}}
+}
+
+// run executes queued pulls. Pulls are independent of their tasks' contexts: if one task stops
+// waiting, others may still need the image.
+func (p *pulls) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for {
+		select {
+		case <-p.wanted:
+		case <-ctx.Done():
+			return
+		}
+		p.mu.Lock()
+		queue := p.queue
+		p.queue = nil
+		p.mu.Unlock()
+		for _, pull := range queue {
+			running.Go(func() { p.fetch(ctx, pull) })
+		}
+	}
+}
+
+func (p *pulls) fetch(ctx context.Context, pull *pull) {
+	defer close(pull.done)
+	pullCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	idle := time.AfterFunc(pullIdleTimeout, cancel)
+	defer idle.Stop()
+	// The engine responds only after the registry has.
+	progress, err := p.engine.api().ImagePull(pullCtx, pull.image, client.ImagePullOptions{RegistryAuth: pull.auth})
+	if err == nil {
+		p.setUnresponsive(pull.registry, false)
+	}
+	close(pull.answered)
+	if err == nil {
+		err = awaitPull(pullCtx, progress, func() { idle.Reset(pullIdleTimeout) })
+		_ = progress.Close()
+	}
+	if err != nil && pullCtx.Err() != nil {
+		err = fmt.Errorf("pulling the image %s made no progress for %s", pull.image, pullIdleTimeout)
+	}
+	if pull.err = engineError(ctx, err); ctx.Err() != nil {
+		pull.err = errdefs.ErrUnavailable.WithMessage("this node is shutting down") // not the task's fault
+	} else if pull.err != nil {
+		p.log.Warn("pulling an image failed; tasks use the local one if it exists", "image", pull.image, "err", pull.err)
+	}
+	pull.ended = time.Now()
+}
+
+// awaitPull returns when a pull has ended. It calls progressed at each progress message.
+func awaitPull(ctx context.Context, progress client.ImagePullResponse, progressed func()) error {
+	// The request's context already ends the read. With the same one, the client would also close the
+	// body during the read, which in Go 1.27 can stop the clock of a test in virtual time.
+	for message, err := range progress.JSONMessages(context.WithoutCancel(ctx)) {
+		if err != nil {
+			return err
+		}
+		if message.Error != nil {
+			return message.Error
+		}
+		progressed()
+	}
+	return nil
+}
+
+func (p *pulls) setUnresponsive(registry string, silent bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if silent {
+		p.unresponsive[registry] = true
+	} else {
+		delete(p.unresponsive, registry)
+	}
+}
+
+func (p *pulls) isUnresponsive(registry string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.unresponsive[registry]
+}
+
+// registryName returns an image's name in its registry. It returns nil for an image ID, which
+// only this engine knows.
+func registryName(image string) (reference.Named, error) {
+	ref, err := reference.ParseAnyReference(image)
+	if err != nil {
+		return nil, err
+	}
+	name, _ := ref.(reference.Named)
+	return name, nil
+}
+
+// hasDigest reports whether a name includes a digest, and so always refers to the same image.
+func hasDigest(name reference.Named) bool {
+	_, ok := name.(reference.Digested)
+	return ok
+}
+
+// getOrStart returns a task's pull if it is running or ended after the given time. Otherwise it
+// starts a new one.
+func (p *pulls) getOrStart(t *swarmv1.Task, name reference.Named, after time.Time) *pull {
+	spec := t.GetSpec().GetContainer()
+	key := pullKey{image: spec.GetImage(), auth: spec.GetPullOptions().GetRegistryAuth(), service: t.GetServiceId(), version: t.GetSpecVersion().GetIndex()}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, old := range p.recent {
+		if old.endedBefore(time.Now().Add(-pullReuse)) {
+			delete(p.recent, key)
+		}
+	}
+	if same := p.recent[key]; same != nil && !same.endedBefore(after) {
+		return same
+	}
+	begun := &pull{pullKey: key, registry: reference.Domain(name), answered: make(chan struct{}), done: make(chan struct{})}
+	p.recent[key] = begun
+	p.queue = append(p.queue, begun)
+	p.wanted.Notify()
+	return begun
+}
+
+func (p *pull) endedBefore(t time.Time) bool {
+	select {
+	case <-p.done:
+		return p.ended.Before(t)
+	default:
+		return false
+	}
+}
+
+func (p *pull) wait(ctx context.Context) error {
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// refresh pulls the newest version of a task's image if the registry responds. It does not report
+// pull errors: creating the container fails if there is no image.
+func (p *pulls) refresh(ctx context.Context, t *swarmv1.Task, name reference.Named) error {
+	pull := p.getOrStart(t, name, time.Now().Add(-pullReuse))
+	if p.awaitResponse(ctx, pull) {
+		_ = pull.wait(ctx) // the error was logged once for all tasks
+	}
+	return ctx.Err()
+}
+
+// awaitResponse waits for a registry's response. It does not wait if the registry did not respond
+// to earlier pulls.
+func (p *pulls) awaitResponse(ctx context.Context, pull *pull) bool {
+	select {
+	case <-pull.answered:
+		return true
+	default:
+	}
+	if p.isUnresponsive(pull.registry) {
+		return false
+	}
+	timer := time.NewTimer(registryTimeout)
+	defer timer.Stop()
+	select {
+	case <-pull.answered:
+		return true
+	case <-timer.C:
+		p.setUnresponsive(pull.registry, true)
+	case <-ctx.Done():
+	}
+	return false
+}

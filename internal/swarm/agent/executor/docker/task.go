@@ -1,0 +1,373 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+)
+
+// unreachablePause is the delay before retrying when the engine did not respond. An event from
+// the engine ends it earlier.
+const unreachablePause = 5 * time.Second
+
+// unhealthy is Docker's message for tasks that were stopped by their health check.
+const unhealthy = "dockerexec: unhealthy container"
+
+// Configure stores this node's ID, which identifies its own containers. Networks are created with
+// the first task that needs them.
+func (e *Executor) Configure(ctx context.Context, n *swarmv1.Node) error {
+	e.node.Store(new(n.GetId()))
+	if c := e.networks.carrier; c != nil && n != nil {
+		c.SetPort(n.GetVXLANUDPPort())
+	}
+	return e.leaveEngineSwarm(ctx, n.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelEngineLeaves])
+}
+
+// Prepare creates the task's container and everything that it needs.
+func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executor.File) error {
+	if t.GetSpec().GetAttachment() != nil {
+		return nil // a user runs the container
+	}
+	mounted, err := e.files.write(t, given)
+	if err != nil {
+		return err
+	}
+	options, err := createOptions(t, mounted)
+	if err != nil {
+		return err
+	}
+	serveSwarm(options.HostConfig.Mounts, e.socket, options.Config.Labels)
+	return e.createWithImage(ctx, t, options)
+}
+
+// createWithImage creates a task's container, with the newest available version of its image.
+func (e *Executor) createWithImage(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
+	began := time.Now()
+	name, err := registryName(options.Config.Image)
+	if err != nil {
+		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("image %q: %v", options.Config.Image, err))
+	}
+	if name != nil && !hasDigest(name) && !e.preferLocal {
+		if err := e.pulls.refresh(ctx, t, name); err != nil {
+			return err
+		}
+	}
+	if err = e.createContainer(ctx, t, options); name == nil || !errdefs.IsNotFound(err) {
+		return err
+	}
+	// The image does not exist on this node.
+	if pullErr := e.pulls.getOrStart(t, name, began).wait(ctx); pullErr != nil {
+		if options.Config.Image, err = e.imageFromNode(ctx, t, pullErr); err != nil {
+			return err
+		}
+	}
+	return e.createContainer(ctx, t, options)
+}
+
+// imageFromNode copies a task's image from another node after a failed pull, and returns its ID. Its
+// error is that of the pull, with the reason if another node has the image but it was not copied.
+func (e *Executor) imageFromNode(ctx context.Context, t *swarmv1.Task, pullErr error) (string, error) {
+	if e.bring == nil || ctx.Err() != nil {
+		return "", pullErr
+	}
+	id, err := e.bring(ctx, t)
+	if err == nil {
+		return id, nil
+	}
+	e.log.Warn("no registry and no other node provides a task's image",
+		"task", t.GetId(), "image", t.GetSpec().GetContainer().GetImage(), "err", err)
+	if refused := status.Convert(err); refused.Code() == codes.FailedPrecondition {
+		return "", fmt.Errorf("%w; %s", pullErr, refused.Message())
+	}
+	return "", pullErr
+}
+
+// createContainer creates the task's container with the local image, and connects it to its
+// networks. It completes what an earlier call has created.
+func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
+	eps, release, err := e.networks.acquire(ctx, t)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if len(eps) > 0 {
+		options.HostConfig.NetworkMode = container.NetworkMode(eps[0].network)
+	}
+	joined := map[string]*network.EndpointSettings{}
+	if len(eps) > 0 {
+		// Engines before API 1.44 accept only one network here.
+		joined[eps[0].network] = eps[0].settings
+		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: joined}
+	}
+	made, err := e.engine.api().ContainerCreate(ctx, options)
+	id := made.ID
+	if errdefs.IsConflict(err) {
+		existing, lookErr := e.find(ctx, t)
+		if lookErr != nil {
+			return lookErr
+		}
+		if existing != nil { // otherwise another container has the name
+			id, joined, err = existing.ID, existing.NetworkSettings.Networks, nil
+		}
+	}
+	if err != nil {
+		return engineError(ctx, err)
+	}
+	for _, ep := range eps {
+		if joined[ep.network] != nil {
+			continue
+		}
+		_, err := e.engine.api().NetworkConnect(ctx, ep.network, client.NetworkConnectOptions{Container: id, EndpointConfig: ep.settings})
+		if err != nil {
+			return fmt.Errorf("network %s: %w", ep.network, engineError(ctx, err))
+		}
+	}
+	return e.joinEngines(ctx, t, id)
+}
+
+// find returns a task's container, or nil if there is none. A container with the right name but
+// without the label belongs to a user.
+func (e *Executor) find(ctx context.Context, t *swarmv1.Task) (*container.InspectResponse, error) {
+	found, err := e.engine.api().ContainerInspect(ctx, swarmv1.TaskName(t), client.ContainerInspectOptions{})
+	if errdefs.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, engineError(ctx, err)
+	}
+	c := &found.Container
+	if c.Config == nil || c.State == nil || c.NetworkSettings == nil || c.Config.Labels[labelSkepTask] != t.GetId() {
+		return nil, nil
+	}
+	return c, nil
+}
+
+// Start starts the task's container unless it has run before, and waits until it is ready.
+func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (executor.Readiness, error) {
+	if t.GetSpec().GetAttachment() != nil {
+		return executor.Unknown, nil
+	}
+	c, err := e.find(ctx, t)
+	if err != nil {
+		return executor.Unknown, err
+	}
+	if c == nil {
+		return executor.Unknown, errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
+	}
+	e.expect(t)
+	if c.State.Status == container.StateCreated {
+		if err := e.startContainer(ctx, c.ID); err != nil {
+			return executor.Unknown, startFailure(ctx, err)
+		}
+	}
+	if !hasHealthcheck(c.Config) {
+		return e.awaitPorts(ctx, t, probeOf(t, c))
+	}
+	healthy := false
+	err = e.awaitState(ctx, t, func(now *container.InspectResponse) bool {
+		healthy = now.State.Health != nil && now.State.Health.Status == container.Healthy
+		c = now
+		return healthy
+	})
+	if err == nil && !healthy {
+		err = executor.ErrFinished
+	}
+	if err == nil {
+		e.announceToEngines(ctx, t, c)
+	}
+	return executor.Ready, err
+}
+
+const (
+	// portPatience is how long a task waits for a port of its node that another container has.
+	portPatience = 3 * time.Second
+	portRetry    = 200 * time.Millisecond
+)
+
+// startContainer starts a container. An engine releases ports shortly after it has reported the end of
+// their container, which may be the task that this one replaces.
+func (e *Executor) startContainer(ctx context.Context, id string) error {
+	for began := time.Now(); ; {
+		_, err := e.engine.api().ContainerStart(ctx, id, client.ContainerStartOptions{})
+		if err == nil || !strings.Contains(err.Error(), "port is already allocated") || time.Since(began) >= portPatience {
+			return err
+		}
+		if backoff.Sleep(ctx, portRetry) != nil {
+			return err
+		}
+	}
+}
+
+func startFailure(ctx context.Context, err error) error {
+	if err = engineError(ctx, err); errdefs.IsUnavailable(err) || ctx.Err() != nil {
+		return err
+	}
+	return fmt.Errorf("starting container failed: %w", err)
+}
+
+// Wait blocks until the task's container has ended.
+func (e *Executor) Wait(ctx context.Context, t *swarmv1.Task) error {
+	if a := t.GetSpec().GetAttachment(); a != nil {
+		return e.waitAttached(ctx, t)
+	}
+	// The engine may restart the container by itself.
+	e.expect(t)
+	return e.awaitState(ctx, t, func(*container.InspectResponse) bool { return false })
+}
+
+// awaitState blocks until the task has ended, and returns its result. It returns nil early when
+// reached returns true for the running container. An unhealthy container is stopped.
+func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func(*container.InspectResponse) bool) error {
+	wake, forget := e.watch.on(t.GetId())
+	defer forget()
+	stopped := false
+	for {
+		c, err := e.find(ctx, t)
+		if err == nil {
+			e.updateIngress(t, c)
+		}
+		var again <-chan time.Time
+		switch {
+		case errdefs.IsUnavailable(err):
+			again = time.After(unreachablePause)
+		case err != nil:
+			return err
+		case c == nil:
+			return errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
+		case !c.State.Running:
+			return exitResult(c.State, stopped)
+		case c.State.Health != nil && c.State.Health.Status == container.Unhealthy:
+			stopped = true
+			if err := e.stop(ctx, t, c.ID); err == nil {
+				continue
+			} else if !errdefs.IsUnavailable(err) {
+				return err
+			}
+			again = time.After(unreachablePause)
+		case reached(c):
+			return nil
+		}
+		select {
+		case <-wake:
+		case <-again:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// exitResult returns how a container has ended. stopped means that it was stopped because it was
+// unhealthy.
+func exitResult(s *container.State, stopped bool) error {
+	switch {
+	case stopped && s.ExitCode == 0:
+		return errors.New(unhealthy)
+	case s.ExitCode == 0:
+		return nil
+	case stopped:
+		return &executor.ExitError{Code: s.ExitCode, Cause: unhealthy}
+	case s.OOMKilled:
+		return &executor.ExitError{Code: s.ExitCode, Cause: "out of memory"}
+	}
+	return &executor.ExitError{Code: s.ExitCode, Cause: s.Error}
+}
+
+// Stop stops the task's container after draining its connections. The container is killed after
+// its grace period.
+func (e *Executor) Stop(ctx context.Context, t *swarmv1.Task) error {
+	c, err := e.find(ctx, t)
+	if err == nil && c != nil && c.State.Running {
+		e.ingress.DrainTask(t.GetId())
+		if carrier := e.networks.carrier; carrier != nil {
+			carrier.Drain(ctx, t)
+		}
+		err = e.stop(ctx, t, c.ID)
+	}
+	if err == nil {
+		e.ingress.RemoveTask(t.GetId())
+	}
+	return err
+}
+
+func (e *Executor) stop(ctx context.Context, t *swarmv1.Task, id string) error {
+	e.ingress.BlockTask(t.GetId())
+	var options client.ContainerStopOptions // the engine's default is 10 s
+	if grace := t.GetSpec().GetContainer().GetStopGracePeriod(); grace != nil {
+		options.Timeout = new(int(math.Ceil(grace.AsDuration().Seconds())))
+	}
+	_, err := e.engine.api().ContainerStop(ctx, id, options)
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	return engineError(ctx, err)
+}
+
+// Remove removes the task's container, its anonymous volumes, its files, and networks that are no
+// longer used.
+func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
+	if t.GetSpec().GetAttachment() != nil {
+		return e.networks.removeUnused(ctx)
+	}
+	c, err := e.find(ctx, t)
+	if err != nil {
+		return err
+	}
+	if c != nil {
+		if err := e.remove(ctx, t.GetId(), c.ID); err != nil {
+			return err
+		}
+	}
+	if c := e.networks.carrier; c != nil {
+		c.Forget(t.GetId())
+	}
+	if err := e.files.remove(t); err != nil || len(ownNetworks(t)) == 0 {
+		return err
+	}
+	return e.networks.removeUnused(ctx)
+}
+
+// remove blocks until a container is removed, even if another client is removing it.
+func (e *Executor) remove(ctx context.Context, taskID, id string) error {
+	e.ingress.RemoveTask(taskID)
+	wake, forget := e.watch.on(taskID)
+	defer forget()
+	for {
+		_, err := e.engine.api().ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+		switch {
+		case errdefs.IsNotFound(err):
+			return nil
+		case !errdefs.IsConflict(err):
+			return engineError(ctx, err)
+		}
+		select {
+		case <-wake:
+		case <-time.After(unreachablePause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Status returns the state of the task's container.
+func (e *Executor) Status(ctx context.Context, t *swarmv1.Task) (*swarmv1.ContainerStatus, *swarmv1.PortStatus, error) {
+	c, err := e.find(ctx, t)
+	if err != nil || c == nil {
+		return nil, nil, err
+	}
+	status := &swarmv1.ContainerStatus{ContainerId: c.ID, Pid: int32(c.State.Pid), ExitCode: int32(c.State.ExitCode)}
+	return status, portStatus(t, c.NetworkSettings), nil
+}

@@ -1,0 +1,349 @@
+package ingress
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/skep/skep/internal/lib/wake"
+)
+
+// Config configures an Ingress. The zero value is valid.
+type Config struct {
+	// Retry is the delay before opening a port again after a failure; 0 means one second.
+	Retry time.Duration
+	// Idle is the time after which an idle UDP client is forgotten; 0 means two minutes.
+	Idle time.Duration
+	// Forward is called with the targets of all ports when they change, so that the kernel can
+	// forward connections from other machines; may be nil.
+	Forward func(map[Port]PortTargets)
+	// AwaitTasks blocks until all tasks are known again after a restart, or ctx is canceled; nil does
+	// not block. Forward is not called before: the kernel keeps the targets of the previous process,
+	// and its connections.
+	AwaitTasks func(ctx context.Context)
+	// Logger may be nil.
+	Logger *slog.Logger
+}
+
+// Port is a port of this node.
+type Port struct {
+	Network string // tcp, udp or sctp; the latter only works with Config.Forward
+	Number  uint16
+}
+
+// The values of the service label skep.ingress.
+const (
+	// ModeLocal forwards only to tasks on the node that received the connection.
+	ModeLocal = "local"
+	// ModeCluster balances connections across the tasks of all nodes.
+	ModeCluster = "cluster"
+	// ModeProxy sends the client's address to the task at the start of each connection, by the
+	// PROXY protocol.
+	ModeProxy = "proxy"
+)
+
+// Task is a task of a service that publishes ports.
+type Task struct {
+	ID, Service string
+	Created     time.Time
+	// Remote marks a task of another node. It is only used if this node has none, because it sees
+	// this node's address instead of the client's.
+	Remote bool
+	Mode   string
+	// Ports maps ports of this node to addresses of the task. An invalid address means that this
+	// node cannot reach the task.
+	Ports map[Port]netip.AddrPort
+}
+
+// Ingress forwards published ports to tasks. Its methods do not block, and do nothing after Run
+// has returned.
+type Ingress struct {
+	log             *slog.Logger
+	forwardInKernel func(map[Port]PortTargets)
+	awaitTasks      func(context.Context)
+	targetsChanged  wake.Signal // Config.Forward must be called again
+	retry, idle     time.Duration
+	openFailed      wake.Signal     // a port could not be opened
+	ctx             context.Context // the context of all connections; canceled when Run returns
+	cancel          context.CancelFunc
+	goroutines      sync.WaitGroup // listeners and their connections
+
+	inside atomic.Pointer[netip.Addr] // see SetInside; nil if not set
+
+	mu    sync.Mutex // guards the fields below, and those of their elements
+	tasks map[string]*backend
+	ports map[Port]*port
+}
+
+// backend is a task that has not ended.
+type backend struct {
+	Task
+	draining bool          // gets new connections only if there is no other backend
+	stopping bool          // gets no new connections
+	ended    chan struct{} // closed when the task has ended
+}
+
+// port is a port with at least one backend.
+type port struct {
+	Port
+	backends   []*backend
+	listener   io.Closer // nil while the port is closed
+	openFailed bool      // opening failed, and was logged
+	// routing is for new connections. It is replaced, never modified.
+	routing atomic.Pointer[routing]
+	turn    atomic.Uint64
+}
+
+// target is the address of a backend.
+type target struct {
+	addr    netip.AddrPort
+	backend *backend
+}
+
+// Target is the address of a task, for Config.Forward.
+type Target struct {
+	Addr    netip.AddrPort
+	Remote  bool // on another node
+	Leaving bool // gets no new connections, but keeps its existing ones
+}
+
+// PortTargets are the targets of a port: Outside for connections from clients, Inside for those
+// forwarded by other nodes.
+type PortTargets struct{ Outside, Inside []Target }
+
+// New returns an Ingress without ports. It forwards once Run is called.
+func New(cfg Config) *Ingress {
+	i := &Ingress{
+		log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), retry: cmp.Or(cfg.Retry, time.Second), idle: cmp.Or(cfg.Idle, 2*time.Minute),
+		forwardInKernel: cfg.Forward, awaitTasks: cfg.AwaitTasks, targetsChanged: wake.New(), openFailed: wake.New(), tasks: map[string]*backend{}, ports: map[Port]*port{},
+	}
+	i.ctx, i.cancel = context.WithCancel(context.Background())
+	return i
+}
+
+// Run forwards connections until ctx is canceled. Then it closes all ports and connections.
+func (i *Ingress) Run(ctx context.Context) error {
+	defer i.goroutines.Wait()
+	defer i.close()
+	if i.forwardInKernel != nil {
+		i.goroutines.Go(func() { i.runForward(ctx) })
+	}
+	var again <-chan time.Time
+	for {
+		select {
+		case <-i.openFailed:
+			again = time.After(i.retry)
+		case <-again:
+			i.mu.Lock()
+			i.reopen()
+			i.mu.Unlock()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (i *Ingress) close() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.cancel()
+	for _, p := range i.ports {
+		p.close()
+	}
+}
+
+// SetInside sets the address of this machine at which other nodes forward connections to it.
+// Those connections are only sent to local tasks, which prevents loops between nodes.
+func (i *Ingress) SetInside(addr netip.Addr) { i.inside.Store(&addr) }
+
+func (i *Ingress) isInside(at net.IP) bool {
+	inside := i.inside.Load()
+	here, ok := netip.AddrFromSlice(at)
+	return inside != nil && ok && here.Unmap() == *inside
+}
+
+// AddTask adds a task to the backends of its ports, or updates its addresses. It does not undo
+// DrainTask.
+func (i *Ingress) AddTask(t Task) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	before := i.tasks[t.ID]
+	if i.ctx.Err() != nil || before != nil && (before.draining || before.Mode == t.Mode && maps.Equal(before.Ports, t.Ports)) {
+		return
+	}
+	m := &backend{Task: t, ended: make(chan struct{})}
+	i.tasks[t.ID] = m
+	for at, to := range t.Ports {
+		if why := i.unsupported(at, to); why != "" {
+			i.log.Warn("cannot forward a published port to a task: "+why, "protocol", at.Network, "port", at.Number, "task", t.ID)
+			continue
+		}
+		if i.ports[at] == nil {
+			i.ports[at] = &port{Port: at}
+		}
+		i.ports[at].backends = append(i.ports[at].backends, m)
+		i.updatePort(i.ports[at])
+	}
+	i.removeBackend(before)
+}
+
+// unsupported returns why a port cannot be forwarded to an address, or "".
+func (i *Ingress) unsupported(at Port, to netip.AddrPort) string {
+	switch {
+	case at.Network != "tcp" && at.Network != "udp" && i.forwardInKernel == nil:
+		return "this node forwards only tcp and udp"
+	case !to.Addr().IsValid():
+		return "the task is in no network that this node can reach"
+	}
+	return ""
+}
+
+// DrainTask drains a task: it gets new connections only if there is no other task. Existing
+// connections are kept.
+func (i *Ingress) DrainTask(taskID string) {
+	i.updateTask(taskID, func(m *backend) { m.draining = true })
+}
+
+// BlockTask stops all new connections to a task, because it is about to be stopped.
+func (i *Ingress) BlockTask(taskID string) {
+	i.updateTask(taskID, func(m *backend) { m.draining, m.stopping = true, true })
+}
+
+func (i *Ingress) updateTask(taskID string, how func(*backend)) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if m := i.tasks[taskID]; m != nil {
+		how(m)
+		i.updatePorts(m)
+	}
+}
+
+// RemoveTask removes a task that has ended. It also retries ports that could not be opened: the task may
+// have used them itself, even if it has no published ports here.
+func (i *Ingress) RemoveTask(taskID string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.removeBackend(i.tasks[taskID])
+	delete(i.tasks, taskID)
+	i.reopen()
+}
+
+// reopen retries ports that another program was using. i.mu is held here and in the functions
+// below.
+func (i *Ingress) reopen() {
+	for _, p := range i.ports {
+		if p.openFailed {
+			i.updatePort(p)
+		}
+	}
+}
+
+func (i *Ingress) removeBackend(m *backend) {
+	if m == nil {
+		return
+	}
+	close(m.ended)
+	for at := range m.Ports {
+		if p := i.ports[at]; p != nil {
+			p.backends = slices.DeleteFunc(p.backends, func(other *backend) bool { return other == m })
+		}
+	}
+	i.updatePorts(m)
+}
+
+func (i *Ingress) updatePorts(m *backend) {
+	for at := range m.Ports {
+		if p := i.ports[at]; p != nil {
+			i.updatePort(p)
+		}
+	}
+}
+
+// updatePort computes a port's routing after its tasks have changed, and opens or closes it.
+func (i *Ingress) updatePort(p *port) {
+	now := computeRouting(p.Port, p.backends)
+	p.routing.Store(&now)
+	i.targetsChanged.Notify()
+	// UDP needs the open port for existing clients too.
+	needed := p.Network != "sctp" && (len(now.outside) > 0 || p.Network == "udp" && len(p.backends) > 0)
+	switch {
+	case !needed:
+		p.close()
+	case p.listener == nil && i.ctx.Err() == nil:
+		i.open(p)
+	}
+	if len(p.backends) == 0 {
+		delete(i.ports, p.Port)
+	}
+}
+
+// runForward calls Config.Forward whenever the routes have changed.
+func (i *Ingress) runForward(ctx context.Context) {
+	if i.awaitTasks != nil {
+		i.awaitTasks(ctx)
+	}
+	for ctx.Err() == nil {
+		i.mu.Lock()
+		all := make(map[Port]PortTargets, len(i.ports))
+		for at, p := range i.ports {
+			all[at] = p.routing.Load().targets
+		}
+		i.mu.Unlock()
+		i.forwardInKernel(all)
+		select {
+		case <-i.targetsChanged:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (i *Ingress) open(p *port) {
+	var err error
+	if p.Network == "udp" {
+		err = i.openUDP(p)
+	} else {
+		err = i.openTCP(p)
+	}
+	switch {
+	case err == nil && p.openFailed:
+		p.openFailed = false
+		i.log.Info("a published port is open now; another program was using it", "protocol", p.Network, "port", p.Number)
+	case err != nil:
+		if !p.openFailed {
+			p.openFailed = true
+			i.log.Warn("cannot open a published port on this node; retrying. The service's tasks keep running", "protocol", p.Network, "port", p.Number, "err", err)
+		}
+		i.openFailed.Notify()
+	}
+}
+
+func (p *port) close() {
+	if p.listener != nil {
+		_ = p.listener.Close()
+		p.listener = nil
+	}
+}
+
+// next returns the targets for a new connection in round-robin order. If the first one does not
+// respond, the others are tried.
+func (p *port) next(inside bool) []target {
+	now := p.routing.Load()
+	targets := now.outside
+	if inside {
+		targets = now.inside
+	}
+	if len(targets) < 2 {
+		return targets
+	}
+	first := int(p.turn.Add(1) % uint64(len(targets)))
+	return slices.Concat(targets[first:], targets[:first])
+}

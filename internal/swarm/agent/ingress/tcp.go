@@ -1,0 +1,115 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/pires/go-proxyproto"
+
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+const (
+	// maxConnections is the maximum number of concurrent connections per port. More wait in the
+	// kernel's accept queue, and get no response once that is full.
+	maxConnections = 16 << 10
+	// dialTimeout is how long a task may take to accept a connection.
+	dialTimeout = 5 * time.Second
+)
+
+func (i *Ingress) openTCP(p *port) error {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{Port: int(p.Number)})
+	if err != nil {
+		return err
+	}
+	p.listener = l
+	i.goroutines.Go(func() { i.accept(l, p) })
+	return nil
+}
+
+func (i *Ingress) accept(l *net.TCPListener, p *port) {
+	slots := make(chan struct{}, maxConnections)
+	for {
+		slots <- struct{}{}
+		client, err := l.AcceptTCP()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil:
+			<-slots
+			i.pause(p, err)
+		default:
+			i.goroutines.Go(func() {
+				i.forward(client, p)
+				<-slots
+			})
+		}
+	}
+}
+
+// pause delays the next attempt when this process has run out of files or memory.
+func (i *Ingress) pause(p *port, err error) {
+	i.log.Error("cannot receive on a published port; retrying", "protocol", p.Network, "port", p.Number, "err", err)
+	_ = backoff.Sleep(i.ctx, i.retry)
+}
+
+// forward connects a client to a task, and returns when the connection has ended.
+func (i *Ingress) forward(client *net.TCPConn, p *port) {
+	defer client.Close()
+	inside := i.isInside(client.LocalAddr().(*net.TCPAddr).IP)
+	server, gone := i.dial(p, inside)
+	if server == nil {
+		_ = client.SetLinger(0) // reset the connection, so that the client sees it as refused
+		return
+	}
+	defer server.Close()
+	if p.routing.Load().proxied && !inside { // the other node has sent the header
+		header := proxyproto.HeaderProxyFromAddrs(2, client.RemoteAddr(), client.LocalAddr())
+		if _, err := header.WriteTo(server); err != nil {
+			return
+		}
+	}
+	stop := context.AfterFunc(i.ctx, func() { client.Close(); server.Close() })
+	defer stop()
+	relay(client, server, gone)
+}
+
+// dial connects to the first target that accepts, and returns the connection and a channel that
+// is closed when the task ends. It returns nil if no target accepts.
+func (i *Ingress) dial(p *port, inside bool) (*net.TCPConn, <-chan struct{}) {
+	dialer := net.Dialer{Timeout: dialTimeout}
+	for _, t := range p.next(inside) {
+		conn, err := dialer.DialContext(i.ctx, "tcp", t.addr.String())
+		if err == nil {
+			return conn.(*net.TCPConn), t.backend.ended
+		}
+		i.log.Debug("a task did not accept a connection", "task", t.backend.ID, "err", err)
+	}
+	return nil, nil
+}
+
+// relay copies data in both directions, and closes each direction separately. It returns when
+// both have ended, or when the server has closed its direction and its task has ended. The client
+// receives all data that the server has sent.
+func relay(client, server *net.TCPConn, gone <-chan struct{}) {
+	said := make(chan struct{})
+	go func() {
+		defer close(said)
+		_, _ = io.Copy(server, client)
+		// Also after an error: the server's response may explain it.
+		_ = server.CloseWrite()
+	}()
+	if _, err := io.Copy(client, server); err == nil {
+		_ = client.CloseWrite()
+		select {
+		case <-said:
+		case <-gone:
+		}
+	}
+	client.Close()
+	server.Close()
+	<-said
+}

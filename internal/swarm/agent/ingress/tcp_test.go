@@ -1,0 +1,215 @@
+package ingress_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+)
+
+func TestTCP_usesTasksInTurn(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
+	a, b := server(t), server(t)
+	i.AddTask(task("a", tcp, a.Addr()))
+	i.AddTask(task("b", tcp, b.Addr()))
+	for range 3 {
+		for range 2 {
+			dial(t, i, tcp)
+		}
+		accept(t, a)
+		accept(t, b)
+	}
+}
+
+func TestTCP_skipsATaskThatDoesNotListenYet(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
+	deaf, a := server(t), server(t)
+	i.AddTask(task("deaf", tcp, deaf.Addr()))
+	i.AddTask(task("a", tcp, a.Addr()))
+	deaf.Close()
+	for range 4 {
+		c := dial(t, i, tcp)
+		write(t, accept(t, a), "here")
+		expectRead(t, c, "here")
+	}
+}
+
+func TestTCP_closesEachDirectionSeparately(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
+	l := server(t)
+	i.AddTask(task("a", tcp, l.Addr()))
+
+	asks := dial(t, i, tcp)
+	in := accept(t, l)
+	write(t, asks, "question")
+	must(t, asks.(*net.TCPConn).CloseWrite())
+	expectRead(t, in, "question")
+	expectEOF(t, in)
+	write(t, in, "answer")
+	must(t, in.Close())
+	expectRead(t, asks, "answer")
+	expectEOF(t, asks)
+
+	sends := dial(t, i, tcp)
+	in = accept(t, l)
+	write(t, in, "ready")
+	must(t, in.CloseWrite())
+	expectRead(t, sends, "ready")
+	expectEOF(t, sends)
+	write(t, sends, "much")
+	expectRead(t, in, "much")
+	must(t, sends.Close())
+	expectEOF(t, in)
+}
+
+func TestTCP_drainsATaskBeforeItEnds(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
+	old, young := server(t), server(t)
+	i.AddTask(task("old", tcp, old.Addr()))
+	c := dial(t, i, tcp)
+	in := accept(t, old)
+	i.AddTask(task("young", tcp, young.Addr()))
+	i.DrainTask("old")
+	i.AddTask(task("old", tcp, old.Addr())) // by a caller that does not know it yet
+	for range 3 {
+		dial(t, i, tcp)
+		accept(t, young)
+	}
+	write(t, c, "still there?")
+	expectRead(t, in, "still there?")
+	write(t, in, "yes")
+	expectRead(t, c, "yes")
+
+	// The client receives the task's last data. An idle client does not keep the connection open.
+	write(t, in, "bye")
+	must(t, in.CloseWrite())
+	i.RemoveTask("old")
+	expectRead(t, c, "bye")
+	expectEOF(t, c)
+	expectEOF(t, in)
+}
+
+func TestTCP_closesAPortWithoutTasks(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
+	l := server(t)
+	i.AddTask(task("a", tcp, l.Addr()))
+	addr := i.ListenAddr(tcp).String()
+	// Other nodes may not know yet that it is draining, and it still runs.
+	i.DrainTask("a")
+	dial(t, i, tcp)
+	accept(t, l)
+	i.BlockTask("a")
+	if c, err := net.Dial("tcp", addr); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("%v, %v: want the port to be closed", c, err)
+	}
+}
+
+func TestTCP_usesATasksNewAddress(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
+	before, after := server(t), server(t)
+	i.AddTask(task("a", tcp, before.Addr()))
+	i.AddTask(task("a", tcp, after.Addr()))
+	for range 2 {
+		dial(t, i, tcp)
+		accept(t, after)
+	}
+}
+
+func TestTCP_opensAPortOnceAnotherProgramReleasesIt(t *testing.T) {
+	i, _ := start(t, ingress.Config{Retry: time.Millisecond})
+	other, err := net.Listen("tcp", ":0")
+	must(t, err)
+	at := ingress.Port{Network: "tcp", Number: uint16(other.Addr().(*net.TCPAddr).Port)}
+	l := server(t)
+	i.AddTask(task("a", at, l.Addr()))
+	if addr := i.ListenAddr(at); addr != nil {
+		t.Fatalf("port %v has a second listener, %v", at, addr)
+	}
+	must(t, other.Close())
+	for began := time.Now(); i.ListenAddr(at) == nil; {
+		if time.Since(began) > testTimeout {
+			t.Fatal("the port is still closed after the other program released it")
+		}
+	}
+	dial(t, i, at)
+	accept(t, l)
+}
+
+func TestRun_closesAllConnectionsAtItsEnd(t *testing.T) {
+	i, end := start(t, ingress.Config{})
+	l := server(t)
+	i.AddTask(task("a", tcp, l.Addr()))
+	c := dial(t, i, tcp)
+	in := accept(t, l)
+	end()
+	for _, side := range []net.Conn{c, in} {
+		if _, err := io.ReadAll(side); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+			t.Error(err)
+		}
+	}
+	i.AddTask(task("b", tcp, l.Addr()))
+	if addr := i.ListenAddr(tcp); addr != nil {
+		t.Errorf("%v is still open after Run", addr)
+	}
+}
+
+func TestPort_belongsToTheServiceOfTheNewestTask(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
+	now := time.Now()
+	admit := func(id, service string, created time.Time) *net.TCPListener {
+		l := server(t)
+		i.AddTask(ingress.Task{ID: id, Service: service, Created: created, Ports: map[ingress.Port]netip.AddrPort{tcp: netip.MustParseAddrPort(l.Addr().String())}})
+		return l
+	}
+	// The port moved from api to web. The last task to be admitted is an old one.
+	web := admit("w1", "web", now.Add(time.Second))
+	admit("a1", "api", now)
+	for range 3 {
+		dial(t, i, tcp)
+		accept(t, web)
+	}
+}
+
+// A port used by the task itself is free once the task has ended. Another task may have been
+// assigned the same port.
+func TestRemoveTask_opensPortsThatTheTaskUsedItself(t *testing.T) {
+	i, _ := start(t, ingress.Config{Retry: time.Hour})
+	other, err := net.Listen("tcp", ":0")
+	must(t, err)
+	at := ingress.Port{Network: "tcp", Number: uint16(other.Addr().(*net.TCPAddr).Port)}
+	i.AddTask(task("a", at, server(t).Addr()))
+	must(t, other.Close())
+	i.RemoveTask("other")
+	if i.ListenAddr(at) == nil {
+		t.Error("the port is still closed after RemoveTask")
+	}
+}
+
+func TestAddTask_logsPortsThatCannotBeForwarded(t *testing.T) {
+	var said bytes.Buffer
+	i, _ := start(t, ingress.Config{Logger: slog.New(slog.NewTextHandler(&said, nil))})
+	l := server(t)
+	sctp := ingress.Port{Network: "sctp", Number: 9}
+	given := task("a", sctp, l.Addr())
+	given.Ports[ingress.Port{Network: "udp", Number: 53}] = netip.AddrPort{}
+	given.Ports[tcp] = netip.MustParseAddrPort(l.Addr().String())
+	i.AddTask(given)
+	i.AddTask(given)
+	for _, want := range []string{"only tcp and udp", "in no network that this node can reach"} {
+		if n := strings.Count(said.String(), want); n != 1 {
+			t.Errorf("%q was logged %d times, want 1:\n%s", want, n, said.String())
+		}
+	}
+	dial(t, i, tcp) // the other ports are forwarded
+	accept(t, l)
+	i.DrainTask("a")
+	i.RemoveTask("a")
+}

@@ -1,0 +1,360 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/template"
+)
+
+const (
+	// startSlots is the number of tasks that are prepared or started concurrently. A task that
+	// takes longer than slotTimeout probably waits for something other than this machine, such as
+	// a registry, and releases its slot.
+	startSlots  = 16
+	slotTimeout = 500 * time.Millisecond
+	// The delay between attempts grows from firstRetry to maxRetry, when the engine is
+	// unavailable or cannot stop or remove a task.
+	firstRetry = 100 * time.Millisecond
+	maxRetry   = 4 * time.Second
+	// detailsTimeout limits the query for container details. Without them the task's state is
+	// reported alone.
+	detailsTimeout = 10 * time.Second
+	// maxError is the maximum length of a reported error in bytes.
+	maxError = 2000
+)
+
+// reconcile starts the next step of a task, or cancels a running step that is obsolete. w.mu is
+// held here and in all functions below, up to runStep.
+func (w *worker) reconcile(c *taskState) {
+	if w.ctx.Err() != nil || !w.configured || c.removed {
+		return
+	}
+	want := nextStep(taskProgress{
+		state: c.status.GetState(), desired: c.task.GetDesiredState(),
+		unassigned: c.unassigned, managerEnded: c.managerEnded, mayCreate: w.orphansRemoved || c.notOrphan, prepared: c.prepared, stopped: c.stopped,
+	})
+	switch {
+	case want == c.activeStep:
+	case c.activeStep != stepNone:
+		c.cancel() // finishStep reconciles again
+	case needsSlot(want) && w.usedSlots >= startSlots:
+		w.advanceState(c, swarmv1.TaskState_ACCEPTED, "accepted")
+		if !c.queued {
+			c.queued = true
+			w.startQueue = append(w.startQueue, c)
+		}
+	default:
+		w.startStep(c, want)
+	}
+}
+
+func needsSlot(s step) bool { return s == stepPrepare || s == stepStart }
+
+func (w *worker) startStep(c *taskState, s step) {
+	ctx, cancel := context.WithCancel(w.ctx)
+	c.activeStep, c.cancel = s, cancel
+	switch s {
+	case stepPrepare:
+		w.advanceState(c, swarmv1.TaskState_PREPARING, "preparing")
+	case stepStart:
+		w.advanceState(c, swarmv1.TaskState_STARTING, "starting")
+	}
+	var p *startSlot
+	if needsSlot(s) {
+		p = w.acquireSlot()
+	}
+	t := c.task
+	if s == stepWait && c.status.GetMessage() == swarmv1.MessageAwaited {
+		w.runningSteps.Go(func() { w.awaitReady(ctx, c, t) })
+	}
+	shown := s == stepStart || s == stepWait || s == stepStop && !c.unassigned
+	w.runningSteps.Go(func() {
+		var r stepResult
+		r.readiness, r.err = w.runStep(ctx, c, s, t)
+		if shown {
+			r.container, r.ports = w.containerDetails(ctx, t)
+		}
+		w.finishStep(ctx, c, r, p)
+	})
+}
+
+// stepResult is the outcome of a step. Fields other than err leave the task's status unchanged if
+// they are nil.
+type stepResult struct {
+	err       error
+	readiness executor.Readiness // of a started task
+	container *swarmv1.ContainerStatus
+	ports     *swarmv1.PortStatus
+}
+
+// startSlot is one of the startSlots.
+type startSlot struct {
+	timer    *time.Timer
+	released bool
+}
+
+func (w *worker) acquireSlot() *startSlot {
+	w.usedSlots++
+	p := &startSlot{}
+	p.timer = time.AfterFunc(slotTimeout, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.releaseSlot(p)
+		w.startQueued()
+	})
+	return p
+}
+
+func (w *worker) releaseSlot(p *startSlot) {
+	if p != nil && !p.released {
+		p.released = true
+		p.timer.Stop()
+		w.usedSlots--
+	}
+}
+
+// startQueued reconciles queued tasks while there are free slots.
+func (w *worker) startQueued() {
+	for w.usedSlots < startSlots && len(w.startQueue) > 0 {
+		c := w.startQueue[0]
+		w.startQueue[0], w.startQueue = nil, w.startQueue[1:]
+		c.queued = false
+		w.reconcile(c)
+	}
+	if len(w.startQueue) == 0 {
+		w.startQueue = nil
+	}
+}
+
+// finishStep records the result of a step, and starts the next one.
+func (w *worker) finishStep(ctx context.Context, c *taskState, r stepResult, p *startSlot) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s, interrupted := c.activeStep, ctx.Err() != nil
+	c.cancel()
+	c.activeStep, c.cancel = stepNone, nil
+	if r.err == nil || !interrupted || isTaskExit(r.err) {
+		w.recordResult(c, s, r)
+	}
+	w.releaseSlot(p)
+	w.reconcile(c) // first, because it is further than the queued tasks
+	w.startQueued()
+}
+
+func (w *worker) recordResult(c *taskState, s step, r stepResult) {
+	state := c.status.GetState()
+	switch {
+	case s == stepPrepare && r.err == nil:
+		c.prepared = true
+		w.advanceState(c, swarmv1.TaskState_READY, "prepared")
+	case s == stepPrepare && state < swarmv1.TaskState_STARTING:
+		w.setStatus(c, swarmv1.TaskState_REJECTED, "preparing failed", r)
+	case s == stepStart && errors.Is(r.err, executor.ErrFinished):
+		r.err = nil
+		w.setStatus(c, swarmv1.TaskState_COMPLETE, "finished", r)
+	case s == stepPrepare, s == stepStart && r.err != nil:
+		w.setStatus(c, swarmv1.TaskState_FAILED, "starting failed", r)
+	case s == stepStart:
+		w.setStatus(c, swarmv1.TaskState_RUNNING, messageOf(r.readiness), r)
+	case s == stepWait && r.err == nil:
+		w.setStatus(c, swarmv1.TaskState_COMPLETE, "finished", r)
+	case s == stepWait:
+		w.setStatus(c, swarmv1.TaskState_FAILED, "failed", r)
+	case s == stepStop:
+		c.stopped = true
+		if state <= swarmv1.TaskState_RUNNING {
+			r.err = nil
+			w.setStatus(c, swarmv1.TaskState_SHUTDOWN, "shutdown", r)
+		}
+	case s == stepRemove:
+		w.deleteTask(c)
+	}
+}
+
+func messageOf(r executor.Readiness) string {
+	switch r {
+	case executor.Awaited:
+		return swarmv1.MessageAwaited
+	case executor.Ready:
+		return swarmv1.MessageReady
+	}
+	return swarmv1.MessageStarted
+}
+
+// awaitReady reports a running task as ready once it accepts connections.
+func (w *worker) awaitReady(ctx context.Context, c *taskState, t *swarmv1.Task) {
+	filled, err := w.expandTemplates(t)
+	if err != nil || w.exec.AwaitReady(ctx, filled) != nil {
+		return // the managers wait no longer than the service's update configuration allows
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if ctx.Err() == nil {
+		w.setStatus(c, swarmv1.TaskState_RUNNING, swarmv1.MessageReady, stepResult{})
+	}
+}
+
+// deleteTask drops the state of a task that was removed completely.
+func (w *worker) deleteTask(c *taskState) {
+	c.removed = true
+	delete(w.tasks, c.task.GetId())
+	w.queueSave(c)
+	if c.reassigned != nil {
+		w.upsertTask(c.reassigned)
+	}
+}
+
+// advanceState sets an intermediate state, unless the task had already passed it before the agent
+// restarted.
+func (w *worker) advanceState(c *taskState, state swarmv1.TaskState, message string) {
+	if c.status.GetState() < state {
+		w.setStatus(c, state, message, stepResult{})
+	}
+}
+
+func (w *worker) setStatus(c *taskState, state swarmv1.TaskState, message string, r stepResult) {
+	s := &swarmv1.TaskStatus{Timestamp: timestamppb.Now(), State: state, Message: message, PortStatus: r.ports}
+	if r.err != nil {
+		s.Err = strings.ToValidUTF8(r.err.Error(), "\uFFFD")
+		if len(s.Err) > maxError {
+			s.Err = strings.ToValidUTF8(s.Err[:maxError], "") + "…"
+		}
+	}
+	if r.container == nil {
+		r.container = c.status.GetContainer()
+	}
+	if r.container != nil {
+		s.RuntimeStatus = &swarmv1.TaskStatus_Container{Container: r.container}
+	}
+	if s.PortStatus == nil {
+		s.PortStatus = c.status.GetPortStatus()
+	}
+	c.status = s
+	w.queueSave(c)
+	w.queueReport(c)
+	if state == swarmv1.TaskState_STARTING {
+		w.notifySubscriptions()
+	}
+}
+
+// runStep executes a step. Its error is the outcome of the task, unless ctx is canceled.
+func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.Task) (readiness executor.Readiness, err error) {
+	filled, err := w.expandTemplates(t)
+	switch s {
+	case stepStop:
+		return readiness, w.stopTask(ctx, c, filled)
+	case stepRemove:
+		return readiness, retry(ctx, w.logRetries("remove", t, func(error) bool { return false }),
+			func() error { return w.exec.Remove(ctx, filled) })
+	case stepWait:
+		err = retry(ctx, isPermanent, func() error { return w.exec.Wait(ctx, filled) })
+	case stepStart:
+		if err == nil {
+			err = retry(ctx, isPermanent, func() (err error) {
+				readiness, err = w.exec.Start(ctx, filled)
+				return err
+			})
+		}
+	case stepPrepare:
+		if err == nil {
+			err = w.prepareTask(ctx, filled)
+		}
+	}
+	if err != nil && ctx.Err() == nil && !isTaskExit(err) { // the task may be running despite the error
+		_ = w.stopTask(ctx, c, filled)
+	}
+	return readiness, err
+}
+
+// isTaskExit reports whether an error says how the task has ended.
+func isTaskExit(err error) bool {
+	exit := (*executor.ExitError)(nil)
+	return errors.As(err, &exit) || errors.Is(err, executor.ErrFinished)
+}
+
+// stopTask stops a task, with retries. It gives up only on a permanent error of an unassigned
+// task, which is removed next anyway.
+func (w *worker) stopTask(ctx context.Context, c *taskState, t *swarmv1.Task) error {
+	return retry(ctx, w.logRetries("stop", t, func(err error) bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return isPermanent(err) && c.unassigned
+	}), func() error { return w.exec.Stop(ctx, t) })
+}
+
+func (w *worker) prepareTask(ctx context.Context, t *swarmv1.Task) error {
+	files, err := w.taskFiles(t)
+	if err != nil {
+		return err
+	}
+	return retry(ctx, isPermanent, func() error { return w.exec.Prepare(ctx, t, files) })
+}
+
+// expandTemplates returns the task with its templates expanded. If a template is invalid, it
+// returns the task unchanged, with the error.
+func (w *worker) expandTemplates(t *swarmv1.Task) (*swarmv1.Task, error) {
+	filled, err := template.Expand(t, w.description())
+	if err != nil {
+		return t, err
+	}
+	return filled, nil
+}
+
+func (w *worker) description() *swarmv1.NodeDescription {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.node.GetDescription()
+}
+
+// isPermanent reports whether the engine has responded with an error, so that a retry is useless.
+func isPermanent(err error) bool { return !errdefs.IsUnavailable(err) }
+
+// logRetries wraps final, and logs the first error that leads to a retry.
+func (w *worker) logRetries(what string, t *swarmv1.Task, final func(error) bool) func(error) bool {
+	said := false
+	return func(err error) bool {
+		if final(err) {
+			return true
+		}
+		if !said {
+			w.log.Warn("the engine failed to "+what+" a task; retrying", "task", t.GetId(), "err", err)
+		}
+		said = true
+		return false
+	}
+}
+
+// containerDetails returns what users see of a task besides its state.
+func (w *worker) containerDetails(ctx context.Context, t *swarmv1.Task) (*swarmv1.ContainerStatus, *swarmv1.PortStatus) {
+	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
+	defer cancel()
+	container, ports, err := w.exec.Status(ctx, t)
+	if err != nil {
+		return nil, nil
+	}
+	return container, ports
+}
+
+// retry calls do until it succeeds, its error is final, or ctx is canceled. It returns the last
+// error.
+func retry(ctx context.Context, final func(error) bool, do func() error) error {
+	pause := backoff.Backoff{Min: firstRetry, Max: maxRetry}
+	for {
+		err := do()
+		if err == nil || ctx.Err() != nil || final(err) {
+			return err
+		}
+		if pause.Wait(ctx) != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,279 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+)
+
+// worker runs the assigned tasks with an executor. It lives as long as the agent, across
+// sessions: tasks keep running without managers.
+type worker struct {
+	exec executor.Executor
+	log  *slog.Logger
+	db   *taskDB // nil if nothing is stored
+
+	ctx          context.Context // canceled when the agent ends; set by open
+	runningSteps sync.WaitGroup  // all steps that are running
+
+	reportWake wake.Signal // there are pending reports
+	saveWake   wake.Signal // there are pending saves
+	setupWake  wake.Signal // the executor must be configured, or orphans removed
+
+	mu             sync.Mutex // guards all fields below, and those of tasks
+	node           *swarmv1.Node
+	tasks          map[string]*taskState // by task ID
+	secrets        map[string]*swarmv1.Secret
+	configs        map[string]*swarmv1.Config
+	configured     bool         // the executor knows its node
+	assigned       bool         // a manager has sent the assignments since the agent started
+	orphansRemoved bool         // tasks that were unassigned while no agent ran are removed
+	sessionSynced  bool         // a manager has sent the assignments in this session
+	startQueue     []*taskState // waiting for a start slot
+	usedSlots      int          // number of start slots in use
+	pendingReports []*taskState // with a status that the managers lack
+	pendingSaves   []*taskState // with changes for the task database
+	savedNode      *swarmv1.Node
+	subscriptions  map[*logSubscription]bool // notified when another task starts
+}
+
+// taskState is the agent's state of one assigned task. Keep it small: a node may have thousands.
+type taskState struct {
+	task       *swarmv1.Task       // as assigned; read-only
+	status     *swarmv1.TaskStatus // read-only
+	reassigned *swarmv1.Task       // assigned again while it was being removed
+	saved      *swarmv1.Task       // as in the task database
+	cancel     context.CancelFunc  // cancels activeStep
+
+	activeStep               step
+	unassigned, managerEnded bool // see taskProgress
+	prepared, stopped        bool // see taskProgress
+	notOrphan                bool // removeOrphans keeps it
+	removed                  bool // nothing is left of it
+	queued                   bool
+	reportPending            bool
+	savePending              bool
+}
+
+func newWorker(cfg Config) *worker {
+	return &worker{
+		exec: cfg.Executor, log: cfg.Logger,
+		reportWake: wake.New(), saveWake: wake.New(), setupWake: wake.New(),
+		tasks: map[string]*taskState{}, subscriptions: map[*logSubscription]bool{},
+	}
+}
+
+// open loads the tasks of the node's previous agent, and starts the worker's goroutines. close
+// must be called once ctx is canceled; it returns when they have ended.
+func (w *worker) open(ctx context.Context, dir string) (close func(), err error) {
+	w.ctx = ctx
+	if dir != "" {
+		w.db, err = openTaskDB(dir, w.log)
+		switch {
+		case isDiskError(err): // running containers without a database is better than not running them
+			w.log.Error("cannot write the task database; continuing without it. After a restart, skep does not know its tasks until it reaches a manager. Repair the disk and restart skep", "err", err)
+		case err != nil:
+			return nil, err
+		default:
+			w.restore()
+		}
+	}
+	var goroutines sync.WaitGroup
+	goroutines.Go(func() { w.setUpExecutor(ctx) })
+	if w.db != nil {
+		goroutines.Go(func() { w.runSaver(ctx) })
+	}
+	return func() {
+		goroutines.Wait()
+		w.runningSteps.Wait()
+		if w.db == nil {
+			return
+		}
+		if err := errors.Join(w.save(), w.db.close()); err != nil {
+			w.log.Error("cannot write the last task statuses to the task database", "err", err)
+		}
+	}, nil
+}
+
+func (w *worker) restore() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, t := range w.db.tasks {
+		w.tasks[t.GetId()] = &taskState{task: t, saved: t, status: t.GetStatus()}
+	}
+	w.node, w.savedNode = w.db.node, w.db.node
+	w.db.tasks = nil
+}
+
+// setNode is called with the node's object when a manager sends it.
+func (w *worker) setNode(n *swarmv1.Node) {
+	if n == nil {
+		return
+	}
+	// The other fields change often and are irrelevant to executors.
+	n = &swarmv1.Node{
+		Id: n.GetId(), Spec: n.GetSpec(), Description: n.GetDescription(), Role: n.GetRole(),
+		Attachment: n.GetAttachment(), Attachments: n.GetAttachments(), VXLANUDPPort: n.GetVXLANUDPPort(),
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !proto.Equal(n, w.node) {
+		w.node = n
+		w.setupWake.Notify()
+		w.saveWake.Notify()
+	}
+}
+
+// setUpExecutor configures the executor when the node changes, and removes orphans once after the
+// first assignments.
+func (w *worker) setUpExecutor(ctx context.Context) {
+	var configuredNode *swarmv1.Node
+	for {
+		w.mu.Lock()
+		node, ready, removeOrphans := w.node, w.configured, w.assigned && !w.orphansRemoved
+		w.mu.Unlock()
+		switch {
+		case node != configuredNode:
+			configuredNode = node
+			if err := retry(ctx, isPermanent, func() error { return w.exec.Configure(ctx, node) }); err != nil && ctx.Err() == nil {
+				w.log.Error("the engine rejected the configuration of this node", "err", err)
+			}
+			w.updateAll(func() { w.configured = true })
+		case ready && removeOrphans:
+			w.removeOrphans(ctx)
+		default:
+			select {
+			case <-w.setupWake:
+			case <-ctx.Done():
+				return
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// removeOrphans removes what is left of tasks that were unassigned while no agent ran. Tasks that
+// arrive meanwhile wait, as they would be removed too.
+func (w *worker) removeOrphans(ctx context.Context) {
+	err := retry(ctx, isPermanent, func() error {
+		var wanted []*swarmv1.Task
+		w.updateAll(func() {
+			for _, c := range w.tasks {
+				c.notOrphan = true
+				wanted = append(wanted, c.task)
+			}
+		})
+		return w.exec.Clean(ctx, wanted)
+	})
+	if err != nil && ctx.Err() == nil {
+		w.log.Error("removing the remains of unassigned tasks failed; some may be left", "err", err)
+	}
+	w.updateAll(func() { w.orphansRemoved = true })
+}
+
+// updateAll changes state that all tasks depend on, and reconciles them.
+func (w *worker) updateAll(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change()
+	for _, c := range w.tasks {
+		w.reconcile(c)
+	}
+}
+
+// applyAssignments applies a message with assignments: all of the node's, or changes to them.
+func (w *worker) applyAssignments(m *swarmv1.AssignmentsMessage) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	complete := m.GetType() == swarmv1.AssignmentsMessage_COMPLETE
+	if complete {
+		w.secrets, w.configs = map[string]*swarmv1.Secret{}, map[string]*swarmv1.Config{}
+		w.pendingReports, w.sessionSynced = nil, true
+		for _, c := range w.tasks {
+			c.reportPending = false
+		}
+	}
+	for _, change := range m.GetChanges() {
+		w.updateDependency(change)
+	}
+	named := map[string]bool{}
+	for _, change := range m.GetChanges() {
+		switch t := change.GetAssignment().GetTask(); {
+		case t == nil:
+		case change.GetAction() == swarmv1.AssignmentChange_REMOVE:
+			w.unassignTask(w.tasks[t.GetId()])
+		default:
+			named[t.GetId()] = true
+			w.upsertTask(t)
+		}
+	}
+	if !complete {
+		return
+	}
+	for id, c := range w.tasks {
+		if !named[id] {
+			w.unassignTask(c)
+		} else if known := c.task.GetStatus(); c.status.GetState() != known.GetState() || c.status.GetMessage() != known.GetMessage() {
+			w.queueReport(c)
+		}
+	}
+	w.notifySubscriptions() // a previous agent may have started tasks
+	if !w.assigned {
+		w.assigned = true
+		w.setupWake.Notify()
+	}
+}
+
+// updateDependency stores or deletes a secret or a config.
+func (w *worker) updateDependency(change *swarmv1.AssignmentChange) {
+	a, gone := change.GetAssignment(), change.GetAction() == swarmv1.AssignmentChange_REMOVE
+	switch {
+	case a.GetSecret() != nil && gone:
+		delete(w.secrets, a.GetSecret().GetId())
+	case a.GetSecret() != nil:
+		w.secrets[a.GetSecret().GetId()] = a.GetSecret()
+	case a.GetConfig() != nil && gone:
+		delete(w.configs, a.GetConfig().GetId())
+	case a.GetConfig() != nil:
+		w.configs[a.GetConfig().GetId()] = a.GetConfig()
+	}
+}
+
+// upsertTask adds or updates an assigned task. The worker takes ownership of t.
+func (w *worker) upsertTask(t *swarmv1.Task) {
+	c := w.tasks[t.GetId()]
+	ended := t.GetStatus().GetState() > swarmv1.TaskState_RUNNING
+	switch {
+	case c == nil:
+		c = &taskState{status: t.GetStatus(), managerEnded: ended}
+		w.tasks[t.GetId()] = c
+	case c.unassigned:
+		c.reassigned = t
+		return
+	case ended && c.status.GetState() <= swarmv1.TaskState_RUNNING:
+		c.managerEnded = true
+	}
+	t.DesiredState = max(t.GetDesiredState(), c.task.GetDesiredState())
+	c.task = t
+	w.queueSave(c)
+	w.reconcile(c)
+}
+
+// unassignTask makes the worker stop and remove a task.
+func (w *worker) unassignTask(c *taskState) {
+	if c == nil {
+		return
+	}
+	c.reassigned = nil
+	c.unassigned = true
+	w.reconcile(c)
+}

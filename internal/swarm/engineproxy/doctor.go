@@ -1,0 +1,96 @@
+package engineproxy
+
+import (
+	"bufio"
+	"context"
+	"net"
+	"net/http"
+	"net/url"
+	"path"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+)
+
+// doctorPath is the path of a node's network report. It is an extension of Docker's API.
+const doctorPath = "/skep/networks"
+
+// Doctor examines the swarm's networks on a node.
+type Doctor struct {
+	// Examine returns a report to be encoded as JSON. If mend is set, it also applies
+	// faulty settings to the kernel again. Nil if this node has no overlay networks.
+	Examine func(ctx context.Context, mend bool) any
+	// Warnings returns warnings for /info; nil for none.
+	Warnings func() []string
+	// Dial connects to the API that another node, given by name or ID, offers to
+	// managers. It returns nil without an error for this node itself.
+	Dial func(ctx context.Context, node string) (net.Conn, error)
+}
+
+// mendAsPost turns the GET with which earlier releases ask a node to mend into a POST, so that access levels,
+// authorization plugins and the audit log treat it as a change.
+func mendAsPost(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, asked, _ := apiversion.CutPath(path.Clean(r.URL.Path))
+		if asked == doctorPath && r.Method == http.MethodGet && dockerapi.Bool(r, "mend") {
+			r = r.Clone(r.Context())
+			r.Method = http.MethodPost
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// doctor handles requests for the report of this node or, on a manager, of another node. A POST
+// also mends.
+func (f *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
+	mend := r.Method == http.MethodPost
+	node := r.URL.Query().Get("node")
+	var conn net.Conn
+	if node != "" {
+		if !f.servesAllEngines() {
+			return errdefs.ErrFailedPrecondition.WithMessage("only managers can examine other nodes: run this on a manager, or without a node name")
+		}
+		var err error
+		if conn, err = f.examiner.Dial(r.Context(), node); err != nil {
+			return err
+		}
+	}
+	if conn == nil {
+		if f.examiner.Examine == nil {
+			return errdefs.ErrFailedPrecondition.WithMessage("this node carries no networks between nodes: the log of its skep says why")
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, f.examiner.Examine(r.Context(), mend))
+	}
+	defer conn.Close()
+	stop := context.AfterFunc(r.Context(), func() { conn.Close() })
+	defer stop()
+	address := "http://node" + doctorPath
+	if mend {
+		address += "?mend=1" // earlier releases look at this, and accept any method
+	}
+	out, err := http.NewRequestWithContext(r.Context(), r.Method, address, http.NoBody)
+	if err != nil {
+		return err
+	}
+	if err := out.Write(conn); err != nil {
+		return err
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(conn), out)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := engine.ReadBody(resp.Body)
+	if err != nil {
+		return err
+	}
+	return dockerapi.WriteRaw(w, resp.StatusCode, body)
+}
+
+func withoutNode(query url.Values) string {
+	query.Del("node")
+	return query.Encode()
+}

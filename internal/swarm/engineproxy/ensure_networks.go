@@ -1,0 +1,69 @@
+package engineproxy
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+)
+
+// ensureNetworks ensures that the engine has the swarm networks that a request names: the engine
+// has only those in use on this node. They stay until release is called.
+func (f *Proxy) ensureNetworks(r *http.Request) (release func(), err error) {
+	var all []func()
+	release = func() {
+		for _, done := range all {
+			done()
+		}
+	}
+	if f.networks == nil || r.Method != http.MethodPost || f.swarm.Status() == "inactive" {
+		return release, nil
+	}
+	_, path, _ := apiversion.CutPath(r.URL.Path)
+	var names []string
+	if path == "/containers/create" {
+		body, err := dockerapi.ReadJSON(r)
+		if err != nil {
+			return release, err
+		}
+		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		names = networksOf(body)
+	} else if ref, ok := strings.CutPrefix(path, "/networks/"); ok {
+		if ref, ok = strings.CutSuffix(ref, "/connect"); ok {
+			names = []string{ref}
+		}
+	}
+	for _, name := range names {
+		done, err := f.networks(r.Context(), name)
+		if err != nil {
+			return release, err
+		}
+		all = append(all, done)
+	}
+	return release, nil
+}
+
+// networksOf returns the networks named in the body of a container create request,
+// without those that every engine has. If the body cannot be decoded, the engine returns
+// the error.
+func networksOf(create []byte) []string {
+	var want struct {
+		HostConfig       struct{ NetworkMode string }
+		NetworkingConfig struct{ EndpointsConfig map[string]json.RawMessage }
+	}
+	_ = json.Unmarshal(create, &want)
+	names := map[string]bool{want.HostConfig.NetworkMode: true}
+	for name := range want.NetworkingConfig.EndpointsConfig {
+		names[name] = true
+	}
+	maps.DeleteFunc(names, func(name string, _ bool) bool {
+		return slices.Contains([]string{"", "default", "bridge", "host", "none", "nat"}, name) || strings.HasPrefix(name, "container:")
+	})
+	return slices.Sorted(maps.Keys(names))
+}

@@ -1,0 +1,121 @@
+package engineproxy
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	api "github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/docker/rawstream"
+	"github.com/skep/skep/internal/swarm/swarmapi"
+)
+
+// ping returns the engine's response with the state of skep's swarm in place of the
+// engine's own.
+func (f *Proxy) ping(w http.ResponseWriter, r *http.Request) error {
+	if f.servesAllEngines() {
+		f.awaitEngines(r)
+	}
+	resp, err := f.askOwn(f.engine.outgoing(r))
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	resp.Header.Set("Swarm", f.swarm.Status())
+	copyResponse(w, resp)
+	return nil
+}
+
+// info returns the engine's response with skep's swarm in place of the engine's own. On a
+// node of a swarm whose engine is unavailable, it returns the swarm's part only: clients
+// need it to list nodes or to unlock a manager.
+func (f *Proxy) info(w http.ResponseWriter, r *http.Request) error {
+	err := f.edit(w, r, f.askOwn, func(body []byte) ([]byte, error) {
+		info, err := rawjson.ParseObject(body)
+		if err != nil {
+			return nil, err
+		}
+		ours := f.swarm.Info(r.Context())
+		// Clients show only top-level warnings, not those in the field Swarm.
+		if err := warn(info, slices.Concat(f.engineSwarmWarning(info, ours.RemoteManagers), ours.Warnings, f.warnings())); err != nil {
+			return nil, err
+		}
+		if err := f.setTotals(r, info); err != nil {
+			return nil, err
+		}
+		if err := info.Set("Swarm", ours); err != nil {
+			return nil, err
+		}
+		return append(info.Bytes(), '\n'), nil
+	})
+	away, ok := errors.AsType[*unavailableError](err)
+	if !ok {
+		return err
+	}
+	ours := f.swarm.Info(r.Context())
+	if swarmapi.State(ours.LocalNodeState) == swarmapi.Inactive {
+		return err
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, map[string]any{
+		"OSType": "linux", "Swarm": ours, "Warnings": append([]string{"WARNING: " + away.Error()}, ours.Warnings...),
+	})
+}
+
+// engineSwarmWarning returns a warning if the engine itself is in another swarm. After a takeover, it is
+// a worker of the same one until its tasks have moved to skep.
+func (f *Proxy) engineSwarmWarning(info *rawjson.Object, managers []api.Peer) []string {
+	var theirs struct {
+		LocalNodeState swarmapi.State
+		RemoteManagers []api.Peer
+	}
+	if _, err := info.Decode("Swarm", &theirs); err != nil || theirs.LocalNodeState == "" || theirs.LocalNodeState == swarmapi.Inactive {
+		return nil
+	}
+	if slices.ContainsFunc(theirs.RemoteManagers, func(m api.Peer) bool {
+		return slices.ContainsFunc(managers, func(ours api.Peer) bool { return ours.NodeID == m.NodeID })
+	}) {
+		return nil
+	}
+	return []string{fmt.Sprintf("WARNING: The engine at %s is in a swarm of its own, which skep hides. "+
+		"Two swarms on one machine conflict: run docker swarm leave at the engine's own address.", f.engine.address)}
+}
+
+func warn(info *rawjson.Object, warnings []string) error {
+	if len(warnings) == 0 {
+		return nil
+	}
+	var all []string
+	if _, err := info.Decode("Warnings", &all); err != nil {
+		return err
+	}
+	return info.Set("Warnings", append(all, warnings...))
+}
+
+// edit sends a request with ask, applies change to the body of a successful response, and
+// writes the result. Other responses are forwarded unchanged.
+func (f *Proxy) edit(w http.ResponseWriter, r *http.Request, ask func(*http.Request) (*http.Response, error), change func(body []byte) ([]byte, error)) error {
+	resp, err := ask(f.engine.outgoing(r))
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		copyResponse(w, resp)
+		return nil
+	}
+	body, err := engine.ReadBody(resp.Body)
+	if err == nil {
+		body, err = change(body)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot decode the engine's response: %w", err)
+	}
+	maps.Copy(w.Header(), rawstream.EndToEnd(resp.Header))
+	return dockerapi.WriteRaw(w, http.StatusOK, body)
+}

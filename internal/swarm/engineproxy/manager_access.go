@@ -1,0 +1,86 @@
+package engineproxy
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/swarm/swarmapi"
+)
+
+// Access is the level of access that managers have to this node's engine.
+type Access string
+
+// Levels of access.
+const (
+	Full Access = "full"
+	Read Access = "read" // read-only: no changes, and no processes
+	None Access = "none"
+)
+
+// ManagerHandler returns a handler that gives the swarm's managers access to this node's engine.
+// The remote address of a request is the manager's node ID.
+func (f *Proxy) ManagerHandler(access Access) http.Handler {
+	audited := dockerapi.Audit{Log: f.auditLog, Via: audit.ViaManagers}
+	return mendAsPost(audited.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := f.serveManager(w, r, access); err != nil {
+			dockerapi.WriteError(w, r, err)
+		}
+	})))
+}
+
+func (f *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {
+	_, asked, _ := apiversion.CutPath(r.URL.Path)
+	allowed := access.permits(r, asked)
+	if f.logger.Enabled(r.Context(), slog.LevelDebug) {
+		f.logger.Debug("engine request from a manager",
+			"manager", r.RemoteAddr, "method", r.Method, "path", asked, "allowed", allowed)
+	}
+	switch {
+	case !allowed:
+		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
+			"this node lets managers have %s access to its engine, and %s %s is not part of that: "+
+				"see --engine-api of its skep daemon", access, r.Method, asked))
+	case asked == doctorPath:
+		r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
+		return f.doctor(w, r)
+	}
+	return f.forwardToEngine(w, r)
+}
+
+// permits reports whether managers may send a request to this node's engine; asked is its path without the API
+// version. Each node decides this for itself. Managers never need an engine's plugins or its own swarm mode.
+func (a Access) permits(r *http.Request, asked string) bool {
+	switch {
+	case asked != path.Clean(asked): // the engine could resolve it to a different path
+		return false
+	case swarmapi.Owns(asked), asked == "/session", asked == "/grpc", strings.HasPrefix(asked, "/plugins"):
+		return false
+	case a == Read:
+		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+		return reads && readablePaths.MatchString(asked) && !mayBecomeStream(r)
+	}
+	return a == Full
+}
+
+// readablePaths matches the paths at which a GET is known to change nothing. The method alone does not show that:
+// a GET can attach to a container, and newer engines may add others.
+var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
+	`/(_ping|version|info|events|system/df)`,
+	`/containers/json`,
+	`/containers/.+/(json|logs|stats|top|changes|export|archive|checkpoints)`,
+	`/exec/[^/]+/json`,
+	`/images/(json|get|search)`,
+	`/images/.+/(json|get|history)`,
+	`/distribution/.+/json`,
+	`/(networks|volumes)(/.+)?`,
+	doctorPath,
+}, "|") + `)$`)

@@ -1,0 +1,248 @@
+package engineproxy
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/swarm/swarmapi"
+)
+
+// labelStandIn is the label of an engine's network that implements a swarm network. Its
+// value is the swarm network's ID. Managers list the swarm network instead.
+const labelStandIn = "skep.network"
+
+// swarmNetworkID returns the ID of the swarm network that an engine's network implements, or
+// "" if it is an ordinary network. An engine in swarm mode of its own has swarm networks
+// as such.
+func swarmNetworkID(network *rawjson.Object) string {
+	// A network that cannot be decoded was not created by skep.
+	var labels map[string]string
+	_, _ = network.Decode("Labels", &labels)
+	var id, scope string
+	if _, _ = network.Decode("Scope", &scope); scope == "swarm" {
+		_, _ = network.Decode("Id", &id)
+	}
+	return cmp.Or(labels[labelStandIn], id)
+}
+
+// listNetworks lists the swarm's networks, followed by the engine's.
+func (f *Proxy) listNetworks(w http.ResponseWriter, r *http.Request) error {
+	if !f.swarm.Manages() {
+		return f.forward(w, r)
+	}
+	filters, err := apifilter.Parse(r.URL.Query().Get("filters"))
+	if err != nil {
+		return err
+	}
+	networks, err := f.swarm.Networks(r.Context(), filters)
+	if err != nil {
+		// The engine's networks stay usable without the swarm's.
+		f.logger.Warn("cannot list the swarm's networks; listing only the engine's", "err", err)
+		return f.forward(w, r)
+	}
+	return f.edit(w, r, f.ask, func(body []byte) ([]byte, error) {
+		local, err := rawjson.ParseObjects(body)
+		if err != nil {
+			return nil, err
+		}
+		all := make([][]byte, 0, len(networks)+len(local))
+		for _, n := range networks {
+			entry, err := json.Marshal(n)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, entry)
+		}
+		for _, n := range local {
+			if swarmNetworkID(n) == "" {
+				all = append(all, n.Bytes())
+			}
+		}
+		return append(append([]byte{'['}, bytes.Join(all, []byte{','})...), "]\n"...), nil
+	})
+}
+
+// createNetwork creates overlay networks in the swarm. All others are created by the
+// engine.
+func (f *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
+	body, err := dockerapi.ReadJSON(r)
+	if err != nil {
+		return err
+	}
+	var want struct{ Name, Driver, Scope string }
+	// If the body cannot be decoded, the engine returns the error.
+	readable := json.Unmarshal(body, &want) == nil
+	if readable && (want.Driver == "overlay" || want.Scope == "swarm") && f.swarm.Status() != string(swarmapi.Inactive) {
+		made, err := f.swarm.CreateNetwork(r.Context(), body)
+		if err != nil {
+			return err
+		}
+		return dockerapi.WriteJSON(w, http.StatusCreated, made)
+	}
+	if readable && f.swarm.Manages() {
+		// The error is ignored: local networks can be created while the swarm is
+		// unavailable.
+		similar, _ := f.swarm.Networks(r.Context(), apifilter.New("name="+want.Name))
+		for _, n := range similar {
+			if n.Name == want.Name {
+				return swarmapi.NameTaken(want.Name)
+			}
+		}
+	}
+	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	return f.forward(w, r)
+}
+
+// inspectNetwork prefers an engine's network to a swarm network of the same name, unless
+// the request has scope=swarm.
+func (f *Proxy) inspectNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
+	if r.URL.Query().Get("scope") == "swarm" {
+		return f.showNetwork(w, r, ref)
+	}
+	if !f.swarm.Manages() {
+		return f.forward(w, r)
+	}
+	return f.engineOrSwarm(w, r, ref, func(ref string) error { return f.showNetwork(w, r, ref) })
+}
+
+// showNetwork writes a swarm network, with the containers that it has on this node.
+func (f *Proxy) showNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
+	found, err := f.swarm.Network(r.Context(), ref, dockerapi.Bool(r, "verbose"))
+	if err != nil {
+		return err
+	}
+	shown, err := json.Marshal(found)
+	if err != nil {
+		return err
+	}
+	// An error is ignored: the swarm network exists even while the engine is unavailable.
+	if standIn, err := f.standIn(r, found.Name); err == nil && standIn != nil && swarmNetworkID(standIn) == found.ID {
+		if containers, ok := standIn.Get("Containers"); ok {
+			object, err := rawjson.ParseObject(shown)
+			if err != nil {
+				return err
+			}
+			object.SetRaw("Containers", containers)
+			shown = object.Bytes()
+		}
+	}
+	return dockerapi.WriteRaw(w, http.StatusOK, append(shown, '\n'))
+}
+
+// standIn returns the engine's network ref if it implements a swarm network, and nil
+// otherwise.
+func (f *Proxy) standIn(r *http.Request, ref string) (*rawjson.Object, error) {
+	_, path, _ := apiversion.CutPath(r.URL.Path)
+	question := f.engine.outgoing(r)
+	question.Method, question.Body, question.ContentLength = http.MethodGet, http.NoBody, 0
+	question.URL.Path = strings.TrimSuffix(r.URL.Path, path) + "/networks/" + ref
+	question.URL.RawPath, question.URL.RawQuery = "", ""
+	resp, err := f.ask(question)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, nil
+	}
+	body, err := engine.ReadBody(resp.Body)
+	if err != nil {
+		return nil, err
+	}
+	network, err := rawjson.ParseObject(body)
+	if err != nil || swarmNetworkID(network) == "" {
+		return nil, err
+	}
+	return network, nil
+}
+
+func (f *Proxy) removeNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
+	if !f.swarm.Manages() {
+		return f.forward(w, r)
+	}
+	return f.engineOrSwarm(w, r, ref, func(ref string) error {
+		if err := f.swarm.RemoveNetwork(r.Context(), ref); err != nil {
+			return err
+		}
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	})
+}
+
+// engineOrSwarm calls answer, which uses the swarm's networks, if the engine does not have the
+// network ref, or has it only as the local part of a swarm network. If the swarm does not
+// have it either, the client gets the engine's response.
+func (f *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string, answer func(ref string) error) error {
+	standIn, err := f.standIn(r, ref)
+	switch {
+	case err != nil: // the engine is unavailable
+		if found := answer(ref); !errdefs.IsNotFound(found) {
+			return found
+		}
+		return err
+	case standIn != nil:
+		// The swarm resolves ref itself: the label of a worker's network could name any other one.
+		if err := answer(ref); !errdefs.IsNotFound(err) {
+			return err
+		}
+		return f.forward(w, r) // left over from a deleted swarm network
+	}
+	resp, err := f.ask(f.engine.outgoing(r))
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound {
+		if err := answer(ref); !errdefs.IsNotFound(err) {
+			return err
+		}
+	}
+	copyResponse(w, resp)
+	return nil
+}
+
+// pruneNetworks removes unused networks of the swarm and of the engine.
+func (f *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
+	filters, err := apifilter.Parse(r.URL.Query().Get("filters"))
+	if err != nil {
+		return err
+	}
+	if !f.swarm.Manages() {
+		return f.forward(w, r)
+	}
+	if !filters.Contains("label!") { // engines exclude only what matches all label! values, so another would weaken the user's
+		r = r.Clone(r.Context())
+		query := r.URL.Query()
+		query.Set("filters", filters.With("label!", labelStandIn).String())
+		r.URL.RawQuery = query.Encode()
+	}
+	return f.edit(w, r, f.ask, func(body []byte) ([]byte, error) {
+		answer, err := rawjson.ParseObject(body)
+		if err != nil {
+			return nil, err
+		}
+		var removed []string
+		if _, err := answer.Decode("NetworksDeleted", &removed); err != nil {
+			return nil, err
+		}
+		ours, err := f.swarm.PruneNetworks(r.Context(), filters)
+		if err != nil {
+			f.logger.Warn("could not remove all unused networks of the swarm", "err", err)
+		}
+		if len(ours) > 0 {
+			err = answer.Set("NetworksDeleted", append(ours, removed...))
+		}
+		return append(answer.Bytes(), '\n'), err
+	})
+}

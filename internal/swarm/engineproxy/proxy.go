@@ -1,0 +1,143 @@
+package engineproxy
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+	"strings"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/swarm/swarmapi"
+)
+
+// Config configures a Proxy.
+type Config struct {
+	// Engine is the address of the local engine: unix:///path, or tcp://host:port.
+	Engine string
+	TLS    *tls.Config // for the engine; nil for plaintext
+	Node   swarmapi.Node
+	// SwarmEngine handles requests about all engines while this node is a manager; nil if it
+	// never does.
+	SwarmEngine SwarmEngine
+	// Networks ensures that the engine has the swarm network with this name, if there is
+	// one that is attachable, until release is called. Nil if the engine has no swarm
+	// networks.
+	Networks func(ctx context.Context, name string) (release func(), err error)
+	Doctor   Doctor
+	// Options configure the middleware. New sets APIVersion, MaxVersion and Audit.TaskOf.
+	Options dockerapi.Options
+	Logger  *slog.Logger // nil discards
+}
+
+// Proxy is the Docker API of one engine in a swarm. It is a complete handler, with all
+// middleware, for a dockerapi.Server.
+type Proxy struct {
+	engine     *upstream
+	node       swarmapi.Node
+	swarm      *swarmapi.Router
+	feed       *swarmapi.Feed
+	allEngines SwarmEngine
+	logger     *slog.Logger
+	networks   func(ctx context.Context, name string) (release func(), err error)
+	examiner   Doctor
+	auditLog   *audit.Log
+	handler    http.Handler // all routes, with middleware
+	routes     http.Handler // the swarm's routes only
+}
+
+// New returns a Proxy. Its Run method must run for clients to receive swarm events.
+func New(cfg Config) (*Proxy, error) {
+	address, err := engine.ParseAddress(cfg.Engine)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	upstream := newUpstream(address, cfg.TLS)
+	f := &Proxy{
+		engine: upstream, node: cfg.Node,
+		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
+	}
+	f.swarm = swarmapi.New(cfg.Node, upstream)
+	options := cfg.Options
+	options.APIVersion = f.apiVersion
+	options.Audit.TaskOf = upstream.taskOf
+	f.auditLog = options.Audit.Log
+	// On workers, clients use the engine's API versions, which may be newer than any that
+	// skep knows. They may keep using those when the node becomes a manager.
+	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}
+	if options.Logger == nil {
+		options.Logger = cfg.Logger
+	}
+	f.routes = dockerapi.Routes(options, f.swarm)
+	f.handler = mendAsPost(dockerapi.Guard(options, http.HandlerFunc(f.route)))
+	return f, nil
+}
+
+func (f *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) { f.handler.ServeHTTP(w, r) }
+
+// Run receives the swarm's events until ctx is done, and then closes idle connections to
+// the engine. Requests may be served before and after.
+func (f *Proxy) Run(ctx context.Context) error {
+	defer f.engine.transport.CloseIdleConnections()
+	return f.feed.Run(ctx)
+}
+
+// route passes a request to its handler and writes the error that the handler returns.
+func (f *Proxy) route(w http.ResponseWriter, r *http.Request) {
+	_, path, _ := apiversion.CutPath(r.URL.Path)
+	answer, lasting := f.handlerOf(r.Method, path)
+	// A closed write side does not mean that the client has disconnected, and neither
+	// does an expired timeout: the error must be written in both cases.
+	user := r.WithContext(context.WithoutCancel(r.Context()))
+	if !lasting {
+		ctx, cancel := shortContext(r)
+		defer cancel()
+		r = r.WithContext(ctx)
+	}
+	if err := answer(w, r); err != nil {
+		dockerapi.WriteError(w, user, err)
+	}
+}
+
+type answerer func(http.ResponseWriter, *http.Request) error
+
+// handlerOf returns the handler for a path. It also reports whether responses may last as
+// long as the client wants; all others have a timeout.
+func (f *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
+	network, isNetwork := strings.CutPrefix(path, "/networks/")
+	switch {
+	case swarmapi.Owns(path):
+		return func(w http.ResponseWriter, r *http.Request) error {
+			f.routes.ServeHTTP(w, r)
+			return nil
+		}, strings.HasSuffix(path, "/logs") || path == swarmapi.WatchPath
+	case path == "/_ping" && (method == http.MethodGet || method == http.MethodHead):
+		return f.ping, false
+	case method == http.MethodGet && path == "/version":
+		return f.version, false
+	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
+		return f.doctor, false
+	case method == http.MethodGet && path == "/info":
+		return f.info, false
+	case method == http.MethodGet && path == "/events":
+		return f.events, true
+	case method == http.MethodGet && (path == "/networks" || path == "/networks/"):
+		return f.listNetworks, false
+	case method == http.MethodPost && path == "/networks/create":
+		return f.createNetwork, false
+	case method == http.MethodPost && path == "/networks/prune":
+		return f.pruneNetworks, false
+	case method == http.MethodGet && isNetwork:
+		return func(w http.ResponseWriter, r *http.Request) error { return f.inspectNetwork(w, r, network) }, false
+	case method == http.MethodDelete && isNetwork:
+		return func(w http.ResponseWriter, r *http.Request) error { return f.removeNetwork(w, r, network) }, false
+	default:
+		return f.forward, true
+	}
+}

@@ -1,0 +1,122 @@
+package engineproxy
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/rawjson"
+)
+
+// Clients request the API version once and then keep using it. Managers advertise the
+// newest version that all engines support, so that no engine gets a request with fields
+// that it ignores. If this node's own engine does not support the client's version, it
+// gets the nearest that it does.
+
+// pingWait is how long a ping waits for the engines of a new manager. The Docker CLI
+// waits 2 s and then uses its own newest version.
+const pingWait = time.Second
+
+// apiVersion returns the API version to advertise.
+func (f *Proxy) apiVersion() apiversion.Version {
+	if f.servesAllEngines() {
+		return f.allEngines.APIVersion()
+	}
+	return f.engine.apiVersion()
+}
+
+// askOwn sends a request to this node's own engine.
+func (f *Proxy) askOwn(out *http.Request) (*http.Response, error) {
+	f.convertVersion(out)
+	resp, err := f.engine.ask(out)
+	if err == nil {
+		f.setVersion(resp)
+	}
+	return resp, err
+}
+
+// convertVersion changes the API version in a request's path to the nearest that this
+// node's own engine supports. On workers the path stays unchanged, since clients already
+// use that engine's versions.
+func (f *Proxy) convertVersion(out *http.Request) {
+	if !f.servesAllEngines() {
+		return
+	}
+	given, _, versioned := apiversion.CutPath(out.URL.Path)
+	want, err := apiversion.Parse(given)
+	if !versioned || err != nil {
+		return
+	}
+	oldest, newest := f.engine.versions(out.Context())
+	got := want.Clamp(oldest, newest)
+	if got == want {
+		return
+	}
+	for _, path := range []*string{&out.URL.Path, &out.URL.RawPath} {
+		if rest, ok := strings.CutPrefix(*path, "/v"+given); ok {
+			*path = "/v" + got.String() + rest
+		}
+	}
+}
+
+// setVersion replaces the API version in the header of an engine's response.
+func (f *Proxy) setVersion(resp *http.Response) {
+	if f.servesAllEngines() {
+		resp.Header.Set("Api-Version", f.allEngines.APIVersion().String())
+	}
+}
+
+// version handles GET /version, from which some clients read the API version.
+func (f *Proxy) version(w http.ResponseWriter, r *http.Request) error {
+	if !f.servesAllEngines() {
+		return f.forwardToEngine(w, r)
+	}
+	f.awaitEngines(r)
+	return f.edit(w, r, f.askOwn, func(body []byte) ([]byte, error) {
+		answer, err := rawjson.ParseObject(body)
+		if err != nil {
+			return nil, err
+		}
+		newest := f.allEngines.APIVersion()
+		replaceVersions(answer, newest)
+		if raw, ok := answer.Get("Components"); ok {
+			components, err := rawjson.ParseObjects(raw)
+			if err != nil {
+				return nil, err
+			}
+			shown := make([]json.RawMessage, len(components))
+			for i, c := range components {
+				// The Docker CLI prints the details of the component "Engine".
+				if details, err := c.Object("Details"); err == nil && replaceVersions(details, newest) {
+					c.SetRaw("Details", details.Bytes())
+				}
+				shown[i] = c.Bytes()
+			}
+			if err := answer.Set("Components", shown); err != nil {
+				return nil, err
+			}
+		}
+		return append(answer.Bytes(), '\n'), nil
+	})
+}
+
+// replaceVersions sets the API versions in an object that has them, and reports whether it does.
+func replaceVersions(o *rawjson.Object, newest apiversion.Version) bool {
+	if _, ok := o.Get("ApiVersion"); !ok {
+		return false
+	}
+	o.SetRaw("ApiVersion", json.RawMessage(strconv.Quote(newest.String())))
+	o.SetRaw("MinAPIVersion", json.RawMessage(strconv.Quote(apiversion.Min.String())))
+	return true
+}
+
+// awaitEngines waits up to pingWait for the API versions of a new manager's engines.
+func (f *Proxy) awaitEngines(r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), pingWait)
+	defer cancel()
+	f.allEngines.Ready(ctx)
+}

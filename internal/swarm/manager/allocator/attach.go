@@ -1,0 +1,223 @@
+package allocator
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+// attach allocates everything that a task needs on its node, or nothing.
+func (b *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) error {
+	// It may have a lease from a transaction that was lost.
+	b.release(t.GetId(), now)
+	s := tx.Services.Get(t.GetServiceId())
+	if s == nil && t.GetServiceId() != "" {
+		return fmt.Errorf("its service has been removed")
+	}
+	s, err := b.ensureService(tx, t, s)
+	if err != nil {
+		return err
+	}
+	l := &lease{node: t.GetNodeId()}
+	networks, err := b.attachNetworks(tx, t, s, l)
+	if err == nil && len(l.own) > 0 {
+		err = b.attachNode(tx, l)
+	}
+	if err != nil {
+		for _, a := range l.own {
+			a.free()
+		}
+		return err
+	}
+	t.Networks = networks
+	if s.GetEndpoint() != nil {
+		t.Endpoint = s.GetEndpoint()
+	}
+	if len(l.own) > 0 {
+		l.virtual = b.serviceOf(s).virtual
+		for _, a := range l.virtual {
+			a.retain()
+		}
+		b.leases[t.GetId()] = l
+	}
+	return nil
+}
+
+// inlineSize is the size in bytes up to which objects are completed in the transactions of Attach,
+// so that a task doesn't have to wait for the allocator's own.
+const inlineSize = 64 << 10
+
+// ensureService returns the service of a task, or an error if the task has to wait: its networks
+// need subnets, and the service needs an endpoint. Each version of a service is checked once, not
+// for each of its tasks.
+func (b *allocations) ensureService(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service) (*swarmv1.Service, error) {
+	for _, a := range attachments(t.GetSpec(), s) {
+		if err := b.ensureNetwork(tx, tx.Networks.Find(a.GetTarget())); err != nil {
+			return nil, err
+		}
+	}
+	if s == nil || b.serviceOf(s).checked == s {
+		return s, nil
+	}
+	if !complete(tx.View, s) {
+		if err := b.ensureNetwork(tx, ingress(tx.View)); err != nil {
+			return nil, err
+		}
+		if s.SizeVT() > inlineSize {
+			return nil, b.notReady("service %s has no addresses yet", s)
+		}
+		with, err := b.allocateService(tx, s)
+		if err != nil {
+			return nil, fmt.Errorf("service %s has no addresses yet: %w", s.GetSpec().GetAnnotations().GetName(), err)
+		}
+		if err := tx.Update(with); err != nil {
+			return nil, err
+		}
+		s = with
+	}
+	b.serviceOf(s).checked = s
+	return s, nil
+}
+
+// ensureNetwork allocates a network's subnets if it has none. Missing or large networks are
+// skipped, and reported when they are used.
+func (b *allocations) ensureNetwork(tx *store.Tx, n *swarmv1.Network) error {
+	if n == nil || allocated(n) || n.SizeVT() > inlineSize {
+		return nil
+	}
+	with, err := b.allocateNetwork(tx.View, n)
+	if err != nil {
+		return fmt.Errorf("network %s has no subnet: %w", n.GetSpec().GetAnnotations().GetName(), err)
+	}
+	return tx.Update(with)
+}
+
+// notReady returns an error for an object that is not allocated yet, with the reason if it is
+// known.
+func (b *allocations) notReady(format string, o store.Object) error {
+	err := fmt.Errorf(format, store.Annotations(o).GetName())
+	if why := b.failures[o.GetId()]; why != nil {
+		err = fmt.Errorf("%w: %w", err, why)
+	}
+	return err
+}
+
+func (b *allocations) serviceOf(s *swarmv1.Service) *service {
+	has := b.services[s.GetId()]
+	if has == nil {
+		has = &service{}
+		if s != nil {
+			b.services[s.GetId()] = has
+		}
+	}
+	return has
+}
+
+// attachNetworks allocates a task's own addresses, and adds them to l.
+func (b *allocations) attachNetworks(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service, l *lease) ([]*swarmv1.NetworkAttachment, error) {
+	var joined []*swarmv1.NetworkAttachment
+	if slices.ContainsFunc(s.GetEndpoint().GetPorts(), viaIngress) {
+		if b.ingress == nil {
+			return nil, fmt.Errorf("the ingress network is not there any more")
+		}
+		a, err := b.allocateAddresses(tx, tx.Networks.Get(b.ingress.id), nil, l)
+		if err != nil {
+			return nil, err
+		}
+		joined = append(joined, a)
+	}
+	for _, c := range attachments(t.GetSpec(), s) {
+		n := tx.Networks.Find(c.GetTarget())
+		if n == nil {
+			return nil, fmt.Errorf("network %s is not there any more", c.GetTarget())
+		}
+		if slices.ContainsFunc(joined, func(a *swarmv1.NetworkAttachment) bool { return a.GetNetwork() == n }) {
+			continue
+		}
+		a, err := b.allocateAddresses(tx, n, c.GetAddresses(), l)
+		if err != nil {
+			return nil, err
+		}
+		a.Aliases, a.DriverAttachmentOpts = c.GetAliases(), c.GetDriverAttachmentOpts()
+		joined = append(joined, a)
+	}
+	return joined, nil
+}
+
+// allocateAddresses allocates one address for each address family of the network: the requested
+// ones, else any.
+func (b *allocations) allocateAddresses(tx *store.Tx, n *swarmv1.Network, requested []string, l *lease) (*swarmv1.NetworkAttachment, error) {
+	joined := &swarmv1.NetworkAttachment{Network: n}
+	node := tx.Nodes.Get(l.node)
+	if !swarmv1.SpansNodes(n.GetSpec()) {
+		if !allocated(n) {
+			return nil, b.notReady("network %s is not ready yet", n)
+		}
+		return joined, nil
+	}
+	in, err := b.network(n)
+	if err != nil {
+		return nil, err
+	}
+	add := func(a address) {
+		l.own = append(l.own, a)
+		joined.Addresses = append(joined.Addresses, a.String())
+	}
+	var has4, has6 bool
+	for _, text := range requested {
+		a, err := parseAddress(text)
+		if err != nil {
+			return nil, fmt.Errorf("address %q: %w", text, err)
+		}
+		if !in.hold(a) {
+			return nil, fmt.Errorf("address %s is in use, or not in a subnet of network %s", a, in.name)
+		}
+		add(address{in, a})
+		has4, has6 = has4 || a.Is4(), has6 || a.Is6()
+	}
+	v4, v6 := in.poolsFor(node)
+	if !has4 {
+		a, err := b.take(tx, in, v4)
+		if err != nil {
+			return nil, err
+		}
+		add(a)
+	}
+	if !has6 && len(v6) > 0 {
+		a, err := in.take(v6)
+		if err != nil {
+			return nil, err
+		}
+		add(a)
+	}
+	return joined, nil
+}
+
+// parseAddress parses an address with or without a prefix length.
+func parseAddress(s string) (netip.Addr, error) {
+	if p, err := netip.ParsePrefix(s); err == nil {
+		return p.Addr().Unmap(), nil
+	}
+	a, err := netip.ParseAddr(s)
+	return a.Unmap(), err
+}
+
+// release releases everything that a task has, if anything.
+func (b *allocations) release(task string, now time.Time) {
+	l := b.leases[task]
+	if l == nil {
+		return
+	}
+	delete(b.leases, task)
+	b.releaseNetworks(l, now)
+	for _, a := range l.own {
+		a.free()
+	}
+	for _, a := range l.virtual {
+		a.release()
+	}
+}

@@ -1,0 +1,127 @@
+package allocator_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/allocator"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/rpc"
+)
+
+func newStore(t *testing.T, objects ...store.Object) *store.Store {
+	t.Helper()
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		for _, o := range objects {
+			if err := tx.Create(o); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestAttachNetwork_holdsAnAddressUntilDetachNetwork(t *testing.T) {
+	small := subnets(&swarmv1.IPAMConfig{Subnet: "10.1.0.0/30"}) // the gateway, and one more
+	small.Attachable = true
+	open := subnets(&swarmv1.IPAMConfig{Subnet: "10.2.0.0/24"})
+	open.Attachable = true
+	s := newStore(t, network("small", small), network("open", open), network("closed", nil), &swarmv1.Node{Id: "n1"}, &swarmv1.Node{Id: "n2"})
+	a := allocator.New(allocator.Config{Store: s})
+	on := func(node string) context.Context { return rpc.WithCaller(t.Context(), rpc.Caller{NodeID: node}) }
+	attach := func(network string, addresses ...string) (string, error) {
+		answer, err := a.AttachNetwork(on("n1"), &swarmv1.AttachNetworkRequest{
+			Config: &swarmv1.NetworkAttachmentConfig{Target: network, Addresses: addresses}, ContainerId: "c1",
+		})
+		return answer.GetAttachmentId(), err
+	}
+	fails := func(err error, code codes.Code, sentence string) {
+		t.Helper()
+		if status.Code(err) != code {
+			t.Errorf("got %s, want %s", status.Code(err), code)
+		}
+		wantError(t, err, sentence)
+	}
+
+	id, err := attach("open", "10.2.0.77")
+	if err != nil {
+		t.Fatal(err)
+	}
+	task := s.View().Tasks.Get(id)
+	if got := task.GetNetworks()[0].GetAddresses()[0]; got != "10.2.0.77/24" || task.GetNodeId() != "n1" || task.GetSpec().GetAttachment().GetContainerId() != "c1" {
+		t.Errorf("the container's task is wrong: %v", task)
+	}
+	if got := s.View().Nodes.Get("n1").GetAttachments(); len(got) != 1 {
+		t.Errorf("got the node's attachments %v, want 1", got)
+	}
+	_, err = attach("open", "10.2.0.77")
+	fails(err, codes.ResourceExhausted, "address 10.2.0.77 is in use, or not in a subnet of network open")
+	_, err = attach("small")
+	fails(err, codes.ResourceExhausted, "all addresses of network small are in use")
+	_, err = attach("closed")
+	fails(err, codes.PermissionDenied, "network closed not manually attachable")
+	_, err = attach("nope")
+	fails(err, codes.NotFound, "network nope not found")
+
+	_, err = a.DetachNetwork(on("n2"), &swarmv1.DetachNetworkRequest{AttachmentId: id})
+	fails(err, codes.PermissionDenied, "attachment "+id+" is one of another node")
+	if _, err := a.DetachNetwork(on("n1"), &swarmv1.DetachNetworkRequest{AttachmentId: id}); err != nil {
+		t.Error(err)
+	}
+	_, err = a.DetachNetwork(on("n1"), &swarmv1.DetachNetworkRequest{AttachmentId: id})
+	fails(err, codes.NotFound, "attachment "+id+" not found")
+}
+
+// Run works while the scheduler attaches tasks and others end.
+func TestAttach_worksDuringRun(t *testing.T) {
+	s := newStore(t, network("ov", nil), &swarmv1.Node{Id: "n1"}, web("web", nil, "ov"))
+	a := allocator.New(allocator.Config{Store: s})
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := a.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	for range 4 {
+		running.Go(func() {
+			for range 50 {
+				task := tasks.New(nil, s.View().Services.Get("web"), 1, "n1", time.Now())
+				err := s.Update(t.Context(), func(tx *store.Tx) error {
+					if err := a.Attach(tx, task); err != nil {
+						return err
+					}
+					return tx.Create(task)
+				})
+				if err != nil {
+					t.Error(err)
+				}
+				if err := s.Update(t.Context(), func(tx *store.Tx) error { return tx.Delete(task) }); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	_, watch := s.Watch(store.KindTask)
+	for s.View().Tasks.Len() > 0 || s.View().Version() < 400 {
+		if _, err := watch.Next(t.Context()); err != nil {
+			t.Error(err)
+			break
+		}
+	}
+	stop()
+	running.Wait()
+}

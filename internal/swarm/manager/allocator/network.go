@@ -1,0 +1,221 @@
+package allocator
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+const overlay = "overlay"
+
+// allocated reports whether a network has its driver state.
+func allocated(n *swarmv1.Network) bool { return n.GetDriverState().GetName() != "" }
+
+// allocateNetwork returns a new network with its subnets and driver state.
+func (b *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*swarmv1.Network, error) {
+	n = store.Copy(n)
+	if driver := n.GetSpec().GetDriverConfig(); !swarmv1.SpansNodes(n.GetSpec()) {
+		n.DriverState = &swarmv1.Driver{Name: driver.GetName(), Options: driver.GetOptions()}
+		n.Ipam = &swarmv1.IPAMOptions{Driver: &swarmv1.Driver{}} // required by old engines
+		return n, nil
+	}
+	entry := b.networks[n.GetId()] // set if an earlier transaction was lost
+	if entry == nil {
+		var err error
+		if entry, err = b.newNetwork(n); err != nil {
+			return nil, err
+		}
+		if entry.driver.Options[swarmv1.OptionCarrier] == "" {
+			entry.driver.Options[swarmv1.OptionCarrier] = carrier(view)
+		}
+	}
+	n.DriverState, n.Ipam = entry.driver, entry.ipam
+	return n, nil
+}
+
+// carrier returns which software connects a new network between nodes: the engines, if there are
+// nodes without skep.
+func carrier(view *store.View) string {
+	if hasEngines(view) && !movesTasks(view) {
+		return swarmv1.CarrierEngines
+	}
+	return swarmv1.CarrierSkep
+}
+
+// newNetwork allocates subnets and VXLAN IDs: those in the network's spec, else any.
+func (b *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
+	options := map[string]string{}
+	maps.Copy(options, n.GetSpec().GetDriverConfig().GetOptions())
+	delete(options, swarmv1.OptionSubnet) // only changeCarrier sets these two
+	if options[swarmv1.OptionCarrier] == swarmv1.CarrierBoth {
+		delete(options, swarmv1.OptionCarrier)
+	}
+	vnis, err := parseVNIs(options[swarmv1.OptionVNIs])
+	if err != nil {
+		return nil, err
+	}
+	var configs []*swarmv1.IPAMConfig
+	for _, c := range n.GetSpec().GetIpam().GetConfigs() {
+		configs = append(configs, proto.CloneOf(c))
+	}
+	// Virtual addresses and those of nodes are IPv4.
+	if !slices.ContainsFunc(configs, func(c *swarmv1.IPAMConfig) bool { return !strings.Contains(c.GetSubnet(), ":") }) {
+		configs = append([]*swarmv1.IPAMConfig{{}}, configs...)
+	}
+	entry, err := b.register(n, configs, vnis)
+	if err != nil {
+		return nil, err
+	}
+	options[swarmv1.OptionVNIs] = formatVNIs(entry.vnis)
+	entry.driver = &swarmv1.Driver{Name: overlay, Options: options}
+	entry.ipam = &swarmv1.IPAMOptions{
+		Driver:  &swarmv1.Driver{Name: "default", Options: n.GetSpec().GetIpam().GetDriver().GetOptions()},
+		Configs: configs,
+	}
+	return entry, nil
+}
+
+// register records the resources that a network has, and allocates missing ones: subnets and
+// gateways, which it sets in configs, and VXLAN IDs.
+func (b *allocations) register(n *swarmv1.Network, configs []*swarmv1.IPAMConfig, vnis []uint64) (*network, error) {
+	entry := &network{
+		id: n.GetId(), name: n.GetSpec().GetAnnotations().GetName(), ingress: n.GetSpec().GetIngress(),
+		driver: n.GetDriverState(), ipam: n.GetIpam(),
+		virtual: map[netip.Addr]int{},
+	}
+	for _, c := range configs {
+		if err := b.addSubnet(entry, c); err != nil {
+			b.releaseNetwork(entry)
+			return nil, err
+		}
+	}
+	for i := range entry.v4 {
+		if err := b.addVNI(entry, vnis, i); err != nil {
+			b.releaseNetwork(entry)
+			return nil, err
+		}
+	}
+	b.networks[entry.id] = entry
+	if entry.ingress {
+		b.ingress = entry
+	}
+	return entry, nil
+}
+
+func (b *allocations) addSubnet(n *network, c *swarmv1.IPAMConfig) error {
+	if c.GetSubnet() == "" {
+		take := b.space.Allocate
+		if n.ingress { // every node has an address there, and every task with a published port
+			take = b.space.AllocateLarge
+		}
+		subnet, ok := take()
+		if !ok {
+			return exhaustedError("all subnets of the swarm's address pools are in use: give the network one with --subnet, or remove networks")
+		}
+		b.space.Free(subnet) // Reserve allocates it again below
+		c.Subnet = subnet.String()
+	}
+	subnet, err := netip.ParsePrefix(c.GetSubnet())
+	if err != nil {
+		return fmt.Errorf("subnet: %w", err)
+	}
+	if other, ok := b.space.Reserve(subnet); !ok {
+		return fmt.Errorf("subnet %s overlaps %s of network %s: create the network anew with another one", subnet, other, b.ownerOf(other))
+	}
+	n.subnets = append(n.subnets, subnet.Masked())
+	c.Subnet = subnet.Masked().String()
+	part, _ := netip.ParsePrefix(c.GetRange()) // the Control service has rejected invalid ranges
+	pool := ipam.NewPool(subnet, part)
+	for _, reserved := range c.GetReserved() {
+		if a, err := netip.ParseAddr(reserved); err == nil {
+			pool.Reserve(a)
+		}
+	}
+	if gateway, err := netip.ParseAddr(c.GetGateway()); err == nil {
+		pool.Reserve(gateway)
+	} else {
+		first := subnet.Masked().Addr().Next()
+		for !pool.Reserve(first) && subnet.Contains(first) {
+			first = first.Next()
+		}
+		c.Gateway = first.String()
+	}
+	if subnet.Addr().Is4() {
+		n.v4 = append(n.v4, pool)
+	} else {
+		n.v6 = append(n.v6, pool)
+	}
+	return nil
+}
+
+func (b *allocations) ownerOf(subnet netip.Prefix) string {
+	for _, n := range b.networks {
+		if slices.Contains(n.subnets, subnet) {
+			return n.name
+		}
+	}
+	return "the same name"
+}
+
+// addVNI allocates the requested ID for the network's subnet i, or any.
+func (b *allocations) addVNI(n *network, requested []uint64, i int) error {
+	if i >= len(requested) {
+		vni, ok := b.vnis.Allocate()
+		if !ok {
+			return exhaustedError("all VXLAN IDs are in use: remove networks")
+		}
+		n.vnis = append(n.vnis, vni)
+		return nil
+	}
+	if !b.vnis.Reserve(requested[i]) {
+		return fmt.Errorf("VXLAN ID %d is in use by another network: create the network anew with another one", requested[i])
+	}
+	n.vnis = append(n.vnis, requested[i])
+	return nil
+}
+
+// releaseNetwork releases everything that a network has, including its addresses.
+func (b *allocations) releaseNetwork(n *network) {
+	for _, subnet := range n.subnets {
+		b.space.Free(subnet)
+	}
+	for _, vni := range n.vnis {
+		b.vnis.Free(vni)
+	}
+	delete(b.networks, n.id)
+	if b.ingress == n {
+		b.ingress = nil
+	}
+}
+
+func parseVNIs(list string) ([]uint64, error) {
+	if list == "" {
+		return nil, nil
+	}
+	var vnis []uint64
+	for word := range strings.SplitSeq(list, ",") {
+		vni, err := strconv.ParseUint(strings.TrimSpace(word), 10, 24)
+		if err != nil {
+			return nil, fmt.Errorf("option %s: %q is no VXLAN ID", swarmv1.OptionVNIs, word)
+		}
+		vnis = append(vnis, vni)
+	}
+	return vnis, nil
+}
+
+func formatVNIs(vnis []uint64) string {
+	words := make([]string, len(vnis))
+	for i, vni := range vnis {
+		words[i] = strconv.FormatUint(vni, 10)
+	}
+	return strings.Join(words, ",")
+}

@@ -1,0 +1,226 @@
+// Package autoscaler adapts the number of replicas of services to the use of their tasks. It runs on the
+// leader.
+package autoscaler
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+const (
+	// interval is the time between two measurements.
+	interval = 10 * time.Second
+	// warmUp is how long a task must have run to be measured: programs often need more when they start.
+	warmUp = 30 * time.Second
+	// maxMeasured limits the tasks of a service that are measured, and maxConcurrent the requests at a
+	// time.
+	maxMeasured   = 20
+	maxConcurrent = 16
+	// patience is how long a node may take to answer.
+	patience = 5 * time.Second
+)
+
+// Usage is what a task has used.
+type Usage struct {
+	CPU    time.Duration // processor time since its start
+	Memory int64         // bytes, now
+}
+
+// MeasureFunc returns the use of a running task.
+type MeasureFunc func(context.Context, *swarmv1.Task) (Usage, error)
+
+// Config configures an Autoscaler. Logger is optional.
+type Config struct {
+	Store   *store.Store
+	Measure MeasureFunc
+	Logger  *slog.Logger
+}
+
+// Autoscaler adapts the replicas of services.
+type Autoscaler struct {
+	cfg       Config
+	histories map[string]*history // by service ID
+	samples   map[string]sample   // by task ID
+}
+
+type sample struct {
+	at  time.Time
+	cpu time.Duration
+}
+
+// New returns an Autoscaler. It does nothing until Run is called.
+func New(cfg Config) *Autoscaler {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	return &Autoscaler{cfg: cfg}
+}
+
+// Run scales services until ctx is done. It begins without a history each time.
+func (a *Autoscaler) Run(ctx context.Context) error {
+	a.histories, a.samples = map[string]*history{}, map[string]sample{}
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if err := a.scaleAll(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (a *Autoscaler) scaleAll(ctx context.Context) error {
+	histories, samples := map[string]*history{}, map[string]sample{}
+	for s := range a.cfg.Store.View().Services.All() {
+		p := Of(s.GetSpec())
+		if p == nil {
+			continue
+		}
+		h := a.histories[s.GetId()]
+		if h == nil {
+			h = &history{}
+		}
+		histories[s.GetId()] = h
+		if err := a.scale(ctx, s, p, h, samples); err != nil {
+			return err
+		}
+	}
+	a.histories, a.samples = histories, samples
+	return nil
+}
+
+// scale measures a service and changes its replicas if needed. It adds the measurements to samples.
+func (a *Autoscaler) scale(ctx context.Context, s *swarmv1.Service, p *Policy, h *history, samples map[string]sample) error {
+	replicas := s.GetSpec().GetReplicated().GetReplicas()
+	to, why := p.Clamp(replicas), "outside of the range "+s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAutoscale]
+	if to == replicas {
+		warm := a.warmTasks(s)
+		if warm == nil {
+			return nil // some tasks start or have failed, or it is being updated
+		}
+		cpu, memory, ok := a.measure(ctx, warm, samples)
+		if !ok {
+			return nil
+		}
+		cpu, memory = cpu/cpusOf(s.GetSpec().GetTask()), memory/max(1, float64(memoryOf(s.GetSpec().GetTask())))
+		to = h.decide(p, time.Now(), replicas, max(ratio(cpu, p.CPU), ratio(memory, p.Memory)))
+		why = reason(p, cpu, memory)
+	}
+	if to == replicas {
+		return nil
+	}
+	message := fmt.Sprintf("scaled from %d to %d replicas: %s", replicas, to, why)
+	a.cfg.Logger.Info("service "+message, "service", s.GetSpec().GetAnnotations().GetName())
+	return a.cfg.Store.Update(ctx, func(tx *store.Tx) error {
+		now := tx.Services.Get(s.GetId())
+		if now.GetSpec() != s.GetSpec() {
+			return nil // it was updated meanwhile
+		}
+		service, stamp := store.Copy(now), timestamppb.Now()
+		service.Spec = withReplicas(now.GetSpec(), to)
+		if Of(now.GetPreviousSpec()) != nil { // a rollback must not undo this
+			service.PreviousSpec = withReplicas(now.GetPreviousSpec(), to)
+		}
+		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_COMPLETED, StartedAt: stamp, CompletedAt: stamp, Message: message}
+		return tx.Update(service)
+	})
+}
+
+func withReplicas(spec *swarmv1.ServiceSpec, n uint64) *swarmv1.ServiceSpec {
+	spec = swarmv1.Shallow(spec)
+	spec.Mode = &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: n}}
+	return spec
+}
+
+func ratio(use, wanted float64) float64 {
+	if wanted == 0 {
+		return 0
+	}
+	return use / wanted
+}
+
+func reason(p *Policy, cpu, memory float64) string {
+	var parts []string
+	for _, use := range []struct {
+		of          string
+		now, wanted float64
+	}{{"CPU", cpu, p.CPU}, {"memory", memory, p.Memory}} {
+		if use.wanted > 0 {
+			parts = append(parts, fmt.Sprintf("tasks use %.0f%% of their %s, wanted are %.0f%%", 100*use.now, use.of, 100*use.wanted))
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
+// warmTasks returns tasks of a service to measure. It returns nil unless all replicas have run for some
+// time: the use says little before.
+func (a *Autoscaler) warmTasks(s *swarmv1.Service) (warm []*swarmv1.Task) {
+	switch s.GetUpdateStatus().GetState() {
+	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
+		return nil
+	}
+	for t := range a.cfg.Store.View().Tasks.ByService(s.GetId()) {
+		if !tasks.Wanted(t) {
+			continue
+		}
+		if t.GetStatus().GetState() != swarmv1.TaskState_RUNNING || time.Since(t.GetStatus().GetAppliedAt().AsTime()) < warmUp {
+			return nil
+		}
+		warm = append(warm, t)
+	}
+	if uint64(len(warm)) != s.GetSpec().GetReplicated().GetReplicas() {
+		return nil
+	}
+	slices.SortFunc(warm, func(a, b *swarmv1.Task) int { return strings.Compare(a.GetId(), b.GetId()) }) // IDs are random
+	return warm[:min(len(warm), maxMeasured)]
+}
+
+// measure returns the mean use of tasks since their last measurement, in processors and bytes. It
+// returns false if too few of them can be compared.
+func (a *Autoscaler) measure(ctx context.Context, warm []*swarmv1.Task, samples map[string]sample) (cpu, memory float64, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var mu sync.Mutex // guards what follows, and samples
+	var wg sync.WaitGroup
+	measured := 0
+	slots := make(chan struct{}, maxConcurrent)
+	for _, t := range warm {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			used, err := a.cfg.Measure(ctx, t)
+			now := time.Now()
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				a.cfg.Logger.Debug("the use of a task is unknown", "task", t.GetId(), "err", err)
+				return
+			}
+			samples[t.GetId()] = sample{now, used.CPU}
+			if last, known := a.samples[t.GetId()]; known && used.CPU >= last.cpu {
+				cpu += float64(used.CPU-last.cpu) / float64(now.Sub(last.at))
+				memory += float64(used.Memory)
+				measured++
+			}
+		})
+	}
+	wg.Wait()
+	n := math.Max(1, float64(measured))
+	return cpu / n, memory / n, 2*measured > len(warm)
+}

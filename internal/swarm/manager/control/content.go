@@ -1,0 +1,198 @@
+package control
+
+import (
+	"bytes"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// Configs and secrets can get new data. Tasks read it only when they start, so the services that use
+// it are updated. The old data stays in an object of its own, its former content, for as long as a
+// service may be rolled back to it.
+
+// content identifies a config or a secret.
+type content struct {
+	kind     store.Kind // KindConfig or KindSecret
+	id, name string
+}
+
+// maxFormerName leaves room for a dot and an ID in a name of 64 characters.
+const maxFormerName = 64 - 26
+
+// keepFormer stores a copy of a config or secret if services use it and its data is to change. The copy has a
+// transaction of its own: together, old and new data may be too large for one.
+func (s *Server) keepFormer(ctx context.Context, of content, data []byte) (former content, err error) {
+	err = s.update(ctx, func(tx *store.Tx) error {
+		object, old := of.copy(tx.View)
+		if len(data) == 0 || bytes.Equal(data, old) || !isUsed(of.users(tx.View)) {
+			return nil
+		}
+		a := store.Annotations(object)
+		former = content{of.kind, object.GetId(), a.GetName()}
+		return tx.Create(object)
+	})
+	return former, err
+}
+
+func isUsed(services iter.Seq[*swarmv1.Service]) bool {
+	for range services {
+		return true
+	}
+	return false
+}
+
+// copy returns a new object with the data of a config or secret; nil if there is none.
+func (c content) copy(view *store.View) (store.Object, []byte) {
+	id := randomid.New()
+	a := func(old *swarmv1.Annotations) *swarmv1.Annotations {
+		name := old.GetName()
+		return &swarmv1.Annotations{Name: name[:min(len(name), maxFormerName)] + "." + id, Labels: map[string]string{swarmv1.LabelFormerOf: c.id}}
+	}
+	if c.kind == store.KindSecret {
+		spec := view.Secrets.Get(c.id).GetSpec()
+		return &swarmv1.Secret{Id: id, Spec: &swarmv1.SecretSpec{Annotations: a(spec.GetAnnotations()), Data: spec.GetData(), Templating: spec.GetTemplating()}}, spec.GetData()
+	}
+	spec := view.Configs.Get(c.id).GetSpec()
+	return &swarmv1.Config{Id: id, Spec: &swarmv1.ConfigSpec{Annotations: a(spec.GetAnnotations()), Data: spec.GetData(), Templating: spec.GetTemplating()}}, spec.GetData()
+}
+
+func (c content) noun() string {
+	if c.kind == store.KindSecret {
+		return "secret"
+	}
+	return "config"
+}
+
+// users returns the services whose current spec refers to a config or secret.
+func (c content) users(view *store.View) iter.Seq[*swarmv1.Service] {
+	if c.kind == store.KindSecret {
+		return view.Services.BySecret(c.id)
+	}
+	return view.Services.ByConfig(c.id)
+}
+
+// isHidden reports whether a list omits an object because it is the former content of another one. It
+// can be asked for by name or ID.
+func isHidden[T store.Object](t interface{ Get(id string) T }, f filters, a *swarmv1.Annotations) bool {
+	var none T
+	of, ok := a.GetLabels()[swarmv1.LabelFormerOf]
+	return ok && any(t.Get(of)) != any(none) && len(f.GetNames())+len(f.GetNamePrefixes())+len(f.GetIdPrefixes()) == 0
+}
+
+// updateUsers updates the services that use a config or secret, whose former content is kept. A job
+// gets the new one in its next run.
+func (c content) updateUsers(tx *store.Tx, former content) error {
+	for _, old := range slices.Collect(c.users(tx.View)) {
+		if tasks.IsJob(old) {
+			continue
+		}
+		service := store.Copy(old)
+		setPrevious(service, old)
+		service.PreviousSpec = c.redirect(service.GetPreviousSpec(), former)
+		service.Spec = swarmv1.Shallow(old.GetSpec())
+		service.Spec.Task = swarmv1.Shallow(old.GetSpec().GetTask())
+		service.Spec.Task.ForceUpdate++
+		service.SpecVersion = &swarmv1.Version{Index: old.GetMeta().GetVersion().GetIndex()}
+		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_UPDATING, StartedAt: timestamppb.Now(), Message: tasks.ContentMessage(c.noun(), c.name)}
+		if err := tx.Update(service); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deployment is how long docker stack deploy may take from its first config to its last service. It
+// changes them one by one, and a rollback is to undo all of it.
+const deployment = 30 * time.Second
+
+// setPrevious makes the old spec of a service the one to which it can be rolled back, unless the
+// service is still being updated to new content of a config: then the spec before that remains.
+func setPrevious(service, old *swarmv1.Service) {
+	if since, ok := tasks.ContentUpdate(old); ok && time.Since(since) < deployment {
+		return
+	}
+	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()
+}
+
+// redirect returns a copy of a spec with other references.
+func (c content) redirect(spec *swarmv1.ServiceSpec, to content) *swarmv1.ServiceSpec {
+	spec = proto.CloneOf(spec)
+	for id, name := range c.references(spec) {
+		if *id == c.id {
+			*id = to.id
+			if name != nil {
+				*name = to.name
+			}
+		}
+	}
+	return spec
+}
+
+// references yields the ID and the name in each reference to a config, or to a secret. Some references
+// have no name.
+func (c content) references(spec *swarmv1.ServiceSpec) iter.Seq2[*string, *string] {
+	return func(yield func(id, name *string) bool) {
+		in := spec.GetTask().GetContainer()
+		if c.kind == store.KindSecret {
+			for _, r := range in.GetSecrets() {
+				if !yield(&r.SecretId, &r.SecretName) {
+					return
+				}
+			}
+			return
+		}
+		for _, r := range in.GetConfigs() {
+			if !yield(&r.ConfigId, &r.ConfigName) {
+				return
+			}
+		}
+		if source, ok := in.GetPrivileges().GetCredentialSpec().GetSource().(*swarmv1.Privileges_CredentialSpec_Config); ok {
+			yield(&source.Config, nil)
+		}
+	}
+}
+
+// dropFormer deletes the former contents of a config or secret that no service can be rolled back to.
+func (c content) dropFormer(tx *store.Tx) error {
+	former := map[string]store.Object{}
+	add := func(o store.Object) {
+		if store.Annotations(o).GetLabels()[swarmv1.LabelFormerOf] == c.id {
+			former[o.GetId()] = o
+		}
+	}
+	if c.kind == store.KindSecret {
+		for o := range tx.Secrets.All() {
+			add(o)
+		}
+	} else {
+		for o := range tx.Configs.All() {
+			add(o)
+		}
+	}
+	if len(former) == 0 {
+		return nil
+	}
+	for s := range tx.Services.All() {
+		for _, spec := range []*swarmv1.ServiceSpec{s.GetSpec(), s.GetPreviousSpec()} {
+			for id := range c.references(spec) {
+				delete(former, *id)
+			}
+		}
+	}
+	for _, o := range former {
+		if err := tx.Delete(o); err != nil {
+			return err
+		}
+	}
+	return nil
+}

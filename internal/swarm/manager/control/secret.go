@@ -1,0 +1,114 @@
+package control
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+func (s *Server) GetSecret(ctx context.Context, req *swarmv1.GetSecretRequest) (*swarmv1.GetSecretResponse, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	secret, err := get(view.Secrets, "secret", req.GetSecretId())
+	if err != nil {
+		return nil, err
+	}
+	return &swarmv1.GetSecretResponse{Secret: withoutData(secret)}, nil
+}
+
+// ListSecrets omits the secrets that the swarm uses internally.
+func (s *Server) ListSecrets(ctx context.Context, req *swarmv1.ListSecretsRequest) (*swarmv1.ListSecretsResponse, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f := req.GetFilters()
+	secrets := list(view.Secrets, f, func(s *swarmv1.Secret) bool {
+		return !s.GetInternal() && matches(f, s.GetId(), s.GetSpec().GetAnnotations()) && !isHidden(view.Secrets, f, s.GetSpec().GetAnnotations())
+	})
+	for i := range secrets {
+		secrets[i] = withoutData(secrets[i])
+	}
+	return &swarmv1.ListSecretsResponse{Secrets: secrets}, nil
+}
+
+func (s *Server) CreateSecret(ctx context.Context, req *swarmv1.CreateSecretRequest) (*swarmv1.CreateSecretResponse, error) {
+	if err := validate.Secret(req.GetSpec()); err != nil {
+		return nil, err
+	}
+	secret := &swarmv1.Secret{Id: randomid.New(), Spec: proto.CloneOf(req.GetSpec())}
+	if err := s.create(ctx, secret, "secret", secret.GetSpec().GetAnnotations().GetName()); err != nil {
+		return nil, err
+	}
+	return &swarmv1.CreateSecretResponse{Secret: withoutData(secret)}, nil
+}
+
+// UpdateSecret can change the labels and the data.
+func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequest) (*swarmv1.UpdateSecretResponse, error) {
+	this := content{store.KindSecret, req.GetSecretId(), req.GetSpec().GetAnnotations().GetName()}
+	former, err := s.keepFormer(ctx, this, req.GetSpec().GetData())
+	if err != nil {
+		return nil, err
+	}
+	var secret *swarmv1.Secret
+	err = s.update(ctx, func(tx *store.Tx) error {
+		old, err := getCurrent(tx.Secrets, "secret", req.GetSecretId(), req.GetSecretVersion())
+		if err != nil {
+			return err
+		}
+		if err := validate.SecretUpdate(old.GetSpec(), req.GetSpec()); err != nil {
+			return err
+		}
+		secret = store.Copy(old)
+		secret.Spec = swarmv1.Shallow(old.GetSpec())
+		secret.Spec.Annotations = withLabels(old.GetSpec().GetAnnotations(), req.GetSpec().GetAnnotations().GetLabels())
+		if data := req.GetSpec().GetData(); len(data) > 0 {
+			secret.Spec.Data = bytes.Clone(data)
+		}
+		if former.id != "" {
+			err = this.updateUsers(tx, former)
+		}
+		return cmp.Or(err, replace(tx, old, secret), this.dropFormer(tx))
+	})
+	if err != nil && former.id != "" {
+		_ = s.update(ctx, this.dropFormer) // if this fails, the next change does it
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &swarmv1.UpdateSecretResponse{Secret: withoutData(secret)}, nil
+}
+
+func (s *Server) RemoveSecret(ctx context.Context, req *swarmv1.RemoveSecretRequest) (*swarmv1.RemoveSecretResponse, error) {
+	err := s.update(ctx, func(tx *store.Tx) error {
+		secret, err := get(tx.Secrets, "secret", req.GetSecretId())
+		if err != nil {
+			return err
+		}
+		if err := checkUnused("secret", secret.GetSpec().GetAnnotations().GetName(), tx.Services.BySecret(secret.GetId())); err != nil {
+			return err
+		}
+		return cmp.Or(tx.Delete(secret), content{store.KindSecret, secret.GetId(), ""}.dropFormer(tx))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &swarmv1.RemoveSecretResponse{}, nil
+}
+
+// withoutData returns the secret without its data, which only the tasks that use it may see.
+func withoutData(secret *swarmv1.Secret) *swarmv1.Secret {
+	secret = store.Copy(secret)
+	secret.Spec = swarmv1.Shallow(secret.GetSpec())
+	secret.Spec.Data = nil
+	return secret
+}

@@ -1,0 +1,154 @@
+package control
+
+import (
+	"cmp"
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/manager/autoscaler"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/schedule"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/runoptions"
+)
+
+func (s *Server) GetService(ctx context.Context, req *swarmv1.GetServiceRequest) (*swarmv1.GetServiceResponse, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	service, err := get(view.Services, "service", req.GetServiceId())
+	if err != nil {
+		return nil, err
+	}
+	if req.GetInsertDefaults() {
+		service = store.Copy(service)
+		service.Spec = tasks.WithDefaults(service.GetSpec())
+	}
+	return &swarmv1.GetServiceResponse{Service: service}, nil
+}
+
+func (s *Server) ListServices(ctx context.Context, req *swarmv1.ListServicesRequest) (*swarmv1.ListServicesResponse, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f := req.GetFilters()
+	return &swarmv1.ListServicesResponse{Services: list(view.Services, f, func(s *swarmv1.Service) bool {
+		return anyOf(f.GetRuntimes(), runtime(s.GetSpec().GetTask())) && matches(f, s.GetId(), s.GetSpec().GetAnnotations())
+	})}, nil
+}
+
+// runtime returns the kind of a task, as filters name it.
+func runtime(spec *swarmv1.TaskSpec) string {
+	switch r := spec.GetRuntime().(type) {
+	case *swarmv1.TaskSpec_Container:
+		return "container"
+	case *swarmv1.TaskSpec_Attachment:
+		return "attachment"
+	case *swarmv1.TaskSpec_Generic:
+		return r.Generic.GetKind()
+	}
+	return ""
+}
+
+func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRequest) (*swarmv1.CreateServiceResponse, error) {
+	if err := cmp.Or(validate.Service(req.GetSpec()), s.allowRunOptions(nil, req.GetSpec())); err != nil {
+		return nil, err
+	}
+	service := &swarmv1.Service{
+		Id:          randomid.New(),
+		Spec:        copySpec(req.GetSpec()),
+		SpecVersion: &swarmv1.Version{},
+	}
+	keepReplicas(service.GetSpec(), nil)
+	if tasks.IsJob(service) {
+		service.JobStatus = &swarmv1.JobStatus{JobIteration: &swarmv1.Version{}}
+		if schedule.Of(service.GetSpec()) == nil {
+			service.JobStatus.LastExecution = timestamppb.Now()
+		}
+	}
+	if needsNoAllocation(service) {
+		service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
+	}
+	err := s.update(ctx, func(tx *store.Tx) error {
+		if err := resolveNetworks(tx.View, service.GetSpec()); err != nil {
+			return err
+		}
+		if err := cmp.Or(checkDependencies(tx.View, service), checkPublishedPorts(tx.View, service.GetSpec())); err != nil {
+			return err
+		}
+		return create(tx, service, "name conflicts with an existing object: service", service.GetSpec().GetAnnotations().GetName())
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &swarmv1.CreateServiceResponse{Service: service}, nil
+}
+
+// RemoveService removes the service. Its tasks keep their addresses and ports until they have
+// ended.
+func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRequest) (*swarmv1.RemoveServiceResponse, error) {
+	err := s.update(ctx, func(tx *store.Tx) error {
+		service, err := get(tx.Services, "service", req.GetServiceId())
+		if err != nil {
+			return err
+		}
+		return tx.Delete(service)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &swarmv1.RemoveServiceResponse{}, nil
+}
+
+// allowRunOptions returns an error if the managers forbid an option of docker run that a spec adds.
+func (s *Server) allowRunOptions(old, spec *swarmv1.ServiceSpec) error {
+	if old.GetAnnotations().GetLabels()[swarmv1.LabelRun] == spec.GetAnnotations().GetLabels()[swarmv1.LabelRun] {
+		return nil
+	}
+	if err := s.options.Check(runoptions.Of(spec.GetAnnotations())); err != nil {
+		return status.Error(codes.PermissionDenied, err.Error())
+	}
+	return nil
+}
+
+// keepReplicas sets the replicas of a new spec if the swarm scales the service. A stack that is deployed
+// again must not undo that.
+func keepReplicas(spec, old *swarmv1.ServiceSpec) {
+	p := autoscaler.Of(spec)
+	if p == nil {
+		return
+	}
+	n := spec.GetReplicated().GetReplicas()
+	if autoscaler.Of(old) != nil {
+		n = old.GetReplicated().GetReplicas()
+	}
+	spec.GetReplicated().Replicas = p.Clamp(n)
+}
+
+// copySpec returns a copy of the spec to store. Old clients set networks on the service instead of
+// the task. They are copied to the task, and also kept on the service for those clients.
+func copySpec(spec *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
+	spec = proto.CloneOf(spec)
+	if len(spec.GetTask().GetNetworks()) == 0 {
+		spec.Task.Networks = spec.GetNetworks()
+	} else {
+		spec.Networks = nil
+	}
+	return spec
+}
+
+// needsNoAllocation reports whether the allocator has nothing to assign to a service or to release.
+// It then ignores the service.
+func needsNoAllocation(s *swarmv1.Service) bool {
+	return len(s.GetSpec().GetTask().GetNetworks()) == 0 && len(s.GetSpec().GetEndpoint().GetPorts()) == 0 &&
+		len(s.GetEndpoint().GetPorts()) == 0 && len(s.GetEndpoint().GetVirtualIps()) == 0
+}

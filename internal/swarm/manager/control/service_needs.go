@@ -1,0 +1,178 @@
+package control
+
+import (
+	"cmp"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/autoscaler"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+// resolveNetworks replaces the names of networks in a new spec by their IDs, so that it does not
+// refer to a later network of the same name.
+func resolveNetworks(view *store.View, spec *swarmv1.ServiceSpec) error {
+	for _, attachment := range spec.GetTask().GetNetworks() {
+		target := attachment.GetTarget()
+		if target == "" {
+			return invalid("a network must be provided for each attachment")
+		}
+		network := view.Networks.Find(target)
+		if network == nil {
+			return status.Errorf(codes.NotFound, "network %s not found", target)
+		}
+		attachment.Target = network.GetId()
+	}
+	return nil
+}
+
+// checkDependencies returns an error if a service refers to missing objects, or to ports that
+// others use.
+func checkDependencies(view *store.View, service *swarmv1.Service) error {
+	container := service.GetSpec().GetTask().GetContainer()
+	return cmp.Or(
+		networksExist(view, service.GetSpec().GetTask().GetNetworks()),
+		secretsExist(view, container.GetSecrets()),
+		configsExist(view, container.GetConfigs()),
+		portsAreFree(view, service),
+		labels(view, service),
+	)
+}
+
+// labels checks labels of skep that need the store or belong to components of the leader.
+func labels(view *store.View, service *swarmv1.Service) error {
+	if err := cmp.Or(startorder.Check(view, service), autoscaler.Check(service.GetSpec())); err != nil {
+		return invalid("%s", err)
+	}
+	return nil
+}
+
+// checkPublishedPorts returns an error for published ports that cannot work for tasks on the host
+// network. Such a task listens directly on its node, so a port can only be published in host mode
+// and with the same number.
+func checkPublishedPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
+	networks := spec.GetTask().GetNetworks()
+	if len(networks) != 1 || view.Networks.Get(networks[0].GetTarget()).GetSpec().GetDriverConfig().GetName() != "host" {
+		return nil
+	}
+	for _, p := range spec.GetEndpoint().GetPorts() {
+		if p.GetPublishMode() != swarmv1.PortConfig_HOST || p.GetPublishedPort() != 0 && p.GetPublishedPort() != p.GetTargetPort() {
+			return invalid("port %d cannot be published: on the host network, a task answers on port %d of its own node; leave the port out, or publish it in host mode with the same number on both sides",
+				cmp.Or(p.GetPublishedPort(), p.GetTargetPort()), p.GetTargetPort())
+		}
+	}
+	return nil
+}
+
+func networksExist(view *store.View, attachments []*swarmv1.NetworkAttachmentConfig) error {
+	attached := make(map[string]bool)
+	carriers := map[string]string{} // the name of one network for each kind of overlay implementation
+	for _, a := range attachments {
+		network := view.Networks.Get(a.GetTarget())
+		name := network.GetSpec().GetAnnotations().GetName()
+		switch {
+		case network == nil: // removed since the previous spec was in use
+			return status.Errorf(codes.NotFound, "network %s not found", a.GetTarget())
+		case validate.IsIngress(network.GetSpec()):
+			return invalid("Service cannot be explicitly attached to the ingress network %q: publish ports instead", name)
+		case validate.IsPredefined(network.GetSpec()) && len(attachments) > 1:
+			return invalid("network %s cannot be used together with other networks", name)
+		case attached[network.GetId()]:
+			return invalid("network %s is given twice", name)
+		}
+		attached[network.GetId()] = true
+		if carrier := swarmv1.CarrierOf(network); carrier != "" && network.GetDriverState() != nil {
+			carriers[carrier] = name
+		}
+	}
+	if len(carriers) > 1 {
+		return invalid("no node can be in both networks %s and %s: the first is carried by skep, the second by engines that are in the swarm without skep; create one of them anew with --opt %s=%s or %s",
+			carriers[swarmv1.CarrierSkep], carriers[swarmv1.CarrierEngines], swarmv1.OptionCarrier, swarmv1.CarrierSkep, swarmv1.CarrierEngines)
+	}
+	return nil
+}
+
+func secretsExist(view *store.View, references []*swarmv1.SecretReference) error {
+	var missing []string
+	for _, r := range references {
+		if s := view.Secrets.Get(r.GetSecretId()); s == nil || s.GetSpec().GetAnnotations().GetName() != r.GetSecretName() {
+			missing = append(missing, r.GetSecretName())
+		}
+	}
+	return notFound("secret", missing)
+}
+
+func configsExist(view *store.View, references []*swarmv1.ConfigReference) error {
+	var missing []string
+	for _, r := range references {
+		if c := view.Configs.Get(r.GetConfigId()); c == nil || c.GetSpec().GetAnnotations().GetName() != r.GetConfigName() {
+			missing = append(missing, r.GetConfigName())
+		}
+	}
+	return notFound("config", missing)
+}
+
+func notFound(kind string, names []string) error {
+	switch len(names) {
+	case 0:
+		return nil
+	case 1:
+		return invalid("%s not found: %s", kind, names[0])
+	}
+	return invalid("%ss not found: %s", kind, strings.Join(names, ", "))
+}
+
+// publishedPort identifies a port on the nodes. On the ingress network it is open on all nodes and
+// belongs to one service; in host mode the scheduler finds a node on which it is free.
+type publishedPort struct {
+	protocol swarmv1.PortConfig_Protocol
+	port     uint32
+}
+
+func portsAreFree(view *store.View, service *swarmv1.Service) error {
+	if usesIngress(service) && ingress(view) == nil {
+		return unmet("service needs ingress network, but no ingress network is present")
+	}
+	wanted := make(map[publishedPort]swarmv1.PortConfig_PublishMode)
+	for _, p := range service.GetSpec().GetEndpoint().GetPorts() {
+		if p.GetPublishedPort() != 0 {
+			wanted[publishedPort{p.GetProtocol(), p.GetPublishedPort()}] = p.GetPublishMode()
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	for other := range view.Services.All() {
+		if other.GetId() == service.GetId() {
+			continue
+		}
+		// The ports in the spec, and those that the allocator has chosen.
+		for _, ports := range [][]*swarmv1.PortConfig{other.GetSpec().GetEndpoint().GetPorts(), other.GetEndpoint().GetPorts()} {
+			if err := disjoint(wanted, ports, other); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func disjoint(wanted map[publishedPort]swarmv1.PortConfig_PublishMode, ports []*swarmv1.PortConfig, owner *swarmv1.Service) error {
+	for _, p := range ports {
+		mode, ok := wanted[publishedPort{p.GetProtocol(), p.GetPublishedPort()}]
+		if !ok || mode == swarmv1.PortConfig_HOST && p.GetPublishMode() == swarmv1.PortConfig_HOST {
+			continue
+		}
+		as := "an ingress port"
+		if p.GetPublishMode() == swarmv1.PortConfig_HOST {
+			as = "a host-published port"
+		}
+		return invalid("port '%d' is already in use by service '%s' (%s) as %s",
+			p.GetPublishedPort(), owner.GetSpec().GetAnnotations().GetName(), owner.GetId(), as)
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package control
+
+import (
+	"context"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// ListServiceStatuses counts the tasks of the given services, in the same order; a service that
+// does not exist has none.
+func (s *Server) ListServiceStatuses(ctx context.Context, req *swarmv1.ListServiceStatusesRequest) (*swarmv1.ListServiceStatusesResponse, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answer := &swarmv1.ListServiceStatusesResponse{}
+	unreachable := runningOnDownNodes(view)
+	for _, id := range req.GetServices() {
+		answer.Statuses = append(answer.Statuses, statusOf(view, id, unreachable))
+	}
+	return answer, nil
+}
+
+// serviceRun is a service, or one run of a job.
+type serviceRun struct {
+	serviceID string
+	iteration uint64
+}
+
+// runningOnDownNodes counts the tasks that were running when their nodes went down. That remains their
+// state, but users do not count on them.
+func runningOnDownNodes(view *store.View) map[serviceRun]uint64 {
+	counts := map[serviceRun]uint64{}
+	for n := range view.Nodes.ByState(swarmv1.NodeStatus_DOWN) {
+		for t := range view.Tasks.ByNode(n.GetId()) {
+			if tasks.Wanted(t) && t.GetStatus().GetState() == swarmv1.TaskState_RUNNING {
+				counts[serviceRun{t.GetServiceId(), t.GetJobIteration().GetIndex()}]++
+			}
+		}
+	}
+	return counts
+}
+
+func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *swarmv1.ListServiceStatusesResponse_ServiceStatus {
+	status := &swarmv1.ListServiceStatusesResponse_ServiceStatus{ServiceId: id}
+	service := view.Services.Get(id)
+	if service == nil {
+		return status
+	}
+	iteration := service.GetJobStatus().GetJobIteration().GetIndex()
+	counts := view.Tasks.Count(id, iteration)
+	status.RunningTasks = counts.Running - unreachable[serviceRun{id, iteration}]
+	if tasks.IsJob(service) {
+		status.CompletedTasks = counts.Complete
+	}
+	switch mode := service.GetSpec().GetMode().(type) {
+	case *swarmv1.ServiceSpec_Replicated:
+		status.DesiredTasks = mode.Replicated.GetReplicas()
+	case *swarmv1.ServiceSpec_ReplicatedJob:
+		status.DesiredTasks = mode.ReplicatedJob.GetMaxConcurrent()
+	default:
+		status.DesiredTasks = counts.Running + counts.Complete + counts.Other - status.CompletedTasks // clients add the two numbers
+	}
+	return status
+}

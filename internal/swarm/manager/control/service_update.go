@@ -1,0 +1,134 @@
+package control
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/schedule"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// UpdateService replaces the spec by the given one or, for a rollback, by the previous one. It also
+// resumes a paused update, and runs a job again that has changed or failed.
+func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRequest) (*swarmv1.UpdateServiceResponse, error) {
+	if req.GetRollback() == swarmv1.UpdateServiceRequest_NONE {
+		// Before the transaction, because transactions block each other.
+		if err := validate.Service(req.GetSpec()); err != nil {
+			return nil, err
+		}
+	}
+	var service *swarmv1.Service
+	err := s.update(ctx, func(tx *store.Tx) error {
+		old, err := getCurrent(tx.Services, "service", req.GetServiceId(), req.GetServiceVersion())
+		if err != nil {
+			return err
+		}
+		service = store.Copy(old)
+		switch req.GetRollback() {
+		case swarmv1.UpdateServiceRequest_NONE:
+			err = replaceSpec(tx.View, service, req.GetSpec())
+		case swarmv1.UpdateServiceRequest_PREVIOUS:
+			err = rollBack(service)
+		default:
+			err = invalid("unknown kind of rollback: %d", req.GetRollback())
+		}
+		if err != nil {
+			return err
+		}
+		if err := s.allowRunOptions(old.GetSpec(), service.GetSpec()); err != nil {
+			return err
+		}
+		s.preventForbiddenRollback(service)
+		if err := checkDependencies(tx.View, service); err != nil {
+			return err
+		}
+		// A service that an earlier release has accepted with such ports can still be scaled.
+		if err := checkPublishedPorts(tx.View, service.GetSpec()); err != nil && checkPublishedPorts(tx.View, old.GetSpec()) == nil {
+			return err
+		}
+		if tasks.IsJob(service) {
+			service.UpdateStatus = nil // jobs run again instead of being updated
+			if runsAgain(tx.View, old, service.GetSpec()) {
+				service.JobStatus = &swarmv1.JobStatus{
+					JobIteration:  &swarmv1.Version{Index: old.GetJobStatus().GetJobIteration().GetIndex() + 1},
+					LastExecution: timestamppb.Now(),
+				}
+			}
+		}
+		if needsNoAllocation(service) {
+			service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
+		}
+		return tx.Update(service)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &swarmv1.UpdateServiceResponse{Service: service}, nil
+}
+
+// preventForbiddenRollback drops the previous spec if an automatic rollback to it would bring back an option of
+// docker run that the managers forbid. An update that fails is paused then.
+func (s *Server) preventForbiddenRollback(service *swarmv1.Service) {
+	automatic := service.GetSpec().GetUpdate().GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK
+	if automatic && s.allowRunOptions(service.GetSpec(), service.GetPreviousSpec()) != nil {
+		service.PreviousSpec, service.PreviousSpecVersion = nil, nil
+	}
+}
+
+// runsAgain reports whether an update with a new spec runs a job again. One with a schedule waits for its
+// time, unless it is forced.
+func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
+	if schedule.Of(spec) != nil {
+		return spec.GetTask().GetForceUpdate() != job.GetSpec().GetTask().GetForceUpdate()
+	}
+	return job.GetJobStatus().GetLastExecution() == nil || !tasks.SameRun(job.GetSpec(), spec) || tasks.JobFailed(job, view.Tasks.ByService(job.GetId()))
+}
+
+// replaceSpec replaces the spec of a service. If the new spec has the same effect, for example
+// because a stack is deployed again, the previous spec and the status of an update in progress are
+// kept; but a paused update is resumed.
+func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
+	if err := validate.ServiceUpdate(service.GetSpec(), spec); err != nil {
+		return err
+	}
+	spec = copySpec(spec)
+	if err := resolveNetworks(view, spec); err != nil {
+		return err
+	}
+	keepReplicas(spec, service.GetSpec())
+	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
+	same := tasks.SameSpec(spec, old)
+	if !same {
+		setPrevious(service, service)
+	}
+	if !same || state != swarmv1.UpdateStatus_UPDATING && state != swarmv1.UpdateStatus_ROLLBACK_STARTED {
+		service.UpdateStatus = nil
+	}
+	if !same || !proto.Equal(spec.GetTask().GetContainer().GetPullOptions(), old.GetTask().GetContainer().GetPullOptions()) {
+		// Tasks that are not prepared yet need the new credentials.
+		service.SpecVersion = &swarmv1.Version{Index: service.GetMeta().GetVersion().GetIndex()}
+	}
+	if !proto.Equal(spec, old) { // else the service and its tasks continue to share one spec
+		service.Spec = spec
+	}
+	return nil
+}
+
+// rollBack swaps the current and the previous spec. Each keeps its version, so that tasks that the
+// update has not reached yet are up to date again.
+func rollBack(service *swarmv1.Service) error {
+	if service.GetPreviousSpec() == nil {
+		return unmet("service %s does not have a previous spec", service.GetId())
+	}
+	service.Spec, service.PreviousSpec = service.GetPreviousSpec(), service.GetSpec()
+	service.SpecVersion, service.PreviousSpecVersion = service.GetPreviousSpecVersion(), service.GetSpecVersion()
+	service.UpdateStatus = &swarmv1.UpdateStatus{
+		State: swarmv1.UpdateStatus_ROLLBACK_STARTED, StartedAt: timestamppb.Now(), Message: "manually requested rollback",
+	}
+	return nil
+}

@@ -1,0 +1,181 @@
+package manager
+
+import (
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// ServiceCounts is the state of a service.
+type ServiceCounts struct {
+	Name string
+	// Desired is the number of tasks that should run now. It excludes tasks that have completed and
+	// are not restarted, and tasks of global services on nodes that are down.
+	Desired, Running int
+	// Pending has the tasks that should run and do not run yet. Failed has those that have failed in
+	// the last ten minutes or were not replaced. The keys are reasons such as "no_node".
+	Pending, Failed map[string]int
+	// UpdateState is the state of the last update, as in Docker's API; "" if there was none. The
+	// service has been in this state since UpdateSince.
+	UpdateState string
+	UpdateSince time.Time
+}
+
+// recentFailure is how long a failure counts after the task was replaced.
+const recentFailure = 10 * time.Minute
+
+// serviceCounter counts the tasks of a service.
+type serviceCounter struct {
+	ServiceCounts
+	service     *swarmv1.Service
+	job, global bool
+	active      int // tasks that run or are about to
+	ended       bool
+}
+
+// countServices returns the state of each service. down has the nodes that are down.
+func countServices(v *store.View, down map[string]bool, now time.Time) []ServiceCounts {
+	counters := make(map[string]*serviceCounter, v.Services.Len())
+	for s := range v.Services.All() {
+		c := &serviceCounter{service: s, job: tasks.IsJob(s), global: tasks.IsGlobal(s)}
+		c.Name = s.GetSpec().GetAnnotations().GetName()
+		c.UpdateState, c.UpdateSince = updateState(s)
+		counters[s.GetId()] = c
+	}
+	since := now.Add(-recentFailure)
+	for t := range v.Tasks.Unordered() {
+		if c := counters[t.GetServiceId()]; c != nil {
+			c.add(t, down, since)
+		}
+	}
+	all := make([]ServiceCounts, 0, len(counters))
+	for id, c := range counters {
+		c.finish(v, id, since)
+		all = append(all, c.ServiceCounts)
+	}
+	return all
+}
+
+// updateState returns the state of a service's last update, and since when it has had it.
+func updateState(s *swarmv1.Service) (state string, since time.Time) {
+	u := s.GetUpdateStatus()
+	switch u.GetState() {
+	case swarmv1.UpdateStatus_UNKNOWN:
+		return "", time.Time{}
+	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
+		since = u.GetStartedAt().AsTime()
+	case swarmv1.UpdateStatus_COMPLETED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
+		since = u.GetCompletedAt().AsTime()
+	}
+	if since.Unix() <= 0 { // a paused service was last written when it was paused
+		since = s.GetMeta().GetUpdatedAt().AsTime()
+	}
+	return stateName(u.GetState()), since
+}
+
+func isActive(t *swarmv1.Task) bool { return tasks.Wanted(t) && !tasks.Ended(t) }
+
+func hasFailed(t *swarmv1.Task) bool {
+	state := t.GetStatus().GetState()
+	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !tasks.Evicted(t)
+}
+
+func (c *serviceCounter) add(t *swarmv1.Task, down map[string]bool, since time.Time) {
+	if !c.counts(t) {
+		return
+	}
+	switch {
+	case !isActive(t):
+		c.ended = c.ended || tasks.EndedItself(t)
+		if hasFailed(t) && t.GetStatus().GetTimestamp().AsTime().After(since) {
+			c.addFailure(t)
+		}
+	case down[t.GetNodeId()]: // its last state may be outdated
+	case t.GetStatus().GetState() == swarmv1.TaskState_RUNNING:
+		c.active++
+		c.Running++
+	default:
+		c.active++
+		increment(&c.Pending, pendingReason(t.GetStatus()))
+	}
+}
+
+// counts reports whether a task belongs to the service as it is now, not to an earlier run of a job.
+func (c *serviceCounter) counts(t *swarmv1.Task) bool {
+	return t.GetDesiredState() != swarmv1.TaskState_REMOVE && (!c.job || tasks.InRun(c.service, t))
+}
+
+func (c *serviceCounter) addFailure(t *swarmv1.Task) {
+	increment(&c.Failed, failureReason(t.GetStatus()))
+}
+
+func increment(counts *map[string]int, reason string) {
+	if *counts == nil {
+		*counts = map[string]int{}
+	}
+	(*counts)[reason]++
+}
+
+// finish computes what depends on all tasks of the service.
+func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
+	replicas := int(c.service.GetSpec().GetReplicated().GetReplicas())
+	var completed, failed int
+	if c.ended && (c.job || c.global || c.active < replicas) {
+		for _, t := range c.lastTasks(v, id) {
+			switch {
+			case t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
+				completed++
+			case hasFailed(t):
+				failed++
+				if !t.GetStatus().GetTimestamp().AsTime().After(since) {
+					c.addFailure(t)
+				}
+			}
+		}
+	}
+	switch job := c.service.GetSpec().GetReplicatedJob(); {
+	case c.global:
+		c.Desired = c.active + failed
+	case job != nil:
+		c.Desired = min(int(job.GetMaxConcurrent()), int(job.GetTotalCompletions())-completed)
+	default:
+		c.Desired = replicas - completed
+	}
+	c.Desired = max(c.Desired, 0)
+}
+
+// place is where a service has one task at a time: a slot, or a node of a global service.
+type place struct {
+	slot uint64
+	node string
+}
+
+// lastTasks returns the last task of each place that has no active task.
+func (c *serviceCounter) lastTasks(v *store.View, id string) map[place]*swarmv1.Task {
+	last := map[place]*swarmv1.Task{}
+	for t := range v.Tasks.ByService(id) {
+		if !c.counts(t) {
+			continue
+		}
+		at := place{slot: t.GetSlot()}
+		if c.global {
+			at.node = t.GetNodeId()
+		}
+		if old := last[at]; old == nil || !isActive(old) && (isActive(t) || isNewer(t, old)) {
+			last[at] = t
+		}
+	}
+	for at, t := range last {
+		n := v.Nodes.Get(at.node)
+		if isActive(t) || c.global && (n.GetStatus().GetState() != swarmv1.NodeStatus_READY || n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE) {
+			delete(last, at)
+		}
+	}
+	return last
+}
+
+func isNewer(t, old *swarmv1.Task) bool {
+	return t.GetMeta().GetCreatedAt().AsTime().After(old.GetMeta().GetCreatedAt().AsTime())
+}

@@ -1,0 +1,82 @@
+package dispatcher
+
+import (
+	"slices"
+
+	"google.golang.org/grpc"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/rpc"
+)
+
+// maxChanges is the most bytes of changes in one incremental message: gRPC clients accept messages
+// of up to 4 MiB by default.
+const maxChanges = 3 << 20
+
+// Assignments streams a node's tasks, with the secrets and configs that they need: first the
+// complete set, then changes. A change is sent at once, unless many nodes have changes: see
+// paceInterval. Changes that arrive meanwhile go together into one message. The stream stays open
+// without tasks, because nodes treat its end as the end of their session.
+//
+// The first message is never split, whatever its size: nodes stop all tasks that are not in it.
+func (d *Dispatcher) Assignments(request *swarmv1.AssignmentsRequest, stream grpc.ServerStreamingServer[swarmv1.AssignmentsMessage]) error {
+	r, signal, err := d.session(stream.Context(), request.GetSessionId())
+	if err != nil {
+		return err
+	}
+	nodeID := rpc.CallerFrom(stream.Context()).NodeID
+	changes := r.changes.subscribe(nodeID)
+	defer r.changes.unsubscribe(nodeID, changes)
+	out := &assignmentStream{stream: stream}
+	sent := newSentState(nodeID)
+	for {
+		select {
+		case <-changes.pending:
+		case <-changes.replaced:
+			return errReplaced
+		case <-signal.done:
+			return signal.err
+		case <-r.done:
+			return errDisconnect
+		case <-stream.Context().Done():
+			return stream.Context().Err()
+		}
+		changed, all := r.changes.take(changes)
+		view := r.cfg.Store.View()
+		if all {
+			changed = sent.allTasks(view)
+		}
+		if err := out.send(sent.diff(view, changed)); err != nil {
+			return err
+		}
+	}
+}
+
+// assignmentStream numbers the messages of one Assignments stream. Each message names the one that
+// it applies to; a node that misses one must open a new stream.
+type assignmentStream struct {
+	stream grpc.ServerStreamingServer[swarmv1.AssignmentsMessage]
+	last   string
+}
+
+func (c *assignmentStream) send(changes []*swarmv1.AssignmentChange) error {
+	if c.last == "" {
+		return c.sendMessage(swarmv1.AssignmentsMessage_COMPLETE, changes)
+	}
+	for part := range batches(changes, maxChanges, (*swarmv1.AssignmentChange).SizeVT) {
+		if err := c.sendMessage(swarmv1.AssignmentsMessage_INCREMENTAL, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *assignmentStream) sendMessage(kind swarmv1.AssignmentsMessage_Type, changes []*swarmv1.AssignmentChange) error {
+	m := &swarmv1.AssignmentsMessage{Type: kind, AppliesTo: c.last, ResultsIn: randomid.New(), Changes: changes}
+	c.last = m.GetResultsIn()
+	if slices.ContainsFunc(changes, func(c *swarmv1.AssignmentChange) bool { return largeData(c) != nil }) {
+		return c.stream.SendMsg(preEncodedMessage{m})
+	}
+	return c.stream.Send(m)
+}

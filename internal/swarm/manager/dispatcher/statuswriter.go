@@ -1,0 +1,189 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+const (
+	// maxPending is how many tasks may have a status that waits to be written. Further reports
+	// block.
+	maxPending = 20_000
+	// statusWriters is the number of concurrent transactions in a batch.
+	statusWriters = 4
+	// maxText is the length in bytes to which a status's message and error are cut.
+	maxText = 8 << 10
+)
+
+// statusWriter writes the task statuses that nodes report. While a batch is written, further
+// reports are collected, the latest of each task, and form the next batch. A single report is
+// written at once.
+type statusWriter struct {
+	store  *store.Store
+	nodeID string          // of this manager
+	done   <-chan struct{} // closed when the leadership term ends
+	log    *slog.Logger
+	// Config.Started, called under mu.
+	started func(took time.Duration)
+	limit   int         // maxReports
+	wake    wake.Signal // next is not empty
+
+	mu      sync.Mutex // guards the fields below
+	next    map[string]*swarmv1.TaskStatus
+	writing map[string]*swarmv1.TaskStatus
+	space   chan struct{} // closed when next was emptied
+}
+
+func newStatusWriter(cfg Config, over <-chan struct{}) *statusWriter {
+	return &statusWriter{
+		store: cfg.Store, nodeID: cfg.NodeID, log: cfg.Logger, started: cfg.Started, limit: maxPending, done: over, wake: wake.New(),
+		next: map[string]*swarmv1.TaskStatus{}, space: make(chan struct{}),
+	}
+}
+
+// enqueue takes ownership of s. It returns once s is queued, or at once if s has nothing new. It
+// blocks while the queue is full.
+func (r *statusWriter) enqueue(ctx context.Context, taskID string, s *swarmv1.TaskStatus) error {
+	s.AppliedBy, s.AppliedAt = r.nodeID, timestamppb.Now()
+	for {
+		space := r.tryEnqueue(taskID, s)
+		if space == nil {
+			return nil
+		}
+		select {
+		case <-space:
+		case <-r.done:
+			return errDisconnect
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// tryEnqueue returns nil if s was queued or has nothing new, else a channel that is closed when
+// there is space.
+func (r *statusWriter) tryEnqueue(taskID string, s *swarmv1.TaskStatus) (space <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	newest, queued := r.next[taskID]
+	if !queued {
+		newest = r.writing[taskID]
+	}
+	if newest == nil {
+		newest = r.store.View().Tasks.Get(taskID).GetStatus()
+	}
+	switch {
+	case !isNewer(newest, s):
+		return nil
+	case !queued && len(r.next) >= r.limit:
+		return r.space
+	}
+	r.next[taskID] = s
+	if s.GetState() == swarmv1.TaskState_RUNNING && newest.GetState() < swarmv1.TaskState_RUNNING {
+		r.started(time.Since(r.store.View().Tasks.Get(taskID).GetMeta().GetCreatedAt().AsTime()))
+	}
+	r.wake.Notify()
+	return nil
+}
+
+// isNewer reports whether s adds something to old. A task's state never goes back, whatever order
+// reports arrive in.
+func isNewer(old, s *swarmv1.TaskStatus) bool {
+	if s.GetState() != old.GetState() {
+		return s.GetState() > old.GetState()
+	}
+	return s.GetMessage() != old.GetMessage() || s.GetErr() != old.GetErr() ||
+		!proto.Equal(s.GetContainer(), old.GetContainer()) || !proto.Equal(s.GetPortStatus(), old.GetPortStatus())
+}
+
+// run writes batches until ctx is canceled. Pending statuses are dropped then: the end of this term
+// ends all sessions, and nodes report all statuses again to the next leader.
+func (r *statusWriter) run(ctx context.Context) error {
+	for {
+		select {
+		case <-r.wake:
+		case <-ctx.Done():
+			return nil
+		}
+		r.mu.Lock()
+		r.writing, r.next = r.next, make(map[string]*swarmv1.TaskStatus, min(len(r.next), maxPending))
+		close(r.space)
+		r.space = make(chan struct{})
+		r.mu.Unlock()
+		err := retry(ctx, func() error { return r.write(ctx, r.writing) })
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("write task statuses: %w", err)
+		}
+		r.mu.Lock()
+		r.writing = nil
+		r.mu.Unlock()
+	}
+}
+
+// write is idempotent, so it may be retried after an error.
+func (r *statusWriter) write(ctx context.Context, batch map[string]*swarmv1.TaskStatus) error {
+	view := r.store.View()
+	writers, ctx := errgroup.WithContext(ctx)
+	writers.SetLimit(statusWriters)
+	// Sorted, so that tasks which are stored side by side are written together.
+	ids := slices.Sorted(maps.Keys(batch))
+	for part := range batches(ids, store.BatchSize, func(id string) int { return view.Tasks.Get(id).SizeVT() + batch[id].SizeVT() }) {
+		writers.Go(func() error {
+			err := r.store.UpdateBatch(ctx, func(tx *store.Tx) error {
+				for _, id := range part {
+					if err := applyStatus(tx, id, batch[id]); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+			if errors.Is(err, store.ErrTooLarge) { // a single task: batches are smaller than that
+				r.log.Error("cannot store the status of a task: its spec is too large; dropping the status", "task", part[0])
+				return nil
+			}
+			return err
+		})
+	}
+	return writers.Wait()
+}
+
+// applyStatus sets a task's status, if that has something new. A task that is to be removed once it
+// has ended is deleted right away: one change instead of two, when a service with tens of thousands
+// of tasks is removed.
+func applyStatus(tx *store.Tx, taskID string, s *swarmv1.TaskStatus) error {
+	old := tx.Tasks.Get(taskID)
+	if old == nil || !isNewer(old.GetStatus(), s) {
+		return nil
+	}
+	if old.GetDesiredState() == swarmv1.TaskState_REMOVE && s.GetState() > swarmv1.TaskState_RUNNING {
+		return tx.Delete(old)
+	}
+	t := store.Copy(old)
+	t.Status = s
+	return tx.Update(t)
+}
+
+func truncate(s string) string {
+	if len(s) <= maxText {
+		return s
+	}
+	return strings.ToValidUTF8(s[:maxText], "") + "…"
+}

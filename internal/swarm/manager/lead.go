@@ -1,0 +1,100 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/manager/autoscaler"
+	"github.com/skep/skep/internal/swarm/manager/control"
+	"github.com/skep/skep/internal/swarm/manager/keymanager"
+	"github.com/skep/skep/internal/swarm/manager/orchestrator"
+	"github.com/skep/skep/internal/swarm/manager/raft"
+	"github.com/skep/skep/internal/swarm/manager/roles"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+// followLeadership runs lead during each leadership term of this manager. It returns when the raft
+// node has stopped.
+func (m *Manager) followLeadership(ctx context.Context, n *raft.Node, s *services) {
+	var term sync.WaitGroup
+	end := func() {}
+	for leads := range n.Leadership() {
+		if !leads {
+			end()
+			term.Wait()
+			m.log.Info("this manager is no longer the leader of the swarm")
+			continue
+		}
+		m.log.Info("this manager is now the leader of the swarm")
+		leading, cancel := context.WithCancel(ctx)
+		end = cancel
+		term.Go(func() { m.lead(leading, s) })
+	}
+	end()
+	term.Wait()
+}
+
+// leadRetry is the delay before a failed task of the leader is retried.
+const leadRetry = time.Second
+
+// lead runs the leader's tasks until ctx is canceled.
+func (m *Manager) lead(ctx context.Context, s *services) {
+	m.retry(ctx, "create default objects", m.ensureDefaults)
+	var wg sync.WaitGroup
+	taskScheduler := scheduler.New(scheduler.Config{Store: m.store, Network: s.allocator, Others: m.cfg.Others, Strategy: m.cfg.Strategy, Logger: m.log})
+	work := map[string]func(context.Context) error{
+		"issue certificates":         s.issuer.Run,
+		"dispatch tasks":             s.dispatcher.Run,
+		"change roles":               roles.New(roles.Config{Store: m.store, Raft: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Logger: m.log}).Run,
+		"rotate network keys":        keymanager.New(keymanager.Config{Store: m.store, Logger: m.log}).Run,
+		"orchestrate services":       orchestrator.New(orchestrator.Config{Store: m.store, Blocks: taskScheduler.Blocks, Logger: m.log}).Run,
+		"allocate network resources": s.allocator.Run,
+		"schedule tasks":             taskScheduler.Run,
+		"broker logs":                s.logs.Run,
+	}
+	if m.cfg.Measure != nil {
+		work["scale services"] = autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.cfg.Measure, Logger: m.log}).Run
+	}
+	for what, run := range work {
+		wg.Go(func() {
+			for ctx.Err() == nil {
+				m.retry(ctx, what, run)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// retry runs f until it succeeds or ctx is canceled.
+func (m *Manager) retry(ctx context.Context, what string, f func(context.Context) error) {
+	for ctx.Err() == nil {
+		err := f(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		level := slog.LevelError
+		if errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrLeadershipLost) {
+			level = slog.LevelDebug // a change of the leader, not a fault
+		}
+		m.log.Log(ctx, level, "leader task failed; retrying", "task", what, "err", err)
+		_ = backoff.Sleep(ctx, leadRetry)
+	}
+}
+
+// ensureDefaults creates the objects that every swarm has.
+func (m *Manager) ensureDefaults(ctx context.Context) error {
+	if m.cfg.Founding != nil && m.store.View().Clusters.Len() == 0 {
+		if err := m.bootstrap(ctx, m.cfg.Founding); err != nil {
+			return err
+		}
+	}
+	if err := m.ensureOwnNode(ctx); err != nil {
+		return err
+	}
+	return control.EnsurePredefined(ctx, m.store)
+}

@@ -1,0 +1,112 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/swarm/manager/raft"
+)
+
+const (
+	// announceTimeout is how long the managers may take to commit a new address. It is longer than an
+	// election.
+	announceTimeout = 10 * time.Second
+	// withdrawTimeout is the same for the old address after a failure.
+	withdrawTimeout = 5 * time.Second
+)
+
+// Move makes a running manager serve at another address. listen and advertise are like those in
+// [Config], but advertise must have a host. Connections to the old address are kept.
+//
+// The manager serves at both addresses until the managers have committed the new one and confirm has
+// returned. If either fails, it stays at the old address. Calls must not overlap.
+func (m *Manager) Move(ctx context.Context, listen, advertise string, confirm func(context.Context) error) error {
+	servers, node := m.servers.Load(), m.raft.node.Load()
+	if servers == nil || node == nil {
+		return errdefs.ErrUnavailable.WithMessage("this manager is starting: try again in a moment")
+	}
+	old := m.raft.Managers()[m.cfg.Identity.Subject().NodeID].GetAddr()
+	next, err := servers.listenAlso(listen)
+	if err != nil {
+		return err
+	}
+	if err = announce(ctx, node, advertise); err == nil {
+		err = confirm(ctx)
+	}
+	if err != nil {
+		m.withdraw(ctx, node, old)
+		if next != nil {
+			next.Close()
+		}
+		return err
+	}
+	if next != nil {
+		servers.replaceListener(next, listen)
+	}
+	m.log.Info("manager has moved to another address", "listen", listen, "advertise", advertise, "before", old)
+	return nil
+}
+
+// listenAlso serves nodes at a second address. It returns nil if that is the present one.
+func (d *servers) listenAlso(addr string) (net.Listener, error) {
+	d.mu.Lock()
+	present := d.listen
+	d.mu.Unlock()
+	if addr == present {
+		return nil, nil
+	}
+	l, err := net.Listen("tcp", addr)
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE) && portOf(addr) == portOf(present):
+		return nil, errdefs.ErrConflict.WithMessage(fmt.Sprintf("this manager listens at %s, and cannot listen at %s at the same time: choose another port", present, addr))
+	case errors.Is(err, syscall.EADDRINUSE):
+		return nil, errdefs.ErrConflict.WithMessage(fmt.Sprintf("another program uses the address %s: stop it, or choose another port", addr))
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return nil, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("this machine does not have the address %s", addr))
+	case err != nil:
+		return nil, fmt.Errorf("listen for nodes: %w", err)
+	}
+	d.serve(d.remote, l)
+	return l, nil
+}
+
+func portOf(addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return port
+}
+
+// replaceListener closes the present listener for nodes. Its port is free when it returns.
+func (d *servers) replaceListener(next net.Listener, addr string) {
+	d.mu.Lock()
+	old := d.nodes
+	d.nodes, d.listen = next, addr
+	d.mu.Unlock()
+	old.Close()
+}
+
+// announce returns when the managers have committed this manager's new address.
+func announce(ctx context.Context, n *raft.Node, addr string) error {
+	limited, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	err := n.SetAddr(limited, addr)
+	if err != nil && ctx.Err() == nil && limited.Err() != nil {
+		return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("the swarm's leader has not accepted the address %s within %s, so this manager keeps its old one: "+
+			"check that the other managers can reach the new one, and that the leader runs skep", addr, announceTimeout))
+	}
+	return err
+}
+
+// withdraw announces the old address again. Other managers may use the new one already.
+func (m *Manager) withdraw(ctx context.Context, n *raft.Node, old string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+	defer cancel()
+	if err := n.SetAddr(ctx, old); err != nil {
+		m.log.Warn("the managers have not confirmed the old address of this one yet", "address", old, "err", err)
+	}
+}

@@ -1,0 +1,122 @@
+package orchestrator
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+)
+
+func TestGlobal_hasATaskOnEachNode(t *testing.T) {
+	w := newSwarm(t, global(), "a", "b")
+	w.work()
+	w.expect("0 a RUNNING/RUNNING", "0 b RUNNING/RUNNING")
+
+	w.nodes = append(w.nodes, readyNode("c"))
+	w.work()
+	w.expect("0 a RUNNING/RUNNING", "0 b RUNNING/RUNNING", "0 c RUNNING/RUNNING")
+
+	w.changeNode("a", drain)
+	w.work()
+	w.expect("0 a SHUTDOWN/SHUTDOWN", "0 b RUNNING/RUNNING", "0 c RUNNING/RUNNING")
+
+	w.changeNode("a", activate)
+	w.work()
+	w.expect("0 a SHUTDOWN/SHUTDOWN", "0 a RUNNING/RUNNING", "0 b RUNNING/RUNNING", "0 c RUNNING/RUNNING")
+
+	w.changeNode("a", nil)
+	w.work()
+	w.expect("0 b RUNNING/RUNNING", "0 c RUNNING/RUNNING")
+}
+
+func TestGlobal_leavesTasksOfANodeThatIsDownAsTheyAre(t *testing.T) {
+	w := newSwarm(t, global(), "a", "b")
+	w.work()
+	w.changeNode("a", down)
+	w.pass(time.Hour)
+	w.changeNode("a", up)
+	w.work()
+	w.expect("0 a RUNNING/RUNNING", "0 b RUNNING/RUNNING")
+}
+
+func TestGlobal_replacesStoppedTasksOnceTheNodeIsBack(t *testing.T) {
+	w := newSwarm(t, global(), "a")
+	w.work()
+	w.changeNode("a", down)
+	w.report(w.of(0), stateOrphaned)
+	w.work()
+	w.expect("0 a RUNNING/ORPHANED")
+	w.changeNode("a", up)
+	w.work()
+	w.expect("0 a SHUTDOWN/ORPHANED", "0 a RUNNING/RUNNING")
+}
+
+func TestGlobal_changesNothingOnAPausedNode(t *testing.T) {
+	w := newSwarm(t, global(), "a", "b")
+	w.work()
+	w.changeNode("a", pause)
+	w.updateSpec(newImage)
+	for range 3 {
+		w.work()
+		w.pass(5 * time.Second)
+	}
+	w.expect("0 a RUNNING/RUNNING", "0 b SHUTDOWN/SHUTDOWN", "0 b RUNNING/RUNNING")
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "")
+	w.changeNode("a", activate)
+	w.work()
+	w.expect("0 a SHUTDOWN/SHUTDOWN", "0 a RUNNING/RUNNING", "0 b SHUTDOWN/SHUTDOWN", "0 b RUNNING/RUNNING")
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "")
+}
+
+func TestGlobal_runsWhereConstraintsAreMet(t *testing.T) {
+	spec := global()
+	constrain("node.labels.disk==ssd")(spec)
+	w := newSwarm(t, spec, "a", "b")
+	label := func(value string) func(*swarmv1.Node) {
+		return func(n *swarmv1.Node) {
+			n.Spec.Annotations = &swarmv1.Annotations{Labels: map[string]string{"disk": value}}
+		}
+	}
+	w.changeNode("b", label("ssd"))
+	w.work()
+	w.expect("0 b RUNNING/RUNNING")
+	w.changeNode("a", label("ssd"))
+	w.changeNode("b", label("hdd"))
+	w.work()
+	w.expect("0 a RUNNING/RUNNING", "0 b SHUTDOWN/SHUTDOWN")
+}
+
+func TestGlobal_updatesNodeByNode(t *testing.T) {
+	w := newSwarm(t, global(), "a", "b", "c")
+	w.work()
+	w.updateSpec(newImage)
+	w.settle()
+	w.expect("0 a SHUTDOWN/RUNNING", "0 a READY/NEW", "0 b RUNNING/RUNNING", "0 c RUNNING/RUNNING")
+	w.work()
+	if w.countUpdated() != 3 {
+		t.Errorf("%d tasks have the new spec, want 3:\n%s", w.countUpdated(), w)
+	}
+}
+
+// Global services on the same nodes do not affect each other.
+func TestRun_keepsGlobalServicesApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := storetest.New(t)
+		defer runLeader(t, s)()
+		once := global()
+		once.Task.Restart = &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}
+		create(t, s, readyNode("a"), service("once", once))
+		eventually(t, s, func(v *store.View) bool { return len(wantedTasks(v, "once")) == 1 })
+		create(t, s, service("always", global()))
+		eventually(t, s, func(v *store.View) bool { return len(wantedTasks(v, "always")) == 1 })
+		for _, id := range []string{"once", "always"} {
+			reportState(t, s, wantedTasks(s.View(), id)[0].GetId(), "a", stateFailed)
+		}
+		eventually(t, s, func(v *store.View) bool {
+			return len(wantedTasks(v, "once")) == 0 && len(wantedTasks(v, "always")) == 1 && v.Tasks.Len() == 3
+		})
+	})
+}

@@ -1,0 +1,58 @@
+package scheduler_test
+
+import (
+	"testing"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
+)
+
+func TestBlocks_onlyIfStoppingTheOldTaskEndsAConflictAndMakesRoom(t *testing.T) {
+	// task returns a task of web that reserves memory, and has a limit per node and host ports.
+	task := func(gigabytes int64, limit uint64, ports ...uint32) *swarmv1.Task {
+		t := &swarmv1.Task{
+			ServiceId: "web", Spec: reserving(gigabytes), Endpoint: &swarmv1.Endpoint{Spec: &swarmv1.EndpointSpec{}},
+			DesiredState: swarmv1.TaskState_RUNNING, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING},
+		}
+		t.Spec.Placement = &swarmv1.Placement{MaxReplicas: limit}
+		for _, p := range ports {
+			t.Endpoint.Spec.Ports = append(t.Endpoint.Spec.Ports, &swarmv1.PortConfig{PublishedPort: p, PublishMode: swarmv1.PortConfig_HOST})
+		}
+		return t
+	}
+	for _, c := range []struct {
+		name             string
+		old, next, other *swarmv1.Task
+		container        *nodeset.Allocation
+		availability     swarmv1.NodeSpec_Availability
+		want             bool
+	}{
+		{name: "the same port", old: task(0, 0, 80), next: task(0, 0, 80), want: true},
+		{name: "the same port, and memory for one of them", old: task(3, 0, 80), next: task(3, 0, 80), want: true},
+		{name: "the limit is reached", old: task(0, 1), next: task(0, 1), want: true},
+		{name: "the update sets the limit", old: task(0, 0), next: task(0, 1), want: true},
+		{name: "another port, and memory for one of them", old: task(3, 0, 80), next: task(3, 0, 81)},
+		{name: "below the limit, and memory for one of them", old: task(3, 2), next: task(3, 2)},
+		{name: "another task also reaches the limit", old: task(0, 2), next: task(0, 1), other: task(0, 2)},
+		{name: "another task has the second port", old: task(0, 0, 80), next: task(0, 0, 80, 81), other: task(0, 0, 81)},
+		{name: "another task has the memory", old: task(1, 0, 80), next: task(3, 0, 80), other: task(2, 0)},
+		{name: "a container has the memory", old: task(1, 0, 80), next: task(3, 0, 80), container: &nodeset.Allocation{Memory: 2 << 30}},
+		{name: "the node is paused", old: task(0, 0, 80), next: task(0, 0, 80), availability: swarmv1.NodeSpec_PAUSE},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := storetest.New(t)
+			c.old.Id, c.old.NodeId = "old", "a"
+			fill(t, s, ready("a", memory(4), available(c.availability)), c.old)
+			if c.other != nil {
+				c.other.Id, c.other.NodeId = "other", "a"
+				fill(t, s, c.other)
+			}
+			others := &otherContainers{held: map[string]*nodeset.Allocation{"a": c.container}}
+			if got := scheduler.New(scheduler.Config{Store: s, Others: others}).Blocks(s.View(), c.old, c.next); got != c.want {
+				t.Errorf("Blocks() = %v, want %v", got, c.want)
+			}
+		})
+	}
+}

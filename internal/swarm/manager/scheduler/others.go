@@ -1,0 +1,53 @@
+package scheduler
+
+import (
+	"context"
+	"sync"
+
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
+)
+
+// Others reports the resources that containers outside the swarm use on nodes.
+type Others interface {
+	// Held returns these resources by node ID, and a channel that is closed at the next change. The
+	// map and the claims are never written to: a change replaces them.
+	Held() (byNode map[string]*nodeset.Allocation, changed <-chan struct{})
+}
+
+// noOthers reports no resources.
+type noOthers struct{}
+
+func (noOthers) Held() (map[string]*nodeset.Allocation, <-chan struct{}) { return nil, nil }
+
+// setNonTaskClaims replaces the resources used by containers outside the swarm.
+func (cs *clusterState) setNonTaskClaims(held map[string]*nodeset.Allocation) {
+	for id, before := range cs.nonTaskClaims {
+		if held[id] != before {
+			cs.nodes.Release(id, *before)
+		}
+	}
+	for id, now := range held {
+		if cs.nonTaskClaims[id] != now {
+			cs.nodes.Allocate(id, *now)
+		}
+	}
+	cs.nonTaskClaims = held
+}
+
+// untilChange returns a copy of ctx that is also canceled when changed is closed. The caller must
+// call stop.
+func untilChange(ctx context.Context, changed <-chan struct{}) (_ context.Context, stop func()) {
+	if changed == nil {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
+		select {
+		case <-changed:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	return ctx, func() { cancel(); waiting.Wait() }
+}

@@ -1,0 +1,156 @@
+package scheduler
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
+)
+
+const (
+	// settleTime is how long a node must have been there before tasks move to it: nodes often fail again
+	// soon after they have returned.
+	settleTime = 30 * time.Second
+	// movePause is the time between the moves of a service, and between attempts.
+	movePause = 5 * time.Second
+)
+
+// move starts a second task in the slot of a running one, on a node that is less used. The orchestrator
+// stops the first when the second is ready, and the second if it finds no room.
+type move struct {
+	from *swarmv1.Task
+	to   string
+}
+
+// isOpen reports whether a node accepts new tasks.
+func isOpen(n *swarmv1.Node) bool {
+	return n.GetStatus().GetState() == swarmv1.NodeStatus_READY && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+}
+
+// rebalance chooses tasks that move to another node. It looks for them only for some time after a node
+// has become available.
+func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
+	if cs.rebalanceAt.IsZero() || now.Before(cs.rebalanceAt) {
+		if !cs.rebalanceAt.IsZero() {
+			r.recheckAt(cs.rebalanceAt)
+		}
+		return
+	}
+	busy := false
+	for s := range view.Services.All() {
+		if n, _ := tasks.MovesAtOnce(s.GetSpec()); n > 0 {
+			moves, changing := cs.movesOf(view, s, n, now)
+			r.moves = append(r.moves, moves...)
+			busy = busy || changing || len(moves) > 0
+		}
+	}
+	cs.rebalanceAt = time.Time{}
+	if busy {
+		cs.rebalanceAt = now.Add(movePause)
+		r.recheckAt(cs.rebalanceAt)
+	}
+}
+
+// movesOf returns up to most moves of a service, the newest tasks first. Nothing moves while the service
+// changes, such as during an update or while a task starts.
+func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, most int, now time.Time) (moves []move, changing bool) {
+	switch s.GetUpdateStatus().GetState() {
+	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
+		return nil, true
+	}
+	var running []*swarmv1.Task
+	for t := range view.Tasks.ByService(s.GetId()) {
+		switch {
+		case !tasks.Wanted(t) && !tasks.Occupies(t):
+		case t.GetStatus().GetState() != swarmv1.TaskState_RUNNING, !tasks.Wanted(t), t.GetStatus().GetMessage() == swarmv1.MessageAwaited:
+			return nil, true
+		case hasData(t):
+			return nil, false
+		default:
+			running = append(running, t)
+		}
+	}
+	if uint64(len(running)) != s.GetSpec().GetReplicated().GetReplicas() {
+		return nil, true // the old task of a move still runs, or the service is being scaled
+	}
+	slices.SortFunc(running, newer)
+	type claim struct {
+		node string
+		nodeset.Allocation
+	}
+	var released []claim
+	var placed []nodeset.Placement
+	var g *group
+	for _, t := range running {
+		if len(moves) == most {
+			break
+		}
+		if g == nil {
+			g = &group{key: groupKey{specKey: specKeyOf(t)}, tasks: []*swarmv1.Task{t}}
+			cs.setRequirements(view, g)
+		}
+		before := claim{t.GetNodeId(), nodeset.AllocationOf(t)}
+		cs.nodes.Release(before.node, before.Allocation)
+		better := cs.nodes.Place(g.requirements, 1, now)
+		if len(better) == 1 && better[0].Node.GetId() != before.node && cs.nodes.Tasks(s.GetId(), better[0].Node.GetId()) <= cs.nodes.Tasks(s.GetId(), before.node) {
+			moves = append(moves, move{t, better[0].Node.GetId()})
+			released, placed = append(released, before), append(placed, better...)
+			continue
+		}
+		if len(better) == 1 {
+			cs.nodes.Undo(g.requirements, better...)
+		}
+		cs.nodes.Allocate(before.node, before.Allocation)
+	}
+	// The resources are counted when the store's events arrive, like those of any other change.
+	if g != nil {
+		cs.nodes.Undo(g.requirements, placed...)
+	}
+	for _, c := range released {
+		cs.nodes.Allocate(c.node, c.Allocation)
+	}
+	return moves, false
+}
+
+// hasData reports whether a task uses files of its node.
+func hasData(t *swarmv1.Task) bool {
+	return hasLocalVolume(t) || slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), func(m *swarmv1.Mount) bool {
+		return m.GetType() == swarmv1.Mount_BIND
+	})
+}
+
+// startMoves creates the tasks on the new nodes.
+func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
+	if len(moves) == 0 {
+		return nil
+	}
+	return s.store.Update(ctx, func(tx *store.Tx) error {
+		var cluster *swarmv1.Cluster
+		for c := range tx.Clusters.All() {
+			cluster = c
+		}
+		for _, m := range moves {
+			service, from := tx.Services.Get(m.from.GetServiceId()), tx.Tasks.Get(m.from.GetId())
+			if service == nil || from == nil || !tasks.Wanted(from) || !tasks.Occupies(from) || !tasks.UpToDate(service, from) {
+				continue
+			}
+			t := tasks.New(cluster, service, from.GetSlot(), m.to, time.Now())
+			t.Annotations = &swarmv1.Annotations{Indices: slices.DeleteFunc(slices.Clone(from.GetAnnotations().GetIndices()), func(e *swarmv1.IndexEntry) bool {
+				return e.GetKey() == swarmv1.IndexMoves || e.GetKey() == swarmv1.IndexAnswered // the others count restarts
+			})}
+			t.Annotations.Indices = append(t.Annotations.Indices, &swarmv1.IndexEntry{Key: swarmv1.IndexMoves, Val: from.GetId()})
+			if tasks.ShouldAnswer(t, from) {
+				t.Annotations.Indices = append(t.Annotations.Indices, &swarmv1.IndexEntry{Key: swarmv1.IndexAnswered, Val: "yes"})
+			}
+			if err := tx.Create(t); err != nil {
+				return err
+			}
+			s.log.Info("task moves to a node that is less used", "service", service.GetSpec().GetAnnotations().GetName(), "slot", t.GetSlot(), "from", from.GetNodeId(), "to", m.to)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,107 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
+)
+
+// running returns a service with a running task on each of the nodes, in slots from 1 on.
+func running(service *swarmv1.ServiceSpec, nodes ...string) []store.Object {
+	service.Annotations.Name = "web"
+	service.Mode = &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: uint64(len(nodes))}}
+	all := []store.Object{&swarmv1.Service{Id: "web", Spec: service, SpecVersion: &swarmv1.Version{Index: 1}}}
+	for i, node := range nodes {
+		all = append(all, &swarmv1.Task{
+			Id: fmt.Sprint("web.", i+1), ServiceId: "web", Slot: uint64(i + 1), NodeId: node, Spec: service.GetTask(), SpecVersion: &swarmv1.Version{Index: 1},
+			DesiredState: swarmv1.TaskState_RUNNING, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Message: swarmv1.MessageReady, Timestamp: timestamppb.Now()},
+		})
+	}
+	return all
+}
+
+func openNode(id string) *swarmv1.Node {
+	return &swarmv1.Node{
+		Id: id, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
+		Description: &swarmv1.NodeDescription{Resources: &swarmv1.Resources{NanoCpus: 8e9, MemoryBytes: 8 << 30}},
+	}
+}
+
+func movable(atOnce string, change ...func(*swarmv1.ServiceSpec)) *swarmv1.ServiceSpec {
+	s := &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelRebalance: atOnce}},
+		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{}}},
+	}
+	for _, f := range change {
+		f(s)
+	}
+	return s
+}
+
+func TestRebalance(t *testing.T) {
+	mounting := func(m *swarmv1.Mount) func(*swarmv1.ServiceSpec) {
+		return func(s *swarmv1.ServiceSpec) { s.GetTask().GetContainer().Mounts = []*swarmv1.Mount{m} }
+	}
+	for _, test := range []struct {
+		name    string
+		service *swarmv1.ServiceSpec
+		on      string // a node for each task; node c has none of them
+		want    string
+	}{
+		{"one at a time", movable("1"), "a a a b b b", "1 to c"},
+		{"the default", movable(""), "a a a b b b", "1 to c"},
+		{"two at a time", movable("2"), "a a a b b b", "2 to c"},
+		{"no more than are too many", movable("9"), "a a a b b b", "2 to c"},
+		{"it is balanced enough", movable("9"), "a b", ""},
+		{"a single task", movable("1"), "a", ""},
+		{"without the label", movable("false"), "a a a b b b", ""},
+		{"with a volume", movable("1", mounting(&swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: "data"})), "a a a b b b", ""},
+		{"with a directory of the node", movable("1", mounting(&swarmv1.Mount{Type: swarmv1.Mount_BIND, Source: "/data"})), "a a a b b b", ""},
+		{"a constraint", movable("1", func(s *swarmv1.ServiceSpec) {
+			s.Task.Placement = &swarmv1.Placement{Constraints: []string{"node.id!=c"}}
+		}), "a a a b b b", ""},
+	} {
+		s := storetest.New(t)
+		objects := append(running(test.service, strings.Fields(test.on)...), openNode("a"), openNode("b"), openNode("c"))
+		if err := s.Update(t.Context(), func(tx *store.Tx) error {
+			for _, o := range objects {
+				if err := tx.Create(o); err != nil {
+					return err
+				}
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		now := time.Now()
+		cs := newClusterState(s.View(), nodeset.Spread, now)
+		if r := cs.plan(s.View(), now); len(r.moves) > 0 || !r.requeueAt.Equal(now.Add(settleTime)) {
+			t.Errorf("%s: moved at once, or never: %v, %s", test.name, r.moves, r.requeueAt.Sub(now))
+		}
+		for range 2 { // a choice must not change the next one
+			r := cs.plan(s.View(), now.Add(settleTime))
+			to := map[string]int{}
+			for _, m := range r.moves {
+				to[m.to]++
+			}
+			got := ""
+			for _, node := range slices.Sorted(maps.Keys(to)) {
+				got += fmt.Sprintf("%d to %s", to[node], node)
+			}
+			if got != test.want {
+				t.Errorf("%s: moves %s, want %s", test.name, got, test.want)
+			}
+			cs.rebalanceAt = now
+		}
+	}
+}

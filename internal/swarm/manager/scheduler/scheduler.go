@@ -1,0 +1,143 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
+)
+
+// Network allocates addresses and ports for tasks.
+type Network interface {
+	// Attach sets t.Networks and t.Endpoint for the node t.NodeId, and may update that node's
+	// attachments in tx. t is the scheduler's own copy. If Attach returns an error, it has changed
+	// nothing and the task has to wait; the error's text is shown to users.
+	Attach(tx *store.Tx, t *swarmv1.Task) error
+}
+
+// Config configures a Scheduler. Logger is optional.
+type Config struct {
+	Store   *store.Store
+	Network Network
+	// Others may be nil.
+	Others Others
+	// Strategy is spread or binpack; empty means spread.
+	Strategy string
+	Logger   *slog.Logger
+}
+
+// Scheduler assigns tasks to nodes while this manager is the leader.
+type Scheduler struct {
+	store    *store.Store
+	network  Network
+	others   Others
+	strategy nodeset.Strategy
+	log      *slog.Logger
+}
+
+// New returns a Scheduler. It does nothing until Run is called.
+func New(c Config) *Scheduler {
+	s := &Scheduler{store: c.Store, network: c.Network, others: c.Others, strategy: nodeset.Strategy(c.Strategy), log: c.Logger}
+	if s.strategy != nodeset.Binpack {
+		s.strategy = nodeset.Spread
+	}
+	if s.others == nil {
+		s.others = noOthers{}
+	}
+	if s.log == nil {
+		s.log = slog.New(slog.DiscardHandler)
+	}
+	return s
+}
+
+// Delays between attempts after an error: they double from firstRetry up to lastRetry.
+const (
+	firstRetry = 50 * time.Millisecond
+	lastRetry  = 5 * time.Second
+)
+
+// Run schedules tasks until ctx is done, and then returns nil. It may be called again.
+func (s *Scheduler) Run(ctx context.Context) error {
+	retry := backoff.Backoff{Min: firstRetry, Max: lastRetry}
+	for ctx.Err() == nil {
+		began := time.Now()
+		err := s.watchAndSchedule(ctx)
+		if ctx.Err() != nil || errors.Is(err, store.ErrLagged) {
+			continue
+		}
+		s.log.Warn("scheduling failed; retrying", "err", err)
+		if time.Since(began) > lastRetry {
+			retry.Reset()
+		}
+		_ = retry.Wait(ctx)
+	}
+	return nil
+}
+
+// watchAndSchedule schedules tasks until the watch has missed a change or a write fails.
+func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
+	view, watch := s.store.Watch(store.KindNode, store.KindTask, store.KindService, store.KindNetwork)
+	defer watch.Close()
+	cs := newClusterState(view, s.strategy, time.Now())
+	var err error
+	for {
+		held, changed := s.others.Held()
+		cs.setNonTaskClaims(held)
+		round := cs.plan(s.store.View(), time.Now())
+		switch {
+		case len(round.updates) > 0:
+			err = s.apply(ctx, cs, round)
+		case len(round.moves) > 0:
+			err = s.startMoves(ctx, round.moves)
+		default:
+			err = cs.wait(ctx, watch, round.requeueAt, changed)
+		}
+		if err != nil {
+			return err
+		}
+		if err := cs.catchUp(watch); err != nil {
+			return err
+		}
+	}
+}
+
+// wait blocks until something changes, or until the given time unless it is zero.
+func (cs *clusterState) wait(ctx context.Context, watch *store.Watch, until time.Time, others <-chan struct{}) error {
+	waiting, stop := untilChange(ctx, others)
+	defer stop()
+	cancel := context.CancelFunc(func() {})
+	if !until.IsZero() {
+		waiting, cancel = context.WithDeadline(waiting, until)
+	}
+	defer cancel()
+	commit, err := watch.Next(waiting)
+	if err != nil && ctx.Err() == nil && waiting.Err() != nil {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	cs.onCommit(commit, time.Now())
+	return nil
+}
+
+// catchUp applies all commits that have arrived.
+func (cs *clusterState) catchUp(watch *store.Watch) error {
+	now, cancel := context.WithCancel(context.Background())
+	cancel()
+	for {
+		commit, err := watch.Next(now)
+		if errors.Is(err, context.Canceled) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		cs.onCommit(commit, time.Now())
+	}
+}

@@ -1,0 +1,129 @@
+package scheduler_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+func mounting(volume, driver string) *swarmv1.TaskSpec {
+	m := &swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: volume, Target: "/data"}
+	if driver != "" {
+		m.VolumeOptions = &swarmv1.Mount_VolumeOptions{DriverConfig: &swarmv1.Driver{Name: driver}}
+	}
+	return &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{m}}}}
+}
+
+// The scheduler starts with the tasks that a previous leader has left in the store.
+func TestRun_aReplicaReturnsToItsLocalVolume(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		spec *swarmv1.TaskSpec
+		home func(*swarmv1.Node)
+		want string
+	}{
+		{"a local volume", mounting("data", ""), func(*swarmv1.Node) {}, "b"},
+		{"a volume that nodes share", mounting("data", "netapp"), func(*swarmv1.Node) {}, "a"},
+		{"a volume without a name", mounting("", ""), func(*swarmv1.Node) {}, "a"},
+		{"its node is drained", mounting("data", ""), available(swarmv1.NodeSpec_DRAIN), "a"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			all := service("db", 1, c.spec)
+			svc := all[0].(*swarmv1.Service)
+			var there []store.Object
+			for i, node := range []string{"a", "b"} { // first on a, last on b
+				old := tasks.New(nil, svc, 1, "", time.Now())
+				old.Id, old.NodeId = fmt.Sprint("old.", i), node
+				old.DesiredState, old.Status = swarmv1.TaskState_SHUTDOWN, &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+				there = append(there, old)
+			}
+			there = append(there, ready("a"), ready("b", c.home))
+			there = append(there, service("other", 1, constrained("node.id==b"))...) // b is busier
+			s := newSwarm(t, append(there, all...)...)
+			if got := s.settled().Tasks.Get("db.1").GetNodeId(); got != c.want {
+				t.Errorf("the task is on %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestRun_aReplicaWaitsUntilTheNodeWithItsDataHasRoom(t *testing.T) {
+	spec := mounting("data", "")
+	spec.Resources = reserving(6).GetResources()
+	all := service("db", 1, spec)
+	old := tasks.New(nil, all[0].(*swarmv1.Service), 1, "", time.Now())
+	old.Id, old.NodeId = "old", "b"
+	old.DesiredState, old.Status = swarmv1.TaskState_SHUTDOWN, &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}
+	for _, c := range []struct {
+		name, want string
+		then       func(s *swarm)
+	}{
+		{"the old task has ended", "b", func(s *swarm) {
+			s.task("old", func(t *swarmv1.Task) { t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_SHUTDOWN} })
+		}},
+		{"the node is down", "a", func(s *swarm) {
+			s.node("b", func(n *swarmv1.Node) { n.Status = &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN} })
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSwarm(t, append([]store.Object{store.Copy(old), ready("a"), ready("b", hostname("n2"))}, copies(all)...)...)
+			const why = "no suitable node (insufficient resources on n2, which has the data of this replica's local volume; make room there, or add the constraint node.hostname!=n2 to start it elsewhere without the data)"
+			if task := s.settled().Tasks.Get("db.1"); task.GetNodeId() != "" || task.GetStatus().GetErr() != why {
+				t.Errorf("the task is on %q: %s", task.GetNodeId(), task.GetStatus().GetErr())
+			}
+			c.then(s)
+			s.until("the task is on "+c.want, func(v *store.View) bool { return v.Tasks.Get("db.1").GetNodeId() == c.want })
+		})
+	}
+	for name, change := range map[string]func(*swarmv1.TaskSpec){
+		"the user excludes the node with the data": func(spec *swarmv1.TaskSpec) {
+			spec.Placement = &swarmv1.Placement{Constraints: []string{"node.hostname!=n2"}}
+		},
+		"the node can never meet the reservations": func(spec *swarmv1.TaskSpec) {
+			spec.Resources.Reservations.Generic = []*swarmv1.GenericResource{gpu}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			spec := mounting("data", "")
+			spec.Resources = reserving(6).GetResources()
+			change(spec)
+			has := func(n *swarmv1.Node) { n.Description.Resources.Generic = []*swarmv1.GenericResource{gpu} }
+			s := newSwarm(t, append([]store.Object{store.Copy(old), ready("a", has), ready("b", hostname("n2"))}, service("db", 1, spec)...)...)
+			if task := s.settled().Tasks.Get("db.1"); task.GetNodeId() != "a" {
+				t.Errorf("the task is on %q: %s", task.GetNodeId(), task.GetStatus().GetErr())
+			}
+		})
+	}
+	t.Run("the old task runs until the new one does", func(t *testing.T) {
+		serving := store.Copy(old)
+		serving.DesiredState = swarmv1.TaskState_RUNNING
+		s := newSwarm(t, append([]store.Object{serving, ready("a"), ready("b")}, copies(all)...)...)
+		if got := s.settled().Tasks.Get("db.1").GetNodeId(); got != "a" {
+			t.Errorf("the task is on %q", got)
+		}
+	})
+}
+
+var gpu = &swarmv1.GenericResource{Resource: &swarmv1.GenericResource_NamedResourceSpec{
+	NamedResourceSpec: &swarmv1.NamedGenericResource{Kind: "gpu", Value: "a"},
+}}
+
+func hostname(name string) func(*swarmv1.Node) {
+	return func(n *swarmv1.Node) { n.Description.Hostname = name }
+}
+
+func copies(all []store.Object) (copied []store.Object) {
+	for _, o := range all {
+		switch o := o.(type) {
+		case *swarmv1.Service:
+			copied = append(copied, store.Copy(o))
+		case *swarmv1.Task:
+			copied = append(copied, store.Copy(o))
+		}
+	}
+	return copied
+}

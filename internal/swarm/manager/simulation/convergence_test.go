@@ -1,0 +1,175 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
+)
+
+// until blocks until why returns "" or the limit is over, and returns the last result of why.
+func (w *simulatedSwarm) until(limit time.Duration, why func(*store.View) string) string {
+	for end := time.Now().Add(limit); ; time.Sleep(time.Second) {
+		text := why(w.log.committedStore.View())
+		if text == "" || time.Now().After(end) {
+			return text
+		}
+	}
+}
+
+// leftovers returns what is left of removed services.
+func (w *simulatedSwarm) leftovers(view *store.View) string {
+	for t := range view.Tasks.All() {
+		if view.Services.Get(t.GetServiceId()) == nil {
+			return taskName(t) + " is still in the store"
+		}
+	}
+	for _, n := range slices.Concat(w.removed, w.nodes) {
+		for id, t := range n.engine.containers() {
+			// If the tasks of a service always fail, there is always a container that has just
+			// ended.
+			if view.Tasks.Get(id) == nil && view.Services.Get(t.GetServiceId()) == nil {
+				return taskName(t) + " is still on " + n.id
+			}
+		}
+	}
+	return ""
+}
+
+// unfinished returns what the swarm still has to do.
+func (w *simulatedSwarm) unfinished(view *store.View) string {
+	if left := w.leftovers(view); left != "" {
+		return left
+	}
+	for n := range view.Nodes.All() {
+		if n.GetStatus().GetState() != swarmv1.NodeStatus_READY {
+			return n.GetId() + " is not ready"
+		}
+	}
+	for s := range view.Services.All() {
+		if why := w.missing(view, s); why != "" {
+			return s.GetSpec().GetAnnotations().GetName() + ": " + why
+		}
+	}
+	return ""
+}
+
+// missing returns what a service still lacks.
+func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if t.GetStatus().GetState() == swarmv1.TaskState_PENDING && tasks.Wanted(t) && noNodeFits(view, t) {
+			return "" // the service asks for more than the swarm has
+		}
+	}
+	if startorder.Reason(view, s) != "" {
+		return "" // it waits for a service that may have been removed, or cannot run
+	}
+	state := s.GetUpdateStatus().GetState()
+	if state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_ROLLBACK_STARTED {
+		return "the update goes on"
+	}
+	paused := state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED
+	want := 0
+	constraints, err := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
+	if err != nil {
+		return err.Error()
+	}
+	for n := range view.Nodes.All() {
+		if constraints.Match(n) {
+			want++
+		}
+	}
+	if r := s.GetSpec().GetReplicated(); r != nil {
+		want = int(r.GetReplicas())
+	} else if j := s.GetSpec().GetReplicatedJob(); j != nil {
+		want = int(j.GetTotalCompletions())
+	}
+	does := behaviour(&swarmv1.Task{Spec: s.GetSpec().GetTask()})
+	fails := does == broken || does == missing || does == frail
+	policy := s.GetSpec().GetTask().GetRestart()
+	places, good := map[slotKey]*swarmv1.Task{}, map[slotKey]bool{}
+	for t := range view.Tasks.ByService(s.GetId()) {
+		p := slotKeyOf(t)
+		if p.node != "" && (tasks.Ended(t) || !tasks.Wanted(t)) && !constraints.Match(view.Nodes.Get(p.node)) {
+			continue // the service no longer uses this slot
+		}
+		if tasks.IsJob(s) && !tasks.InRun(s, t) && tasks.Ended(t) {
+			continue // a task of the history
+		}
+		if last := places[p]; last == nil || last.GetMeta().GetCreatedAt().AsTime().Before(t.GetMeta().GetCreatedAt().AsTime()) {
+			places[p] = t
+		}
+		running := t.GetStatus().GetState() == swarmv1.TaskState_RUNNING
+		switch {
+		case tasks.IsJob(s) && t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
+			good[p] = true
+		case running && !tasks.Wanted(t):
+			return taskName(t) + " has not stopped yet"
+		case running && !constraints.Match(view.Nodes.Get(t.GetNodeId())):
+			return taskName(t) + " is on a node that its service does not want"
+		case running && !tasks.IsJob(s):
+			if good[p] {
+				return taskName(t) + " is not alone"
+			}
+			good[p] = true
+			if !paused && !fails && !tasks.UpToDate(s, t) && policy.GetMaxAttempts() == 0 && policy.GetCondition() == swarmv1.RestartPolicy_ANY {
+				return taskName(t) + " has an old spec"
+			}
+		}
+	}
+	if len(places) != want && !(fails && tasks.IsJob(s)) {
+		return fmt.Sprintf("it has %d places of %d", len(places), want)
+	}
+	if _, scales := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAutoscale]; scales && !fails && !paused && want != fullReplicas {
+		return fmt.Sprintf("it has %d replicas, but work for %d", want, fullReplicas)
+	}
+	for p, last := range places {
+		if !fails && !good[p] && !w.attemptsUsedUp(view, s, last) {
+			return fmt.Sprintf("%s is to be %v, and is %v %s", taskName(last), last.GetDesiredState(), last.GetStatus().GetState(), last.GetStatus().GetErr())
+		}
+	}
+	return ""
+}
+
+// noNodeFits reports whether no node has the memory and the host port that a task needs, or its
+// preassigned node has not. An old task of the same slot must give way if it has the port.
+func noNodeFits(view *store.View, t *swarmv1.Task) bool {
+	for n := range view.Nodes.All() {
+		if t.GetNodeId() != "" && t.GetNodeId() != n.GetId() {
+			continue
+		}
+		free, portFree := int64(nodeMemory), true
+		for other := range view.Tasks.ByNode(n.GetId()) {
+			samePort := hasPort(t) && hasPort(other) && other.GetServiceId() == t.GetServiceId()
+			if tasks.Occupies(other) && !(samePort && slotKeyOf(other) == slotKeyOf(t)) {
+				free, portFree = free-reserved(other), portFree && !samePort
+			}
+		}
+		if free >= reserved(t) && portFree {
+			return false
+		}
+	}
+	return true
+}
+
+// attemptsUsedUp reports whether the restart policy allows no further attempt.
+func (w *simulatedSwarm) attemptsUsedUp(view *store.View, s *swarmv1.Service, last *swarmv1.Task) bool {
+	policy := s.GetSpec().GetTask().GetRestart()
+	if !tasks.Ended(last) {
+		return false
+	}
+	switch policy.GetCondition() {
+	case swarmv1.RestartPolicy_NONE:
+		return true
+	case swarmv1.RestartPolicy_ON_FAILURE:
+		if last.GetStatus().GetState() == swarmv1.TaskState_COMPLETE {
+			return true
+		}
+	}
+	return policy.GetMaxAttempts() > 0
+}

@@ -1,0 +1,46 @@
+// Package simulation contains only tests. They simulate whole swarms for some minutes of virtual
+// time each, about a thousand of them in a minute. Three managers share a simulated Raft log, in which
+// leaders fail and the outcome of proposals may stay unknown. The leader runs the real orchestrator,
+// scheduler, allocator and dispatcher. Nodes run the real agent with a simulated engine, which
+// keeps running when the agent stops, over connections that are slow, break or lose messages.
+//
+// A seed determines the events: users create, change, scale, roll back and remove services with
+// good and bad images; nodes are drained, disconnected, switched off and come back; agents and
+// engines stop; tasks fail; leaders change meanwhile. Then the faults stop, and the swarm must reach
+// its desired state, and finally be empty. The same seed leads to nearly the same run: only the
+// order of simultaneous events is random. If the set of possible events changes, each seed leads
+// to another run.
+//
+//	go test ./internal/swarm/manager/simulation                 the first 50 seeds, and those in testdata/seeds
+//	go test ./internal/swarm/manager/simulation -seed 2403 -v   one run, with its transcript
+//	SKEP_TEST_LONG=1 go test ./internal/swarm/manager/simulation -timeout 1h   10,000 new runs
+//
+// # Invariants
+//
+// In each slot of a service (for global services: on each node), one container runs at a time.
+// Another one may run beside it only if
+//
+//   - the service's update or rollback starts the new task first: then two,
+//   - the node of one of them was considered down, or removed, while it had the task: the task could
+//     not be stopped, and the other one replaced it,
+//   - the scheduler evicted the old task because its node no longer suits the service,
+//   - the old task was asked to stop more than a minute ago and has not.
+//
+// A container is stopped, or removed while it runs, only if its task was asked to stop, has ended
+// according to the managers, or was removed. That holds through restarts of agents, lost
+// connections and leader changes.
+//
+// An update never replaces more working tasks at a time than its parallelism allows, and none while
+// it is paused. With start-first, the new task has been running before the old one is asked to stop,
+// unless the old one has a host port that the new one needs. A slot no longer counts as being updated
+// once a user has removed its old task.
+//
+// A failed task is replaced no more often than its restart policy allows, even if the leader
+// changes. The count starts at zero with a new spec, and in a slot that was removed and comes back.
+//
+// No address of a network and no port of a node is allocated to two tasks at a time, and no node
+// gets more tasks than it has memory for.
+//
+// Once a service is removed and there are no more faults, none of its tasks is left, neither in the
+// store nor on an engine; and no goroutine is left of any component that has stopped.
+package simulation

@@ -1,0 +1,255 @@
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/schedule"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// invariants checks what must always hold. It is called for every transaction as it is committed,
+// and for every container that starts or is stopped.
+type invariants struct {
+	transcript *transcript
+	truth      func() *store.View
+
+	mu            sync.Mutex         // guards the fields below
+	engines       map[string]*engine // by node
+	breaches      []string
+	unreachable   map[string]bool         // tasks that others need not wait for: their node was down or removed, or they were evicted
+	stopRequested map[string]time.Time    // when tasks got a stop request
+	changed       map[string]time.Time    // when a node was last changed
+	excluded      map[string]time.Time    // when a node was last drained or down
+	allocated     map[string]string       // which task has an address or port
+	restarts      map[slotKey]uint64      // replacements of failed tasks under the current spec
+	followed      map[string]bool         // failed tasks that are counted in restarts
+	versions      map[slotKey]uint64      // the spec version of the last task of a slot
+	updates       map[string]*updateState // by service
+}
+
+func newInvariants(t *transcript) *invariants {
+	return &invariants{
+		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{}, stopRequested: map[string]time.Time{}, changed: map[string]time.Time{}, excluded: map[string]time.Time{},
+		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{}, versions: map[slotKey]uint64{}, updates: map[string]*updateState{},
+	}
+}
+
+func (r *invariants) know(e *engine) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.engines[e.node] = e
+}
+
+func (r *invariants) violation(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	r.transcript.logf("BROKEN: %s", text)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.breaches = append(r.breaches, text)
+}
+
+// onCommit is called for each transaction.
+func (r *invariants) onCommit(c *store.Commit) {
+	r.transcript.commit(c)
+	view := r.truth()
+	var broken []string
+	r.mu.Lock()
+	for _, e := range c.Events {
+		switch o := e.Object.(type) {
+		case *swarmv1.Node:
+			r.changed[o.GetId()] = time.Now()
+			if old, _ := e.Old.(*swarmv1.Node); old.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN || old.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {
+				r.excluded[o.GetId()] = time.Now()
+			}
+			if e.Action == store.Remove || o.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {
+				for t := range view.Tasks.ByNode(o.GetId()) {
+					r.unreachable[t.GetId()] = true
+				}
+			}
+		case *swarmv1.Service:
+			old, _ := e.Old.(*swarmv1.Service)
+			resumed := old.GetUpdateStatus() != nil && o.GetUpdateStatus() == nil
+			if resumed || old.GetSpecVersion().GetIndex() != o.GetSpecVersion().GetIndex() { // a user has requested another attempt
+				maps.DeleteFunc(r.restarts, func(p slotKey, _ uint64) bool { return p.service == o.GetId() })
+			}
+			if was, is := old.GetJobStatus(), o.GetJobStatus(); e.Action == store.Update && was.GetLastExecution() != nil && was.GetJobIteration().GetIndex() != is.GetJobIteration().GetIndex() &&
+				schedule.Of(o.GetSpec()) != nil && was.GetLastExecution().AsTime().Truncate(time.Minute).Equal(is.GetLastExecution().AsTime().Truncate(time.Minute)) {
+				broken = append(broken, fmt.Sprintf("%s runs twice in a minute", o.GetSpec().GetAnnotations().GetName()))
+			}
+		case *swarmv1.Task:
+			old, _ := e.Old.(*swarmv1.Task)
+			if e.Action == store.Remove {
+				old, o = o, nil
+			}
+			if o != nil && (tasks.Evicted(o) || view.Nodes.Get(o.GetNodeId()).GetStatus().GetState() == swarmv1.NodeStatus_DOWN) {
+				r.unreachable[o.GetId()] = true
+			}
+			if o.GetDesiredState() == swarmv1.TaskState_REMOVE {
+				delete(r.restarts, slotKeyOf(o)) // a slot that was removed starts counting at zero
+			}
+			if _, known := r.stopRequested[o.GetId()]; o != nil && !known && !tasks.Wanted(o) {
+				r.stopRequested[o.GetId()] = time.Now()
+			}
+			broken = append(broken, r.checkAllocations(old, o)...)
+			if o.GetStatus().GetState() == swarmv1.TaskState_ASSIGNED && old.GetStatus().GetState() < swarmv1.TaskState_ASSIGNED {
+				broken = append(broken, overcommitted(view, o)...)
+			}
+		}
+	}
+	broken = append(broken, r.checkUpdates(view, c)...)
+	r.mu.Unlock()
+	for _, b := range broken {
+		r.violation("%s", b)
+	}
+}
+
+// checkAllocations checks that no address or port is allocated twice at a time.
+func (r *invariants) checkAllocations(old, t *swarmv1.Task) (broken []string) {
+	if tasks.Occupies(old) {
+		for what := range allocations(old) {
+			if r.allocated[what] == old.GetId() {
+				delete(r.allocated, what)
+			}
+		}
+	}
+	if tasks.Occupies(t) {
+		for what := range allocations(t) {
+			if other := r.allocated[what]; other != "" {
+				broken = append(broken, fmt.Sprintf("%s is given to %s while %s has it", what, taskName(t), other))
+			}
+			r.allocated[what] = t.GetId()
+		}
+	}
+	return broken
+}
+
+// overcommitted checks that a node gets no task for which it lacks memory.
+func overcommitted(view *store.View, t *swarmv1.Task) []string {
+	var taken int64
+	for other := range view.Tasks.ByNode(t.GetNodeId()) {
+		if tasks.Occupies(other) {
+			taken += reserved(other)
+		}
+	}
+	if taken > nodeMemory && reserved(t) > 0 {
+		return []string{fmt.Sprintf("%s goes to %s, which has given away %d MiB then", taskName(t), t.GetNodeId(), taken>>20)}
+	}
+	return nil
+}
+
+func reserved(t *swarmv1.Task) int64 {
+	return t.GetSpec().GetResources().GetReservations().GetMemoryBytes()
+}
+
+func allocations(t *swarmv1.Task) map[string]bool {
+	all := map[string]bool{}
+	for _, a := range t.GetNetworks() {
+		for _, address := range a.GetAddresses() {
+			all[a.GetNetwork().GetId()+" "+address] = true
+		}
+	}
+	for _, p := range t.GetEndpoint().GetPorts() {
+		if p.GetPublishMode() == swarmv1.PortConfig_HOST && p.GetPublishedPort() != 0 {
+			all[fmt.Sprintf("port %d of %s", p.GetPublishedPort(), t.GetNodeId())] = true
+		}
+	}
+	return all
+}
+
+// onStart is called when a container starts. The package's documentation says what may run beside
+// it.
+func (r *invariants) onStart(at *engine, t *swarmv1.Task) {
+	r.transcript.logf("%s runs on %s", taskName(t), at.node)
+	if t.GetServiceId() == "" {
+		return
+	}
+	var beside []*swarmv1.Task
+	r.mu.Lock()
+	engines := maps.Clone(r.engines)
+	r.mu.Unlock()
+	for _, e := range engines {
+		for _, other := range e.runs() {
+			if other.GetId() != t.GetId() && slotKeyOf(other) == slotKeyOf(t) {
+				beside = append(beside, other)
+			}
+		}
+	}
+	if len(beside) == 0 {
+		return
+	}
+	view := r.truth()
+	r.mu.Lock()
+	allowed := 0
+	if s := view.Services.Get(t.GetServiceId()); s == nil || startsFirst(s.GetSpec()) || startsFirst(s.GetPreviousSpec()) || moves(t) || slices.ContainsFunc(beside, moves) {
+		allowed = 1
+	}
+	text := ""
+	for _, other := range beside {
+		if r.unreachable[other.GetId()] || r.unreachable[t.GetId()] {
+			continue
+		}
+		if since, ok := r.stopRequested[other.GetId()]; ok && time.Since(since) >= stopTimeout {
+			continue
+		}
+		allowed--
+		text += " " + taskName(other)
+	}
+	r.mu.Unlock()
+	if allowed < 0 {
+		r.violation("%s runs beside%s", taskName(t), text)
+	}
+}
+
+// moves reports whether a task was started to take the place of one on another node.
+func moves(t *swarmv1.Task) bool {
+	return slices.ContainsFunc(t.GetAnnotations().GetIndices(), func(e *swarmv1.IndexEntry) bool { return e.GetKey() == swarmv1.IndexMoves })
+}
+
+// stopTimeout is how long a new task waits for the previous one to stop.
+const stopTimeout = time.Minute
+
+func startsFirst(s *swarmv1.ServiceSpec) bool {
+	return s.GetUpdate().GetOrder() == swarmv1.UpdateConfig_START_FIRST || s.GetRollback().GetOrder() == swarmv1.UpdateConfig_START_FIRST
+}
+
+// slotKey identifies a slot, in which a service has one task at a time.
+type slotKey struct {
+	service string
+	slot    uint64
+	node    string // global services only
+}
+
+func slotKeyOf(t *swarmv1.Task) slotKey {
+	p := slotKey{service: t.GetServiceId(), slot: t.GetSlot()}
+	if global(t) {
+		p.node = t.GetNodeId()
+	}
+	return p
+}
+
+func global(t *swarmv1.Task) bool {
+	return t.GetServiceAnnotations().GetLabels()["global"] != ""
+}
+
+// onStop is called before a container is stopped or removed. It checks that the container should
+// not be running.
+func (r *invariants) onStop(at *engine, id, how string) {
+	runs := false
+	for _, other := range at.Running() {
+		runs = runs || other == id
+	}
+	if !runs {
+		return
+	}
+	view := r.truth()
+	t := view.Tasks.Get(id)
+	if t != nil && view.Nodes.Get(at.node) != nil && tasks.Wanted(t) && !tasks.Ended(t) {
+		r.violation("%s is %s on %s, and should run", taskName(t), how, at.node)
+	}
+}

@@ -1,0 +1,178 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
+)
+
+// updateState is the progress of an update.
+type updateState struct {
+	version uint64 // of the spec
+	// Slots in which the update has stopped a working task, and the new task does not run yet.
+	pending map[slotKey]string
+}
+
+// checkUpdates checks what a transaction does to services whose spec has changed. r.mu is held.
+func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []string) {
+	stopped := map[slotKey]*swarmv1.Task{}
+	for _, e := range c.Events {
+		t, ok := e.Object.(*swarmv1.Task)
+		if !ok || t.GetServiceId() == "" {
+			continue
+		}
+		old, _ := e.Old.(*swarmv1.Task)
+		if t.GetDesiredState() == swarmv1.TaskState_SHUTDOWN && old.GetDesiredState() < swarmv1.TaskState_SHUTDOWN {
+			stopped[slotKeyOf(t)] = old
+			broken = append(broken, r.checkOrder(view, old)...)
+		}
+	}
+	for _, e := range c.Events {
+		t, ok := e.Object.(*swarmv1.Task)
+		if !ok || t.GetServiceId() == "" {
+			continue
+		}
+		s := view.Services.Get(t.GetServiceId())
+		if s == nil {
+			continue
+		}
+		u := r.updates[s.GetId()]
+		if u == nil {
+			u = &updateState{pending: map[slotKey]string{}}
+			r.updates[s.GetId()] = u
+		}
+		if u.version != s.GetSpecVersion().GetIndex() {
+			u.version = s.GetSpecVersion().GetIndex()
+			for p, id := range u.pending { // the same update continues if the service was only scaled
+				if !tasks.UpToDate(s, view.Tasks.Get(id)) {
+					delete(u.pending, p)
+				}
+			}
+		}
+		p := slotKeyOf(t)
+		old, _ := e.Old.(*swarmv1.Task)
+		switch {
+		case e.Action == store.Create:
+			before := stopped[p]
+			if before != nil && (before.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex() || before.GetJobIteration().GetIndex() != t.GetJobIteration().GetIndex()) {
+				delete(r.restarts, p) // the slot gets another spec, or the job runs again
+				r.versions[p] = t.GetSpecVersion().GetIndex()
+			} else if before == nil || tasks.Ended(before) {
+				broken = append(broken, r.checkRestarts(view, s, t)...)
+			}
+			if before == nil || !serves(view, before) || before.GetSpecVersion().GetIndex() == t.GetSpecVersion().GetIndex() {
+				continue
+			}
+			if time.Since(r.excluded[before.GetNodeId()]) < time.Second {
+				continue // the plan may be from before the node came back
+			}
+			u.pending[p] = t.GetId()
+			if state := s.GetUpdateStatus().GetState(); state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED {
+				broken = append(broken, fmt.Sprintf("%s is replaced by %s though the update is %v", taskName(before), taskName(t), state))
+			}
+			constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
+			for p, id := range u.pending {
+				// The slot is updated when its node is back, or the service no longer uses it.
+				if r.unreachable[id] || p.node != "" && !wantsNode(constraints, view.Nodes.Get(p.node)) {
+					delete(u.pending, p)
+				}
+			}
+			if most := configOf(s).GetParallelism(); most > 0 && uint64(len(u.pending)) > most {
+				broken = append(broken, fmt.Sprintf("%s is replaced by %s as number %d of %d at a time", taskName(before), taskName(t), len(u.pending), most))
+			}
+		case e.Action == store.Update && t.GetDesiredState() == swarmv1.TaskState_REMOVE && old.GetDesiredState() != swarmv1.TaskState_REMOVE:
+			delete(u.pending, p) // a user has removed the old task, which showed that the slot is being updated
+		case u.pending[p] == t.GetId() && (e.Action == store.Remove || !tasks.Wanted(t) || t.GetStatus().GetState() >= swarmv1.TaskState_RUNNING):
+			delete(u.pending, p)
+		}
+	}
+	return broken
+}
+
+// wantsNode reports whether a global service should have a task on a node.
+func wantsNode(constraints constraint.Set, n *swarmv1.Node) bool {
+	return constraints.Match(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
+}
+
+func configOf(s *swarmv1.Service) *swarmv1.UpdateConfig {
+	switch s.GetUpdateStatus().GetState() {
+	case swarmv1.UpdateStatus_ROLLBACK_STARTED, swarmv1.UpdateStatus_ROLLBACK_PAUSED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
+		return s.GetSpec().GetRollback()
+	}
+	return s.GetSpec().GetUpdate()
+}
+
+// serves reports whether a task is running on a node where it may.
+func serves(view *store.View, t *swarmv1.Task) bool {
+	n := view.Nodes.Get(t.GetNodeId())
+	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && n.GetStatus().GetState() == swarmv1.NodeStatus_READY &&
+		n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
+}
+
+// checkOrder checks that with start-first the new task has been running before the old one is asked
+// to stop. The new one may have ended since.
+func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []string) {
+	s := view.Services.Get(t.GetServiceId())
+	if configOf(s).GetOrder() != swarmv1.UpdateConfig_START_FIRST || !serves(view, t) || hasPort(t) {
+		return nil
+	}
+	constraints, err := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
+	if err != nil || !constraints.Match(view.Nodes.Get(t.GetNodeId())) || time.Since(r.changed[t.GetNodeId()]) < time.Second {
+		return nil // it has to stop anyway, or had to a moment ago
+	}
+	for other := range view.Tasks.ByService(s.GetId()) {
+		if state := other.GetStatus().GetState(); slotKeyOf(other) == slotKeyOf(t) && other.GetId() != t.GetId() &&
+			(state == swarmv1.TaskState_RUNNING || state == swarmv1.TaskState_COMPLETE || state == swarmv1.TaskState_FAILED) {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("%s is to stop, and nothing runs yet in its place", taskName(t))}
+}
+
+// hasPort reports whether a task has a host port. Its replacement may have to wait for the port,
+// and then cannot start first.
+func hasPort(t *swarmv1.Task) bool {
+	return slices.ContainsFunc(t.GetEndpoint().GetSpec().GetPorts(), func(p *swarmv1.PortConfig) bool {
+		return p.GetPublishMode() == swarmv1.PortConfig_HOST
+	})
+}
+
+// checkRestarts checks that a task is replaced no more often than the restart policy allows, even
+// if the leader changes.
+func (r *invariants) checkRestarts(view *store.View, s *swarmv1.Service, t *swarmv1.Task) []string {
+	policy := s.GetSpec().GetTask().GetRestart()
+	if policy.GetMaxAttempts() == 0 || policy.GetWindow().AsDuration() > 0 {
+		return nil
+	}
+	var before *swarmv1.Task
+	for other := range view.Tasks.ByService(s.GetId()) {
+		if slotKeyOf(other) == slotKeyOf(t) && other.GetStatus().GetState() == swarmv1.TaskState_RUNNING && !serves(view, other) {
+			return nil // it replaces a task of the old spec, which has to leave its node
+		}
+		if slotKeyOf(other) == slotKeyOf(t) && other.GetId() != t.GetId() && other.GetDesiredState() != swarmv1.TaskState_REMOVE &&
+			(before == nil || before.GetMeta().GetCreatedAt().AsTime().Before(other.GetMeta().GetCreatedAt().AsTime())) {
+			before = other
+		}
+	}
+	p := slotKeyOf(t)
+	last := r.versions[p] // its task may be removed already
+	r.versions[p] = t.GetSpecVersion().GetIndex()
+	if before == nil || last != r.versions[p] || before.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex() || before.GetJobIteration().GetIndex() != t.GetJobIteration().GetIndex() {
+		delete(r.restarts, p)
+		return nil
+	}
+	// If a user removes the replacement, another one replaces the same failed task.
+	if tasks.EndedItself(before) && !r.followed[before.GetId()] {
+		r.followed[before.GetId()] = true
+		r.restarts[p]++
+	}
+	if n := r.restarts[p]; n > policy.GetMaxAttempts() {
+		return []string{fmt.Sprintf("%s is restart %d of %d", taskName(t), n, policy.GetMaxAttempts())}
+	}
+	return nil
+}

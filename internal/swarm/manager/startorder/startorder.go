@@ -1,0 +1,129 @@
+// Package startorder lets the tasks of a service wait for other services. Users name these in the
+// service label skep.after. The package is PURE.
+package startorder
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// stackLabel is the label by which docker stack deploy marks the services of a stack.
+const stackLabel = "com.docker.stack.namespace"
+
+// parse returns the names in the label.
+func parse(text string) ([]string, error) {
+	var names []string
+	for name := range strings.SplitSeq(text, ",") {
+		if name = strings.TrimSpace(name); name == "" {
+			return nil, fmt.Errorf("label %s: %q has an empty name: want services with commas between them, such as db,cache", swarmv1.LabelAfter, text)
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}
+
+func namesOf(s *swarmv1.Service) []string {
+	text, ok := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAfter]
+	if !ok {
+		return nil
+	}
+	names, _ := parse(text) // it has been checked when it was set
+	return names
+}
+
+// find returns the service that a name in the label of s stands for: one of the same stack before one
+// of the swarm. It is nil if there is none yet.
+func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
+	if stack := s.GetSpec().GetAnnotations().GetLabels()[stackLabel]; stack != "" {
+		if found := view.Services.ByName(stack + "_" + name); found != nil {
+			return found
+		}
+	}
+	return view.Services.ByName(name)
+}
+
+// Reason returns why the tasks of a service have to wait, or "" if they may start.
+func Reason(view *store.View, s *swarmv1.Service) string {
+	for _, name := range namesOf(s) {
+		before := find(view, s, name)
+		switch {
+		case before == nil:
+			return "waits for service " + name + ", which does not exist"
+		case tasks.IsJob(before) && !isComplete(view, before):
+			return "waits for job " + before.GetSpec().GetAnnotations().GetName() + " to complete"
+		case !tasks.IsJob(before) && !hasReadyTask(view, before):
+			return "waits for service " + before.GetSpec().GetAnnotations().GetName() + ", which has no healthy task"
+		}
+	}
+	return ""
+}
+
+// hasReadyTask reports whether a task of a service serves. One is enough: if a node fails, the
+// services that need the others must still be able to start.
+func hasReadyTask(view *store.View, s *swarmv1.Service) bool {
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && tasks.Wanted(t) && t.GetStatus().GetMessage() != swarmv1.MessageAwaited {
+			return true
+		}
+	}
+	return false
+}
+
+func isComplete(view *store.View, job *swarmv1.Service) bool {
+	var complete uint64
+	for t := range view.Tasks.ByService(job.GetId()) {
+		switch {
+		case !tasks.InRun(job, t):
+		case t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
+			complete++
+		case tasks.IsGlobal(job) && tasks.Wanted(t):
+			return false
+		}
+	}
+	return complete > 0 && complete >= job.GetSpec().GetReplicatedJob().GetTotalCompletions()
+}
+
+// Check returns an error if the label of a service that is about to be stored is invalid, or if the
+// service would wait for itself, directly or by way of others.
+func Check(view *store.View, s *swarmv1.Service) error {
+	text, ok := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAfter]
+	if !ok {
+		return nil
+	}
+	if _, err := parse(text); err != nil {
+		return err
+	}
+	own := s.GetSpec().GetAnnotations().GetName()
+	seen := map[string]bool{}
+	var follow func(from *swarmv1.Service, path []string) error
+	follow = func(from *swarmv1.Service, path []string) error {
+		for _, name := range namesOf(from) {
+			next := find(view, from, name)
+			path := append(slices.Clip(path), name)
+			if next != nil && next.GetId() == s.GetId() || next == nil && standsFor(name, from, own) {
+				return fmt.Errorf("label %s: the services would wait for each other: %s", swarmv1.LabelAfter, strings.Join(path, " after "))
+			}
+			if next == nil || seen[next.GetId()] {
+				continue
+			}
+			seen[next.GetId()] = true
+			if err := follow(next, path); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return follow(s, []string{own})
+}
+
+// standsFor reports whether a name in the label of a service stands for a new service, which is not
+// stored yet.
+func standsFor(name string, from *swarmv1.Service, service string) bool {
+	stack := from.GetSpec().GetAnnotations().GetLabels()[stackLabel]
+	return name == service || stack != "" && stack+"_"+name == service
+}

@@ -1,0 +1,116 @@
+package startorder_test
+
+import (
+	"testing"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+)
+
+// service returns a service that starts after others; stack may be empty.
+func service(stack, name, after string) *swarmv1.Service {
+	labels := map[string]string{}
+	if stack != "" {
+		labels["com.docker.stack.namespace"], name = stack, stack+"_"+name
+	}
+	if after != "" {
+		labels[swarmv1.LabelAfter] = after
+	}
+	return &swarmv1.Service{Id: "id-" + name, Spec: &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Name: name, Labels: labels},
+		Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: 2}},
+	}}
+}
+
+func job(name string, completions uint64) *swarmv1.Service {
+	s := service("", name, "")
+	s.Spec.Mode = &swarmv1.ServiceSpec_ReplicatedJob{ReplicatedJob: &swarmv1.ReplicatedJob{TotalCompletions: completions}}
+	s.JobStatus = &swarmv1.JobStatus{JobIteration: &swarmv1.Version{Index: 1}}
+	return s
+}
+
+func task(id, service string, state swarmv1.TaskState, message string) *swarmv1.Task {
+	return &swarmv1.Task{Id: id, ServiceId: "id-" + service, Status: &swarmv1.TaskStatus{State: state, Message: message}, DesiredState: swarmv1.TaskState_RUNNING}
+}
+
+func ofRun(index uint64, t *swarmv1.Task) *swarmv1.Task {
+	t.JobIteration = &swarmv1.Version{Index: index}
+	return t
+}
+
+func view(t *testing.T, objects ...store.Object) *store.View {
+	t.Helper()
+	s := storetest.New(t)
+	if err := s.Update(t.Context(), func(tx *store.Tx) error {
+		for _, o := range objects {
+			if err := tx.Create(o); err != nil {
+				return err
+			}
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return s.View()
+}
+
+func TestReason(t *testing.T) {
+	const running, starting, complete = swarmv1.TaskState_RUNNING, swarmv1.TaskState_STARTING, swarmv1.TaskState_COMPLETE
+	db := func() store.Object { return service("", "db", "") }
+	for name, test := range map[string]struct {
+		there []store.Object
+		want  string
+	}{
+		"no such service":    {nil, "waits for service db, which does not exist"},
+		"no task":            {[]store.Object{db()}, "waits for service db, which has no healthy task"},
+		"a task that starts": {[]store.Object{db(), task("1", "db", starting, "")}, "waits for service db, which has no healthy task"},
+		"a closed port":      {[]store.Object{db(), task("1", "db", running, swarmv1.MessageAwaited)}, "waits for service db, which has no healthy task"},
+		"one task of two":    {[]store.Object{db(), task("1", "db", running, swarmv1.MessageReady)}, ""},
+		"a job that runs":    {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", running, ""))}, "waits for job db to complete"},
+		"the run before":     {[]store.Object{job("db", 1), ofRun(0, task("1", "db", complete, ""))}, "waits for job db to complete"},
+		"a complete job":     {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", complete, ""))}, ""},
+	} {
+		if got := startorder.Reason(view(t, test.there...), service("", "web", "db")); got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+	// The service of the same stack comes before that of the swarm.
+	v := view(t, service("", "db", ""), service("shop", "db", ""), task("1", "db", running, ""))
+	if got := startorder.Reason(v, service("shop", "web", "db")); got != "waits for service shop_db, which has no healthy task" {
+		t.Errorf("in a stack: got %q", got)
+	}
+}
+
+func TestCheck(t *testing.T) {
+	for name, test := range map[string]struct {
+		there []store.Object
+		added *swarmv1.Service
+		want  string
+	}{
+		"none":      {[]store.Object{service("", "db", ""), service("", "cache", "db")}, service("", "web", "db, cache"), ""},
+		"itself":    {nil, service("", "web", "web"), "web after web"},
+		"two":       {[]store.Object{service("", "db", "web")}, service("", "web", "db"), "web after db after web"},
+		"a stack":   {[]store.Object{service("s", "db", "cache"), service("s", "cache", "web")}, service("s", "web", "db"), "s_web after db after cache after web"},
+		"an update": {[]store.Object{service("", "web", ""), service("", "db", "web")}, service("", "web", "db"), "web after db after web"},
+		"no name":   {nil, service("", "web", "db,"), "!"},
+		"others":    {[]store.Object{service("", "a", "b"), service("", "b", "a")}, service("", "web", "a"), ""},
+	} {
+		want := ""
+		switch test.want {
+		case "":
+		case "!":
+			want = `label skep.after: "db," has an empty name: want services with commas between them, such as db,cache`
+		default:
+			want = "label skep.after: the services would wait for each other: " + test.want
+		}
+		got := ""
+		if err := startorder.Check(view(t, test.there...), test.added); err != nil {
+			got = err.Error()
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+// Package tasks has functions on tasks that several components of a manager share. They are pure.
+package tasks
+
+import (
+	"hash/crc32"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/randomid"
+)
+
+// New returns a new task of a service, for a slot or for a node. It shares the service's specs, so
+// that a hundred thousand tasks need only one copy. cluster may be nil.
+func New(cluster *swarmv1.Cluster, s *swarmv1.Service, slot uint64, nodeID string, now time.Time) *swarmv1.Task {
+	t := &swarmv1.Task{
+		Id: newID(s.GetId(), slot), Spec: s.GetSpec().GetTask(), SpecVersion: s.GetSpecVersion(),
+		ServiceId: s.GetId(), ServiceAnnotations: s.GetSpec().GetAnnotations(), Annotations: &swarmv1.Annotations{},
+		Slot: slot, NodeId: nodeID,
+		Status:       &swarmv1.TaskStatus{State: swarmv1.TaskState_NEW, Timestamp: timestamppb.New(now), Message: "created"},
+		DesiredState: swarmv1.TaskState_RUNNING,
+		LogDriver:    s.GetSpec().GetTask().GetLogDriver(),
+	}
+	if t.LogDriver == nil {
+		t.LogDriver = cluster.GetSpec().GetTaskDefaults().GetLogDriver()
+	}
+	if e := s.GetSpec().GetEndpoint(); e != nil {
+		t.Endpoint = &swarmv1.Endpoint{Spec: e}
+	}
+	if IsJob(s) {
+		t.DesiredState = swarmv1.TaskState_COMPLETE
+		t.JobIteration = s.GetJobStatus().GetJobIteration()
+	}
+	return t
+}
+
+// slotsPerGroup is how many slots of a large service have task IDs that begin alike.
+const slotsPerGroup = 500
+
+// newID returns the ID for a task. The tasks of neighboring slots are created, placed and started
+// together. With IDs that begin alike they are neighbors in the store's index too, so that a change
+// copies and reads few of its pages. The first slots get fully random IDs: in a service of ordinary
+// size, users tell tasks apart by their first characters.
+func newID(service string, slot uint64) string {
+	if slot <= slotsPerGroup {
+		return randomid.New()
+	}
+	return randomid.InGroup(uint64(crc32.ChecksumIEEE([]byte(service))) + slot/slotsPerGroup)
+}
+
+// IsJob reports whether a service is a job, whose tasks run to completion.
+func IsJob(s *swarmv1.Service) bool {
+	return s.GetSpec().GetReplicatedJob() != nil || s.GetSpec().GetGlobalJob() != nil
+}
+
+// IsGlobal reports whether a service has a task on each node.
+func IsGlobal(s *swarmv1.Service) bool {
+	return s.GetSpec().GetGlobal() != nil || s.GetSpec().GetGlobalJob() != nil
+}
+
+// Ended reports whether a task has stopped for good.
+func Ended(t *swarmv1.Task) bool { return t.GetStatus().GetState() > swarmv1.TaskState_RUNNING }
+
+// Wanted reports whether a task should run, now or when its start time comes.
+func Wanted(t *swarmv1.Task) bool { return t.GetDesiredState() <= swarmv1.TaskState_COMPLETE }
+
+// EvictedMessage is the status message of evicted tasks.
+const EvictedMessage = "assigned node no longer meets constraints"
+
+// Evicted reports whether the scheduler has rejected a task because it can no longer stay on its
+// node. This does not count as a failure of the task.
+func Evicted(t *swarmv1.Task) bool {
+	return t.GetStatus().GetState() == swarmv1.TaskState_REJECTED && t.GetStatus().GetMessage() == EvictedMessage
+}
+
+// EndedItself reports whether a task ended without having been asked to.
+func EndedItself(t *swarmv1.Task) bool {
+	switch t.GetStatus().GetState() {
+	case swarmv1.TaskState_COMPLETE, swarmv1.TaskState_FAILED, swarmv1.TaskState_REJECTED:
+		return !Evicted(t)
+	}
+	return false
+}
+
+// Occupies reports whether a task uses resources of its node: memory, ports, addresses.
+func Occupies(t *swarmv1.Task) bool {
+	state := t.GetStatus().GetState()
+	return t.GetNodeId() != "" && state >= swarmv1.TaskState_ASSIGNED && state <= swarmv1.TaskState_RUNNING
+}
+
+// Prepared reports whether a task has everything that it needs to run; it may also be running or
+// have run.
+func Prepared(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1.TaskState_READY }
+
+// ShouldAnswer reports whether a new task must accept connections to its published ports, because the
+// old one did. That is unknown if only one of them has this health check: a task is ready when its
+// check passes, and needs no connections then.
+func ShouldAnswer(next, old *swarmv1.Task) bool {
+	return old.GetStatus().GetState() == swarmv1.TaskState_RUNNING && old.GetStatus().GetMessage() == swarmv1.MessageReady &&
+		len(old.GetEndpoint().GetSpec().GetPorts()) > 0 &&
+		proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck())
+}
+
+// Like returns another new task like t, for a slot or for a node. The two share all fields that are
+// equal.
+func Like(t *swarmv1.Task, slot uint64, nodeID string) *swarmv1.Task {
+	other := &swarmv1.Task{
+		Id: newID(t.GetServiceId(), slot), Slot: slot, NodeId: nodeID,
+		Spec: t.GetSpec(), SpecVersion: t.GetSpecVersion(), JobIteration: t.GetJobIteration(),
+		ServiceId: t.GetServiceId(), ServiceAnnotations: t.GetServiceAnnotations(), Annotations: t.GetAnnotations(),
+		Status: t.GetStatus(), DesiredState: t.GetDesiredState(), LogDriver: t.GetLogDriver(), Endpoint: t.GetEndpoint(),
+	}
+	if slot == 0 && nodeID == "" {
+		other.Annotations = swarmv1.Shallow(t.GetAnnotations())
+		other.Annotations.Name = swarmv1.SlotZeroName(other)
+	}
+	return other
+}

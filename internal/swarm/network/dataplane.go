@@ -1,0 +1,354 @@
+//go:build linux
+
+package network
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+	"google.golang.org/grpc"
+
+	"github.com/skep/skep/internal/swarm/network/dns"
+	"github.com/skep/skep/internal/swarm/network/driver"
+	"github.com/skep/skep/internal/swarm/network/networkclient"
+	"github.com/skep/skep/internal/swarm/network/wireguard"
+)
+
+const (
+	// DefaultPort is the UDP port of VXLAN between nodes. It differs from enginesPort, as
+	// engines may have overlay networks of their own beside skep's. DefaultPort+1 is VXLAN
+	// inside encrypted tunnels, DefaultPort+2 is WireGuard.
+	DefaultPort = 4799
+	enginesPort = 4789
+)
+
+// maxParallelUpdates is the number of containers whose rules are updated concurrently.
+const maxParallelUpdates = 64
+
+// membersFile stores the last known state of this node's networks.
+const membersFile = "members"
+
+// DataPlane is the data plane of the swarm's networks on this node.
+type DataPlane struct {
+	cfg        Config
+	log        *slog.Logger
+	driver     *driver.Driver
+	dns        *dns.Server
+	addresses  *addressStore
+	encryption *encryption
+	portRules  portRules
+	unlock     func()        // releases the lock on RunDir
+	portKnown  chan struct{} // closed by the first SetPort
+	portOnce   sync.Once     // closes portKnown
+	firstSync  chan struct{} // closed when a manager has sent its whole state for the first time
+	syncOnce   sync.Once     // closes firstSync
+
+	// Used by Follow alone: the ID of the ingress network, and the tasks on other nodes to
+	// which published ports forward, with whether they accept new connections.
+	ingressID   string
+	ingressErr  error // why this machine is not in the ingress network
+	remoteTasks map[string]bool
+
+	ctx        context.Context // for all background work; canceled when Run returns
+	cancel     context.CancelFunc
+	background sync.WaitGroup
+
+	mu          sync.RWMutex // guards all below
+	node        string       // this node's ID, "" outside of a swarm
+	synced      bool         // a manager has sent its whole state since the start; only Follow writes it
+	networks    map[string]*networkView
+	containers  map[string]*container // by the path of their namespace
+	tunnel      netip.Addr            // local address of this node's tunnels
+	lastMessage time.Time             // time of the last message from a manager
+	connect     func(context.Context) (*grpc.ClientConn, func(bool), error)
+	eachManager func(context.Context, func(*grpc.ClientConn))
+}
+
+// New opens the kernel's interfaces, and creates the missing links of networks that the engine
+// has. It returns an error if this machine cannot have networks of the swarm.
+func New(cfg Config) (_ *DataPlane, err error) {
+	p := &DataPlane{
+		cfg: cfg, log: cfg.Logger, remoteTasks: map[string]bool{}, portKnown: make(chan struct{}), firstSync: make(chan struct{}), networks: map[string]*networkView{}, containers: map[string]*container{},
+		portRules: portRules{needed: make(chan struct{})},
+	}
+	if p.log == nil {
+		p.log = slog.New(slog.DiscardHandler)
+	}
+	p.cfg.Plugins = cmp.Or(cfg.Plugins, "/run/docker/plugins")
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	// An engine whose first name server does not respond takes 4 s to try the next one.
+	p.dns = dns.New(dns.Config{Logger: p.log, Patience: 5 * time.Second})
+	if err := checkCapabilities(); err != nil {
+		return nil, err
+	}
+	if err := checkKernel(kernelFeatures()); err != nil {
+		return nil, err
+	}
+	if p.unlock, err = lockDir(cfg.RunDir); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			p.cancel()
+			p.unlock()
+		}
+	}()
+	if p.addresses, err = openAddressStore(filepath.Join(cfg.RunDir, "attachments.json"), p.log); err != nil {
+		return nil, err
+	}
+	if p.encryption, err = newEncryption(filepath.Join(cfg.Dir, "wire.key")); err != nil {
+		return nil, err
+	}
+	p.driver, err = driver.New(driver.Config{
+		Dir: cfg.Dir, RunDir: cfg.RunDir,
+		Addresses: p.addresses, Joined: p.onJoin, Left: p.onLeave, Logger: p.log,
+	})
+	return p, err
+}
+
+// Run serves the engine's plugin requests until ctx is done. The kernel's configuration stays
+// in place.
+func (p *DataPlane) Run(ctx context.Context) error {
+	defer p.unlock()
+	defer p.driver.Close()
+	defer p.encryption.close()
+	defer p.background.Wait()
+	defer p.cancel()
+	l, err := driver.Listen(p.cfg.Plugins)
+	if err != nil {
+		return err
+	}
+	for _, c := range p.driver.Containers() {
+		p.attach(c, true)
+	}
+	p.background.Go(func() { p.addresses.run(p.ctx) })
+	p.background.Go(p.watchFirewall)
+	p.background.Go(func() {
+		for sleep(p.ctx, repairInterval) {
+			if err := p.encryption.repair(); err != nil {
+				p.log.Error("cannot repair the encrypted tunnels to other nodes", "err", err)
+			}
+		}
+	})
+	p.background.Go(func() {
+		if err := p.encryption.rotate(p.ctx); err != nil {
+			p.log.Error("key rotation for encrypted networks has failed; this node keeps its key", "err", err)
+		}
+	})
+	return p.driver.Serve(ctx, l)
+}
+
+// SetPort sets the UDP port for traffic between nodes that the swarm is configured with. 0 and
+// the engines' default port mean DefaultPort.
+func (p *DataPlane) SetPort(wish uint32) {
+	port := uint16(wish)
+	if wish == 0 || wish == enginesPort {
+		port = DefaultPort
+	}
+	if err := p.driver.SetPorts(port, port+1); err != nil {
+		p.log.Error("cannot set up tunnels; containers do not reach other nodes", "err", err)
+	}
+	p.encryption.setPort(port+2, port+1)
+	p.portOnce.Do(func() { close(p.portKnown) })
+}
+
+// Follow applies the state that the managers send until ctx is done. It blocks until the port
+// is known: with another port, existing tunnels would be replaced.
+func (p *DataPlane) Follow(ctx context.Context, m Member) {
+	select {
+	case <-p.portKnown:
+	case <-ctx.Done():
+		return
+	}
+	p.mu.Lock()
+	p.node, p.connect, p.eachManager, p.tunnel = m.NodeID, m.Connect, m.Each, m.Address
+	p.mu.Unlock()
+	if err := p.driver.SetTunnels(m.Address, netip.IPv6Unspecified()); err != nil {
+		p.log.Error("cannot set up tunnels; containers do not reach other nodes", "err", err)
+	}
+	p.addresses.setConnect(m.Connect) // from now on containers can attach
+	networkclient.New(networkclient.Config{Connect: m.Connect, Apply: p.applyState, Current: p.onSynced, Heard: p.onMessage, Path: filepath.Join(p.cfg.RunDir, membersFile), Logger: p.log}).Run(ctx)
+}
+
+// contactTimeout is the time without a message from a manager after which docker info shows a
+// warning.
+const contactTimeout = 10 * time.Second
+
+// Warnings returns the warnings about this node's networks for docker info.
+func (p *DataPlane) Warnings() []string {
+	all := p.addresses.warnings()
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	if since := time.Since(p.lastMessage); p.node != "" && since > contactTimeout && !p.lastMessage.IsZero() {
+		all = append(all, fmt.Sprintf("No manager has sent this node updates of its networks for %s: "+
+			"names and addresses may be outdated", since.Round(time.Second)))
+	}
+	for _, r := range p.networks {
+		if self := r.hosts[p.node]; len(self.GetTunnel()) > 0 && len(self.GetKey()) == 0 {
+			return append(all, "The managers have refused this node's key, so it cannot use encrypted networks: "+
+				"docker node inspect shows the reason")
+		}
+	}
+	return all
+}
+
+// onMessage records the time of a message from a manager.
+func (p *DataPlane) onMessage() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lastMessage = time.Now()
+}
+
+// applyState updates the kernel and the DNS server for the networks that have changed.
+func (p *DataPlane) applyState(s networkclient.State, changed []string) {
+	began := time.Now()
+	if err := p.encryption.setPeers(p.encryptionPeers(s)); err != nil {
+		p.log.Error("cannot set the peers of encrypted networks; their containers may not reach other nodes", "err", err)
+	}
+	for _, id := range changed {
+		switch n := s[id]; {
+		case n != nil && n.Settings.GetIngress():
+			p.ingressID = id
+			err := p.joinIngress(id, n)
+			if err != nil && fmt.Sprint(err) != fmt.Sprint(p.ingressErr) { // retried at each change, logged once
+				p.log.Error("cannot join the ingress network", "err", err)
+			}
+			p.ingressErr = err
+			p.setRemoteTasks(n)
+		case n == nil && id == p.ingressID:
+			p.leaveIngress()
+		}
+		if p.synced || !p.driver.Inherited(id) {
+			p.setNeighbours(id, s[id])
+		}
+	}
+	shifts := map[string]backendChanges{}
+	p.mu.Lock()
+	for _, id := range changed {
+		if s[id] == nil {
+			delete(p.networks, id)
+			continue
+		}
+		if p.networks[id] == nil {
+			p.networks[id] = newNetworkView()
+		}
+		shifts[id] = p.networks[id].update(s[id])
+	}
+	var touched []*container
+	for _, c := range p.containers {
+		if slices.ContainsFunc(changed, c.isIn) {
+			touched = append(touched, c)
+		}
+	}
+	p.mu.Unlock()
+	// Each change of rules blocks in the kernel, for tens of milliseconds if it is busy.
+	var changing errgroup.Group
+	changing.SetLimit(maxParallelUpdates)
+	for _, c := range touched {
+		changing.Go(func() error {
+			if err := p.applyChanges(c, shifts); err != nil {
+				p.log.Error("cannot update load balancing for a container; it may reach outdated tasks", "container", c.sandbox, "err", err)
+			}
+			return nil
+		})
+	}
+	_ = changing.Wait()
+	p.log.Debug("applied changes of networks", "networks", len(changed), "containers", len(touched), "took", time.Since(began))
+}
+
+// onSynced is called when a manager has sent its whole state. Until then, the kernel's
+// configuration may be newer than the stored state that this process has read, so a working
+// configuration is not changed.
+func (p *DataPlane) onSynced(s networkclient.State) {
+	defer p.syncOnce.Do(func() { close(p.firstSync) })
+	for id, n := range s {
+		p.setNeighbours(id, n)
+	}
+	p.mu.Lock()
+	p.synced = true
+	all := slices.Collect(maps.Values(p.containers))
+	p.mu.Unlock()
+	for _, c := range all {
+		if c.inherited {
+			p.syncServices(c)
+		}
+	}
+}
+
+// syncTimeout is how long AwaitTasks waits for a manager.
+const syncTimeout = 30 * time.Second
+
+// AwaitTasks blocks until a manager has sent the tasks on other nodes, if the kernel may still
+// forward connections to them for an earlier process.
+func (p *DataPlane) AwaitTasks(ctx context.Context) {
+	if !p.hasStoredPortRules() {
+		return
+	}
+	select {
+	case <-p.firstSync:
+	case <-time.After(syncTimeout):
+	case <-ctx.Done():
+	}
+}
+
+func (p *DataPlane) setNeighbours(id string, n *networkclient.Network) {
+	if err := p.driver.SetNeighbours(id, p.neighbours(n)); err != nil {
+		p.log.Error("cannot set the neighbours of a network; its containers may not reach other nodes", "err", err)
+	}
+}
+
+// neighbours returns the members of a network that are on other nodes, by address.
+func (p *DataPlane) neighbours(n *networkclient.Network) map[netip.Addr]driver.Neighbour {
+	if n == nil {
+		return nil
+	}
+	ends := make(map[string]netip.Addr, len(n.Hosts))
+	for id, h := range n.Hosts {
+		end, ok := netip.AddrFromSlice(h.GetTunnel())
+		if isEncrypted(n) {
+			key, err := wgtypes.NewKey(h.GetKey())
+			end, ok = wireguard.AddressOf(key), ok && err == nil // never unencrypted
+		}
+		if ok && id != p.node {
+			ends[id] = end
+		}
+	}
+	all := make(map[netip.Addr]driver.Neighbour, len(n.Members))
+	if n.Settings.GetIngress() { // its members are nodes, not tasks
+		for id, end := range ends {
+			if a, ok := netip.AddrFromSlice(n.Hosts[id].GetAddress()); ok {
+				all[a] = driver.Neighbour{Tunnel: end, MAC: driver.MACOf([]netip.Addr{a})}
+			}
+		}
+		return all
+	}
+	for _, m := range n.Members {
+		end, elsewhere := ends[m.GetNodeId()]
+		if !elsewhere {
+			continue
+		}
+		of := parseAddrs(m.GetAddresses())
+		mac := driver.MACOf(of)
+		for _, a := range of {
+			all[a] = driver.Neighbour{Tunnel: end, MAC: mac}
+		}
+	}
+	return all
+}
+
+func wrap(what string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", what, err)
+}

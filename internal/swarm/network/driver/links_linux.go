@@ -1,0 +1,388 @@
+package driver
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"strconv"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/swarm/network/wireguard"
+)
+
+const (
+	// The size of VXLAN's encapsulation, with an outer header of IPv4 and of IPv6.
+	overhead4, overhead6 = 50, 70
+	minMTU, maxMTU       = 576, 65535
+	defaultMTU           = 1500
+)
+
+// links manages the kernel's links in skep's own namespace. It is not safe for concurrent use.
+type links struct {
+	plain            netip.Addr // local address of unencrypted tunnels
+	port, sealedPort uint16
+	path             string // of the namespace
+	ns               netns.NsHandle
+	host, inner      *netlink.Handle
+	neighboursByVNI  map[uint32]map[netip.Addr]Neighbour // neighbors in the kernel, by VNI
+}
+
+// openLinks opens the namespace of an earlier process. If there is none, it is created with
+// the first network.
+func openLinks(cfg Config) (*links, error) {
+	w := &links{
+		port: cfg.Port, sealedPort: cfg.SealedPort, path: filepath.Join(cfg.RunDir, "netns"),
+		ns: netns.None(), neighboursByVNI: map[uint32]map[netip.Addr]Neighbour{},
+	}
+	var err error
+	if w.host, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
+		return nil, fmt.Errorf("open the kernel's network interface: %w", err)
+	}
+	if isNamespace(w.path) {
+		if err := w.open(); err != nil {
+			w.close()
+			return nil, err
+		}
+	}
+	return w, nil
+}
+
+// open opens the namespace, and creates it if it is missing.
+func (w *links) open() (err error) {
+	if w.inner != nil {
+		return nil
+	}
+	if w.ns, err = openNamespace(w.path); err != nil {
+		return fmt.Errorf("open the namespace of the swarm's networks: %w", err)
+	}
+	if w.inner, err = netlink.NewHandleAt(w.ns, unix.NETLINK_ROUTE); err != nil {
+		return fmt.Errorf("open the kernel's network interface: %w", err)
+	}
+	return nil
+}
+
+func (w *links) close() {
+	for _, h := range []*netlink.Handle{w.host, w.inner} {
+		if h != nil {
+			h.Close()
+		}
+	}
+	if w.ns.IsOpen() {
+		_ = w.ns.Close()
+	}
+	w.host, w.inner = nil, nil
+}
+
+func bridgeName(vni uint32) string { return "br" + strconv.FormatUint(uint64(vni), 10) }
+func tunnelName(vni uint32) string { return "vx" + strconv.FormatUint(uint64(vni), 10) }
+
+// Interface names have at most 15 bytes.
+func interfaceName(endpoint string) string { return "skc" + endpoint[:min(len(endpoint), 12)] }
+func portName(endpoint string) string      { return "skp" + endpoint[:min(len(endpoint), 12)] }
+
+// build creates the missing links of a network, and reports whether its tunnel is new.
+func (w *links) build(n *Network, local netip.Addr) (fresh bool, err error) {
+	if err := w.open(); err != nil {
+		return false, err
+	}
+	bridge, err := w.bridge(n, w.mtu(n, local))
+	if err != nil {
+		return false, fmt.Errorf("create the bridge: %w", err)
+	}
+	there, err := find(w.inner, tunnelName(n.VNI))
+	if err != nil {
+		return false, err
+	}
+	if old, ok := there.(*netlink.Vxlan); ok {
+		// A tunnel is set up as its last step: one that is down is incomplete. Its bridge may
+		// have been replaced.
+		whole := old.Flags&net.FlagUp != 0 && old.MasterIndex == bridge.Attrs().Index
+		port := int(w.portOf(n)) // 0 before SetPorts
+		if whole && localAddrOf(old) == local && (old.Port == port || port == 0) {
+			return false, nil
+		}
+		if err := w.inner.LinkDel(old); err != nil {
+			return false, fmt.Errorf("replace the tunnel: %w", err)
+		}
+	}
+	delete(w.neighboursByVNI, n.VNI)
+	if !local.IsValid() || w.portOf(n) == 0 {
+		return false, nil
+	}
+	if err := w.tunnel(n, local, bridge); err != nil {
+		return false, fmt.Errorf("create the tunnel: %w", err)
+	}
+	w.neighboursByVNI[n.VNI] = map[netip.Addr]Neighbour{}
+	return true, nil
+}
+
+// localAddrOf returns the local address of a tunnel. The kernel omits an unspecified one, as
+// encrypted networks have it.
+func localAddrOf(v *netlink.Vxlan) netip.Addr {
+	if len(v.SrcAddr) == 0 {
+		return netip.IPv6Unspecified()
+	}
+	end, _ := netip.AddrFromSlice(v.SrcAddr)
+	return end.Unmap()
+}
+
+// localAddr returns the current local address of a network's tunnel. It is not valid if there
+// is no tunnel.
+func (w *links) localAddr(n *Network) (netip.Addr, error) {
+	there, err := find(w.inner, tunnelName(n.VNI))
+	if v, ok := there.(*netlink.Vxlan); ok {
+		return localAddrOf(v), err
+	}
+	return netip.Addr{}, err
+}
+
+func (w *links) portOf(n *Network) uint16 {
+	if n.Sealed {
+		return w.sealedPort
+	}
+	return w.port
+}
+
+func find(h *netlink.Handle, name string) (netlink.Link, error) {
+	if h == nil { // the namespace does not exist yet
+		return nil, nil
+	}
+	link, err := h.LinkByName(name)
+	if _, missing := err.(netlink.LinkNotFoundError); missing {
+		return nil, nil
+	}
+	return link, err
+}
+
+// mtu returns the MTU of a network's interfaces.
+func (w *links) mtu(n *Network, local netip.Addr) int {
+	if n.MTU != 0 {
+		return n.MTU
+	}
+	if n.Sealed { // encrypted packets take the same path as unencrypted ones, and are larger
+		return wireguard.InnerMTU(w.mtu(&Network{}, w.plain) + w.overhead(w.plain))
+	}
+	under := defaultMTU
+	if all, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(nil, netlink.FAMILY_ALL) }); err == nil {
+		for _, a := range all {
+			if has, _ := netip.AddrFromSlice(a.IP); has.Unmap() == local {
+				if link, err := w.host.LinkByIndex(a.LinkIndex); err == nil {
+					under = link.Attrs().MTU
+				}
+			}
+		}
+	}
+	return min(under-w.overhead(local), maxMTU)
+}
+
+func (w *links) overhead(local netip.Addr) int {
+	if local.Is6() {
+		return overhead6
+	}
+	return overhead4
+}
+
+func (w *links) bridge(n *Network, mtu int) (netlink.Link, error) {
+	there, err := find(w.inner, bridgeName(n.VNI))
+	if err != nil {
+		return nil, err
+	}
+	if there == nil {
+		attrs := netlink.NewLinkAttrs()
+		attrs.Name = bridgeName(n.VNI)
+		if err := w.inner.LinkAdd(&netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: new(false)}); err != nil {
+			return nil, err
+		}
+		if there, err = w.inner.LinkByName(attrs.Name); err != nil {
+			return nil, err
+		}
+	}
+	if there.Attrs().MTU != mtu { // containers' interfaces get the bridge's MTU
+		if err := w.inner.LinkSetMTU(there, mtu); err != nil {
+			return nil, err
+		}
+	}
+	if there.Attrs().Flags&net.FlagUp == 0 {
+		return there, w.inner.LinkSetUp(there)
+	}
+	return there, nil
+}
+
+// tunnel creates the VXLAN device. It sends its packets from the namespace in which it was
+// created, the host's, and is then moved into skep's.
+func (w *links) tunnel(n *Network, local netip.Addr, bridge netlink.Link) error {
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.MTU = "sk"+tunnelName(n.VNI), w.mtu(n, local)
+	for _, h := range []*netlink.Handle{w.host, w.inner} {
+		if old, err := find(h, attrs.Name); err != nil {
+			return err
+		} else if old != nil { // left by a process that ended before it was done
+			_ = h.LinkDel(old)
+		}
+	}
+	made := &netlink.Vxlan{
+		LinkAttrs: attrs, VxlanId: int(n.VNI), SrcAddr: local.AsSlice(), Port: int(w.portOf(n)),
+		Proxy: true, // answer ARP and neighbor requests from the neighbor table
+	}
+	if err := w.host.LinkAdd(made); err != nil {
+		if errors.Is(err, unix.EEXIST) {
+			return fmt.Errorf("VXLAN %d on port %d is used by something else on this machine", n.VNI, made.Port)
+		}
+		return err
+	}
+	if err := w.host.LinkSetNsFd(made, int(w.ns)); err != nil {
+		_ = w.host.LinkDel(made)
+		return err
+	}
+	moved, err := w.inner.LinkByName(attrs.Name)
+	if err != nil {
+		return err
+	}
+	if err := w.inner.LinkSetName(moved, tunnelName(n.VNI)); err != nil {
+		return err
+	}
+	return errors.Join(w.inner.LinkSetMaster(moved, bridge), w.inner.LinkSetLearning(moved, false), w.inner.LinkSetUp(moved))
+}
+
+// remove removes a network's links.
+func (w *links) remove(n *Network) error {
+	delete(w.neighboursByVNI, n.VNI)
+	for _, name := range []string{tunnelName(n.VNI), bridgeName(n.VNI)} {
+		link, err := find(w.inner, name)
+		if err == nil && link != nil {
+			err = w.inner.LinkDel(link)
+		}
+		if err != nil {
+			return fmt.Errorf("remove %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// addInterface creates a veth pair: one end stays in the host's namespace for the engine to
+// move, the other is a port of the network's bridge.
+func (w *links) addInterface(n *Network, e *Endpoint) (string, error) {
+	w.removeInterface(e)
+	if err := w.addVeth(n, interfaceName(e.ID), portName(e.ID), e.Addresses); err != nil {
+		return "", err
+	}
+	return interfaceName(e.ID), nil
+}
+
+// addVeth creates a veth pair. The end called name is in the host's namespace, the other is a
+// port of the bridge.
+func (w *links) addVeth(n *Network, name, portName string, addresses []netip.Addr) error {
+	bridge, err := w.inner.LinkByName(bridgeName(n.VNI))
+	if err != nil {
+		return fmt.Errorf("find the bridge: %w", err)
+	}
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.MTU = name, bridge.Attrs().MTU
+	pair := &netlink.Veth{LinkAttrs: attrs, PeerName: portName, PeerNamespace: netlink.NsFd(int(w.ns)), PeerMTU: uint32(attrs.MTU)}
+	if err := w.host.LinkAdd(pair); err != nil {
+		return fmt.Errorf("create an interface: %w", err)
+	}
+	port, err := w.inner.LinkByName(portName)
+	if err == nil {
+		err = errors.Join(w.inner.LinkSetMaster(port, bridge), w.inner.LinkSetLearning(port, false), w.inner.LinkSetFlood(port, false))
+	}
+	if err == nil {
+		mac := MACOf(addresses)
+		err = w.inner.NeighSet(&netlink.Neigh{
+			LinkIndex: port.Attrs().Index, Family: unix.AF_BRIDGE, State: netlink.NUD_NOARP, Flags: netlink.NTF_MASTER, HardwareAddr: mac[:],
+		})
+	}
+	if err == nil {
+		err = w.inner.LinkSetUp(port)
+	}
+	if err != nil {
+		if made, _ := find(w.host, name); made != nil {
+			_ = w.host.LinkDel(made)
+		}
+		return fmt.Errorf("connect an interface: %w", err)
+	}
+	return nil
+}
+
+// joinHost connects this machine itself to a network.
+func (w *links) joinHost(n *Network, own netip.Prefix) error {
+	link, err := find(w.host, HostInterface)
+	if err != nil {
+		return err
+	}
+	addr := &netlink.Addr{IPNet: &net.IPNet{IP: own.Addr().AsSlice(), Mask: net.CIDRMask(own.Bits(), own.Addr().BitLen())}}
+	if link != nil {
+		has, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(link, netlink.FAMILY_V4) })
+		if err != nil {
+			return err
+		}
+		bridge, _ := find(w.inner, bridgeName(n.VNI))
+		port, _ := find(w.inner, hostPort)
+		if len(has) == 1 && has[0].IPNet.String() == addr.IPNet.String() && bridge != nil && port != nil && port.Attrs().MasterIndex == bridge.Attrs().Index {
+			return nil
+		}
+		if err := w.host.LinkDel(link); err != nil {
+			return fmt.Errorf("replace %s: %w", HostInterface, err)
+		}
+	}
+	if err := w.checkRoutes(own); err != nil {
+		return err
+	}
+	if err := w.addVeth(n, HostInterface, hostPort, []netip.Addr{own.Addr()}); err != nil {
+		return err
+	}
+	if link, err = w.host.LinkByName(HostInterface); err != nil {
+		return err
+	}
+	mac := MACOf([]netip.Addr{own.Addr()})
+	return errors.Join(w.host.LinkSetHardwareAddr(link, mac[:]), w.host.AddrAdd(link, addr), w.host.LinkSetUp(link))
+}
+
+// leaveHost disconnects this machine from its network.
+func (w *links) leaveHost() error {
+	link, err := find(w.host, HostInterface)
+	if err != nil || link == nil {
+		return err
+	}
+	return w.host.LinkDel(link)
+}
+
+// hostPort is the bridge port of HostInterface.
+const hostPort = "skphost"
+
+// checkRoutes returns an error if this machine has a route to the subnet already.
+func (w *links) checkRoutes(subnet netip.Prefix) error {
+	routes, err := list(func() ([]netlink.Route, error) { return w.host.RouteList(nil, netlink.FAMILY_V4) })
+	if err != nil {
+		return err
+	}
+	for _, r := range routes {
+		if r.Dst == nil {
+			continue
+		}
+		to, ok := netip.AddrFromSlice(r.Dst.IP)
+		if bits, _ := r.Dst.Mask.Size(); ok && bits > 0 && netip.PrefixFrom(to.Unmap(), bits).Overlaps(subnet) {
+			return fmt.Errorf("this machine has a route to %s, which overlaps with the ingress network's subnet %s: create the ingress network again with another --subnet", r.Dst, subnet.Masked())
+		}
+	}
+	return nil
+}
+
+// hasInterface reports whether a container's interface exists. It returns true if that cannot
+// be read.
+func (w *links) hasInterface(e *Endpoint) bool {
+	port, err := find(w.inner, portName(e.ID))
+	return port != nil || err != nil
+}
+
+// removeInterface removes a container's veth pair, wherever the other end is.
+func (w *links) removeInterface(e *Endpoint) {
+	if port, _ := find(w.inner, portName(e.ID)); port != nil {
+		_ = w.inner.LinkDel(port)
+	}
+}

@@ -1,0 +1,196 @@
+//go:build linux
+
+package network
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/network/loadbalancer"
+	"github.com/skep/skep/internal/swarm/network/networkclient"
+)
+
+// networkView is a network as its containers see it: DNS names, and virtual IPs with their
+// backends. It has no side effects, and update keeps it current.
+type networkView struct {
+	name     string
+	members  map[string]*skepv1.Member
+	services map[string]*skepv1.Balanced
+	hosts    map[string]*skepv1.Host
+	tasks    map[string]map[string]*skepv1.Member // by service
+	names    map[string][]nameOwner               // in lower case
+	owners   map[netip.Addr]reverseName           // for reverse lookups
+	backends map[netip.Addr]loadbalancer.Backends
+	// Set while tasks move from engines to skep: the subnets of tasks on skep's nodes and of those on
+	// engines.
+	skep, engines netip.Prefix
+}
+
+func newNetworkView() *networkView {
+	return &networkView{
+		members: map[string]*skepv1.Member{}, services: map[string]*skepv1.Balanced{}, tasks: map[string]map[string]*skepv1.Member{},
+		names: map[string][]nameOwner{}, owners: map[netip.Addr]reverseName{},
+		backends: map[netip.Addr]loadbalancer.Backends{},
+	}
+}
+
+// backendChanges holds the virtual IPs whose backends have changed.
+type backendChanges struct {
+	set     map[netip.Addr]loadbalancer.Backends
+	removed []netip.Addr
+}
+
+// update applies a new state of the network, and returns the changed backends. Unchanged
+// members and services must be the same objects as before.
+func (r *networkView) update(n *networkclient.Network) backendChanges {
+	r.name, r.hosts = n.Settings.GetName(), maps.Clone(n.Hosts)
+	r.skep, r.engines = movingSubnets(n.Settings)
+	stirred, moved := map[string]bool{}, map[netip.Addr]bool{}
+	for id, was := range r.members {
+		if n.Members[id] != was {
+			r.removeMember(was)
+			stirred[was.GetServiceId()] = true
+		}
+	}
+	for id, was := range r.services {
+		if n.Services[id] != was {
+			r.removeService(was)
+			stirred[id] = true
+			for _, a := range parseAddrs(was.GetAddresses()) {
+				moved[a] = true
+			}
+		}
+	}
+	for id, s := range n.Services {
+		if r.services[id] != s {
+			r.addService(s)
+			stirred[id] = true
+		}
+	}
+	for id, m := range n.Members {
+		if r.members[id] != m {
+			r.addMember(m)
+			stirred[m.GetServiceId()] = true
+		}
+	}
+	for id := range stirred {
+		if s := r.services[id]; s != nil {
+			r.updateBackends(s)
+			for _, a := range parseAddrs(s.GetAddresses()) {
+				moved[a] = true
+			}
+		}
+	}
+	s := backendChanges{set: make(map[netip.Addr]loadbalancer.Backends, len(moved))}
+	for a := range moved {
+		if b, there := r.backends[a]; there {
+			s.set[a] = b
+		} else {
+			s.removed = append(s.removed, a)
+		}
+	}
+	return s
+}
+
+// movingSubnets returns the subnets of both parts of a network whose tasks move from engines to skep.
+func movingSubnets(s *skepv1.NetworkSettings) (skep, engines netip.Prefix) {
+	if s.GetOptions()[swarmv1.OptionCarrier] != swarmv1.CarrierBoth {
+		return skep, engines
+	}
+	for _, text := range s.GetSubnets() {
+		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() {
+			engines = p
+			break
+		}
+	}
+	skep, _ = netip.ParsePrefix(s.GetOptions()[swarmv1.OptionSubnet])
+	return skep, engines
+}
+
+func (r *networkView) addMember(m *skepv1.Member) {
+	r.members[m.GetId()] = m
+	eachName(m, r.addName)
+	ofName, _ := precedencesOf(m)
+	for _, a := range parseAddrs(m.GetAddresses()) {
+		r.owners[a] = reverseName{m.GetName(), ofName}
+	}
+	if id := m.GetServiceId(); id != "" {
+		if r.tasks[id] == nil {
+			r.tasks[id] = map[string]*skepv1.Member{}
+		}
+		r.tasks[id][m.GetId()] = m
+	}
+}
+
+func (r *networkView) removeMember(m *skepv1.Member) {
+	delete(r.members, m.GetId())
+	eachName(m, r.removeName)
+	for _, a := range parseAddrs(m.GetAddresses()) {
+		if r.owners[a].name == m.GetName() {
+			delete(r.owners, a)
+		}
+	}
+	if all := r.tasks[m.GetServiceId()]; all != nil {
+		if delete(all, m.GetId()); len(all) == 0 {
+			delete(r.tasks, m.GetServiceId())
+		}
+	}
+}
+
+func (r *networkView) addService(s *skepv1.Balanced) {
+	r.services[s.GetId()] = s
+	for _, name := range append([]string{s.GetName()}, s.GetAliases()...) {
+		r.addName(name, nameOwner{service: s.GetId()})
+		r.addName("tasks."+name, nameOwner{service: s.GetId(), tasks: true})
+	}
+	for _, a := range parseAddrs(s.GetAddresses()) {
+		r.owners[a] = reverseName{s.GetName(), serviceName}
+	}
+}
+
+func (r *networkView) removeService(s *skepv1.Balanced) {
+	delete(r.services, s.GetId())
+	for _, name := range append([]string{s.GetName()}, s.GetAliases()...) {
+		r.removeName(name, nameOwner{service: s.GetId()})
+		r.removeName("tasks."+name, nameOwner{service: s.GetId(), tasks: true})
+	}
+	for _, a := range parseAddrs(s.GetAddresses()) {
+		delete(r.backends, a)
+		if r.owners[a].name == s.GetName() {
+			delete(r.owners, a)
+		}
+	}
+}
+
+// updateBackends computes the backends of a service's virtual IPs.
+func (r *networkView) updateBackends(s *skepv1.Balanced) {
+	for _, virtual := range parseAddrs(s.GetAddresses()) {
+		var b loadbalancer.Backends
+		for _, id := range slices.Sorted(maps.Keys(r.tasks[s.GetId()])) {
+			m := r.tasks[s.GetId()][id]
+			for _, a := range parseAddrs(m.GetAddresses()) {
+				switch {
+				case a.Is4() != virtual.Is4():
+				case m.GetState() == skepv1.Member_READY:
+					b.Ready = append(b.Ready, a)
+				default:
+					b.Leaving = append(b.Leaving, a)
+				}
+			}
+		}
+		r.backends[virtual] = b
+	}
+}
+
+func parseAddrs(all [][]byte) []netip.Addr {
+	found := make([]netip.Addr, 0, len(all))
+	for _, b := range all {
+		if a, ok := netip.AddrFromSlice(b); ok {
+			found = append(found, a)
+		}
+	}
+	return found
+}

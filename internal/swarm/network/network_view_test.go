@@ -1,0 +1,203 @@
+//go:build linux
+
+package network
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/network/loadbalancer"
+	"github.com/skep/skep/internal/swarm/network/networkclient"
+	"github.com/skep/skep/internal/testing/longtest"
+)
+
+const ready, present = skepv1.Member_READY, skepv1.Member_PRESENT
+
+// member has the address 10.0.0.N, and fd00::N.
+func member(id, service string, n byte, state skepv1.Member_State, aliases ...string) *skepv1.Member {
+	return &skepv1.Member{
+		Id: id, ServiceId: service, Name: "name-of-" + id, Aliases: aliases, State: state,
+		Addresses: [][]byte{{10, 0, 0, n}, {0: 0xfd, 15: n}},
+	}
+}
+
+// virtual has the address 10.0.1.N, or with 0 none.
+func virtual(id string, n byte, aliases ...string) *skepv1.Balanced {
+	s := &skepv1.Balanced{Id: id, Name: "name-of-" + id, Aliases: aliases}
+	if n != 0 {
+		s.Addresses = [][]byte{{10, 0, 1, n}}
+	}
+	return s
+}
+
+// networkWith returns a network with the given members and services.
+func networkWith(things ...any) *networkclient.Network {
+	n := &networkclient.Network{
+		Version: 1, Settings: &skepv1.NetworkSettings{Name: "Red"},
+		Members: map[string]*skepv1.Member{}, Services: map[string]*skepv1.Balanced{}, Hosts: map[string]*skepv1.Host{},
+	}
+	for _, t := range things {
+		switch t := t.(type) {
+		case *skepv1.Member:
+			n.Members[t.GetId()] = t
+		case *skepv1.Balanced:
+			n.Services[t.GetId()] = t
+		}
+	}
+	return n
+}
+
+func viewOf(states ...*networkclient.Network) *networkView {
+	r := newNetworkView()
+	for _, n := range states {
+		r.update(n)
+	}
+	return r
+}
+
+func TestNetworkView_looksUpNames(t *testing.T) {
+	web := []any{
+		virtual("web", 1, "www", "Shop"), member("t1", "web", 1, ready, "own"), member("t2", "web", 2, ready), member("t3", "web", 3, present),
+	}
+	tasks := "10.0.0.1 10.0.0.2 fd00::1 fd00::2"
+	for _, c := range []struct {
+		name, ask, want string
+		known           bool
+		in              []any
+	}{
+		{"a service by its virtual address", "name-of-web", "10.0.1.1", true, web},
+		{"a service by its alias", "www", "10.0.1.1", true, web},
+		{"an alias with large letters", "shop", "10.0.1.1", true, web},
+		{"all tasks that are ready", "tasks.name-of-web", tasks, true, web},
+		{"all tasks by an alias", "tasks.www", tasks, true, web},
+		{"a task", "name-of-t1", "10.0.0.1 fd00::1", true, web},
+		{"a task that is not ready", "name-of-t3", "", true, web},
+		{"a task by its hostname", "own", "10.0.0.1 fd00::1", true, web},
+		{"a service whose tasks have its name for a hostname", "www", "10.0.1.1", true, []any{virtual("web", 1, "www"), member("t1", "web", 1, ready, "www")}},
+		{"a service without tasks whose name is a hostname", "www", "", true, []any{virtual("db", 0, "www"), member("t1", "web", 1, ready, "www")}},
+		{"a service without a virtual address", "name-of-db", "10.0.0.4 fd00::4", true, []any{virtual("db", 0), member("t4", "db", 4, ready), member("t5", "db", 5, present)}},
+		{"a service without tasks", "name-of-db", "", true, []any{virtual("db", 0)}},
+		{"a container by its alias", "tool", "10.0.0.6 fd00::6", true, []any{member("c", "", 6, ready, "Tool")}},
+		{"two services with one alias", "www", "10.0.1.1 10.0.1.2", true, []any{virtual("a", 1, "www"), virtual("b", 2, "www")}},
+		{"an unknown name", "nobody", "", false, web},
+		{"no name", "", "", false, web},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			found, known := visible(networkWith(c.in...)).resolve(c.ask)
+			var all []string
+			for _, a := range found {
+				all = append(all, a.String())
+			}
+			slices.Sort(all)
+			if got := strings.Join(all, " "); got != c.want || known != c.known {
+				t.Errorf("lookup(%q) = %q, %v; want %q, %v", c.ask, got, known, c.want, c.known)
+			}
+		})
+	}
+}
+
+func TestNetworkView_balancesOverReadyTasks(t *testing.T) {
+	at := netip.MustParseAddr("10.0.1.1")
+	first := networkWith(virtual("web", 1), member("t1", "web", 1, ready), member("t2", "web", 2, ready))
+	r := viewOf(first)
+	next := networkWith(first.Services["web"], first.Members["t1"], member("t2", "web", 2, present))
+	r.update(next)
+	want := loadbalancer.Backends{Ready: []netip.Addr{netip.MustParseAddr("10.0.0.1")}, Leaving: []netip.Addr{netip.MustParseAddr("10.0.0.2")}}
+	if got := r.backends[at]; !reflect.DeepEqual(got, want) {
+		t.Errorf("the service has the backends %v, want %v", got, want)
+	}
+	if r.update(networkWith()); len(r.backends) != 0 {
+		t.Errorf("the removed service still has the backends %v", r.backends)
+	}
+}
+
+func TestNetworkView_movesANameToItsNewOwner(t *testing.T) {
+	r := viewOf(networkWith(member("old", "", 1, ready, "db")), networkWith(member("new", "", 1, ready, "db")))
+	if found, _ := r.lookup("db", attachmentName); len(found) != 2 || found[0].String() != "10.0.0.1" {
+		t.Errorf("lookup(\"db\") = %v", found)
+	}
+	_, known := r.lookup("name-of-old", attachmentName)
+	if known || r.owners[netip.MustParseAddr("10.0.0.1")].name != "name-of-new" {
+		t.Errorf("the address still belongs to the removed container: %v", r.owners)
+	}
+}
+
+// snapshot returns the content of a view, independent of the order of name owners.
+func snapshot(r *networkView) map[string]any {
+	names := map[string][]string{}
+	for name, all := range r.names {
+		for _, b := range all {
+			names[name] = append(names[name], fmt.Sprint(b))
+		}
+		slices.Sort(names[name])
+	}
+	return map[string]any{
+		"name": r.name, "members": r.members, "services": r.services, "tasks": r.tasks, "names": names, "owners": r.owners, "virtual": r.backends,
+	}
+}
+
+func TestNetworkView_dependsOnlyOnTheLastState(t *testing.T) {
+	name := rapid.SampledFrom([]string{"a", "A", "b", "tasks.a", ""})
+	longtest.Check(t, func(t *rapid.T) {
+		r, n := newNetworkView(), networkWith()
+		for range rapid.IntRange(1, 6).Draw(t, "states") {
+			next := networkWith()
+			addresses := rapid.Permutation([]byte{1, 2, 3, 4, 5, 6, 7, 8}).Draw(t, "addresses")
+			// What stays is the same object, and keeps its address.
+			for id, m := range n.Members {
+				if rapid.Bool().Draw(t, "stays") {
+					next.Members[id] = m
+					addresses = slices.DeleteFunc(addresses, func(a byte) bool { return a == m.GetAddresses()[0][3] })
+				}
+			}
+			free := rapid.Permutation([]byte{1, 2, 3, 4}).Draw(t, "virtual addresses")
+			for id, s := range n.Services {
+				if rapid.Bool().Draw(t, "service stays") {
+					next.Services[id] = s
+					free = slices.DeleteFunc(free, func(a byte) bool { return len(s.GetAddresses()) > 0 && a == s.GetAddresses()[0][3] })
+				}
+			}
+			for i, id := range rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"t1", "t2", "t3", "t4"}), 0, 4, rapid.ID).Draw(t, "members") {
+				if next.Members[id] == nil {
+					m := member(id, rapid.SampledFrom([]string{"", "s1", "s2", "s3"}).Draw(t, "of"), addresses[i], rapid.SampledFrom([]skepv1.Member_State{ready, present}).Draw(t, "is"), name.Draw(t, "alias"))
+					m.Name = name.Draw(t, "name") + id
+					next.Members[id] = m
+				}
+			}
+			for i, id := range rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"s1", "s2"}), 0, 2, rapid.ID).Draw(t, "services") {
+				if next.Services[id] == nil {
+					s := virtual(id, free[i]*byte(rapid.IntRange(0, 1).Draw(t, "virtual")), name.Draw(t, "alias"), name.Draw(t, "alias"))
+					s.Name = name.Draw(t, "name")
+					next.Services[id] = s
+				}
+			}
+			n = next
+			r.update(&networkclient.Network{Settings: n.Settings, Members: maps.Clone(n.Members), Services: maps.Clone(n.Services)})
+			if got, want := snapshot(r), snapshot(viewOf(n)); !reflect.DeepEqual(got, want) {
+				t.Fatalf("got\n%v\nwant\n%v", got, want)
+			}
+		}
+	})
+}
+
+func TestNetworkView_hasTheSubnetsOfBothPartsWhileTasksMove(t *testing.T) {
+	n := networkWith()
+	n.Settings.Subnets = []string{"fd00::/64", "10.0.0.0/24"}
+	for carrier, want := range map[string][2]string{
+		swarmv1.CarrierBoth: {"10.0.7.0/24", "10.0.0.0/24"}, swarmv1.CarrierSkep: {"invalid Prefix", "invalid Prefix"},
+	} {
+		n.Settings.Options = map[string]string{swarmv1.OptionCarrier: carrier, swarmv1.OptionSubnet: "10.0.7.0/24"}
+		if r := viewOf(n); r.skep.String() != want[0] || r.engines.String() != want[1] {
+			t.Errorf("%s: got the subnets %s of skep and %s of engines", carrier, r.skep, r.engines)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+//go:build !linux
+
+package network
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+)
+
+var errNotLinux = errors.New("networks between nodes need Linux")
+
+// DataPlane cannot be created on this system.
+type DataPlane struct{}
+
+// New returns an error: networks between nodes need Linux.
+func New(Config) (*DataPlane, error) { return nil, errNotLinux }
+
+// The methods of DataPlane on Linux.
+
+func (*DataPlane) Run(context.Context) error                            { return errNotLinux }
+func (*DataPlane) SetPort(uint32)                                       {}
+func (*DataPlane) Follow(context.Context, Member)                       {}
+func (*DataPlane) Leave()                                               {}
+func (*DataPlane) Warnings() []string                                   { return nil }
+func (*DataPlane) AwaitTasks(context.Context)                           {}
+func (*DataPlane) Examine(context.Context, bool) Report                 { return Report{} }
+func (*DataPlane) Drain(context.Context, *swarmv1.Task)                 {}
+func (*DataPlane) Keys() (now, other string)                            { return "", "" }
+func (*DataPlane) Expect(*swarmv1.Task)                                 {}
+func (*DataPlane) Forget(string)                                        {}
+func (*DataPlane) Holds(string) bool                                    { return false }
+func (*DataPlane) Reach(string) netip.Addr                              { return netip.Addr{} }
+func (*DataPlane) ForwardPorts(map[ingress.Port]ingress.PortTargets)    {}
+func (*DataPlane) Name(context.Context, string, string, []string) error { return errNotLinux }
+func (*DataPlane) Listening(string, string) (map[uint16]bool, error)    { return nil, errNotLinux }
+func (*DataPlane) Options(*swarmv1.Network) (name string, options, ipam map[string]string, err error) {
+	return "", nil, nil, errNotLinux
+}

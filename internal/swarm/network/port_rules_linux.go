@@ -1,0 +1,142 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/vishvananda/netns"
+
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/network/driver"
+	"github.com/skep/skep/internal/swarm/network/firewall"
+	"github.com/skep/skep/internal/swarm/network/loadbalancer"
+)
+
+// portRules is the state of the kernel's rules for published ports.
+type portRules struct {
+	needed chan struct{} // closed when a port is published, or an earlier process has published some
+	once   sync.Once     // closes needed
+
+	mu    sync.Mutex                  // held while the kernel's rules change; guards all below
+	table *loadbalancer.PortForwarder // nil before it is needed
+	ports map[loadbalancer.Port]loadbalancer.PortTargets
+	err   error // why the kernel does not forward them; nil if it does
+}
+
+// ForwardPorts sets the targets of published ports in the kernel. It is for ingress.Config.
+func (p *DataPlane) ForwardPorts(all map[ingress.Port]ingress.PortTargets) {
+	ports := make(map[loadbalancer.Port]loadbalancer.PortTargets, len(all))
+	for at, ways := range all {
+		ports[loadbalancer.Port{Protocol: at.Network, Number: at.Number}] = loadbalancer.PortTargets{Outside: targets(ways.Outside), Inside: targets(ways.Inside)}
+	}
+	p.portRules.mu.Lock()
+	defer p.portRules.mu.Unlock()
+	p.portRules.ports = ports
+	p.setPortRules()
+}
+
+func targets(all []ingress.Target) []loadbalancer.Target {
+	made := make([]loadbalancer.Target, len(all))
+	for i, t := range all {
+		made[i] = loadbalancer.Target(t)
+	}
+	return made
+}
+
+// setPortRules writes the ports to the kernel. If the engine's firewall would drop the
+// connections, it writes none, and package ingress forwards them in this process. portRules.mu
+// is held.
+func (p *DataPlane) setPortRules() {
+	g := &p.portRules
+	err := p.openPortRules(len(g.ports) > 0 || p.hasStoredPortRules())
+	if err == nil && g.table != nil {
+		ports := g.ports
+		if err = firewall.Refused(); err != nil {
+			ports = nil
+		}
+		err = errors.Join(err, g.table.Set(ports))
+	}
+	switch {
+	case err == nil && g.err != nil:
+		p.log.Info("the kernel forwards published ports again")
+	case err != nil && fmt.Sprint(err) != fmt.Sprint(g.err): // retried at each change, logged once
+		p.log.Error("the kernel cannot forward published ports; this process does, and tasks see this node's address as the client's", "err", err)
+	}
+	g.err = err
+}
+
+// checkPortRules returns an error if the firewall drops connections to published ports. With
+// mend it repairs what it can.
+func (p *DataPlane) checkPortRules(ctx context.Context, mend bool) error {
+	if !p.hasStoredPortRules() {
+		return nil
+	}
+	p.portRules.mu.Lock()
+	defer p.portRules.mu.Unlock()
+	return firewall.Check(ctx, mend)
+}
+
+// hasStoredPortRules reports whether an earlier process may have left rules.
+func (p *DataPlane) hasStoredPortRules() bool {
+	_, err := os.Stat(filepath.Join(p.cfg.RunDir, gateFile))
+	return err == nil
+}
+
+// gateFile exists if the kernel has had rules for published ports since the machine's start.
+const gateFile = "gate"
+
+// openPortRules creates the kernel's table, and admits its traffic through the firewall, when
+// the first port is published.
+func (p *DataPlane) openPortRules(needed bool) error {
+	if p.portRules.table != nil || !needed {
+		return nil
+	}
+	p.portRules.once.Do(func() { close(p.portRules.needed) })
+	here, err := netns.Get()
+	if err != nil {
+		return err
+	}
+	defer here.Close()
+	if err := os.WriteFile(filepath.Join(p.cfg.RunDir, gateFile), nil, 0o600); err != nil {
+		return err
+	}
+	if _, err := firewall.Admit(context.Background()); err != nil {
+		return err
+	}
+	// Connections from this machine's containers to its ports go through the engine's bridges,
+	// where the engine's rules isolate networks from each other.
+	p.portRules.table, err = loadbalancer.OpenPortForwarder(here, loadbalancer.ForwarderConfig{Inside: driver.HostInterface, Bypass: []string{"docker0", "docker_gwbridge", "br-*"}})
+	return err
+}
+
+// watchFirewall restores the firewall rules for published ports whenever the engine or another
+// program changes them. It starts when there are published ports, and ends with the DataPlane.
+func (p *DataPlane) watchFirewall() {
+	if p.hasStoredPortRules() { // the engine may have started while skep did not run
+		p.portRules.once.Do(func() { close(p.portRules.needed) })
+	}
+	select {
+	case <-p.portRules.needed:
+	case <-p.ctx.Done():
+		return
+	}
+	err := firewall.Watch(p.ctx, func() (repaired bool) {
+		p.portRules.mu.Lock()
+		defer p.portRules.mu.Unlock()
+		repaired, err := firewall.Admit(p.ctx)
+		if err != nil && p.ctx.Err() == nil {
+			p.log.Error("cannot admit published ports through the firewall; other machines may not reach them", "err", err)
+		}
+		if p.portRules.ports != nil { // nil until they are known
+			p.setPortRules()
+		}
+		return repaired
+	})
+	if err != nil {
+		p.log.Error("cannot watch the firewall; other machines may not reach published ports after a restart of the engine", "err", err)
+	}
+}

@@ -1,0 +1,112 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/network/driver"
+	"github.com/skep/skep/internal/swarm/network/networkclient"
+)
+
+// joinIngress attaches this machine to the ingress network, by which published ports reach
+// tasks on other nodes.
+func (p *DataPlane) joinIngress(id string, n *networkclient.Network) error {
+	if len(n.Services) == 0 {
+		return nil // no port is published yet
+	}
+	self := n.Hosts[p.node]
+	if own, ok := netip.AddrFromSlice(self.GetAddress()); ok && len(n.Settings.GetSubnets()) > 0 {
+		subnet, err := netip.ParsePrefix(n.Settings.GetSubnets()[0])
+		if err != nil {
+			return fmt.Errorf("ingress network: %w", err)
+		}
+		_, sealed := n.Settings.GetOptions()[driver.OptionSealed]
+		is := driver.Network{ID: id, VNI: n.Settings.GetVni(), Sealed: sealed}
+		if err := p.driver.SetIngress(is, netip.PrefixFrom(own, subnet.Bits())); err != nil {
+			return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)
+		}
+		p.cfg.Ports.SetInside(own)
+	}
+	return nil
+}
+
+// setRemoteTasks makes published ports forward to tasks on other nodes.
+func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
+	now := map[string]ingress.Task{}
+	for id, m := range n.Members {
+		s, host := n.Services[m.GetServiceId()], n.Hosts[m.GetNodeId()]
+		at, ok := netip.AddrFromSlice(host.GetAddress())
+		if m.GetNodeId() == p.node || !ok || len(host.GetTunnel()) == 0 || m.GetState() != skepv1.Member_READY || len(s.GetPorts()) == 0 {
+			continue
+		}
+		// Managers do not send the task's creation time. It is newer than the previous task
+		// with the port.
+		t := ingress.Task{ID: id, Service: s.GetId(), Created: time.Now(), Remote: true, Mode: s.GetWay(), Ports: map[ingress.Port]netip.AddrPort{}}
+		for _, port := range s.GetPorts() {
+			number := uint16(port.GetPublished())
+			t.Ports[ingress.Port{Network: port.GetProtocol(), Number: number}] = netip.AddrPortFrom(at, number)
+		}
+		now[id] = t
+	}
+	for id := range p.remoteTasks {
+		if _, ready := now[id]; ready {
+			continue
+		}
+		if n.Members[id] != nil {
+			p.cfg.Ports.DrainTask(id)
+			p.remoteTasks[id] = false
+			continue
+		}
+		p.cfg.Ports.RemoveTask(id)
+		delete(p.remoteTasks, id)
+	}
+	for id, t := range now {
+		if ready, known := p.remoteTasks[id]; known && !ready {
+			p.cfg.Ports.RemoveTask(id) // it was removed from load balancing, and is ready again
+		}
+		p.cfg.Ports.AddTask(t)
+		p.remoteTasks[id] = true
+	}
+}
+
+// Reach returns the address at which this machine reaches a container: the one on the bridge
+// that is the container's default route. It is the zero Addr if the container is in internal
+// networks only.
+func (p *DataPlane) Reach(sandbox string) netip.Addr {
+	ns, err := netns.GetFromPath(sandbox)
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer ns.Close()
+	inside, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer inside.Close()
+	routes, err := inside.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: nil}, netlink.RT_FILTER_DST)
+	for errors.Is(err, netlink.ErrDumpInterrupted) { // the table changed during the dump
+		routes, err = inside.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: nil}, netlink.RT_FILTER_DST)
+	}
+	if err != nil {
+		return netip.Addr{}
+	}
+	for _, r := range routes {
+		link, err := inside.LinkByIndex(r.LinkIndex)
+		if err != nil {
+			continue
+		}
+		if all, err := inside.AddrList(link, netlink.FAMILY_V4); len(all) > 0 && (err == nil || errors.Is(err, netlink.ErrDumpInterrupted)) {
+			found, _ := netip.AddrFromSlice(all[0].IP)
+			return found.Unmap()
+		}
+	}
+	return netip.Addr{}
+}

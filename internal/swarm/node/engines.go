@@ -1,0 +1,188 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"slices"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/rpc/remotes"
+	"github.com/skep/skep/internal/swarm/rpc/tlsbatch"
+	"github.com/skep/skep/internal/swarm/rpc/tunnel"
+)
+
+// EngineAPI is the access that managers have to this node's engine.
+type EngineAPI struct {
+	// Access is full, read or none. Other nodes see it.
+	Access string
+	// Serve serves connections from managers until ctx is done; see [tunnel.Conn]. It is nil without
+	// access.
+	Serve func(ctx context.Context, managers net.Listener)
+}
+
+// serveEngine makes this node's engine reachable for the swarm's managers until ctx is done.
+func (m *membership) serveEngine(ctx context.Context) {
+	serve := m.node.cfg.EngineAPI.Serve
+	if serve == nil {
+		return
+	}
+	door := tunnel.NewListener(tunnel.ListenerConfig{Managers: m.otherManagers, Dial: m.dialManager, Logger: m.log})
+	served := make(chan struct{})
+	go func() {
+		defer close(served)
+		serve(ctx, door)
+	}()
+	door.Run(ctx)
+	door.Close()
+	<-served
+}
+
+// otherManagers returns the managers known from sessions, without this node's own, which needs no
+// tunnel. A tunnel is kept when its manager moves to another address.
+func (m *membership) otherManagers() ([]tunnel.Manager, <-chan struct{}) {
+	changed := m.remotes.Changed()
+	own := m.identity.Subject().NodeID
+	var all []tunnel.Manager
+	for _, p := range m.remotes.List() {
+		if p.GetNodeId() != "" && p.GetNodeId() != own {
+			all = append(all, tunnel.Manager{NodeID: p.GetNodeId()})
+		}
+	}
+	return all, changed
+}
+
+// dialManager connects to the given manager and verifies its node ID.
+func (m *membership) dialManager(ctx context.Context, to tunnel.Manager) (net.Conn, error) {
+	known := m.remotes.List()
+	i := slices.IndexFunc(known, func(p *swarmv1.Peer) bool { return p.GetNodeId() == to.NodeID })
+	if i < 0 {
+		return nil, remotes.ErrNone
+	}
+	addr := known[i].GetAddr()
+	config := m.identity.ClientTLS(ca.ManagerName)
+	config.NextProtos = []string{tunnel.Protocol}
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	watched := m.conns.watch(config)
+	m.conns.add(watched, raw)
+	conn := &tunnelConn{Conn: tlsbatch.New(tls.Client, raw, config), release: func() { m.conns.remove(watched) }}
+	if err := conn.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	state := conn.ConnectionState()
+	if peer, _ := ca.PeerSubject(state); peer.NodeID != to.NodeID || state.NegotiatedProtocol != tunnel.Protocol {
+		conn.Close()
+		return nil, fmt.Errorf("%s is node %s, with protocol %q", addr, peer.NodeID, state.NegotiatedProtocol)
+	}
+	return conn, nil
+}
+
+// tunnelConn calls release when it is closed.
+type tunnelConn struct {
+	*tlsbatch.Conn
+	release func()
+}
+
+func (c *tunnelConn) Close() error {
+	c.release()
+	return c.Conn.Close()
+}
+
+// Machine is a node as the managers see it.
+type Machine = nodeinfo.Node
+
+// Machines calls update with all nodes of the swarm, and again after each change, until ctx is done
+// or this node is no longer a manager. Without a manager it returns at once.
+func (n *Node) Machines(ctx context.Context, update func([]Machine)) {
+	changed := n.Changed()
+	it := n.runningManager()
+	if it == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watched := make(chan struct{})
+	go func() {
+		defer close(watched)
+		defer cancel()
+		for n.runningManager() == it {
+			select {
+			case <-changed:
+				changed = n.Changed()
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	it.Machines(ctx, update)
+	cancel()
+	<-watched
+}
+
+// DialEngine connects to the engine of another node. Only managers can.
+func (n *Node) DialEngine(ctx context.Context, nodeID string) (net.Conn, error) {
+	it := n.runningManager()
+	if it == nil {
+		if err := n.managerError(); err != nil {
+			return nil, err
+		}
+		return nil, ErrNotReady
+	}
+	return it.DialEngine(ctx, nodeID)
+}
+
+// runningManager returns this node's manager once it serves requests, or nil.
+func (n *Node) runningManager() *manager.Manager {
+	n.mu.Lock()
+	m := n.member
+	n.mu.Unlock()
+	if m == nil {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.manager
+}
+
+// BringImage makes the managers copy the image of one of this node's tasks to its engine from
+// another node, and returns the image's ID.
+func (n *Node) BringImage(ctx context.Context, t *swarmv1.Task) (string, error) {
+	n.mu.Lock()
+	m := n.member
+	n.mu.Unlock()
+	if m == nil {
+		return "", ErrNoSwarm
+	}
+	conn, done, err := m.connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	answer, err := skepv1.NewImagesClient(conn).Bring(ctx, &skepv1.BringRequest{TaskId: t.GetId()})
+	done(true) // a manager without the image is healthy nevertheless
+	return answer.GetImageId(), err
+}
+
+// Store returns the state of the swarm as this node's manager has it, or nil without a manager.
+// Callers only read it.
+func (n *Node) Store() *store.Store {
+	if it := n.runningManager(); it != nil {
+		return it.Store()
+	}
+	return nil
+}
+
+// Leads reports whether this node is the swarm's leader.
+func (n *Node) Leads() bool {
+	it := n.runningManager()
+	return it != nil && it.Leads()
+}

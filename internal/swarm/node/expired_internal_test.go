@@ -1,0 +1,41 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/ca"
+)
+
+func TestLoad_refusesAWorkersExpiredCertificate(t *testing.T) {
+	n := New(Config{Dir: t.TempDir(), Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return nil, nil }})
+	n.now = func() time.Time { return time.Now().Add(100 * 24 * time.Hour) }
+	root, err := ca.CreateRoot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	csr, key, err := ca.NewRequest()
+	if err != nil {
+		t.Fatal(err)
+	}
+	chain, err := root.Sign(csr, ca.Subject{NodeID: "n", ClusterID: "c", Role: swarmv1.NodeRole_WORKER}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := ca.OpenFiles(n.folder.path(certFolder))
+	if err == nil {
+		err = files.Save(chain, key, root.Bundle())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.startMember(&settings{Step: member}, nil); !errors.Is(err, ErrExpired) {
+		t.Errorf("startMember with an expired certificate: got error %v, want ErrExpired", err)
+	}
+	if l := n.Local(); l.State != Failed || l.Error != ErrExpired.Error() {
+		t.Errorf("local state is %+v, want state Failed with the error ErrExpired", l)
+	}
+}

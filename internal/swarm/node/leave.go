@@ -1,0 +1,163 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/ca"
+)
+
+// Leave removes the node from its swarm and deletes the swarm's local state. On managers it fails
+// with a warning unless force is set.
+func (n *Node) Leave(ctx context.Context, force bool) error {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	n.mu.Lock()
+	m, set, trouble := n.member, n.settings, n.loadErr
+	n.mu.Unlock()
+	switch {
+	case m == nil && set == nil && trouble == nil:
+		return ErrNotInSwarm
+	case errors.Is(trouble, ErrLocked) && !force:
+		return ErrLeaveLocked
+	case m != nil && !force:
+		if err := m.checkLeave(); err != nil {
+			return err
+		}
+	}
+	if m != nil {
+		m.leaveQuorum(ctx)
+	}
+	if set == nil {
+		set = &settings{}
+	}
+	now := *set
+	now.Step, now.Join = leaving, nil
+	if err := n.folder.saveSettings(&now); err != nil {
+		return err
+	}
+	return n.resetMembership()
+}
+
+// checkLeave returns the warnings that engines give to managers, which should be demoted first.
+func (m *membership) checkLeave() error {
+	m.mu.Lock()
+	it, identity := m.manager, m.identity
+	m.mu.Unlock()
+	switch {
+	case identity == nil || identity.Subject().Role != swarmv1.NodeRole_MANAGER:
+		return nil
+	case it == nil:
+		return errLeave(leavingManager + "Doing so may lose the consensus of your cluster. " + onlyForce)
+	}
+	reachable, all := 0, 0
+	for _, member := range it.Members() {
+		all++
+		if member.GetReachability() == swarmv1.RaftMemberStatus_REACHABLE {
+			reachable++
+		}
+	}
+	switch {
+	case all == 1:
+		return errLeaveLast()
+	case reachable-1 <= all/2: // the other reachable managers do not have a majority of all
+		return errLeaveQuorum(reachable, all)
+	}
+	return errLeave(leavingManager + onlyForce)
+}
+
+// demoteRetryDelay is the delay between attempts to have this manager demoted.
+const demoteRetryDelay = 500 * time.Millisecond
+
+// leaveQuorum has the other managers remove this one from the quorum, if they can. Otherwise they
+// would keep counting it. A forced leave goes on without it.
+func (m *membership) leaveQuorum(ctx context.Context) {
+	m.mu.Lock()
+	it, client := m.manager, m.client
+	m.mu.Unlock()
+	if it == nil || len(it.Members()) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.node.cfg.Patience/2)
+	defer cancel()
+	// A rejected request may succeed a moment later, after a leader election or when unreachable
+	// managers are back.
+	control := swarmv1.NewControlClient(client)
+	err := m.demoteSelf(ctx, control)
+	for err != nil && backoff.Sleep(ctx, demoteRetryDelay) == nil {
+		err = m.demoteSelf(ctx, control)
+	}
+	for err == nil {
+		changed := m.node.Changed()
+		m.mu.Lock()
+		gone := m.manager == nil
+		m.mu.Unlock()
+		if gone {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	m.log.Warn("this manager is still part of the quorum: demote and remove its node on another manager", "err", err)
+}
+
+// demoteSelf sets the desired role of this node to worker.
+func (m *membership) demoteSelf(ctx context.Context, control swarmv1.ControlClient) error {
+	id := m.identity.Subject().NodeID
+	me, err := control.GetNode(ctx, &swarmv1.GetNodeRequest{NodeId: id})
+	if err != nil {
+		return err
+	}
+	spec := proto.CloneOf(me.GetNode().GetSpec())
+	spec.DesiredRole = swarmv1.NodeRole_WORKER
+	_, err = control.UpdateNode(ctx, &swarmv1.UpdateNodeRequest{NodeId: id, NodeVersion: me.GetNode().GetMeta().GetVersion(), Spec: spec})
+	return err
+}
+
+// Unlock provides the unlock key to a manager that was started without it.
+func (n *Node) Unlock(ctx context.Context, key string) error {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	n.mu.Lock()
+	set, trouble := n.settings, n.loadErr
+	n.mu.Unlock()
+	if !errors.Is(trouble, ErrLocked) {
+		if err := n.managerError(); err != nil {
+			return err
+		}
+		return ErrNotLocked
+	}
+	kek, err := ca.ParseUnlockKey(key)
+	if err != nil {
+		return ErrWrongUnlockKey
+	}
+	files, identity, err := n.load(set, kek)
+	switch {
+	case errors.Is(err, ErrLocked):
+		return ErrWrongUnlockKey
+	case err != nil:
+		n.setState(nil, set, err)
+		return err
+	}
+	m := n.start(set, files, identity, nil)
+	waiting, cancel := context.WithTimeout(ctx, n.cfg.Patience)
+	defer cancel()
+	if err := m.await(waiting); err != nil && waiting.Err() == nil {
+		return err
+	}
+	return nil // without a quorum the manager is unlocked and waits for the others
+}

@@ -1,0 +1,280 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+)
+
+const (
+	minManagerBackoff = 100 * time.Millisecond
+	maxManagerBackoff = 30 * time.Second
+)
+
+// manage runs a manager whenever this node's role is manager. It returns when ctx is done.
+func (m *membership) manage(ctx context.Context) {
+	pause := backoff.Backoff{Min: minManagerBackoff, Max: maxManagerBackoff}
+	for ctx.Err() == nil {
+		changed := m.identity.Changed()
+		if !m.isManager() {
+			if err := m.removeManagerState(); err != nil {
+				m.log.Error("cannot remove the state of the former manager", "err", err)
+			}
+			select {
+			case <-changed:
+			case <-m.managerChanged:
+			case <-ctx.Done():
+			}
+			m.markReady()
+			continue
+		}
+		began := time.Now()
+		err := m.runManager(ctx)
+		switch {
+		case err == nil:
+			pause.Reset()
+			continue
+		case errors.Is(err, manager.ErrRemoved):
+			m.log.Info("this manager was removed from the quorum")
+			if m.isManager() {
+				m.mu.Lock()
+				m.removed = true
+				m.mu.Unlock()
+				m.renewer.Renew()
+			}
+			if err := m.removeManagerState(); err != nil {
+				m.log.Error("cannot remove the state of this manager", "err", err)
+			}
+			continue
+		case errors.Is(err, manager.ErrDisk), errors.Is(err, manager.ErrInconsistent):
+			// Permanent: the log must not be read again before an operator has looked at it.
+			err = fmt.Errorf("this node's manager has stopped and needs a restart of skep: %w", err)
+			m.log.Error("manager failed permanently", "err", err)
+			m.setPermanentError(err)
+			<-ctx.Done()
+			return
+		}
+		refused := errors.Is(err, manager.ErrManagedByDocker) && m.userWaiting()
+		if refused {
+			m.removeFromSwarm(ctx)
+		}
+		if refused || m.isFounding() {
+			m.setPermanentError(err) // no other node knows of the swarm yet, and a user is waiting
+			m.cancel()
+			return
+		}
+		if time.Since(began) > maxManagerBackoff {
+			pause.Reset()
+		}
+		next := pause.Next()
+		m.log.Warn("manager failed; restarting", "err", err, "in", next)
+		m.setError(err)
+		_ = backoff.Sleep(ctx, next)
+	}
+}
+
+// isManager reports whether this node should run a manager.
+func (m *membership) isManager() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.identity.Subject().Role == swarmv1.NodeRole_MANAGER && !m.removed
+}
+
+func (m *membership) isFounding() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.settings.Step == founding
+}
+
+// userWaiting reports whether a user is waiting for this node to join.
+func (m *membership) userWaiting() bool { return !m.background.Load() && !isClosed(m.ready) }
+
+// removeFromSwarm deletes this node's entry after it joined with a manager token but cannot be a
+// manager. If that fails, the entry stays until `docker node rm`.
+func (m *membership) removeFromSwarm(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, done, err := m.connect(ctx)
+	if err == nil {
+		_, err = swarmv1.NewControlClient(conn).RemoveNode(ctx, &swarmv1.RemoveNodeRequest{NodeId: m.identity.Subject().NodeID, Force: true})
+		done(err == nil)
+	}
+	if err != nil {
+		m.log.Warn("cannot remove this node from the swarm: use docker node rm on a manager", "err", err)
+	}
+}
+
+// removeManagerState deletes the state of a former manager: the Raft log, and the keys that only
+// managers have.
+func (m *membership) removeManagerState() error {
+	if m.identity.Subject().Role != swarmv1.NodeRole_MANAGER {
+		// Keys first, so that a worker never needs an unlock key. A log without keys is removed at
+		// the next start.
+		keys, err := m.files.Keys()
+		if kek, _ := m.files.KEK(); err == nil && len(kek)+len(keys.Current) > 0 {
+			err = m.files.RetireManager()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return m.node.folder.removeLog()
+}
+
+// runManager runs a manager until ctx is done or this node is no longer a manager. Both return nil.
+func (m *membership) runManager(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	m.mu.Lock()
+	set, found := m.settings, m.founding
+	m.mu.Unlock()
+	if set.Step != founding {
+		found = nil // a founder that was demoted rejoins like any other node
+	}
+	log := m.node.folder.path(raftFolder)
+	if found == nil && !raftlog.Exists(log) {
+		if err := m.fetchUnlockKey(ctx); err != nil {
+			return err
+		}
+	}
+	it := manager.New(manager.Config{
+		Dir: log, Files: m.files, Identity: m.identity,
+		Listen: set.Listen, Advertise: set.Advertise, ControlSocket: m.node.cfg.ControlSocket,
+		Founding: found, Join: m.connect, Audit: m.node.cfg.Audit,
+		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions, Others: m.node.cfg.Others, Bring: m.node.cfg.Bring, Measure: m.node.cfg.Measure,
+		Tick: m.node.cfg.Tick, ElectionTicks: m.node.cfg.ElectionTicks, Logger: m.log,
+	})
+	ended := make(chan struct{})
+	followed := make(chan struct{})
+	go func() {
+		defer close(followed)
+		m.superviseManager(ctx, cancel, it, ended)
+	}()
+	err := it.Run(ctx)
+	close(ended)
+	<-followed
+	m.saveKnownManagers(it.Members())
+	m.setManager(nil)
+	return err
+}
+
+// saveKnownManagers saves the managers that a stopped manager knew. Sessions report new managers
+// later than the Raft log does: a removed founder would otherwise know no manager from which to
+// learn its role.
+func (m *membership) saveKnownManagers(managers map[string]*swarmv1.ManagerStatus) {
+	if len(managers) == 0 {
+		return // it never got that far
+	}
+	all := m.remotes.List()
+	for id, it := range managers {
+		all = append(all, &swarmv1.Peer{NodeId: id, Addr: it.GetAddr()})
+	}
+	m.remotes.Set(all) // the last address of a node wins
+	// Before the log is removed.
+	if err := m.node.folder.saveRemotes(m.remotes.List()); err != nil {
+		m.log.Error("cannot save the list of managers; this node may not find its swarm after a restart", "err", err)
+	}
+}
+
+// superviseManager publishes a manager once it is ready, and stops it when the node's certificate no
+// longer has the manager role.
+func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *manager.Manager, ended <-chan struct{}) {
+	select {
+	case <-mgr.Ready():
+		m.setError(nil)
+		m.saveObservedAddress(mgr)
+		m.setManager(mgr)
+	case <-ended:
+		return
+	case <-ctx.Done():
+		return
+	}
+	for {
+		changed := m.identity.Changed()
+		if !m.isManager() {
+			m.log.Info("this node is no longer a manager")
+			stop()
+			return
+		}
+		select {
+		case <-changed:
+		case <-ended:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// saveObservedAddress saves the address at which the other managers see this one, if none was
+// configured.
+func (m *membership) saveObservedAddress(it *manager.Manager) {
+	m.mu.Lock()
+	now := *m.settings
+	m.mu.Unlock()
+	seen := it.Members()[m.identity.Subject().NodeID].GetAddr()
+	if !isUnspecified(hostOf(now.Advertise)) || isUnspecified(hostOf(seen)) {
+		return
+	}
+	now.Advertise, now.Local = seen, hostOf(seen)
+	now.Follows = isLocalAddress(now.Local, m.node.ifaces) // else it is the address of a NAT router
+	if err := m.node.folder.saveSettings(&now); err != nil {
+		m.log.Warn("cannot save this node's address; it will be detected again at the next start", "err", err)
+		return
+	}
+	m.setSettings(&now)
+}
+
+// setManager makes it the manager that serves requests; nil for none.
+func (m *membership) setManager(it *manager.Manager) {
+	var client *grpc.ClientConn
+	if it != nil {
+		var err error
+		if client, err = it.Connect(); err != nil {
+			m.setPermanentError(err) // a programming error: Connect does not dial yet
+			return
+		}
+	}
+	m.mu.Lock()
+	old := m.client
+	m.manager, m.client, m.skipOwn = it, client, false
+	m.mu.Unlock()
+	if old != nil {
+		old.Close()
+	}
+	m.markReady()
+}
+
+// fetchUnlockKey locks this manager's keys if the swarm has an unlock key. It must run before any of
+// the swarm's state is written to disk.
+func (m *membership) fetchUnlockKey(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, done, err := m.connect(ctx)
+	if err != nil {
+		return fmt.Errorf("get the unlock key: %w", err)
+	}
+	answer, err := swarmv1.NewCAClient(conn).GetUnlockKey(ctx, &swarmv1.GetUnlockKeyRequest{})
+	done(err == nil)
+	if err != nil {
+		return fmt.Errorf("get the unlock key: %w", err)
+	}
+	if len(answer.GetUnlockKey()) == 0 {
+		return nil
+	}
+	if err := m.files.Lock(answer.GetUnlockKey(), answer.GetVersion().GetIndex()); err != nil {
+		return fmt.Errorf("lock this manager's keys: %w", err)
+	}
+	return nil
+}
+
+// callTimeout bounds a call to another manager.
+const callTimeout = 10 * time.Second

@@ -1,0 +1,413 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/agent"
+	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/ca/enroll"
+	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/rpc/remotes"
+)
+
+// membership is a node's participation in one swarm: an agent, certificate renewal, and a manager
+// while the certificate has that role.
+type membership struct {
+	node  *Node
+	log   *slog.Logger
+	files *ca.Files
+	// background is set when no user waits for the join any more, so that it may take any time.
+	background atomic.Bool
+
+	cancel context.CancelFunc
+	done   chan struct{} // closed when all goroutines have ended
+	ready  chan struct{} // closed when the node is active in the swarm
+	once   sync.Once     // guards closing ready
+
+	// Set once the node has a certificate.
+	renewer *enroll.Renewer
+	remotes *remotes.Remotes
+
+	conns          managerConns
+	managerChanged wake.Signal // wakes the manager loop
+
+	mu         sync.Mutex
+	settings   *settings         // as on disk; guarded by mu; immutable
+	founding   *manager.Founding // set only while the node creates a swarm; guarded by mu
+	identity   *ca.Identity      // nil before the node has a certificate; guarded by mu
+	manager    *manager.Manager  // nil while none runs; guarded by mu
+	client     *grpc.ClientConn  // connected to manager; guarded by mu
+	lastErr    error             // nil after recovery; guarded by mu
+	failed     bool              // lastErr is permanent; guarded by mu
+	registered bool              // a manager has accepted the agent's session; guarded by mu
+	removed    bool              // removed from the quorum and not promoted since; guarded by mu
+	skipOwn    bool              // the own manager failed: connect to another one next; guarded by mu
+}
+
+// start starts a membership and makes it the node's current one.
+func (n *Node) start(set *settings, files *ca.Files, identity *ca.Identity, found *manager.Founding) *membership {
+	ctx, cancel := context.WithCancel(n.runCtx)
+	m := &membership{
+		node: n, log: n.log, files: files, founding: found, cancel: cancel,
+		done: make(chan struct{}), ready: make(chan struct{}), managerChanged: wake.New(),
+		settings: set, identity: identity,
+	}
+	m.background.Store(!isClosed(n.loaded))
+	n.setState(m, set, nil)
+	go func() {
+		defer close(m.done)
+		defer cancel()
+		m.run(ctx)
+	}()
+	return m
+}
+
+// stop ends a membership's goroutines. The node stays a member of the swarm.
+func (m *membership) stop() {
+	m.cancel()
+	<-m.done
+}
+
+func (m *membership) run(ctx context.Context) {
+	identity := m.identity
+	if identity == nil {
+		var err error
+		if identity, err = m.enrol(ctx); err != nil {
+			m.setError(err)
+			return
+		}
+	}
+	peers, err := m.node.folder.remotes()
+	if err != nil {
+		m.log.Warn("cannot read the list of known managers", "err", err)
+	}
+	m.mu.Lock()
+	m.remotes = remotes.New(peers...)
+	m.renewer = enroll.NewRenewer(enroll.Config{Identity: identity, Files: m.files, Connect: m.connect, Logger: m.log})
+	m.mu.Unlock()
+	taskDir := m.node.cfg.Dir
+	if m.node.cfg.Ephemeral {
+		taskDir = ""
+	}
+	worker := agent.New(agent.Config{
+		Connect: m.connect, Describe: m.describeNode, Messages: m.onSessionMessage,
+		Executor: m.node.cfg.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
+	})
+
+	var wg sync.WaitGroup
+	for what, run := range map[string]func(context.Context) error{
+		"agent": worker.Run, "renewal of the certificate": m.renewer.Run,
+	} {
+		wg.Go(func() {
+			if err := run(ctx); err != nil && ctx.Err() == nil {
+				m.log.Error("component stopped", "part", what, "err", err)
+				m.setPermanentError(err)
+			}
+		})
+	}
+	wg.Go(func() { m.persistRemotes(ctx) })
+	changed := identity.Changed()
+	wg.Go(func() {
+		for {
+			select {
+			case <-changed:
+				changed = identity.Changed()
+				worker.Refresh()
+				m.conns.keepVerified()
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	wg.Go(func() { m.serveEngine(ctx) })
+	wg.Go(func() { m.followNetworks(ctx) })
+	wg.Go(func() { m.manage(ctx) })
+	wg.Wait()
+}
+
+// setError records the last error, which Local reports; nil clears it.
+func (m *membership) setError(err error) {
+	m.mu.Lock()
+	same := fmt.Sprint(m.lastErr) == fmt.Sprint(err)
+	m.lastErr = err
+	m.mu.Unlock()
+	if !same {
+		m.notify()
+	}
+}
+
+// setPermanentError records an error that needs an operator.
+func (m *membership) setPermanentError(err error) {
+	m.mu.Lock()
+	m.lastErr, m.failed = err, true
+	m.mu.Unlock()
+	m.notify()
+}
+
+func (m *membership) notify() {
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	m.node.notify()
+}
+
+// enrolRetryDelay is the delay between attempts to get a certificate in the background.
+const enrolRetryDelay = 5 * time.Second
+
+// enrol gets the first certificate. While a user waits for the join, an error is returned; in the
+// background it retries until the node leaves.
+func (m *membership) enrol(ctx context.Context) (*ca.Identity, error) {
+	order := m.settings.Join
+	for {
+		joined, err := enroll.Join(ctx, order.Remotes, order.Token, order.Availability)
+		if err == nil {
+			return m.saveCertificate(joined)
+		}
+		if !m.background.Load() || ctx.Err() != nil {
+			return nil, err
+		}
+		m.setError(err)
+		if err := backoff.Sleep(ctx, enrolRetryDelay); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// saveCertificate saves the certificate and then removes the join token, which is needed as long as
+// there is no certificate.
+func (m *membership) saveCertificate(joined *enroll.Joined) (*ca.Identity, error) {
+	var peers []*swarmv1.Peer
+	for _, addr := range m.settings.Join.Remotes {
+		peers = append(peers, &swarmv1.Peer{Addr: addr})
+	}
+	if err := m.node.folder.saveRemotes(peers); err != nil {
+		return nil, err
+	}
+	if err := m.files.Save(joined.Chain, joined.Key, joined.Roots); err != nil {
+		return nil, err
+	}
+	identity, err := m.files.Load(nil)
+	if err != nil {
+		return nil, err
+	}
+	now := *m.settings
+	now.Step, now.Join = member, nil
+	if err := m.node.folder.saveSettings(&now); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	m.identity, m.lastErr = identity, nil
+	m.mu.Unlock()
+	m.setSettings(&now)
+	return identity, nil
+}
+
+// connect returns a connection to a manager, preferring this node's own.
+func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good bool), error) {
+	for {
+		changed := m.node.Changed()
+		m.mu.Lock()
+		own, role := m.manager, m.identity.Subject().Role
+		if m.skipOwn && len(m.remotes.List()) > 1 {
+			own, m.skipOwn = nil, false
+		}
+		m.mu.Unlock()
+		if own != nil {
+			return m.connectOwn(own)
+		}
+		peer, err := m.remotes.Select(m.identity.Subject().NodeID)
+		if err == nil {
+			return m.connectTo(peer)
+		}
+		if role != swarmv1.NodeRole_MANAGER {
+			return nil, nil, err
+		}
+		// No manager is known except this node's own, which is about to start.
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, nil, ctx.Err()
+		}
+	}
+}
+
+func (m *membership) connectOwn(own *manager.Manager) (*grpc.ClientConn, func(good bool), error) {
+	conn, err := own.Connect()
+	if err != nil {
+		return nil, nil, err
+	}
+	return conn, func(good bool) {
+		conn.Close()
+		if !good {
+			m.mu.Lock()
+			m.skipOwn = true
+			m.mu.Unlock()
+		}
+	}, nil
+}
+
+func (m *membership) connectTo(peer *swarmv1.Peer) (*grpc.ClientConn, func(good bool), error) {
+	config := m.identity.ClientTLS(ca.ManagerName)
+	watched := m.conns.watch(config)
+	conn, err := rpc.Dial(peer.GetAddr(), config, m.node.cfg.DialOptions...)
+	if err != nil {
+		return nil, nil, err
+	}
+	m.conns.add(watched, conn)
+	return conn, func(good bool) {
+		m.conns.remove(watched)
+		conn.Close()
+		m.remotes.Observe(peer, good)
+	}, nil
+}
+
+// persistRemotes saves the known managers whenever they change. Without them a worker could not
+// reconnect after a restart.
+func (m *membership) persistRemotes(ctx context.Context) {
+	var written []*swarmv1.Peer
+	for {
+		changed := m.remotes.Changed()
+		if now := m.remotes.List(); len(now) > 0 && !samePeers(now, written) {
+			if err := m.node.folder.saveRemotes(now); err != nil {
+				m.log.Error("cannot save the list of managers; this node may not find its swarm after a restart", "err", err)
+			} else {
+				written = now
+			}
+			m.notify()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// describeNode extends the engine's description with the TLS state and the capabilities of this
+// node.
+func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription, error) {
+	d, err := m.node.cfg.Describe(ctx)
+	if d == nil {
+		return nil, err
+	}
+	d = proto.CloneOf(d)
+	d.TlsInfo = m.identity.TLSInfo()
+	if d.Engine == nil {
+		d.Engine = &swarmv1.EngineDescription{}
+	}
+	// The leader promotes only nodes with this capability, because an engine's own swarm mode cannot
+	// manage this swarm.
+	d.Engine.Plugins = append(d.Engine.Plugins,
+		&swarmv1.PluginDescription{Type: "Manager", Name: "skep"},
+		&swarmv1.PluginDescription{Type: swarmv1.PluginEngineAPI, Name: cmp.Or(m.node.cfg.EngineAPI.Access, "none")},
+		&swarmv1.PluginDescription{Type: swarmv1.PluginServiceLabel, Name: swarmv1.LabelRun})
+	m.describeNetworkKeys(d.Engine)
+	return d, err
+}
+
+// isReplaceable reports whether another node could run this node's tasks. A worker does not know the
+// other nodes, and assumes so.
+func (m *membership) isReplaceable() bool {
+	m.mu.Lock()
+	own := m.manager
+	m.mu.Unlock()
+	return own == nil || own.OthersAcceptTasks()
+}
+
+// onSessionMessage applies a message from the agent's session: managers, root certificates, and this
+// node's role.
+func (m *membership) onSessionMessage(msg *swarmv1.SessionMessage) {
+	var managers []*swarmv1.Peer
+	for _, w := range msg.GetManagers() {
+		managers = append(managers, w.GetPeer())
+	}
+	m.remotes.Set(managers)
+	if len(managers) > 0 {
+		m.conns.keepManagers(managers)
+	}
+	identity := m.identity
+	if roots := msg.GetRootCA(); len(roots) > 0 && string(roots) != string(identity.Roots()) {
+		// Roots that do not verify this node's certificate are sent again after its renewal.
+		if err := identity.ReplaceRoots(roots); err == nil {
+			if err := m.files.SaveRoots(roots); err != nil {
+				m.log.Error("cannot save the swarm's new root certificate", "err", err)
+			}
+		}
+	}
+	me := msg.GetNode()
+	if me.GetRole() != identity.Subject().Role || me.GetCertificate().GetStatus().GetState() == swarmv1.IssuanceStatus_ROTATE {
+		m.renewer.Renew()
+	}
+	m.mu.Lock()
+	m.registered = true
+	if me.GetRole() == swarmv1.NodeRole_MANAGER && me.GetSpec().GetDesiredRole() == swarmv1.NodeRole_MANAGER {
+		m.removed = false
+	}
+	m.mu.Unlock()
+	m.managerChanged.Notify()
+	m.markReady()
+}
+
+// markReady closes ready once the node is active in the swarm.
+func (m *membership) markReady() {
+	m.mu.Lock()
+	works := m.registered && m.identity != nil
+	if works && m.identity.Subject().Role == swarmv1.NodeRole_MANAGER && !m.removed {
+		works = m.manager != nil && isClosed(m.manager.Ready())
+	}
+	m.mu.Unlock()
+	if works {
+		m.once.Do(func() { close(m.ready) })
+	}
+	m.notify()
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// describe fills in l from the membership.
+func (m *membership) describe(l *Local) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l.State = Pending
+	if isClosed(m.ready) {
+		l.State = Active
+	}
+	// A former manager's error does not affect a worker.
+	demoted := m.identity != nil && m.identity.Subject().Role == swarmv1.NodeRole_WORKER && !m.failed && !isClosed(m.done)
+	if m.lastErr != nil && !demoted {
+		l.Error = m.lastErr.Error()
+		// A manager that fails to start is retried.
+		if isClosed(m.done) || m.failed || m.identity != nil && m.manager == nil {
+			l.State = Failed
+		}
+	}
+	if m.identity != nil {
+		l.NodeID, l.SwarmID = m.identity.Subject().NodeID, m.identity.Subject().ClusterID
+		if l.Error == "" && m.node.expired(m.identity) {
+			l.Error = ErrExpired.Error()
+		}
+	}
+	l.Manager = m.manager != nil && isClosed(m.manager.Ready())
+	if m.remotes != nil {
+		l.Remotes = m.remotes.List()
+	}
+}

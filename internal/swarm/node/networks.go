@@ -1,0 +1,156 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/rpc"
+)
+
+// Networks implements the swarm's overlay networks on this node.
+type Networks interface {
+	// Follow applies network updates from the managers until ctx is done.
+	Follow(ctx context.Context, m NetworkMember)
+	// Leave removes all networks after this node has left its swarm.
+	Leave()
+	// Keys returns the public keys with which other nodes encrypt traffic to this one, in base64:
+	// the current one, and the next or previous one, or "".
+	Keys() (now, other string)
+}
+
+// NetworkMember is this node as a member of the swarm's networks.
+type NetworkMember struct {
+	NodeID string
+	// Address is the tunnel endpoint of this node: an IP address.
+	Address string
+	// Connect connects to a manager. After done(false) the next call tries another one.
+	Connect func(context.Context) (conn *grpc.ClientConn, done func(good bool), err error)
+	// Each calls f concurrently with a connection to each reachable manager and returns when all
+	// calls have ended.
+	Each func(context.Context, func(*grpc.ClientConn))
+}
+
+func (m *membership) followNetworks(ctx context.Context) {
+	if m.node.cfg.Networks == nil {
+		return
+	}
+	defer func() {
+		if m.node.runCtx.Err() == nil { // on a normal stop, containers keep running
+			m.node.cfg.Networks.Leave()
+		}
+	}()
+	for ctx.Err() == nil {
+		address := m.dataPathAddress()
+		m.runWithAddress(ctx, address, func(ctx context.Context) {
+			m.node.cfg.Networks.Follow(ctx, NetworkMember{
+				NodeID: m.identity.Subject().NodeID, Address: address, Connect: m.connect, Each: m.eachManager,
+			})
+		})
+	}
+}
+
+// runWithAddress runs do until ctx is done or this node's data path address changes.
+func (m *membership) runWithAddress(ctx context.Context, address string, do func(context.Context)) {
+	ctx, cancel := context.WithCancel(ctx)
+	watched := make(chan struct{})
+	go func() {
+		defer close(watched)
+		defer cancel()
+		for changed := m.node.Changed(); m.dataPathAddress() == address; changed = m.node.Changed() {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	do(ctx)
+	cancel()
+	<-watched
+}
+
+// connectTimeout bounds a connection when all managers are called, so that one that is down delays
+// nothing.
+const connectTimeout = 500 * time.Millisecond
+
+func (m *membership) eachManager(ctx context.Context, do func(*grpc.ClientConn)) {
+	var asked sync.WaitGroup
+	defer asked.Wait()
+	m.mu.Lock()
+	own := m.manager
+	m.mu.Unlock()
+	if own != nil {
+		if conn, err := own.Connect(); err == nil {
+			asked.Go(func() { defer conn.Close(); do(conn) })
+		}
+	}
+	for _, p := range m.remotes.List() {
+		if p.GetNodeId() == m.identity.Subject().NodeID {
+			continue
+		}
+		asked.Go(func() {
+			conn, err := rpc.Dial(p.GetAddr(), m.identity.ClientTLS(ca.ManagerName))
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+			soon, cancel := context.WithTimeout(ctx, connectTimeout)
+			defer cancel()
+			if rpc.WaitReady(soon, conn) {
+				do(conn)
+			}
+		})
+	}
+}
+
+// describeNetworkKeys adds this node's data path address and keys to d.
+func (m *membership) describeNetworkKeys(d *swarmv1.EngineDescription) {
+	carries := m.node.cfg.Networks
+	if carries == nil {
+		return
+	}
+	d.Plugins = append(d.Plugins,
+		&swarmv1.PluginDescription{Type: "Network", Name: swarmv1.CarrierSkep},
+		&swarmv1.PluginDescription{Type: swarmv1.PluginNetworkAddress, Name: m.dataPathAddress()})
+	now, other := carries.Keys()
+	d.Plugins = append(d.Plugins, &swarmv1.PluginDescription{Type: swarmv1.PluginNetworkKey, Name: now})
+	if other != "" {
+		d.Plugins = append(d.Plugins, &swarmv1.PluginDescription{Type: swarmv1.PluginNetworkOtherKey, Name: other})
+	}
+}
+
+// dataPathAddress returns the IP address where this node's containers are reachable.
+func (m *membership) dataPathAddress() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return cmp.Or(m.settings.DataPath, m.settings.Local)
+}
+
+// FindNetwork looks up an attachable network on the managers.
+func (n *Node) FindNetwork(ctx context.Context, name string) (*swarmv1.Network, error) {
+	m := n.membership()
+	if m == nil {
+		return nil, ErrNoSwarm
+	}
+	conn, done, err := m.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := skepv1.NewNetworksClient(conn).Find(ctx, &skepv1.FindRequest{Name: name})
+	done(err == nil || !errors.Is(err, context.DeadlineExceeded))
+	return answer.GetNetwork(), err
+}
+
+func (n *Node) membership() *membership {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.member
+}

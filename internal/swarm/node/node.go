@@ -1,0 +1,330 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/manager/autoscaler"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
+	"github.com/skep/skep/internal/swarm/runoptions"
+)
+
+// Config configures a Node.
+type Config struct {
+	// Dir is the state directory. Only one node may use it at a time.
+	Dir string
+	// Listen and Advertise are defaults for requests without addresses, and replace the saved
+	// addresses after a restart. If empty, the node chooses.
+	Listen, Advertise string
+	// ControlSocket is the path of the manager's unix socket for local programs; "" for none.
+	ControlSocket string
+	// Audit is passed to the manager.
+	Audit *audit.Log
+	// UnlockKey unlocks the manager at startup; if empty, call [Node.Unlock].
+	UnlockKey string
+	// Joins means that Join is called after the start. An earlier join that did not succeed is then
+	// discarded, so that a wrong address or token can be corrected.
+	Joins bool
+	// Describe returns the machine's properties. It may be slow or fail without affecting the
+	// membership.
+	Describe func(context.Context) (*swarmv1.NodeDescription, error)
+	// Executor runs the swarm's tasks on this node; nil for none. It must outlive the node.
+	Executor executor.Executor
+	// Networks implements overlay networks; nil for none.
+	Networks Networks
+	// EngineAPI configures the managers' access to this node's engine.
+	EngineAPI EngineAPI
+	// Others reports containers outside the swarm to the scheduler, and Bring copies an image to a
+	// node, while this node is a manager. Both may be nil.
+	Others scheduler.Others
+	Bring  manager.BringFunc
+	// Measure returns the use of a task's container while this node leads; it may be nil, too.
+	Measure autoscaler.MeasureFunc
+	// Strategy is the task placement strategy while this node leads: "spread" (also if empty) or
+	// "binpack".
+	Strategy string
+	// RunOptions says which options of docker run services may have, if this node leads.
+	RunOptions runoptions.Policy
+	// Tick is the Raft tick interval, and ElectionTicks the ticks without a heartbeat before an
+	// election; 0 for the defaults.
+	Tick          time.Duration
+	ElectionTicks int
+	// Patience is how long Join blocks; 0 means 20 s. A leaving manager waits half as long for the
+	// other managers.
+	Patience time.Duration
+	// Ephemeral is for simulated nodes, which never restart and of which one process runs thousands:
+	// the node neither locks Dir nor stores its tasks, so it keeps no file open.
+	Ephemeral bool
+	// DialOptions are added to those of the agent's connections to managers.
+	DialOptions []grpc.DialOption
+	Logger      *slog.Logger // nil discards
+}
+
+// Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous
+// state, and fail after Run has ended.
+type Node struct {
+	cfg    Config
+	log    *slog.Logger
+	folder folder
+	ifaces ifaces
+	now    func() time.Time
+
+	operation chan struct{} // semaphore: one operation at a time
+	loaded    chan struct{} // closed by Run when the previous state is loaded
+	ended     chan struct{} // closed when Run accepts no more operations
+
+	runCtx context.Context // of Run; written before loaded is closed
+
+	mu       sync.Mutex
+	member   *membership   // nil without a usable membership; guarded by mu
+	loadErr  error         // why the membership is unusable; guarded by mu
+	settings *settings     // as on disk; guarded by mu; immutable
+	changed  chan struct{} // closed at the next change; guarded by mu
+}
+
+// New returns a node. It accesses no file before Run.
+func New(cfg Config) *Node {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Patience == 0 {
+		cfg.Patience = joinTimeout
+	}
+	return &Node{
+		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,
+		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}), changed: make(chan struct{}),
+	}
+}
+
+// Run restores the previous membership and maintains it until ctx is done. It returns an error only
+// if the state directory cannot be used; [Node.Local] reports all others.
+func (n *Node) Run(ctx context.Context) error {
+	defer close(n.ended)
+	unlock, err := n.folder.lock()
+	if err != nil {
+		return err
+	}
+	if n.cfg.Ephemeral {
+		unlock()
+	} else {
+		defer unlock()
+	}
+	n.runCtx = ctx
+	if err := n.resume(); err != nil {
+		return err
+	}
+	close(n.loaded)
+	<-ctx.Done()
+	n.operation <- struct{}{} // never released: no operation starts after this one
+	n.mu.Lock()
+	m := n.member
+	n.mu.Unlock()
+	if m != nil {
+		m.stop()
+	}
+	return nil
+}
+
+// lock excludes other processes from the state directory.
+func (f folder) lock() (unlock func(), err error) {
+	if err := os.MkdirAll(string(f), 0o700); err != nil {
+		return nil, fmt.Errorf("make the state directory: %w", err)
+	}
+	file, err := os.OpenFile(f.path("lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("lock the state directory: %w", err)
+	}
+	if err := lockFile(file); err != nil {
+		file.Close()
+		return nil, fmt.Errorf("state directory %s is in use by another skep process: choose another --state-dir", f)
+	}
+	return func() { file.Close() }, nil
+}
+
+// resume restores the previous membership, and completes or undoes an interrupted operation.
+func (n *Node) resume() error {
+	set, err := n.folder.settings()
+	if err != nil {
+		n.setState(nil, nil, err)
+		return nil
+	}
+	if set == nil {
+		return nil
+	}
+	switch set.Step {
+	case founding:
+		n.log.Warn("creation of a swarm was interrupted; removing its state")
+		return n.folder.removeAll()
+	case leaving:
+		n.log.Info("leaving the swarm was interrupted; now completed")
+		_ = n.removeTasks() // errors are logged
+		return n.folder.removeAll()
+	}
+	if set.Step == joining {
+		_, identity, _ := n.load(set, nil)
+		switch {
+		case identity != nil: // interrupted before the settings were updated
+			now := *set
+			now.Step, now.Join = member, nil
+			if err := n.folder.saveSettings(&now); err != nil {
+				return err
+			}
+			set = &now
+		case n.cfg.Joins:
+			return n.folder.removeAll()
+		}
+	}
+	set, err = n.applyAddresses(set)
+	if err != nil {
+		n.setState(nil, set, err)
+		return nil
+	}
+	var kek []byte
+	if n.cfg.UnlockKey != "" {
+		if kek, err = ca.ParseUnlockKey(n.cfg.UnlockKey); err != nil {
+			return fmt.Errorf("--unlock-key: %w", err)
+		}
+	}
+	n.startMember(set, kek)
+	return nil
+}
+
+// applyAddresses returns set with the addresses from this start's flags and from the machine's
+// current interfaces.
+func (n *Node) applyAddresses(set *settings) (*settings, error) {
+	now := *set
+	var err error
+	listen, advertise := n.cfg.Listen, n.cfg.Advertise
+	if listen == set.ReplacedListen && advertise == set.ReplacedAdvertise {
+		listen, advertise = "", ""
+	} else {
+		now.ReplacedListen, now.ReplacedAdvertise = "", ""
+	}
+	if listen != "" {
+		if now.Listen, err = listenAddress(listen, n.ifaces); err != nil {
+			return set, err
+		}
+	}
+	switch {
+	case advertise != "":
+		if now.Advertise, err = advertiseAddress(advertise, now.Listen, n.ifaces); err != nil {
+			return set, err
+		}
+		now.Follows = false
+	case now.Follows && !isLocalAddress(hostOf(now.Advertise), n.ifaces):
+		ip, err := onlyAddress(n.ifaces)
+		if err != nil {
+			// It may appear later: networks are often up after skep.
+			n.log.Warn("this machine no longer has its advertised address; if it has changed, set --advertise-addr", "address", hostOf(now.Advertise), "err", err)
+			break
+		}
+		_, port, _ := net.SplitHostPort(now.Advertise)
+		now.Advertise = net.JoinHostPort(ip.String(), port)
+		n.log.Info("address of this machine has changed; advertising the new one", "address", now.Advertise)
+	}
+	if now == *set {
+		return set, nil
+	}
+	if host := hostOf(now.Advertise); !isUnspecified(host) {
+		now.Local = host
+	}
+	return &now, n.folder.saveSettings(&now)
+}
+
+// startMember resumes the membership, with the unlock key if there is one. Local reports an error
+// until it is resolved.
+func (n *Node) startMember(set *settings, kek []byte) error {
+	files, identity, err := n.load(set, kek)
+	if err != nil {
+		n.setState(nil, set, err)
+		return err
+	}
+	n.start(set, files, identity, nil)
+	return nil
+}
+
+// load reads the node's identity, which is nil if the node has no certificate yet.
+func (n *Node) load(set *settings, kek []byte) (*ca.Files, *ca.Identity, error) {
+	files, err := ca.OpenFiles(n.folder.path(certFolder))
+	if err != nil {
+		return nil, nil, err
+	}
+	identity, err := files.Load(kek)
+	switch {
+	case errors.Is(err, ca.ErrNone) && set.Join != nil:
+		return files, nil, nil
+	case errors.Is(err, ca.ErrLocked), errors.Is(err, ca.ErrWrongKey):
+		return nil, nil, ErrLocked
+	case err != nil:
+		return nil, nil, fmt.Errorf("%w: restore %s, or leave the swarm with --force and join again", err, n.folder.path(certFolder))
+	}
+	// A manager can renew its own expired certificate once it leads.
+	if n.expired(identity) && !raftlog.Exists(n.folder.path(raftFolder)) {
+		return nil, nil, ErrExpired
+	}
+	return files, identity, nil
+}
+
+func (n *Node) expired(identity *ca.Identity) bool {
+	_, until := identity.Validity()
+	return n.now().After(until)
+}
+
+// setState replaces the node's membership state and notifies waiters.
+func (n *Node) setState(m *membership, set *settings, trouble error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.member, n.settings, n.loadErr = m, set, trouble
+	n.notify()
+}
+
+// notify wakes all waiters of Changed. n.mu must be held.
+func (n *Node) notify() {
+	close(n.changed)
+	n.changed = make(chan struct{})
+}
+
+// Changed returns a channel that is closed when the result of Local may have changed. Call it before
+// Local.
+func (n *Node) Changed() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.changed
+}
+
+// begin blocks until the node is free for another operation. The caller must call end.
+func (n *Node) begin(ctx context.Context) (end func(), err error) {
+	select {
+	case <-n.loaded:
+	case <-n.ended:
+		return nil, errStopped
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	select {
+	case n.operation <- struct{}{}:
+	case <-n.runCtx.Done():
+		return nil, errStopped
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if n.runCtx.Err() != nil {
+		<-n.operation
+		return nil, errStopped
+	}
+	return func() { <-n.operation }, nil
+}

@@ -1,0 +1,255 @@
+package nodeset
+
+import (
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
+	"github.com/skep/skep/internal/swarm/runoptions"
+)
+
+// Strategy determines which of the suitable nodes is preferred.
+type Strategy string
+
+const (
+	// Spread prefers the node with the fewest tasks of the service, then the one with the fewest
+	// tasks in total, then the one with the lowest reserved load.
+	Spread Strategy = "spread"
+	// Binpack prefers the node with the highest reserved load, then the one with the most tasks,
+	// so that other nodes stay free for large tasks.
+	Binpack Strategy = "binpack"
+)
+
+// strategyLabel is the service label that overrides the default strategy.
+const strategyLabel = "skep.strategy"
+
+// Group contains the requirements of identical tasks: those of one version of a service. It
+// caches results and belongs to one Set.
+type Group struct {
+	service string
+	version uint64
+	claim   Allocation // resources of each task, except generic resources
+	generic []*swarmv1.GenericResource
+	// attachment is set for containers that users have started themselves and that join a
+	// network: they are already on the node.
+	attachment bool
+	volumes    bool
+	most       int32 // maximum number of tasks per node; 0 means no limit
+
+	run         bool // has options of docker run
+	plugins     []plugin
+	constraints constraint.Set
+	own         constraint.Set // constraints on attributes of individual nodes
+	platforms   []*swarmv1.Platform
+
+	strategy Strategy
+	levels   []string // labels of the spread preferences
+
+	answers    []reason // cached results, by class
+	generation uint64
+}
+
+type plugin struct{ kind, name string }
+
+// NewGroup returns the group of a task. networks are the drivers of the networks to which the
+// tasks will be attached. strategy is the default strategy, which the service can override.
+func NewGroup(t *swarmv1.Task, networks []string, strategy Strategy) *Group {
+	spec := t.GetSpec()
+	g := &Group{
+		service: t.GetServiceId(), version: t.GetSpecVersion().GetIndex(),
+		claim:      AllocationOf(t),
+		attachment: spec.GetAttachment() != nil,
+		most:       int32(min(spec.GetPlacement().GetMaxReplicas(), 1<<30)),
+		platforms:  spec.GetPlacement().GetPlatforms(),
+		strategy:   strategy,
+	}
+	g.claim.Generic, g.claim.Runs = nil, true
+	run := runoptions.Of(t.GetServiceAnnotations())
+	g.generic, g.run = slices.Concat(spec.GetResources().GetReservations().GetGeneric(), run.Generic()), run != nil
+	// No node satisfies invalid constraints, and this is then reported to the user.
+	all, _ := constraint.Parse(spec.GetPlacement().GetConstraints())
+	g.constraints, g.own = all.Split()
+	switch own := Strategy(t.GetServiceAnnotations().GetLabels()[strategyLabel]); own {
+	case Spread, Binpack:
+		g.strategy = own
+	}
+	for _, p := range spec.GetPlacement().GetPreferences() {
+		if key := p.GetSpread().GetSpreadDescriptor(); constraint.Label(key) != nil {
+			g.levels = append(g.levels, key)
+		}
+	}
+	g.need("Log", t.GetLogDriver().GetName())
+	for _, driver := range networks {
+		g.need("Network", driver)
+	}
+	for _, m := range spec.GetContainer().GetMounts() {
+		switch m.GetType() {
+		case swarmv1.Mount_VOLUME:
+			if driver := m.GetVolumeOptions().GetDriverConfig().GetName(); driver != "local" {
+				g.need("Volume", driver)
+			}
+		case swarmv1.Mount_CLUSTER:
+			g.volumes = true
+		}
+	}
+	return g
+}
+
+func (g *Group) need(kind, name string) {
+	if name != "" && name != "none" {
+		g.plugins = append(g.plugins, plugin{kind, name})
+	}
+}
+
+// check returns the reason why a node cannot run another task of the group now, or fits if it
+// can.
+func (f *Set) check(g *Group, n *node) reason {
+	if n.object == nil || !n.open && !(g.attachment && n.ready) {
+		return unavailable
+	}
+	if !g.hasRoom(n) {
+		return resources
+	}
+	answer := f.answer(g, n)
+	if answer != plugins && !g.own.Empty() && !g.own.Match(n.object) {
+		return constraints
+	}
+	if answer != fits {
+		return answer
+	}
+	if why := f.conflict(g, n); why != fits {
+		return why
+	}
+	if g.volumes {
+		return volumes
+	}
+	return fits
+}
+
+// conflict returns ports or replicas if that keeps a task of the group off a node, else fits.
+func (f *Set) conflict(g *Group, n *node) reason {
+	for _, p := range g.claim.Ports {
+		if key, ok := hostPort(p); ok && n.ports[key] > 0 {
+			return ports
+		}
+	}
+	if g.most > 0 && f.tasksOf(g.service, n) >= g.most {
+		return replicas
+	}
+	return fits
+}
+
+// Conflicts reports whether a host port of the group is in use on a node, or the node has as many
+// tasks of the service as it may.
+func (f *Set) Conflicts(g *Group, nodeID string) bool {
+	n := f.nodes[nodeID]
+	return n != nil && f.conflict(g, n) != fits
+}
+
+// MayConflict reports whether the group's tasks have a host port or a limit per node.
+func (g *Group) MayConflict() bool {
+	return g.most > 0 || slices.ContainsFunc(g.claim.Ports, func(p *swarmv1.PortConfig) bool {
+		_, ok := hostPort(p)
+		return ok
+	})
+}
+
+func (g *Group) hasRoom(n *node) bool {
+	if c := &g.claim; c.CPU > 0 && c.CPU > n.cpu-n.usedCPU || c.Memory > 0 && c.Memory > n.memory-n.usedMemory {
+		return false
+	}
+	for _, r := range g.generic {
+		if asked, amount := n.asked(r); amount > n.free(asked) {
+			return false
+		}
+	}
+	return true
+}
+
+// isSmallerThan reports whether an empty node has enough resources for a task of the group.
+func (g *Group) isSmallerThan(n *node) bool {
+	for _, r := range g.generic {
+		if asked, amount := n.asked(r); amount > n.total(asked) {
+			return false
+		}
+	}
+	return g.claim.CPU <= n.cpu && g.claim.Memory <= n.memory
+}
+
+// Tasks returns how many tasks of a service a node has.
+func (f *Set) Tasks(service, nodeID string) int {
+	if n := f.nodes[nodeID]; n != nil {
+		return int(f.tasksOf(service, n))
+	}
+	return 0
+}
+
+func (f *Set) tasksOf(service string, n *node) int32 {
+	if s := f.services[service]; s != nil && s.nodes[n] != nil {
+		return s.nodes[n].tasks
+	}
+	return 0
+}
+
+// answer returns the cached result for the node's class.
+func (f *Set) answer(g *Group, n *node) reason {
+	if g.generation != f.classes.generation {
+		g.answers, g.generation = nil, f.classes.generation
+	}
+	if missing := len(f.classes.examples) - len(g.answers); missing > 0 {
+		g.answers = append(g.answers, make([]reason, missing)...)
+	}
+	answer := &g.answers[n.class]
+	if *answer == unknown {
+		*answer = g.check(n.object)
+	}
+	return *answer
+}
+
+func (g *Group) check(n *swarmv1.Node) reason {
+	switch {
+	case !g.hasPlugins(n.GetDescription().GetEngine()):
+		return plugins
+	case g.run && !hasPlugin(n.GetDescription().GetEngine(), swarmv1.PluginServiceLabel, swarmv1.LabelRun):
+		return runOptions
+	case !g.constraints.Match(n):
+		return constraints
+	case !g.runsOn(n.GetDescription().GetPlatform()):
+		return platforms
+	}
+	return fits
+}
+
+// hasPlugins assumes that a node has the required plugin if it reports no plugins of that type.
+func (g *Group) hasPlugins(engine *swarmv1.EngineDescription) bool {
+	for _, wanted := range g.plugins {
+		found, tells := false, false
+		for _, p := range engine.GetPlugins() {
+			if p.GetType() == wanted.kind {
+				tells = true
+				found = found || p.GetName() == wanted.name || p.GetName() == wanted.name+":latest"
+			}
+		}
+		if tells && !found {
+			return false
+		}
+	}
+	return true
+}
+
+func hasPlugin(engine *swarmv1.EngineDescription, kind, name string) bool {
+	return slices.ContainsFunc(engine.GetPlugins(), func(p *swarmv1.PluginDescription) bool {
+		return p.GetType() == kind && p.GetName() == name
+	})
+}
+
+func (g *Group) runsOn(has *swarmv1.Platform) bool {
+	for _, p := range g.platforms {
+		if (p.GetOs() == "" || strings.EqualFold(p.GetOs(), has.GetOs())) &&
+			(p.GetArchitecture() == "" || constraint.Architecture(p.GetArchitecture()) == constraint.Architecture(has.GetArchitecture())) {
+			return true
+		}
+	}
+	return len(g.platforms) == 0
+}

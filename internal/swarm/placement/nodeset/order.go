@@ -1,0 +1,147 @@
+package nodeset
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
+)
+
+// maxOrders is the maximum number of cached orders. There is one for each combination of
+// strategy and spread preferences in use; the least recently used one is evicted.
+const maxOrders = 16
+
+// order contains the open nodes sorted by weight: in a single list or, with spread preferences,
+// in a tree that branches by label values and has a list at each leaf.
+type order struct {
+	strategy Strategy
+	levels   []string
+	labels   []func(*swarmv1.Node) string
+	branches []*branch // the root first; parents precede their children
+	byClass  []*branch
+	used     uint64
+}
+
+type branch struct {
+	number int // index in the order's branches
+	parent *branch
+	below  map[string]*branch
+	line   *btree.BTreeG[*node] // sorted nodes; only at leaves
+}
+
+// order returns the up-to-date order for a group.
+func (f *Set) order(g *Group) *order {
+	f.updateOrders()
+	f.passes++
+	at := slices.IndexFunc(f.orders, func(o *order) bool { return o.strategy == g.strategy && slices.Equal(o.levels, g.levels) })
+	if at < 0 {
+		if len(f.orders) == maxOrders {
+			oldest := slices.MinFunc(f.orders, func(a, b *order) int { return cmp.Compare(a.used, b.used) })
+			f.orders = slices.DeleteFunc(f.orders, func(o *order) bool { return o == oldest })
+		}
+		at = len(f.orders)
+		f.orders = append(f.orders, f.newOrder(g))
+	}
+	f.orders[at].used = f.passes
+	return f.orders[at]
+}
+
+func (f *Set) newOrder(g *Group) *order {
+	o := &order{strategy: g.strategy, levels: g.levels}
+	for _, key := range g.levels {
+		o.labels = append(o.labels, constraint.Label(key))
+	}
+	o.grow(nil)
+	filed := make([]*node, 0, len(f.nodes))
+	for _, n := range f.nodes {
+		if n.position.in {
+			filed = append(filed, n)
+		}
+	}
+	slices.SortFunc(filed, func(a, b *node) int { return o.strategy.compare(a, b, a.position.weight, b.position.weight) })
+	for _, n := range filed {
+		f.sortedNodes(o, n.position.class).Load(n)
+	}
+	return o
+}
+
+func (o *order) grow(parent *branch) *branch {
+	b := &branch{number: len(o.branches), parent: parent}
+	o.branches = append(o.branches, b)
+	return b
+}
+
+// updateOrders updates the positions of changed nodes in all orders.
+func (f *Set) updateOrders() {
+	for _, n := range f.outdated {
+		n.outdated = false
+		if n.position.in == n.open && n.position.class == n.class && n.position.weight == n.weight {
+			continue
+		}
+		if n.position.in {
+			for _, o := range f.orders {
+				f.sortedNodes(o, n.position.class).Delete(n)
+			}
+		}
+		n.position.in, n.position.class, n.position.weight = n.open, n.class, n.weight
+		if n.position.in {
+			for _, o := range f.orders {
+				f.sortedNodes(o, n.position.class).Set(n)
+			}
+		}
+	}
+	clear(f.outdated)
+	f.outdated = f.outdated[:0]
+}
+
+func (f *Set) sortedNodes(o *order, class int32) *btree.BTreeG[*node] { return f.leaf(o, class).line }
+
+// leaf returns the leaf that contains the nodes of a class.
+func (f *Set) leaf(o *order, class int32) *branch {
+	if missing := len(f.classes.examples) - len(o.byClass); missing > 0 {
+		o.byClass = append(o.byClass, make([]*branch, missing)...)
+	}
+	if o.byClass[class] == nil {
+		b := o.branches[0]
+		for _, label := range o.labels {
+			value := label(f.classes.examples[class])
+			next := b.below[value]
+			if next == nil {
+				next = o.grow(b)
+				if b.below == nil {
+					b.below = map[string]*branch{}
+				}
+				b.below[value] = next
+			}
+			b = next
+		}
+		if b.line == nil {
+			b.line = btree.NewBTreeGOptions(func(a, b *node) bool {
+				return o.strategy.compare(a, b, a.position.weight, b.position.weight) < 0
+			}, btree.Options{NoLocks: true})
+		}
+		o.byClass[class] = b
+	}
+	return o.byClass[class]
+}
+
+// compare sorts the node that the strategy prefers first, independent of the service.
+func (s Strategy) compare(a, b *node, wa, wb weight) int {
+	if s == Binpack {
+		wa, wb = wb, wa
+		if wa.load != wb.load {
+			return cmp.Compare(wa.load, wb.load)
+		}
+	}
+	if wa.tasks != wb.tasks {
+		return cmp.Compare(wa.tasks, wb.tasks)
+	}
+	if wa.load != wb.load {
+		return cmp.Compare(wa.load, wb.load)
+	}
+	return strings.Compare(a.id, b.id)
+}

@@ -1,0 +1,86 @@
+package swarmapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	api "github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+)
+
+// infoTimeout limits how long info waits for the manager. It is short because users run
+// info when a swarm does not respond.
+const infoTimeout = 5 * time.Second
+
+const twoManagersWarning = "WARNING: Running Swarm in a two-manager configuration. It survives the loss of neither: " +
+	"as long as one is away, the swarm cannot be changed. Add a third manager, or demote one."
+
+// Status returns the value of the Swarm header in the response to a ping.
+func (s *Router) Status() string {
+	local := s.node.Local()
+	switch {
+	case local.State == "":
+		return string(Inactive)
+	case local.State != Active:
+		return string(local.State)
+	case local.Manager:
+		return "active/manager"
+	default:
+		return "active/worker"
+	}
+}
+
+// Info returns the swarm's part of /info. It never fails; problems are reported in the
+// field Error.
+func (s *Router) Info(ctx context.Context) api.Info {
+	local := s.node.Local()
+	info := api.Info{
+		NodeID: local.NodeID, NodeAddr: local.NodeAddr, Error: local.Error,
+		LocalNodeState: api.LocalNodeState(cmp.Or(local.State, Inactive)), ControlAvailable: local.Manager,
+	}
+	for _, p := range local.Remotes {
+		info.RemoteManagers = append(info.RemoteManagers, api.Peer{NodeID: p.GetNodeId(), Addr: p.GetAddr()})
+	}
+	slices.SortFunc(info.RemoteManagers, func(a, b api.Peer) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	if !local.Manager {
+		return info
+	}
+	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
+	defer cancel()
+	if err := s.addClusterInfo(ctx, &info); err != nil {
+		info.Error = err.Error()
+	}
+	return info
+}
+
+// addClusterInfo adds the fields that only a manager knows.
+func (s *Router) addClusterInfo(ctx context.Context, info *api.Info) error {
+	control, err := s.node.Control(ctx)
+	if err != nil {
+		return err
+	}
+	c, err := getCluster(call{ctx: ctx, control: control})
+	if err != nil {
+		return err
+	}
+	shown := convert.Cluster(c)
+	info.Cluster = &shown.ClusterInfo
+	nodes, err := control.ListNodes(ctx, &swarmv1.ListNodesRequest{})
+	if err != nil {
+		return err
+	}
+	info.Nodes = len(nodes.GetNodes())
+	for _, n := range nodes.GetNodes() {
+		if n.GetManagerStatus() != nil {
+			info.Managers++
+		}
+	}
+	if info.Managers == 2 {
+		info.Warnings = append(info.Warnings, twoManagersWarning)
+	}
+	return nil
+}

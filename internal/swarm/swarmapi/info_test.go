@@ -1,0 +1,52 @@
+package swarmapi_test
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/swarmapi"
+	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
+)
+
+func escape(s string) string { return url.QueryEscape(s) }
+
+func TestStatus_isShownByPing(t *testing.T) {
+	node := swarmtest.New(t)
+	for want, local := range map[string]swarmapi.LocalState{
+		"inactive": {}, "pending": {State: swarmapi.Pending}, "error": {State: swarmapi.Failed}, "locked": {State: swarmapi.Locked},
+		"active/worker": {State: swarmapi.Active}, "active/manager": {State: swarmapi.Active, Manager: true},
+	} {
+		node.Set(local, nil)
+		if got := swarmapi.New(node, nil).Status(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestInfo_showsSwarmState(t *testing.T) {
+	d := openWithSwarm(t)
+	router := swarmapi.New(d.node, nil)
+	got := router.Info(t.Context())
+	if got.NodeID != swarmtest.NodeID || !got.ControlAvailable || got.Nodes != 1 || got.Managers != 1 || got.Cluster.ID != swarmtest.ClusterID || got.Error != "" || len(got.Warnings) != 0 {
+		t.Errorf("got %+v", got)
+	}
+
+	d.addNode(otherNode, "n2", nil)
+	reachable := &swarmv1.ManagerStatus{Reachability: swarmv1.RaftMemberStatus_REACHABLE}
+	d.node.SetManagers(map[string]*swarmv1.ManagerStatus{swarmtest.NodeID: reachable, otherNode: reachable})
+	if got := router.Info(t.Context()); got.Managers != 2 || len(got.Warnings) != 1 || !strings.HasPrefix(got.Warnings[0], "WARNING: Running Swarm in a two-manager configuration. ") {
+		t.Errorf("got %+v", got)
+	}
+
+	d.node.Set(swarmapi.LocalState{State: swarmapi.Active, Manager: true}, swarmtest.ErrNoManager)
+	if got := router.Info(t.Context()); got.Error != swarmtest.ErrNoManager.Error() || got.LocalNodeState != "active" {
+		t.Errorf("info without a quorum: got %+v", got)
+	}
+
+	d.node.Set(swarmapi.LocalState{State: swarmapi.Failed, Error: "no way", Remotes: []*swarmv1.Peer{{NodeId: "b"}, {NodeId: "a", Addr: "n1:2377"}}}, nil)
+	if got := router.Info(t.Context()); got.Error != "no way" || got.LocalNodeState != "error" || got.ControlAvailable || got.RemoteManagers[0].Addr != "n1:2377" {
+		t.Errorf("in trouble: %+v", got)
+	}
+}

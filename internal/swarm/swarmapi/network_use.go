@@ -1,0 +1,122 @@
+package swarmapi
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// usedNetworks returns the IDs of all networks to which a service or a container is
+// attached.
+func usedNetworks(ctx context.Context, control swarmv1.ControlClient) (map[string]bool, error) {
+	services, err := control.ListServices(ctx, &swarmv1.ListServicesRequest{})
+	if err != nil {
+		return nil, err
+	}
+	containers, err := control.ListTasks(ctx, &swarmv1.ListTasksRequest{Filters: &swarmv1.ListTasksRequest_Filters{Runtimes: []string{"attachment"}}})
+	if err != nil {
+		return nil, err
+	}
+	used := map[string]bool{}
+	for _, s := range services.GetServices() {
+		for _, a := range slices.Concat(s.GetSpec().GetTask().GetNetworks(), s.GetSpec().GetNetworks()) {
+			used[a.GetTarget()] = true
+		}
+	}
+	for _, t := range containers.GetTasks() {
+		for _, a := range t.GetNetworks() {
+			used[a.GetNetwork().GetId()] = true
+		}
+	}
+	return used, nil
+}
+
+// describeNetwork adds the services on a network, their tasks, and the nodes on which it
+// exists.
+func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *network.Inspect) error {
+	nodes, err := control.ListNodes(ctx, &swarmv1.ListNodesRequest{})
+	if err != nil {
+		return err
+	}
+	hosts := map[string]string{}
+	for _, node := range nodes.GetNodes() {
+		hosts[node.GetId()] = node.GetStatus().GetAddr()
+		for _, a := range node.GetAttachments() {
+			if a.GetNetwork().GetId() == n.ID {
+				ip, _ := netip.ParseAddr(node.GetStatus().GetAddr())
+				n.Peers = append(n.Peers, network.PeerInfo{Name: node.GetId()[:min(12, len(node.GetId()))], IP: ip})
+			}
+		}
+	}
+	services, err := control.ListServices(ctx, &swarmv1.ListServicesRequest{})
+	if err != nil {
+		return err
+	}
+	n.Services = map[string]network.ServiceInfo{}
+	names := map[string]string{}
+	for _, s := range services.GetServices() {
+		if info, on := networkService(n, s); on {
+			name := s.GetSpec().GetAnnotations().GetName()
+			n.Services[name], names[s.GetId()] = info, name
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	request := &swarmv1.ListTasksRequest{Filters: &swarmv1.ListTasksRequest_Filters{DesiredStates: []swarmv1.TaskState{swarmv1.TaskState_RUNNING, swarmv1.TaskState_COMPLETE}}}
+	for id := range names {
+		request.Filters.ServiceIds = append(request.Filters.ServiceIds, id)
+	}
+	tasks, err := control.ListTasks(ctx, request)
+	if err != nil {
+		return err
+	}
+	for _, t := range tasks.GetTasks() {
+		if backend, on := networkTask(n, t); on && t.GetStatus().GetState() == swarmv1.TaskState_RUNNING {
+			backend.Info = map[string]string{"Host IP": hosts[t.GetNodeId()]}
+			info := n.Services[names[t.GetServiceId()]]
+			info.Tasks = append(info.Tasks, backend)
+			n.Services[names[t.GetServiceId()]] = info
+		}
+	}
+	return nil
+}
+
+// networkService returns the description of a service on a network. on reports whether the
+// service is attached to it.
+func networkService(n *network.Inspect, s *swarmv1.Service) (info network.ServiceInfo, on bool) {
+	info = network.ServiceInfo{Ports: []string{}, Tasks: []network.Task{}}
+	for _, a := range slices.Concat(s.GetSpec().GetTask().GetNetworks(), s.GetSpec().GetNetworks()) {
+		on = on || a.GetTarget() == n.ID
+	}
+	for _, v := range s.GetEndpoint().GetVirtualIps() {
+		if v.GetNetworkId() == n.ID {
+			p, _ := netip.ParsePrefix(v.GetAddr())
+			info.VIP, on = p.Addr(), true
+		}
+	}
+	for _, p := range s.GetEndpoint().GetPorts() {
+		if n.Ingress && p.GetPublishMode() == swarmv1.PortConfig_INGRESS {
+			info.Ports = append(info.Ports, fmt.Sprintf("Target: %d, Publish: %d", p.GetTargetPort(), p.GetPublishedPort()))
+		}
+	}
+	return info, on
+}
+
+// networkTask returns the description of a task on a network. on reports whether the task is
+// attached to it.
+func networkTask(n *network.Inspect, t *swarmv1.Task) (backend network.Task, on bool) {
+	for _, a := range t.GetNetworks() {
+		if a.GetNetwork().GetId() != n.ID || len(a.GetAddresses()) == 0 {
+			continue
+		}
+		p, _ := netip.ParsePrefix(a.GetAddresses()[0])
+		return network.Task{Name: swarmv1.TaskName(t), EndpointIP: p.Addr()}, true
+	}
+	return backend, false
+}

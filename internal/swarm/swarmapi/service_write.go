@@ -1,0 +1,168 @@
+package swarmapi
+
+import (
+	"fmt"
+	"net/http"
+
+	api "github.com/moby/moby/api/types/swarm"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+)
+
+// registryAuth is the header with registry credentials. They are stored unchanged for the
+// nodes that pull the image, and never shown.
+const registryAuth = "X-Registry-Auth"
+
+// requestSpec is the service spec in a request.
+type requestSpec struct {
+	api.ServiceSpec
+	// besideTask is set if the networks were in the old field of the service spec.
+	besideTask bool
+}
+
+// stored calls [StoredServiceSpec]. It stores the networks in the field in which the
+// client sent them.
+func (s *requestSpec) stored(was *swarmv1.ServiceSpec) (*swarmv1.ServiceSpec, error) {
+	spec, err := convert.StoredServiceSpec(s.ServiceSpec, was)
+	if s.besideTask {
+		spec.Networks, spec.Task.Networks = spec.Task.Networks, nil
+	}
+	return spec, err
+}
+
+// readServiceSpec reads the spec from a request. of is the service's current spec, empty
+// for a new service.
+func readServiceSpec(r *http.Request, of api.ServiceSpec) (*requestSpec, error) {
+	var body struct {
+		api.ServiceSpec
+		// Old clients use this field, and Docker's SDK for Python still does. Engines up
+		// to 28 accept it in all API versions.
+		Networks []api.NetworkAttachmentConfig
+	}
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	v := dockerapi.VersionOf(r)
+	beside := len(body.TaskTemplate.Networks) == 0 && (len(body.Networks) > 0 || v.Less(convert.NetworksInTaskOnly))
+	if beside {
+		body.TaskTemplate.Networks = body.Networks
+	}
+	convert.KeepNewerFields(v, &body.ServiceSpec, of)
+	return &requestSpec{body.ServiceSpec, beside}, nil
+}
+
+func createService(c call, w http.ResponseWriter, r *http.Request) error {
+	want, err := readServiceSpec(r, api.ServiceSpec{})
+	if err != nil {
+		return err
+	}
+	spec, err := want.stored(nil)
+	if err != nil {
+		return err
+	}
+	auth := r.Header.Get(registryAuth)
+	setRegistryAuth(spec, auth)
+	warnings := c.pin(r, spec, auth)
+	made, err := createNamed(c, spec)
+	if err != nil {
+		return err
+	}
+	return dockerapi.WriteJSON(w, http.StatusCreated, api.ServiceCreateResponse{ID: made.GetId(), Warnings: warnings})
+}
+
+// createNamed creates a service. If it has no name, createNamed gives it a random one and
+// retries when that is taken.
+func createNamed(c call, spec *swarmv1.ServiceSpec) (*swarmv1.Service, error) {
+	unnamed := spec.GetAnnotations().GetName() == ""
+	for try := 0; ; try++ {
+		if unnamed {
+			spec.Annotations.Name = randomName()
+		}
+		made, err := c.control.CreateService(c.ctx, &swarmv1.CreateServiceRequest{Spec: spec})
+		if unnamed && status.Code(err) == codes.AlreadyExists && try < 9 {
+			continue
+		}
+		return made.GetService(), err
+	}
+}
+
+func updateService(c call, w http.ResponseWriter, r *http.Request) error {
+	version, err := versionOf(r, "service")
+	if err != nil {
+		return err
+	}
+	service, err := findService(c)
+	if err != nil {
+		return err
+	}
+	want, err := readServiceSpec(r, convert.Service(service).Spec)
+	if err != nil {
+		return err
+	}
+	request := &swarmv1.UpdateServiceRequest{ServiceId: service.GetId(), ServiceVersion: version, Spec: service.GetSpec()}
+	var warnings []string
+	switch given := r.URL.Query().Get("rollback"); given {
+	case "previous": // the spec in the request is ignored
+		request.Rollback = swarmv1.UpdateServiceRequest_PREVIOUS
+	case "", "none":
+		if request.Spec, err = want.stored(service.GetSpec()); err != nil {
+			return err
+		}
+		auth, err := registryAuthFor(r, service)
+		if err != nil {
+			return err
+		}
+		setRegistryAuth(request.Spec, auth)
+		warnings = c.pin(r, request.Spec, auth)
+		keepPin(request.Spec, service.GetSpec())
+	default:
+		return dockerapi.Invalid("unrecognized rollback option %s", given)
+	}
+	answer, err := c.control.UpdateService(c.ctx, request)
+	if err != nil {
+		return err
+	}
+	if hasLostRollback(service, answer.GetService()) {
+		warnings = append(warnings, "this update is paused instead of rolled back if it fails: "+
+			"the managers forbid options that the label "+swarmv1.LabelRun+" had before (--allow-run-options)")
+	}
+	if asked, got := request.Spec.GetReplicated().GetReplicas(), answer.GetService().GetSpec().GetReplicated().GetReplicas(); asked != got && request.Rollback == swarmv1.UpdateServiceRequest_NONE {
+		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, swarmv1.LabelAutoscale))
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, api.ServiceUpdateResponse{Warnings: warnings})
+}
+
+// registryAuthFor returns a service's new registry credentials: those in the request, or else
+// those of the current or previous spec, as the request says.
+func registryAuthFor(r *http.Request, s *swarmv1.Service) (string, error) {
+	if given := r.Header.Get(registryAuth); given != "" {
+		return given, nil
+	}
+	from := s.GetSpec()
+	switch given := api.RegistryAuthSource(r.URL.Query().Get("registryAuthFrom")); given {
+	case "", api.RegistryAuthFromSpec:
+	case api.RegistryAuthFromPreviousSpec:
+		if from = s.GetPreviousSpec(); from == nil {
+			return "", dockerapi.Invalid("service does not have a previous spec")
+		}
+	default:
+		return "", dockerapi.Invalid("invalid registryAuthFrom '%s'", given)
+	}
+	return from.GetTask().GetContainer().GetPullOptions().GetRegistryAuth(), nil
+}
+
+func setRegistryAuth(spec *swarmv1.ServiceSpec, auth string) {
+	if container := spec.GetTask().GetContainer(); container != nil && auth != "" {
+		container.PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: auth}
+	}
+}
+
+// hasLostRollback reports whether the manager has dropped the previous spec because of its options of docker run.
+func hasLostRollback(old, updated *swarmv1.Service) bool {
+	options := func(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelRun] }
+	return updated.GetPreviousSpec() == nil && options(old) != options(updated)
+}
