@@ -14,6 +14,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/networkdb"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/rpc"
@@ -59,7 +60,7 @@ func largeNetwork(ctx context.Context) (*store.Store, error) {
 		objects = append(objects, &swarmv1.Node{
 			Id: nodeID(i), Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
 			Description: &swarmv1.NodeDescription{Hostname: fmt.Sprint("host-", i), Engine: &swarmv1.EngineDescription{
-				Plugins: []*swarmv1.PluginDescription{{Type: swarmv1.PluginNetworkAddress, Name: tunnel.String()}},
+				Plugins: extension.Capabilities{Networks: true, TunnelAddress: tunnel.String()}.Plugins(),
 			}},
 		})
 	}

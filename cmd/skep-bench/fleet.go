@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/node"
 )
 
@@ -42,7 +42,7 @@ type engine struct {
 	starts *starts
 }
 
-func (e engine) Start(ctx context.Context, task *swarmv1.Task) (executor.Readiness, error) {
+func (e engine) Start(ctx context.Context, task *swarmv1.Task) (extension.Readiness, error) {
 	readiness, err := e.Executor.Start(ctx, task)
 	if err == nil {
 		e.starts.add(task.GetServiceAnnotations().GetName())

@@ -14,6 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Check returns an error if the takeover must not begin, and otherwise says what it will do.
@@ -36,7 +37,7 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 	case v.swarm.skep != "" && own == nil:
 		problems = append(problems, errors.New("this machine's skep is in another swarm: let it leave that one first (docker swarm leave)"))
 	case t.Back && len(v.formerManagers())+len(v.managers(false)) == 0:
-		problems = append(problems, fmt.Errorf("no engine has managed this swarm before: choose engines with docker node update --label-add %s=%s NODE", swarmv1.LabelTakeover, swarmv1.TakeoverManager))
+		problems = append(problems, fmt.Errorf("no engine has managed this swarm before: choose engines with docker node update --label-add %s=%s NODE", swarmv1.LabelTakeover, extension.TakeoverManager))
 	case t.Back:
 		problems = append(problems, checkNetworks(ctx, v))
 	case !isManager(own) && len(v.managers(false)) > 0:
@@ -130,8 +131,8 @@ func checkNetworks(ctx context.Context, v *view) error {
 		return fmt.Errorf("list the networks: %w", err)
 	}
 	for _, n := range all.Items {
-		if n.Scope == "swarm" && n.Options[swarmv1.OptionCarrier] == swarmv1.CarrierSkep {
-			return fmt.Errorf("network %s is carried by skep, and engines cannot join it: remove it, or create it anew with --opt %s=%s", n.Name, swarmv1.OptionCarrier, swarmv1.CarrierEngines)
+		if n.Scope == "swarm" && n.Options[extension.OptionCarrier] == extension.CarrierSkep {
+			return fmt.Errorf("network %s is carried by skep, and engines cannot join it: remove it, or create it anew with --opt %s=%s", n.Name, extension.OptionCarrier, extension.CarrierEngines)
 		}
 	}
 	return nil

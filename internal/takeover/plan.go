@@ -5,7 +5,7 @@ import (
 
 	api "github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Options say what the managers of the swarm shall be.
@@ -62,7 +62,7 @@ func forth(s *swarm, o Options) step {
 		if missing := o.wanted(s) - len(s.ready()); missing > 0 {
 			return waitFor("skep on %d more of the machines that are to manage the swarm: run skep takeover there, too", missing)
 		}
-		return retire(engines, s.managers(true), swarmv1.TakeoverManager)
+		return retire(engines, s.managers(true), extension.TakeoverManager)
 	}
 	switch {
 	case !isManager(own):
@@ -103,7 +103,7 @@ func (o Options) wanted(s *swarm) int {
 		return o.Managers
 	}
 	return len(s.filter(func(n *api.Node) bool {
-		return !isSkep(n) && (isManager(n) || mark(n) == swarmv1.TakeoverManager)
+		return !isSkep(n) && (isManager(n) || mark(n) == extension.TakeoverManager)
 	}))
 }
 

@@ -67,7 +67,7 @@ func (s *simulation) do(i int, next step) {
 	case join:
 		s.nodes = append(s.nodes, api.Node{
 			ID: skepID(i), Status: api.NodeStatus{Addr: hostID(i)}, Spec: api.NodeSpec{Role: api.NodeRoleManager},
-			Description:   api.NodeDescription{Engine: api.EngineDescription{Plugins: []api.PluginDescription{{Type: swarmv1.PluginEngineAPI}}}},
+			Description:   api.NodeDescription{Engine: api.EngineDescription{Plugins: []api.PluginDescription{{Type: "Engine API"}}}},
 			ManagerStatus: &api.ManagerStatus{Reachability: api.ReachabilityReachable, Addr: hostID(i) + ":2378"},
 		})
 	case promote, demote:

@@ -2,12 +2,12 @@ package takeover
 
 import (
 	"net"
-	"slices"
 	"strings"
 
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Values of swarmv1.LabelTakeover on a node of skep.
@@ -34,7 +34,7 @@ func (s *swarm) node(id string) *api.Node {
 
 // isSkep reports whether a node is run by skep, and not by an engine's own swarm mode.
 func isSkep(n *api.Node) bool {
-	return slices.ContainsFunc(n.Description.Engine.Plugins, func(p api.PluginDescription) bool { return p.Type == swarmv1.PluginEngineAPI })
+	return extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).Skep
 }
 
 func mark(n *api.Node) string { return n.Spec.Labels[swarmv1.LabelTakeover] }
@@ -55,7 +55,7 @@ func (s *swarm) managers(ofSkep bool) []*api.Node {
 
 // formerManagers returns the engines that managed the swarm before skep did.
 func (s *swarm) formerManagers() []*api.Node {
-	return s.filter(func(n *api.Node) bool { return !isSkep(n) && mark(n) == swarmv1.TakeoverManager })
+	return s.filter(func(n *api.Node) bool { return !isSkep(n) && mark(n) == extension.TakeoverManager })
 }
 
 func (s *swarm) filter(match func(*api.Node) bool) []*api.Node {

@@ -18,6 +18,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Takeover moves the managers of a swarm, as seen from one machine.
@@ -106,7 +107,7 @@ func (t *Takeover) look(ctx context.Context) (*view, error) {
 	case v.engine.LocalNodeState:
 		v.locked = t.engine
 	}
-	v.open = v.cluster.Spec.Labels[swarmv1.LabelTakeover] == swarmv1.TakeoverOpen
+	v.open = v.cluster.Spec.Labels[swarmv1.LabelTakeover] == extension.TakeoverOpen
 	slices.SortFunc(v.nodes, func(a, b api.Node) int { return strings.Compare(a.ID, b.ID) })
 	return v, nil
 }
@@ -213,7 +214,7 @@ func (t *Takeover) do(ctx context.Context, v *view, s step) error {
 	defer cancel()
 	switch s.action {
 	case open:
-		return setOpen(ctx, v, swarmv1.TakeoverOpen)
+		return setOpen(ctx, v, extension.TakeoverOpen)
 	case closed:
 		return setOpen(ctx, v, "closed")
 	case join:

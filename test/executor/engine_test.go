@@ -18,8 +18,8 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/lib/randomid"
-	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -128,7 +128,7 @@ func must(tb testing.TB, err error) {
 }
 
 // startError drops the readiness from the result of Start.
-func startError(_ executor.Readiness, err error) error { return err }
+func startError(_ extension.Readiness, err error) error { return err }
 
 // containers returns the names of all containers of the engine.
 func (s *testEngine) containers(tb testing.TB) []string {

@@ -7,6 +7,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // slowEngine has tasks that accept no connections until ready is closed, and tasks that finish
@@ -16,12 +17,12 @@ type slowEngine struct {
 	ready chan struct{}
 }
 
-func (e slowEngine) Start(ctx context.Context, t *swarmv1.Task) (executor.Readiness, error) {
+func (e slowEngine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {
 	if t.GetId() == "short" {
-		return executor.Unknown, executor.ErrFinished
+		return extension.Started, executor.ErrFinished
 	}
 	_, err := e.Executor.Start(ctx, t)
-	return executor.Awaited, err
+	return extension.Awaited, err
 }
 
 func (e slowEngine) AwaitReady(ctx context.Context, _ *swarmv1.Task) error {
@@ -45,9 +46,9 @@ func TestAgent_reportsThatATaskIsReadyAlsoAfterItsRestart(t *testing.T) {
 		}
 	}
 	b.waitFor(t, "n1", is("short", swarmv1.TaskState_COMPLETE, "finished"))
-	b.waitFor(t, "n1", is("web", running, swarmv1.MessageAwaited))
+	b.waitFor(t, "n1", is("web", running, extension.Awaited.Message()))
 	stop()
 	b.runAgent(t, "n1", dir, engine)
 	close(engine.ready)
-	b.waitFor(t, "n1", is("web", running, swarmv1.MessageReady))
+	b.waitFor(t, "n1", is("web", running, extension.Ready.Message()))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/template"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -73,7 +74,7 @@ func (w *worker) startStep(c *taskState, s step) {
 		p = w.acquireSlot()
 	}
 	t := c.task
-	if s == stepWait && c.status.GetMessage() == swarmv1.MessageAwaited {
+	if s == stepWait && extension.ReadinessOf(c.status) == extension.Awaited {
 		w.runningSteps.Go(func() { w.awaitReady(ctx, c, t) })
 	}
 	shown := s == stepStart || s == stepWait || s == stepStop && !c.unassigned
@@ -91,7 +92,7 @@ func (w *worker) startStep(c *taskState, s step) {
 // they are nil.
 type stepResult struct {
 	err       error
-	readiness executor.Readiness // of a started task
+	readiness extension.Readiness // of a started task
 	container *swarmv1.ContainerStatus
 	ports     *swarmv1.PortStatus
 }
@@ -164,7 +165,7 @@ func (w *worker) recordResult(c *taskState, s step, r stepResult) {
 	case s == stepPrepare, s == stepStart && r.err != nil:
 		w.setStatus(c, swarmv1.TaskState_FAILED, "starting failed", r)
 	case s == stepStart:
-		w.setStatus(c, swarmv1.TaskState_RUNNING, messageOf(r.readiness), r)
+		w.setStatus(c, swarmv1.TaskState_RUNNING, r.readiness.Message(), r)
 	case s == stepWait && r.err == nil:
 		w.setStatus(c, swarmv1.TaskState_COMPLETE, "finished", r)
 	case s == stepWait:
@@ -180,16 +181,6 @@ func (w *worker) recordResult(c *taskState, s step, r stepResult) {
 	}
 }
 
-func messageOf(r executor.Readiness) string {
-	switch r {
-	case executor.Awaited:
-		return swarmv1.MessageAwaited
-	case executor.Ready:
-		return swarmv1.MessageReady
-	}
-	return swarmv1.MessageStarted
-}
-
 // awaitReady reports a running task as ready once it accepts connections.
 func (w *worker) awaitReady(ctx context.Context, c *taskState, t *swarmv1.Task) {
 	filled, err := w.expandTemplates(t)
@@ -199,7 +190,7 @@ func (w *worker) awaitReady(ctx context.Context, c *taskState, t *swarmv1.Task) 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if ctx.Err() == nil {
-		w.setStatus(c, swarmv1.TaskState_RUNNING, swarmv1.MessageReady, stepResult{})
+		w.setStatus(c, swarmv1.TaskState_RUNNING, extension.Ready.Message(), stepResult{})
 	}
 }
 
@@ -247,7 +238,7 @@ func (w *worker) setStatus(c *taskState, state swarmv1.TaskState, message string
 }
 
 // runStep executes a step. Its error is the outcome of the task, unless ctx is canceled.
-func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.Task) (readiness executor.Readiness, err error) {
+func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.Task) (readiness extension.Readiness, err error) {
 	filled, err := w.expandTemplates(t)
 	switch s {
 	case stepStop:

@@ -11,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // worker runs the assigned tasks with an executor. It lives as long as the agent, across
@@ -222,7 +223,7 @@ func (w *worker) applyAssignments(m *swarmv1.AssignmentsMessage) {
 	for id, c := range w.tasks {
 		if !named[id] {
 			w.unassignTask(c)
-		} else if known := c.task.GetStatus(); c.status.GetState() != known.GetState() || c.status.GetMessage() != known.GetMessage() {
+		} else if !sameProgress(c.status, c.task.GetStatus()) {
 			w.queueReport(c)
 		}
 	}
@@ -276,4 +277,9 @@ func (w *worker) unassignTask(c *taskState) {
 	c.reassigned = nil
 	c.unassigned = true
 	w.reconcile(c)
+}
+
+// sameProgress reports whether two statuses have the same state and readiness.
+func sameProgress(a, b *swarmv1.TaskStatus) bool {
+	return a.GetState() == b.GetState() && extension.ReadinessOf(a) == extension.ReadinessOf(b)
 }

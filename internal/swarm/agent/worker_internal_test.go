@@ -19,6 +19,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
@@ -110,8 +111,8 @@ func (m *faultyEngine) Prepare(ctx context.Context, t *swarmv1.Task, _ []executo
 
 func (m *faultyEngine) AwaitReady(context.Context, *swarmv1.Task) error { return nil }
 
-func (m *faultyEngine) Start(ctx context.Context, t *swarmv1.Task) (executor.Readiness, error) {
-	return executor.Awaited, m.call(ctx, func() error {
+func (m *faultyEngine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {
+	return extension.Awaited, m.call(ctx, func() error {
 		b := m.tasks[t.Id]
 		switch {
 		case b == nil:

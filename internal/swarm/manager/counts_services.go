@@ -4,6 +4,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -79,7 +80,7 @@ func isActive(t *swarmv1.Task) bool { return tasks.Wanted(t) && !tasks.Ended(t) 
 
 func hasFailed(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
-	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !tasks.Evicted(t)
+	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !extension.Evicted(t.GetStatus())
 }
 
 func (c *serviceCounter) add(t *swarmv1.Task, down map[string]bool, since time.Time) {
@@ -98,7 +99,7 @@ func (c *serviceCounter) add(t *swarmv1.Task, down map[string]bool, since time.T
 		c.Running++
 	default:
 		c.active++
-		increment(&c.Pending, pendingReason(t.GetStatus()))
+		increment(&c.Pending, extension.PendingReason(t.GetStatus()))
 	}
 }
 
@@ -108,14 +109,14 @@ func (c *serviceCounter) counts(t *swarmv1.Task) bool {
 }
 
 func (c *serviceCounter) addFailure(t *swarmv1.Task) {
-	increment(&c.Failed, failureReason(t.GetStatus()))
+	increment(&c.Failed, extension.FailureReason(t.GetStatus()))
 }
 
-func increment(counts *map[string]int, reason string) {
+func increment(counts *map[string]int, reason extension.Reason) {
 	if *counts == nil {
 		*counts = map[string]int{}
 	}
-	(*counts)[reason]++
+	(*counts)[string(reason)]++
 }
 
 // finish computes what depends on all tasks of the service.

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func create(t testing.TB, s *store.Store, objects ...store.Object) {
@@ -96,7 +96,7 @@ func TestCountServices(t *testing.T) {
 		},
 		{
 			name: "an evicted task, which has not failed", spec: replicas(1),
-			tasks: []testTask{{slot: 1, state: rejected, desired: shutdown, err: tasks.EvictedMessage}, {slot: 1, state: running, desired: running}},
+			tasks: []testTask{{slot: 1, state: rejected, desired: shutdown, err: extension.MessageEvicted}, {slot: 1, state: running, desired: running}},
 			want:  ServiceCounts{Desired: 1, Running: 1},
 		},
 		{

@@ -14,6 +14,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/issuer"
 	"github.com/skep/skep/internal/swarm/manager/raft"
@@ -231,7 +232,7 @@ func checkManagers(ctx context.Context, conn *grpc.ClientConn) error {
 		return err
 	}
 	for _, c := range found.GetClusters() {
-		if swarmv1.InTakeover(c) {
+		if extension.InTakeover(c) {
 			return nil
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // dockerManager is the part of a manager of Docker's swarm mode that this test needs.
@@ -26,7 +27,7 @@ func TestCheckManagers_acceptsDockerOnlyDuringATakeover(t *testing.T) {
 	for _, c := range []struct {
 		takeover string
 		want     error
-	}{{"", ErrManagedByDocker}, {swarmv1.TakeoverOpen, nil}} {
+	}{{"", ErrManagedByDocker}, {extension.TakeoverOpen, nil}} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

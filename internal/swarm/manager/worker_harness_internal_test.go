@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/ca/catest"
 	"github.com/skep/skep/internal/swarm/ca/enroll"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/rpc"
 )
@@ -102,9 +103,9 @@ func (s *twoWorkers) describe(w *testWorker, hostname, keyOwner string) *swarmv1
 	s.t.Helper()
 	d := &swarmv1.NodeDescription{Hostname: hostname, Engine: &swarmv1.EngineDescription{
 		Plugins: []*swarmv1.PluginDescription{
-			{Type: swarmv1.PluginEngineAPI, Name: "none"},
-			{Type: "Network", Name: swarmv1.CarrierSkep},
-			{Type: swarmv1.PluginNetworkKey, Name: testKey(keyOwner)},
+			{Type: "Engine API", Name: "none"},
+			{Type: "Network", Name: extension.CarrierSkep},
+			{Type: "Network key", Name: testKey(keyOwner)},
 		},
 	}}
 	request := &swarmv1.SessionRequest{SessionId: w.session, Description: d}

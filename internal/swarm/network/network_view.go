@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )
@@ -97,7 +97,7 @@ func (r *networkView) update(n *networkclient.Network) backendChanges {
 
 // movingSubnets returns the subnets of both parts of a network whose tasks move from engines to skep.
 func movingSubnets(s *skepv1.NetworkSettings) (skep, engines netip.Prefix) {
-	if s.GetOptions()[swarmv1.OptionCarrier] != swarmv1.CarrierBoth {
+	if s.GetOptions()[extension.OptionCarrier] != extension.CarrierBoth {
 		return skep, engines
 	}
 	for _, text := range s.GetSubnets() {
@@ -106,7 +106,7 @@ func movingSubnets(s *skepv1.NetworkSettings) (skep, engines netip.Prefix) {
 			break
 		}
 	}
-	skep, _ = netip.ParsePrefix(s.GetOptions()[swarmv1.OptionSubnet])
+	skep, _ = netip.ParsePrefix(s.GetOptions()[extension.OptionSubnet])
 	return skep, engines
 }
 

@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 	"github.com/skep/skep/internal/testing/longtest"
@@ -193,9 +193,9 @@ func TestNetworkView_hasTheSubnetsOfBothPartsWhileTasksMove(t *testing.T) {
 	n := networkWith()
 	n.Settings.Subnets = []string{"fd00::/64", "10.0.0.0/24"}
 	for carrier, want := range map[string][2]string{
-		swarmv1.CarrierBoth: {"10.0.7.0/24", "10.0.0.0/24"}, swarmv1.CarrierSkep: {"invalid Prefix", "invalid Prefix"},
+		extension.CarrierBoth: {"10.0.7.0/24", "10.0.0.0/24"}, extension.CarrierSkep: {"invalid Prefix", "invalid Prefix"},
 	} {
-		n.Settings.Options = map[string]string{swarmv1.OptionCarrier: carrier, swarmv1.OptionSubnet: "10.0.7.0/24"}
+		n.Settings.Options = map[string]string{extension.OptionCarrier: carrier, extension.OptionSubnet: "10.0.7.0/24"}
 		if r := viewOf(n); r.skep.String() != want[0] || r.engines.String() != want[1] {
 			t.Errorf("%s: got the subnets %s of skep and %s of engines", carrier, r.skep, r.engines)
 		}

@@ -10,13 +10,14 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/network/driver"
 )
 
 // Options returns the driver, its options and the IPAM options with which the engine creates a
 // network of the swarm. It returns an error if this node cannot join the network.
 func (p *DataPlane) Options(n *swarmv1.Network) (name string, options, ipam map[string]string, err error) {
-	if swarmv1.CarrierOf(n) != swarmv1.CarrierSkep {
+	if extension.CarrierOf(n) != extension.CarrierSkep {
 		return "", nil, nil, errors.New("it is carried by engines that are in the swarm without skep, and does not reach this node: create it anew once all nodes run skep")
 	}
 	given := n.GetDriverState().GetOptions()

@@ -14,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/node/dockerstate"
 )
@@ -123,7 +124,7 @@ func makeWorker(node *swarmv1.Node) {
 	if node.Spec.Annotations.Labels == nil {
 		node.Spec.Annotations.Labels = map[string]string{}
 	}
-	node.Spec.Annotations.Labels[swarmv1.LabelTakeover] = swarmv1.TakeoverManager
+	node.Spec.Annotations.Labels[swarmv1.LabelTakeover] = extension.TakeoverManager
 }
 
 // addressesOf returns the addresses that a former manager has used.

@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/node"
 )
 
@@ -55,7 +56,7 @@ func TestRestoreFromDocker_continuesTheSwarmWithoutItsManagers(t *testing.T) {
 			}
 		case n.GetRole() != swarmv1.NodeRole_WORKER || n.GetSpec().GetDesiredRole() != swarmv1.NodeRole_WORKER || n.GetCertificate().GetRole() != swarmv1.NodeRole_WORKER:
 			t.Errorf("former manager %v", n)
-		case n.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelTakeover] != swarmv1.TakeoverManager:
+		case n.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelTakeover] != extension.TakeoverManager:
 			t.Errorf("node %s has lost the mark of a former manager", n.GetId())
 		}
 	}

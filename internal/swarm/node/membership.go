@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -18,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/ca/enroll"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/rpc/remotes"
@@ -307,13 +307,12 @@ func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription
 	if d.Engine == nil {
 		d.Engine = &swarmv1.EngineDescription{}
 	}
-	// The leader promotes only nodes with this capability, because an engine's own swarm mode cannot
-	// manage this swarm.
-	d.Engine.Plugins = append(d.Engine.Plugins,
-		&swarmv1.PluginDescription{Type: "Manager", Name: "skep"},
-		&swarmv1.PluginDescription{Type: swarmv1.PluginEngineAPI, Name: cmp.Or(m.node.cfg.EngineAPI.Access, "none")},
-		&swarmv1.PluginDescription{Type: swarmv1.PluginServiceLabel, Name: swarmv1.LabelRun})
-	m.describeNetworkKeys(d.Engine)
+	can := extension.Capabilities{Skep: true, CanManage: true, RunOptions: true, EngineAPI: m.node.cfg.EngineAPI.Access}
+	if networks := m.node.cfg.Networks; networks != nil {
+		can.Networks, can.TunnelAddress = true, m.dataPathAddress()
+		can.Key, can.OtherKey = networks.Keys()
+	}
+	d.Engine.Plugins = append(d.Engine.Plugins, can.Plugins()...)
 	return d, err
 }
 

@@ -111,22 +111,6 @@ func (m *membership) eachManager(ctx context.Context, do func(*grpc.ClientConn))
 	}
 }
 
-// describeNetworkKeys adds this node's data path address and keys to d.
-func (m *membership) describeNetworkKeys(d *swarmv1.EngineDescription) {
-	carries := m.node.cfg.Networks
-	if carries == nil {
-		return
-	}
-	d.Plugins = append(d.Plugins,
-		&swarmv1.PluginDescription{Type: "Network", Name: swarmv1.CarrierSkep},
-		&swarmv1.PluginDescription{Type: swarmv1.PluginNetworkAddress, Name: m.dataPathAddress()})
-	now, other := carries.Keys()
-	d.Plugins = append(d.Plugins, &swarmv1.PluginDescription{Type: swarmv1.PluginNetworkKey, Name: now})
-	if other != "" {
-		d.Plugins = append(d.Plugins, &swarmv1.PluginDescription{Type: swarmv1.PluginNetworkOtherKey, Name: other})
-	}
-}
-
 // dataPathAddress returns the IP address where this node's containers are reachable.
 func (m *membership) dataPathAddress() string {
 	m.mu.Lock()

@@ -2,13 +2,13 @@ package swarmapi
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -90,7 +90,7 @@ func compactNode(n *swarmv1.Node) *api.Node {
 	out.Description.TLSInfo = api.TLSInfo{}
 	out.Description.CSIInfo = nil
 	out.Description.Engine.Plugins = slices.DeleteFunc(out.Description.Engine.Plugins, func(p api.PluginDescription) bool {
-		return !strings.EqualFold(p.Type, swarmv1.PluginEngineAPI)
+		return !extension.CapabilitiesOfAPI(p).Skep
 	})
 	return &out
 }

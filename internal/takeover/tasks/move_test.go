@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/takeover/tasks"
 )
 
@@ -102,7 +103,7 @@ func TestMove_changesNothingIfTasksCannotMove(t *testing.T) {
 		}, "remove node engine1"},
 		{"an engine that manages", func(f *fakeSwarm) { f.nodes[0].ManagerStatus = &swarm.ManagerStatus{} }, "demote node engine0 first"},
 		{"an open takeover", func(f *fakeSwarm) {
-			f.cluster.Spec.Labels = map[string]string{swarmv1.LabelTakeover: swarmv1.TakeoverOpen}
+			f.cluster.Spec.Labels = map[string]string{swarmv1.LabelTakeover: extension.TakeoverOpen}
 		}, "complete the takeover of its managers first"},
 		{"a machine without its engine", func(f *fakeSwarm) { f.nodes = append(f.nodes, node("skep", 2, swarm.NodeAvailabilityActive)) }, "drain node skep2 until all tasks have moved"},
 		{"a network with IPv6", func(f *fakeSwarm) { f.networks[0].EnableIPv6 = true }, "network app has IPv6 addresses"},

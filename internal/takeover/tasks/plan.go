@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // plan is what has to be done in a state of the swarm.
@@ -29,7 +30,7 @@ type step struct {
 
 // next returns the plan for a state. It is PURE.
 func next(s *state, o Options) (plan, error) {
-	moving := s.cluster.Spec.Labels[swarmv1.LabelTakeover] == swarmv1.TakeoverTasks
+	moving := s.cluster.Spec.Labels[swarmv1.LabelTakeover] == extension.TakeoverTasks
 	if len(s.engines) == 0 {
 		return finish(s, moving), nil
 	}
@@ -37,7 +38,7 @@ func next(s *state, o Options) (plan, error) {
 		if all := problems(s); len(all) > 0 {
 			return plan{}, &ProblemsError{all}
 		}
-		return plan{steps: []step{setTakeover(s.cluster, swarmv1.TakeoverTasks)}}, nil
+		return plan{steps: []step{setTakeover(s.cluster, extension.TakeoverTasks)}}, nil
 	}
 	for _, n := range s.networks {
 		if carriedByEngines(n) {

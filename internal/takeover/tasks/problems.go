@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
@@ -22,7 +23,7 @@ func (e *ProblemsError) Error() string {
 // problems returns what would stop the move halfway.
 func problems(s *state) (all []string) {
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	if s.cluster.Spec.Labels[swarmv1.LabelTakeover] == swarmv1.TakeoverOpen {
+	if s.cluster.Spec.Labels[swarmv1.LabelTakeover] == extension.TakeoverOpen {
 		say("engines may still manage the swarm: complete the takeover of its managers first")
 	}
 	withEngine := map[string]bool{}
@@ -56,8 +57,8 @@ func problems(s *state) (all []string) {
 
 // carriedByEngines reports whether tasks on skep's nodes cannot be in an overlay network.
 func carriedByEngines(n network.Summary) bool {
-	carrier := n.Options[swarmv1.OptionCarrier]
-	return !n.Ingress && carrier != swarmv1.CarrierSkep && carrier != swarmv1.CarrierBoth
+	carrier := n.Options[extension.OptionCarrier]
+	return !n.Ingress && carrier != extension.CarrierSkep && carrier != extension.CarrierBoth
 }
 
 // immovable returns the problems of services with tasks on engines.

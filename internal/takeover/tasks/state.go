@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // state is the swarm as its managers describe it.
@@ -61,14 +61,10 @@ func read(ctx context.Context, api API) (*state, error) {
 	return s, nil
 }
 
-// isEngine is swarmv1.Stock for the API's type.
+// isEngine is extension.Stock for the API's type.
 func isEngine(n swarm.Node) bool {
-	for _, p := range n.Description.Engine.Plugins {
-		if p.Type == swarmv1.PluginEngineAPI {
-			return false
-		}
-	}
-	return len(n.Description.Engine.Plugins) > 0
+	plugins := n.Description.Engine.Plugins
+	return len(plugins) > 0 && !extension.CapabilitiesOfAPI(plugins...).Skep
 }
 
 // occupies reports whether a task has or gets a container.

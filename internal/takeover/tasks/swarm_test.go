@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 var errInterrupted = errors.New("interrupted")
@@ -33,7 +34,7 @@ type fakeSwarm struct {
 // newSwarm returns a swarm of two machines, each with an engine and skep. Each of the services has a task on
 // both engines, and so has a global one.
 func newSwarm(services ...string) *fakeSwarm {
-	f := &fakeSwarm{interrupt: -1, networks: []network.Summary{overlay("app", swarmv1.CarrierEngines)}}
+	f := &fakeSwarm{interrupt: -1, networks: []network.Summary{overlay("app", extension.CarrierEngines)}}
 	for i := range 2 {
 		f.nodes = append(f.nodes, node("engine", i, swarm.NodeAvailabilityActive), node("skep", i, swarm.NodeAvailabilityDrain))
 	}
@@ -53,13 +54,13 @@ func node(kind string, i int, a swarm.NodeAvailability) swarm.Node {
 	n.Spec.Availability, n.Description.Hostname = a, fmt.Sprint("m", i)
 	n.Description.Engine.Plugins = []swarm.PluginDescription{{Type: "Volume", Name: "local"}}
 	if kind == "skep" {
-		n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, swarm.PluginDescription{Type: swarmv1.PluginEngineAPI, Name: "full"})
+		n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, swarm.PluginDescription{Type: "Engine API", Name: "full"})
 	}
 	return n
 }
 
 func overlay(name, carrier string) network.Summary {
-	return network.Summary{Network: network.Network{Name: name, Options: map[string]string{swarmv1.OptionCarrier: carrier}}}
+	return network.Summary{Network: network.Network{Name: name, Options: map[string]string{extension.OptionCarrier: carrier}}}
 }
 
 func (f *fakeSwarm) run(s swarm.Service, nodes ...string) {
@@ -95,7 +96,7 @@ func (f *fakeSwarm) SwarmUpdate(_ context.Context, o client.SwarmUpdateOptions) 
 	err := f.change("label %q", o.Spec.Labels[swarmv1.LabelTakeover])
 	if err == nil {
 		f.cluster.Spec = o.Spec
-		f.networks = []network.Summary{overlay("app", swarmv1.CarrierBoth)}
+		f.networks = []network.Summary{overlay("app", extension.CarrierBoth)}
 	}
 	return client.SwarmUpdateResult{}, err
 }

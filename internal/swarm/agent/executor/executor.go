@@ -8,10 +8,10 @@ package executor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Executor runs tasks on this node. It is safe for concurrent use. For one task, only Wait,
@@ -33,7 +33,7 @@ type Executor interface {
 	// Start starts a task and returns when it is ready. It waits for a health check without a
 	// limit, and for the task's ports a few seconds. If the task ends before that, it returns an
 	// [*ExitError] or [ErrFinished].
-	Start(ctx context.Context, task *swarmv1.Task) (Readiness, error)
+	Start(ctx context.Context, task *swarmv1.Task) (extension.Readiness, error)
 	// AwaitReady blocks until a task whose readiness was Awaited accepts connections. It returns
 	// an error if that cannot be determined, or takes too long.
 	AwaitReady(ctx context.Context, task *swarmv1.Task) error
@@ -56,18 +56,6 @@ type Executor interface {
 	Clean(ctx context.Context, tasks []*swarmv1.Task) error
 }
 
-// Readiness says whether a running task accepts connections.
-type Readiness uint8
-
-const (
-	// Unknown means that the task has neither a health check nor ports.
-	Unknown Readiness = iota
-	// Awaited means that the task does not accept connections on its ports yet.
-	Awaited
-	// Ready means that the task's health check has passed, or that its ports accept connections.
-	Ready
-)
-
 // File is a secret or a config in a task's container.
 type File struct {
 	// Path is the absolute path in the container.
@@ -87,9 +75,4 @@ type ExitError struct {
 	Cause string
 }
 
-func (e *ExitError) Error() string {
-	if e.Cause == "" {
-		return fmt.Sprintf("task: non-zero exit (%d)", e.Code)
-	}
-	return fmt.Sprintf("task: non-zero exit (%d): %s", e.Code, e.Cause)
-}
+func (e *ExitError) Error() string { return extension.ExitMessage(e.Code, e.Cause) }

@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/reported"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -45,7 +46,7 @@ func (a *Allocator) attachContainer(ctx context.Context, config *swarmv1.Network
 		if n == nil {
 			return status.Errorf(codes.NotFound, "network %s not found", config.GetTarget())
 		}
-		if !n.GetSpec().GetAttachable() && !(swarmv1.Moving(n) && swarmv1.Stock(tx.Nodes.Get(t.GetNodeId()))) {
+		if !n.GetSpec().GetAttachable() && !(extension.Moving(n) && extension.Stock(tx.Nodes.Get(t.GetNodeId()))) {
 			return status.Errorf(codes.PermissionDenied, "network %s not manually attachable", config.GetTarget())
 		}
 		to := proto.CloneOf(config)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -89,7 +90,7 @@ func checkRequested(addresses []string) error {
 func (b *allocations) checkShare(view *store.View, t *swarmv1.Task) error {
 	node, attached := view.Nodes.Get(t.GetNodeId()), t.GetNetworks()[0]
 	// Managers may use everything. While tasks move, engines attach the containers of skep's tasks.
-	if node.GetRole() == swarmv1.NodeRole_MANAGER || swarmv1.Moving(attached.GetNetwork()) {
+	if node.GetRole() == swarmv1.NodeRole_MANAGER || extension.Moving(attached.GetNetwork()) {
 		return nil
 	}
 	for _, a := range b.parse(attached) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -87,7 +88,7 @@ func (b *allocations) readNetwork(n *swarmv1.Network) error {
 		if err == nil {
 			b.space.Resume(entry.subnets[0])
 			b.vnis.Resume(entry.vnis[0])
-			if subnet := swarmv1.SkepSubnet(n); subnet != "" {
+			if subnet := extension.SkepSubnet(n); subnet != "" {
 				err = b.addSkepSubnet(entry, subnet)
 			}
 		}

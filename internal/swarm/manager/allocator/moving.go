@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -29,11 +30,11 @@ type part struct {
 // partsOf returns the parts of a network that are in use.
 func partsOf(n *swarmv1.Network) []part {
 	own := part{network: n.GetId()}
-	subnet, err := netip.ParsePrefix(swarmv1.SkepSubnet(n))
+	subnet, err := netip.ParsePrefix(extension.SkepSubnet(n))
 	switch second := (part{n.GetId(), true, subnet}); {
 	case err != nil:
 		return []part{own}
-	case swarmv1.Moving(n):
+	case extension.Moving(n):
 		return []part{own, second}
 	default:
 		return []part{second}
@@ -51,22 +52,22 @@ func (p part) has(v *swarmv1.Endpoint_VirtualIP) bool {
 
 // nextCarrier returns the carrier that a network is to change to, or "" if it keeps its own.
 func nextCarrier(view *store.View, n *swarmv1.Network) string {
-	byEngines := swarmv1.CarrierOf(n) == swarmv1.CarrierEngines && movesTasks(view)
+	byEngines := extension.CarrierOf(n) == extension.CarrierEngines && movesTasks(view)
 	switch {
-	case !allocated(n) || !byEngines && !swarmv1.Moving(n):
+	case !allocated(n) || !byEngines && !extension.Moving(n):
 		return ""
 	case !hasEngines(view):
-		return swarmv1.CarrierSkep
+		return extension.CarrierSkep
 	// Containers are not in the ingress network, and the new part has no IPv6.
 	case byEngines && !n.GetSpec().GetIngress() && !n.GetSpec().GetIpv6Enabled():
-		return swarmv1.CarrierBoth
+		return extension.CarrierBoth
 	}
 	return ""
 }
 
 func movesTasks(view *store.View) bool {
 	for c := range view.Clusters.All() {
-		if swarmv1.MovesTasks(c) {
+		if extension.MovesTasks(c) {
 			return true
 		}
 	}
@@ -76,7 +77,7 @@ func movesTasks(view *store.View) bool {
 // hasEngines reports whether some nodes are Docker Engines without skep.
 func hasEngines(view *store.View) bool {
 	for n := range view.Nodes.All() {
-		if swarmv1.Stock(n) {
+		if extension.Stock(n) {
 			return true
 		}
 	}
@@ -85,7 +86,7 @@ func hasEngines(view *store.View) bool {
 
 // hasMoved reports whether nothing needs the old part of a network any more.
 func hasMoved(view *store.View, n *swarmv1.Network) bool {
-	if swarmv1.SkepSubnet(n) == "" || swarmv1.Moving(n) {
+	if extension.SkepSubnet(n) == "" || extension.Moving(n) {
 		return false
 	}
 	own := partsOf(n)[0]
@@ -120,14 +121,14 @@ func (b *allocations) changeCarrier(view *store.View, n *swarmv1.Network) (*swar
 	if n.DriverState.Options == nil {
 		n.DriverState.Options = map[string]string{}
 	}
-	n.DriverState.Options[swarmv1.OptionCarrier] = next
-	if next == swarmv1.CarrierBoth {
+	n.DriverState.Options[extension.OptionCarrier] = next
+	if next == extension.CarrierBoth {
 		if len(entry.skep) == 0 { // otherwise an earlier transaction was lost
 			if err := b.allocateSkepSubnet(entry); err != nil {
 				return nil, err
 			}
 		}
-		n.DriverState.Options[swarmv1.OptionSubnet] = entry.skep[0].Subnet().String()
+		n.DriverState.Options[extension.OptionSubnet] = entry.skep[0].Subnet().String()
 	}
 	entry.driver = n.DriverState
 	return n, nil
@@ -141,7 +142,7 @@ func keepSkepSubnet(n *swarmv1.Network) {
 		Configs: []*swarmv1.IPAMConfig{{Subnet: subnet.String(), Gateway: subnet.Addr().Next().String()}},
 	}
 	options := n.DriverState.Options
-	delete(options, swarmv1.OptionSubnet)
+	delete(options, extension.OptionSubnet)
 	options[swarmv1.OptionVNIs], _, _ = strings.Cut(options[swarmv1.OptionVNIs], ",") // there is one for each subnet
 }
 
@@ -163,7 +164,7 @@ func (b *allocations) allocateSkepSubnet(n *network) error {
 func (b *allocations) addSkepSubnet(n *network, text string) error {
 	subnet, err := netip.ParsePrefix(text)
 	if err != nil {
-		return fmt.Errorf("option %s: %w", swarmv1.OptionSubnet, err)
+		return fmt.Errorf("option %s: %w", extension.OptionSubnet, err)
 	}
 	if other, ok := b.space.Reserve(subnet); !ok {
 		return fmt.Errorf("subnet %s overlaps %s of network %s", subnet, other, b.ownerOf(other))
@@ -176,7 +177,7 @@ func (b *allocations) addSkepSubnet(n *network, text string) error {
 
 // poolsFor returns the pools for a node and its tasks.
 func (n *network) poolsFor(node *swarmv1.Node) (v4, v6 []*ipam.Pool) {
-	if len(n.skep) > 0 && !swarmv1.Stock(node) {
+	if len(n.skep) > 0 && !extension.Stock(node) {
 		return n.skep, nil
 	}
 	return n.v4, n.v6

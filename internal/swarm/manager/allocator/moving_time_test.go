@@ -8,13 +8,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/rpc"
 )
 
 // stockNode returns a node that is a Docker Engine, and skepNode one of skep.
 func stockNode(id string) *swarmv1.Node { return nodeWith(id, "Network") }
-func skepNode(id string) *swarmv1.Node  { return nodeWith(id, "Network", swarmv1.PluginEngineAPI) }
+func skepNode(id string) *swarmv1.Node  { return nodeWith(id, "Network", "Engine API") }
 
 func nodeWith(id string, plugins ...string) *swarmv1.Node {
 	d := &swarmv1.NodeDescription{Engine: &swarmv1.EngineDescription{}}
@@ -64,13 +65,13 @@ func TestRun_extendsNetworksOfEnginesWhileTasksMove(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.label(swarmv1.TakeoverOpen)
-		if got := s.options("a")[swarmv1.OptionCarrier]; got != swarmv1.CarrierEngines {
+		s.label(extension.TakeoverOpen)
+		if got := s.options("a")[extension.OptionCarrier]; got != extension.CarrierEngines {
 			t.Errorf("the carrier became %q before tasks move", got)
 		}
 
-		s.label(swarmv1.TakeoverTasks)
-		if got := s.options("a"); got[swarmv1.OptionCarrier] != swarmv1.CarrierBoth || got[swarmv1.OptionSubnet] != moved {
+		s.label(extension.TakeoverTasks)
+		if got := s.options("a"); got[extension.OptionCarrier] != extension.CarrierBoth || got[extension.OptionSubnet] != moved {
 			t.Errorf("got the options %v", got)
 		}
 		if got := virtualIPs(s, "web"); len(got) != 2 {
@@ -87,7 +88,7 @@ func TestRun_extendsNetworksOfEnginesWhileTasksMove(t *testing.T) {
 		s.wantIn(moved, after.GetNetworks()[0].GetAddresses()...)
 		s.wantIn(moved, s.store.View().Nodes.Get("skep").GetAttachments()[0].GetAddresses()...)
 		s.create(network("b", nil))
-		if got := s.options("b")[swarmv1.OptionCarrier]; got != swarmv1.CarrierSkep {
+		if got := s.options("b")[extension.OptionCarrier]; got != extension.CarrierSkep {
 			t.Errorf("a new network is carried by %q, want skep", got)
 		}
 
@@ -118,8 +119,8 @@ func TestRun_extendsNetworksOfEnginesWhileTasksMove(t *testing.T) {
 func TestRun_readsBothPartsOfANetwork(t *testing.T) {
 	moving := overlay("10.0.0.0/24", "10.0.0.1", "4097")
 	moving.Id, moving.Spec = "a", &swarmv1.NetworkSpec{Annotations: &swarmv1.Annotations{Name: "a"}}
-	moving.DriverState.Options[swarmv1.OptionCarrier] = swarmv1.CarrierBoth
-	moving.DriverState.Options[swarmv1.OptionSubnet] = "10.0.1.0/24"
+	moving.DriverState.Options[extension.OptionCarrier] = extension.CarrierBoth
+	moving.DriverState.Options[extension.OptionSubnet] = "10.0.1.0/24"
 	lead(t, func(s *swarm) {
 		s.create(network("b", nil))
 		if got := s.store.View().Networks.Get("b").GetIpam().GetConfigs()[0].GetSubnet(); got == "10.0.1.0/24" {
@@ -145,7 +146,7 @@ func TestAttachNetwork_allowsEnginesToAttachTasksThatHaveMoved(t *testing.T) {
 		if err := attach("engine"); status.Code(err) != codes.PermissionDenied {
 			t.Errorf("before tasks move: %v", err)
 		}
-		s.label(swarmv1.TakeoverTasks)
+		s.label(extension.TakeoverTasks)
 		if err := attach("engine"); err != nil {
 			t.Errorf("while tasks move: %v", err)
 		}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -34,8 +35,8 @@ func (b *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*sw
 		if entry, err = b.newNetwork(n); err != nil {
 			return nil, err
 		}
-		if entry.driver.Options[swarmv1.OptionCarrier] == "" {
-			entry.driver.Options[swarmv1.OptionCarrier] = carrier(view)
+		if entry.driver.Options[extension.OptionCarrier] == "" {
+			entry.driver.Options[extension.OptionCarrier] = carrier(view)
 		}
 	}
 	n.DriverState, n.Ipam = entry.driver, entry.ipam
@@ -46,18 +47,18 @@ func (b *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*sw
 // nodes without skep.
 func carrier(view *store.View) string {
 	if hasEngines(view) && !movesTasks(view) {
-		return swarmv1.CarrierEngines
+		return extension.CarrierEngines
 	}
-	return swarmv1.CarrierSkep
+	return extension.CarrierSkep
 }
 
 // newNetwork allocates subnets and VXLAN IDs: those in the network's spec, else any.
 func (b *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
 	options := map[string]string{}
 	maps.Copy(options, n.GetSpec().GetDriverConfig().GetOptions())
-	delete(options, swarmv1.OptionSubnet) // only changeCarrier sets these two
-	if options[swarmv1.OptionCarrier] == swarmv1.CarrierBoth {
-		delete(options, swarmv1.OptionCarrier)
+	delete(options, extension.OptionSubnet) // only changeCarrier sets these two
+	if options[extension.OptionCarrier] == extension.CarrierBoth {
+		delete(options, extension.OptionCarrier)
 	}
 	vnis, err := parseVNIs(options[swarmv1.OptionVNIs])
 	if err != nil {

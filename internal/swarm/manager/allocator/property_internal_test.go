@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -261,7 +262,7 @@ func (w *randomSwarm) addEngine(r *rapid.T) {
 func (w *randomSwarm) removeEngines(r *rapid.T) {
 	w.change(r, func(tx *store.Tx) error {
 		for _, n := range slices.Collect(tx.Nodes.All()) {
-			if swarmv1.Stock(n) {
+			if extension.Stock(n) {
 				if err := removeWithTasks(tx, n); err != nil {
 					return err
 				}
@@ -282,7 +283,7 @@ func removeWithTasks(tx *store.Tx, n *swarmv1.Node) error {
 
 // moveTasks begins or ends to move tasks from engines to skep.
 func (w *randomSwarm) moveTasks(r *rapid.T) {
-	value := rapid.SampledFrom([]string{"", swarmv1.TakeoverTasks}).Draw(r, "label")
+	value := rapid.SampledFrom([]string{"", extension.TakeoverTasks}).Draw(r, "label")
 	w.change(r, func(tx *store.Tx) error {
 		c := store.Copy(tx.Clusters.Get("cluster"))
 		c.Spec = &swarmv1.ClusterSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelTakeover: value}}}
@@ -293,7 +294,7 @@ func (w *randomSwarm) moveTasks(r *rapid.T) {
 // mayRun reports whether a node can be in the networks of a service, as the scheduler does.
 func mayRun(view *store.View, s *swarmv1.Service, on *swarmv1.Node) bool {
 	for _, a := range attachments(s.GetSpec().GetTask(), s) {
-		if n := view.Networks.Get(a.GetTarget()); allocated(n) && (swarmv1.CarrierOf(n) == swarmv1.CarrierEngines) != swarmv1.Stock(on) {
+		if n := view.Networks.Get(a.GetTarget()); allocated(n) && (extension.CarrierOf(n) == extension.CarrierEngines) != extension.Stock(on) {
 			return false
 		}
 	}
@@ -389,7 +390,7 @@ func (w *randomSwarm) check(r *rapid.T) {
 	var subnets []netip.Prefix
 	for n := range view.Networks.All() {
 		configs := n.GetIpam().GetConfigs()
-		if subnet := swarmv1.SkepSubnet(n); subnet != "" {
+		if subnet := extension.SkepSubnet(n); subnet != "" {
 			configs = append(slices.Clone(configs), &swarmv1.IPAMConfig{Subnet: subnet, Gateway: netip.MustParsePrefix(subnet).Addr().Next().String()})
 		}
 		for _, c := range configs {

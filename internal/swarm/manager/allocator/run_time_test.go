@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
@@ -92,7 +93,7 @@ func (s *swarm) end(t *swarmv1.Task) {
 func overlay(subnet, gateway, vni string) *swarmv1.Network {
 	return &swarmv1.Network{
 		DriverState: &swarmv1.Driver{Name: "overlay", Options: map[string]string{
-			"com.docker.network.driver.overlay.vxlanid_list": vni, swarmv1.OptionCarrier: swarmv1.CarrierSkep,
+			"com.docker.network.driver.overlay.vxlanid_list": vni, extension.OptionCarrier: extension.CarrierSkep,
 		}},
 		Ipam: &swarmv1.IPAMOptions{
 			Driver:  &swarmv1.Driver{Name: "default"},
@@ -171,7 +172,7 @@ func TestRun_respectsRequestedResources(t *testing.T) {
 			{Subnet: "fd00:5::/64", Gateway: "fd00:5::1"},
 		}})
 		driver := proto.CloneOf(wishes.DriverConfig)
-		driver.Options[swarmv1.OptionCarrier] = swarmv1.CarrierSkep
+		driver.Options[extension.OptionCarrier] = extension.CarrierSkep
 		same(t, "its driver", got.GetDriverState(), driver)
 		if got := view.Networks.Get("any").GetIpam().GetConfigs()[0].GetSubnet(); got != "172.20.0.0/20" {
 			t.Errorf("got the subnet %s, want 172.20.0.0/20", got)
@@ -339,17 +340,17 @@ func TestRun_choosesTheCarrierOfNewNetworks(t *testing.T) {
 			return d
 		}
 		carrier := func(id string) string {
-			return s.store.View().Networks.Get(id).GetDriverState().GetOptions()[swarmv1.OptionCarrier]
+			return s.store.View().Networks.Get(id).GetDriverState().GetOptions()[extension.OptionCarrier]
 		}
-		s.create(&swarmv1.Node{Id: "n1", Description: plugins("Network", swarmv1.PluginEngineAPI)}, network("before", nil))
-		if got := carrier("before"); got != swarmv1.CarrierSkep {
+		s.create(&swarmv1.Node{Id: "n1", Description: plugins("Network", "Engine API")}, network("before", nil))
+		if got := carrier("before"); got != extension.CarrierSkep {
 			t.Errorf("all nodes run skep: got the carrier %q", got)
 		}
-		own := &swarmv1.NetworkSpec{DriverConfig: &swarmv1.Driver{Name: "overlay", Options: map[string]string{swarmv1.OptionCarrier: swarmv1.CarrierSkep}}}
+		own := &swarmv1.NetworkSpec{DriverConfig: &swarmv1.Driver{Name: "overlay", Options: map[string]string{extension.OptionCarrier: extension.CarrierSkep}}}
 		s.create(&swarmv1.Node{Id: "n2", Description: plugins("Network")})
 		s.create(network("after", nil))
 		s.create(network("own", own))
-		if after, own := carrier("after"), carrier("own"); after != swarmv1.CarrierEngines || own != swarmv1.CarrierSkep {
+		if after, own := carrier("after"), carrier("own"); after != extension.CarrierEngines || own != extension.CarrierSkep {
 			t.Errorf("one node runs Docker's swarm mode: got the carriers %q and %q", after, own)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -194,7 +195,8 @@ func (b *allocations) publish(view *store.View, s *swarmv1.Service, had, has *se
 	for _, c := range asked {
 		if p := (port{c.GetProtocol(), c.GetPublishedPort()}); viaIngress(c) && p.number != 0 && !slices.Contains(has.ports, p) && !hold(p) {
 			b.releaseService(has, had)
-			return nil, fmt.Errorf("port %d/%s is published by service %s", p.number, strings.ToLower(p.protocol.String()), publisher(view, s, p))
+			port := fmt.Sprintf("%d/%s", p.number, strings.ToLower(p.protocol.String()))
+			return nil, extension.PortPublishedError(port, publisher(view, s, p))
 		}
 	}
 	for i, c := range asked {

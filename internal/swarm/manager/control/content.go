@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -103,7 +104,7 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 		service.Spec.Task = swarmv1.Shallow(old.GetSpec().GetTask())
 		service.Spec.Task.ForceUpdate++
 		service.SpecVersion = &swarmv1.Version{Index: old.GetMeta().GetVersion().GetIndex()}
-		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_UPDATING, StartedAt: timestamppb.Now(), Message: tasks.ContentMessage(c.noun(), c.name)}
+		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_UPDATING, StartedAt: timestamppb.Now(), Message: extension.ContentMessage(c.noun(), c.name)}
 		if err := tx.Update(service); err != nil {
 			return err
 		}
@@ -118,7 +119,7 @@ const deployment = 30 * time.Second
 // setPrevious makes the old spec of a service the one to which it can be rolled back, unless the
 // service is still being updated to new content of a config: then the spec before that remains.
 func setPrevious(service, old *swarmv1.Service) {
-	if since, ok := tasks.ContentUpdate(old); ok && time.Since(since) < deployment {
+	if since, ok := extension.ContentUpdate(old); ok && time.Since(since) < deployment {
 		return
 	}
 	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()

@@ -3,11 +3,11 @@ package control
 import (
 	"context"
 	"iter"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -135,10 +135,8 @@ func isLastManager(view *store.View, id string, managers map[string]*swarmv1.Man
 
 // isForeign reports whether the node is a Docker Engine's own swarm node, not skep. Such a node
 // must not be promoted, except in a takeover: it would get a manager's certificate, be rejected by
-// the other managers, and not work any more. Nodes of skep are recognized by a plugin.
+// the other managers, and not work any more.
 func isForeign(node *swarmv1.Node) bool {
-	engine := node.GetDescription().GetEngine()
-	return engine != nil && !slices.ContainsFunc(engine.GetPlugins(), func(p *swarmv1.PluginDescription) bool {
-		return p.GetType() == "Manager" && p.GetName() == "skep"
-	})
+	d := node.GetDescription()
+	return d.GetEngine() != nil && !extension.CapabilitiesOf(d).CanManage
 }

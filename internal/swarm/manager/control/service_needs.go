@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
@@ -86,13 +87,13 @@ func networksExist(view *store.View, attachments []*swarmv1.NetworkAttachmentCon
 			return invalid("network %s is given twice", name)
 		}
 		attached[network.GetId()] = true
-		if carrier := swarmv1.CarrierOf(network); carrier != "" && network.GetDriverState() != nil {
+		if carrier := extension.CarrierOf(network); carrier != "" && network.GetDriverState() != nil {
 			carriers[carrier] = name
 		}
 	}
 	if len(carriers) > 1 {
 		return invalid("no node can be in both networks %s and %s: the first is carried by skep, the second by engines that are in the swarm without skep; create one of them anew with --opt %s=%s or %s",
-			carriers[swarmv1.CarrierSkep], carriers[swarmv1.CarrierEngines], swarmv1.OptionCarrier, swarmv1.CarrierSkep, swarmv1.CarrierEngines)
+			carriers[extension.CarrierSkep], carriers[extension.CarrierEngines], extension.OptionCarrier, extension.CarrierSkep, extension.CarrierEngines)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -310,11 +311,11 @@ func TestListServices_filtersByRuntime(t *testing.T) {
 // Docker Engine nodes of the swarm cannot reach skep's networks, and vice versa.
 func TestCreateService_rejectsIncompatibleNetworks(t *testing.T) {
 	s := newSwarm(t)
-	for name, carrier := range map[string]string{"ours": swarmv1.CarrierSkep, "theirs": swarmv1.CarrierEngines} {
+	for name, carrier := range map[string]string{"ours": extension.CarrierSkep, "theirs": extension.CarrierEngines} {
 		n := createNetwork(t, s, name)
 		err := s.store.Update(t.Context(), func(tx *store.Tx) error {
 			n := store.Copy(tx.Networks.Get(n.GetId()))
-			n.DriverState = &swarmv1.Driver{Name: "overlay", Options: map[string]string{swarmv1.OptionCarrier: carrier}}
+			n.DriverState = &swarmv1.Driver{Name: "overlay", Options: map[string]string{extension.OptionCarrier: carrier}}
 			return tx.Update(n)
 		})
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -37,7 +38,7 @@ func hostnameClaim(name string) claim {
 
 // keyClaim returns false if p is not a WireGuard key.
 func keyClaim(p *swarmv1.PluginDescription) (claim, bool) {
-	if p.GetType() != swarmv1.PluginNetworkKey && p.GetType() != swarmv1.PluginNetworkOtherKey {
+	if !extension.IsKey(p) {
 		return claim{}, false
 	}
 	key, err := base64.StdEncoding.DecodeString(p.GetName())

@@ -1,7 +1,6 @@
 package dispatcher
 
 import (
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -11,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/reported"
 )
 
@@ -41,7 +41,7 @@ func (r *leaderState) checkDescription(n *swarmv1.Node, d *swarmv1.NodeDescripti
 			"the hostname has control characters or more than %d bytes: rename this machine", maxHostname)
 	case countKeys(d) > maxKeys:
 		return status.Errorf(codes.InvalidArgument, "the description of the node has more than %d keys", maxKeys)
-	case runsSkep(n.GetDescription()) && !runsSkep(d):
+	case extension.CapabilitiesOf(n.GetDescription()).Skep && !extension.CapabilitiesOf(d).Skep:
 		// One engine without skep makes new networks those of engines, which skep's nodes cannot use.
 		return status.Error(codes.InvalidArgument,
 			"this node has joined with skep, and cannot become a Docker Engine's: let it leave, then join again")
@@ -56,10 +56,4 @@ func countKeys(d *swarmv1.NodeDescription) (keys int) {
 		}
 	}
 	return keys
-}
-
-func runsSkep(d *swarmv1.NodeDescription) bool {
-	return slices.ContainsFunc(d.GetEngine().GetPlugins(), func(p *swarmv1.PluginDescription) bool {
-		return strings.EqualFold(p.GetType(), swarmv1.PluginEngineAPI)
-	})
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/reported"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -167,7 +168,8 @@ func (r *leaderState) monitorHeartbeats(ctx context.Context) error {
 
 func (r *leaderState) markDown(nodeID string) {
 	r.nodeWriter.enqueue(nodeID, nodeUpdate{status: &swarmv1.NodeStatus{
-		State: swarmv1.NodeStatus_DOWN, Message: "heartbeat failure", Addr: r.cfg.Store.View().Nodes.Get(nodeID).GetStatus().GetAddr(),
+		State: swarmv1.NodeStatus_DOWN, Message: extension.MessageHeartbeatFailure,
+		Addr: r.cfg.Store.View().Nodes.Get(nodeID).GetStatus().GetAddr(),
 	}})
 }
 

@@ -24,11 +24,11 @@ func key(b byte) string { return base64.StdEncoding.EncodeToString(bytes.Repeat(
 
 // described returns the description of a node of skep, with its current key and another one.
 func described(hostname string, keys ...string) *swarmv1.NodeDescription {
-	plugins := []*swarmv1.PluginDescription{{Type: swarmv1.PluginEngineAPI, Name: "full"}}
-	kind := swarmv1.PluginNetworkKey
+	plugins := []*swarmv1.PluginDescription{{Type: "Engine API", Name: "full"}}
+	kind := "Network key"
 	for _, k := range keys {
 		plugins = append(plugins, &swarmv1.PluginDescription{Type: kind, Name: k})
-		kind = swarmv1.PluginNetworkOtherKey
+		kind = "Other network key"
 	}
 	return &swarmv1.NodeDescription{Hostname: hostname, Engine: &swarmv1.EngineDescription{Plugins: plugins}}
 }

@@ -17,6 +17,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -107,7 +108,7 @@ func isNewer(old, s *swarmv1.TaskStatus) bool {
 	if s.GetState() != old.GetState() {
 		return s.GetState() > old.GetState()
 	}
-	return s.GetMessage() != old.GetMessage() || s.GetErr() != old.GetErr() ||
+	return !extension.SameText(s, old) ||
 		!proto.Equal(s.GetContainer(), old.GetContainer()) || !proto.Equal(s.GetPortStatus(), old.GetPortStatus())
 }
 

@@ -11,6 +11,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/template"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -127,16 +128,8 @@ func hostOf(n *swarmv1.Node, network string) *skepv1.Host {
 			break
 		}
 	}
-	for _, p := range n.GetDescription().GetEngine().GetPlugins() {
-		switch p.GetType() {
-		case swarmv1.PluginNetworkAddress:
-			h.Tunnel = tunnelOf(p.GetName())
-		case swarmv1.PluginNetworkKey:
-			h.Key = keyOf(p.GetName())
-		case swarmv1.PluginNetworkOtherKey:
-			h.OtherKey = keyOf(p.GetName())
-		}
-	}
+	can := extension.CapabilitiesOf(n.GetDescription())
+	h.Tunnel, h.Key, h.OtherKey = tunnelOf(can.TunnelAddress), keyOf(can.Key), keyOf(can.OtherKey)
 	return h
 }
 
@@ -171,7 +164,7 @@ func attachmentsOf(s *swarmv1.Service) []*swarmv1.NetworkAttachmentConfig {
 func balancedOf(s *swarmv1.Service, in *network, aliases []string) *skepv1.Balanced {
 	ingress := in.object.GetSpec().GetIngress()
 	// While tasks move from engines to skep, a service has a virtual IP in each part of the network.
-	subnet, err := netip.ParsePrefix(swarmv1.SkepSubnet(in.object))
+	subnet, err := netip.ParsePrefix(extension.SkepSubnet(in.object))
 	reachable := func(v *swarmv1.Endpoint_VirtualIP) bool {
 		p, _ := netip.ParsePrefix(v.GetAddr())
 		return err != nil || subnet.Contains(p.Addr())

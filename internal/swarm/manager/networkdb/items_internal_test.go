@@ -22,7 +22,7 @@ func TestHostOf_hasATunnelAddressOnlyIfItIsOneMachines(t *testing.T) {
 		"127.0.0.1": false, "::ffff:127.0.0.1": false, "0.0.0.0": false, "224.0.0.1": false, "255.255.255.255": false,
 		"": false,
 	} {
-		plugins := []*swarmv1.PluginDescription{{Type: swarmv1.PluginNetworkAddress, Name: address}}
+		plugins := []*swarmv1.PluginDescription{{Type: "Network address", Name: address}}
 		n := &swarmv1.Node{Description: &swarmv1.NodeDescription{Engine: &swarmv1.EngineDescription{Plugins: plugins}}}
 		if got := hostOf(n, "red").GetTunnel(); (got != nil) != want {
 			t.Errorf("%q gives the tunnel address %v", address, got)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Containers on skep's nodes must not keep a virtual IP that goes away with the engines.
@@ -13,7 +14,7 @@ func TestBalancedOf_hasOnlyTheVirtualIPOfSkepsPart(t *testing.T) {
 		{NetworkId: "a", Addr: "10.0.0.2/24"}, {NetworkId: "a", Addr: "10.0.7.2/24"}, {NetworkId: "b", Addr: "10.0.7.3/24"},
 	}}}
 	for subnet, want := range map[string][][]byte{"": {{10, 0, 0, 2}, {10, 0, 7, 2}}, "10.0.7.0/24": {{10, 0, 7, 2}}} {
-		n := &network{id: "a", object: &swarmv1.Network{DriverState: &swarmv1.Driver{Options: map[string]string{swarmv1.OptionSubnet: subnet}}}}
+		n := &network{id: "a", object: &swarmv1.Network{DriverState: &swarmv1.Driver{Options: map[string]string{extension.OptionSubnet: subnet}}}}
 		if got := balancedOf(s, n, nil).GetAddresses(); !slices.EqualFunc(got, want, slices.Equal) {
 			t.Errorf("with the subnet %q: got %v, want %v", subnet, got, want)
 		}

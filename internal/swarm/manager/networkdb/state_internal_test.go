@@ -107,7 +107,7 @@ func TestNetworkState_itemsAreComplete(t *testing.T) {
 	key := []byte(strings.Repeat("k", 32))
 	n := node("n1", "red", "ingress")
 	n.Description.Engine = &swarmv1.EngineDescription{Plugins: []*swarmv1.PluginDescription{
-		{Type: "Volume", Name: "local"}, {Type: swarmv1.PluginNetworkAddress, Name: "2001:db8::1"}, {Type: swarmv1.PluginNetworkKey, Name: base64.StdEncoding.EncodeToString(key)},
+		{Type: "Volume", Name: "local"}, {Type: "Network address", Name: "2001:db8::1"}, {Type: "Network key", Name: base64.StdEncoding.EncodeToString(key)},
 	}}
 	byHand := task("t2", "n1", swarmv1.TaskState_ASSIGNED, "red")
 	byHand.ServiceId = ""

@@ -9,10 +9,10 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
@@ -204,15 +204,11 @@ func (p *reservations) result() *Reserved {
 }
 
 func machineOf(n *swarmv1.Node) Node {
-	m := Node{
+	can := extension.CapabilitiesOf(n.GetDescription())
+	return Node{
+		Skep: can.Skep, EngineAPI: can.EngineAPI,
 		ID: n.GetId(), Name: n.GetDescription().GetHostname(), Addr: n.GetStatus().GetAddr(),
 		Labels: n.GetSpec().GetAnnotations().GetLabels(),
 		Active: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE,
 	}
-	for _, p := range n.GetDescription().GetEngine().GetPlugins() {
-		if strings.EqualFold(p.GetType(), swarmv1.PluginEngineAPI) {
-			m.Skep, m.EngineAPI = true, p.GetName()
-		}
-	}
-	return m
 }

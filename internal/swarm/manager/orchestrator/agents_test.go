@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -75,7 +76,7 @@ func (a *agents) work(ctx context.Context, changed []*swarmv1.Task) error {
 			}
 			now = store.Copy(now)
 			now.NodeId = node
-			now.Status = &swarmv1.TaskStatus{State: state, Timestamp: timestamppb.Now(), Message: swarmv1.MessageReady}
+			now.Status = &swarmv1.TaskStatus{State: state, Timestamp: timestamppb.Now(), Message: extension.Ready.Message()}
 			if err := tx.Update(now); err != nil {
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -105,7 +106,9 @@ func (s *step) apply(tx *store.Tx) (bool, error) {
 		t := store.Copy(tx.Tasks.Get(r.task.GetId()))
 		t.DesiredState = r.to
 		if r.updateFailed {
-			t.Annotations = withIndex(t.GetAnnotations(), indexUpdateFailed, "failed")
+			notes := extension.NotesOf(t)
+			notes.UpdateFailed = true
+			extension.SetNotes(t, notes)
 		}
 		if err := tx.Update(t); err != nil {
 			return false, err

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -14,7 +15,7 @@ func (w *swarm) move(slot uint64, to string) *swarmv1.Task {
 	from := w.of(slot)
 	t := tasks.New(w.cluster, w.service, slot, to, w.now)
 	t.Id, t.Meta = "tmoved", &swarmv1.Meta{CreatedAt: timestamppb.New(w.now)}
-	t.Annotations = &swarmv1.Annotations{Indices: []*swarmv1.IndexEntry{{Key: swarmv1.IndexMoves, Val: from.GetId()}}}
+	t.Annotations = &swarmv1.Annotations{Indices: []*swarmv1.IndexEntry{{Key: "skep.moves", Val: from.GetId()}}}
 	w.tasks = append(w.tasks, t)
 	w.settle()
 	return t
@@ -30,11 +31,11 @@ func TestMove_stopsTheOldTaskWhenTheNewOneIsReady(t *testing.T) {
 		w.settle()
 		w.expect("1 a RUNNING/RUNNING", "1 b RUNNING/"+state.String())
 	}
-	w.says = swarmv1.MessageAwaited
+	w.says = extension.Awaited.Message()
 	moved = w.report(moved, stateRunning)
 	w.settle()
 	w.expect("1 a RUNNING/RUNNING", "1 b RUNNING/RUNNING")
-	w.says = swarmv1.MessageReady
+	w.says = extension.Ready.Message()
 	w.report(moved, stateRunning)
 	w.settle()
 	w.expect("1 a SHUTDOWN/RUNNING", "1 b RUNNING/RUNNING")

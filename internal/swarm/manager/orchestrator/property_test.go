@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/testing/longtest"
 )
@@ -174,7 +175,7 @@ func (o *randomSwarm) anyTask() *swarmv1.Task {
 
 // anyMessage returns a random status message of a running task.
 func anyMessage(rt *rapid.T) string {
-	return rapid.SampledFrom([]string{"", swarmv1.MessageStarted, swarmv1.MessageAwaited, swarmv1.MessageReady}).Draw(rt, "says")
+	return rapid.SampledFrom([]string{"", extension.Started.Message(), extension.Awaited.Message(), extension.Ready.Message()}).Draw(rt, "says")
 }
 
 func (o *randomSwarm) randomEvent() {
@@ -219,7 +220,7 @@ func TestReconcile_convergesAfterRandomEvents(t *testing.T) {
 			o.check()
 		}
 		// No failures from here on.
-		o.says = swarmv1.MessageReady
+		o.says = extension.Ready.Message()
 		for _, n := range slices.Clone(o.nodes) {
 			o.changeNode(n.GetId(), up)
 			o.changeNode(n.GetId(), activate)

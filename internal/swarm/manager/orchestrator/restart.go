@@ -2,9 +2,9 @@ package orchestrator
 
 import (
 	"slices"
-	"strconv"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -57,10 +57,9 @@ func (p *planner) shutdownTask(slot *taskSlot, t *swarmv1.Task) {
 // start time.
 func (p *planner) createReplacement(slot *taskSlot) {
 	t := p.newTask(slot)
-	p.recordRestarts(t, slot)
-	if p.progress.startFirst && slices.ContainsFunc(slot.tasks, func(old *swarmv1.Task) bool { return tasks.ShouldAnswer(t, old) }) {
-		t.Annotations = withIndex(t.GetAnnotations(), swarmv1.IndexAnswered, "yes")
-	}
+	notes := p.restartNotes(slot)
+	notes.MustAnswer = p.progress.startFirst && slices.ContainsFunc(slot.tasks, func(old *swarmv1.Task) bool { return tasks.ShouldAnswer(t, old) })
+	extension.SetNotes(t, notes)
 	if start := p.startTime(slot, nil); start.After(p.now) {
 		t.DesiredState = swarmv1.TaskState_READY
 		p.requeueAt(start)
@@ -68,27 +67,25 @@ func (p *planner) createReplacement(slot *taskSlot) {
 	slot.mutableStep().create = t
 }
 
-// recordRestarts copies the restart counters of the slot to a new task, so that they survive
-// history pruning.
-func (p *planner) recordRestarts(t *swarmv1.Task, slot *taskSlot) {
+// restartNotes returns the restart counts for the next task of a slot. Each task carries them, so that
+// they survive the pruning of the history.
+func (p *planner) restartNotes(slot *taskSlot) (notes extension.TaskNotes) {
 	if len(slot.tasks) == 0 {
-		return
+		return notes
 	}
 	// The newest task is not always the last one that was active: an old task may have run longer.
 	newest := slot.tasks[len(slot.tasks)-1]
 	if !p.isCurrent(newest) {
-		return
+		return notes
 	}
-	restarts := indexCount(newest, indexRestarts)
+	notes.Restarts = extension.NotesOf(newest).Restarts
 	if tasks.EndedItself(newest) {
-		restarts++
+		notes.Restarts++
 		if p.endedEarly(newest) {
-			t.Annotations = withIndex(t.GetAnnotations(), indexEarlyEnds, strconv.FormatUint(p.earlyEnds(newest)+1, 10))
+			notes.EarlyEnds = p.earlyEnds(newest) + 1
 		}
 	}
-	if restarts > 0 {
-		t.Annotations = withIndex(t.GetAnnotations(), indexRestarts, strconv.FormatUint(restarts, 10))
-	}
+	return notes
 }
 
 // startIfDue starts a prepared task if its start time has come.
@@ -147,7 +144,7 @@ func (p *planner) restartCount(slot *taskSlot) uint64 {
 	if !p.isCurrent(newest) {
 		return 0
 	}
-	all, window := indexCount(newest, indexRestarts), p.restartPolicy().GetWindow().AsDuration()
+	all, window := extension.NotesOf(newest).Restarts, p.restartPolicy().GetWindow().AsDuration()
 	if window <= 0 {
 		return all
 	}
@@ -157,7 +154,7 @@ func (p *planner) restartCount(slot *taskSlot) uint64 {
 		if !p.isCurrent(other) {
 			before = 0
 		} else if !created(other).After(begin) {
-			before = indexCount(other, indexRestarts)
+			before = extension.NotesOf(other).Restarts
 		}
 	}
 	return all - min(all, before)

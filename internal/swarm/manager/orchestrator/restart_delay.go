@@ -4,6 +4,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -58,13 +59,13 @@ func (p *planner) earlyEnds(t *swarmv1.Task) uint64 {
 	if !p.endedEarly(t) {
 		return 0
 	}
-	return indexCount(t, indexEarlyEnds)
+	return extension.NotesOf(t).EarlyEnds
 }
 
 // endedEarly reports whether t ended early. The time for which t was ready and had to wait does not
 // count as running time.
 func (p *planner) endedEarly(t *swarmv1.Task) bool {
-	return stateSince(t).Sub(created(t)) < minUptime+p.backoff(indexCount(t, indexEarlyEnds))
+	return stateSince(t).Sub(created(t)) < minUptime+p.backoff(extension.NotesOf(t).EarlyEnds)
 }
 
 // mayCreateReplacement reports whether a replacement for a task may be created now. Usually it may

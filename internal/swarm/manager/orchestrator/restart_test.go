@@ -6,8 +6,8 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func restarting(p *swarmv1.RestartPolicy) *swarmv1.ServiceSpec {
@@ -293,7 +293,7 @@ func TestRestart_replacesEvictedTasksAtOnceAndCountsNoFailure(t *testing.T) {
 	for range 4 {
 		w.work()
 		evicted := w.report(w.of(1), stateRejected)
-		evicted.Status.Message = tasks.EvictedMessage
+		evicted.Status.Message = extension.MessageEvicted
 		w.settle()
 		if next := w.of(1); next == evicted || next.GetDesiredState() != stateRunning {
 			t.Fatalf("an evicted task was not replaced immediately:\n%s", w)

@@ -3,12 +3,11 @@ package orchestrator
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
-	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
 // keepsOldTask reports whether the task of an earlier spec is still needed: until an update
@@ -21,9 +20,12 @@ func (p *planner) keepsOldTask(slot *taskSlot) bool {
 // or it has run for the update's monitor period. The latter is for agents that cannot tell, and for
 // tasks that never accept connections on their ports.
 func (p *planner) isReady(t *swarmv1.Task) bool {
-	message := t.GetStatus().GetMessage()
-	if !isRunning(t) || message == swarmv1.MessageReady || p.progress.readyMessages[message] {
-		return isRunning(t)
+	if !isRunning(t) {
+		return false
+	}
+	readiness := extension.ReadinessOf(t.GetStatus())
+	if readiness == extension.Ready || readiness == extension.Started && p.progress.startedIsReady {
+		return true
 	}
 	enough := p.deadline(stateSince(t), monitorPeriod(p.progress.config))
 	if enough.After(p.now) {
@@ -35,7 +37,7 @@ func (p *planner) isReady(t *swarmv1.Task) bool {
 
 // isMoving reports whether a task on another node is about to take the place of a slot's current one.
 func (p *planner) isMoving(slot *taskSlot, t *swarmv1.Task) bool {
-	return isRunning(slot.current) && indexValue(t, swarmv1.IndexMoves) == slot.current.GetId() && p.isCurrent(t) &&
+	return isRunning(slot.current) && extension.NotesOf(t).Replaces == slot.current.GetId() && p.isCurrent(t) &&
 		!tasks.Ended(t) && !p.mustMove(t) && t.GetStatus().GetState() != swarmv1.TaskState_PENDING
 }
 
@@ -76,8 +78,7 @@ const recheckBlocked = 3 * time.Second
 // cannot start first: each host port can be open once per node, and a service may limit its tasks
 // per node. It is true only if stopping the old task makes room for the new one.
 func (p *planner) blocksNewTask(slot *taskSlot) bool {
-	status := slot.current.GetStatus()
-	if status.GetState() != swarmv1.TaskState_PENDING || !strings.HasPrefix(status.GetErr(), nodeset.NoSuitableNode) {
+	if !extension.Unschedulable(slot.current.GetStatus()) {
 		return false
 	}
 	if p.blocks(slot.old, slot.current) {

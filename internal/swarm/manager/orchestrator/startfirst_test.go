@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 func startFirst(n uint64) *swarmv1.ServiceSpec {
@@ -28,9 +29,9 @@ func TestUpdate_stopsTheOldTaskOnceTheNewOneIsReady(t *testing.T) {
 		name, says string
 		after      time.Duration
 	}{
-		{"it is ready", swarmv1.MessageReady, 0},
-		{"its ports accept no connections", swarmv1.MessageAwaited, 7 * time.Second},
-		{"without a report of its readiness", swarmv1.MessageStarted, 7 * time.Second},
+		{"it is ready", extension.Ready.Message(), 0},
+		{"its ports accept no connections", extension.Awaited.Message(), 7 * time.Second},
+		{"without a report of its readiness", extension.Started.Message(), 7 * time.Second},
 		{"with an agent that reports no readiness", "", 7 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -55,7 +56,7 @@ func TestUpdate_stopsTheOldTaskOnceTheNewOneIsReady(t *testing.T) {
 		w := newSwarm(t, startFirst(3), "a", "b")
 		w.work()
 		good, began := w.tasks[:3:3], w.now
-		w.says = swarmv1.MessageAwaited
+		w.says = extension.Awaited.Message()
 		w.updateSpec(newImage)
 		w.work()
 		for slices.ContainsFunc(good, func(t *swarmv1.Task) bool { return !w.stopped(t) }) {
@@ -73,14 +74,14 @@ func TestUpdate_stopsTheOldTaskOnceTheNewOneIsReady(t *testing.T) {
 		w := newSwarm(t, startFirst(1), "a", "b")
 		w.work()
 		good := w.tasks[0]
-		w.says = swarmv1.MessageAwaited
+		w.says = extension.Awaited.Message()
 		w.updateSpec(newImage)
 		w.work()
 		w.pass(3 * time.Second)
 		if w.stopped(good) {
 			t.Fatalf("the old task was stopped too early:\n%s", w)
 		}
-		w.says = swarmv1.MessageReady
+		w.says = extension.Ready.Message()
 		w.report(w.of(1), stateRunning)
 		w.settle()
 		if !w.stopped(good) {
@@ -90,7 +91,7 @@ func TestUpdate_stopsTheOldTaskOnceTheNewOneIsReady(t *testing.T) {
 }
 
 func TestUpdate_keepsOldTasksIfNewOnesNeverGetReady(t *testing.T) {
-	for _, says := range []string{swarmv1.MessageAwaited, swarmv1.MessageStarted, ""} {
+	for _, says := range []string{extension.Awaited.Message(), extension.Started.Message(), ""} {
 		w := newSwarm(t, startFirst(2), "a", "b")
 		w.work()
 		good := w.tasks[:2:2]
@@ -103,7 +104,7 @@ func TestUpdate_keepsOldTasksIfNewOnesNeverGetReady(t *testing.T) {
 				w.report(task, stateFailed)
 			}
 		}
-		w.says = swarmv1.MessageReady
+		w.says = extension.Ready.Message()
 		for range 10 {
 			w.work()
 			w.pass(5 * time.Second)
@@ -125,10 +126,10 @@ func TestCreateReplacement_recordsThatTheOldTaskAcceptsConnections(t *testing.T)
 		ports []*swarmv1.PortConfig
 		want  bool
 	}{
-		{swarmv1.MessageReady, []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, true},
-		{swarmv1.MessageReady, nil, false},
-		{swarmv1.MessageAwaited, []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, false},
-		{swarmv1.MessageStarted, []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, false},
+		{extension.Ready.Message(), []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, true},
+		{extension.Ready.Message(), nil, false},
+		{extension.Awaited.Message(), []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, false},
+		{extension.Started.Message(), []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, false},
 	} {
 		for _, order := range []swarmv1.UpdateConfig_UpdateOrder{swarmv1.UpdateConfig_STOP_FIRST, swarmv1.UpdateConfig_START_FIRST} {
 			spec := startFirst(1)
@@ -139,7 +140,7 @@ func TestCreateReplacement_recordsThatTheOldTaskAcceptsConnections(t *testing.T)
 			w.updateSpec(newImage)
 			w.settle()
 			want := c.want && order == swarmv1.UpdateConfig_START_FIRST
-			if got := swarmv1.MustAnswer(w.of(1)); got != want || swarmv1.MustAnswer(w.tasks[0]) {
+			if got := extension.NotesOf(w.of(1)).MustAnswer; got != want || extension.NotesOf(w.tasks[0]).MustAnswer {
 				t.Errorf("update order %v, old task with message %q and ports %v: MustAnswer(new task) = %v, want %v", order, c.says, c.ports, got, want)
 			}
 		}
@@ -152,11 +153,11 @@ func TestCreateReplacement_withoutTheHealthCheckNeedNotAcceptConnections(t *test
 	spec.Endpoint = &swarmv1.EndpointSpec{Ports: []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}}
 	spec.GetTask().GetContainer().Healthcheck = &swarmv1.HealthConfig{Test: []string{"CMD", "ok"}}
 	w := newSwarm(t, spec, "a")
-	w.says = swarmv1.MessageReady
+	w.says = extension.Ready.Message()
 	w.work()
 	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.GetTask().GetContainer().Healthcheck = nil })
 	w.settle()
-	if swarmv1.MustAnswer(w.of(1)) {
+	if extension.NotesOf(w.of(1)).MustAnswer {
 		t.Error("the new task must accept connections, although the old one was only healthy")
 	}
 }
@@ -167,7 +168,7 @@ func TestUpdate_ofAnUpdateKeepsTheTaskThatIsReady(t *testing.T) {
 	w := newSwarm(t, startFirst(1), "a", "b")
 	w.work()
 	good := w.tasks[0]
-	w.says = swarmv1.MessageAwaited
+	w.says = extension.Awaited.Message()
 	for range 2 {
 		w.updateSpec(newImage)
 		w.work()
@@ -182,7 +183,7 @@ func TestUpdate_waitsOnceIfNothingReportsReadiness(t *testing.T) {
 	w := newSwarm(t, startFirst(10), "a", "b")
 	w.work()
 	began := w.now
-	w.says = swarmv1.MessageStarted
+	w.says = extension.Started.Message()
 	w.updateSpec(newImage)
 	for w.service.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_COMPLETED {
 		if w.work(); w.again.IsZero() {
@@ -234,7 +235,7 @@ func TestDrain_keepsOneTaskOfASlot(t *testing.T) {
 	w := newSwarm(t, startFirst(1), "a", "b", "c")
 	w.work()
 	w.changeNode("a", drain)
-	w.says = swarmv1.MessageAwaited
+	w.says = extension.Awaited.Message()
 	w.work()
 	w.changeNode("b", drain)
 	w.settle()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -48,7 +49,7 @@ type swarm struct {
 }
 
 func newSwarm(t testing.TB, spec *swarmv1.ServiceSpec, nodes ...string) *swarm {
-	w := &swarm{t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), ran: map[string]time.Time{}, says: swarmv1.MessageReady}
+	w := &swarm{t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), ran: map[string]time.Time{}, says: extension.Ready.Message()}
 	w.cluster = &swarmv1.Cluster{Id: "cluster", Spec: &swarmv1.ClusterSpec{Orchestration: &swarmv1.OrchestrationConfig{TaskHistoryRetentionLimit: 5}}}
 	w.service = &swarmv1.Service{Id: "service", Spec: spec, SpecVersion: &swarmv1.Version{Index: 1}, JobStatus: &swarmv1.JobStatus{JobIteration: &swarmv1.Version{}}}
 	for _, id := range nodes {
@@ -124,7 +125,9 @@ func (w *swarm) applyStep(s *step) {
 		w.tasks[i] = store.Copy(r.task)
 		w.tasks[i].DesiredState = r.to
 		if r.updateFailed {
-			w.tasks[i].Annotations = withIndex(r.task.GetAnnotations(), indexUpdateFailed, "failed")
+			notes := extension.NotesOf(r.task)
+			notes.UpdateFailed = true
+			extension.SetNotes(w.tasks[i], notes)
 		}
 	}
 	for _, t := range s.remove {

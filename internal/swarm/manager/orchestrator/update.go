@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -29,9 +30,8 @@ type updateProgress struct {
 	// The number of slots that are being updated: the new task does not run yet, has run for less
 	// than the update delay, or is not ready to replace the old one.
 	updating uint64
-	// Status messages of new tasks that have run for the monitor period. Other tasks with the same
-	// message count as ready at once: otherwise updates would take much longer.
-	readyMessages map[string]bool
+	// A new task of unknown readiness has run for the monitor period.
+	startedIsReady bool
 	// Tasks whose end counts as a failure of the update and is not recorded yet.
 	failures map[*swarmv1.Task]bool
 	// The end of the monitor period of the last new task.
@@ -129,17 +129,13 @@ func (p *planner) trackUpdatedTask(slot *taskSlot) bool {
 		if watched.After(p.progress.monitoredUntil) {
 			p.progress.monitoredUntil = watched
 		}
-		// The message of a task that waits for its ports says nothing about other tasks.
-		if isRunning(t) && !watched.After(p.now) && t.GetStatus().GetMessage() != swarmv1.MessageAwaited {
-			if p.progress.readyMessages == nil {
-				p.progress.readyMessages = make(map[string]bool)
-			}
-			p.progress.readyMessages[t.GetStatus().GetMessage()] = true
+		if isRunning(t) && !watched.After(p.now) && extension.ReadinessOf(t.GetStatus()) == extension.Started {
+			p.progress.startedIsReady = true
 		}
 		return false
 	}
 	if !tasks.Wanted(t) {
-		return indexValue(t, indexUpdateFailed) != ""
+		return extension.NotesOf(t).UpdateFailed
 	}
 	if ran := p.runningSince(t.GetId()); !ran.IsZero() && t.GetStatus().GetTimestamp().AsTime().Sub(ran) > monitorPeriod(p.progress.config) {
 		return false
@@ -189,7 +185,7 @@ func (p *planner) updateSlots(slots []taskSlot) {
 	if p.progress.paused {
 		return
 	}
-	if since, ok := tasks.ContentUpdate(p.service); ok {
+	if since, ok := extension.ContentUpdate(p.service); ok {
 		if begin := p.deadline(since, contentPause); begin.After(p.now) {
 			p.requeueAt(begin)
 			return

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -139,7 +140,7 @@ func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swarmv1.Task, now time.Time) {
 	switch {
 	case action == store.Create:
-		if indexValue(t, swarmv1.IndexMoves) != "" {
+		if extension.NotesOf(t).Replaces != "" {
 			q.enqueueSlot(t, now)
 		}
 		return // others were created by the orchestrator itself
@@ -176,7 +177,7 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 // affectsService reports whether a status matters to a plan although the phase is the same: the
 // reason why no node fits has changed, or the task has become ready.
 func affectsService(p phase, old, now *swarmv1.TaskStatus) bool {
-	return p == unschedulable && old.GetErr() != now.GetErr() || p == running && old.GetMessage() != now.GetMessage()
+	return (p == unschedulable || p == running) && !extension.SameText(old, now)
 }
 
 // phase is the part of a task's state that plans depend on.

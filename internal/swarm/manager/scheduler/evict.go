@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
@@ -13,7 +14,7 @@ import (
 
 // evict rejects the tasks on changed nodes that can no longer stay there.
 func (cs *clusterState) evict(r *round, view *store.View) {
-	rejected := r.status(swarmv1.TaskState_REJECTED, tasks.EvictedMessage, tasks.EvictedMessage)
+	rejected := r.status(swarmv1.TaskState_REJECTED, extension.MessageEvicted, extension.MessageEvicted)
 	constraints := constraintCache{}
 	for id, before := range cs.changedNodes {
 		n := view.Nodes.Get(id)

@@ -1,6 +1,9 @@
 package scheduler
 
-import swarmv1 "github.com/skep/skep/api/swarm/v1"
+import (
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+)
 
 // machine identifies the machine of a node. While tasks move from Docker Engines to skep, a machine
 // is two nodes of the swarm, which have the same local volumes.
@@ -24,7 +27,7 @@ func (m machines) update(n *swarmv1.Node) {
 	at := machineOf(n)
 	switch {
 	case at.address == "": // not reported yet
-	case !swarmv1.Stock(n):
+	case !extension.Stock(n):
 		m.skep[at] = n.GetId()
 	case n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE:
 		m.engines[n.GetId()] = at

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -19,7 +20,7 @@ func onMachine(hostname, address string, plugins ...*swarmv1.PluginDescription) 
 
 // While tasks move from engines to skep, each machine is two nodes with the same volumes.
 func TestRun_aReplicaFindsItsLocalVolumeOnSkepsNodeOfTheMachine(t *testing.T) {
-	skep := &swarmv1.PluginDescription{Type: swarmv1.PluginEngineAPI, Name: "full"}
+	skep := &swarmv1.PluginDescription{Type: "Engine API", Name: "full"}
 	all := service("db", 1, mounting("data", ""))
 	old := tasks.New(nil, all[0].(*swarmv1.Service), 1, "", time.Now())
 	old.Id, old.NodeId = "old", "engine2"
@@ -39,7 +40,7 @@ func TestRun_aReplicaFindsItsLocalVolumeOnSkepsNodeOfTheMachine(t *testing.T) {
 func TestRun_noticesThatANetworkHasAnotherCarrier(t *testing.T) {
 	network := &swarmv1.Network{
 		Id: "net1", Spec: &swarmv1.NetworkSpec{Annotations: &swarmv1.Annotations{Name: "net1"}},
-		DriverState: &swarmv1.Driver{Name: "overlay", Options: map[string]string{swarmv1.OptionCarrier: swarmv1.CarrierEngines}},
+		DriverState: &swarmv1.Driver{Name: "overlay", Options: map[string]string{extension.OptionCarrier: extension.CarrierEngines}},
 	}
 	skep := &swarmv1.PluginDescription{Type: "Network", Name: "skep"}
 	there := []store.Object{network, ready("skep1", onMachine("m1", "10.0.0.1", skep))}
@@ -49,7 +50,7 @@ func TestRun_noticesThatANetworkHasAnotherCarrier(t *testing.T) {
 	}
 	s.do(func(tx *store.Tx) error {
 		n := store.Copy(tx.Networks.Get("net1"))
-		n.DriverState = &swarmv1.Driver{Name: "overlay", Options: map[string]string{swarmv1.OptionCarrier: swarmv1.CarrierBoth}}
+		n.DriverState = &swarmv1.Driver{Name: "overlay", Options: map[string]string{extension.OptionCarrier: extension.CarrierBoth}}
 		return tx.Update(n)
 	})
 	s.until("the task has a node", func(v *store.View) bool { return v.Tasks.Get("web.1").GetNodeId() == "skep1" })

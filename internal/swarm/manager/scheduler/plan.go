@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
@@ -236,10 +237,10 @@ func (cs *clusterState) reportReason(r *round, g *group, rest int, reason string
 
 // driverOf returns the network driver that a node must have for a network.
 func driverOf(n *swarmv1.Network) string {
-	switch swarmv1.CarrierOf(n) {
-	case swarmv1.CarrierSkep:
+	switch extension.CarrierOf(n) {
+	case extension.CarrierSkep:
 		return "skep"
-	case swarmv1.CarrierEngines:
+	case extension.CarrierEngines:
 		return "overlay"
 	}
 	return cmp.Or(n.GetDriverState().GetName(), n.GetSpec().GetDriverConfig().GetName())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
@@ -66,7 +67,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, most int, 
 	for t := range view.Tasks.ByService(s.GetId()) {
 		switch {
 		case !tasks.Wanted(t) && !tasks.Occupies(t):
-		case t.GetStatus().GetState() != swarmv1.TaskState_RUNNING, !tasks.Wanted(t), t.GetStatus().GetMessage() == swarmv1.MessageAwaited:
+		case !tasks.Serves(t):
 			return nil, true
 		case hasData(t):
 			return nil, false
@@ -139,13 +140,9 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 				continue
 			}
 			t := tasks.New(cluster, service, from.GetSlot(), m.to, time.Now())
-			t.Annotations = &swarmv1.Annotations{Indices: slices.DeleteFunc(slices.Clone(from.GetAnnotations().GetIndices()), func(e *swarmv1.IndexEntry) bool {
-				return e.GetKey() == swarmv1.IndexMoves || e.GetKey() == swarmv1.IndexAnswered // the others count restarts
-			})}
-			t.Annotations.Indices = append(t.Annotations.Indices, &swarmv1.IndexEntry{Key: swarmv1.IndexMoves, Val: from.GetId()})
-			if tasks.ShouldAnswer(t, from) {
-				t.Annotations.Indices = append(t.Annotations.Indices, &swarmv1.IndexEntry{Key: swarmv1.IndexAnswered, Val: "yes"})
-			}
+			notes := extension.NotesOf(from) // the slot keeps its restart counts
+			notes.Replaces, notes.MustAnswer = from.GetId(), tasks.ShouldAnswer(t, from)
+			extension.SetNotes(t, notes)
 			if err := tx.Create(t); err != nil {
 				return err
 			}

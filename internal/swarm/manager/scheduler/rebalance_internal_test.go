@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
@@ -24,7 +25,7 @@ func running(service *swarmv1.ServiceSpec, nodes ...string) []store.Object {
 	for i, node := range nodes {
 		all = append(all, &swarmv1.Task{
 			Id: fmt.Sprint("web.", i+1), ServiceId: "web", Slot: uint64(i + 1), NodeId: node, Spec: service.GetTask(), SpecVersion: &swarmv1.Version{Index: 1},
-			DesiredState: swarmv1.TaskState_RUNNING, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Message: swarmv1.MessageReady, Timestamp: timestamppb.Now()},
+			DesiredState: swarmv1.TaskState_RUNNING, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Message: extension.Ready.Message(), Timestamp: timestamppb.Now()},
 		})
 	}
 	return all

@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
@@ -205,7 +206,7 @@ func needsNode(t *swarmv1.Task) bool {
 // scheduler itself rejected do not count.
 func failedOnNode(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
-	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !tasks.Evicted(t)
+	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !extension.Evicted(t.GetStatus())
 }
 
 // sameClaim reports whether two versions of a task use the same resources of the same node.

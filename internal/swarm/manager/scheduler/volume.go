@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
@@ -58,7 +59,9 @@ func (cs *clusterState) waitsForVolumeNode(g *group) bool {
 // says how to start them elsewhere.
 func volumeNodeReason(why nodeset.Refusal, home *swarmv1.Node) string {
 	name := home.GetDescription().GetHostname()
-	return fmt.Sprintf("no suitable node (%s on %s, which has the data of this replica's local volume; make room there, or add the constraint node.hostname!=%s to start it elsewhere without the data)", why.Reason(), name, name)
+	return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, which has the data of this replica's local volume; "+
+		"make room there, or add the constraint node.hostname!=%s to start it elsewhere without the data",
+		why.Reason(), name, name))
 }
 
 func slotOf(t *swarmv1.Task) slotKey { return slotKey{t.GetServiceId(), t.GetSlot()} }

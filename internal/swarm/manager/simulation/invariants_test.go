@@ -8,6 +8,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/schedule"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -87,7 +88,7 @@ func (r *invariants) onCommit(c *store.Commit) {
 			if e.Action == store.Remove {
 				old, o = o, nil
 			}
-			if o != nil && (tasks.Evicted(o) || view.Nodes.Get(o.GetNodeId()).GetStatus().GetState() == swarmv1.NodeStatus_DOWN) {
+			if o != nil && (extension.Evicted(o.GetStatus()) || view.Nodes.Get(o.GetNodeId()).GetStatus().GetState() == swarmv1.NodeStatus_DOWN) {
 				r.unreachable[o.GetId()] = true
 			}
 			if o.GetDesiredState() == swarmv1.TaskState_REMOVE {
@@ -208,7 +209,7 @@ func (r *invariants) onStart(at *engine, t *swarmv1.Task) {
 
 // moves reports whether a task was started to take the place of one on another node.
 func moves(t *swarmv1.Task) bool {
-	return slices.ContainsFunc(t.GetAnnotations().GetIndices(), func(e *swarmv1.IndexEntry) bool { return e.GetKey() == swarmv1.IndexMoves })
+	return slices.ContainsFunc(t.GetAnnotations().GetIndices(), func(e *swarmv1.IndexEntry) bool { return e.GetKey() == "skep.moves" })
 }
 
 // stopTimeout is how long a new task waits for the previous one to stop.

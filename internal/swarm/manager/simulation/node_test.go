@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // engine simulates a container engine, which keeps running without an agent. The image's name
@@ -116,19 +117,19 @@ func (e *engine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.
 	return nil
 }
 
-func (e *engine) Start(ctx context.Context, t *swarmv1.Task) (executor.Readiness, error) {
+func (e *engine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {
 	if err := e.answers(); err != nil {
-		return executor.Unknown, err
+		return extension.Started, err
 	}
 	if _, err := e.Executor.Start(ctx, t); err != nil {
-		return executor.Unknown, err
+		return extension.Started, err
 	}
 	var most time.Duration
-	readiness := executor.Readiness(e.randomDelay(3) - 1)
+	readiness := extension.Readiness(e.randomDelay(3) - 1)
 	switch behaviour(t) {
 	case broken:
 		most = time.Second
-		readiness = executor.Awaited
+		readiness = extension.Awaited
 	case frail:
 		most = 2 * time.Minute
 	case diligent:
@@ -285,8 +286,8 @@ func describe(id string) *swarmv1.NodeDescription {
 		Hostname: id, Platform: &swarmv1.Platform{Architecture: "x86_64", Os: "linux"},
 		Resources: &swarmv1.Resources{NanoCpus: 8e9, MemoryBytes: nodeMemory, Generic: []*swarmv1.GenericResource{gpu(id + "-0"), gpu(id + "-1")}},
 		Engine: &swarmv1.EngineDescription{EngineVersion: "27.0.0", Plugins: []*swarmv1.PluginDescription{
-			{Type: swarmv1.PluginEngineAPI, Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
-			{Type: swarmv1.PluginServiceLabel, Name: swarmv1.LabelRun},
+			{Type: "Engine API", Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
+			{Type: "Service label", Name: swarmv1.LabelRun},
 		}},
 	}
 }

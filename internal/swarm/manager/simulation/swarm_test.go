@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -100,7 +101,7 @@ func address(id string) string {
 func (w *simulatedSwarm) bootstrap(m *manager, takeover bool) {
 	labels := map[string]string{}
 	if takeover {
-		labels[swarmv1.LabelTakeover] = swarmv1.TakeoverOpen
+		labels[swarmv1.LabelTakeover] = extension.TakeoverOpen
 	}
 	first := []store.Object{
 		&swarmv1.Cluster{Id: clusterID, RootCa: &swarmv1.RootCA{CaCert: []byte("root")}, Spec: &swarmv1.ClusterSpec{

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -51,13 +52,14 @@ func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
 func Reason(view *store.View, s *swarmv1.Service) string {
 	for _, name := range namesOf(s) {
 		before := find(view, s, name)
+		fullName := before.GetSpec().GetAnnotations().GetName()
 		switch {
 		case before == nil:
-			return "waits for service " + name + ", which does not exist"
+			return extension.WaitsForMessage("service " + name + ", which does not exist")
 		case tasks.IsJob(before) && !isComplete(view, before):
-			return "waits for job " + before.GetSpec().GetAnnotations().GetName() + " to complete"
+			return extension.WaitsForMessage("job " + fullName + " to complete")
 		case !tasks.IsJob(before) && !hasReadyTask(view, before):
-			return "waits for service " + before.GetSpec().GetAnnotations().GetName() + ", which has no healthy task"
+			return extension.WaitsForMessage("service " + fullName + ", which has no healthy task")
 		}
 	}
 	return ""
@@ -67,7 +69,7 @@ func Reason(view *store.View, s *swarmv1.Service) string {
 // services that need the others must still be able to start.
 func hasReadyTask(view *store.View, s *swarmv1.Service) bool {
 	for t := range view.Tasks.ByService(s.GetId()) {
-		if t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && tasks.Wanted(t) && t.GetStatus().GetMessage() != swarmv1.MessageAwaited {
+		if tasks.Serves(t) {
 			return true
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
@@ -66,8 +67,8 @@ func TestReason(t *testing.T) {
 		"no such service":    {nil, "waits for service db, which does not exist"},
 		"no task":            {[]store.Object{db()}, "waits for service db, which has no healthy task"},
 		"a task that starts": {[]store.Object{db(), task("1", "db", starting, "")}, "waits for service db, which has no healthy task"},
-		"a closed port":      {[]store.Object{db(), task("1", "db", running, swarmv1.MessageAwaited)}, "waits for service db, which has no healthy task"},
-		"one task of two":    {[]store.Object{db(), task("1", "db", running, swarmv1.MessageReady)}, ""},
+		"a closed port":      {[]store.Object{db(), task("1", "db", running, extension.Awaited.Message())}, "waits for service db, which has no healthy task"},
+		"one task of two":    {[]store.Object{db(), task("1", "db", running, extension.Ready.Message())}, ""},
 		"a job that runs":    {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", running, ""))}, "waits for job db to complete"},
 		"the run before":     {[]store.Object{job("db", 1), ofRun(0, task("1", "db", complete, ""))}, "waits for job db to complete"},
 		"a complete job":     {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", complete, ""))}, ""},

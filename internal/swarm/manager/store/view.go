@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store/ptree"
 )
 
@@ -14,7 +15,7 @@ type View struct {
 	version uint64
 	// A number from the last applied entry that changed something. See entry.
 	state uint64
-	// Whether Docker's managers may be members; see swarmv1.InTakeover.
+	// Whether Docker's managers may be members; see extension.InTakeover.
 	takeover bool
 	// Fields of a snapshot that this version doesn't know.
 	unknown []byte
@@ -40,7 +41,7 @@ func (v *View) InTakeover() bool { return v.takeover }
 func (v *View) updateTakeover() {
 	v.takeover = false
 	for c := range v.Clusters.All() {
-		v.takeover = v.takeover || swarmv1.InTakeover(c)
+		v.takeover = v.takeover || extension.InTakeover(c)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // New returns a new task of a service, for a slot or for a node. It shares the service's specs, so
@@ -66,20 +67,17 @@ func Ended(t *swarmv1.Task) bool { return t.GetStatus().GetState() > swarmv1.Tas
 // Wanted reports whether a task should run, now or when its start time comes.
 func Wanted(t *swarmv1.Task) bool { return t.GetDesiredState() <= swarmv1.TaskState_COMPLETE }
 
-// EvictedMessage is the status message of evicted tasks.
-const EvictedMessage = "assigned node no longer meets constraints"
-
-// Evicted reports whether the scheduler has rejected a task because it can no longer stay on its
-// node. This does not count as a failure of the task.
-func Evicted(t *swarmv1.Task) bool {
-	return t.GetStatus().GetState() == swarmv1.TaskState_REJECTED && t.GetStatus().GetMessage() == EvictedMessage
+// Serves reports whether a task runs, is not about to stop, and is not known to refuse connections.
+func Serves(t *swarmv1.Task) bool {
+	status := t.GetStatus()
+	return status.GetState() == swarmv1.TaskState_RUNNING && Wanted(t) && extension.ReadinessOf(status) != extension.Awaited
 }
 
 // EndedItself reports whether a task ended without having been asked to.
 func EndedItself(t *swarmv1.Task) bool {
 	switch t.GetStatus().GetState() {
 	case swarmv1.TaskState_COMPLETE, swarmv1.TaskState_FAILED, swarmv1.TaskState_REJECTED:
-		return !Evicted(t)
+		return !extension.Evicted(t.GetStatus())
 	}
 	return false
 }
@@ -98,8 +96,10 @@ func Prepared(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1
 // old one did. That is unknown if only one of them has this health check: a task is ready when its
 // check passes, and needs no connections then.
 func ShouldAnswer(next, old *swarmv1.Task) bool {
-	return old.GetStatus().GetState() == swarmv1.TaskState_RUNNING && old.GetStatus().GetMessage() == swarmv1.MessageReady &&
-		len(old.GetEndpoint().GetSpec().GetPorts()) > 0 &&
+	if old.GetStatus().GetState() != swarmv1.TaskState_RUNNING || extension.ReadinessOf(old.GetStatus()) != extension.Ready {
+		return false
+	}
+	return len(old.GetEndpoint().GetSpec().GetPorts()) > 0 &&
 		proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck())
 }
 

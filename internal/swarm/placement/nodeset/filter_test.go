@@ -46,7 +46,7 @@ func running(options string) *swarmv1.Task {
 }
 
 func supportsRun(n *swarmv1.Node) {
-	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, &swarmv1.PluginDescription{Type: swarmv1.PluginServiceLabel, Name: swarmv1.LabelRun})
+	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, &swarmv1.PluginDescription{Type: "Service label", Name: swarmv1.LabelRun})
 }
 
 func withGPUs(kind string, names ...string) func(*swarmv1.Node) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 	"github.com/skep/skep/internal/swarm/runoptions"
 )
@@ -211,7 +212,7 @@ func (g *Group) check(n *swarmv1.Node) reason {
 	switch {
 	case !g.hasPlugins(n.GetDescription().GetEngine()):
 		return plugins
-	case g.run && !hasPlugin(n.GetDescription().GetEngine(), swarmv1.PluginServiceLabel, swarmv1.LabelRun):
+	case g.run && !extension.CapabilitiesOf(n.GetDescription()).RunOptions:
 		return runOptions
 	case !g.constraints.Match(n):
 		return constraints
@@ -236,12 +237,6 @@ func (g *Group) hasPlugins(engine *swarmv1.EngineDescription) bool {
 		}
 	}
 	return true
-}
-
-func hasPlugin(engine *swarmv1.EngineDescription, kind, name string) bool {
-	return slices.ContainsFunc(engine.GetPlugins(), func(p *swarmv1.PluginDescription) bool {
-		return p.GetType() == kind && p.GetName() == name
-	})
 }
 
 func (g *Group) runsOn(has *swarmv1.Platform) bool {

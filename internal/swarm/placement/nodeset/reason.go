@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // reason is the result of checking a node, in the order of the checks.
@@ -24,20 +26,17 @@ const (
 	reasons // number of reasons
 )
 
-// NoSuitableNode begins the message of every Refusal.
-const NoSuitableNode = "no suitable node"
-
-// messages are worded like Docker's messages, which users know.
-var messages = [reasons]string{
-	unavailable: "not available for new tasks",
-	resources:   "insufficient resources",
-	plugins:     "missing plugin",
-	runOptions:  "label skep.run not supported",
-	constraints: "scheduling constraints not satisfied",
-	platforms:   "unsupported platform",
-	ports:       "host-mode port already in use",
-	replicas:    "max replicas per node limit exceed",
-	volumes:     "cluster volumes not supported",
+// causes maps the reasons to the causes that tasks show.
+var causes = [reasons]extension.Cause{
+	unavailable: extension.NodesUnavailable,
+	resources:   extension.InsufficientResources,
+	plugins:     extension.MissingPlugin,
+	runOptions:  extension.NoRunOptions,
+	constraints: extension.ConstraintsNotMet,
+	platforms:   extension.UnsupportedPlatform,
+	ports:       extension.HostPortInUse,
+	replicas:    extension.MaxReplicasPerNode,
+	volumes:     extension.NoClusterVolumes,
 }
 
 // Refusal contains the number of nodes for each reason why a task cannot be placed.
@@ -65,21 +64,18 @@ func (r Refusal) Error() string {
 			nodes = "1 node"
 		}
 		if why == unavailable {
-			parts = append(parts, nodes+" "+messages[why])
+			parts = append(parts, nodes+" "+causes[why].Refusal())
 		} else {
-			parts = append(parts, messages[why]+" on "+nodes)
+			parts = append(parts, causes[why].Refusal()+" on "+nodes)
 		}
 	}
-	if parts == nil {
-		return NoSuitableNode
-	}
-	return NoSuitableNode + " (" + strings.Join(parts, "; ") + ")"
+	return extension.NoSuitableNodeMessage(strings.Join(parts, "; "))
 }
 
 // Reason returns the most frequent reason without the number of nodes, or "" if there is none.
 func (r Refusal) Reason() string {
 	if order := r.order(); len(order) > 0 {
-		return messages[order[0]]
+		return causes[order[0]].Refusal()
 	}
 	return ""
 }
@@ -94,11 +90,11 @@ func (r Refusal) order() (order []reason) {
 	return order
 }
 
-// MatchesMessage reports whether text, an earlier message, still contains the most frequent reason. The
-// numbers in it may be outdated.
+// MatchesMessage reports whether an earlier message still mentions the most frequent reason. Its numbers
+// of nodes may be outdated.
 func (r Refusal) MatchesMessage(text string) bool {
 	if order := r.order(); len(order) > 0 {
-		return strings.Contains(text, messages[order[0]])
+		return causes[order[0]].MentionedIn(text)
 	}
 	return text == r.Error()
 }

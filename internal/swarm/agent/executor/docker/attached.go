@@ -15,6 +15,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 func (e *Executor) expect(t *swarmv1.Task) {
@@ -157,7 +158,7 @@ func (e *Executor) Provide(ctx context.Context, name string, find func(ctx conte
 	default:
 		return release, nil // the engine reports a missing network
 	}
-	if swarmv1.Moving(nw) {
+	if extension.Moving(nw) {
 		return release, nil // the engine attaches the container to its own part of the network
 	}
 	names, release, err := e.networks.ensure(ctx, []*swarmv1.NetworkAttachment{{Network: nw}})

@@ -15,6 +15,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // While the tasks of a network move from Docker Engines to skep, this machine's engine is still in the
@@ -32,7 +33,7 @@ const announceTimeout = 30 * time.Second
 // networks. An engine may keep its own part of a network after it has left the swarm.
 func engineNetworkName(nw *swarmv1.Network, existing []network.Summary) string {
 	name := nw.GetSpec().GetAnnotations().GetName()
-	if swarmv1.Moving(nw) || slices.ContainsFunc(existing, func(other network.Summary) bool { return other.ID == nw.GetId() }) {
+	if extension.Moving(nw) || slices.ContainsFunc(existing, func(other network.Summary) bool { return other.ID == nw.GetId() }) {
 		name += movingSuffix
 	}
 	return name
@@ -112,7 +113,7 @@ func (e *Executor) announceToEngines(ctx context.Context, t *swarmv1.Task, c *co
 func movingNetworks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
 	var all []*swarmv1.NetworkAttachment
 	for _, a := range ownNetworks(t) {
-		if swarmv1.Moving(a.GetNetwork()) {
+		if extension.Moving(a.GetNetwork()) {
 			all = append(all, a)
 		}
 	}

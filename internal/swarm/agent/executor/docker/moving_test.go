@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // movingNetwork returns a network whose tasks move from engines to skep.
@@ -18,7 +19,7 @@ func movingNetwork() *swarmv1.Network {
 	return &swarmv1.Network{
 		Id: "net1", Spec: &swarmv1.NetworkSpec{Annotations: &swarmv1.Annotations{Name: "town"}},
 		DriverState: &swarmv1.Driver{Name: "overlay", Options: map[string]string{
-			swarmv1.OptionCarrier: swarmv1.CarrierBoth, swarmv1.OptionSubnet: "10.0.7.0/24",
+			extension.OptionCarrier: extension.CarrierBoth, extension.OptionSubnet: "10.0.7.0/24",
 		}},
 	}
 }
@@ -113,7 +114,7 @@ func TestProvide_saysUnderWhichNameTheEngineHasANetwork(t *testing.T) {
 	engine.replies("GET", "/networks", `[{"Name":"town.skep","Id":"x","Labels":{"skep.network":"net1"}}]`)
 	find := func(context.Context, string) (*swarmv1.Network, error) {
 		n := movingNetwork()
-		n.DriverState.Options[swarmv1.OptionCarrier] = swarmv1.CarrierSkep
+		n.DriverState.Options[extension.OptionCarrier] = extension.CarrierSkep
 		return n, nil
 	}
 	_, err := run(t, engine).Provide(t.Context(), "town", find)

@@ -17,6 +17,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -316,7 +317,7 @@ func networkOptions(nw *swarmv1.Network) (client.NetworkCreateOptions, error) {
 		options.EnableIPv6 = new(true)
 	}
 	configs := nw.GetIpam().GetConfigs()
-	if subnet := swarmv1.SkepSubnet(nw); subnet != "" {
+	if subnet := extension.SkepSubnet(nw); subnet != "" {
 		configs = []*swarmv1.IPAMConfig{{Subnet: subnet}}
 	}
 	for _, c := range configs {

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -97,7 +97,7 @@ func (p *pulls) fetch(ctx context.Context, pull *pull) {
 		_ = progress.Close()
 	}
 	if err != nil && pullCtx.Err() != nil {
-		err = fmt.Errorf("pulling the image %s made no progress for %s", pull.image, pullIdleTimeout)
+		err = extension.PullStalledError(pull.image, pullIdleTimeout)
 	}
 	if pull.err = engineError(ctx, err); ctx.Err() != nil {
 		pull.err = errdefs.ErrUnavailable.WithMessage("this node is shutting down") // not the task's fault

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -91,24 +91,24 @@ func (e *Executor) listening(c *container.InspectResponse, s portProbe) (some, e
 
 // awaitPorts waits until a started task accepts connections, because earlier clients would be
 // refused. Then it adds the task to the node's published ports.
-func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe) (executor.Readiness, error) {
+func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe) (extension.Readiness, error) {
 	if len(s.ports) == 0 && !slices.ContainsFunc(t.GetEndpoint().GetPorts(), isIngressPort) {
-		return executor.Unknown, nil
+		return extension.Started, nil
 	}
 	c, err := e.find(ctx, t)
 	if err != nil || c == nil {
-		return executor.Unknown, err
+		return extension.Started, err
 	}
 	readiness := e.awaitListening(ctx, t, c, s)
-	if readiness != executor.Ready { // it may have ended
+	if readiness != extension.Ready { // it may have ended
 		if c, err = e.find(ctx, t); err != nil || c == nil {
-			return executor.Unknown, err
+			return extension.Started, err
 		}
 		if !c.State.Running {
-			return executor.Unknown, cmp.Or(exitResult(c.State, false), executor.ErrFinished)
+			return extension.Started, cmp.Or(exitResult(c.State, false), executor.ErrFinished)
 		}
-		if readiness == executor.Awaited && s.published && swarmv1.MustAnswer(t) {
-			return executor.Unknown, fmt.Errorf("the task accepts no connections on its published ports after %s, but the task before it did: open them, or add a health check to the service", replacementTimeout)
+		if readiness == extension.Awaited && s.published && extension.NotesOf(t).MustAnswer {
+			return extension.Started, extension.NoConnectionsError(replacementTimeout)
 		}
 	}
 	e.updateIngress(t, c)
@@ -117,12 +117,12 @@ func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe)
 
 // awaitListening waits until enough ports accept connections or the time limit is over. It
 // returns early if the task ends or ctx is canceled.
-func (e *Executor) awaitListening(ctx context.Context, t *swarmv1.Task, c *container.InspectResponse, s portProbe) executor.Readiness {
+func (e *Executor) awaitListening(ctx context.Context, t *swarmv1.Task, c *container.InspectResponse, s portProbe) extension.Readiness {
 	changed, forget := e.watch.on(t.GetId())
 	defer forget()
 	limit := exposedTimeout
 	switch {
-	case s.published && swarmv1.MustAnswer(t):
+	case s.published && extension.NotesOf(t).MustAnswer:
 		limit = replacementTimeout
 	case s.published:
 		limit = publishedTimeout
@@ -133,11 +133,11 @@ func (e *Executor) awaitListening(ctx context.Context, t *swarmv1.Task, c *conta
 		some, enough, err := e.listening(c, s)
 		switch {
 		case err != nil:
-			return executor.Unknown
+			return extension.Started
 		case enough, some && late:
-			return executor.Ready
+			return extension.Ready
 		case late:
-			return executor.Awaited
+			return extension.Awaited
 		}
 		select {
 		case <-time.After(pause.Next()):
@@ -145,10 +145,10 @@ func (e *Executor) awaitListening(ctx context.Context, t *swarmv1.Task, c *conta
 			late = true
 		case <-changed:
 			if now, err := e.find(ctx, t); err != nil || now == nil || !now.State.Running {
-				return executor.Unknown
+				return extension.Started
 			}
 		case <-ctx.Done():
-			return executor.Unknown
+			return extension.Started
 		}
 	}
 }

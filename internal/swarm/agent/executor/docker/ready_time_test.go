@@ -17,6 +17,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 func TestStart_waitsUntilTheTaskTakesConnections(t *testing.T) {
@@ -25,20 +26,20 @@ func TestStart_waitsUntilTheTaskTakesConnections(t *testing.T) {
 		published, exposed string                   // ports
 		opens              map[string]time.Duration // after the start
 		host               bool                     // in the host's network
-		want               executor.Readiness
+		want               extension.Readiness
 		after              time.Duration
 	}{
-		{name: "no ports", want: executor.Unknown},
-		{name: "its port opens", published: "80/tcp", opens: map[string]time.Duration{"80/tcp": time.Second}, want: executor.Ready, after: time.Second},
-		{name: "a UDP port", published: "53/udp", opens: map[string]time.Duration{"53/udp": time.Second, "53/tcp": 0}, want: executor.Ready, after: time.Second},
-		{name: "all published ports are needed", published: "80/tcp 443/tcp", opens: map[string]time.Duration{"80/tcp": 0, "443/tcp": 2 * time.Second}, want: executor.Ready, after: 2 * time.Second},
-		{name: "one published port stays closed", published: "80/tcp 443/tcp", opens: map[string]time.Duration{"80/tcp": 0}, want: executor.Ready, after: 5 * time.Second},
-		{name: "its port stays closed", published: "80/tcp", want: executor.Awaited, after: 5 * time.Second},
-		{name: "exposed by the image", exposed: "80/tcp 443/tcp", opens: map[string]time.Duration{"443/tcp": time.Second}, want: executor.Ready, after: time.Second},
-		{name: "exposed by the image of another program", exposed: "80/tcp", want: executor.Awaited, after: 2 * time.Second},
-		{name: "published ports count, not exposed ones", published: "80/tcp", exposed: "443/tcp", opens: map[string]time.Duration{"443/tcp": 0, "80/tcp": time.Second}, want: executor.Ready, after: time.Second},
-		{name: "SCTP ports cannot be checked", published: "80/sctp", want: executor.Unknown},
-		{name: "in the host's network another program may listen", published: "80/tcp", opens: map[string]time.Duration{"80/tcp": 0}, host: true, want: executor.Unknown},
+		{name: "no ports", want: extension.Started},
+		{name: "its port opens", published: "80/tcp", opens: map[string]time.Duration{"80/tcp": time.Second}, want: extension.Ready, after: time.Second},
+		{name: "a UDP port", published: "53/udp", opens: map[string]time.Duration{"53/udp": time.Second, "53/tcp": 0}, want: extension.Ready, after: time.Second},
+		{name: "all published ports are needed", published: "80/tcp 443/tcp", opens: map[string]time.Duration{"80/tcp": 0, "443/tcp": 2 * time.Second}, want: extension.Ready, after: 2 * time.Second},
+		{name: "one published port stays closed", published: "80/tcp 443/tcp", opens: map[string]time.Duration{"80/tcp": 0}, want: extension.Ready, after: 5 * time.Second},
+		{name: "its port stays closed", published: "80/tcp", want: extension.Awaited, after: 5 * time.Second},
+		{name: "exposed by the image", exposed: "80/tcp 443/tcp", opens: map[string]time.Duration{"443/tcp": time.Second}, want: extension.Ready, after: time.Second},
+		{name: "exposed by the image of another program", exposed: "80/tcp", want: extension.Awaited, after: 2 * time.Second},
+		{name: "published ports count, not exposed ones", published: "80/tcp", exposed: "443/tcp", opens: map[string]time.Duration{"443/tcp": 0, "80/tcp": time.Second}, want: extension.Ready, after: time.Second},
+		{name: "SCTP ports cannot be checked", published: "80/sctp", want: extension.Started},
+		{name: "in the host's network another program may listen", published: "80/tcp", opens: map[string]time.Duration{"80/tcp": 0}, host: true, want: extension.Started},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -125,13 +126,13 @@ func TestStart_failsIfOnlyThePreviousTaskAcceptedConnections(t *testing.T) {
 				cfg.Carrier = carrier{open: func(string) map[uint16]bool { return map[uint16]bool{80: time.Since(began) >= opens} }}
 			})
 			web := task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
-			web.Annotations = &swarmv1.Annotations{Indices: []*swarmv1.IndexEntry{{Key: swarmv1.IndexAnswered}}}
+			web.Annotations = &swarmv1.Annotations{Indices: []*swarmv1.IndexEntry{{Key: "skep.answered"}}}
 			web.Endpoint = &swarmv1.Endpoint{Ports: []*swarmv1.PortConfig{{TargetPort: 80, PublishMode: swarmv1.PortConfig_HOST}}}
 			if err := e.Prepare(t.Context(), web, nil); err != nil {
 				t.Fatal(err)
 			}
 			engine.SetState("web.3.t1", container.State{Status: container.StateRunning, Running: true})
-			if readiness, err := e.Start(t.Context(), web); (err != nil) != fails || !fails && readiness != executor.Ready {
+			if readiness, err := e.Start(t.Context(), web); (err != nil) != fails || !fails && readiness != extension.Ready {
 				t.Errorf("Start of a task that accepts connections after %s = %v, %v", opens, readiness, err)
 			}
 		})

@@ -18,6 +18,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // unreachablePause is the delay before retrying when the engine did not respond. An event from
@@ -25,7 +26,7 @@ import (
 const unreachablePause = 5 * time.Second
 
 // unhealthy is Docker's message for tasks that were stopped by their health check.
-const unhealthy = "dockerexec: unhealthy container"
+const unhealthy = extension.MessageUnhealthy
 
 // Configure stores this node's ID, which identifies its own containers. Networks are created with
 // the first task that needs them.
@@ -157,21 +158,21 @@ func (e *Executor) find(ctx context.Context, t *swarmv1.Task) (*container.Inspec
 }
 
 // Start starts the task's container unless it has run before, and waits until it is ready.
-func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (executor.Readiness, error) {
+func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {
 	if t.GetSpec().GetAttachment() != nil {
-		return executor.Unknown, nil
+		return extension.Started, nil
 	}
 	c, err := e.find(ctx, t)
 	if err != nil {
-		return executor.Unknown, err
+		return extension.Started, err
 	}
 	if c == nil {
-		return executor.Unknown, errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
+		return extension.Started, errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
 	}
 	e.expect(t)
 	if c.State.Status == container.StateCreated {
 		if err := e.startContainer(ctx, c.ID); err != nil {
-			return executor.Unknown, startFailure(ctx, err)
+			return extension.Started, startFailure(ctx, err)
 		}
 	}
 	if !hasHealthcheck(c.Config) {
@@ -189,7 +190,7 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (executor.Readine
 	if err == nil {
 		e.announceToEngines(ctx, t, c)
 	}
-	return executor.Ready, err
+	return extension.Ready, err
 }
 
 const (

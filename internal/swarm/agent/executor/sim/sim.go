@@ -13,6 +13,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Timing sets the duration of operations. Its functions are called once per operation, possibly
@@ -102,21 +103,21 @@ func (e *Executor) Prepare(ctx context.Context, task *swarmv1.Task, _ []executor
 }
 
 // Start implements [executor.Executor]. Tasks are ready at once.
-func (e *Executor) Start(ctx context.Context, task *swarmv1.Task) (executor.Readiness, error) {
+func (e *Executor) Start(ctx context.Context, task *swarmv1.Task) (extension.Readiness, error) {
 	if err := simulateDelay(ctx, e.timing.Start); err != nil {
-		return executor.Unknown, err
+		return extension.Started, err
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	c := e.tasks[task.GetId()]
 	if c == nil {
-		return executor.Unknown, errNoContainer(task)
+		return extension.Started, errNoContainer(task)
 	}
 	if c.ended == nil {
 		c.ended = make(chan struct{})
 		close(c.started)
 	}
-	return executor.Ready, nil
+	return extension.Ready, nil
 }
 
 // AwaitReady implements [executor.Executor].

@@ -1,0 +1,106 @@
+package extension
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// Capabilities are what a node reports about skep on it. A node without skep has the zero value.
+type Capabilities struct {
+	// Skep is set if the node runs skep, and not a Docker Engine's own swarm mode.
+	Skep bool
+	// EngineAPI is the access that managers have to the node's engine: the value of --engine-api.
+	EngineAPI string
+	// CanManage is set if the node may be promoted.
+	CanManage bool
+	// RunOptions is set if the node supports the service label skep.run. Other nodes would ignore it.
+	RunOptions bool
+	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
+	Networks bool
+	// TunnelAddress is the IP address at which the node's overlay tunnels end.
+	TunnelAddress string
+	// Key is the node's public WireGuard key in base64. OtherKey is set while the node rotates it.
+	Key, OtherKey string
+}
+
+// Each capability is the type of a plugin. Its value is the plugin's name.
+const (
+	pluginEngineAPI     = "Engine API"
+	pluginManager       = "Manager"
+	pluginServiceLabel  = "Service label"
+	pluginNetwork       = "Network"
+	pluginTunnelAddress = "Network address"
+	pluginKey           = "Network key"
+	pluginOtherKey      = "Other network key"
+)
+
+// CapabilitiesOf returns the capabilities in the description of a node.
+func CapabilitiesOf(d *swarmv1.NodeDescription) Capabilities {
+	var c Capabilities
+	for _, p := range d.GetEngine().GetPlugins() {
+		c.decode(p.GetType(), p.GetName())
+	}
+	return c
+}
+
+// CapabilitiesOfAPI is CapabilitiesOf for the plugins of a node in the Docker API.
+func CapabilitiesOfAPI(plugins ...swarm.PluginDescription) Capabilities {
+	var c Capabilities
+	for _, p := range plugins {
+		c.decode(p.Type, p.Name)
+	}
+	return c
+}
+
+func (c *Capabilities) decode(kind, name string) {
+	switch {
+	case strings.EqualFold(kind, pluginEngineAPI):
+		c.Skep, c.EngineAPI = true, name
+	case kind == pluginManager && name == "skep":
+		c.CanManage = true
+	case kind == pluginServiceLabel && name == swarmv1.LabelRun:
+		c.RunOptions = true
+	case kind == pluginNetwork && name == CarrierSkep:
+		c.Networks = true
+	case kind == pluginTunnelAddress:
+		c.TunnelAddress = name
+	case kind == pluginKey:
+		c.Key = name
+	case kind == pluginOtherKey:
+		c.OtherKey = name
+	}
+}
+
+// Plugins returns the capabilities as plugins, to be added to those of the node's engine.
+func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
+	var plugins []*swarmv1.PluginDescription
+	add := func(isSet bool, kind, name string) {
+		if isSet {
+			plugins = append(plugins, &swarmv1.PluginDescription{Type: kind, Name: name})
+		}
+	}
+	add(c.CanManage, pluginManager, "skep")
+	add(c.Skep, pluginEngineAPI, cmp.Or(c.EngineAPI, "none"))
+	add(c.RunOptions, pluginServiceLabel, swarmv1.LabelRun)
+	add(c.Networks, pluginNetwork, CarrierSkep)
+	add(c.Networks, pluginTunnelAddress, c.TunnelAddress)
+	add(c.Networks, pluginKey, c.Key)
+	add(c.OtherKey != "", pluginOtherKey, c.OtherKey)
+	return plugins
+}
+
+// IsKey reports whether the name of a plugin is a WireGuard key.
+func IsKey(p *swarmv1.PluginDescription) bool {
+	return p.GetType() == pluginKey || p.GetType() == pluginOtherKey
+}
+
+// Stock reports whether a node is a Docker Engine in its own swarm mode. It returns false for a node that
+// has not reported its plugins yet.
+func Stock(n *swarmv1.Node) bool {
+	d := n.GetDescription()
+	return len(d.GetEngine().GetPlugins()) > 0 && !CapabilitiesOf(d).Skep
+}

@@ -1,0 +1,99 @@
+package extension
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// This file has the status messages that skep writes and later reads back.
+
+const (
+	// MessageEvicted is the message of a task that the scheduler rejects because it cannot stay on its node.
+	MessageEvicted = "assigned node no longer meets constraints"
+	// MessageUnhealthy is the error of a task that has failed its health check.
+	MessageUnhealthy = "dockerexec: unhealthy container"
+	// MessageHeartbeatFailure is the message of a node that has missed its heartbeats.
+	MessageHeartbeatFailure = "heartbeat failure"
+
+	prefixNoNode   = "no suitable node"
+	prefixWaitsFor = "waits for "
+	prefixExit     = "task: non-zero exit"
+	suffixContent  = " has changed"
+
+	phrasePublished     = "is published by service"
+	phraseNoConnections = "accepts no connections on its published ports"
+	phrasePull          = "pulling the image"
+)
+
+// Evicted reports whether the scheduler has rejected a task because it cannot stay on its node. This is
+// not a failure of the task.
+func Evicted(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_REJECTED && s.GetMessage() == MessageEvicted
+}
+
+// NoSuitableNodeMessage returns the error of a task that fits on no node. details may be empty. Otherwise
+// its first Cause.Refusal is the task's cause.
+func NoSuitableNodeMessage(details string) string {
+	if details == "" {
+		return prefixNoNode
+	}
+	return prefixNoNode + " (" + details + ")"
+}
+
+// Unschedulable reports whether a task is pending because it fits on no node.
+func Unschedulable(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_PENDING && strings.HasPrefix(s.GetErr(), prefixNoNode)
+}
+
+// WaitsForMessage returns the error of a task that waits for another service.
+func WaitsForMessage(what string) string { return prefixWaitsFor + what }
+
+// PortPublishedError returns the error of a service with a port that another service publishes.
+func PortPublishedError(port, service string) error {
+	return fmt.Errorf("port %s %s %s", port, phrasePublished, service)
+}
+
+// NoConnectionsError returns the error of a task that did not meet TaskNotes.MustAnswer in time.
+func NoConnectionsError(after time.Duration) error {
+	return fmt.Errorf("the task %s after %s, but the task before it did: open them, or add a health check to the service",
+		phraseNoConnections, after)
+}
+
+// PullStalledError returns the error of a pull without progress.
+func PullStalledError(image string, after time.Duration) error {
+	return fmt.Errorf("%s %s made no progress for %s", phrasePull, image, after)
+}
+
+// ExitMessage returns the error of a task with a non-zero exit code, as Docker's agents word it. detail
+// may be empty.
+func ExitMessage(code int, detail string) string {
+	if detail == "" {
+		return fmt.Sprintf(prefixExit+" (%d)", code)
+	}
+	return fmt.Sprintf(prefixExit+" (%d): %s", code, detail)
+}
+
+// ExitCode returns the code in an ExitMessage, and false for other messages.
+func ExitCode(message string) (code int, ok bool) {
+	_, err := fmt.Sscanf(message, prefixExit+" (%d)", &code)
+	return code, err == nil
+}
+
+// ContentMessage returns the message of an update that replaces tasks because a config or secret has new
+// content.
+func ContentMessage(kind, name string) string { return kind + " " + name + suffixContent }
+
+// ContentUpdate returns when such an update of a service began, and false if none is in progress.
+func ContentUpdate(s *swarmv1.Service) (since time.Time, ok bool) {
+	u := s.GetUpdateStatus()
+	ok = u.GetState() == swarmv1.UpdateStatus_UPDATING && strings.HasSuffix(u.GetMessage(), suffixContent)
+	return u.GetStartedAt().AsTime(), ok
+}
+
+// SameText reports whether two statuses have the same message and the same error.
+func SameText(a, b *swarmv1.TaskStatus) bool {
+	return a.GetMessage() == b.GetMessage() && a.GetErr() == b.GetErr()
+}

@@ -1,0 +1,84 @@
+package extension
+
+import (
+	"strconv"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// TaskNotes are facts that managers store with a task, for its agent and for the next leader.
+type TaskNotes struct {
+	// MustAnswer is set if the task replaces one that accepts connections on its published ports. It
+	// fails unless it accepts connections too.
+	MustAnswer bool
+	// Replaces is the ID of a running task that rebalancing moves to this task's node.
+	Replaces string
+	// UpdateFailed is set if the task ended within the monitor period of an update. It is stored
+	// because the running time of an ended task cannot be computed later.
+	UpdateFailed bool
+	// Restarts counts the restarts of the task's slot since the slot got the current spec.
+	Restarts uint64
+	// EarlyEnds counts the consecutive tasks before this one that ended soon after their start.
+	EarlyEnds uint64
+}
+
+const (
+	indexMustAnswer   = "skep.answered"
+	indexReplaces     = "skep.moves"
+	indexUpdateFailed = "skep.update"
+	indexRestarts     = "skep.restarts"
+	indexEarlyEnds    = "skep.vain"
+)
+
+// NotesOf returns the notes of a task.
+func NotesOf(t *swarmv1.Task) TaskNotes {
+	var n TaskNotes
+	for _, e := range t.GetAnnotations().GetIndices() {
+		n.decode(e)
+	}
+	return n
+}
+
+// decode reads one entry, and reports whether it is a note. An invalid number counts as zero.
+func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
+	switch e.GetKey() {
+	case indexMustAnswer:
+		n.MustAnswer = true
+	case indexReplaces:
+		n.Replaces = e.GetVal()
+	case indexUpdateFailed:
+		n.UpdateFailed = true
+	case indexRestarts:
+		n.Restarts, _ = strconv.ParseUint(e.GetVal(), 10, 64)
+	case indexEarlyEnds:
+		n.EarlyEnds, _ = strconv.ParseUint(e.GetVal(), 10, 64)
+	default:
+		return false
+	}
+	return true
+}
+
+// SetNotes replaces the notes of a task. Tasks share their annotations, so t gets a copy if they change.
+func SetNotes(t *swarmv1.Task, n TaskNotes) {
+	if n == NotesOf(t) {
+		return
+	}
+	var entries []*swarmv1.IndexEntry
+	for _, e := range t.GetAnnotations().GetIndices() {
+		if !new(TaskNotes).decode(e) {
+			entries = append(entries, e)
+		}
+	}
+	add := func(isSet bool, key, value string) {
+		if isSet {
+			entries = append(entries, &swarmv1.IndexEntry{Key: key, Val: value})
+		}
+	}
+	add(n.EarlyEnds > 0, indexEarlyEnds, strconv.FormatUint(n.EarlyEnds, 10))
+	add(n.Restarts > 0, indexRestarts, strconv.FormatUint(n.Restarts, 10))
+	add(n.Replaces != "", indexReplaces, n.Replaces)
+	add(n.MustAnswer, indexMustAnswer, "yes")
+	add(n.UpdateFailed, indexUpdateFailed, "failed")
+	old := t.GetAnnotations()
+	t.Annotations = &swarmv1.Annotations{Name: old.GetName(), Labels: old.GetLabels(), Indices: entries}
+}
