@@ -21,15 +21,15 @@ import (
 
 // suites are the benchmarks: a pattern, and the number of iterations.
 var suites = []struct{ pkg, pattern, times string }{
-	{"manager/store", "Publish/10$|CreateNode|UpdateNode|GroupCommit", "1000x"},
-	{"manager/orchestrator", "Run_|Reconcile", "1x"},
-	{"manager/scheduler", "Schedule/1000_nodes/10000_tasks|Schedule/100000_nodes|Start", "5x"},
-	{"manager/allocator", "Attach", "100x"},
-	{"manager/dispatcher", "Tasks", "1x"},
-	{"agent", "Heartbeat$", "1000x"},
-	{"manager/networkdb", "NetworkState", "10x"},
-	{"dockerapi/swarm", "Lists/(service_ls|nodes|node_ps)", "1000x"},
-	{"dockerapi/swarm", "Lists/(service_ps|progress)", "10x"},
+	{"swarm/manager/store", "Publish/10$|CreateNode|UpdateNode|GroupCommit", "1000x"},
+	{"swarm/manager/orchestrator", "Run_|Reconcile", "1x"},
+	{"swarm/manager/scheduler", "Schedule/1000_nodes/10000_tasks|Schedule/100000_nodes|Start", "5x"},
+	{"swarm/manager/allocator", "Attach", "100x"},
+	{"swarm/manager/dispatcher", "Tasks", "1x"},
+	{"swarm/agent", "Heartbeat$", "1000x"},
+	{"swarm/manager/networkdb", "NetworkState", "10x"},
+	{"swarm/swarmapi", "Lists/(service_ls|nodes|node_ps)", "1000x"},
+	{"swarm/swarmapi", "Lists/(service_ps|progress)", "10x"},
 }
 
 func main() {
