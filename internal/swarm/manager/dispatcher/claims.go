@@ -128,8 +128,10 @@ func (x *claimIndex) admit(view *store.View, n *swarmv1.Node, u nodeUpdate) node
 			u.description.Engine = swarmv1.Shallow(u.description.GetEngine())
 			u.description.Engine.Plugins = plugins
 		}
-		u.status = swarmv1.Shallow(u.status)
-		u.status.Message = cmp.Or(u.status.GetMessage(), conflicts)
+		if u.status.GetMessage() == "" {
+			u.status = swarmv1.Shallow(u.status)
+			u.status.Message = conflicts
+		}
 	}
 	x.add(n.GetId(), u.description)
 	return u

@@ -142,8 +142,8 @@ func (w *nodeWriter) commit(ctx context.Context, ids []string, changes map[strin
 			if c.appliedTo(old) {
 				continue
 			}
-			if conflict := c.status.GetMessage(); conflict != changes[id].status.GetMessage() {
-				w.log.Warn("node reports the hostname or key of another node", "node", id, "conflict", conflict)
+			if c.status != changes[id].status { // admit has added a conflict
+				w.log.Warn("node reports the hostname or key of another node", "node", id, "conflict", c.status.GetMessage())
 			}
 			n := store.Copy(old)
 			n.Status = c.status
