@@ -52,7 +52,7 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 		"dispatch tasks":             s.dispatcher.Run,
 		"change roles":               roles.New(roles.Config{Store: m.store, Raft: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Logger: m.log}).Run,
 		"rotate network keys":        keymanager.New(keymanager.Config{Store: m.store, Logger: m.log}).Run,
-		"orchestrate services":       orchestrator.New(orchestrator.Config{Store: m.store, Blocks: taskScheduler.Blocks, Logger: m.log}).Run,
+		"orchestrate services":       orchestrator.New(orchestrator.Config{Store: m.store, Others: m.cfg.Others, Logger: m.log}).Run,
 		"allocate network resources": s.allocator.Run,
 		"schedule tasks":             taskScheduler.Run,
 		"broker logs":                s.logs.Run,

@@ -41,47 +41,48 @@ var folders = map[string][]string{
 // skeplabel. A path that ends in /... stands for all packages below it, and a package without a row may
 // import none. Above all, the table keeps the components of a manager from calling each other.
 var inSwarm = map[string][]string{
-	"agent":                  {"agent/...", "rpc/remotes"},
-	"agent/executor/docker":  {"agent/executor", "agent/ingress", "runoptions"},
-	"agent/executor/sim":     {"agent/executor"},
-	"ca":                     {"manager/raft/raftkeys"},
-	"ca/catest":              {"ca"},
-	"ca/enroll":              {"ca", "rpc"},
-	"engineproxy":            {"swarmapi"},
-	"manager":                {"ca", "manager/...", "rpc", "runoptions", "rpc/tunnel"},
-	"manager/allocator":      {"manager/allocator/...", "manager/reported", "manager/store", "manager/tasks", "rpc"},
-	"manager/allocator/...":  {},
-	"manager/allocator/ipam": {"manager/allocator/idset"},
-	"manager/autoscaler":     {"manager/store", "manager/tasks"},
-	"manager/control":        {"manager/autoscaler", "manager/control/...", "manager/schedule", "manager/startorder", "manager/store", "manager/tasks", "runoptions"},
-	"manager/control/...":    {"agent/template", "manager/schedule", "manager/tasks", "placement/constraint", "runoptions"},
-	"manager/dispatcher":     {"manager/reported", "manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
-	"manager/issuer":         {"ca", "manager/store", "rpc"},
-	"manager/keymanager":     {"manager/store"},
-	"manager/logbroker":      {"manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
-	"manager/networkdb":      {"agent/template", "manager/store", "manager/tasks", "rpc"},
-	"manager/nodeinfo":       {"manager/store", "manager/tasks", "placement/nodeset"},
-	"manager/orchestrator":   {"manager/schedule", "manager/store", "manager/tasks", "placement/constraint", "placement/nodeset"},
-	"manager/raft":           {"manager/raft/raftlog", "manager/raft/transport", "manager/store", "rpc"},
-	"manager/raft/raftlog":   {"manager/raft/raftkeys"},
-	"manager/roles":          {"manager/store"},
-	"manager/scheduler":      {"manager/startorder", "manager/store", "manager/tasks", "placement/..."},
-	"manager/startorder":     {"manager/store", "manager/tasks"},
-	"manager/store":          {"manager/store/ptree"},
-	"manager/store/...":      {"manager/store"},
-	"manager/tasks":          {"placement/constraint"},
-	"manager/watchapi":       {"manager/store"},
-	"network":                {"agent/ingress", "network/..."},
-	"network/driver":         {"network/wireguard"},
-	"network/firewall":       {"network/loadbalancer"},
-	"network/networkclient":  {"rpc"},
-	"node":                   {"agent", "agent/executor", "ca", "ca/enroll", "manager", "manager/...", "node/...", "rpc", "rpc/...", "runoptions"},
-	"node/dockerstate":       {"ca", "manager/raft/raftkeys", "manager/store"},
-	"placement/nodeset":      {"placement/constraint", "runoptions"},
-	"rpc":                    {"ca", "rpc/tlsbatch"},
-	"swarmapi":               {"ca", "swarmapi/convert", "manager/control/validate"},
-	"swarmapi/swarmtest":     {"ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/watchapi", "rpc"},
-	"swarmstate":             {"manager/store"},
+	"agent":                    {"agent/...", "rpc/remotes"},
+	"agent/executor/docker":    {"agent/executor", "agent/ingress", "runoptions"},
+	"agent/executor/sim":       {"agent/executor"},
+	"ca":                       {"manager/raft/raftkeys"},
+	"ca/catest":                {"ca"},
+	"ca/enroll":                {"ca", "rpc"},
+	"engineproxy":              {"swarmapi"},
+	"manager":                  {"ca", "manager/...", "rpc", "runoptions", "rpc/tunnel"},
+	"manager/allocator":        {"manager/allocator/...", "manager/reported", "manager/store", "manager/tasks", "rpc"},
+	"manager/allocator/...":    {},
+	"manager/allocator/ipam":   {"manager/allocator/idset"},
+	"manager/autoscaler":       {"manager/store", "manager/tasks"},
+	"manager/control":          {"manager/autoscaler", "manager/control/...", "manager/schedule", "manager/startorder", "manager/store", "manager/tasks", "runoptions"},
+	"manager/control/...":      {"agent/template", "manager/schedule", "manager/tasks", "placement/constraint", "runoptions"},
+	"manager/dispatcher":       {"manager/reported", "manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
+	"manager/issuer":           {"ca", "manager/store", "rpc"},
+	"manager/keymanager":       {"manager/store"},
+	"manager/logbroker":        {"manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
+	"manager/networkdb":        {"agent/template", "manager/store", "manager/tasks", "rpc"},
+	"manager/nodeinfo":         {"manager/store", "manager/tasks", "placement/nodeset"},
+	"manager/orchestrator":     {"manager/orchestrator/...", "manager/store", "manager/tasks", "placement/nodeset"},
+	"manager/orchestrator/...": {"manager/schedule", "manager/tasks", "placement/constraint"},
+	"manager/raft":             {"manager/raft/raftlog", "manager/raft/transport", "manager/store", "rpc"},
+	"manager/raft/raftlog":     {"manager/raft/raftkeys"},
+	"manager/roles":            {"manager/store"},
+	"manager/scheduler":        {"manager/startorder", "manager/store", "manager/tasks", "placement/..."},
+	"manager/startorder":       {"manager/store", "manager/tasks"},
+	"manager/store":            {"manager/store/ptree"},
+	"manager/store/...":        {"manager/store"},
+	"manager/tasks":            {"placement/constraint"},
+	"manager/watchapi":         {"manager/store"},
+	"network":                  {"agent/ingress", "network/..."},
+	"network/driver":           {"network/wireguard"},
+	"network/firewall":         {"network/loadbalancer"},
+	"network/networkclient":    {"rpc"},
+	"node":                     {"agent", "agent/executor", "ca", "ca/enroll", "manager", "manager/...", "node/...", "rpc", "rpc/...", "runoptions"},
+	"node/dockerstate":         {"ca", "manager/raft/raftkeys", "manager/store"},
+	"placement/nodeset":        {"placement/constraint", "runoptions"},
+	"rpc":                      {"ca", "rpc/tlsbatch"},
+	"swarmapi":                 {"ca", "swarmapi/convert", "manager/control/validate"},
+	"swarmapi/swarmtest":       {"ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/watchapi", "rpc"},
+	"swarmstate":               {"manager/store"},
 }
 
 // foreign contains modules that must not be imported: skep replaces them, or they are
@@ -94,14 +95,14 @@ var foreign = []string{
 var noNames = []string{"util", "utils", "common", "helper", "helpers", "misc", "shared"}
 
 type listed struct {
-	ImportPath string
-	Imports    []string
+	ImportPath, Dir, Export string
+	Imports, GoFiles        []string
 }
 
 // packages returns the result of `go list args` in the root of the repository.
 func packages(t *testing.T, args ...string) []listed {
 	t.Helper()
-	list := exec.Command("go", append([]string{"list", "-json=ImportPath,Imports"}, args...)...)
+	list := exec.Command("go", append([]string{"list", "-json=ImportPath,Dir,Export,Imports,GoFiles"}, args...)...)
 	list.Dir = root
 	out, err := list.Output()
 	if err != nil {

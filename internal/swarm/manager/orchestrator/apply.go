@@ -4,29 +4,49 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// action is one part of a plan: a change of the service, or a step.
+// action is one atomic write of a plan: either the service, or a change of its tasks.
 type action struct {
 	serviceID string
-	planned   *swarmv1.Service // the service as the plan expects it; nil if removed
-	changed   *swarmv1.Service // nil for a step
-	step      *step
+	expected  *swarmv1.Service // the action is skipped if the stored service differs; nil if removed
+	service   *swarmv1.Service
+	change    *reconciler.Change
 }
 
-// apply writes actions to the store, in few transactions. It returns the services that have changed
-// since their plan was made, so that some of their actions were skipped.
+// appendActions appends the writes of a plan for the given service, and gives the new tasks their IDs.
+func appendActions(actions []action, id string, service *swarmv1.Service, plan reconciler.Plan) []action {
+	if plan.Service != nil {
+		actions = append(actions, action{serviceID: id, expected: service, service: plan.Service})
+		service = plan.Service // the changes are valid only after this write
+	}
+	actions = slices.Grow(actions, len(plan.Changes))
+	for _, c := range plan.Changes {
+		if c.Place != nil {
+			tasks.SetID(c.Place)
+		}
+		actions = append(actions, action{serviceID: id, expected: service, change: c})
+	}
+	return actions
+}
+
+// apply writes actions to the store, in few transactions. It returns the services with skipped actions,
+// which need a new plan.
 func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[string]bool, err error) {
 	stale = make(map[string]bool)
 	for len(actions) > 0 {
-		n, refused := 0, make(map[string]bool)
+		n, skipped := 0, make(map[string]bool)
 		err := o.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 			for size := 0; n < len(actions); n++ {
-				if size += actions[n].size(); n > 0 && size > store.BatchSize {
+				size += actions[n].size()
+				if n > 0 && size > store.BatchSize {
 					break
 				}
 				ok, err := actions[n].apply(tx)
@@ -34,19 +54,20 @@ func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[s
 					return err
 				}
 				if !ok {
-					refused[actions[n].serviceID] = true
+					skipped[actions[n].serviceID] = true
 				}
 			}
 			return nil
 		})
 		if errors.Is(err, store.ErrTooLarge) && n <= 1 {
-			o.log.Error("change of a service exceeds the size limit of transactions; skipping it", "service", actions[0].serviceID)
+			o.log.Error("change of a service exceeds the size limit of transactions; skipping it",
+				"service", actions[0].serviceID)
 			n, err = 1, nil
 		}
 		if err != nil {
 			return nil, fmt.Errorf("store changes of services: %w", err)
 		}
-		for id := range refused {
+		for id := range skipped {
 			stale[id] = true
 		}
 		actions = actions[n:]
@@ -54,80 +75,93 @@ func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[s
 	return stale, nil
 }
 
-func (e *action) size() int {
-	if e.changed != nil {
-		return e.changed.SizeVT()
+// metaOverhead is about the bytes that the store adds to each object.
+const metaOverhead = 64
+
+// size returns about the bytes that an action adds to a transaction.
+func (a *action) size() int {
+	if a.service != nil {
+		return a.service.SizeVT()
 	}
 	n := 0
-	if e.step.create != nil {
-		n += e.step.create.SizeVT() + metaOverhead
+	if a.change.Place != nil {
+		n += a.change.Place.SizeVT() + metaOverhead
 	}
-	for _, r := range e.step.setDesiredState {
-		n += r.task.SizeVT() + metaOverhead
-	}
-	for _, t := range e.step.remove {
+	for t := range a.change.Existing {
 		n += t.SizeVT() + metaOverhead
 	}
 	return n
 }
 
-const metaOverhead = 64
-
-// apply writes an action to tx. It does nothing and returns false if the service or a task has
+// apply writes an action to tx. It writes nothing and returns false if the service or a task has
 // changed since the plan was made.
-func (e *action) apply(tx *store.Tx) (bool, error) {
-	now := tx.Services.Get(e.serviceID)
-	if (now == nil) != (e.planned == nil) || now.GetSpec() != e.planned.GetSpec() || now.GetJobStatus() != e.planned.GetJobStatus() ||
-		now.GetUpdateStatus() != e.planned.GetUpdateStatus() {
+func (a *action) apply(tx *store.Tx) (bool, error) {
+	stored := tx.Services.Get(a.serviceID)
+	if !sameService(stored, a.expected) {
 		return false, nil
 	}
-	if e.changed != nil {
-		s := store.Copy(now)
-		s.UpdateStatus, s.JobStatus = e.changed.GetUpdateStatus(), e.changed.GetJobStatus()
-		s.Spec, s.SpecVersion = e.changed.GetSpec(), e.changed.GetSpecVersion()
-		s.PreviousSpec, s.PreviousSpecVersion = e.changed.GetPreviousSpec(), e.changed.GetPreviousSpecVersion()
+	if a.service != nil {
+		s := store.Copy(stored)
+		s.UpdateStatus, s.JobStatus = a.service.GetUpdateStatus(), a.service.GetJobStatus()
+		s.Spec, s.SpecVersion = a.service.GetSpec(), a.service.GetSpecVersion()
+		s.PreviousSpec, s.PreviousSpecVersion = a.service.GetPreviousSpec(), a.service.GetPreviousSpecVersion()
 		return true, tx.Update(s)
 	}
-	return e.step.apply(tx)
+	for t := range a.change.Existing {
+		if !sameTask(tx.Tasks.Get(t.GetId()), t) {
+			return false, nil
+		}
+	}
+	return true, applyChange(tx, stored, a.change)
 }
 
-func (s *step) apply(tx *store.Tx) (bool, error) {
-	for _, r := range s.setDesiredState {
-		if !isUnchanged(tx, r.task) {
-			return false, nil
-		}
-	}
-	for _, t := range s.remove {
-		if !isUnchanged(tx, t) {
-			return false, nil
-		}
-	}
-	for _, r := range s.setDesiredState {
-		t := store.Copy(tx.Tasks.Get(r.task.GetId()))
-		t.DesiredState = r.to
-		if r.updateFailed {
-			notes := extension.NotesOf(t)
-			notes.UpdateFailed = true
-			extension.SetNotes(t, notes)
-		}
+func applyChange(tx *store.Tx, service *swarmv1.Service, c *reconciler.Change) error {
+	for _, s := range c.Stop {
+		t := withDesiredState(tx, s.Task, swarmv1.TaskState_SHUTDOWN)
+		notes := extension.NotesOf(t)
+		notes.UpdateFailed = s.UpdateFailed
+		extension.SetNotes(t, notes)
 		if err := tx.Update(t); err != nil {
-			return false, err
+			return err
 		}
 	}
-	for _, t := range s.remove {
+	for _, t := range c.Delete {
 		if err := tx.Delete(t); err != nil {
-			return false, err
+			return err
 		}
 	}
-	if s.create != nil {
-		return true, tx.Create(s.create)
+	switch {
+	case c.Place != nil:
+		return tx.Create(c.Place)
+	case c.Start != nil:
+		return tx.Update(withDesiredState(tx, c.Start, tasks.RunState(service)))
+	case c.Discard != nil:
+		return tx.Update(withDesiredState(tx, c.Discard, swarmv1.TaskState_REMOVE))
 	}
-	return true, nil
+	return nil
 }
 
-// isUnchanged reports whether everything that the plan depends on is the same for a task as when
-// the plan was made.
-func isUnchanged(tx *store.Tx, t *swarmv1.Task) bool {
-	now := tx.Tasks.Get(t.GetId())
-	return now == t || now != nil && now.GetDesiredState() == t.GetDesiredState() && now.GetNodeId() == t.GetNodeId() && phaseOf(now) == phaseOf(t)
+// withDesiredState returns a copy of the stored version of a task, with another desired state.
+func withDesiredState(tx *store.Tx, planned *swarmv1.Task, state swarmv1.TaskState) *swarmv1.Task {
+	t := store.Copy(tx.Tasks.Get(planned.GetId()))
+	t.DesiredState = state
+	return t
+}
+
+// sameService reports whether two versions of a service are equal in all that a plan depends on. Stored
+// messages are immutable, so it compares pointers.
+func sameService(a, b *swarmv1.Service) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.GetSpec() == b.GetSpec() && a.GetJobStatus() == b.GetJobStatus() && a.GetUpdateStatus() == b.GetUpdateStatus()
+}
+
+// sameTask is like sameService for tasks. stored is nil if the task was deleted.
+func sameTask(stored, planned *swarmv1.Task) bool {
+	if stored == nil {
+		return false
+	}
+	return stored.GetDesiredState() == planned.GetDesiredState() && stored.GetNodeId() == planned.GetNodeId() &&
+		stageOf(stored) == stageOf(planned)
 }

@@ -9,6 +9,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 // processorTime returns the processor time that this process has used so far.
@@ -50,7 +51,7 @@ func runningTasks(v *store.View, n int) bool {
 		return false
 	}
 	for t := range v.Tasks.All() {
-		if isRunning(t) && t.GetDesiredState() == stateRunning {
+		if tasks.Running(t) && t.GetDesiredState() == stateRunning {
 			n--
 		}
 	}
@@ -72,13 +73,14 @@ func BenchmarkReconcile_overManyTasks(b *testing.B) {
 	if got := s.View().Tasks.Len(); got != n {
 		b.Fatalf("%d tasks", got)
 	}
+	var planner planner
 	a.enqueue("web", time.Now())
-	space := &workspace{}
-	reconcile(o.takeSnapshot(s.View(), a, "web", time.Now(), space))
+	planner.planNow(o, a, "web", time.Now())
 	began := processorTime(b)
 	b.ResetTimer()
 	for range b.N {
-		if p := reconcile(o.takeSnapshot(s.View(), a, "web", time.Now(), space)); len(p.steps) > 0 {
+		a.enqueue("web", time.Now())
+		if p := planner.planNow(o, a, "web", time.Now()); len(p.Changes) > 0 {
 			b.Fatal("got a plan with steps, want none")
 		}
 	}
@@ -96,7 +98,7 @@ func BenchmarkReconcile_oneTaskOfMany(b *testing.B) {
 	task := wantedTasks(s.View(), "web")[0]
 	for b.Loop() {
 		q.enqueueSlot(task, time.Now())
-		o.planService(s.View(), q, "web", time.Now(), &workspace{}) // its size shows how much is read
+		new(planner).planNow(o, q, "web", time.Now()) // its size shows how much is read
 	}
 }
 

@@ -1,11 +1,12 @@
-// Package orchestrator keeps each service at its desired state: it creates tasks, replaces tasks
-// that end, runs updates and rollbacks, and removes old tasks. Replicated services, global services
-// and both kinds of jobs share one model: a service has slots, which are numbers or nodes, and each
-// slot has at most one running task, and perhaps a prepared replacement.
+// Package orchestrator keeps each service at its desired state. It runs on the leader.
 //
-// What a service needs is a pure function of the store and the time: see reconcile. One loop, which
-// runs only on the leader, applies the resulting plans. All state that matters is in the store, so
-// a new leader continues where the last one stopped.
+// The package reconciler decides what a service needs. This package is the loop around it:
+//
+//  1. Changes in the store put services into a queue (workqueue.go).
+//  2. Each service that is due gets a plan (orchestrator.go).
+//  3. The plans are written to the store (apply.go).
+//
+// large.go skips work for services with many tasks, and can be ignored on a first reading.
 //
 // The orchestrator never chooses nodes for replicated tasks and never writes a task's status: the
 // scheduler and the agents do that.

@@ -2,39 +2,113 @@ package orchestrator
 
 import (
 	"slices"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// part is the slots of a steady service that need a plan; see plan.steady. Replacing a failed task then
-// costs the same in a service of any size.
-type part struct {
+// This file is tuning for services with many tasks. Without it the orchestrator would make the same
+// changes, but would read all tasks of a service whenever one of them changes.
+
+// planner computes plans, and reuses its memory.
+type planner struct {
+	reconciler reconciler.Reconciler
+	tasks      []*swarmv1.Task // the input of the last plan
+}
+
+// dirtySlots has the slots of a service that need a plan while its slots are independent; see
+// reconciler.Hints. Replacing a failed task then costs the same in a service of any size.
+type dirtySlots struct {
 	service  *swarmv1.Service // as it was at the last plan of all slots
-	allTasks int              // the number of its tasks then
-	slots    map[uint64]bool
+	allTasks int              // its number of tasks at that time
+	numbers  map[uint64]bool
 }
 
-// nextPart returns the part that the next plan needs if nothing else changes, or nil if that needs
-// the whole service.
-func nextPart(s snapshot, p plan) *part {
-	if !p.steady {
-		return nil
+// plan returns the plan of a service. It fills in.Tasks with only the dirty slots if that is enough.
+func (p *planner) plan(view *store.View, q *workqueue, id string, in reconciler.Input) reconciler.Plan {
+	dirty := q.dirty[id]
+	delete(q.dirty, id)
+	plan, ok := p.planSlots(view, in, dirty)
+	if !ok {
+		p.tasks = slices.AppendSeq(p.tasks[:0], view.Tasks.ByService(id))
+		in.Tasks = p.tasks
+		plan = p.reconciler.Reconcile(in)
+		// The plan may be about to create the tasks.
+		dirty = &dirtySlots{service: in.Service, allTasks: max(len(in.Tasks), int(replicas(in.Service)))}
 	}
-	next := &part{service: s.service, allTasks: len(s.tasks), slots: make(map[uint64]bool, len(p.waiting))}
-	if s.part != nil {
-		next.allTasks = s.part.allTasks
+	q.delayLarge(id, len(p.tasks), time.Now())
+	if plan.Hints.Independent {
+		dirty.numbers = make(map[uint64]bool, len(plan.Hints.Waiting))
+		for _, slot := range plan.Hints.Waiting {
+			dirty.numbers[slot] = true
+		}
+		q.dirty[id] = dirty
+	}
+	if plan.Hints.Updating {
+		q.updating[id] = true
 	} else {
-		next.allTasks = max(next.allTasks, int(s.service.GetSpec().GetReplicated().GetReplicas())) // p may create them
+		delete(q.updating, id)
 	}
-	for _, slot := range p.waiting {
-		next.slots[slot] = true
-	}
-	return next
+	return plan
 }
 
-// mayWait reports whether the slot may need a plan later although none of its tasks changes.
-func (slot *taskSlot) mayWait() bool {
-	return slot.current.GetDesiredState() != swarmv1.TaskState_RUNNING ||
-		slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool { return t != slot.current && tasks.Wanted(t) })
+// planSlots returns the plan of the dirty slots, and false if the service needs a plan of all slots.
+func (p *planner) planSlots(view *store.View, in reconciler.Input, dirty *dirtySlots) (reconciler.Plan, bool) {
+	if dirty == nil || dirty.service != in.Service || uint64(len(dirty.numbers)) > replicas(in.Service) {
+		return reconciler.Plan{}, false
+	}
+	p.tasks = p.tasks[:0]
+	for slot := range dirty.numbers {
+		begin := len(p.tasks)
+		p.tasks = slices.AppendSeq(p.tasks, view.Tasks.BySlot(in.Service.GetId(), slot))
+		if !slices.ContainsFunc(p.tasks[begin:], isKept) {
+			return reconciler.Plan{}, false // whether the slot is still needed depends on the others
+		}
+	}
+	in.Tasks = p.tasks
+	in.Omitted.Slots = replicas(in.Service) - uint64(len(dirty.numbers))
+	in.Omitted.Tasks = max(0, dirty.allTasks-len(in.Tasks))
+	plan := p.reconciler.Reconcile(in)
+	return plan, plan.Hints.Independent
+}
+
+func replicas(s *swarmv1.Service) uint64 { return s.GetSpec().GetReplicated().GetReplicas() }
+
+func isKept(t *swarmv1.Task) bool { return t.GetDesiredState() != swarmv1.TaskState_REMOVE }
+
+// startNeedsPlan reports whether a service needs a plan because a task has started, has become ready, or
+// fits on no node. A new task in an empty slot needs none, which saves a plan for each task of a new
+// service.
+func (q *workqueue) startNeedsPlan(v *store.View, t *swarmv1.Task) bool {
+	if q.updating[t.GetServiceId()] {
+		return true
+	}
+	neighbors := v.Tasks.BySlot(t.GetServiceId(), t.GetSlot())
+	if t.GetSlot() == 0 && tasks.IsGlobal(v.Services.Get(t.GetServiceId())) {
+		neighbors = v.Tasks.ByNode(t.GetNodeId())
+	}
+	for other := range neighbors {
+		if other.GetServiceId() == t.GetServiceId() && other.GetId() != t.GetId() {
+			return true
+		}
+	}
+	return false
+}
+
+const (
+	// largeService is the number of tasks from which a service is rate-limited.
+	largeService = 1000
+	// delayPerTask is about ten times what a plan takes for each task.
+	delayPerTask = 3 * time.Microsecond
+)
+
+// delayLarge delays the next plan of a large service in proportion to its size. So a service with
+// constant changes takes only a small share of a processor, and its changes are batched.
+func (q *workqueue) delayLarge(service string, taskCount int, now time.Time) {
+	if taskCount >= largeService {
+		q.notBefore[service] = now.Add(time.Duration(taskCount) * delayPerTask)
+	}
 }

@@ -1,61 +1,15 @@
 package orchestrator
 
 import (
-	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 )
 
-// checkParts checks that the plan of each slot of a steady service is what the whole plan has for it,
-// and that time alone changes only the slots that the whole plan names.
-func (o *randomSwarm) checkParts(whole plan) {
-	slots := map[uint64]bool{}
-	for _, t := range o.tasks {
-		if t.GetDesiredState() != swarmv1.TaskState_REMOVE {
-			slots[t.GetSlot()] = true
-		}
-	}
-	if !whole.steady || uint64(len(slots)) != o.service.GetSpec().GetReplicated().GetReplicas() {
-		return
-	}
-	for slot := range slots {
-		s := o.snapshot()
-		s.part = &part{allTasks: len(s.tasks), slots: map[uint64]bool{slot: true}}
-		s.tasks = slices.DeleteFunc(s.tasks, func(t *swarmv1.Task) bool { return t.GetSlot() != slot })
-		want := changesIn(whole, slot)
-		if got := changesIn(reconcile(s), slot); !slices.Equal(got, want) {
-			o.rt.Fatalf("slot %d alone: got %q, want %q:\n%s", slot, got, want, o)
-		}
-		s.now = s.now.Add(time.Hour)
-		if later := changesIn(reconcile(s), slot); len(want) == 0 && len(later) > 0 && !slices.Contains(whole.waiting, slot) {
-			o.rt.Fatalf("slot %d does not wait, but later needs %q:\n%s", slot, later, o)
-		}
-	}
-}
-
-func changesIn(p plan, slot uint64) (changes []string) {
-	add := func(t *swarmv1.Task, what ...any) {
-		if t != nil && t.GetSlot() == slot {
-			changes = append(changes, fmt.Sprintln(what...))
-		}
-	}
-	for _, s := range p.steps {
-		add(s.create, "create", s.create.GetDesiredState())
-		for _, d := range s.setDesiredState {
-			add(d.task, d.task.GetId(), d.to)
-		}
-		for _, t := range s.remove {
-			add(t, "remove", t.GetId())
-		}
-	}
-	return changes
-}
-
-func TestPlanService_readsOnlyTheSlotOfAFailedTask(t *testing.T) {
+func TestPlan_readsOnlyTheSlotOfAFailedTask(t *testing.T) {
 	s := storetest.New(t)
 	create(t, s, readyNode("a"), service("web", replicated(100)))
 	o, q := New(Config{Store: s}), newWorkqueue(s.View(), time.Now())
@@ -67,14 +21,47 @@ func TestPlanService_readsOnlyTheSlotOfAFailedTask(t *testing.T) {
 	if err := o.collectChanges(t.Context(), watch, q, time.Time{}); err != nil {
 		t.Fatal(err)
 	}
-	read, p := o.planService(s.View(), q, "web", time.Now().Add(time.Minute), &workspace{})
-	if len(read.tasks) != 1 || len(p.steps) != 1 || p.steps[0].create == nil {
-		t.Errorf("read %d tasks for the steps %v, want 1 for its replacement", len(read.tasks), p.steps)
+	var planner planner
+	p := planner.planNow(o, q, "web", time.Now().Add(time.Minute))
+	if len(planner.tasks) != 1 || len(p.Changes) != 1 || p.Changes[0].Place == nil {
+		t.Errorf("read %d tasks for the changes %v, want 1 for its replacement", len(planner.tasks), p.Changes)
 	}
 
 	// The event of this change has not arrived yet.
 	updateSpec(t, s, "web", scale(101))
-	if read, _ := o.planService(s.View(), q, "web", time.Now(), &workspace{}); len(read.tasks) != 100 {
-		t.Errorf("read %d tasks of a changed service, want all 100", len(read.tasks))
+	planner.planNow(o, q, "web", time.Now())
+	if len(planner.tasks) != 100 {
+		t.Errorf("read %d tasks of a changed service, want all 100", len(planner.tasks))
+	}
+}
+
+func (p *planner) planNow(o *Orchestrator, q *workqueue, id string, now time.Time) reconciler.Plan {
+	view := o.store.View()
+	in := o.commonInput(view, q)
+	in.Now, in.Service = now, view.Services.Get(id)
+	return p.plan(view, q, id, in)
+}
+
+func TestStartNeedsPlan_duringUpdatesAndBesideOtherTasksOfTheSlot(t *testing.T) {
+	s := storetest.New(t)
+	create(t, s, service("web", replicated(2)), service("agent", global()), service("updated", replicated(1)))
+	want := map[*swarmv1.Task]bool{
+		{Id: "alone", ServiceId: "web", Slot: 1, NodeId: "a"}:         false,
+		{Id: "old", ServiceId: "web", Slot: 2, NodeId: "a"}:           true,
+		{Id: "new", ServiceId: "web", Slot: 2, NodeId: "b"}:           true,
+		{Id: "alone-on-a", ServiceId: "agent", NodeId: "a"}:           false,
+		{Id: "old-on-b", ServiceId: "agent", NodeId: "b"}:             true,
+		{Id: "new-on-b", ServiceId: "agent", NodeId: "b"}:             true,
+		{Id: "in-update", ServiceId: "updated", Slot: 1, NodeId: "a"}: true,
+	}
+	for task := range want {
+		create(t, s, task)
+	}
+	q := newWorkqueue(s.View(), time.Now())
+	q.updating["updated"] = true
+	for task, want := range want {
+		if got := q.startNeedsPlan(s.View(), task); got != want {
+			t.Errorf("task %s: got %t, want %t", task.GetId(), got, want)
+		}
 	}
 }

@@ -1,30 +1,42 @@
-package scheduler
+package orchestrator
 
 import (
+	"iter"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// Blocks reports whether the task old keeps the task next off its node, by a host port or by the
-// service's limit of tasks per node, and next would fit there once old has stopped. It uses none of
-// the state of Run, and may be called concurrently with it.
-func (s *Scheduler) Blocks(view *store.View, old, next *swarmv1.Task) bool {
-	node := view.Nodes.Get(old.GetNodeId())
+// nodeSnapshot implements reconciler.Nodes.
+type nodeSnapshot struct {
+	view *store.View
+	held map[string]*nodeset.Allocation // by containers that are not tasks
+}
+
+func (s *nodeSnapshot) Get(id string) *swarmv1.Node { return s.view.Nodes.Get(id) }
+
+func (s *nodeSnapshot) All() iter.Seq[*swarmv1.Node] { return s.view.Nodes.All() }
+
+// Blocks reports whether old keeps next off its node, by a host port or by the service's limit of tasks
+// per node, and next would fit there once old has stopped.
+func (s *nodeSnapshot) Blocks(old, next *swarmv1.Task) bool {
+	node := s.view.Nodes.Get(old.GetNodeId())
 	if node == nil || !tasks.Occupies(old) {
 		return false
 	}
-	g := nodeset.NewGroup(next, driversOf(view, next), s.strategy)
+	drivers := tasks.NetworkDrivers(next, s.view.Services.Get(next.GetServiceId()), s.view.Networks.Find)
+	g := nodeset.NewGroup(next, drivers, nodeset.Spread) // the strategy does not matter for one node
 	if !g.MayConflict() {
 		return false
 	}
 	id, nodes := node.GetId(), nodeset.New()
 	nodes.Update(node)
-	if held, _ := s.others.Held(); held[id] != nil {
-		nodes.Allocate(id, *held[id])
+	if held := s.held[id]; held != nil {
+		nodes.Allocate(id, *held)
 	}
-	for t := range view.Tasks.ByNode(id) {
+	for t := range s.view.Tasks.ByNode(id) {
 		if tasks.Occupies(t) {
 			nodes.Allocate(id, nodeset.AllocationOf(t))
 		}

@@ -1,10 +1,9 @@
-package scheduler_test
+package orchestrator
 
 import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
@@ -13,9 +12,10 @@ func TestBlocks_onlyIfStoppingTheOldTaskEndsAConflictAndMakesRoom(t *testing.T) 
 	// task returns a task of web that reserves memory, and has a limit per node and host ports.
 	task := func(gigabytes int64, limit uint64, ports ...uint32) *swarmv1.Task {
 		t := &swarmv1.Task{
-			ServiceId: "web", Spec: reserving(gigabytes), Endpoint: &swarmv1.Endpoint{Spec: &swarmv1.EndpointSpec{}},
+			ServiceId: "web", Spec: &swarmv1.TaskSpec{}, Endpoint: &swarmv1.Endpoint{Spec: &swarmv1.EndpointSpec{}},
 			DesiredState: swarmv1.TaskState_RUNNING, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING},
 		}
+		t.Spec.Resources = &swarmv1.ResourceRequirements{Reservations: &swarmv1.Resources{MemoryBytes: gigabytes << 30}}
 		t.Spec.Placement = &swarmv1.Placement{MaxReplicas: limit}
 		for _, p := range ports {
 			t.Endpoint.Spec.Ports = append(t.Endpoint.Spec.Ports, &swarmv1.PortConfig{PublishedPort: p, PublishMode: swarmv1.PortConfig_HOST})
@@ -44,13 +44,16 @@ func TestBlocks_onlyIfStoppingTheOldTaskEndsAConflictAndMakesRoom(t *testing.T) 
 		t.Run(c.name, func(t *testing.T) {
 			s := storetest.New(t)
 			c.old.Id, c.old.NodeId = "old", "a"
-			fill(t, s, ready("a", memory(4), available(c.availability)), c.old)
+			node := readyNode("a")
+			node.Spec = &swarmv1.NodeSpec{Availability: c.availability}
+			node.Description = &swarmv1.NodeDescription{Resources: &swarmv1.Resources{MemoryBytes: 4 << 30}}
+			create(t, s, node, c.old)
 			if c.other != nil {
 				c.other.Id, c.other.NodeId = "other", "a"
-				fill(t, s, c.other)
+				create(t, s, c.other)
 			}
-			others := &otherContainers{held: map[string]*nodeset.Allocation{"a": c.container}}
-			if got := scheduler.New(scheduler.Config{Store: s, Others: others}).Blocks(s.View(), c.old, c.next); got != c.want {
+			nodes := &nodeSnapshot{view: s.View(), held: map[string]*nodeset.Allocation{"a": c.container}}
+			if got := nodes.Blocks(c.old, c.next); got != c.want {
 				t.Errorf("Blocks() = %v, want %v", got, c.want)
 			}
 		})

@@ -4,42 +4,46 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// Orchestrator reconciles all services. It runs on the leader.
+// Orchestrator reconciles all services.
 type Orchestrator struct {
-	store      *store.Store
-	blocks     func(view *store.View, old, next *swarmv1.Task) bool
-	log        *slog.Logger
-	workspaces sync.Pool // of *workspace; a pool, so that unused memory is released
+	store    *store.Store
+	others   Others
+	log      *slog.Logger
+	planners sync.Pool // of *planner; a pool, so that an idle leader releases their memory
 }
 
-// Config configures an Orchestrator. Logger is optional.
+// Others reports the resources that containers outside the swarm use, by node ID.
+type Others interface {
+	Held() (byNode map[string]*nodeset.Allocation, changed <-chan struct{})
+}
+
+// Config configures an Orchestrator. Others and Logger are optional.
 type Config struct {
-	Store *store.Store
-	// Blocks is the scheduler's method of that name. A start-first update stops an old task early if it
-	// blocks the next one.
-	Blocks func(view *store.View, old, next *swarmv1.Task) bool
+	Store  *store.Store
+	Others Others
 	Logger *slog.Logger
 }
 
 // New returns an Orchestrator. It does nothing until Run is called.
 func New(cfg Config) *Orchestrator {
-	o := &Orchestrator{store: cfg.Store, blocks: cfg.Blocks, log: cfg.Logger, workspaces: sync.Pool{New: func() any { return &workspace{} }}}
+	o := &Orchestrator{store: cfg.Store, others: cfg.Others, log: cfg.Logger}
+	o.planners.New = func() any { return &planner{} }
 	if o.log == nil {
 		o.log = slog.New(slog.DiscardHandler)
 	}
 	return o
 }
 
-// Run reconciles services until ctx is done, and then returns nil. An error means that a change was
-// not stored, or may not have been; Run may then be called again.
+// Run reconciles services until ctx is done, and then returns nil. It returns an error if a write to the
+// store fails, and may then be called again.
 func (o *Orchestrator) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if err := o.watchAndReconcile(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrLagged) {
@@ -50,7 +54,7 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 }
 
 // watchAndReconcile reconciles every service, and then those that change, until ctx is done or the
-// watch has missed a change.
+// watch falls behind.
 func (o *Orchestrator) watchAndReconcile(ctx context.Context) error {
 	view, watch := o.store.Watch(store.KindService, store.KindTask, store.KindNode, store.KindCluster)
 	defer watch.Close()
@@ -70,8 +74,7 @@ func (o *Orchestrator) watchAndReconcile(ctx context.Context) error {
 }
 
 // collectChanges enqueues the services affected by all changes that have arrived. If there are
-// none, it blocks until one arrives or until next, when the next service is due; a zero next means
-// never.
+// none, it blocks until one arrives or until next. A zero next is no deadline.
 func (o *Orchestrator) collectChanges(ctx context.Context, watch *store.Watch, q *workqueue, next time.Time) error {
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -91,40 +94,34 @@ func (o *Orchestrator) collectChanges(ctx context.Context, watch *store.Watch, q
 	return ctx.Err()
 }
 
-// maxSteps limits the steps that are applied before new changes are considered.
-const maxSteps = 20_000
+// maxActions limits the writes between two reads of the watch.
+const maxActions = 20_000
 
 // reconcileServices computes and applies the plans of services.
 func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, services []string) error {
 	view := o.store.View()
+	in := o.commonInput(view, q)
+	planner := o.planners.Get().(*planner)
+	defer o.planners.Put(planner)
 	var actions []action
-	scratch := o.workspaces.Get().(*workspace)
-	defer o.workspaces.Put(scratch)
 	for i, id := range services {
-		if len(actions) > maxSteps {
+		if len(actions) > maxActions {
 			q.requeue(services[i:])
 			break
 		}
-		began := time.Now()
-		snapshot, p := o.planService(view, q, id, began, scratch)
-		service := view.Services.Get(id)
-		if p.service != nil {
-			o.log.Info("service update status changed", "service", id, "state", p.service.GetUpdateStatus().GetMessage())
-			actions = append(actions, action{serviceID: id, planned: service, changed: p.service})
-			service = p.service // the steps are valid only after this change
+		in.Now, in.Service = time.Now(), view.Services.Get(id)
+		plan := planner.plan(view, q, id, in)
+		if plan.Service != nil {
+			o.log.Info("service update status changed", "service", id, "state", plan.Service.GetUpdateStatus().GetMessage())
 		}
-		if !p.requeueAt.IsZero() {
-			q.setDue(id, p.requeueAt)
+		if !plan.RequeueAt.IsZero() {
+			q.setDue(id, plan.RequeueAt)
 		}
-		if len(p.steps) > maxSteps {
-			p.steps = p.steps[:maxSteps]
-			q.enqueue(id, began)
+		if len(plan.Changes) > maxActions {
+			plan.Changes = plan.Changes[:maxActions]
+			q.enqueue(id, in.Now)
 		}
-		actions = slices.Grow(actions, len(p.steps))
-		for _, s := range p.steps {
-			actions = append(actions, action{serviceID: id, planned: service, step: s})
-		}
-		q.delayLarge(id, len(snapshot.tasks), time.Now())
+		actions = appendActions(actions, id, in.Service, plan)
 	}
 	stale, err := o.apply(ctx, actions)
 	for id := range stale {
@@ -133,46 +130,15 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 	return err
 }
 
-// planService returns the plan of a service's changed slots if that is enough, else of all slots. It
-// records in q what the next plan needs.
-func (o *Orchestrator) planService(view *store.View, q *workqueue, id string, now time.Time, scratch *workspace) (snapshot, plan) {
-	s := o.takeSnapshot(view, q, id, now, scratch)
-	delete(q.parts, id)
-	p := reconcile(s)
-	if s.part != nil && !p.steady {
-		s = o.takeSnapshot(view, q, id, now, scratch)
-		p = reconcile(s)
+// commonInput returns the part of the reconciler's input that is the same for all services.
+func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.Input {
+	nodes := &nodeSnapshot{view: view}
+	if o.others != nil {
+		nodes.held, _ = o.others.Held()
 	}
-	if next := nextPart(s, p); next != nil {
-		q.parts[id] = next
-	}
-	if p.watchesTaskStart {
-		q.watchesTaskStart[id] = true
-	} else if s.part == nil {
-		delete(q.watchesTaskStart, id)
-	}
-	return s, p
-}
-
-// takeSnapshot returns the input of reconcile for a service.
-func (o *Orchestrator) takeSnapshot(view *store.View, q *workqueue, service string, now time.Time, scratch *workspace) snapshot {
-	s := snapshot{
-		now: now, service: view.Services.Get(service), tasks: scratch.tasks[:0], workspace: scratch,
-		node: view.Nodes.Get, nodes: view.Nodes.All(),
-		runningSince: func(id string) time.Time { return q.runningSince[id] },
-		blocks:       func(old, next *swarmv1.Task) bool { return o.blocks(view, old, next) },
-	}
-	if part := q.parts[service]; part != nil && part.service == s.service {
-		s.part = part
-		for slot := range part.slots {
-			s.tasks = slices.AppendSeq(s.tasks, view.Tasks.BySlot(service, slot))
-		}
-	} else {
-		s.tasks = slices.AppendSeq(s.tasks, view.Tasks.ByService(service))
-	}
-	scratch.tasks = s.tasks
+	in := reconciler.Input{Nodes: nodes, RunningSince: q.runningSince}
 	for c := range view.Clusters.All() {
-		s.cluster = c
+		in.Cluster = c
 	}
-	return s
+	return in
 }

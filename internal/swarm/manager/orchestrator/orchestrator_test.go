@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 )
@@ -156,7 +157,7 @@ func TestApply_skipsStepsIfTheUpdateHasBecomeARollback(t *testing.T) {
 		return tx.Update(web)
 	})
 	stale, err := New(Config{Store: s}).apply(t.Context(), []action{
-		{serviceID: "web", planned: planned, step: &step{create: &swarmv1.Task{Id: "t", ServiceId: "web"}}},
+		{serviceID: "web", expected: planned, change: &reconciler.Change{Place: &swarmv1.Task{Id: "t", ServiceId: "web"}}},
 	})
 	if n := s.View().Tasks.Len(); err != nil || !stale["web"] || n > 0 {
 		t.Errorf("got %d tasks, the stale services %v and the error %v; want no task, and web", n, stale, err)

@@ -10,6 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func updateState(s *store.Store, id string) swarmv1.UpdateStatus_UpdateState {
@@ -44,7 +45,7 @@ func TestRun_updatesStepByStep(t *testing.T) {
 			synctest.Wait()
 			fresh := 0
 			for task := range s.View().Tasks.All() {
-				if isRunning(task) && task.GetSpec().GetContainer().GetImage() == "web:1+" {
+				if tasks.Running(task) && task.GetSpec().GetContainer().GetImage() == "web:1+" {
 					fresh++
 				}
 			}
@@ -134,7 +135,7 @@ func TestRun_stopsTheOldTaskOnceTheNewOneRunsIfThatStartsFirst(t *testing.T) {
 		if !runningTasks(s.View(), 3) || s.View().Tasks.Len() != 6 {
 			t.Error("want 3 running new tasks and 3 stopped old ones")
 		}
-		time.Sleep(defaultMonitorPeriod)
+		time.Sleep(5 * time.Second) // the default monitor period
 		synctest.Wait()
 		if got := updateState(s, "web"); got != swarmv1.UpdateStatus_COMPLETED {
 			t.Errorf("the update status is %v, want COMPLETED", got)
@@ -153,7 +154,7 @@ func TestRun_continuesAfterALeaderChange(t *testing.T) {
 		synctest.Wait()
 		fail := func() {
 			for task := range s.View().Tasks.All() {
-				if isRunning(task) {
+				if tasks.Running(task) {
 					reportState(t, s, task.GetId(), "a", stateFailed)
 				}
 			}
@@ -225,5 +226,25 @@ func TestRun_writesAnUpdateOfManyTasksInFewTransactions(t *testing.T) {
 		if took := s.View().Version() - before; took > n/10 {
 			t.Errorf("the update took %d transactions, want at most %d", took, n/10)
 		}
+	})
+}
+
+// Global services on the same nodes do not affect each other.
+func TestRun_keepsGlobalServicesApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := storetest.New(t)
+		defer runLeader(t, s)()
+		once := global()
+		once.Task.Restart = &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}
+		create(t, s, readyNode("a"), service("once", once))
+		eventually(t, s, func(v *store.View) bool { return len(wantedTasks(v, "once")) == 1 })
+		create(t, s, service("always", global()))
+		eventually(t, s, func(v *store.View) bool { return len(wantedTasks(v, "always")) == 1 })
+		for _, id := range []string{"once", "always"} {
+			reportState(t, s, wantedTasks(s.View(), id)[0].GetId(), "a", stateFailed)
+		}
+		eventually(t, s, func(v *store.View) bool {
+			return len(wantedTasks(v, "once")) == 0 && len(wantedTasks(v, "always")) == 1 && v.Tasks.Len() == 3
+		})
 	})
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// workqueue holds the services to reconcile, and when each is due. It can be rebuilt from the store
-// at any time, and takes a few words of memory for each service and changed slot.
+// workqueue holds the services to reconcile. All of its maps but runningSince are by service ID.
 type workqueue struct {
 	due map[string]time.Time
-	// The changed slots of steady services. Other services are reconciled as a whole.
-	parts map[string]*part
-	// Large services are not reconciled before this time; see delayLarge.
-	notBefore map[string]time.Time
-	// Services to reconcile when one of their tasks starts running or finds no node.
-	watchesTaskStart map[string]bool
-	// runningSince has, for tasks of an update that have ended and are not handled yet, when they
-	// started running.
+	// runningSince is reconciler.Input.RunningSince. It is the only input that is not in the store.
 	runningSince map[string]time.Time
+
+	// See large.go.
+	dirty     map[string]*dirtySlots
+	updating  map[string]bool
+	notBefore map[string]time.Time
 }
 
 func newWorkqueue(v *store.View, now time.Time) *workqueue {
-	q := &workqueue{due: map[string]time.Time{}, parts: map[string]*part{}, notBefore: map[string]time.Time{}, watchesTaskStart: map[string]bool{}, runningSince: map[string]time.Time{}}
+	q := &workqueue{
+		due: map[string]time.Time{}, runningSince: map[string]time.Time{},
+		dirty: map[string]*dirtySlots{}, updating: map[string]bool{}, notBefore: map[string]time.Time{},
+	}
 	q.enqueueAll(v, now)
 	return q
 }
@@ -48,29 +48,30 @@ func (q *workqueue) enqueueAll(v *store.View, now time.Time) {
 
 // enqueue requests a plan for all slots of a service.
 func (q *workqueue) enqueue(service string, at time.Time) {
-	delete(q.parts, service)
+	delete(q.dirty, service)
 	q.setDue(service, at)
 }
 
-// enqueueSlot requests a plan for a task's slot, or for all slots if its service is not steady.
+// enqueueSlot requests a plan for a task's slot. If the slots of its service depend on each other, all
+// of them are planned.
 func (q *workqueue) enqueueSlot(t *swarmv1.Task, at time.Time) {
-	if p := q.parts[t.GetServiceId()]; p != nil {
-		p.slots[t.GetSlot()] = true
+	if dirty := q.dirty[t.GetServiceId()]; dirty != nil {
+		dirty.numbers[t.GetSlot()] = true
 	}
 	q.setDue(t.GetServiceId(), at)
 }
 
 func (q *workqueue) setDue(service string, at time.Time) {
-	if rest, ok := q.notBefore[service]; ok && rest.After(at) {
-		at = rest
+	if earliest := q.notBefore[service]; earliest.After(at) {
+		at = earliest
 	}
 	if due, ok := q.due[service]; !ok || at.Before(due) {
 		q.due[service] = at
 	}
 }
 
-// dequeue removes and returns the services that are due, the longest waiting first, and the time
-// when the next one is due; zero means never.
+// dequeue removes and returns the services that are due, the longest waiting first. next is when
+// another service is due, or zero if none is queued.
 func (q *workqueue) dequeue(now time.Time) (services []string, next time.Time) {
 	for id, at := range q.due {
 		switch {
@@ -96,22 +97,6 @@ func (q *workqueue) requeue(services []string) {
 	}
 }
 
-// Reconciling a whole service reads all its tasks, which takes some tenths of a microsecond per task.
-// Afterwards a large service is not reconciled again for delayPerTask times its number of tasks. So
-// no service takes more than a small share of a processor while its tasks keep changing, and
-// changes that arrive together are handled together. Small services, and large ones without recent
-// changes, are never delayed.
-const (
-	delayPerTask = 3 * time.Microsecond
-	largeService = 1000
-)
-
-func (q *workqueue) delayLarge(service string, tasks int, now time.Time) {
-	if tasks >= largeService {
-		q.notBefore[service] = now.Add(time.Duration(tasks) * delayPerTask)
-	}
-}
-
 // onCommit enqueues the services whose plans may change because of a commit.
 func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 	for _, e := range c.Events {
@@ -121,8 +106,7 @@ func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 			q.onTaskEvent(v, e.Action, old, o, now)
 		case *swarmv1.Service:
 			old, _ := e.Old.(*swarmv1.Service)
-			resumed := old.GetUpdateStatus() != nil && o.GetUpdateStatus() == nil
-			if old == nil || resumed || old.GetSpec() != o.GetSpec() || old.GetSpecVersion().GetIndex() != o.GetSpecVersion().GetIndex() || old.GetJobStatus() != o.GetJobStatus() {
+			if serviceNeedsPlan(old, o) {
 				q.enqueue(o.GetId(), now)
 			}
 		case *swarmv1.Node:
@@ -130,93 +114,107 @@ func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 			q.onNodeEvent(v, old, o, now)
 		case *swarmv1.Cluster:
 			old, _ := e.Old.(*swarmv1.Cluster)
-			if old.GetSpec().GetOrchestration().GetTaskHistoryRetentionLimit() != o.GetSpec().GetOrchestration().GetTaskHistoryRetentionLimit() {
+			if historyLimit(old) != historyLimit(o) {
 				q.enqueueAll(v, now)
 			}
 		}
 	}
 }
 
+// serviceNeedsPlan reports whether a service was created, removed, updated, resumed or run again. old is
+// nil in the first two cases.
+func serviceNeedsPlan(old, s *swarmv1.Service) bool {
+	if old == nil {
+		return true
+	}
+	updated := old.GetSpec() != s.GetSpec() || old.GetSpecVersion().GetIndex() != s.GetSpecVersion().GetIndex()
+	resumed := old.GetUpdateStatus() != nil && s.GetUpdateStatus() == nil
+	return updated || resumed || old.GetJobStatus() != s.GetJobStatus()
+}
+
+func historyLimit(c *swarmv1.Cluster) int64 {
+	return c.GetSpec().GetOrchestration().GetTaskHistoryRetentionLimit()
+}
+
 func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swarmv1.Task, now time.Time) {
-	switch {
-	case action == store.Create:
-		if extension.NotesOf(t).Replaces != "" {
-			q.enqueueSlot(t, now)
-		}
-		return // others were created by the orchestrator itself
-	case action == store.Remove:
+	var needsPlan bool
+	switch action {
+	case store.Create:
+		// The scheduler creates tasks to rebalance a service. All others are the orchestrator's own.
+		needsPlan = extension.NotesOf(t).Replaces != ""
+	case store.Remove:
 		delete(q.runningSince, t.GetId())
-		// A task that was removed before it had ended may have blocked other tasks.
-		if tasks.Wanted(t) || !tasks.Ended(t) && v.Services.Get(t.GetServiceId()) != nil {
-			q.enqueueSlot(t, now)
-		}
-		return
+		// A new task may be waiting for one that was deleted before it had ended.
+		needsPlan = tasks.Wanted(t) || (!tasks.Ended(t) && v.Services.Get(t.GetServiceId()) != nil)
+	default:
+		q.recordRunningSince(old, t)
+		needsPlan = q.statusNeedsPlan(v, old, t)
+	}
+	if needsPlan {
+		q.enqueueSlot(t, now)
+	}
+}
+
+// recordRunningSince keeps the start time of a task that ends during an update, until a plan stops it.
+func (q *workqueue) recordRunningSince(old, t *swarmv1.Task) {
+	switch {
 	case !tasks.Wanted(t):
 		delete(q.runningSince, t.GetId())
-	}
-	before, after := phaseOf(old), phaseOf(t)
-	if before == after && !affectsService(after, old.GetStatus(), t.GetStatus()) {
-		return
-	}
-	if before == running && tasks.EndedItself(t) && q.watchesTaskStart[t.GetServiceId()] {
+	case tasks.Running(old) && tasks.EndedItself(t) && q.updating[t.GetServiceId()]:
 		q.runningSince[t.GetId()] = old.GetStatus().GetTimestamp().AsTime()
 	}
-	switch after {
-	case assigned: // its node may have been removed meanwhile
-		if n := v.Nodes.Get(t.GetNodeId()); keepsTasks(n) {
-			return
-		}
+}
+
+// statusNeedsPlan reports whether a task's change from old to t can affect the plan of its service.
+func (q *workqueue) statusNeedsPlan(v *store.View, old, t *swarmv1.Task) bool {
+	stage := stageOf(t)
+	advanced := stage != stageOf(old)
+	switch stage {
+	case assigned:
+		// Its node may have been lost while the scheduler assigned it.
+		return advanced && !tasks.NodeKeepsTasks(v.Nodes.Get(t.GetNodeId()))
 	case unschedulable, running:
-		if !q.watchesTaskStart[t.GetServiceId()] {
-			return
-		}
+		// The text of the status changes with the task's readiness, or with the reason why no node fits.
+		changed := advanced || !extension.SameText(old.GetStatus(), t.GetStatus())
+		return changed && q.startNeedsPlan(v, t)
 	}
-	q.enqueueSlot(t, now)
+	return advanced
 }
 
-// affectsService reports whether a status matters to a plan although the phase is the same: the
-// reason why no node fits has changed, or the task has become ready.
-func affectsService(p phase, old, now *swarmv1.TaskStatus) bool {
-	return (p == unschedulable || p == running) && !extension.SameText(old, now)
-}
-
-// phase is the part of a task's state that plans depend on.
-type phase uint8
+// stage groups the states of a task that plans do not distinguish.
+type stage uint8
 
 const (
-	waiting       phase = iota
-	unschedulable       // no node fits
+	unassigned stage = iota
+	unschedulable
 	assigned
 	running
 	ended
 )
 
-func phaseOf(t *swarmv1.Task) phase {
+func stageOf(t *swarmv1.Task) stage {
 	switch {
 	case tasks.Ended(t):
 		return ended
-	case isRunning(t):
+	case tasks.Running(t):
 		return running
-	case wasAssigned(t):
+	case tasks.WasAssigned(t):
 		return assigned
 	case t.GetStatus().GetState() == swarmv1.TaskState_PENDING:
 		return unschedulable
 	}
-	return waiting
+	return unassigned
 }
 
-// onNodeEvent enqueues all global services if a node changes in a way that matters to placement. It
-// enqueues the services with tasks on a node if the node was removed, drained or activated, or if it
-// went down or came back.
+// onNodeEvent enqueues the services that a change of a node affects. old is nil if the node was created
+// or removed.
 func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Time) {
-	gone := v.Nodes.Get(n.GetId()) == nil
-	if gone || old != nil && (keepsTasks(old) != keepsTasks(n) || isDown(old) != isDown(n)) {
+	removed := v.Nodes.Get(n.GetId()) == nil
+	if removed || (old != nil && !sameAvailability(old, n)) {
 		for t := range v.Tasks.ByNode(n.GetId()) {
 			q.enqueueSlot(t, now)
 		}
-	}
-	if old != nil && !gone && isDown(old) == isDown(n) && proto.Equal(old.GetSpec(), n.GetSpec()) &&
-		proto.Equal(old.GetDescription(), n.GetDescription()) && old.GetRole() == n.GetRole() && old.GetStatus().GetAddr() == n.GetStatus().GetAddr() {
+	} else if old != nil && sameAttributes(old, n) {
 		return
 	}
 	for s := range v.Services.All() {
@@ -224,4 +222,16 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 			q.enqueue(s.GetId(), now)
 		}
 	}
+}
+
+func sameAvailability(a, b *swarmv1.Node) bool {
+	return tasks.NodeDown(a) == tasks.NodeDown(b) && tasks.NodeKeepsTasks(a) == tasks.NodeKeepsTasks(b)
+}
+
+// sameAttributes reports whether two versions of a node match the same constraints.
+func sameAttributes(a, b *swarmv1.Node) bool {
+	if a.GetRole() != b.GetRole() || a.GetStatus().GetAddr() != b.GetStatus().GetAddr() {
+		return false
+	}
+	return proto.Equal(a.GetSpec(), b.GetSpec()) && proto.Equal(a.GetDescription(), b.GetDescription())
 }

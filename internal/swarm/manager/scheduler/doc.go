@@ -11,8 +11,6 @@
 //
 // Resources used by containers outside the swarm are subtracted too ([Others]).
 //
-// The orchestrator asks [Scheduler.Blocks] whether stopping a task would make room for its replacement.
-//
 // The scheduler also evicts tasks, by setting them to REJECTED, from nodes that no longer meet
 // their service's constraints or have fewer resources than are reserved; the orchestrator replaces
 // them. It does not change other tasks that have a node.

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
@@ -235,33 +235,10 @@ func (cs *clusterState) reportReason(r *round, g *group, rest int, reason string
 	g.reported = len(g.tasks)
 }
 
-// driverOf returns the network driver that a node must have for a network.
-func driverOf(n *swarmv1.Network) string {
-	switch extension.CarrierOf(n) {
-	case extension.CarrierSkep:
-		return "skep"
-	case extension.CarrierEngines:
-		return "overlay"
-	}
-	return cmp.Or(n.GetDriverState().GetName(), n.GetSpec().GetDriverConfig().GetName())
-}
-
-// driversOf returns the driver of each network of a task.
-func driversOf(view *store.View, t *swarmv1.Task) (drivers []string) {
-	networks := t.GetSpec().GetNetworks()
-	if len(networks) == 0 {
-		networks = view.Services.Get(t.GetServiceId()).GetSpec().GetNetworks()
-	}
-	for _, a := range networks {
-		drivers = append(drivers, driverOf(view.Networks.Find(a.GetTarget())))
-	}
-	return drivers
-}
-
 // setRequirements sets the requirements of a group from its first task.
 func (cs *clusterState) setRequirements(view *store.View, g *group) {
 	t := g.tasks[slices.IndexFunc(g.tasks, func(t *swarmv1.Task) bool { return t != nil })]
-	drivers := driversOf(view, t)
+	drivers := tasks.NetworkDrivers(t, view.Services.Get(t.GetServiceId()), view.Networks.Find)
 	g.needsNetwork = len(drivers) > 0 || len(t.GetEndpoint().GetSpec().GetPorts()) > 0
 	if g.requirements = cs.requirements[g.key.specKey]; g.requirements != nil {
 		return

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// settleTime is how long a node must have been there before tasks move to it: nodes often fail again
+	// settleTime is how long a node must be available before tasks move to it. Nodes often fail again
 	// soon after they have returned.
 	settleTime = 30 * time.Second
-	// movePause is the time between the moves of a service, and between attempts.
+	// movePause is the interval between rounds of rebalancing.
 	movePause = 5 * time.Second
 )
 
-// move starts a second task in the slot of a running one, on a node that is less used. The orchestrator
-// stops the first when the second is ready, and the second if it finds no room.
+// move is a running task and the ID of a less used node. The scheduler starts a second task in the same
+// slot on that node. The orchestrator stops the old task when the new one is ready, or the new one if
+// it does not fit.
 type move struct {
 	from *swarmv1.Task
 	to   string
@@ -32,13 +33,14 @@ func isOpen(n *swarmv1.Node) bool {
 	return n.GetStatus().GetState() == swarmv1.NodeStatus_READY && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
 }
 
-// rebalance chooses tasks that move to another node. It looks for them only for some time after a node
-// has become available.
+// rebalance chooses tasks to move. It runs from settleTime after a node has become available, until no
+// service has anything left to move.
 func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
-	if cs.rebalanceAt.IsZero() || now.Before(cs.rebalanceAt) {
-		if !cs.rebalanceAt.IsZero() {
-			r.recheckAt(cs.rebalanceAt)
-		}
+	if cs.rebalanceAt.IsZero() {
+		return
+	}
+	if now.Before(cs.rebalanceAt) {
+		r.recheckAt(cs.rebalanceAt)
 		return
 	}
 	busy := false
@@ -56,9 +58,9 @@ func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	}
 }
 
-// movesOf returns up to most moves of a service, the newest tasks first. Nothing moves while the service
-// changes, such as during an update or while a task starts.
-func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, most int, now time.Time) (moves []move, changing bool) {
+// movesOf returns at most limit moves for a service, the newest tasks first. While the service is being
+// updated or has a starting or stopping task, it returns no moves and sets changing.
+func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int, now time.Time) (moves []move, changing bool) {
 	switch s.GetUpdateStatus().GetState() {
 	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
 		return nil, true
@@ -87,7 +89,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, most int, 
 	var placed []nodeset.Placement
 	var g *group
 	for _, t := range running {
-		if len(moves) == most {
+		if len(moves) == limit {
 			break
 		}
 		if g == nil {
@@ -97,8 +99,12 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, most int, 
 		before := claim{t.GetNodeId(), nodeset.AllocationOf(t)}
 		cs.nodes.Release(before.node, before.Allocation)
 		better := cs.nodes.Place(g.requirements, 1, now)
-		if len(better) == 1 && better[0].Node.GetId() != before.node && cs.nodes.Tasks(s.GetId(), better[0].Node.GetId()) <= cs.nodes.Tasks(s.GetId(), before.node) {
-			moves = append(moves, move{t, better[0].Node.GetId()})
+		to := before.node
+		if len(better) == 1 {
+			to = better[0].Node.GetId()
+		}
+		if to != before.node && cs.nodes.Tasks(s.GetId(), to) <= cs.nodes.Tasks(s.GetId(), before.node) {
+			moves = append(moves, move{t, to})
 			released, placed = append(released, before), append(placed, better...)
 			continue
 		}
@@ -107,7 +113,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, most int, 
 		}
 		cs.nodes.Allocate(before.node, before.Allocation)
 	}
-	// The resources are counted when the store's events arrive, like those of any other change.
+	// Undo the trial placements. The resources are allocated when the store's events for the new tasks arrive.
 	if g != nil {
 		cs.nodes.Undo(g.requirements, placed...)
 	}
@@ -117,7 +123,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, most int, 
 	return moves, false
 }
 
-// hasData reports whether a task uses files of its node.
+// hasData reports whether a task has a local volume or a bind mount.
 func hasData(t *swarmv1.Task) bool {
 	return hasLocalVolume(t) || slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), func(m *swarmv1.Mount) bool {
 		return m.GetType() == swarmv1.Mount_BIND

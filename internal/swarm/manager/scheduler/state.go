@@ -154,7 +154,7 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 			cs.networkChanged = true
 		case *swarmv1.Network:
 			cs.networkChanged = true
-			if old, _ := e.Old.(*swarmv1.Network); old != nil && driverOf(old) != driverOf(o) {
+			if old, _ := e.Old.(*swarmv1.Network); old != nil && tasks.NetworkDriver(old) != tasks.NetworkDriver(o) {
 				cs.resetRequirements()
 			}
 		}

@@ -86,7 +86,7 @@ func (m *manager) lead(r *raftLog) {
 		"autoscaler":   autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.measure, Logger: m.log}).Run,
 		"dispatcher":   m.dispatcher.Run,
 		"allocator":    m.allocator.Run,
-		"orchestrator": orchestrator.New(orchestrator.Config{Store: m.store, Blocks: taskScheduler.Blocks, Logger: m.log}).Run,
+		"orchestrator": orchestrator.New(orchestrator.Config{Store: m.store, Logger: m.log}).Run,
 		"scheduler":    taskScheduler.Run,
 	} {
 		m.working.Go(func() { m.runWithRetry(ctx, what, run) })

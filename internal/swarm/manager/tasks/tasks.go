@@ -1,4 +1,5 @@
-// Package tasks has functions on tasks that several components of a manager share. They are pure.
+// Package tasks has functions on tasks that several components of a manager share. They are pure,
+// except that New and SetID choose random IDs.
 package tasks
 
 import (
@@ -13,15 +14,21 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 )
 
-// New returns a new task of a service, for a slot or for a node. It shares the service's specs, so
-// that a hundred thousand tasks need only one copy. cluster may be nil.
+// New returns a new task of a service, for a slot or for a node. cluster may be nil.
 func New(cluster *swarmv1.Cluster, s *swarmv1.Service, slot uint64, nodeID string, now time.Time) *swarmv1.Task {
+	t := Template(cluster, s, now)
+	t.Id, t.Slot, t.NodeId = newID(s.GetId(), slot), slot, nodeID
+	return t
+}
+
+// Template returns the fields that all new tasks of a service have in common; see Like. It shares the
+// service's specs, so that a hundred thousand tasks need only one copy.
+func Template(cluster *swarmv1.Cluster, s *swarmv1.Service, now time.Time) *swarmv1.Task {
 	t := &swarmv1.Task{
-		Id: newID(s.GetId(), slot), Spec: s.GetSpec().GetTask(), SpecVersion: s.GetSpecVersion(),
+		Spec: s.GetSpec().GetTask(), SpecVersion: s.GetSpecVersion(),
 		ServiceId: s.GetId(), ServiceAnnotations: s.GetSpec().GetAnnotations(), Annotations: &swarmv1.Annotations{},
-		Slot: slot, NodeId: nodeID,
 		Status:       &swarmv1.TaskStatus{State: swarmv1.TaskState_NEW, Timestamp: timestamppb.New(now), Message: "created"},
-		DesiredState: swarmv1.TaskState_RUNNING,
+		DesiredState: RunState(s),
 		LogDriver:    s.GetSpec().GetTask().GetLogDriver(),
 	}
 	if t.LogDriver == nil {
@@ -31,10 +38,29 @@ func New(cluster *swarmv1.Cluster, s *swarmv1.Service, slot uint64, nodeID strin
 		t.Endpoint = &swarmv1.Endpoint{Spec: e}
 	}
 	if IsJob(s) {
-		t.DesiredState = swarmv1.TaskState_COMPLETE
 		t.JobIteration = s.GetJobStatus().GetJobIteration()
 	}
 	return t
+}
+
+// Like returns a task for a slot or for a node, which shares its other fields with a template. It has
+// no ID until SetID is called.
+func Like(t *swarmv1.Task, slot uint64, nodeID string) *swarmv1.Task {
+	return &swarmv1.Task{
+		Slot: slot, NodeId: nodeID,
+		Spec: t.GetSpec(), SpecVersion: t.GetSpecVersion(), JobIteration: t.GetJobIteration(),
+		ServiceId: t.GetServiceId(), ServiceAnnotations: t.GetServiceAnnotations(), Annotations: t.GetAnnotations(),
+		Status: t.GetStatus(), DesiredState: t.GetDesiredState(), LogDriver: t.GetLogDriver(), Endpoint: t.GetEndpoint(),
+	}
+}
+
+// SetID gives a task from Like a random ID. A task in slot 0 also gets its name, which contains the ID.
+func SetID(t *swarmv1.Task) {
+	t.Id = newID(t.GetServiceId(), t.GetSlot())
+	if t.GetSlot() == 0 && t.GetNodeId() == "" {
+		t.Annotations = swarmv1.Shallow(t.GetAnnotations())
+		t.Annotations.Name = swarmv1.SlotZeroName(t)
+	}
 }
 
 // slotsPerGroup is how many slots of a large service have task IDs that begin alike.
@@ -61,6 +87,20 @@ func IsGlobal(s *swarmv1.Service) bool {
 	return s.GetSpec().GetGlobal() != nil || s.GetSpec().GetGlobalJob() != nil
 }
 
+// RunState returns the desired state of a service's tasks once they may start.
+func RunState(s *swarmv1.Service) swarmv1.TaskState {
+	if IsJob(s) {
+		return swarmv1.TaskState_COMPLETE
+	}
+	return swarmv1.TaskState_RUNNING
+}
+
+// WasAssigned reports whether a task has, or had, a node.
+func WasAssigned(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1.TaskState_ASSIGNED }
+
+// Running reports whether a task, which may be nil, is running.
+func Running(t *swarmv1.Task) bool { return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING }
+
 // Ended reports whether a task has stopped for good.
 func Ended(t *swarmv1.Task) bool { return t.GetStatus().GetState() > swarmv1.TaskState_RUNNING }
 
@@ -69,8 +109,7 @@ func Wanted(t *swarmv1.Task) bool { return t.GetDesiredState() <= swarmv1.TaskSt
 
 // Serves reports whether a task runs, is not about to stop, and is not known to refuse connections.
 func Serves(t *swarmv1.Task) bool {
-	status := t.GetStatus()
-	return status.GetState() == swarmv1.TaskState_RUNNING && Wanted(t) && extension.ReadinessOf(status) != extension.Awaited
+	return Running(t) && Wanted(t) && extension.ReadinessOf(t.GetStatus()) != extension.Awaited
 }
 
 // EndedItself reports whether a task ended without having been asked to.
@@ -96,25 +135,9 @@ func Prepared(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1
 // old one did. That is unknown if only one of them has this health check: a task is ready when its
 // check passes, and needs no connections then.
 func ShouldAnswer(next, old *swarmv1.Task) bool {
-	if old.GetStatus().GetState() != swarmv1.TaskState_RUNNING || extension.ReadinessOf(old.GetStatus()) != extension.Ready {
+	if !Running(old) || extension.ReadinessOf(old.GetStatus()) != extension.Ready {
 		return false
 	}
 	return len(old.GetEndpoint().GetSpec().GetPorts()) > 0 &&
 		proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck())
-}
-
-// Like returns another new task like t, for a slot or for a node. The two share all fields that are
-// equal.
-func Like(t *swarmv1.Task, slot uint64, nodeID string) *swarmv1.Task {
-	other := &swarmv1.Task{
-		Id: newID(t.GetServiceId(), slot), Slot: slot, NodeId: nodeID,
-		Spec: t.GetSpec(), SpecVersion: t.GetSpecVersion(), JobIteration: t.GetJobIteration(),
-		ServiceId: t.GetServiceId(), ServiceAnnotations: t.GetServiceAnnotations(), Annotations: t.GetAnnotations(),
-		Status: t.GetStatus(), DesiredState: t.GetDesiredState(), LogDriver: t.GetLogDriver(), Endpoint: t.GetEndpoint(),
-	}
-	if slot == 0 && nodeID == "" {
-		other.Annotations = swarmv1.Shallow(t.GetAnnotations())
-		other.Annotations.Name = swarmv1.SlotZeroName(other)
-	}
-	return other
 }

@@ -83,7 +83,7 @@ func TestUpToDate(t *testing.T) {
 
 func TestLike_sharesTheSpec(t *testing.T) {
 	one := tasks.New(nil, web(), 1, "", time.Now())
-	other := tasks.Like(one, 2, "n")
+	other := like(one, 2, "n")
 	if other.GetId() == one.GetId() || other.GetSpec() != one.GetSpec() {
 		t.Errorf("Like returned %v, want another ID and the same spec", other)
 	}
@@ -99,7 +99,7 @@ func TestLike_namesTasksInSlotZero(t *testing.T) {
 		slot             uint64
 		node, want, name string
 	}{{0, "", "0", "web.0."}, {1, "", "1", "web.1."}, {0, "n", "n", "web.n."}} {
-		task := tasks.Like(one, c.slot, c.node)
+		task := like(one, c.slot, c.node)
 		if place, name := swarmv1.TaskPlace(task), swarmv1.TaskName(task); place != c.want || name != c.name+task.GetId() {
 			t.Errorf("slot %d, node %q: got the name %s and the place %s, want %s and %s", c.slot, c.node, name, place, c.name+task.GetId(), c.want)
 		}
@@ -126,7 +126,7 @@ func TestLike_givesIDsThatBeginAlikeOnlyToTheSlotsOfALargeService(t *testing.T) 
 	beginnings := func(from, to uint64) int {
 		seen := map[string]bool{}
 		for slot := from; slot < to; slot++ {
-			seen[tasks.Like(first, slot, "").GetId()[:2]] = true
+			seen[like(first, slot, "").GetId()[:2]] = true
 		}
 		return len(seen)
 	}
@@ -136,4 +136,10 @@ func TestLike_givesIDsThatBeginAlikeOnlyToTheSlotsOfALargeService(t *testing.T) 
 	if got := beginnings(1000, 2500); got != 3 {
 		t.Errorf("1,500 later slots have %d beginnings, want 3", got)
 	}
+}
+
+func like(template *swarmv1.Task, slot uint64, nodeID string) *swarmv1.Task {
+	t := tasks.Like(template, slot, nodeID)
+	tasks.SetID(t)
+	return t
 }

@@ -1,13 +1,10 @@
-package orchestrator
+package reconciler
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 )
 
 func TestGlobal_hasATaskOnEachNode(t *testing.T) {
@@ -99,24 +96,4 @@ func TestGlobal_updatesNodeByNode(t *testing.T) {
 	if w.countUpdated() != 3 {
 		t.Errorf("%d tasks have the new spec, want 3:\n%s", w.countUpdated(), w)
 	}
-}
-
-// Global services on the same nodes do not affect each other.
-func TestRun_keepsGlobalServicesApart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := storetest.New(t)
-		defer runLeader(t, s)()
-		once := global()
-		once.Task.Restart = &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}
-		create(t, s, readyNode("a"), service("once", once))
-		eventually(t, s, func(v *store.View) bool { return len(wantedTasks(v, "once")) == 1 })
-		create(t, s, service("always", global()))
-		eventually(t, s, func(v *store.View) bool { return len(wantedTasks(v, "always")) == 1 })
-		for _, id := range []string{"once", "always"} {
-			reportState(t, s, wantedTasks(s.View(), id)[0].GetId(), "a", stateFailed)
-		}
-		eventually(t, s, func(v *store.View) bool {
-			return len(wantedTasks(v, "once")) == 0 && len(wantedTasks(v, "always")) == 1 && v.Tasks.Len() == 3
-		})
-	})
 }

@@ -1,7 +1,8 @@
-package orchestrator
+package reconciler
 
 import (
 	"math"
+	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -10,17 +11,17 @@ import (
 // defaultHistoryLimit is the number of tasks kept for each slot if the cluster's spec has no limit.
 const defaultHistoryLimit = 5
 
+// historyLimit returns the number of tasks to keep for each slot; negative for all.
 func (p *planner) historyLimit() int {
-	o := p.cluster.GetSpec().GetOrchestration()
+	o := p.Cluster.GetSpec().GetOrchestration()
 	if o == nil {
 		return defaultHistoryLimit
 	}
 	return int(o.GetTaskHistoryRetentionLimit())
 }
 
-// pruneHistory removes the oldest tasks of a slot until it has no more than the history limit. It
-// keeps tasks that later decisions need: those that have not stopped, the last one, failures that
-// count towards a restart policy with a window, and the task by which an update is evaluated.
+// pruneHistory deletes the oldest tasks of a slot down to the history limit, except for those that later
+// plans need.
 func (p *planner) pruneHistory(slot *taskSlot) {
 	if len(slot.tasks) < 2 {
 		return
@@ -30,33 +31,29 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 	if limit < 0 || excess <= 0 {
 		return
 	}
-	counted := p.countedFailures(slot)
-	last := slot.tasks[len(slot.tasks)-1]
-	if last == slot.current && !isRunning(last) {
-		// The task before it determines when the new one may start, and shows that this slot is
-		// being updated.
-		last = slot.tasks[len(slot.tasks)-2]
-		p.plan.watchesTaskStart = true
+	newest := slot.tasks[len(slot.tasks)-1]
+	if newest == slot.current && !tasks.Running(newest) {
+		// Keep its predecessor instead: startTime and isInFlight depend on it.
+		newest = slot.tasks[len(slot.tasks)-2]
 	}
+	failures := p.countedFailures(slot)
 	for _, t := range slot.tasks {
-		if excess == 0 {
-			break
+		switch {
+		case excess == 0:
+			return
+		case len(failures) > 0 && t == failures[0]:
+			failures = failures[1:]
+		case tasks.Wanted(t), !p.isFinished(t), t == newest:
+		case t == slot.updated && p.update.active, p.completesSlot(t):
+		default:
+			p.add(&Change{Delete: []*swarmv1.Task{t}})
+			excess--
 		}
-		if len(counted) > 0 && t == counted[0] {
-			counted = counted[1:]
-			continue
-		}
-		if tasks.Wanted(t) || !p.isFinished(t) || t == last || t == slot.updated && p.progress.active || t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE && p.job {
-			continue
-		}
-		p.addStep(&step{remove: []*swarmv1.Task{t}})
-		excess--
 	}
 }
 
-// countedFailures returns the failures that determine whether the restart policy allows another
-// attempt. For a policy with a window, these are the failures in the window and the last one before
-// it.
+// countedFailures returns the tasks that restartCount needs for a restart policy with a window: the
+// failures in the window and the last one before it, oldest first.
 func (p *planner) countedFailures(slot *taskSlot) []*swarmv1.Task {
 	attempts, window := p.restartPolicy().GetMaxAttempts(), p.restartPolicy().GetWindow().AsDuration()
 	if attempts == 0 || window <= 0 {
@@ -67,10 +64,35 @@ func (p *planner) countedFailures(slot *taskSlot) []*swarmv1.Task {
 		if !tasks.EndedItself(t) || !p.isCurrent(t) {
 			continue
 		}
-		if !created(t).After(p.now.Add(-window)) {
+		if !created(t).After(p.Now.Add(-window)) {
 			failures = failures[:0]
 		}
 		failures = append(failures, t)
 	}
-	return failures[max(0, len(failures)-int(min(attempts, math.MaxInt32))-1):]
+	needed := int(min(attempts, math.MaxInt32)) + 1
+	return failures[max(0, len(failures)-needed):]
+}
+
+// prunePreviousRuns deletes the oldest tasks of a job's previous runs, down to the history limit of each
+// slot.
+func (p *planner) prunePreviousRuns(slots []taskSlot) {
+	if len(p.previousRuns) == 0 || p.historyLimit() < 0 {
+		return
+	}
+	room := make(map[slotKey]int, len(slots))
+	for i := range slots {
+		room[slots[i].key()] = p.historyLimit() - len(slots[i].tasks)
+	}
+	slices.SortFunc(p.previousRuns, byAge)
+	for _, t := range slices.Backward(p.previousRuns) {
+		key := p.slotKeyOf(t)
+		_, hasSlot := room[key]
+		if !hasSlot && p.global && p.Nodes.Get(key.node) != nil {
+			room[key] = p.historyLimit() // the node is drained, or no longer meets the constraints
+		}
+		room[key]--
+		if room[key] < 0 && p.isFinished(t) {
+			p.add(&Change{Delete: []*swarmv1.Task{t}})
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package orchestrator
+package reconciler
 
 import (
 	"testing"
@@ -12,7 +12,7 @@ import (
 // finish completes up to n running tasks of a job.
 func (w *swarm) finish(n int) {
 	for _, t := range w.tasks {
-		if isRunning(t) && n > 0 {
+		if tasks.Running(t) && n > 0 {
 			w.report(t, stateComplete)
 			n--
 		}

@@ -1,59 +1,104 @@
-package orchestrator
+package reconciler
 
 import (
 	"cmp"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// workspace is memory that is reused from plan to plan: a plan needs some hundred bytes for each
-// task of a service, and an update of a large service makes many plans. Its contents are invalid
-// once the plan is computed.
-type workspace struct {
-	tasks, kept, sorted []*swarmv1.Task
-	slots               []taskSlot
-	ends                []uint32
+// This file is tuning for services with many tasks. It does not affect what a plan changes.
+
+// Hints let the caller skip plans, or plan only some slots.
+type Hints struct {
+	// Updating is set if an update is in progress or about to begin. Otherwise the start of a task needs
+	// no new plan, unless its slot has other tasks.
+	Updating bool
+	// Independent is set if the slots do not affect each other. Until the service changes, a plan then
+	// needs only the slots with changed tasks and the Waiting slots; see Omitted.
+	Independent bool
+	// Waiting has the slots that may need a change at Plan.RequeueAt. It is set only with Independent.
+	Waiting []uint64
 }
 
-// bySlot returns tasks sorted by slot, and by age in each slot.
-func (w *workspace) bySlot(tasks []*swarmv1.Task) []*swarmv1.Task {
-	last := uint64(0)
-	for _, t := range tasks {
-		last = max(last, t.GetSlot())
+// Omitted counts the slots and tasks of a replicated service that are not in Input.Tasks. Each of the
+// other slots must have a task that is not discarded. The plan is valid only if it is Independent.
+type Omitted struct {
+	Slots uint64
+	Tasks int
+}
+
+// hints derives the hints from the planned slots. A new rule that compares slots with each other must
+// clear Independent; checkHints in the tests finds a rule that does not.
+func (p *planner) hints(slots []taskSlot) Hints {
+	h := Hints{Updating: p.update.active || p.update.remaining > 0}
+	replicated := !p.job && !p.global
+	h.Independent = replicated && !h.Updating && !p.update.paused && !p.needsMoreSlots
+	if !h.Independent || p.plan.RequeueAt.IsZero() {
+		return h
 	}
-	if last > 4*uint64(len(tasks))+1000 {
-		slices.SortFunc(tasks, func(a, b *swarmv1.Task) int { return cmp.Or(cmp.Compare(a.GetSlot(), b.GetSlot()), byAge(a, b)) })
-		return tasks
+	for i := range slots {
+		if slots[i].mayWait() {
+			h.Waiting = append(h.Waiting, slots[i].number)
+		}
 	}
-	// Slot numbers have no large gaps, so a counting sort works: ends has, for each slot, the index
-	// after its last task, which is the index of the next slot's first task.
-	w.ends = slices.Grow(w.ends[:0], int(last)+2)[:last+2]
-	clear(w.ends)
-	for _, t := range tasks {
-		w.ends[t.GetSlot()+1]++
+	return h
+}
+
+// mayWait reports whether the slot may need a change later even if none of its tasks changes.
+func (slot *taskSlot) mayWait() bool {
+	return slot.current.GetDesiredState() != swarmv1.TaskState_RUNNING ||
+		slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool { return t != slot.current && tasks.Wanted(t) })
+}
+
+// buffers is memory that is reused from plan to plan. A plan needs about a hundred bytes for each task,
+// and an update of a large service makes many plans.
+type buffers struct {
+	kept, sorted []*swarmv1.Task
+	slots        []taskSlot
+	offsets      []uint32
+}
+
+// reuse returns an empty slice with a capacity of at least n, backed by *buffer.
+func reuse[T any](buffer *[]T, n int) []T {
+	*buffer = slices.Grow((*buffer)[:0], n)
+	return *buffer
+}
+
+// sortBySlot returns the tasks sorted by slot, and by age within each slot.
+func (b *buffers) sortBySlot(all []*swarmv1.Task) []*swarmv1.Task {
+	var highest uint64
+	for _, t := range all {
+		highest = max(highest, t.GetSlot())
 	}
-	for i := range w.ends[1:] {
-		w.ends[i+1] += w.ends[i]
+	if highest > 4*uint64(len(all)) {
+		slices.SortFunc(all, func(x, y *swarmv1.Task) int {
+			return cmp.Or(cmp.Compare(x.GetSlot(), y.GetSlot()), byAge(x, y))
+		})
+		return all
 	}
-	w.sorted = slices.Grow(w.sorted[:0], len(tasks))[:len(tasks)]
-	for _, t := range tasks {
-		at := &w.ends[t.GetSlot()]
-		w.sorted[*at] = t
-		*at++
+	// The slot numbers are dense, so a counting sort is much faster. offsets[n] is the position of the
+	// next task of slot n.
+	offsets := reuse(&b.offsets, int(highest)+2)[:highest+2]
+	clear(offsets)
+	for _, t := range all {
+		offsets[t.GetSlot()+1]++
 	}
-	begin := uint32(0)
-	for _, end := range w.ends {
+	for i := range offsets[1:] {
+		offsets[i+1] += offsets[i]
+	}
+	sorted := reuse(&b.sorted, len(all))[:len(all)]
+	for _, t := range all {
+		sorted[offsets[t.GetSlot()]] = t
+		offsets[t.GetSlot()]++
+	}
+	var begin uint32
+	for _, end := range offsets {
 		if end > begin+1 {
-			slices.SortFunc(w.sorted[begin:end], byAge)
+			slices.SortFunc(sorted[begin:end], byAge)
 		}
 		begin = end
 	}
-	return w.sorted
-}
-
-// byAge compares tasks by creation time, the oldest first.
-func byAge(a, b *swarmv1.Task) int {
-	x, y := a.GetMeta().GetCreatedAt(), b.GetMeta().GetCreatedAt()
-	return cmp.Or(cmp.Compare(x.GetSeconds(), y.GetSeconds()), cmp.Compare(x.GetNanos(), y.GetNanos()), cmp.Compare(a.GetId(), b.GetId()))
+	return sorted
 }

@@ -1,4 +1,4 @@
-package orchestrator
+package reconciler
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -60,15 +61,16 @@ func anyUpdate(rt *rapid.T) *swarmv1.UpdateConfig {
 
 // applyPartially applies some steps of a plan, like a leader that fails meanwhile.
 func (o *randomSwarm) applyPartially() {
-	p := reconcile(o.snapshot())
-	o.checkParts(p)
-	if p.service != nil {
+	p := o.reconcile()
+	o.checkPure(p)
+	o.checkHints(p)
+	if p.Service != nil {
 		if rapid.Bool().Draw(o.rt, "status lost") {
 			return
 		}
-		o.service = p.service
+		o.service = p.Service
 	}
-	for _, s := range p.steps {
+	for _, s := range p.Changes {
 		if rapid.Bool().Draw(o.rt, "step lost") {
 			continue
 		}
@@ -81,16 +83,17 @@ func (o *randomSwarm) applyPartially() {
 // applyFully applies plans until nothing is left to do, and checks each step.
 func (o *randomSwarm) applyFully() {
 	for range 20 {
-		p := reconcile(o.snapshot())
-		o.checkParts(p)
-		o.again = p.requeueAt
-		if p.service == nil && len(p.steps) == 0 {
+		p := o.reconcile()
+		o.checkPure(p)
+		o.checkHints(p)
+		o.again = p.RequeueAt
+		if p.Service == nil && len(p.Changes) == 0 {
 			return
 		}
-		if p.service != nil {
-			o.service = p.service
+		if p.Service != nil {
+			o.service = p.Service
 		}
-		for _, s := range p.steps {
+		for _, s := range p.Changes {
 			o.checkStart(s)
 			o.applyStep(s)
 		}
@@ -98,25 +101,36 @@ func (o *randomSwarm) applyFully() {
 	o.rt.Fatalf("plans do not converge:\n%s", o)
 }
 
+// checkPure checks that a reconciler with unused buffers makes the same plan, and does not modify its input.
+func (o *randomSwarm) checkPure(want Plan) {
+	before := slices.Clone(o.tasks)
+	got := new(Reconciler).Reconcile(o.input())
+	if !slices.Equal(before, o.tasks) {
+		o.rt.Fatal("Reconcile has reordered its input")
+	}
+	same := proto.Equal(got.Service, want.Service) && got.RequeueAt.Equal(want.RequeueAt)
+	if !same || !slices.Equal(describe(got.Changes), describe(want.Changes)) {
+		o.rt.Fatalf("two plans for the same input differ: %+v and %+v:\n%s", got, want, o)
+	}
+}
+
 // checkStart checks that no task starts beside one that has not stopped, unless the update starts
 // new tasks first or the stop timeout has expired.
-func (o *randomSwarm) checkStart(s *step) {
-	starting := s.create
+func (o *randomSwarm) checkStart(s *Change) {
+	starting := s.Place
 	since := o.now
-	for _, r := range s.setDesiredState {
-		if r.to == stateRunning || r.to == stateComplete {
-			starting, since = r.task, created(r.task)
-		}
+	if s.Start != nil {
+		starting, since = s.Start, created(s.Start)
 	}
-	if starting == nil || s.create != nil && s.create.GetDesiredState() == stateReady || o.now.Sub(since) >= stopTimeoutMargin {
+	if starting == nil || s.Place != nil && s.Place.GetDesiredState() == stateReady || o.now.Sub(since) >= stopTimeoutMargin {
 		return
 	}
 	for _, t := range o.tasks {
 		if t == starting || t.GetSlot() != starting.GetSlot() || t.GetNodeId() != starting.GetNodeId() && tasks.IsGlobal(o.service) {
 			continue
 		}
-		stopping := t.GetDesiredState() > stateComplete || slices.ContainsFunc(s.setDesiredState, func(r desiredState) bool { return r.task == t })
-		if stopping && wasAssigned(t) && !tasks.Ended(t) && !isDown(o.node(t.GetNodeId())) {
+		stopping := t.GetDesiredState() > stateComplete || slices.ContainsFunc(s.Stop, func(s Stop) bool { return s.Task == t })
+		if stopping && tasks.WasAssigned(t) && !tasks.Ended(t) && !tasks.NodeDown(o.node(t.GetNodeId())) {
 			o.rt.Fatalf("%s starts before %s in the same slot has stopped:\n%s", starting.GetId(), t.GetId(), o)
 		}
 	}
@@ -186,7 +200,7 @@ func (o *randomSwarm) randomEvent() {
 			o.advance(t)
 		}
 	case "failure":
-		if t := o.anyTask(); t != nil && wasAssigned(t) && !isDown(o.node(t.GetNodeId())) {
+		if t := o.anyTask(); t != nil && tasks.WasAssigned(t) && !tasks.NodeDown(o.node(t.GetNodeId())) {
 			o.report(t, rapid.SampledFrom([]swarmv1.TaskState{stateFailed, stateComplete, stateRejected}).Draw(o.rt, "outcome"))
 		}
 	case "time":
@@ -266,14 +280,14 @@ func (o *randomSwarm) checkEnd() {
 		switch {
 		case replacedButComplete[slot] && t.GetStatus().GetState() == stateComplete:
 			// A task on a node that was down has completed, and so has its replacement.
-		case isRunning(t) && t.GetDesiredState() == stateRunning && (paused || tasks.UpToDate(o.service, t)), t.GetStatus().GetState() == stateComplete && tasks.IsJob(o.service):
+		case tasks.Running(t) && t.GetDesiredState() == stateRunning && (paused || tasks.UpToDate(o.service, t)), t.GetStatus().GetState() == stateComplete && tasks.IsJob(o.service):
 			good++
 			replacedButComplete[slot] = !tasks.Wanted(t)
 			delete(closed, slot)
-		case isRunning(t) && t.GetDesiredState() == stateRunning && mayClose && o.maxActive() > 1:
+		case tasks.Running(t) && t.GetDesiredState() == stateRunning && mayClose && o.maxActive() > 1:
 			// The replacement was to start first, and has used up its attempts.
 			closed[slot] = true
-		case isRunning(t):
+		case tasks.Running(t):
 			o.rt.Fatalf("%s still runs:\n%s", t.GetId(), o)
 		case tasks.EndedItself(t):
 			closed[slot] = true
@@ -305,7 +319,7 @@ func TestUpdate_neverExceedsItsParallelism(t *testing.T) {
 			o.applyFully()
 			served := map[uint64]bool{}
 			for _, t := range o.tasks {
-				if isRunning(t) && t.GetDesiredState() == stateRunning {
+				if tasks.Running(t) && t.GetDesiredState() == stateRunning {
 					served[t.GetSlot()] = true
 				}
 			}

@@ -1,7 +1,9 @@
-package orchestrator
+package reconciler
 
 import (
+	"cmp"
 	"iter"
+	"slices"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -9,218 +11,201 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
-// snapshot is the input of reconcile.
-type snapshot struct {
-	now     time.Time
-	cluster *swarmv1.Cluster // nil for defaults
-	service *swarmv1.Service // nil if removed
-	tasks   []*swarmv1.Task  // all tasks of the service, or of the slots in part
-	part    *part            // nil for the whole service
-	node    func(id string) *swarmv1.Node
-	nodes   iter.Seq[*swarmv1.Node]
-	// runningSince returns when a task started running that has ended since the last plan, by its
-	// node's clock; zero if this manager has not seen it running.
-	runningSince func(id string) time.Time
-	// blocks is Config.Blocks for the view of this snapshot.
-	blocks func(old, next *swarmv1.Task) bool
-	// workspace is scratch memory. It can be reused as soon as reconcile has returned.
-	workspace *workspace
+// Input is everything that a plan depends on. Reconcile does not modify it.
+type Input struct {
+	Now     time.Time
+	Cluster *swarmv1.Cluster // nil for defaults
+	Service *swarmv1.Service // nil if the service was removed
+	Tasks   []*swarmv1.Task  // the tasks of the service, in any order
+	Nodes   Nodes
+	// RunningSince has the start times of tasks that have just ended during an update, by task ID.
+	// A task without an entry counts as having failed within the monitor period.
+	RunningSince map[string]time.Time
+	// Omitted is zero unless Tasks has only some slots of the service.
+	Omitted Omitted
 }
 
-// plan has the changes that move a service toward its spec.
-type plan struct {
-	// The changed service; nil if it does not change. It is stored before the steps.
-	service *swarmv1.Service
-	// Each step is applied entirely or not at all, and does not depend on the others. So if a
-	// leader fails after a part of them, the next plan has the rest.
-	steps []*step
-	// When to reconcile the service again even if nothing changes; zero for never.
-	requeueAt time.Time
-	// watchesTaskStart is set if the service must be reconciled when one of its tasks starts
-	// running or finds no node. Usually that is not needed, which saves a plan for each of a
-	// hundred thousand tasks that start.
-	watchesTaskStart bool
-	// steady is set if the slots do not depend on each other after this plan: the service has all of
-	// its replicas, and no update. The plan of a part is valid only then.
-	steady bool
-	// The slots that requeueAt may be for, if the service is steady.
-	waiting []uint64
+// Nodes is an immutable snapshot of the swarm's nodes.
+type Nodes interface {
+	// Get returns nil if the node does not exist.
+	Get(id string) *swarmv1.Node
+	All() iter.Seq[*swarmv1.Node]
+	// Blocks reports whether stopping old would make room for next on the node of old.
+	Blocks(old, next *swarmv1.Task) bool
 }
 
-type step struct {
-	create          *swarmv1.Task
-	setDesiredState []desiredState
-	remove          []*swarmv1.Task
+// Plan has the changes that move a service toward its spec.
+type Plan struct {
+	// Service is the service with a new update status or job status; nil if it does not change. It
+	// must be stored before the Changes.
+	Service *swarmv1.Service
+	// Changes are independent of each other. If a leader fails after some of them, the next plan has
+	// the rest.
+	Changes []*Change
+	// RequeueAt is when to reconcile again even if nothing changes; zero for never.
+	RequeueAt time.Time
+	Hints     Hints
 }
 
-// desiredState advances the desired state of a task, for example to running or shutdown.
-type desiredState struct {
-	task *swarmv1.Task
-	to   swarmv1.TaskState
-	// The task's end counts as a failure of the update; see indexUpdateFailed.
-	updateFailed bool
+// Change is a set of writes to the tasks of one slot. It must be applied entirely or not at all.
+// At most one of Place, Start and Discard is set.
+type Change struct {
+	// Place is a task to create. It has no ID yet.
+	Place *swarmv1.Task
+	// Start is a prepared task that may now run.
+	Start *swarmv1.Task
+	// Stop has tasks to shut down. They stay in the history.
+	Stop []Stop
+	// Discard is a task to shut down, and to delete as soon as it has ended.
+	Discard *swarmv1.Task
+	// Delete has tasks to delete now: they have ended, or never had a node.
+	Delete []*swarmv1.Task
 }
 
-// planner computes one plan.
+// Existing yields the tasks that the change modifies or deletes.
+func (c *Change) Existing(yield func(*swarmv1.Task) bool) {
+	if t := cmp.Or(c.Start, c.Discard); t != nil && !yield(t) {
+		return
+	}
+	for _, s := range c.Stop {
+		if !yield(s.Task) {
+			return
+		}
+	}
+	slices.Values(c.Delete)(yield)
+}
+
+// Stop is a task to shut down.
+type Stop struct {
+	Task *swarmv1.Task
+	// UpdateFailed is stored in the task's notes; see extension.TaskNotes.
+	UpdateFailed bool
+}
+
+// Reconciler computes plans. It keeps no state between them, only memory for reuse. The zero value is
+// ready for use by one goroutine.
+type Reconciler struct {
+	buffers buffers
+}
+
+// planner is the state of one call of Reconcile.
 type planner struct {
-	snapshot
-	plan plan
+	Input
+	plan    Plan
+	buffers *buffers
 
 	job, global bool
-	// The service needs more slots than one plan may add.
+	constraints constraint.Set
+	update      update
+	// needsMoreSlots is set if the service lacks more slots than one plan may add.
 	needsMoreSlots bool
-	constraints    constraint.Set
-	// Slots in which a task still runs that the service no longer needs, such as after scaling down
-	// or of a previous run of a job, and how long a new task waits for it to stop.
+	// stopping has the slots in which a discarded task, or one of a job's previous run, may still be
+	// running. The value is how long a new task waits for it to stop.
 	stopping map[slotKey]time.Duration
-	// Tasks of a job's previous runs.
+	// previousRuns has the tasks of a job's previous runs.
 	previousRuns []*swarmv1.Task
-	// The fields that all new tasks share.
-	template *swarmv1.Task
-	// Caches whether tasks made from a spec are up to date.
-	upToDate map[specKey]bool
-	progress updateProgress
+
+	template *swarmv1.Task    // the fields that all new tasks share
+	upToDate map[specKey]bool // caches isCurrent
 }
 
-// reconcile computes the changes that move a service toward its spec. It is a pure function.
-func reconcile(s snapshot) plan {
-	p := &planner{snapshot: s}
-	if s.service == nil {
-		p.removeServiceTasks()
+// Reconcile returns the changes that move a service toward its spec.
+func (r *Reconciler) Reconcile(in Input) Plan {
+	p := &planner{Input: in, buffers: &r.buffers}
+	if in.Service == nil {
+		p.discardAll()
 		return p.plan
 	}
-	p.job, p.global = tasks.IsJob(s.service), tasks.IsGlobal(s.service)
-	// No node meets invalid constraints; the scheduler reports them.
-	p.constraints, _ = constraint.Parse(s.service.GetSpec().GetTask().GetPlacement().GetConstraints())
-	p.selectUpdateConfig()
+	p.job, p.global = tasks.IsJob(in.Service), tasks.IsGlobal(in.Service)
+	// Invalid constraints match no node, and the scheduler reports them.
+	p.constraints, _ = constraint.Parse(in.Service.GetSpec().GetTask().GetPlacement().GetConstraints())
+	p.loadUpdate()
+
 	slots := p.groupBySlot()
+	var superseded bool
 	if p.job {
-		if !p.reconcileJob(slots) {
-			return p.plan
-		}
-		p.prunePreviousRuns(slots)
-	} else if !p.reconcileService(slots) {
-		return p.plan
+		superseded = p.reconcileJob(slots)
+	} else {
+		superseded = p.reconcileService(slots)
+	}
+	if superseded {
+		// The slots were grouped for the old spec or run. They are planned once the new one is stored.
+		return Plan{Service: p.plan.Service, RequeueAt: p.plan.RequeueAt, Hints: Hints{Updating: p.update.active}}
 	}
 	for i := range slots {
 		p.pruneHistory(&slots[i])
-		p.addStep(slots[i].step)
-		if p.plan.steady && !p.plan.requeueAt.IsZero() && slots[i].mayWait() {
-			p.plan.waiting = append(p.plan.waiting, slots[i].number)
-		}
+		p.add(slots[i].change)
 	}
+	p.plan.Hints = p.hints(slots)
 	return p.plan
 }
 
-// reconcileService reconciles a service that is not a job. It returns false if a rollback replaces
-// the service's spec: all other steps depend on the new one.
-func (p *planner) reconcileService(slots []taskSlot) bool {
-	if p.evaluateUpdate(slots); p.plan.service != nil && p.plan.service.GetSpec() != p.service.GetSpec() {
-		p.plan.steps = nil
-		return false
+// reconcileService plans the slots of a service that is not a job, unless it rolls the service back.
+func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
+	rolledBack = p.evaluateUpdate(slots)
+	if rolledBack {
+		return true
 	}
 	for i := range slots {
 		p.reconcileSlot(&slots[i])
 	}
-	p.updateSlots(slots)
+	p.continueUpdate(slots)
 	if p.needsMoreSlots {
-		p.requeueAt(p.now)
+		p.requeueAt(p.Now)
 	}
-	return true
+	return false
 }
 
-// removeServiceTasks removes the tasks of a removed service. Tasks without a service attach
-// containers to networks; the component that created them ends them.
-func (p *planner) removeServiceTasks() {
-	for _, t := range p.tasks {
-		if t.GetServiceId() != "" || t.GetDesiredState() == swarmv1.TaskState_REMOVE || t.GetStatus().GetState() == swarmv1.TaskState_ORPHANED {
-			p.removeTask(t)
+// discardAll discards the tasks of a removed service. It also receives the tasks without a service,
+// which attach containers to networks: those are discarded only when released or orphaned.
+func (p *planner) discardAll() {
+	for _, t := range p.Tasks {
+		if t.GetServiceId() != "" || isDiscarded(t) || t.GetStatus().GetState() == swarmv1.TaskState_ORPHANED {
+			p.discard(t)
 		}
 	}
 }
 
-// removeTask removes a task without keeping it in the history.
-func (p *planner) removeTask(t *swarmv1.Task) {
+// discard stops a task and deletes it, without keeping it in the history.
+func (p *planner) discard(t *swarmv1.Task) {
 	switch {
-	case !wasAssigned(t) || p.isFinished(t):
-		p.addStep(&step{remove: []*swarmv1.Task{t}})
-	case t.GetDesiredState() != swarmv1.TaskState_REMOVE:
-		p.addStep(&step{setDesiredState: []desiredState{{task: t, to: swarmv1.TaskState_REMOVE}}})
+	case !tasks.WasAssigned(t) || p.isFinished(t):
+		p.add(&Change{Delete: []*swarmv1.Task{t}})
+	case !isDiscarded(t):
+		p.add(&Change{Discard: t})
 	}
 }
 
-func (p *planner) addStep(s *step) {
-	if s != nil {
-		p.plan.steps = append(p.plan.steps, s)
+func (p *planner) add(c *Change) {
+	if c != nil {
+		p.plan.Changes = append(p.plan.Changes, c)
 	}
 }
 
-// requeueAt makes sure that the service is reconciled at that time or earlier.
-func (p *planner) requeueAt(at time.Time) {
-	if p.plan.requeueAt.IsZero() || at.Before(p.plan.requeueAt) {
-		p.plan.requeueAt = at
-	}
-}
-
-// maxClockSkew is the largest difference between the clocks of managers for which delays that began
-// under another leader are kept. With a larger one they are cut short.
-const maxClockSkew = time.Minute
-
-// deadline returns the time d after from, or now if from is too far in the future: another leader
-// with a wrong clock may have stored it.
-func (p *planner) deadline(from time.Time, d time.Duration) time.Time {
-	if from.After(p.now.Add(maxClockSkew)) {
-		return p.now
-	}
-	return from.Add(d)
-}
-
-// newTask returns a new task for a slot.
-func (p *planner) newTask(slot *taskSlot) *swarmv1.Task {
-	if p.template == nil {
-		p.template = tasks.New(p.cluster, p.service, 0, "", p.now)
-	}
-	return tasks.Like(p.template, slot.number, slot.node.GetId())
-}
-
-// wasAssigned reports whether a task has, or had, a node.
-func wasAssigned(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1.TaskState_ASSIGNED }
-
-// isFinished reports whether a task has ended, or its node was removed: no more status will come.
-func (p *planner) isFinished(t *swarmv1.Task) bool {
-	return tasks.Ended(t) || t.GetNodeId() != "" && p.node(t.GetNodeId()) == nil
-}
-
-// isUnreachable reports whether a task cannot be stopped now because its node is down.
-func (p *planner) isUnreachable(t *swarmv1.Task) bool {
-	return t.GetNodeId() != "" && isDown(p.node(t.GetNodeId()))
-}
-
-// mustMove reports whether a task must be replaced on another node: its node was removed, is down or
-// is drained. Tasks of global services are replaced only if the node was removed.
-func (p *planner) mustMove(t *swarmv1.Task) bool {
-	if t.GetNodeId() == "" {
+// waitUntil reports whether a time is in the future. If so, it requests another plan at that time.
+func (p *planner) waitUntil(at time.Time) bool {
+	if !at.After(p.Now) {
 		return false
 	}
-	n := p.node(t.GetNodeId())
-	return n == nil || !p.global && !keepsTasks(n)
+	p.requeueAt(at)
+	return true
 }
 
-func isDown(n *swarmv1.Node) bool {
-	return n == nil || n.GetStatus().GetState() == swarmv1.NodeStatus_DOWN
-}
-
-func keepsTasks(n *swarmv1.Node) bool {
-	return !isDown(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
-}
-
-func created(t *swarmv1.Task) time.Time { return t.GetMeta().GetCreatedAt().AsTime() }
-
-// stateSince returns when the task entered its state: by the clock of the managers if that is
-// known, else by the clock of its node.
-func stateSince(t *swarmv1.Task) time.Time {
-	if at := t.GetStatus().GetAppliedAt(); at != nil {
-		return at.AsTime()
+// requeueAt requests another plan at that time or earlier.
+func (p *planner) requeueAt(at time.Time) {
+	if p.plan.RequeueAt.IsZero() || at.Before(p.plan.RequeueAt) {
+		p.plan.RequeueAt = at
 	}
-	return t.GetStatus().GetTimestamp().AsTime()
+}
+
+// maxClockSkew is how far a stored time may be in the future. A later time is assumed to be from a
+// leader with a wrong clock.
+const maxClockSkew = time.Minute
+
+// deadline returns from+d, or now if from is more than maxClockSkew in the future.
+func (p *planner) deadline(from time.Time, d time.Duration) time.Time {
+	if from.After(p.Now.Add(maxClockSkew)) {
+		return p.Now
+	}
+	return from.Add(d)
 }

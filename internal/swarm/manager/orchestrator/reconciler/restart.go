@@ -1,119 +1,40 @@
-package orchestrator
+package reconciler
 
 import (
-	"slices"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// reconcileSlot makes sure that a slot has an active task: it replaces a task that ended or lost
-// its node, starts a prepared task whose start time has come, and stops tasks that are no longer
-// needed. It does not start updates.
-func (p *planner) reconcileSlot(slot *taskSlot) {
-	if len(slot.tasks) == 1 && slot.current != nil && slot.current.GetDesiredState() != swarmv1.TaskState_READY {
-		return // the common case
-	}
-	if !slot.hasActiveTask() && !slot.acceptsTasks() {
+const (
+	defaultRestartDelay = 5 * time.Second
+	// A task that runs for less than minUptime has ended early: it probably never worked.
+	minUptime = 10 * time.Second
+	// minBackoff is the least restart delay after two early ends in a row. It doubles with each further
+	// early end, so that a broken service does not keep the managers busy.
+	minBackoff = 200 * time.Millisecond
+	// The backoff is capped at backoffPerTask for each task of the service, or at defaultRestartDelay
+	// if that is longer.
+	backoffPerTask = time.Millisecond
+	// stopTimeoutMargin is added to a task's stop grace period; see stopTimeout.
+	stopTimeoutMargin = time.Minute
+)
+
+// restart replaces the last task of a slot. Usually the replacement is created at once, and is prepared
+// during the restart delay. But preparing can fail too, for example if the image does not exist. So
+// tasks are also created at least one restart delay apart.
+func (p *planner) restart(slot *taskSlot) {
+	last := slot.last
+	if p.needsRestartDelay(last) && p.waitUntil(p.deadline(created(last), p.restartDelay(last))) {
 		return
 	}
-	for _, t := range slot.tasks {
-		switch {
-		case !tasks.Wanted(t), t == slot.current, t == slot.old && p.keepsOldTask(slot):
-		case p.isMoving(slot, t), p.staysWhileDraining(slot, t):
-			p.plan.watchesTaskStart = true
-		default:
-			p.shutdownTask(slot, t)
-		}
-	}
-	switch failed := p.failedStartFirst(slot); {
-	case !slot.hasActiveTask() && (slot.last == nil || p.mayRestart(slot, slot.last)),
-		failed != nil && p.mayRestart(slot, failed):
-		if p.mayCreateReplacement(slot.last) {
-			p.createReplacement(slot)
-		}
-	case slot.current != nil:
-		p.startIfDue(slot, slot.current)
-	case slot.old != nil && (p.progress.paused || !p.isOutdated(slot)): // else the update replaces it
-		p.startIfDue(slot, slot.old)
-	}
-	if slot.old != nil && (slot.current != nil || slot.hasNewTask()) {
-		p.plan.watchesTaskStart = true // the old task stops when the new one runs
-	}
-}
-
-// shutdownTask stops a task, or removes it if it was never assigned to a node.
-func (p *planner) shutdownTask(slot *taskSlot, t *swarmv1.Task) {
-	s := slot.mutableStep()
-	if !wasAssigned(t) {
-		s.remove = append(s.remove, t)
-		return
-	}
-	s.setDesiredState = append(s.setDesiredState, desiredState{task: t, to: swarmv1.TaskState_SHUTDOWN, updateFailed: p.progress.failures[t]})
-}
-
-// createReplacement creates a new task in a slot. It starts now, or is prepared and waits for its
-// start time.
-func (p *planner) createReplacement(slot *taskSlot) {
-	t := p.newTask(slot)
-	notes := p.restartNotes(slot)
-	notes.MustAnswer = p.progress.startFirst && slices.ContainsFunc(slot.tasks, func(old *swarmv1.Task) bool { return tasks.ShouldAnswer(t, old) })
-	extension.SetNotes(t, notes)
-	if start := p.startTime(slot, nil); start.After(p.now) {
-		t.DesiredState = swarmv1.TaskState_READY
-		p.requeueAt(start)
-	}
-	slot.mutableStep().create = t
-}
-
-// restartNotes returns the restart counts for the next task of a slot. Each task carries them, so that
-// they survive the pruning of the history.
-func (p *planner) restartNotes(slot *taskSlot) (notes extension.TaskNotes) {
-	if len(slot.tasks) == 0 {
-		return notes
-	}
-	// The newest task is not always the last one that was active: an old task may have run longer.
-	newest := slot.tasks[len(slot.tasks)-1]
-	if !p.isCurrent(newest) {
-		return notes
-	}
-	notes.Restarts = extension.NotesOf(newest).Restarts
-	if tasks.EndedItself(newest) {
-		notes.Restarts++
-		if p.endedEarly(newest) {
-			notes.EarlyEnds = p.earlyEnds(newest) + 1
-		}
-	}
-	return notes
-}
-
-// startIfDue starts a prepared task if its start time has come.
-func (p *planner) startIfDue(slot *taskSlot, t *swarmv1.Task) {
-	if t.GetDesiredState() >= swarmv1.TaskState_RUNNING {
-		return
-	}
-	if start := p.startTime(slot, t); start.After(p.now) {
-		p.requeueAt(start)
-		return
-	}
-	to := swarmv1.TaskState_RUNNING
-	if p.job {
-		to = swarmv1.TaskState_COMPLETE
-	}
-	slot.mutableStep().setDesiredState = append(slot.mutableStep().setDesiredState, desiredState{task: t, to: to})
-}
-
-// isStopping reports whether a task was asked to stop, or is asked to by this step.
-func (slot *taskSlot) isStopping(t *swarmv1.Task) bool {
-	if !tasks.Wanted(t) || slot.step == nil {
-		return !tasks.Wanted(t)
-	}
-	return slices.ContainsFunc(slot.step.setDesiredState, func(r desiredState) bool { return r.task == t })
+	p.place(slot)
 }
 
 func (p *planner) restartPolicy() *swarmv1.RestartPolicy {
-	return p.service.GetSpec().GetTask().GetRestart()
+	return p.Service.GetSpec().GetTask().GetRestart()
 }
 
 // mayRestart reports whether the restart policy allows a replacement for a task.
@@ -123,12 +44,9 @@ func (p *planner) mayRestart(slot *taskSlot, t *swarmv1.Task) bool {
 	if policy != nil {
 		condition = policy.GetCondition()
 	}
-	if condition == swarmv1.RestartPolicy_ANY && p.job {
-		condition = swarmv1.RestartPolicy_ON_FAILURE
-	}
+	onlyFailures := condition == swarmv1.RestartPolicy_ON_FAILURE || p.job
 	switch {
-	case condition == swarmv1.RestartPolicy_NONE,
-		condition == swarmv1.RestartPolicy_ON_FAILURE && t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
+	case condition == swarmv1.RestartPolicy_NONE, onlyFailures && hasSucceeded(t):
 		return false
 	case !tasks.EndedItself(t) || policy.GetMaxAttempts() == 0:
 		return true
@@ -136,9 +54,8 @@ func (p *planner) mayRestart(slot *taskSlot, t *swarmv1.Task) bool {
 	return p.restartCount(slot) < policy.GetMaxAttempts()
 }
 
-// restartCount returns how many tasks of a slot replaced one that had ended by itself, since the
-// slot got the current spec. If the policy has a window, which ends with the newest task, only
-// restarts within the window count.
+// restartCount returns the restarts of a slot since it got the current spec. If the policy has a window,
+// only the restarts in the window before the newest task's end count.
 func (p *planner) restartCount(slot *taskSlot) uint64 {
 	newest := slot.tasks[len(slot.tasks)-1]
 	if !p.isCurrent(newest) {
@@ -148,14 +65,105 @@ func (p *planner) restartCount(slot *taskSlot) uint64 {
 	if window <= 0 {
 		return all
 	}
-	begin := stateSince(newest).Add(-window)
+	windowStart := stateSince(newest).Add(-window)
 	var before uint64
-	for _, other := range slot.tasks {
-		if !p.isCurrent(other) {
+	for _, t := range slot.tasks {
+		if !p.isCurrent(t) {
 			before = 0
-		} else if !created(other).After(begin) {
-			before = extension.NotesOf(other).Restarts
+		} else if !created(t).After(windowStart) {
+			before = extension.NotesOf(t).Restarts
 		}
 	}
 	return all - min(all, before)
+}
+
+// restartNotes returns the restart counts for the next task of a slot. Each task carries them, so that
+// they survive the pruning of the history.
+func (p *planner) restartNotes(slot *taskSlot) (notes extension.TaskNotes) {
+	if len(slot.tasks) == 0 {
+		return notes
+	}
+	// This is not always slot.last: with start-first, an old task can outlive a newer one.
+	newest := slot.tasks[len(slot.tasks)-1]
+	if !p.isCurrent(newest) {
+		return notes
+	}
+	notes.Restarts = extension.NotesOf(newest).Restarts
+	if tasks.EndedItself(newest) {
+		notes.Restarts++
+		if p.endedEarly(newest) {
+			notes.EarlyEnds = extension.NotesOf(newest).EarlyEnds + 1
+		}
+	}
+	return notes
+}
+
+// needsRestartDelay reports whether the replacement of t has to wait for the restart delay. It need not
+// if it gets another spec or another node, because then it may not fail in the same way.
+func (p *planner) needsRestartDelay(t *swarmv1.Task) bool {
+	return tasks.EndedItself(t) && p.isCurrent(t) && !p.mustMove(t)
+}
+
+// restartDelay returns the time between the end of t and the start of its replacement.
+func (p *planner) restartDelay(t *swarmv1.Task) time.Duration {
+	if !p.endedEarly(t) {
+		return p.backoff(0)
+	}
+	return p.backoff(extension.NotesOf(t).EarlyEnds)
+}
+
+// backoff returns the delay of the restart policy, or a longer one after consecutive early ends.
+func (p *planner) backoff(earlyEnds uint64) time.Duration {
+	delay := defaultRestartDelay
+	if d := p.restartPolicy().GetDelay(); d != nil {
+		delay = d.AsDuration()
+	}
+	if earlyEnds == 0 {
+		return delay
+	}
+	limit := max(defaultRestartDelay, time.Duration(len(p.Tasks)+p.Omitted.Tasks)*backoffPerTask)
+	return max(delay, min(minBackoff<<min(earlyEnds-1, 16), limit))
+}
+
+// endedEarly reports whether t ran for less than minUptime after its own restart delay.
+func (p *planner) endedEarly(t *swarmv1.Task) bool {
+	return stateSince(t).Sub(created(t)) < minUptime+p.backoff(extension.NotesOf(t).EarlyEnds)
+}
+
+// startTime returns when next may start: after the slot's previous tasks have stopped or timed out, and
+// after the restart delay. next is nil for a task that this plan creates.
+func (p *planner) startTime(slot *taskSlot, next *swarmv1.Task) time.Time {
+	since := p.Now
+	if next != nil {
+		since = created(next)
+	}
+	wait := p.stopping[slot.key()]
+	var previous *swarmv1.Task
+	for _, t := range slot.tasks {
+		if t == next || !tasks.WasAssigned(t) {
+			continue
+		}
+		previous = t
+		if slot.isStopping(t) && p.isWorthWaitingFor(t) {
+			wait = max(wait, stopTimeout(t))
+		}
+	}
+	start := p.deadline(since, wait)
+	if previous == nil || !p.needsRestartDelay(previous) {
+		return start
+	}
+	return later(start, p.deadline(stateSince(previous), p.restartDelay(previous)))
+}
+
+// stopTimeout returns how long a new task waits for t to stop. It is generous, because two databases
+// that write the same files are worse than a database that is down for a while.
+func stopTimeout(t *swarmv1.Task) time.Duration {
+	return t.GetSpec().GetContainer().GetStopGracePeriod().AsDuration() + stopTimeoutMargin
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }

@@ -1,4 +1,4 @@
-package orchestrator
+package reconciler
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func restarting(p *swarmv1.RestartPolicy) *swarmv1.ServiceSpec {
@@ -107,7 +108,7 @@ func TestRestart_attempts(t *testing.T) {
 			for range 10 {
 				w.work()
 				w.pass(c.every)
-				if !isRunning(w.of(1)) {
+				if !tasks.Running(w.of(1)) {
 					break
 				}
 				w.report(w.of(1), stateFailed)
@@ -147,7 +148,7 @@ func TestRestart_countsNoMovesAsAttempts(t *testing.T) {
 		w.work()
 		w.changeNode(on, activate)
 	}
-	if !isRunning(w.of(1)) {
+	if !tasks.Running(w.of(1)) {
 		t.Errorf("no task runs after 5 moves, which must not count as restart attempts:\n%s", w)
 	}
 }
@@ -207,7 +208,7 @@ func TestHistory_keepsTheNewestTasksOfASlot(t *testing.T) {
 					w.pass(time.Minute)
 				}
 				w.work()
-				if len(w.tasks) != c.tasks || !isRunning(w.tasks[len(w.tasks)-1]) {
+				if len(w.tasks) != c.tasks || !tasks.Running(w.tasks[len(w.tasks)-1]) {
 					t.Errorf("%d tasks remain, want %d:\n%s", len(w.tasks), c.tasks, w)
 				}
 			})
@@ -282,7 +283,7 @@ func TestRestart_backsOffWhenTasksEndEarly(t *testing.T) {
 
 // Ten thousand tasks that restart every five seconds would overload the managers.
 func TestRestart_backsOffLongerForLargeServices(t *testing.T) {
-	p := &planner{snapshot: snapshot{service: newSwarm(t, replicated(10_000)).service, tasks: make([]*swarmv1.Task, 50_000)}}
+	p := &planner{Input: Input{Service: newSwarm(t, replicated(10_000)).service, Tasks: make([]*swarmv1.Task, 50_000)}}
 	if first, last := p.backoff(0), p.backoff(100); first != 5*time.Second || last != 50*time.Second {
 		t.Errorf("got the delays %v for the first failure and %v for later ones, want 5s and 50s", first, last)
 	}
@@ -333,7 +334,7 @@ func TestRestart_countsAnewWhenASpecComesBack(t *testing.T) {
 		w.service = store.Copy(before)
 		w.work()
 		w.pass(time.Second)
-		if !isRunning(w.of(1)) || w.names != 5 {
+		if !tasks.Running(w.of(1)) || w.names != 5 {
 			t.Errorf("history limit %d: the task was not restarted after a return to the previous spec:\n%s", history, w)
 		}
 	}

@@ -1,40 +1,126 @@
-package orchestrator
+package reconciler
 
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
-// scaleDown removes surplus slots: first those without a running task, then those whose removal
-// keeps the remaining tasks spread best.
-func (p *planner) scaleDown(slots []taskSlot, want int) []taskSlot {
-	order := make([]rankedSlot, len(slots))
-	for i := range slots {
-		order[i].slot = &slots[i]
-		if t := cmp.Or(slots[i].current, slots[i].old); t != nil {
-			order[i].node = p.node(t.GetNodeId())
-		}
-		if !slots[i].hasRunningTask() {
-			order[i].idle = 1
-		}
-		if !slots[i].hasActiveTask() {
-			order[i].idle = 2
+// maxNewSlots limits the slots that one plan adds, so that a mistyped number of replicas does not
+// exhaust the memory.
+const maxNewSlots = 20_000
+
+// slotKey identifies a slot of a service.
+type slotKey struct {
+	number uint64
+	node   string // global services only
+}
+
+func (p *planner) slotKeyOf(t *swarmv1.Task) slotKey {
+	if p.global {
+		return slotKey{node: t.GetNodeId()}
+	}
+	return slotKey{number: t.GetSlot()}
+}
+
+// groupBySlot returns the slots that the service should have, each with its phase. It stops the tasks
+// that belong to none of them.
+func (p *planner) groupBySlot() []taskSlot {
+	kept := reuse(&p.buffers.kept, len(p.Tasks))
+	for _, t := range p.Tasks {
+		switch {
+		case isDiscarded(t):
+			p.discard(t)
+			p.markStopping(t)
+		case p.job && !tasks.InRun(p.Service, t):
+			p.stopPreviousRun(t)
+			p.markStopping(t)
+		default:
+			kept = append(kept, t)
 		}
 	}
-	slices.SortStableFunc(order, func(a, b rankedSlot) int { return cmp.Compare(a.idle, b.idle) })
-	rankWithinGroup(order, func(n *swarmv1.Node) string { return n.GetId() })
-	preferences := p.service.GetSpec().GetTask().GetPlacement().GetPreferences()
+	if p.global {
+		return p.nodeSlots(kept)
+	}
+	return p.numberedSlots(kept)
+}
+
+// markStopping makes a new task in the slot of t wait until t has stopped. This includes a task without
+// a node, because the scheduler may assign it before the plan is applied.
+func (p *planner) markStopping(t *swarmv1.Task) {
+	if !p.isWorthWaitingFor(t) {
+		return
+	}
+	if p.stopping == nil {
+		p.stopping = make(map[slotKey]time.Duration)
+	}
+	key := p.slotKeyOf(t)
+	p.stopping[key] = max(p.stopping[key], stopTimeout(t))
+}
+
+// numberedSlots returns the slots of a replicated service or job.
+func (p *planner) numberedSlots(kept []*swarmv1.Task) []taskSlot {
+	first, want := uint64(1), p.Service.GetSpec().GetReplicated().GetReplicas()-p.Omitted.Slots
+	if p.job {
+		// Clients expect the slots of jobs to start at 0.
+		first, want = 0, p.Service.GetSpec().GetReplicatedJob().GetTotalCompletions()
+	}
+	slots := reuse(&p.buffers.slots, int(min(want, uint64(len(kept))+maxNewSlots)))
+	for rest := p.buffers.sortBySlot(kept); len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].GetSlot() == rest[0].GetSlot() {
+			n++
+		}
+		slots = append(slots, taskSlot{number: rest[0].GetSlot(), tasks: rest[:n:n]})
+		p.classify(&slots[len(slots)-1])
+		rest = rest[n:]
+	}
+	if uint64(len(slots)) > want {
+		return p.scaleDown(slots, int(want))
+	}
+	return p.scaleUp(slots, first, want)
+}
+
+// scaleUp appends empty slots with the lowest free numbers from next on. slots is sorted by number.
+func (p *planner) scaleUp(slots []taskSlot, next, want uint64) []taskSlot {
+	limit := min(want, uint64(len(slots))+maxNewSlots)
+	p.needsMoreSlots = limit < want
+	for taken := slots; uint64(len(slots)) < limit; next++ {
+		if len(taken) > 0 && taken[0].number == next {
+			taken = taken[1:]
+			continue
+		}
+		slots = append(slots, taskSlot{number: next, phase: empty})
+	}
+	return slots
+}
+
+// scaleDown removes surplus slots: first those without a running task, then those on the nodes with the
+// most tasks of the service.
+func (p *planner) scaleDown(slots []taskSlot, want int) []taskSlot {
+	order := make([]rankedSlot, len(slots)) // the first ones stay
+	for i := range slots {
+		slot := &slots[i]
+		order[i] = rankedSlot{slot: slot, idleness: slot.idleness()}
+		if slot.hasActiveTask() {
+			order[i].node = p.Nodes.Get(cmp.Or(slot.current, slot.old).GetNodeId())
+		}
+	}
+	slices.SortStableFunc(order, func(a, b rankedSlot) int { return cmp.Compare(a.idleness, b.idleness) })
+	interleave(order, (*swarmv1.Node).GetId)
+	preferences := p.Service.GetSpec().GetTask().GetPlacement().GetPreferences()
 	for _, preference := range slices.Backward(preferences) {
 		if label := constraint.Label(preference.GetSpread().GetSpreadDescriptor()); label != nil {
-			rankWithinGroup(order, label)
+			interleave(order, label)
 		}
 	}
 	for _, r := range order[want:] {
 		for _, t := range r.slot.tasks {
-			p.removeTask(t)
+			p.discard(t)
 		}
 		r.slot.tasks = nil
 	}
@@ -43,30 +129,73 @@ func (p *planner) scaleDown(slots []taskSlot, want int) []taskSlot {
 
 // rankedSlot is a candidate for removal.
 type rankedSlot struct {
-	slot *taskSlot
-	node *swarmv1.Node
-	idle int // 0 for a running task, 1 for a starting one, 2 for none
+	slot     *taskSlot
+	node     *swarmv1.Node
+	idleness int
+	position int // within its group; see interleave
 }
 
-// rankWithinGroup sorts slots by their position within their node or group of nodes: first the
-// first slot of each group, then the second of each, and so on. The sort is stable, so ranking by
-// node and then by ever larger groups keeps every level balanced.
-func rankWithinGroup(order []rankedSlot, group func(*swarmv1.Node) string) {
-	type numbered struct {
-		rankedSlot
-		nth int
+// idleness returns 0 for a slot with a running task, 1 with a starting task, and 2 with neither.
+func (slot *taskSlot) idleness() int {
+	switch {
+	case slot.hasRunningTask():
+		return 0
+	case slot.hasActiveTask():
+		return 1
 	}
+	return 2
+}
+
+// interleave orders slots round-robin over groups of nodes: the first slot of each group, then the second
+// of each, and so on. The sort is stable, so interleaving by node and then by larger groups keeps every
+// level balanced.
+func interleave(order []rankedSlot, groupOf func(*swarmv1.Node) string) {
 	count := make(map[string]int)
-	all := make([]numbered, len(order))
-	for i, r := range order {
-		g := group(r.node)
-		all[i] = numbered{r, count[g]}
-		count[g]++
+	for i := range order {
+		group := groupOf(order[i].node)
+		order[i].position = count[group]
+		count[group]++
 	}
-	slices.SortStableFunc(all, func(a, b numbered) int {
-		return cmp.Or(cmp.Compare(a.idle, b.idle), cmp.Compare(a.nth, b.nth))
+	slices.SortStableFunc(order, func(a, b rankedSlot) int {
+		return cmp.Or(cmp.Compare(a.idleness, b.idleness), cmp.Compare(a.position, b.position))
 	})
-	for i := range all {
-		order[i] = all[i].rankedSlot
+}
+
+// nodeSlots returns the slots of a global service or job: one for each node that is not drained and meets
+// the constraints. A node that is down keeps its slot, because its task may still be running.
+func (p *planner) nodeSlots(kept []*swarmv1.Task) []taskSlot {
+	onNode := func(t *swarmv1.Task, id string) int { return cmp.Compare(t.GetNodeId(), id) }
+	slices.SortFunc(kept, func(a, b *swarmv1.Task) int { return cmp.Or(onNode(a, b.GetNodeId()), byAge(a, b)) })
+	var slots []taskSlot
+	for n := range p.Nodes.All() {
+		begin, _ := slices.BinarySearchFunc(kept, n.GetId(), onNode)
+		end := begin
+		for end < len(kept) && kept[end].GetNodeId() == n.GetId() {
+			end++
+		}
+		slot := taskSlot{node: n, tasks: kept[begin:end:end]}
+		if n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN || !p.constraints.Match(n) {
+			p.vacate(&slot)
+			continue
+		}
+		p.classify(&slot)
+		slots = append(slots, slot)
 	}
+	for _, t := range kept {
+		if p.Nodes.Get(t.GetNodeId()) == nil {
+			p.discard(t)
+		}
+	}
+	return slots
+}
+
+// vacate stops the tasks on a node that a global service no longer uses.
+func (p *planner) vacate(slot *taskSlot) {
+	for _, t := range slot.tasks {
+		if tasks.Wanted(t) && !p.completesSlot(t) {
+			p.stop(slot, t)
+		}
+	}
+	p.pruneHistory(slot)
+	p.add(slot.change)
 }

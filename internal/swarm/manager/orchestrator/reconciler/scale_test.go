@@ -1,4 +1,4 @@
-package orchestrator
+package reconciler
 
 import (
 	"slices"
@@ -91,8 +91,8 @@ func TestScale_toABillionByMistakeCanBeUndone(t *testing.T) {
 	for name, spec := range map[string]*swarmv1.ServiceSpec{"service": replicated(1e9), "job": job(1e9, 1e9), "job with a limit": job(1, 1e9)} {
 		t.Run(name, func(t *testing.T) {
 			w := newSwarm(t, spec, "a")
-			if p := w.plan(); len(p.steps) > maxNewSlots || len(p.steps) < maxNewSlots && w.count(stateNew) != 1 {
-				t.Errorf("the plan has %d steps, want %d", len(p.steps), maxNewSlots)
+			if p := w.plan(); len(p.Changes) > maxNewSlots || len(p.Changes) < maxNewSlots && w.count(stateNew) != 1 {
+				t.Errorf("the plan has %d steps, want %d", len(p.Changes), maxNewSlots)
 			}
 			if goesOn := w.again.Equal(w.now); goesOn != (len(w.tasks) == maxNewSlots) {
 				t.Errorf("the next run is due immediately: %v, want %v", goesOn, !goesOn)

@@ -1,264 +1,236 @@
-package orchestrator
+package reconciler
 
 import (
-	"cmp"
 	"slices"
-	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// taskSlot is a position of a service that has one task at a time: a numbered slot, or a node of a
-// global service.
+// taskSlot is a position in a service for one running task: a number, or a node of a global service.
+//
+// A task is active if it is running or about to run, and may stay on its node.
 type taskSlot struct {
 	number uint64
-	node   *swarmv1.Node // global services only
-	// All present and past tasks of the slot, oldest first, except those that are removed as soon
-	// as they have ended.
-	tasks []*swarmv1.Task
+	node   *swarmv1.Node   // global services only
+	tasks  []*swarmv1.Task // oldest first, without discarded tasks
+	phase  phase
 
-	// The active tasks, running or about to: one of the service's current spec, and one of an
-	// earlier spec. Both are set while an update starts the new task first.
-	current, old *swarmv1.Task
-	// The last task, if neither is set.
-	last *swarmv1.Task
-	// The task by which the current update is evaluated; see evaluateUpdate.
-	updated *swarmv1.Task
-	// This slot counts towards the update's parallelism.
-	updating bool
+	current *swarmv1.Task // the active task with the service's current spec
+	old     *swarmv1.Task // the active task with an earlier spec
+	last    *swarmv1.Task // the latest task that is not active
+	updated *swarmv1.Task // the first task that the latest update created here
 
-	// What the plan changes in this slot; nil for nothing, as in nearly all slots.
-	step *step
+	change *Change // nil if the plan leaves the slot as it is
 }
 
-// groupBySlot sorts the service's tasks into slots, adds missing slots, and removes surplus ones.
-func (p *planner) groupBySlot() []taskSlot {
-	kept := slices.Grow(p.workspace.kept[:0], len(p.tasks))
-	for _, t := range p.tasks {
+// phase is the state of a slot. It selects the rule in reconcileSlot.
+type phase uint8
+
+const (
+	// The slot has no active task in these phases.
+	empty         phase = iota // it has no earlier task either
+	ended                      // its last task has ended or lost its node
+	endedOutdated              // like ended, and the update has not reached the slot yet
+	unavailable                // its node is down or paused; global services only
+
+	// The slot has an active task with the current spec in these phases.
+	upToDate      // no task with an earlier spec is active
+	startingFirst // the task with the earlier spec is still active
+
+	// The slot's only active task has an earlier spec in these phases.
+	outdated    // the update has not reached the slot yet
+	retrying    // the update started a new task beside it, and that task has ended
+	updateStuck // the update cannot replace it now, for example because its node is paused
+
+	complete // a task has succeeded; jobs only
+)
+
+// reconcileSlot applies the rule of the slot's phase.
+func (p *planner) reconcileSlot(slot *taskSlot) {
+	if slot.phase != unavailable && slot.phase != complete {
+		p.stopSurplus(slot)
+	}
+	switch slot.phase {
+	case empty:
+		p.place(slot)
+	case ended, endedOutdated:
+		if p.mayRestart(slot, slot.last) {
+			p.restart(slot)
+		}
+	case unavailable:
+		// The node gets a task when it is available again.
+	case upToDate, startingFirst:
+		p.startIfDue(slot, slot.current)
+	case outdated:
+		// Unless the update is paused, continueUpdate either replaces the task or starts it.
+		if p.update.paused {
+			p.startIfDue(slot, slot.old)
+		}
+	case retrying:
+		if p.mayRestart(slot, slot.last) {
+			p.restart(slot)
+		} else {
+			p.startIfDue(slot, slot.old)
+		}
+	case updateStuck:
+		p.startIfDue(slot, slot.old)
+	case complete:
+		// A task on a lost node may succeed after its replacement was prepared.
+		if slot.current.GetDesiredState() == swarmv1.TaskState_READY {
+			p.stop(slot, slot.current)
+		}
+	}
+}
+
+// classify sets the phase of a slot, and the tasks that it depends on.
+func (p *planner) classify(slot *taskSlot) {
+	for _, t := range slot.tasks {
 		switch {
-		case t.GetDesiredState() == swarmv1.TaskState_REMOVE:
-			p.removeTask(t)
-			p.waitForStop(t)
-		case p.job && !tasks.InRun(p.service, t):
-			p.stopPreviousRun(t)
-			p.waitForStop(t)
-		default:
-			kept = append(kept, t)
-		}
-	}
-	p.workspace.kept = kept
-	if p.global {
-		return p.nodeSlots(kept)
-	}
-	return p.numberedSlots(kept)
-}
-
-// waitForStop delays new tasks until t, which the service no longer needs, has stopped.
-func (p *planner) waitForStop(t *swarmv1.Task) {
-	// An unassigned task may be assigned before the plan is applied.
-	if p.isFinished(t) || p.isUnreachable(t) {
-		return
-	}
-	if p.stopping == nil {
-		p.stopping = make(map[slotKey]time.Duration)
-	}
-	p.stopping[p.slotKeyOf(t)] = max(p.stopping[p.slotKeyOf(t)], stopTimeout(t))
-}
-
-// slotKey identifies a slot of a service.
-type slotKey struct {
-	slot uint64
-	node string // global services only
-}
-
-func (p *planner) slotKeyOf(t *swarmv1.Task) slotKey {
-	if p.global {
-		return slotKey{node: t.GetNodeId()}
-	}
-	return slotKey{slot: t.GetSlot()}
-}
-
-// maxNewSlots limits the empty slots that one plan adds, so that a mistyped number of replicas does
-// not take all memory at once.
-const maxNewSlots = 20_000
-
-func (p *planner) numberedSlots(kept []*swarmv1.Task) []taskSlot {
-	kept = p.workspace.bySlot(kept)
-	next, want, more := uint64(1), p.service.GetSpec().GetReplicated().GetReplicas(), uint64(maxNewSlots)
-	if p.job {
-		next, want = 0, p.service.GetSpec().GetReplicatedJob().GetTotalCompletions() // clients expect the slots of jobs to start at 0
-	}
-	if p.part != nil {
-		more = 0
-	}
-	slots := slices.Grow(p.workspace.slots[:0], int(min(want, uint64(len(kept))+more)))
-	defer func() { p.workspace.slots = slots }()
-	for rest := kept; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && rest[n].GetSlot() == rest[0].GetSlot() {
-			n++
-		}
-		slots = append(slots, taskSlot{number: rest[0].GetSlot(), tasks: rest[:n:n]})
-		p.findActiveTasks(&slots[len(slots)-1])
-		rest = rest[n:]
-	}
-	if p.part != nil {
-		p.needsMoreSlots = len(slots) < len(p.part.slots) // only all slots show whether an empty one is needed
-		return slots
-	}
-	if uint64(len(slots)) > want {
-		return p.scaleDown(slots, int(want))
-	}
-	for taken := slots; uint64(len(slots)) < want; next++ {
-		if more == 0 {
-			p.needsMoreSlots = true
-			break
-		}
-		if len(taken) > 0 && taken[0].number == next {
-			taken = taken[1:]
-			continue
-		}
-		slots = append(slots, taskSlot{number: next})
-		more--
-	}
-	return slots
-}
-
-func (p *planner) nodeSlots(kept []*swarmv1.Task) []taskSlot {
-	slices.SortFunc(kept, func(a, b *swarmv1.Task) int {
-		if a.GetNodeId() != b.GetNodeId() {
-			return cmp.Compare(a.GetNodeId(), b.GetNodeId())
-		}
-		return byAge(a, b)
-	})
-	var slots []taskSlot
-	for n := range p.nodes {
-		at, _ := slices.BinarySearchFunc(kept, n.GetId(), func(t *swarmv1.Task, id string) int { return cmp.Compare(t.GetNodeId(), id) })
-		end := at
-		for end < len(kept) && kept[end].GetNodeId() == n.GetId() {
-			end++
-		}
-		slot := taskSlot{node: n, tasks: kept[at:end:end]}
-		if !p.isEligible(n) {
-			p.shutdownSlot(&slot)
-			continue
-		}
-		p.findActiveTasks(&slot)
-		slots = append(slots, slot)
-	}
-	for _, t := range kept {
-		if p.node(t.GetNodeId()) == nil {
-			p.removeTask(t)
-		}
-	}
-	return slots
-}
-
-// isEligible reports whether a global service should have a task on a node. Tasks stay on a node
-// that is down: they cannot be replaced elsewhere, and if only the network has failed, they still
-// run when the node is back.
-func (p *planner) isEligible(n *swarmv1.Node) bool {
-	return n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN && p.constraints.Match(n)
-}
-
-// shutdownSlot stops the tasks on a node that a global service no longer uses.
-func (p *planner) shutdownSlot(slot *taskSlot) {
-	for _, t := range slot.tasks {
-		if tasks.Wanted(t) && !(p.job && t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE) {
-			p.shutdownTask(slot, t)
-		}
-	}
-	p.pruneHistory(slot)
-	p.addStep(slot.step)
-}
-
-// acceptsTasks reports whether a slot may get new tasks now. Numbered slots always may: the
-// scheduler chooses a node.
-func (slot *taskSlot) acceptsTasks() bool {
-	return slot.node == nil || !isDown(slot.node) && slot.node.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
-}
-
-// findActiveTasks sets the slot's current, old and last task.
-func (p *planner) findActiveTasks(slot *taskSlot) {
-	for _, t := range slot.tasks {
-		if !tasks.Wanted(t) {
+		case !tasks.Wanted(t):
+			// A task that has ended but was not stopped yet takes precedence: it is the one to replace.
 			if slot.last == nil || !tasks.Wanted(slot.last) {
 				slot.last = t
 			}
-			continue
-		}
-		switch {
 		case tasks.Ended(t) || p.mustMove(t):
 			slot.last = t
 		case p.isCurrent(t):
-			slot.current = p.closerToRunning(slot.current, t)
+			slot.current = p.furtherAlong(slot.current, t)
 		default:
-			slot.old = p.closerToRunning(slot.old, t)
+			slot.old = p.furtherAlong(slot.old, t)
+		}
+	}
+	slot.updated = p.findUpdatedTask(slot)
+	slot.phase = p.phaseOf(slot)
+}
+
+func (p *planner) phaseOf(slot *taskSlot) phase {
+	switch {
+	case p.job && slices.ContainsFunc(slot.tasks, hasSucceeded):
+		return complete
+	case slot.current != nil && slot.old != nil:
+		return startingFirst
+	case slot.current != nil:
+		return upToDate
+	case slot.old != nil:
+		return p.phaseWithOldTask(slot)
+	case !slot.acceptsTasks():
+		return unavailable
+	case slot.last == nil:
+		return empty
+	case slot.updated == nil && !p.isCurrent(slot.last):
+		return endedOutdated
+	}
+	return ended
+}
+
+func (p *planner) phaseWithOldTask(slot *taskSlot) phase {
+	switch {
+	case !slot.acceptsTasks():
+		return updateStuck
+	case slot.updated == nil:
+		return outdated
+	case p.isFromUpdate(slot.last):
+		return retrying
+	}
+	return updateStuck
+}
+
+// furtherAlong returns the task in the later state. In the same state the newer one wins, unless it is
+// running but not ready.
+func (p *planner) furtherAlong(older, newer *swarmv1.Task) *swarmv1.Task {
+	a, b := older.GetStatus().GetState(), newer.GetStatus().GetState()
+	switch {
+	case older == nil, b > a:
+		return newer
+	case b < a, tasks.Running(newer) && !p.isReady(newer):
+		return older
+	}
+	return newer
+}
+
+// stopSurplus stops the tasks of a slot that have ended, have lost their node, or were replaced.
+func (p *planner) stopSurplus(slot *taskSlot) {
+	for _, t := range slot.tasks {
+		switch {
+		case !tasks.Wanted(t), t == slot.current:
+		case t == slot.old && p.keepsOldTask(slot):
+		case p.isRebalancing(slot, t), p.staysWhileDraining(slot, t):
+		default:
+			p.stop(slot, t)
 		}
 	}
 }
 
-// closerToRunning returns the task in the later state. If both are in the same state it returns b,
-// which is newer, except when both are running and b is not ready.
-func (p *planner) closerToRunning(a, b *swarmv1.Task) *swarmv1.Task {
-	if a == nil || b.GetStatus().GetState() > a.GetStatus().GetState() ||
-		b.GetStatus().GetState() == a.GetStatus().GetState() && (!isRunning(b) || p.isReady(b)) {
-		return b
+// stop shuts a task down, or deletes it if it never had a node.
+func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
+	c := slot.edit()
+	if tasks.WasAssigned(t) {
+		c.Stop = append(c.Stop, Stop{Task: t, UpdateFailed: p.update.newFailures[t]})
+	} else {
+		c.Delete = append(c.Delete, t)
 	}
-	return a
 }
 
-// mutableStep returns the slot's step, and creates it if there is none.
-func (slot *taskSlot) mutableStep() *step {
-	if slot.step == nil {
-		slot.step = &step{}
+// place creates a task in a slot. If it may not start yet, its node only prepares it.
+func (p *planner) place(slot *taskSlot) {
+	if p.template == nil {
+		p.template = tasks.Template(p.Cluster, p.Service, p.Now)
 	}
-	return slot.step
+	t := tasks.Like(p.template, slot.number, slot.node.GetId())
+	notes := p.restartNotes(slot)
+	notes.MustAnswer = p.mustAnswer(slot, t)
+	extension.SetNotes(t, notes)
+	if p.waitUntil(p.startTime(slot, nil)) {
+		t.DesiredState = swarmv1.TaskState_READY
+	}
+	slot.edit().Place = t
 }
 
-// hasNewTask reports whether the plan creates a task in this slot.
-func (slot *taskSlot) hasNewTask() bool { return slot.step != nil && slot.step.create != nil }
+// startIfDue starts a prepared task if its start time has come.
+func (p *planner) startIfDue(slot *taskSlot, t *swarmv1.Task) {
+	prepared := t.GetDesiredState() < swarmv1.TaskState_RUNNING
+	if prepared && !p.waitUntil(p.startTime(slot, t)) {
+		slot.edit().Start = t
+	}
+}
+
+// edit returns the slot's change, which it creates on first use.
+func (slot *taskSlot) edit() *Change {
+	if slot.change == nil {
+		slot.change = &Change{}
+	}
+	return slot.change
+}
+
+// isStopping reports whether a task is stopped by this plan or by an earlier one.
+func (slot *taskSlot) isStopping(t *swarmv1.Task) bool {
+	if !tasks.Wanted(t) {
+		return true
+	}
+	return slot.change != nil && slices.ContainsFunc(slot.change.Stop, func(s Stop) bool { return s.Task == t })
+}
+
+// acceptsTasks reports whether a slot may get a new task now. Numbered slots always may, because the
+// scheduler chooses their node.
+func (slot *taskSlot) acceptsTasks() bool {
+	if slot.node == nil {
+		return true
+	}
+	return !tasks.NodeDown(slot.node) && slot.node.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+}
+
+func (slot *taskSlot) key() slotKey { return slotKey{slot.number, slot.node.GetId()} }
+
+func (slot *taskSlot) needsUpdate() bool {
+	return slot.phase == outdated || slot.phase == endedOutdated
+}
+
+func (slot *taskSlot) hasNewTask() bool { return slot.change != nil && slot.change.Place != nil }
 
 func (slot *taskSlot) hasActiveTask() bool { return slot.current != nil || slot.old != nil }
 
-func (slot *taskSlot) hasRunningTask() bool { return isRunning(slot.current) || isRunning(slot.old) }
-
-func isRunning(t *swarmv1.Task) bool {
-	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING
-}
-
-// specKey has the parts of a task that determine whether it is up to date. Many tasks share them.
-type specKey struct {
-	spec     *swarmv1.TaskSpec
-	endpoint *swarmv1.Endpoint
-	service  *swarmv1.Annotations
-	prepared bool
-}
-
-// isCurrent reports whether a task matches the service's current spec.
-func (p *planner) isCurrent(t *swarmv1.Task) bool {
-	if p.job {
-		return true
-	}
-	if v := t.GetSpecVersion(); v != nil && v.GetIndex() == p.service.GetSpecVersion().GetIndex() {
-		return true
-	}
-	key := specKey{t.GetSpec(), t.GetEndpoint(), t.GetServiceAnnotations(), tasks.Prepared(t)}
-	current, known := p.upToDate[key]
-	if !known {
-		if p.upToDate == nil {
-			p.upToDate = make(map[specKey]bool)
-		}
-		current = tasks.UpToDate(p.service, t)
-		p.upToDate[key] = current
-	}
-	return current && (t.GetNodeId() == "" || p.global || p.isAllowedOnNode(t))
-}
-
-// isAllowedOnNode reports whether the task's node meets the service's constraints. If an update
-// changes only constraints, tasks on nodes that meet them are not replaced.
-func (p *planner) isAllowedOnNode(t *swarmv1.Task) bool {
-	n := p.node(t.GetNodeId())
-	return n == nil || p.constraints.Match(n)
+func (slot *taskSlot) hasRunningTask() bool {
+	return tasks.Running(slot.current) || tasks.Running(slot.old)
 }

@@ -1,4 +1,4 @@
-package orchestrator
+package reconciler
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func startFirst(n uint64) *swarmv1.ServiceSpec {
@@ -100,7 +101,7 @@ func TestUpdate_keepsOldTasksIfNewOnesNeverGetReady(t *testing.T) {
 		w.work()
 		w.pass(2 * time.Second)
 		for _, task := range w.tasks {
-			if isRunning(task) && task.GetSpecVersion().GetIndex() == 2 {
+			if tasks.Running(task) && task.GetSpecVersion().GetIndex() == 2 {
 				w.report(task, stateFailed)
 			}
 		}

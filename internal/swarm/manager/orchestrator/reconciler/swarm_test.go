@@ -1,8 +1,9 @@
-package orchestrator
+package reconciler
 
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 	"testing"
 	"time"
@@ -44,8 +45,9 @@ type swarm struct {
 	names   int
 	// says is the status message of running tasks.
 	says string
-	// blocked is the scheduler's answer to whether an old task blocks the next one.
-	blocked bool
+	// blocked is whether an old task blocks the next one.
+	blocked    bool
+	reconciler Reconciler
 }
 
 func newSwarm(t testing.TB, spec *swarmv1.ServiceSpec, nodes ...string) *swarm {
@@ -53,9 +55,13 @@ func newSwarm(t testing.TB, spec *swarmv1.ServiceSpec, nodes ...string) *swarm {
 	w.cluster = &swarmv1.Cluster{Id: "cluster", Spec: &swarmv1.ClusterSpec{Orchestration: &swarmv1.OrchestrationConfig{TaskHistoryRetentionLimit: 5}}}
 	w.service = &swarmv1.Service{Id: "service", Spec: spec, SpecVersion: &swarmv1.Version{Index: 1}, JobStatus: &swarmv1.JobStatus{JobIteration: &swarmv1.Version{}}}
 	for _, id := range nodes {
-		w.nodes = append(w.nodes, &swarmv1.Node{Id: id, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY}})
+		w.nodes = append(w.nodes, readyNode(id))
 	}
 	return w
+}
+
+func readyNode(id string) *swarmv1.Node {
+	return &swarmv1.Node{Id: id, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY}}
 }
 
 func replicated(n uint64) *swarmv1.ServiceSpec {
@@ -92,56 +98,69 @@ func (w *swarm) node(id string) *swarmv1.Node {
 	return nil
 }
 
-func (w *swarm) snapshot() snapshot {
-	return snapshot{
-		now: w.now, cluster: w.cluster, service: w.service, tasks: slices.Clone(w.tasks), node: w.node, nodes: slices.Values(w.nodes),
-		runningSince: func(id string) time.Time { return w.ran[id] },
-		blocks:       func(_, _ *swarmv1.Task) bool { return w.blocked },
-		workspace:    &workspace{},
-	}
+// Get, All and Blocks implement Nodes.
+func (w *swarm) Get(id string) *swarmv1.Node    { return w.node(id) }
+func (w *swarm) All() iter.Seq[*swarmv1.Node]   { return slices.Values(w.nodes) }
+func (w *swarm) Blocks(_, _ *swarmv1.Task) bool { return w.blocked }
+
+func (w *swarm) input() Input {
+	return Input{Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, RunningSince: w.ran}
 }
 
+// reconcile returns the plan without applying it.
+func (w *swarm) reconcile() Plan { return w.reconciler.Reconcile(w.input()) }
+
 // plan computes a plan, applies it and returns it.
-func (w *swarm) plan() plan {
+func (w *swarm) plan() Plan {
 	w.t.Helper()
-	p := reconcile(w.snapshot())
-	w.again = p.requeueAt
-	if p.service != nil {
-		w.service = p.service
+	p := w.reconcile()
+	w.again = p.RequeueAt
+	if p.Service != nil {
+		w.service = p.Service
 	}
-	for _, s := range p.steps {
+	for _, s := range p.Changes {
 		w.applyStep(s)
 	}
 	return p
 }
 
-func (w *swarm) applyStep(s *step) {
+func (w *swarm) applyStep(s *Change) {
 	w.t.Helper()
-	for _, r := range s.setDesiredState {
-		i := slices.Index(w.tasks, r.task)
-		if i < 0 || r.to <= r.task.GetDesiredState() {
-			w.t.Fatalf("the plan changes a missing task or lowers a desired state: %v to %v", r.task.GetDesiredState(), r.to)
+	setDesiredState := func(t *swarmv1.Task, state swarmv1.TaskState) *swarmv1.Task {
+		i := slices.Index(w.tasks, t)
+		if i < 0 || state <= t.GetDesiredState() {
+			w.t.Fatalf("the plan changes a missing task or lowers a desired state: %v to %v", t.GetDesiredState(), state)
 		}
-		w.tasks[i] = store.Copy(r.task)
-		w.tasks[i].DesiredState = r.to
-		if r.updateFailed {
-			notes := extension.NotesOf(r.task)
-			notes.UpdateFailed = true
-			extension.SetNotes(w.tasks[i], notes)
-		}
+		w.tasks[i] = store.Copy(t)
+		w.tasks[i].DesiredState = state
+		return w.tasks[i]
 	}
-	for _, t := range s.remove {
+	if s.Start != nil {
+		setDesiredState(s.Start, tasks.RunState(w.service))
+	}
+	if s.Discard != nil {
+		setDesiredState(s.Discard, stateRemove)
+	}
+	if s.Place != nil && (s.Start != nil || s.Discard != nil) {
+		w.t.Fatalf("a change has more than one of Place, Start and Discard: %+v", s)
+	}
+	for _, stop := range s.Stop {
+		notes := extension.NotesOf(stop.Task)
+		notes.UpdateFailed = stop.UpdateFailed
+		extension.SetNotes(setDesiredState(stop.Task, stateShutdown), notes)
+	}
+	for _, t := range s.Delete {
 		i := slices.Index(w.tasks, t)
 		if i < 0 {
 			w.t.Fatalf("the plan removes a missing task")
 		}
 		w.tasks = slices.Delete(w.tasks, i, i+1)
 	}
-	if s.create != nil {
+	if s.Place != nil {
 		w.names++
-		s.create.Id = fmt.Sprintf("t%03d", w.names)
-		s.create.Meta = &swarmv1.Meta{CreatedAt: timestamppb.New(w.now)}
-		w.tasks = append(w.tasks, s.create)
+		s.Place.Id = fmt.Sprintf("t%03d", w.names)
+		s.Place.Meta = &swarmv1.Meta{CreatedAt: timestamppb.New(w.now)}
+		w.tasks = append(w.tasks, s.Place)
 	}
 }
 
@@ -149,7 +168,7 @@ func (w *swarm) applyStep(s *step) {
 func (w *swarm) settle() {
 	w.t.Helper()
 	for range 20 {
-		if p := w.plan(); p.service == nil && len(p.steps) == 0 {
+		if p := w.plan(); p.Service == nil && len(p.Changes) == 0 {
 			return
 		}
 	}
@@ -182,7 +201,7 @@ func (w *swarm) report(t *swarmv1.Task, state swarmv1.TaskState) *swarmv1.Task {
 	if state == stateRunning {
 		w.tasks[i].Status.Message = w.says
 	}
-	if isRunning(old) && tasks.EndedItself(w.tasks[i]) {
+	if tasks.Running(old) && tasks.EndedItself(w.tasks[i]) {
 		w.ran[t.GetId()] = old.GetStatus().GetTimestamp().AsTime()
 	}
 	return w.tasks[i]
@@ -214,7 +233,7 @@ func (w *swarm) advance(t *swarmv1.Task) bool {
 		t.NodeId = node
 		w.tasks[i] = t
 	}
-	if n := w.node(t.GetNodeId()); isDown(n) {
+	if n := w.node(t.GetNodeId()); tasks.NodeDown(n) {
 		return false
 	}
 	switch wanted := t.GetDesiredState(); {
@@ -241,7 +260,7 @@ func (w *swarm) chooseNode() string {
 	}
 	var free []string
 	for _, n := range w.nodes {
-		if keepsTasks(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE {
+		if tasks.NodeKeepsTasks(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE {
 			free = append(free, n.GetId())
 		}
 	}

@@ -1,6 +1,7 @@
-package orchestrator
+package reconciler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,283 +9,283 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-const defaultMonitorPeriod = 5 * time.Second
+const (
+	defaultMonitorPeriod = 5 * time.Second
+	// contentDelay delays an update that was caused by new content of a config or secret. `docker stack
+	// deploy` changes configs one by one and then the services, and that should cause only one update.
+	contentDelay = 2 * time.Second
+)
 
-// contentPause is the time between a change of a config or secret and the first task with it. docker
-// stack deploy changes them one after another, and then the services.
-const contentPause = 2 * time.Second
-
-// updateProgress is the progress of an update or a rollback. It is computed from the tasks.
-type updateProgress struct {
+// update is the state of the service's latest update or rollback. It is computed anew for each plan.
+type update struct {
 	config     *swarmv1.UpdateConfig
-	started    time.Time
 	startFirst bool
-	// Failures of new tasks count.
-	active bool
-	// The update waits for a decision of the user.
-	paused bool
-	// The number of slots that are being updated: the new task does not run yet, has run for less
-	// than the update delay, or is not ready to replace the old one.
-	updating uint64
-	// A new task of unknown readiness has run for the monitor period.
-	startedIsReady bool
-	// Tasks whose end counts as a failure of the update and is not recorded yet.
-	failures map[*swarmv1.Task]bool
-	// The end of the monitor period of the last new task.
+	active     bool // the update is in progress
+	paused     bool // the update has failed, and waits for the user
+	// tracked is set if slots have an updated task; see findUpdatedTask.
+	tracked bool
+	started time.Time
+
+	// newFailures has the tasks that failed the update since the last plan.
+	newFailures map[*swarmv1.Task]bool
+	// monitoredUntil is when the monitor period of the latest new task ends.
 	monitoredUntil time.Time
+	// startedIsReady is set once a new task of unknown readiness has survived the monitor period. Further
+	// such tasks count as ready at once. Otherwise each batch would take a whole monitor period.
+	startedIsReady bool
+	// remaining counts the outdated slots at the start of this plan, unless the update is paused.
+	remaining int
 }
 
-// selectUpdateConfig selects the configuration in force, that of updates or that of rollbacks.
-func (p *planner) selectUpdateConfig() {
-	status := p.service.GetUpdateStatus()
-	p.progress.config = p.service.GetSpec().GetUpdate()
+// loadUpdate reads the service's update status, and selects the update or rollback configuration.
+func (p *planner) loadUpdate() {
+	u, spec, status := &p.update, p.Service.GetSpec(), p.Service.GetUpdateStatus()
 	switch status.GetState() {
-	case swarmv1.UpdateStatus_ROLLBACK_STARTED:
-		p.progress.active = true
-		fallthrough
-	case swarmv1.UpdateStatus_ROLLBACK_PAUSED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
-		p.progress.config = p.service.GetSpec().GetRollback()
 	case swarmv1.UpdateStatus_UPDATING:
-		p.progress.active = true
+		u.config, u.active = spec.GetUpdate(), true
+	case swarmv1.UpdateStatus_PAUSED:
+		u.config, u.paused = spec.GetUpdate(), true
+	case swarmv1.UpdateStatus_ROLLBACK_STARTED:
+		u.config, u.active = spec.GetRollback(), true
+	case swarmv1.UpdateStatus_ROLLBACK_PAUSED:
+		u.config, u.paused = spec.GetRollback(), true
+	case swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
+		u.config = spec.GetRollback()
+	default:
+		u.config = spec.GetUpdate()
 	}
-	p.progress.paused = status.GetState() == swarmv1.UpdateStatus_PAUSED || status.GetState() == swarmv1.UpdateStatus_ROLLBACK_PAUSED
-	p.progress.startFirst = p.progress.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST
-}
-
-// evaluateUpdate computes the progress of an update, and pauses it or rolls it back if too many new
-// tasks have failed.
-func (p *planner) evaluateUpdate(slots []taskSlot) {
-	status := p.service.GetUpdateStatus()
-	if status == nil || p.progress.paused {
-		return
-	}
-	if status.GetStartedAt() == nil && p.progress.active { // rollback requested by a user
+	u.startFirst = u.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST
+	u.tracked = status != nil && !u.paused && !p.job
+	u.started = status.GetStartedAt().AsTime()
+	if u.tracked && u.active && status.GetStartedAt() == nil {
+		// A rollback that a user requested has no start time yet.
 		p.setUpdateStatus(status.GetState(), status.GetMessage())
-		status = p.plan.service.GetUpdateStatus()
-	}
-	p.progress.started = status.GetStartedAt().AsTime()
-
-	p.plan.watchesTaskStart = p.progress.active
-	var changed, failed int
-	var culprit *swarmv1.Task
-	for i := range slots {
-		slot := &slots[i]
-		if isDown(slot.node) && p.global {
-			continue // it is updated when the node is back
-		}
-		if slot.updated = p.findUpdatedTask(slot); slot.updated == nil {
-			if p.isOutdated(slot) {
-				changed++
-			}
-			continue
-		}
-		changed++
-		if p.trackUpdatedTask(slot) {
-			failed++
-			culprit = slot.updated
-		}
-	}
-	if !p.progress.active || failed == 0 || p.progress.config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE {
-		return
-	}
-	if float32(failed)/float32(changed) > p.progress.config.GetMaxFailureRatio() {
-		p.failUpdate(culprit)
+		u.started = p.Now
 	}
 }
 
-// findUpdatedTask returns the first task that a slot got in the current update. Tasks that were
-// moved to another node since then say nothing about the update.
+// findUpdatedTask returns the first task that the update created in a slot. Its success or failure is
+// that of the update in this slot. Tasks that were stopped to move them to another node are skipped.
 func (p *planner) findUpdatedTask(slot *taskSlot) *swarmv1.Task {
+	if !p.update.tracked || (p.global && tasks.NodeDown(slot.node)) {
+		return nil
+	}
 	for _, t := range slot.tasks {
-		if (tasks.Wanted(t) || tasks.EndedItself(t)) && p.isCurrent(t) && !created(t).Before(p.progress.started) {
+		if (tasks.Wanted(t) || tasks.EndedItself(t)) && p.isFromUpdate(t) {
 			return t
 		}
 	}
 	return nil
 }
 
-// trackUpdatedTask adds a slot's new task to the progress, and reports whether the update failed in
-// this slot.
-func (p *planner) trackUpdatedTask(slot *taskSlot) bool {
-	t := slot.updated
-	if t.GetStatus().GetState() < swarmv1.TaskState_RUNNING {
-		slot.updating = true
-		p.plan.watchesTaskStart = true
+// isFromUpdate reports whether t has the current spec and was created since the update began.
+func (p *planner) isFromUpdate(t *swarmv1.Task) bool {
+	return !created(t).Before(p.update.started) && p.isCurrent(t)
+}
+
+// evaluateUpdate pauses an active update, or rolls it back, if too many of its tasks have failed.
+func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
+	if !p.update.active {
 		return false
 	}
-	since := stateSince(t)
-	if free := p.deadline(since, p.progress.config.GetDelay().AsDuration()); free.After(p.now) {
-		slot.updating = true
-		p.requeueAt(free)
-	}
-	if !p.progress.active {
-		return false
-	}
-	if !tasks.EndedItself(t) {
-		watched := p.deadline(since, monitorPeriod(p.progress.config))
-		if watched.After(p.progress.monitoredUntil) {
-			p.progress.monitoredUntil = watched
+	var affected, failed int
+	var lastFailed *swarmv1.Task
+	for i := range slots {
+		slot := &slots[i]
+		if slot.updated != nil || slot.needsUpdate() {
+			affected++
 		}
-		if isRunning(t) && !watched.After(p.now) && extension.ReadinessOf(t.GetStatus()) == extension.Started {
-			p.progress.startedIsReady = true
+		switch t := slot.updated; {
+		case t.GetStatus().GetState() < swarmv1.TaskState_RUNNING:
+		case !tasks.EndedItself(t):
+			p.monitor(t)
+		case p.failedUpdate(t):
+			failed++
+			lastFailed = t
 		}
+	}
+	config := p.update.config
+	if failed == 0 || config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE {
 		return false
 	}
+	if float32(failed)/float32(affected) > config.GetMaxFailureRatio() {
+		return p.failUpdate(lastFailed)
+	}
+	return false
+}
+
+// monitor records the monitor period of a new task that has started and has not failed.
+func (p *planner) monitor(t *swarmv1.Task) {
+	end := p.monitorEnd(t)
+	p.update.monitoredUntil = later(p.update.monitoredUntil, end)
+	survived := tasks.Running(t) && !end.After(p.Now)
+	if survived && extension.ReadinessOf(t.GetStatus()) == extension.Started {
+		p.update.startedIsReady = true
+	}
+}
+
+// failedUpdate reports whether an ended task ended within the monitor period. The plan that stops the
+// task stores the answer with it.
+func (p *planner) failedUpdate(t *swarmv1.Task) bool {
 	if !tasks.Wanted(t) {
 		return extension.NotesOf(t).UpdateFailed
 	}
-	if ran := p.runningSince(t.GetId()); !ran.IsZero() && t.GetStatus().GetTimestamp().AsTime().Sub(ran) > monitorPeriod(p.progress.config) {
+	since, known := p.RunningSince[t.GetId()]
+	if known && t.GetStatus().GetTimestamp().AsTime().Sub(since) > p.monitorPeriod() {
 		return false
 	}
-	if p.progress.failures == nil {
-		p.progress.failures = make(map[*swarmv1.Task]bool)
+	if p.update.newFailures == nil {
+		p.update.newFailures = make(map[*swarmv1.Task]bool)
 	}
-	p.progress.failures[t] = true
+	p.update.newFailures[t] = true
 	return true
 }
 
-// failUpdate pauses an update or rolls it back, depending on its configuration.
-func (p *planner) failUpdate(culprit *swarmv1.Task) {
-	because := " due to failure or early termination of task " + culprit.GetId()
+// failUpdate pauses the update or rolls it back, depending on its configuration.
+func (p *planner) failUpdate(failed *swarmv1.Task) (rolledBack bool) {
+	because := " due to failure or early termination of task " + failed.GetId()
 	switch {
-	case p.service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_STARTED:
+	case p.isRollingBack():
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_PAUSED, "rollback paused"+because)
-	case p.progress.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK && p.service.GetPreviousSpec() != nil:
+	case p.update.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK && p.Service.GetPreviousSpec() != nil:
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back"+because)
-		s := p.plan.service
+		s := p.plan.Service
 		s.Spec, s.SpecVersion = s.GetPreviousSpec(), s.GetPreviousSpecVersion()
 		s.PreviousSpec, s.PreviousSpecVersion = nil, nil
+		return true
 	default:
 		p.setUpdateStatus(swarmv1.UpdateStatus_PAUSED, "update paused"+because)
 	}
-	p.progress.paused = true
+	p.update.paused = true
+	return false
 }
 
-// setUpdateStatus sets the status that docker service update shows. The messages are SwarmKit's.
-func (p *planner) setUpdateStatus(state swarmv1.UpdateStatus_UpdateState, message string) {
-	now := timestamppb.New(p.now)
-	if p.plan.service == nil {
-		p.plan.service = store.Copy(p.service)
-	}
-	status := &swarmv1.UpdateStatus{State: state, Message: message, StartedAt: p.plan.service.GetUpdateStatus().GetStartedAt()}
-	switch state {
-	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
-		status.StartedAt = now
-	case swarmv1.UpdateStatus_COMPLETED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
-		status.CompletedAt = now
-	}
-	p.plan.service.UpdateStatus = status
-}
-
-// updateSlots replaces the tasks of outdated slots, as many at a time as the parallelism allows.
-func (p *planner) updateSlots(slots []taskSlot) {
-	if p.progress.paused {
+// continueUpdate replaces the tasks of outdated slots, as many at a time as the parallelism allows. It
+// also sets the update status when an update begins or completes.
+func (p *planner) continueUpdate(slots []taskSlot) {
+	if p.update.paused {
 		return
 	}
-	if since, ok := extension.ContentUpdate(p.service); ok {
-		if begin := p.deadline(since, contentPause); begin.After(p.now) {
-			p.requeueAt(begin)
-			return
-		}
+	since, newContent := extension.ContentUpdate(p.Service)
+	if newContent && p.waitUntil(p.deadline(since, contentDelay)) {
+		return
 	}
-	var outdated []*taskSlot
+	var waiting []*taskSlot
+	var inFlight uint64
 	for i := range slots {
-		slot := &slots[i]
-		switch {
-		case slot.updating, slot.hasNewTask(), slot.old != nil && isRunning(slot.current) && p.keepsOldTask(slot):
-			p.progress.updating++
-		case p.isStarting(slot):
-			p.progress.updating++
-			p.plan.watchesTaskStart = true
-		case p.isOutdated(slot):
-			outdated = append(outdated, slot)
+		switch slot := &slots[i]; {
+		case p.isInFlight(slot):
+			inFlight++
+		case slot.needsUpdate():
+			waiting = append(waiting, slot)
 		}
 	}
-	if len(outdated) > 0 {
-		p.plan.watchesTaskStart = true // they are updated when new tasks start running
-	}
-	p.plan.steady = len(outdated) == 0 && !p.progress.active && !p.global && !p.needsMoreSlots
-	state := p.service.GetUpdateStatus().GetState()
+	p.update.remaining = len(waiting)
 	switch {
-	case len(outdated) > 0 && state == swarmv1.UpdateStatus_UNKNOWN:
+	case len(waiting) > 0 && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
-	case len(outdated) == 0 && p.progress.updating == 0 && p.progress.active:
-		p.completeUpdate(state)
+	case len(waiting) == 0 && inFlight == 0 && p.update.active:
+		p.completeUpdate()
 	}
-	// Slots without a running task come first.
-	slices.SortStableFunc(outdated, func(a, b *taskSlot) int {
-		switch {
-		case a.hasRunningTask() == b.hasRunningTask():
-			return 0
-		case a.hasRunningTask():
-			return 1
-		}
-		return -1
+
+	// Slots without a running task come first: replacing them interrupts nothing.
+	slices.SortStableFunc(waiting, func(a, b *taskSlot) int {
+		return cmp.Compare(min(b.idleness(), 1), min(a.idleness(), 1))
 	})
-	now := p.updateCapacity(len(outdated))
-	for _, slot := range outdated[:now] {
-		p.replaceTask(slot)
+	batch := p.batchSize(len(waiting), inFlight)
+	for _, slot := range waiting[:batch] {
+		p.replace(slot)
 	}
-	for _, slot := range outdated[now:] {
+	for _, slot := range waiting[batch:] {
 		if slot.old != nil {
 			p.startIfDue(slot, slot.old)
 		}
 	}
 }
 
-// isStarting reports whether a slot is still being changed by a previous update, for example when a
-// service was scaled meanwhile. Such slots count towards the parallelism.
-func (p *planner) isStarting(slot *taskSlot) bool {
-	return slot.updated == nil && slot.current != nil && !isRunning(slot.current) && len(slot.tasks) > 1 && slot.acceptsTasks()
-}
-
-// isOutdated reports whether a slot has yet to be updated.
-func (p *planner) isOutdated(slot *taskSlot) bool {
-	if slot.current != nil || slot.updated != nil || !slot.acceptsTasks() {
-		return false
+// isInFlight reports whether a slot counts towards the update's parallelism.
+func (p *planner) isInFlight(slot *taskSlot) bool {
+	if t := slot.updated; t != nil {
+		starting := t.GetStatus().GetState() < swarmv1.TaskState_RUNNING
+		if starting || p.waitUntil(p.deadline(stateSince(t), p.update.config.GetDelay().AsDuration())) {
+			return true
+		}
 	}
-	return slot.old != nil || slot.last != nil && !p.isCurrent(slot.last)
+	switch {
+	case slot.hasNewTask():
+		return true
+	case slot.current == nil:
+		return false
+	case tasks.Running(slot.current):
+		return slot.phase == startingFirst && p.keepsOldTask(slot)
+	}
+	// A replacement from an earlier update may still be starting, for example if the service was scaled.
+	return slot.updated == nil && len(slot.tasks) > 1 && slot.acceptsTasks()
 }
 
-// updateCapacity returns how many of n slots may be updated now.
-func (p *planner) updateCapacity(n int) int {
+// batchSize returns how many of the waiting slots may be updated now.
+func (p *planner) batchSize(waiting int, inFlight uint64) int {
 	parallelism := uint64(1)
-	if p.progress.config != nil {
-		parallelism = p.progress.config.GetParallelism()
+	if p.update.config != nil {
+		parallelism = p.update.config.GetParallelism()
 	}
 	if parallelism == 0 {
-		return n
+		return waiting // unlimited
 	}
-	return int(min(uint64(n), parallelism-min(parallelism, p.progress.updating)))
+	return int(min(uint64(waiting), parallelism-min(parallelism, inFlight)))
 }
 
-func (p *planner) replaceTask(slot *taskSlot) {
-	p.plan.watchesTaskStart = true
-	if slot.old != nil && !(p.progress.startFirst && isRunning(slot.old)) {
-		p.shutdownTask(slot, slot.old)
+// replace creates a task with the current spec in an outdated slot.
+func (p *planner) replace(slot *taskSlot) {
+	overlaps := p.update.startFirst && tasks.Running(slot.old)
+	if slot.old != nil && !overlaps {
+		p.stop(slot, slot.old)
 	}
-	p.createReplacement(slot)
+	p.place(slot)
 }
 
-// completeUpdate ends an update when the monitor period of the last new task is over.
-func (p *planner) completeUpdate(state swarmv1.UpdateStatus_UpdateState) {
+// completeUpdate ends the update when the monitor period of its last task is over.
+func (p *planner) completeUpdate() {
 	switch {
-	case p.progress.monitoredUntil.After(p.now):
-		p.requeueAt(p.progress.monitoredUntil)
-	case state == swarmv1.UpdateStatus_ROLLBACK_STARTED:
+	case p.waitUntil(p.update.monitoredUntil):
+	case p.isRollingBack():
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_COMPLETED, "rollback completed")
 	default:
 		p.setUpdateStatus(swarmv1.UpdateStatus_COMPLETED, "update completed")
 	}
 }
 
-func monitorPeriod(c *swarmv1.UpdateConfig) time.Duration {
-	if c.GetMonitor() == nil {
-		return defaultMonitorPeriod
+// setUpdateStatus sets the status that `docker service update` shows. The messages are worded like Docker's.
+func (p *planner) setUpdateStatus(state swarmv1.UpdateStatus_UpdateState, message string) {
+	if p.plan.Service == nil {
+		p.plan.Service = swarmv1.Shallow(p.Service)
 	}
-	return c.GetMonitor().AsDuration()
+	status := &swarmv1.UpdateStatus{State: state, Message: message}
+	status.StartedAt = p.plan.Service.GetUpdateStatus().GetStartedAt()
+	switch state {
+	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
+		status.StartedAt = timestamppb.New(p.Now)
+	case swarmv1.UpdateStatus_COMPLETED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
+		status.CompletedAt = timestamppb.New(p.Now)
+	}
+	p.plan.Service.UpdateStatus = status
+}
+
+func (p *planner) isRollingBack() bool {
+	return p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_STARTED
+}
+
+func (p *planner) monitorPeriod() time.Duration {
+	if period := p.update.config.GetMonitor(); period != nil {
+		return period.AsDuration()
+	}
+	return defaultMonitorPeriod
+}
+
+// monitorEnd returns when the monitor period of a running task ends.
+func (p *planner) monitorEnd(t *swarmv1.Task) time.Time {
+	return p.deadline(stateSince(t), p.monitorPeriod())
 }

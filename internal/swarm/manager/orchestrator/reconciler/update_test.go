@@ -1,4 +1,4 @@
-package orchestrator
+package reconciler
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func updating(n uint64, c *swarmv1.UpdateConfig) *swarmv1.ServiceSpec {
@@ -28,7 +29,7 @@ func (w *swarm) expectUpdate(state swarmv1.UpdateStatus_UpdateState, message str
 // countUpdated returns the number of running tasks with the service's current spec.
 func (w *swarm) countUpdated() (fresh int) {
 	for _, t := range w.tasks {
-		if isRunning(t) && t.GetDesiredState() == stateRunning && t.GetSpecVersion().GetIndex() == w.service.GetSpecVersion().GetIndex() {
+		if tasks.Running(t) && t.GetDesiredState() == stateRunning && t.GetSpecVersion().GetIndex() == w.service.GetSpecVersion().GetIndex() {
 			fresh++
 		}
 	}
@@ -97,7 +98,7 @@ func TestUpdate_thatStartsFirstKeepsTheOldTaskWhileNewOnesFail(t *testing.T) {
 		w.settle()
 		w.report(w.of(1), stateRejected)
 		w.pass(time.Second)
-		if old := w.tasks[0]; old.GetDesiredState() != stateRunning || !isRunning(old) {
+		if old := w.tasks[0]; old.GetDesiredState() != stateRunning || !tasks.Running(old) {
 			t.Fatalf("the old task was stopped before a new one runs:\n%s", w)
 		}
 	}

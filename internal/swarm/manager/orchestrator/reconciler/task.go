@@ -1,0 +1,90 @@
+package reconciler
+
+import (
+	"cmp"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// specKey has the fields of a task that determine whether it is up to date. Many tasks share them.
+type specKey struct {
+	spec     *swarmv1.TaskSpec
+	endpoint *swarmv1.Endpoint
+	service  *swarmv1.Annotations
+	prepared bool
+}
+
+// isCurrent reports whether a task matches the service's current spec.
+func (p *planner) isCurrent(t *swarmv1.Task) bool {
+	if p.job {
+		return true // a new spec begins a new run
+	}
+	version := t.GetSpecVersion()
+	if version != nil && version.GetIndex() == p.Service.GetSpecVersion().GetIndex() {
+		return true
+	}
+	key := specKey{t.GetSpec(), t.GetEndpoint(), t.GetServiceAnnotations(), tasks.Prepared(t)}
+	current, known := p.upToDate[key]
+	if !known {
+		if p.upToDate == nil {
+			p.upToDate = make(map[specKey]bool)
+		}
+		current = tasks.UpToDate(p.Service, t)
+		p.upToDate[key] = current
+	}
+	if !current || p.global {
+		return current
+	}
+	// An update of only the constraints keeps the tasks on nodes that meet them.
+	n := p.Nodes.Get(t.GetNodeId())
+	return n == nil || p.constraints.Match(n)
+}
+
+// isFinished reports whether a task's status is final: the task has ended, or its node was removed.
+func (p *planner) isFinished(t *swarmv1.Task) bool {
+	return tasks.Ended(t) || (t.GetNodeId() != "" && p.Nodes.Get(t.GetNodeId()) == nil)
+}
+
+// isWorthWaitingFor reports whether a task may still be running, on a node that can report its end.
+func (p *planner) isWorthWaitingFor(t *swarmv1.Task) bool {
+	unreachable := t.GetNodeId() != "" && tasks.NodeDown(p.Nodes.Get(t.GetNodeId()))
+	return !tasks.Ended(t) && !unreachable
+}
+
+// mustMove reports whether a task must be replaced because its node was removed, is down or is drained.
+// For global services, only a removed node counts.
+func (p *planner) mustMove(t *swarmv1.Task) bool {
+	if t.GetNodeId() == "" {
+		return false
+	}
+	n := p.Nodes.Get(t.GetNodeId())
+	return n == nil || (!p.global && !tasks.NodeKeepsTasks(n))
+}
+
+func isDiscarded(t *swarmv1.Task) bool { return t.GetDesiredState() == swarmv1.TaskState_REMOVE }
+
+func isPending(t *swarmv1.Task) bool { return t.GetStatus().GetState() == swarmv1.TaskState_PENDING }
+
+func hasSucceeded(t *swarmv1.Task) bool {
+	return t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE
+}
+
+func created(t *swarmv1.Task) time.Time { return t.GetMeta().GetCreatedAt().AsTime() }
+
+// stateSince returns when the task entered its state: by the managers' clock if that is recorded, else
+// by its node's clock.
+func stateSince(t *swarmv1.Task) time.Time {
+	return cmp.Or(t.GetStatus().GetAppliedAt(), t.GetStatus().GetTimestamp()).AsTime()
+}
+
+// byAge compares tasks by creation time, the oldest first.
+func byAge(a, b *swarmv1.Task) int {
+	x, y := a.GetMeta().GetCreatedAt(), b.GetMeta().GetCreatedAt()
+	return cmp.Or(
+		cmp.Compare(x.GetSeconds(), y.GetSeconds()),
+		cmp.Compare(x.GetNanos(), y.GetNanos()),
+		cmp.Compare(a.GetId(), b.GetId()),
+	)
+}
