@@ -1,4 +1,4 @@
-// Package version has the version of skep, and the commit that it was built from.
+// Package version reports the version of skep, and the commit that it was built from.
 package version
 
 import (
@@ -8,8 +8,8 @@ import (
 	"golang.org/x/mod/module"
 )
 
-// Version is skep's own version, as `skep version` and the API report it.
-const Version = "0.1.0"
+// Version is skep's own version, as `skep version` and the API report it. Raise it after each release.
+const Version = "0.2.0"
 
 // Commit returns the Git revision that the program was built from: all of it if it was built in
 // a checkout, its beginning if it was installed by the go command, and "unknown" if the build

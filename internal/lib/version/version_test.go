@@ -1,7 +1,11 @@
 package version
 
 import (
+	"os"
+	"os/exec"
 	"runtime/debug"
+	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -20,6 +24,36 @@ func TestBuilt(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			if commit, at := built(c.info, c.info != nil); commit != c.commit || at != c.at {
 				t.Errorf("got %s, %s; want %s, %s", commit, at, c.commit, c.at)
+			}
+		})
+	}
+}
+
+// Operators tell upgraded nodes from the others by the version.
+func TestVersion_differsFromReleasedVersions(t *testing.T) {
+	const root = "../../.."
+	released, err := os.ReadFile(root + "/test/upgrade/released.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(released)) {
+		fields := strings.Fields(line)
+		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
+			continue
+		}
+		commit := fields[0]
+		t.Run(commit, func(t *testing.T) {
+			err := exec.Command("git", "-C", root, "cat-file", "-e", commit).Run()
+			if err != nil {
+				t.Skipf("this checkout does not have the commit: %v", err)
+			}
+			grep := exec.Command("git", "-C", root, "grep", "-h", "^const Version = ", commit, "--", "*/version.go")
+			declaration, err := grep.Output()
+			if err != nil {
+				t.Fatalf("find the version of the commit: %v", err)
+			}
+			if strings.Contains(string(declaration), strconv.Quote(Version)) {
+				t.Errorf("version %s is released already: raise Version", Version)
 			}
 		})
 	}
