@@ -1,17 +1,20 @@
 // Package scheduler assigns tasks to nodes.
 //
-// One loop, which runs only on the leader, follows the store and keeps the free resources of all
-// nodes (package nodeset chooses nodes by them). In each round it chooses nodes for all waiting
-// tasks, and stores the assignments in few large transactions. Changes that arrive meanwhile are
-// handled in the next round; there is no other delay.
+// The scheduler is one loop that runs only on the leader. It watches the store and tracks the free
+// resources of every node. Each round chooses nodes for all pending tasks (with package nodeset) and
+// commits the assignments in a few large transactions. The next round starts immediately and
+// includes the changes that arrived in the meantime.
 //
 // A task goes from NEW to ASSIGNED in one transaction, which also allocates its addresses and
-// ports. A task for which no node fits gets the reason in its status once, and is tried again when
-// that may have changed.
+// ports. If no node fits, the task becomes PENDING with the reason in its status. It is retried
+// when a node changes.
 //
-// Resources used by containers outside the swarm are subtracted too ([Others]).
+// Resources of containers that are not tasks, such as those of docker run, also count as used
+// ([Others]).
 //
-// The scheduler also evicts tasks, by setting them to REJECTED, from nodes that no longer meet
-// their service's constraints or have fewer resources than are reserved; the orchestrator replaces
-// them. It does not change other tasks that have a node.
+// The scheduler has two more duties:
+//
+//   - It evicts tasks from nodes that no longer meet the service's constraints, or that are
+//     overcommitted. It sets these tasks to REJECTED, and the orchestrator replaces them.
+//   - It moves tasks of services with the label skep.rebalance to new nodes.
 package scheduler

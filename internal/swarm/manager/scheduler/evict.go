@@ -12,7 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// evict rejects the tasks on changed nodes that can no longer stay there.
+// evict checks the tasks of each changed node, and adds a REJECTED status to r for those that must leave.
 func (cs *clusterState) evict(r *round, view *store.View) {
 	rejected := r.status(swarmv1.TaskState_REJECTED, extension.MessageEvicted, extension.MessageEvicted)
 	constraints := constraintCache{}
@@ -21,7 +21,7 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 		if n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE {
 			continue // the orchestrator moves tasks from drained nodes; tasks on paused nodes stay
 		}
-		unwanted := func(t *swarmv1.Task) bool {
+		violatesConstraints := func(t *swarmv1.Task) bool {
 			s := view.Services.Get(t.GetServiceId())
 			current := constraints.of(s.GetSpec().GetTask())
 			if current.Match(n) {
@@ -30,28 +30,31 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 			if t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex() {
 				return true
 			}
-			// If only an update has excluded the node, the update replaces the task at its own pace.
+			// The task has an outdated spec. Evict it only if the node's change caused the mismatch. If a
+			// service update caused it, the rolling update will replace the task.
 			if before != nil {
 				return current.Match(before)
 			}
-			// A new leader has not seen the node change, but the node once met the task's own constraints.
+			// A new leader doesn't know the node's previous version. The node met the task's own
+			// constraints when the task was assigned, so a mismatch with those means that it changed.
 			return !constraints.of(t.GetSpec()).Match(n)
 		}
-		for _, t := range tasksToEvict(n, slices.Collect(view.Tasks.ByNode(id)), unwanted) {
+		for _, t := range tasksToEvict(n, slices.Collect(view.Tasks.ByNode(id)), violatesConstraints) {
 			r.updates = append(r.updates, statusUpdate{task: t, status: rejected, placement: nodeset.Placement{Node: n}})
 		}
 	}
 	clear(cs.changedNodes)
 }
 
-// constraintCache has the parsed constraints of specs, which many tasks share.
+// constraintCache caches parsed constraints by spec, because many tasks share one spec.
 type constraintCache map[*swarmv1.TaskSpec]constraint.Set
 
 func (c constraintCache) of(spec *swarmv1.TaskSpec) constraint.Set {
 	set, known := c[spec]
 	if !known {
 		var err error
-		if set, err = constraint.Parse(spec.GetPlacement().GetConstraints()); err != nil {
+		set, err = constraint.Parse(spec.GetPlacement().GetConstraints())
+		if err != nil {
 			set = constraint.Set{} // invalid constraints are no reason to stop running tasks
 		}
 		c[spec] = set
@@ -59,47 +62,48 @@ func (c constraintCache) of(spec *swarmv1.TaskSpec) constraint.Set {
 	return set
 }
 
-// tasksToEvict returns the tasks that have to leave a node: those of services that must not run
-// there, and as few others as needed to bring the reservations within the node's resources. The
-// result does not depend on the order of the tasks.
-func tasksToEvict(n *swarmv1.Node, on []*swarmv1.Task, unwanted func(*swarmv1.Task) bool) (leave []*swarmv1.Task) {
+// tasksToEvict returns the tasks that must leave n. These are all tasks that are disallowed or have
+// lost a named resource, plus as few others as needed to end an overcommitment. The result does not
+// depend on the order of onNode.
+func tasksToEvict(n *swarmv1.Node, onNode []*swarmv1.Task, disallowed func(*swarmv1.Task) bool) []*swarmv1.Task {
 	if n == nil {
 		return nil
 	}
-	has := capacityOf(n.GetDescription().GetResources())
-	stay := make([]*swarmv1.Task, 0, len(on))
-	for _, t := range on {
+	free := capacityOf(n.GetDescription().GetResources())
+	var leave, chosen []*swarmv1.Task
+	stay := make([]*swarmv1.Task, 0, len(onNode))
+	for _, t := range onNode {
 		switch {
 		case !tasks.Occupies(t):
 		case !tasks.Wanted(t):
-			has.add(t, -1) // its resources are in use until it has ended
-		case unwanted(t) || has.lostNamedResource(t):
+			free.add(t, -1) // a stopping task holds its resources until it ends
+		case disallowed(t) || free.lostNamedResource(t):
 			leave = append(leave, t)
 		default:
-			has.add(t, -1)
+			free.add(t, -1)
 			stay = append(stay, t)
 		}
 	}
-	var chosen []*swarmv1.Task
-	for has.isExceeded() && len(stay) > 0 {
-		// The task that frees most of the missing resources; among equals, the one in the earliest
-		// state, and then the newest.
+	for free.isExceeded() && len(stay) > 0 {
+		// Pick the task that reduces the overcommitment most. Break ties by the earliest state, then
+		// by the newest task.
 		best := slices.MinFunc(stay, func(a, b *swarmv1.Task) int {
-			return cmp.Or(cmp.Compare(has.relief(b), has.relief(a)), cmp.Compare(a.GetStatus().GetState(), b.GetStatus().GetState()),
+			return cmp.Or(cmp.Compare(free.relief(b), free.relief(a)),
+				cmp.Compare(a.GetStatus().GetState(), b.GetStatus().GetState()),
 				newer(a, b), cmp.Compare(a.GetId(), b.GetId()))
 		})
-		if has.relief(best) == 0 {
-			break // the missing resources are used by tasks that are stopping
+		if free.relief(best) == 0 {
+			break // only stopping tasks still use the overcommitted resources
 		}
-		has.add(best, 1)
+		free.add(best, 1)
 		chosen = append(chosen, best)
 		stay = slices.DeleteFunc(stay, func(t *swarmv1.Task) bool { return t == best })
 	}
-	// A later choice may have made an earlier one unnecessary.
+	// A later pick may have freed enough by itself. Keep each picked task that fits after all.
 	for _, t := range chosen {
-		has.add(t, -1)
-		if has.isExceeded() {
-			has.add(t, 1)
+		free.add(t, -1)
+		if free.isExceeded() {
+			free.add(t, 1)
 			leave = append(leave, t)
 		}
 	}
@@ -107,44 +111,45 @@ func tasksToEvict(n *swarmv1.Node, on []*swarmv1.Task, unwanted func(*swarmv1.Ta
 	return leave
 }
 
+// newer compares tasks by creation time, for sorting the newest first.
 func newer(a, b *swarmv1.Task) int {
 	return b.GetMeta().GetCreatedAt().AsTime().Compare(a.GetMeta().GetCreatedAt().AsTime())
 }
 
-// capacity has the free resources of a node; negative amounts are overcommitted. CPUs and memory
-// have their own kinds.
+// capacity tracks the free resources of one node.
 type capacity struct {
-	left  map[string]int64
-	named map[string]bool
+	left  map[string]int64 // free amount by kind of resource; negative if overcommitted
+	named map[string]bool  // the node's named resources, such as individual GPUs
 }
 
+// CPU and memory use these keys in capacity.left. The NUL byte avoids collisions with generic resources.
 const (
 	kindCPU    = "\x00cpu"
 	kindMemory = "\x00memory"
 )
 
 func capacityOf(r *swarmv1.Resources) *capacity {
-	s := &capacity{left: map[string]int64{kindCPU: r.GetNanoCpus(), kindMemory: r.GetMemoryBytes()}, named: map[string]bool{}}
+	left := map[string]int64{kindCPU: r.GetNanoCpus(), kindMemory: r.GetMemoryBytes()}
+	c := &capacity{left: left, named: map[string]bool{}}
 	for _, g := range r.GetGeneric() {
 		if named := g.GetNamedResourceSpec(); named != nil {
-			s.named[named.GetKind()+"\x00"+named.GetValue()] = true
+			c.named[named.GetKind()+"\x00"+named.GetValue()] = true
 		} else {
-			s.left[g.GetDiscreteResourceSpec().GetKind()] += g.GetDiscreteResourceSpec().GetValue()
+			c.left[g.GetDiscreteResourceSpec().GetKind()] += g.GetDiscreteResourceSpec().GetValue()
 		}
 	}
-	return s
+	return c
 }
 
-// lostNamedResource reports whether the node no longer has a named resource that is assigned to a
-// task.
-func (s *capacity) lostNamedResource(t *swarmv1.Task) bool {
+// lostNamedResource reports whether t was assigned a named resource that the node no longer has.
+func (c *capacity) lostNamedResource(t *swarmv1.Task) bool {
 	return slices.ContainsFunc(t.GetAssignedGenericResources(), func(g *swarmv1.GenericResource) bool {
 		named := g.GetNamedResourceSpec()
-		return named != nil && !s.named[named.GetKind()+"\x00"+named.GetValue()]
+		return named != nil && !c.named[named.GetKind()+"\x00"+named.GetValue()]
 	})
 }
 
-// eachReserved calls yield for each amount that a task has reserved.
+// eachReserved calls yield with the kind and amount of each countable resource that t reserves.
 func eachReserved(t *swarmv1.Task, yield func(kind string, amount int64)) {
 	r := t.GetSpec().GetResources().GetReservations()
 	if r.GetNanoCpus() > 0 {
@@ -160,13 +165,13 @@ func eachReserved(t *swarmv1.Task, yield func(kind string, amount int64)) {
 	}
 }
 
-// add adds the reservations of a task, multiplied by times, to the free resources.
-func (s *capacity) add(t *swarmv1.Task, times int64) {
-	eachReserved(t, func(kind string, amount int64) { s.left[kind] += times * amount })
+// add releases the reservations of t if sign is 1, and subtracts them if sign is -1.
+func (c *capacity) add(t *swarmv1.Task, sign int64) {
+	eachReserved(t, func(kind string, amount int64) { c.left[kind] += sign * amount })
 }
 
-func (s *capacity) isExceeded() bool {
-	for _, left := range s.left {
+func (c *capacity) isExceeded() bool {
+	for _, left := range c.left {
 		if left < 0 {
 			return true
 		}
@@ -174,12 +179,12 @@ func (s *capacity) isExceeded() bool {
 	return false
 }
 
-// relief returns how much a task's end would help: for each overcommitted resource, the fraction of
-// the missing amount that the task uses, added up.
-func (s *capacity) relief(t *swarmv1.Task) (sum float64) {
+// relief scores how much evicting t would reduce the overcommitment. Each overcommitted resource adds
+// between 0 (t uses none of it) and 1 (t uses at least the excess).
+func (c *capacity) relief(t *swarmv1.Task) (sum float64) {
 	eachReserved(t, func(kind string, amount int64) {
-		if lack := -s.left[kind]; lack > 0 {
-			sum += float64(min(amount, lack)) / float64(lack)
+		if excess := -c.left[kind]; excess > 0 {
+			sum += float64(min(amount, excess)) / float64(excess)
 		}
 	})
 	return sum

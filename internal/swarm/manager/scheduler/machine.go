@@ -5,18 +5,18 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 )
 
-// machine identifies the machine of a node. While tasks move from Docker Engines to skep, a machine
-// is two nodes of the swarm, which have the same local volumes.
+// machine identifies a host. During `skep takeover --tasks`, a host is in the swarm twice: as a stock
+// Docker Engine and as a skep node. Both nodes see the same local volumes.
 type machine struct{ hostname, address string }
 
 func machineOf(n *swarmv1.Node) machine {
 	return machine{n.GetDescription().GetHostname(), n.GetStatus().GetAddr()}
 }
 
-// machines finds the node of skep on the machine of an engine.
+// machines maps each stock engine to the skep node on the same host.
 type machines struct {
-	engines map[string]machine // engines without skep that take no new tasks, by node ID
-	skep    map[machine]string // IDs of skep's nodes
+	engines map[string]machine // hosts of paused or drained stock engines, by node ID
+	skep    map[machine]string // IDs of skep nodes, by host
 }
 
 func newMachines() machines {
@@ -24,13 +24,13 @@ func newMachines() machines {
 }
 
 func (m machines) update(n *swarmv1.Node) {
-	at := machineOf(n)
+	host := machineOf(n)
 	switch {
-	case at.address == "": // not reported yet
+	case host.address == "": // the node has not connected yet
 	case !extension.Stock(n):
-		m.skep[at] = n.GetId()
+		m.skep[host] = n.GetId()
 	case n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE:
-		m.engines[n.GetId()] = at
+		m.engines[n.GetId()] = host
 	default:
 		delete(m.engines, n.GetId())
 	}
@@ -38,16 +38,16 @@ func (m machines) update(n *swarmv1.Node) {
 
 func (m machines) remove(n *swarmv1.Node) {
 	delete(m.engines, n.GetId())
-	if at := machineOf(n); m.skep[at] == n.GetId() {
-		delete(m.skep, at)
+	if host := machineOf(n); m.skep[host] == n.GetId() {
+		delete(m.skep, host)
 	}
 }
 
-// successor returns the node that gets the tasks of a node's machine: the node itself, or skep's if
-// the node is an engine that takes no new tasks.
+// successor returns the ID of the skep node on the same host if node is a paused or drained stock
+// engine. Otherwise it returns node.
 func (m machines) successor(node string) string {
-	if at, ok := m.engines[node]; ok && m.skep[at] != "" {
-		return m.skep[at]
+	if host, ok := m.engines[node]; ok && m.skep[host] != "" {
+		return m.skep[host]
 	}
 	return node
 }

@@ -7,19 +7,19 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// Others reports the resources that containers outside the swarm use on nodes.
+// Others reports the resources of containers that are not tasks, such as those of docker run.
 type Others interface {
 	// Held returns these resources by node ID, and a channel that is closed at the next change. The
-	// map and the claims are never written to: a change replaces them.
+	// map and its values are immutable: a change creates new ones.
 	Held() (byNode map[string]*nodeset.Allocation, changed <-chan struct{})
 }
 
-// noOthers reports no resources.
+// noOthers is the default Others. It reports no resources.
 type noOthers struct{}
 
 func (noOthers) Held() (map[string]*nodeset.Allocation, <-chan struct{}) { return nil, nil }
 
-// setNonTaskClaims replaces the resources used by containers outside the swarm.
+// setNonTaskClaims updates the nodes' allocations to match the latest result of [Others.Held].
 func (cs *clusterState) setNonTaskClaims(held map[string]*nodeset.Allocation) {
 	for id, before := range cs.nonTaskClaims {
 		if held[id] != before {

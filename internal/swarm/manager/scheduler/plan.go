@@ -20,26 +20,26 @@ const (
 	messagePending   = "pending task scheduling"
 )
 
-// round has the changes of one scheduling round.
+// round collects the decisions of one scheduling round.
 type round struct {
 	updates []statusUpdate
 	moves   []move
-	// When to run the next round even if nothing changes; zero for never.
+	// requeueAt is when the next round runs even if nothing changes. Zero means no timer.
 	requeueAt time.Time
-	// Shared by many tasks.
+	// All updates of the round share these values, which saves allocations.
 	now       *timestamppb.Timestamp
 	assigned  *swarmv1.TaskStatus
 	confirmed *swarmv1.TaskStatus
 }
 
-// statusUpdate is a new status for a task. With ASSIGNED, the task also gets a node, whose
-// resources are already reserved.
+// statusUpdate is a planned change of a task's status. If the state is ASSIGNED, placement names the
+// node, and the task's resources are already reserved there.
 type statusUpdate struct {
 	task      *swarmv1.Task
 	status    *swarmv1.TaskStatus
 	group     *group // nil for evicted tasks
 	placement nodeset.Placement
-	// The update does not fit into a transaction.
+	// tooLarge is set if this update alone exceeds the size limit of a transaction.
 	tooLarge bool
 }
 
@@ -47,7 +47,8 @@ func (r *round) status(state swarmv1.TaskState, message, err string) *swarmv1.Ta
 	return &swarmv1.TaskStatus{State: state, Timestamp: r.now, Message: message, Err: err}
 }
 
-// plan chooses nodes for all waiting tasks.
+// plan decides one round: it evicts tasks and chooses nodes for all waiting tasks. If that yields no
+// updates, it looks for tasks to rebalance. It does not write to the store.
 func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	r := &round{now: timestamppb.New(now)}
 	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "")
@@ -56,10 +57,10 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 
 	cs.groupOrder = slices.DeleteFunc(cs.groupOrder, func(g *group) bool { return g.waiting == 0 })
 	changed := changedSet{ids: cs.nodes.Changed()}
-	// Tasks with a preassigned or preferred node come first.
-	for _, chosen := range []bool{true, false} {
+	// Schedule tasks that need a specific node first, before other tasks fill that node.
+	for _, pinned := range []bool{true, false} {
 		for _, g := range cs.groupOrder {
-			if (g.key.node != "" || g.key.volumeNode != "") == chosen {
+			if (g.key.node != "" || g.key.volumeNode != "") == pinned {
 				cs.scheduleGroup(r, view, g, &changed, now)
 			}
 		}
@@ -68,16 +69,17 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	if len(r.updates) == 0 {
 		cs.rebalance(r, view, now)
 	}
+	// Bound the cache, which keeps entries of old service versions.
 	if len(cs.requirements) > 2*len(cs.groupOrder)+1000 {
 		clear(cs.requirements)
 	}
 	return r
 }
 
-// changedSet has the nodes that may have become suitable, or unsuitable, since the last round.
+// changedSet contains the IDs of the nodes that have changed since the last round.
 type changedSet struct {
 	ids []string
-	set map[string]bool
+	set map[string]bool // built from ids on first use
 }
 
 func (c *changedSet) has(id string) bool {
@@ -90,11 +92,11 @@ func (c *changedSet) has(id string) bool {
 	return c.set[id]
 }
 
-// scheduleGroup chooses nodes for the tasks of a group as long as some fit, and sets the reason on
-// the other tasks. For a group that had to wait before, it checks only the nodes that have changed.
+// scheduleGroup places as many tasks of g as fit, and records why the others must wait. If no node
+// fit in an earlier round, it checks only the nodes that have changed since.
 func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
 	if reason := startorder.Reason(view, view.Services.Get(g.key.service)); reason != "" {
-		g.noNodeFits = false // nodes that change meanwhile are not looked at
+		g.noNodeFits = false // this round skips the changed nodes, so check all nodes next time
 		cs.reportReason(r, g, 0, reason, func(known string) bool { return known == reason })
 		return
 	}
@@ -106,7 +108,7 @@ func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, chan
 		g.retry.Reset()
 	}
 	if g.key.volumeNode != "" && changed.has(g.key.volumeNode) {
-		g.noNodeFits = false // the tasks may no longer have to wait for it
+		g.noNodeFits = false // the volume's node may be down or drained now, which allows all other nodes
 	}
 	if now.Before(g.retryAt) {
 		r.recheckAt(g.retryAt)
@@ -115,7 +117,7 @@ func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, chan
 	}
 	count := g.waiting
 	if g.networkError != "" {
-		count = 1 // try one task first
+		count = 1 // address allocation failed last time, so probe with a single task
 	}
 	var among []string
 	if g.noNodeFits {
@@ -123,8 +125,9 @@ func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, chan
 	}
 	rest := 0
 	if !g.noNodeFits || len(among) > 0 {
-		found := 0
-		if found, rest = cs.reserve(r, g, count, now, among); found == count {
+		var placed int
+		placed, rest = cs.reserve(r, g, count, now, among)
+		if placed == count {
 			g.noNodeFits = false
 			return
 		}
@@ -141,13 +144,14 @@ func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, chan
 	cs.reportReason(r, g, rest, g.refusal.Error(), g.refusal.MatchesMessage)
 }
 
+// recheckAt makes the next round run no later than at.
 func (r *round) recheckAt(at time.Time) {
 	if r.requeueAt.IsZero() || at.Before(r.requeueAt) {
 		r.requeueAt = at
 	}
 }
 
-// nodesWithRoom returns the changed nodes on which a task of a waiting group now fits.
+// nodesWithRoom returns the changed nodes that now have room for a task of g.
 func (cs *clusterState) nodesWithRoom(g *group, changed *changedSet) (ids []string) {
 	if g.key.node != "" {
 		if changed.has(g.key.node) && cs.nodes.Fits(g.requirements, g.key.node) {
@@ -163,9 +167,9 @@ func (cs *clusterState) nodesWithRoom(g *group, changed *changedSet) (ids []stri
 	return ids
 }
 
-// reasonMayDiffer reports whether the main reason of a group may have changed since it was
-// computed. There are nine reasons, so another one can only be the most frequent after a ninth
-// of the nodes has changed.
+// reasonMayDiffer reports whether g.refusal should be recomputed, which requires checking every node.
+// It counts node changes, and returns true once they exceed a ninth of the nodes. That is a heuristic:
+// there are nine reasons, so the most frequent one applies to at least that many nodes.
 func (cs *clusterState) reasonMayDiffer(g *group, changed *changedSet) bool {
 	if g.key.node != "" {
 		return changed.has(g.key.node)
@@ -174,6 +178,7 @@ func (cs *clusterState) reasonMayDiffer(g *group, changed *changedSet) bool {
 	return g.nodeChanges > cs.nodes.Len()/9
 }
 
+// explain recomputes g.refusal, the reasons why nodes cannot run the tasks of g.
 func (cs *clusterState) explain(g *group) {
 	g.nodeChanges = 0
 	if g.key.node != "" {
@@ -185,17 +190,18 @@ func (cs *clusterState) explain(g *group) {
 	}
 }
 
-// reserve reserves resources for the first tasks of a group. It returns the number of tasks that
-// got a node, and the index of the first task left. If among is empty, it considers all nodes.
-func (cs *clusterState) reserve(r *round, g *group, count int, now time.Time, among []string) (found, rest int) {
+// reserve places up to count waiting tasks of g and adds their assignments to r. It considers the nodes
+// in among, or all nodes if among is empty. It returns the number of placed tasks, and the index in
+// g.tasks at which the unplaced ones begin.
+func (cs *clusterState) reserve(r *round, g *group, count int, now time.Time, among []string) (placed, rest int) {
 	var places []nodeset.Placement
 	status := r.assigned
 	if g.key.node != "" {
 		status = r.confirmed
 	}
-	if on := cmp.Or(g.key.node, g.key.volumeNode); on != "" {
+	if nodeID := cmp.Or(g.key.node, g.key.volumeNode); nodeID != "" {
 		for len(places) < count {
-			at, ok := cs.nodes.PlaceOn(g.requirements, on)
+			at, ok := cs.nodes.PlaceOn(g.requirements, nodeID)
 			if !ok {
 				break
 			}
@@ -216,15 +222,16 @@ func (cs *clusterState) reserve(r *round, g *group, count int, now time.Time, am
 	return len(places), rest
 }
 
-// reportReason stores the reason why tasks wait on the tasks of a group from index rest on, except
-// on those that already have it.
-func (cs *clusterState) reportReason(r *round, g *group, rest int, reason string, known func(text string) bool) {
-	if !known(g.reason) {
+// reportReason adds a PENDING status with the given reason to r for each task in g.tasks[rest:]. To avoid
+// needless writes, it skips tasks whose current error is equivalent according to sameReason.
+func (cs *clusterState) reportReason(r *round, g *group, rest int, reason string, sameReason func(string) bool) {
+	if !sameReason(g.reason) {
 		g.reason, g.reported = reason, 0
 	}
 	var status *swarmv1.TaskStatus
 	for _, t := range g.tasks[max(g.reported, rest):] {
-		if t == nil || t.GetStatus().GetState() == swarmv1.TaskState_PENDING && known(t.GetStatus().GetErr()) {
+		pending := t.GetStatus().GetState() == swarmv1.TaskState_PENDING
+		if t == nil || (pending && sameReason(t.GetStatus().GetErr())) {
 			continue
 		}
 		if status == nil {
@@ -235,12 +242,13 @@ func (cs *clusterState) reportReason(r *round, g *group, rest int, reason string
 	g.reported = len(g.tasks)
 }
 
-// setRequirements sets the requirements of a group from its first task.
+// setRequirements computes g.requirements from the first waiting task of g, or takes them from the cache.
 func (cs *clusterState) setRequirements(view *store.View, g *group) {
 	t := g.tasks[slices.IndexFunc(g.tasks, func(t *swarmv1.Task) bool { return t != nil })]
 	drivers := tasks.NetworkDrivers(t, view.Services.Get(t.GetServiceId()), view.Networks.Find)
 	g.needsNetwork = len(drivers) > 0 || len(t.GetEndpoint().GetSpec().GetPorts()) > 0
-	if g.requirements = cs.requirements[g.key.specKey]; g.requirements != nil {
+	g.requirements = cs.requirements[g.key.specKey]
+	if g.requirements != nil {
 		return
 	}
 	g.requirements = nodeset.NewGroup(t, drivers, cs.strategy)

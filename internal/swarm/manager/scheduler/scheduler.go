@@ -15,8 +15,8 @@ import (
 // Network allocates addresses and ports for tasks.
 type Network interface {
 	// Attach sets t.Networks and t.Endpoint for the node t.NodeId, and may update that node's
-	// attachments in tx. t is the scheduler's own copy. If Attach returns an error, it has changed
-	// nothing and the task has to wait; the error's text is shown to users.
+	// attachments in tx. t is a copy that Attach may modify. On error, Attach changes nothing, and the
+	// task stays pending with the error's text in its status.
 	Attach(tx *store.Tx, t *swarmv1.Task) error
 }
 
@@ -24,7 +24,7 @@ type Network interface {
 type Config struct {
 	Store   *store.Store
 	Network Network
-	// Others may be nil.
+	// Others is optional.
 	Others Others
 	// Strategy is spread or binpack; empty means spread.
 	Strategy string
@@ -55,7 +55,7 @@ func New(c Config) *Scheduler {
 	return s
 }
 
-// Delays between attempts after an error: they double from firstRetry up to lastRetry.
+// The delay between retries starts at firstRetry and doubles up to lastRetry.
 const (
 	firstRetry = 50 * time.Millisecond
 	lastRetry  = 5 * time.Second
@@ -79,7 +79,8 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	return nil
 }
 
-// watchAndSchedule schedules tasks until the watch has missed a change or a write fails.
+// watchAndSchedule builds the cluster state from the store and runs rounds. It returns when ctx is done,
+// a write fails, or the watch falls too far behind (store.ErrLagged).
 func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
 	view, watch := s.store.Watch(store.KindNode, store.KindTask, store.KindService, store.KindNetwork)
 	defer watch.Close()
@@ -106,7 +107,8 @@ func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
 	}
 }
 
-// wait blocks until something changes, or until the given time unless it is zero.
+// wait blocks until a commit arrives, others is closed, or the time until is reached. A zero until means
+// no deadline. It applies the commit to cs.
 func (cs *clusterState) wait(ctx context.Context, watch *store.Watch, until time.Time, others <-chan struct{}) error {
 	waiting, stop := untilChange(ctx, others)
 	defer stop()
@@ -117,7 +119,7 @@ func (cs *clusterState) wait(ctx context.Context, watch *store.Watch, until time
 	defer cancel()
 	commit, err := watch.Next(waiting)
 	if err != nil && ctx.Err() == nil && waiting.Err() != nil {
-		return nil
+		return nil // the deadline passed, or others was closed
 	}
 	if err != nil {
 		return err
@@ -126,12 +128,13 @@ func (cs *clusterState) wait(ctx context.Context, watch *store.Watch, until time
 	return nil
 }
 
-// catchUp applies all commits that have arrived.
+// catchUp applies all queued commits to cs without blocking.
 func (cs *clusterState) catchUp(watch *store.Watch) error {
-	now, cancel := context.WithCancel(context.Background())
+	// With a canceled context, Next returns the queued commits and then fails instead of blocking.
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
 	for {
-		commit, err := watch.Next(now)
+		commit, err := watch.Next(canceled)
 		if errors.Is(err, context.Canceled) {
 			return nil
 		}

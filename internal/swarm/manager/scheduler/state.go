@@ -13,80 +13,77 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// clusterState is what the scheduler knows of the cluster: the free resources of nodes, and the
-// tasks that wait for a node. It is computed from the store's events.
+// clusterState is the scheduler's in-memory view of the cluster: the free resources of nodes, and the
+// queue of tasks that wait for a node. Events from the store keep it current.
 type clusterState struct {
 	nodes    *nodeset.Set
 	strategy nodeset.Strategy
 	groups   map[groupKey]*group
-	// Groups by the arrival of their first task. Some may have no waiting task any more.
+	// groupOrder lists the groups, oldest first. Empty groups stay in it until the next round.
 	groupOrder []*group
-	positions  map[string]position
-	// The requirements of the tasks of each service version.
+	positions  map[string]position // by task ID
+	// requirements caches the placement requirements of each service version.
 	requirements map[specKey]*nodeset.Group
-	// Changed nodes, whose tasks may have to be evicted, as they were before; nil if that is
-	// unknown.
+	// changedNodes contains the nodes that evict must check, by ID. The value is the node before the
+	// change, or nil if this leader has not seen that version.
 	changedNodes map[string]*swarmv1.Node
-	// Something that does not belong to a node, such as an address, may have been released.
+	// networkChanged is set if an address or a published port may have been freed since the last round.
 	networkChanged bool
-	// Resources used by containers outside the swarm, by node ID.
+	// nonTaskClaims is the latest result of [Others.Held].
 	nonTaskClaims map[string]*nodeset.Allocation
-	// The nodes that have the local volumes of replicas.
+	// volumeLocations records which node holds the local volumes of each replica.
 	volumeLocations map[slotKey]volumeLocation
 	machines        machines
-	// When to look for tasks that can move to nodes that are less used; zero for not now.
+	// rebalanceAt is the time of the next rebalancing. Zero means that none is planned.
 	rebalanceAt time.Time
 }
 
+// specKey identifies one version of a service's task spec.
 type specKey struct {
 	service string
 	version uint64
-	// Specs of tasks without a version.
-	spec string
+	spec    string // the encoded spec; set only for tasks without a spec version
 }
 
-// groupKey identifies tasks that are interchangeable.
+// groupKey identifies tasks that are interchangeable for scheduling.
 type groupKey struct {
 	specKey
-	node       string // node to which the tasks are preassigned
-	volumeNode string // node with the tasks' local volumes, which is preferred
+	node       string // preassigned node, as in global services
+	volumeNode string // preferred node, which holds the tasks' local volumes
 }
 
-// position is the index of a waiting task in its group.
+// position locates a waiting task: it is group.tasks[index].
 type position struct {
 	group *group
 	index int
 }
 
-// group is a set of equal tasks that wait for a node.
+// group is a queue of interchangeable tasks that wait for a node.
 type group struct {
 	key          groupKey
 	requirements *nodeset.Group
-	// In order of arrival; nil for tasks that no longer wait.
-	tasks   []*swarmv1.Task
-	waiting int
+	tasks        []*swarmv1.Task // in order of arrival; dequeued tasks leave a nil entry
+	waiting      int             // number of non-nil entries in tasks
 
-	// noNodeFits is set until a node changes.
-	noNodeFits bool
-	// The number of node changes since the reasons of all nodes were computed.
-	nodeChanges int
-	refusal     nodeset.Refusal
-	// needsNetwork is set if the tasks need addresses or ports. networkError is why they did not
-	// get them although a node fits, and retryAt is when to try again.
-	needsNetwork bool
-	networkError string
+	// noNodeFits is set if the last attempt ran out of nodes. The next one then checks only changed nodes.
+	noNodeFits  bool
+	refusal     nodeset.Refusal // why the nodes did not fit
+	nodeChanges int             // number of node changes since refusal was computed
+
+	needsNetwork bool   // the tasks need addresses or published ports
+	networkError string // the error of the last Network.Attach; empty if it succeeded
 	retry        backoff.Backoff
-	retryAt      time.Time
+	retryAt      time.Time // when to retry after networkError
 
-	// The reason why tasks wait, which is stored on the tasks before index reported.
-	reason   string
-	reported int
+	reason   string // why the tasks wait, as shown to users
+	reported int    // tasks[:reported] already have reason in their status
 }
 
 func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time) *clusterState {
 	cs := &clusterState{
 		nodes: nodeset.New(), strategy: strategy,
-		groups: map[groupKey]*group{}, positions: map[string]position{}, requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
+		groups: map[groupKey]*group{}, positions: map[string]position{},
+		requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
 		volumeLocations: map[slotKey]volumeLocation{}, machines: newMachines(),
 		rebalanceAt: now.Add(settleTime),
 	}
@@ -105,11 +102,12 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 			cs.changedNodes[t.GetNodeId()] = nil
 		}
 	}
-	// In order of creation: that is fair, and the store is faster when it changes neighboring
-	// objects.
+	// Enqueue the oldest tasks first. That is fair, and it speeds up writes, because tasks that were
+	// created together are close to each other in the store's indexes.
 	slices.SortFunc(waiting, func(a, b *swarmv1.Task) int {
 		x, y := a.GetMeta().GetCreatedAt(), b.GetMeta().GetCreatedAt()
-		return cmp.Or(cmp.Compare(x.GetSeconds(), y.GetSeconds()), cmp.Compare(x.GetNanos(), y.GetNanos()), cmp.Compare(a.GetSlot(), b.GetSlot()))
+		return cmp.Or(cmp.Compare(x.GetSeconds(), y.GetSeconds()), cmp.Compare(x.GetNanos(), y.GetNanos()),
+			cmp.Compare(a.GetSlot(), b.GetSlot()))
 	})
 	for _, t := range waiting {
 		cs.enqueue(t)
@@ -117,7 +115,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 	return cs
 }
 
-// onCommit applies the events of a commit.
+// onCommit updates cs with the events of a store commit.
 func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 	for _, e := range c.Events {
 		switch o := e.Object.(type) {
@@ -139,7 +137,8 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 			if isOpen(o) && !isOpen(old) {
 				cs.rebalanceAt = now.Add(settleTime)
 			}
-			if _, known := cs.changedNodes[o.GetId()]; !known && old != nil && !nodeset.Same(old, o) {
+			_, marked := cs.changedNodes[o.GetId()]
+			if !marked && old != nil && !nodeset.Same(old, o) {
 				cs.changedNodes[o.GetId()] = old
 			}
 		case *swarmv1.Service:
@@ -161,7 +160,7 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 	}
 }
 
-// resetRequirements has the requirements of all tasks computed again.
+// resetRequirements drops all cached requirements, so that the next round recomputes them.
 func (cs *clusterState) resetRequirements() {
 	clear(cs.requirements)
 	for _, g := range cs.groupOrder {
@@ -169,7 +168,8 @@ func (cs *clusterState) resetRequirements() {
 	}
 }
 
-// onTaskChange applies the change of a task; either version may be nil.
+// onTaskChange updates cs for a task that changed from old to t. old is nil for a new task, and t is
+// nil for a deleted one.
 func (cs *clusterState) onTaskChange(old, t *swarmv1.Task, now time.Time) {
 	cs.trackVolume(old, t)
 	if !sameClaim(old, t) {
@@ -202,23 +202,26 @@ func needsNode(t *swarmv1.Task) bool {
 	return t != nil && t.GetStatus().GetState() < swarmv1.TaskState_ASSIGNED && tasks.Wanted(t)
 }
 
-// failedOnNode reports whether a task failed in a way that counts against its node. Tasks that the
-// scheduler itself rejected do not count.
+// failedOnNode reports whether t failed or was rejected by its node. Repeated failures lower a node's
+// rank for the service. Evictions by the scheduler do not count.
 func failedOnNode(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
-	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !extension.Evicted(t.GetStatus())
+	return state == swarmv1.TaskState_FAILED || (state == swarmv1.TaskState_REJECTED && !extension.Evicted(t.GetStatus()))
 }
 
-// sameClaim reports whether two versions of a task use the same resources of the same node.
+// sameClaim reports whether two versions of a task use the same resources on the same node. It compares
+// pointers for speed, so it may return false for equal claims. That only costs a release and an allocation.
 func sameClaim(a, b *swarmv1.Task) bool {
-	if tasks.Occupies(a) != tasks.Occupies(b) {
-		return false
+	if !tasks.Occupies(a) || !tasks.Occupies(b) {
+		return tasks.Occupies(a) == tasks.Occupies(b)
 	}
-	return !tasks.Occupies(a) || a.GetNodeId() == b.GetNodeId() && tasks.Wanted(a) == tasks.Wanted(b) &&
-		a.GetSpec() == b.GetSpec() && a.GetEndpoint() == b.GetEndpoint() &&
-		len(a.GetAssignedGenericResources()) == 0 && len(b.GetAssignedGenericResources()) == 0
+	sameSpec := a.GetSpec() == b.GetSpec() && a.GetEndpoint() == b.GetEndpoint()
+	noGeneric := len(a.GetAssignedGenericResources()) == 0 && len(b.GetAssignedGenericResources()) == 0
+	sameUse := a.GetNodeId() == b.GetNodeId() && tasks.Wanted(a) == tasks.Wanted(b)
+	return sameUse && sameSpec && noGeneric
 }
 
+// enqueue adds t to its group, or replaces the queued version of t.
 func (cs *clusterState) enqueue(t *swarmv1.Task) {
 	if at, known := cs.positions[t.GetId()]; known {
 		at.group.tasks[at.index] = t
@@ -244,21 +247,22 @@ func (cs *clusterState) dequeue(id string) {
 	if !known {
 		return
 	}
-	if delete(cs.positions, id); len(cs.positions) == 0 {
-		cs.positions = map[string]position{} // maps do not shrink
+	delete(cs.positions, id)
+	if len(cs.positions) == 0 {
+		cs.positions = map[string]position{} // release the memory, because Go maps never shrink
 	}
 	g := at.group
 	g.tasks[at.index] = nil
 	g.waiting--
 	if g.waiting == 0 {
-		// plan removes the group from groupOrder.
+		// The next call of plan removes the group from groupOrder.
 		delete(cs.groups, g.key)
 	} else if len(g.tasks) > 2*g.waiting+100 {
 		cs.compact(g)
 	}
 }
 
-// compact removes the nil entries from the tasks of a group.
+// compact removes the nil entries from g.tasks and updates the indexes that refer to it.
 func (cs *clusterState) compact(g *group) {
 	kept, reported := make([]*swarmv1.Task, 0, g.waiting), 0
 	for i, t := range g.tasks {

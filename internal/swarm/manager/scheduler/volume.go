@@ -12,23 +12,23 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// slotKey identifies a replica of a service across its successive tasks.
+// slotKey identifies a replica of a service. A task and its replacements have the same slot.
 type slotKey struct {
 	service string
 	slot    uint64
 }
 
-// volumeLocation is the node with the local volumes of a replica: the node of its last started
-// task.
+// volumeLocation records where the newest started task of a replica ran. That node holds the
+// replica's local volumes.
 type volumeLocation struct {
 	task, node string
 	created    time.Time
-	// The task is running, and continues until its replacement runs.
+	// active is set if the task still runs and has not been told to stop, as in a start-first update.
 	active bool
 }
 
-// trackVolume updates the location of a replica's volumes; either version of the task may be nil.
-// The locations are computed from tasks in the store, so a new leader has the same.
+// trackVolume updates cs.volumeLocations for a task that changed from old to t. Either may be nil.
+// Locations derive only from stored tasks, so a new leader computes the same ones.
 func (cs *clusterState) trackVolume(old, t *swarmv1.Task) {
 	if t == nil {
 		if key := slotOf(old); cs.volumeLocations[key].task == old.GetId() {
@@ -41,22 +41,26 @@ func (cs *clusterState) trackVolume(old, t *swarmv1.Task) {
 	}
 	created := t.GetMeta().GetCreatedAt().AsTime()
 	if known, ok := cs.volumeLocations[slotOf(t)]; !ok || !created.Before(known.created) {
-		cs.volumeLocations[slotOf(t)] = volumeLocation{t.GetId(), t.GetNodeId(), created, tasks.Occupies(t) && tasks.Wanted(t)}
+		active := tasks.Occupies(t) && tasks.Wanted(t)
+		cs.volumeLocations[slotOf(t)] = volumeLocation{t.GetId(), t.GetNodeId(), created, active}
 	}
 }
 
-// waitsForVolumeNode reports whether the tasks of a group wait until the node with their volumes
-// has room. During an update, that node has room once the old task has ended. If the old task only
-// stops when the new one runs, the new one must not wait for it.
+// waitsForVolumeNode reports whether the tasks of g must wait for room on the node that holds their
+// volumes, instead of starting elsewhere. They wait if that node lacks only free resources or ports.
+// They don't wait in a start-first update: the old task stops only after the new one runs, so waiting
+// would deadlock.
 func (cs *clusterState) waitsForVolumeNode(g *group) bool {
 	if g.key.volumeNode == "" || !cs.nodes.MayFit(g.requirements, g.key.volumeNode) {
 		return false
 	}
-	return !slices.ContainsFunc(g.tasks, func(t *swarmv1.Task) bool { return t != nil && cs.volumeLocations[slotOf(t)].active })
+	return !slices.ContainsFunc(g.tasks, func(t *swarmv1.Task) bool {
+		return t != nil && cs.volumeLocations[slotOf(t)].active
+	})
 }
 
-// volumeNodeReason returns the message for tasks that wait although other nodes may have room. It
-// says how to start them elsewhere.
+// volumeNodeReason returns the status message for tasks that wait for the node with their volumes.
+// The message explains how to start them on another node.
 func volumeNodeReason(why nodeset.Refusal, home *swarmv1.Node) string {
 	name := home.GetDescription().GetHostname()
 	return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, which has the data of this replica's local volume; "+
@@ -66,14 +70,13 @@ func volumeNodeReason(why nodeset.Refusal, home *swarmv1.Node) string {
 
 func slotOf(t *swarmv1.Task) slotKey { return slotKey{t.GetServiceId(), t.GetSlot()} }
 
-// hasStarted reports whether a task may have written to its volumes.
+// hasStarted reports whether t is a replica whose container may have started and written to its volumes.
 func hasStarted(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
 	return t.GetNodeId() != "" && t.GetSlot() != 0 && state >= swarmv1.TaskState_STARTING && state != swarmv1.TaskState_REJECTED
 }
 
-// hasLocalVolume reports whether a task mounts a named volume of the local driver, which is a
-// directory of one node.
+// hasLocalVolume reports whether a task mounts a named volume whose data exists on one node only.
 func hasLocalVolume(t *swarmv1.Task) bool {
 	for _, m := range t.GetSpec().GetContainer().GetMounts() {
 		driver := m.GetVolumeOptions().GetDriverConfig()

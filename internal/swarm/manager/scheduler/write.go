@@ -14,32 +14,31 @@ import (
 )
 
 const (
-	// maxConcurrentWrites is the number of concurrent transactions: while one is being replicated,
-	// the next is prepared.
+	// maxConcurrentWrites limits the transactions in flight. With more than one, the next transaction
+	// is prepared while Raft replicates the previous one.
 	maxConcurrentWrites = 3
-	// minBatchTasks is the number of tasks for which another concurrent transaction pays off.
+	// A round uses one more concurrent writer for every minBatchTasks updates.
 	minBatchTasks = 500
 )
 
-// apply stores the changes of a round in batches. Afterwards it releases
-// the round's reservations: the tasks' resources are counted when the store's events arrive, like
-// those of any other change.
+// apply commits the updates of r in batches. It then releases the reservations made by plan: onCommit
+// allocates the resources again when the watch delivers the assigned tasks.
 func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error {
-	// The functions passed to Update run one at a time, so rest needs no lock.
+	// The store runs the callbacks of UpdateBatch one at a time, so rest needs no lock.
 	rest := r.updates
 	var writing errgroup.Group
 	for range min(maxConcurrentWrites, 1+len(r.updates)/minBatchTasks) {
 		writing.Go(func() error {
 			for more := true; more; {
-				var mine []statusUpdate
+				var batch []statusUpdate
 				err := s.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 					n := s.fillBatch(tx, rest)
-					mine, rest = rest[:n], rest[n:]
+					batch, rest = rest[:n], rest[n:]
 					more = len(rest) > 0
 					return nil
 				})
 				if errors.Is(err, store.ErrTooLarge) {
-					err = s.split(ctx, mine)
+					err = s.split(ctx, batch)
 				}
 				if err != nil {
 					return err
@@ -52,25 +51,25 @@ func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error
 		return err
 	}
 	for i := range r.updates {
-		st := &r.updates[i]
-		if st.assigns() {
-			cs.nodes.Undo(st.group.requirements, st.placement)
+		u := &r.updates[i]
+		if u.assigns() {
+			cs.nodes.Undo(u.group.requirements, u.placement)
 		}
-		if st.tooLarge {
-			cs.dequeue(st.task.GetId())
+		if u.tooLarge {
+			cs.dequeue(u.task.GetId())
 		}
 	}
 	return nil
 }
 
-// split stores updates that did not fit into one transaction in several smaller ones.
-func (s *Scheduler) split(ctx context.Context, steps []statusUpdate) error {
-	if len(steps) == 1 {
-		steps[0].tooLarge = true
-		s.log.Error("task does not fit into a transaction and cannot be assigned", "task", steps[0].task.GetId())
+// split retries a batch that was too large for one transaction, by halving it recursively.
+func (s *Scheduler) split(ctx context.Context, updates []statusUpdate) error {
+	if len(updates) == 1 {
+		updates[0].tooLarge = true
+		s.log.Error("task does not fit into a transaction and cannot be assigned", "task", updates[0].task.GetId())
 		return nil
 	}
-	for _, half := range [][]statusUpdate{steps[:len(steps)/2], steps[len(steps)/2:]} {
+	for _, half := range [][]statusUpdate{updates[:len(updates)/2], updates[len(updates)/2:]} {
 		err := s.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 			for i := range half {
 				s.applyUpdate(tx, &half[i])
@@ -87,35 +86,36 @@ func (s *Scheduler) split(ctx context.Context, steps []statusUpdate) error {
 	return nil
 }
 
-func (st *statusUpdate) assigns() bool { return st.status.GetState() == swarmv1.TaskState_ASSIGNED }
+func (u *statusUpdate) assigns() bool { return u.status.GetState() == swarmv1.TaskState_ASSIGNED }
 
-// fillBatch applies updates until the transaction is full, and returns their number.
-func (s *Scheduler) fillBatch(tx *store.Tx, steps []statusUpdate) int {
-	for i := range steps {
+// fillBatch applies updates to tx until tx is full. It returns the number of updates consumed.
+func (s *Scheduler) fillBatch(tx *store.Tx, updates []statusUpdate) int {
+	for i := range updates {
 		if tx.Size() >= store.BatchSize {
 			return i
 		}
-		s.applyUpdate(tx, &steps[i])
+		s.applyUpdate(tx, &updates[i])
 	}
-	return len(steps)
+	return len(updates)
 }
 
-// applyUpdate stores an update, unless its task or node has changed since the decision. Such
-// changes also arrive by the watch, and the task is then scheduled again.
-func (s *Scheduler) applyUpdate(tx *store.Tx, st *statusUpdate) {
-	t := tx.Tasks.Get(st.task.GetId())
+// applyUpdate writes one update to tx. It skips the update if a change of the task or the node has
+// made it obsolete. The watch delivers that change, and a later round decides again.
+func (s *Scheduler) applyUpdate(tx *store.Tx, u *statusUpdate) {
+	t := tx.Tasks.Get(u.task.GetId())
 	switch {
-	case st.group == nil:
-		if !tasks.Occupies(t) || !tasks.Wanted(t) || !nodeset.Same(tx.Nodes.Get(st.placement.Node.GetId()), st.placement.Node) {
+	case u.group == nil: // an eviction
+		planned := u.placement.Node
+		if !tasks.Occupies(t) || !tasks.Wanted(t) || !nodeset.Same(tx.Nodes.Get(planned.GetId()), planned) {
 			return
 		}
 	case !needsNode(t):
 		return
 	}
 	t = store.Copy(t)
-	t.Status = st.status
-	if st.assigns() && !s.assign(tx, t, st) {
-		st.group.reported = 0
+	t.Status = u.status
+	if u.assigns() && !s.assign(tx, t, u) {
+		u.group.reported = 0
 		return
 	}
 	if err := tx.Update(t); err != nil {
@@ -123,18 +123,19 @@ func (s *Scheduler) applyUpdate(tx *store.Tx, st *statusUpdate) {
 	}
 }
 
-// assign sets a task's node, generic resources and addresses.
-func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, st *statusUpdate) bool {
-	g := st.group
-	if !nodeset.Same(tx.Nodes.Get(st.placement.Node.GetId()), st.placement.Node) {
+// assign sets the node, generic resources and addresses of t. It returns false if the node has changed
+// since the plan, or if t cannot get its addresses and ports.
+func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool {
+	g := u.group
+	if !nodeset.Same(tx.Nodes.Get(u.placement.Node.GetId()), u.placement.Node) {
 		return false
 	}
-	t.NodeId, t.AssignedGenericResources = st.placement.Node.GetId(), st.placement.Generic
+	t.NodeId, t.AssignedGenericResources = u.placement.Node.GetId(), u.placement.Generic
 	if !g.needsNetwork || s.network == nil {
 		return true
 	}
 	if g.networkError != "" && time.Now().Before(g.retryAt) {
-		return false // another task of the group was refused just now
+		return false // Attach just failed for another task of the group
 	}
 	if err := s.network.Attach(tx, t); err != nil {
 		g.networkError, g.noNodeFits = err.Error(), false
