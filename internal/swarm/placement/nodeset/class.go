@@ -11,7 +11,7 @@ import (
 )
 
 // classes groups nodes with the same labels, role, platform and plugins. Requirements on these
-// are evaluated once per class.
+// attributes are evaluated once per class.
 type classes struct {
 	seed maphash.Seed
 	// examples contains one node of each class.
@@ -21,12 +21,14 @@ type classes struct {
 	generation uint64
 }
 
+// renew discards all classes.
 func (c *classes) renew() {
 	c.seed = maphash.MakeSeed()
 	c.examples, c.byHash = nil, map[uint64]int32{}
 	c.generation++
 }
 
+// of returns the class of n, and creates it if needed. Hash collisions are resolved by linear probing.
 func (c *classes) of(n *swarmv1.Node) int32 {
 	for h := c.hash(n); ; h++ {
 		class, known := c.byHash[h]
@@ -62,6 +64,7 @@ func (c *classes) labels(labels map[string]string) (h uint64) {
 	return h
 }
 
+// alike reports whether two nodes belong to the same class.
 func alike(a, b *swarmv1.Node) bool {
 	da, db := a.GetDescription(), b.GetDescription()
 	return a.GetRole() == b.GetRole() &&
@@ -77,8 +80,11 @@ func alike(a, b *swarmv1.Node) bool {
 
 // Same reports whether two versions of a node are equivalent for scheduling.
 func Same(a, b *swarmv1.Node) bool {
-	return a == b || a != nil && b != nil &&
-		a.GetStatus().GetState() == b.GetStatus().GetState() && a.GetStatus().GetAddr() == b.GetStatus().GetAddr() &&
+	if a == b || a == nil || b == nil {
+		return a == b
+	}
+	return a.GetStatus().GetState() == b.GetStatus().GetState() &&
+		a.GetStatus().GetAddr() == b.GetStatus().GetAddr() &&
 		a.GetRole() == b.GetRole() &&
 		(a.GetSpec() == b.GetSpec() || proto.Equal(a.GetSpec(), b.GetSpec())) &&
 		(a.GetDescription() == b.GetDescription() || proto.Equal(a.GetDescription(), b.GetDescription()))

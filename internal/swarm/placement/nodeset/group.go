@@ -26,29 +26,29 @@ const (
 const strategyLabel = "skep.strategy"
 
 // Group contains the requirements of identical tasks: those of one version of a service. It
-// caches results and belongs to one Set.
+// caches results by node class, so it must be used with only one Set.
 type Group struct {
 	service string
 	version uint64
 	claim   Allocation // resources of each task, except generic resources
 	generic []*swarmv1.GenericResource
-	// attachment is set for containers that users have started themselves and that join a
-	// network: they are already on the node.
+	// attachment is set for a pseudo-task that attaches a container of docker run to a network. The
+	// container already exists, so its node may be paused or drained.
 	attachment bool
-	volumes    bool
+	volumes    bool  // the tasks mount cluster volumes, which no node supports
 	most       int32 // maximum number of tasks per node; 0 means no limit
 
 	run         bool // has options of docker run
 	plugins     []plugin
 	constraints constraint.Set
-	own         constraint.Set // constraints on attributes of individual nodes
+	own         constraint.Set // constraints that cannot be cached by class, such as node.id
 	platforms   []*swarmv1.Platform
 
 	strategy Strategy
-	levels   []string // labels of the spread preferences
+	levels   []string // label keys of the spread preferences, outermost first
 
-	answers    []reason // cached results, by class
-	generation uint64
+	answers    []reason // cached results of Group.check, by class
+	generation uint64   // value of classes.generation for which answers is valid
 }
 
 type plugin struct{ kind, name string }
@@ -68,7 +68,7 @@ func NewGroup(t *swarmv1.Task, networks []string, strategy Strategy) *Group {
 	g.claim.Generic, g.claim.Runs = nil, true
 	run := runoptions.Of(t.GetServiceAnnotations())
 	g.generic, g.run = slices.Concat(spec.GetResources().GetReservations().GetGeneric(), run.Generic()), run != nil
-	// No node satisfies invalid constraints, and this is then reported to the user.
+	// Invalid constraints match no node, so the user sees the problem in the task's status.
 	all, _ := constraint.Parse(spec.GetPlacement().GetConstraints())
 	g.constraints, g.own = all.Split()
 	switch own := Strategy(t.GetServiceAnnotations().GetLabels()[strategyLabel]); own {
@@ -106,7 +106,8 @@ func (g *Group) need(kind, name string) {
 // check returns the reason why a node cannot run another task of the group now, or fits if it
 // can.
 func (f *Set) check(g *Group, n *node) reason {
-	if n.object == nil || !n.open && !(g.attachment && n.ready) {
+	available := n.open || (g.attachment && n.ready)
+	if n.object == nil || !available {
 		return unavailable
 	}
 	if !g.hasRoom(n) {
@@ -128,7 +129,8 @@ func (f *Set) check(g *Group, n *node) reason {
 	return fits
 }
 
-// conflict returns ports or replicas if that keeps a task of the group off a node, else fits.
+// conflict returns ports if a host port of g is in use on n, replicas if n has reached the service's
+// limit of tasks per node, and fits otherwise.
 func (f *Set) conflict(g *Group, n *node) reason {
 	for _, p := range g.claim.Ports {
 		if key, ok := hostPort(p); ok && n.ports[key] > 0 {
@@ -141,14 +143,14 @@ func (f *Set) conflict(g *Group, n *node) reason {
 	return fits
 }
 
-// Conflicts reports whether a host port of the group is in use on a node, or the node has as many
-// tasks of the service as it may.
+// Conflicts reports whether a host port of the group is in use on a node, or the node has reached
+// the service's limit of tasks per node.
 func (f *Set) Conflicts(g *Group, nodeID string) bool {
 	n := f.nodes[nodeID]
 	return n != nil && f.conflict(g, n) != fits
 }
 
-// MayConflict reports whether the group's tasks have a host port or a limit per node.
+// MayConflict reports whether the group's tasks publish a host port or have a limit of tasks per node.
 func (g *Group) MayConflict() bool {
 	return g.most > 0 || slices.ContainsFunc(g.claim.Ports, func(p *swarmv1.PortConfig) bool {
 		_, ok := hostPort(p)
@@ -157,7 +159,9 @@ func (g *Group) MayConflict() bool {
 }
 
 func (g *Group) hasRoom(n *node) bool {
-	if c := &g.claim; c.CPU > 0 && c.CPU > n.cpu-n.usedCPU || c.Memory > 0 && c.Memory > n.memory-n.usedMemory {
+	lacksCPU := g.claim.CPU > 0 && g.claim.CPU > n.cpu-n.usedCPU
+	lacksMemory := g.claim.Memory > 0 && g.claim.Memory > n.memory-n.usedMemory
+	if lacksCPU || lacksMemory {
 		return false
 	}
 	for _, r := range g.generic {
@@ -168,7 +172,7 @@ func (g *Group) hasRoom(n *node) bool {
 	return true
 }
 
-// isSmallerThan reports whether an empty node has enough resources for a task of the group.
+// isSmallerThan reports whether a task of the group would fit on n if nothing else ran there.
 func (g *Group) isSmallerThan(n *node) bool {
 	for _, r := range g.generic {
 		if asked, amount := n.asked(r); amount > n.total(asked) {
@@ -178,7 +182,7 @@ func (g *Group) isSmallerThan(n *node) bool {
 	return g.claim.CPU <= n.cpu && g.claim.Memory <= n.memory
 }
 
-// Tasks returns how many tasks of a service a node has.
+// Tasks returns the number of tasks of a service on a node.
 func (f *Set) Tasks(service, nodeID string) int {
 	if n := f.nodes[nodeID]; n != nil {
 		return int(f.tasksOf(service, n))
@@ -187,13 +191,13 @@ func (f *Set) Tasks(service, nodeID string) int {
 }
 
 func (f *Set) tasksOf(service string, n *node) int32 {
-	if s := f.services[service]; s != nil && s.nodes[n] != nil {
-		return s.nodes[n].tasks
+	if svc := f.services[service]; svc != nil && svc.nodes[n] != nil {
+		return svc.nodes[n].tasks
 	}
 	return 0
 }
 
-// answer returns the cached result for the node's class.
+// answer returns the result of g.check for n, cached by the node's class.
 func (f *Set) answer(g *Group, n *node) reason {
 	if g.generation != f.classes.generation {
 		g.answers, g.generation = nil, f.classes.generation

@@ -1,7 +1,7 @@
 package nodeset
 
-// heap is a binary heap with the first item on top. It is built on the first read, so that a
-// heap that is only filled is cheap.
+// heap is a binary min-heap ordered by before. Items are ordered lazily, on the first read, so a heap
+// that is never read costs only its appends.
 type heap[T any] struct {
 	before  func(a, b T) bool
 	items   []T
@@ -16,12 +16,12 @@ func (h *heap[T]) add(item T) {
 		return
 	}
 	for i := len(h.items) - 1; i > 0; {
-		above := (i - 1) / 2
-		if !h.before(h.items[i], h.items[above]) {
+		parent := (i - 1) / 2
+		if !h.before(h.items[i], h.items[parent]) {
 			return
 		}
-		h.items[i], h.items[above] = h.items[above], h.items[i]
-		i = above
+		h.items[i], h.items[parent] = h.items[parent], h.items[i]
+		i = parent
 	}
 }
 
@@ -42,6 +42,7 @@ func (h *heap[T]) replace(item T) {
 	h.sink(0)
 }
 
+// drop removes the top item.
 func (h *heap[T]) drop() {
 	h.top()
 	last := len(h.items) - 1

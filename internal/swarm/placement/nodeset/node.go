@@ -7,30 +7,31 @@ import (
 	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
-// node is the scheduler's state of one node. It is created before the node joins if there are
-// allocations on it, and it is kept after the node has left until they are released.
+// node is the scheduler's state of one node. It exists as long as the node is in the swarm or has
+// allocations, so it can precede the node's join and outlive its removal.
 type node struct {
 	id     string
 	object *swarmv1.Node // nil if the node is not in the swarm
 	class  int32
-	// open is set if the node accepts new tasks, ready if it is connected.
+	// ready is set if the node is connected. open is set if it is also active, so that it accepts new tasks.
 	open, ready bool
 
-	cpu, memory         int64 // capacity
-	usedCPU, usedMemory int64 // allocated
-	claims              int32
-	ports               map[port]int32
-	units               map[unit]int64
+	cpu, memory         int64          // capacity
+	usedCPU, usedMemory int64          // allocated
+	claims              int32          // number of allocations
+	ports               map[port]int32 // number of users of each host port
+	units               map[unit]int64 // allocated generic resources
 
 	weight weight
-	// position is the position of the node in the orders, which is updated lazily.
+	// position is the key under which the orders currently store the node. It lags behind open, class
+	// and weight until updateOrders runs.
 	position struct {
 		in     bool
 		class  int32
 		weight weight
 	}
-	outdated, changed bool
-	// pass is the last pass that has already considered this node.
+	outdated, changed bool // whether the node is in Set.outdated and Set.changed
+	// pass is the number of the last pass that added this node to its candidates up front.
 	pass uint64
 }
 
@@ -46,10 +47,10 @@ type port struct {
 	number   uint32
 }
 
-// unit is a named generic resource, or, without a name, a countable one.
+// unit identifies a generic resource. name is empty for a countable resource.
 type unit struct{ kind, name string }
 
-// Allocation contains the resources that a task, or anything else, uses on a node.
+// Allocation contains the resources that a task or another container uses on a node.
 type Allocation struct {
 	// CPU is in nano-CPUs, Memory in bytes.
 	CPU, Memory int64
@@ -73,39 +74,41 @@ func AllocationOf(t *swarmv1.Task) Allocation {
 	}
 }
 
-// allocate adds a claim, or removes it if times is -1.
-func (n *node) allocate(c *Allocation, times int32) {
-	n.claims += times
-	n.usedCPU += int64(times) * c.CPU
-	n.usedMemory += int64(times) * c.Memory
+// allocate adds c to the node if sign is 1, and removes it if sign is -1.
+func (n *node) allocate(c *Allocation, sign int32) {
+	n.claims += sign
+	n.usedCPU += int64(sign) * c.CPU
+	n.usedMemory += int64(sign) * c.Memory
 	if c.Runs {
-		n.weight.tasks += times
+		n.weight.tasks += sign
 	}
 	n.weigh()
 	for _, p := range c.Ports {
 		if key, ok := hostPort(p); ok {
-			n.ports = count(n.ports, key, times)
+			n.ports = count(n.ports, key, sign)
 		}
 	}
 	for _, r := range c.Generic {
 		key, amount := unitOf(r)
-		n.units = count(n.units, key, int64(times)*amount)
+		n.units = count(n.units, key, int64(sign)*amount)
 	}
 }
 
+// count adds change to m[key] and returns m. It creates m if needed, and deletes entries that reach zero.
 func count[K comparable, N int32 | int64](m map[K]N, key K, change N) map[K]N {
 	if m == nil {
 		m = map[K]N{}
 	}
-	if m[key] += change; m[key] == 0 {
+	m[key] += change
+	if m[key] == 0 {
 		delete(m, key)
 	}
 	return m
 }
 
-func (n *node) weigh() { n.weight.load = part(n.usedCPU, n.cpu) + part(n.usedMemory, n.memory) }
+func (n *node) weigh() { n.weight.load = fraction(n.usedCPU, n.cpu) + fraction(n.usedMemory, n.memory) }
 
-func part(used, all int64) float64 {
+func fraction(used, all int64) float64 {
 	switch {
 	case used == 0:
 		return 0
@@ -115,8 +118,8 @@ func part(used, all int64) float64 {
 	return float64(used) / float64(all)
 }
 
-// hostPort returns false for a port that is not published in host mode, or that the node chooses
-// itself.
+// hostPort returns the host port that p occupies. It returns false unless p is published in host mode
+// with a fixed port number.
 func hostPort(p *swarmv1.PortConfig) (port, bool) {
 	return port{p.GetProtocol(), p.GetPublishedPort()}, p.GetPublishMode() == swarmv1.PortConfig_HOST && p.GetPublishedPort() != 0
 }
@@ -129,13 +132,14 @@ func unitOf(r *swarmv1.GenericResource) (unit, int64) {
 	return unit{kind: amount.GetKind()}, amount.GetValue()
 }
 
-// serves reports whether a resource of the node satisfies a request, which is for a named
-// resource or for any of a kind.
+// serves reports whether the node's resource u satisfies a request. A request without a name accepts
+// any resource of its kind.
 func (u unit) serves(asked unit) bool {
-	return (strings.EqualFold(u.kind, asked.kind) || runoptions.IsGPU(u.kind) && asked.kind == runoptions.GPUKind) && (asked.name == "" || asked.name == u.name)
+	sameKind := strings.EqualFold(u.kind, asked.kind) || (runoptions.IsGPU(u.kind) && asked.kind == runoptions.GPUKind)
+	return sameKind && (asked.name == "" || asked.name == u.name)
 }
 
-// asked returns the generic resource of a request and how much of it the request needs on this node.
+// asked returns the resource and amount that r requests. It resolves "all GPUs" to this node's number.
 func (n *node) asked(r *swarmv1.GenericResource) (unit, int64) {
 	u, amount := unitOf(r)
 	if amount == runoptions.AllGPUs {
@@ -164,8 +168,8 @@ func (n *node) free(asked unit) (amount int64) {
 	return amount
 }
 
-// take selects the given amount of a free generic resource, in the order in which the node lists
-// it.
+// take picks free generic resources up to amount, in the order of the node's description. It does not
+// allocate them.
 func (n *node) take(asked unit, amount int64) (taken []*swarmv1.GenericResource) {
 	for _, r := range n.object.GetDescription().GetResources().GetGeneric() {
 		u, has := unitOf(r)

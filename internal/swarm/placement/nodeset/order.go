@@ -15,22 +15,23 @@ import (
 // strategy and spread preferences in use; the least recently used one is evicted.
 const maxOrders = 16
 
-// order contains the open nodes sorted by weight: in a single list or, with spread preferences,
-// in a tree that branches by label values and has a list at each leaf.
+// order contains the open nodes sorted by weight. It is a tree with one level for each spread
+// preference, which branches by that label's value. Each leaf holds a sorted list of nodes. Without
+// preferences, the root is the only leaf.
 type order struct {
 	strategy Strategy
 	levels   []string
 	labels   []func(*swarmv1.Node) string
 	branches []*branch // the root first; parents precede their children
-	byClass  []*branch
-	used     uint64
+	byClass  []*branch // the leaf of each node class
+	used     uint64    // number of the last pass that used this order
 }
 
 type branch struct {
-	number int // index in the order's branches
-	parent *branch
-	below  map[string]*branch
-	line   *btree.BTreeG[*node] // sorted nodes; only at leaves
+	number   int // index in the order's branches
+	parent   *branch
+	children map[string]*branch   // by label value
+	sorted   *btree.BTreeG[*node] // sorted nodes; only at leaves
 }
 
 // order returns the up-to-date order for a group.
@@ -56,14 +57,16 @@ func (f *Set) newOrder(g *Group) *order {
 		o.labels = append(o.labels, constraint.Label(key))
 	}
 	o.grow(nil)
-	filed := make([]*node, 0, len(f.nodes))
+	nodes := make([]*node, 0, len(f.nodes))
 	for _, n := range f.nodes {
 		if n.position.in {
-			filed = append(filed, n)
+			nodes = append(nodes, n)
 		}
 	}
-	slices.SortFunc(filed, func(a, b *node) int { return o.strategy.compare(a, b, a.position.weight, b.position.weight) })
-	for _, n := range filed {
+	slices.SortFunc(nodes, func(a, b *node) int {
+		return o.strategy.compare(a, b, a.position.weight, b.position.weight)
+	})
+	for _, n := range nodes {
 		f.sortedNodes(o, n.position.class).Load(n)
 	}
 	return o
@@ -98,7 +101,7 @@ func (f *Set) updateOrders() {
 	f.outdated = f.outdated[:0]
 }
 
-func (f *Set) sortedNodes(o *order, class int32) *btree.BTreeG[*node] { return f.leaf(o, class).line }
+func (f *Set) sortedNodes(o *order, class int32) *btree.BTreeG[*node] { return f.leaf(o, class).sorted }
 
 // leaf returns the leaf that contains the nodes of a class.
 func (f *Set) leaf(o *order, class int32) *branch {
@@ -109,18 +112,18 @@ func (f *Set) leaf(o *order, class int32) *branch {
 		b := o.branches[0]
 		for _, label := range o.labels {
 			value := label(f.classes.examples[class])
-			next := b.below[value]
+			next := b.children[value]
 			if next == nil {
 				next = o.grow(b)
-				if b.below == nil {
-					b.below = map[string]*branch{}
+				if b.children == nil {
+					b.children = map[string]*branch{}
 				}
-				b.below[value] = next
+				b.children[value] = next
 			}
 			b = next
 		}
-		if b.line == nil {
-			b.line = btree.NewBTreeGOptions(func(a, b *node) bool {
+		if b.sorted == nil {
+			b.sorted = btree.NewBTreeGOptions(func(a, b *node) bool {
 				return o.strategy.compare(a, b, a.position.weight, b.position.weight) < 0
 			}, btree.Options{NoLocks: true})
 		}
@@ -129,7 +132,8 @@ func (f *Set) leaf(o *order, class int32) *branch {
 	return o.byClass[class]
 }
 
-// compare sorts the node that the strategy prefers first, independent of the service.
+// compare returns a negative number if the strategy prefers node a, given the weights wa and wb. It
+// ignores per-service task counts and failures: see pass.compareCandidates.
 func (s Strategy) compare(a, b *node, wa, wb weight) int {
 	if s == Binpack {
 		wa, wb = wb, wa

@@ -20,61 +20,66 @@ type pass struct {
 // branchState is the state of a branch during a pass.
 type branchState struct {
 	parent *branchState
-	isEnd  bool
+	isLeaf bool
 	tasks  int // number of tasks of the service on all nodes of the branch
 	best   candidate
-	// open contains the child branches that have a best node.
+	// children contains the child branches that still have a suitable node.
 	children heap[*branchState]
 
-	// line iterates over the sorted nodes of a leaf. Nodes in candidates are skipped.
-	line *btree.IterG[*node]
+	// iter walks the sorted nodes of a leaf, and next is its current node. These nodes rank before
+	// those in candidates, which the walk skips.
+	iter *btree.IterG[*node]
 	next *node
-	// candidates contains the nodes that already have tasks of the service, or with binpack only
-	// those with recent failures. If only some nodes are considered, it contains these.
+	// candidates contains the nodes whose rank depends on the service: those with repeated failures
+	// and, with Spread, those that run its tasks. If Place was given a list of nodes, all of them are
+	// here, and iter is nil.
 	candidates heap[candidate]
 }
 
-// candidate is a candidate node from the point of view of a service.
+// candidate is a node with its numbers of tasks and recent failures of the service being placed.
 type candidate struct {
 	node            *node // nil if there is no candidate
 	tasks, failures int32
 }
 
+// begin starts a pass over the nodes in among, or over all nodes if among is empty.
 func (f *Set) begin(g *Group, now time.Time, among []string) *pass {
 	p := &pass{Set: f, group: g, order: f.order(g)}
 	if len(g.levels) > 0 {
 		p.growBranches()
 	}
 	p.branches = make([]branchState, len(p.order.branches))
-	leads, prefers := p.compareBranches, p.compareCandidates
+	branchBefore, candidateBefore := p.compareBranches, p.compareCandidates
 	for i, b := range p.order.branches {
-		k := &p.branches[i]
-		k.children.before, k.candidates.before = leads, prefers
+		state := &p.branches[i]
+		state.children.before, state.candidates.before = branchBefore, candidateBefore
 		if b.parent != nil {
-			k.parent = &p.branches[b.parent.number]
+			state.parent = &p.branches[b.parent.number]
 		}
-		if k.isEnd = b.line != nil; k.isEnd && len(among) == 0 {
-			line := b.line.Iter()
-			k.line = &line
-			k.advance(line.First())
+		state.isLeaf = b.sorted != nil
+		if state.isLeaf && len(among) == 0 {
+			iter := b.sorted.Iter()
+			state.iter = &iter
+			state.advance(iter.First())
 		}
 	}
 	if len(among) == 0 || len(g.levels) > 0 {
 		p.collectServiceNodes(now, len(among) == 0)
 	}
 	p.addCandidates(now, among)
-	// Iterate backwards, because children come after their parents.
+	// Iterate backwards, so that children are updated before their parents.
 	for i := len(p.branches) - 1; i >= 0; i-- {
-		k := &p.branches[i]
-		p.updateBest(k)
-		if k.parent != nil && k.best.node != nil {
-			k.parent.children.add(k)
+		state := &p.branches[i]
+		p.updateBest(state)
+		if state.parent != nil && state.best.node != nil {
+			state.parent.children.add(state)
 		}
 	}
 	return p
 }
 
-// growBranches creates the branches that have tasks, but no open node.
+// growBranches creates the missing branches for nodes that run tasks of the service but are not open.
+// Their tasks still count for spreading.
 func (p *pass) growBranches() {
 	if s := p.services[p.group.service]; s != nil {
 		for _, at := range s.nodes {
@@ -85,32 +90,33 @@ func (p *pass) growBranches() {
 	}
 }
 
-// collectServiceNodes counts the tasks of the service. If all nodes are considered, it moves the nodes
-// with state of this service from the sorted lists to candidates.
+// collectServiceNodes counts the service's tasks in each branch. If all is set, it also fills the
+// candidates of each leaf.
 func (p *pass) collectServiceNodes(now time.Time, all bool) {
 	s := p.services[p.group.service]
 	if s == nil {
 		return
 	}
 	for _, at := range s.nodes {
-		trouble := at.recent(p.group.version, now)
+		failed := at.recent(p.group.version, now)
 		if at.node.object == nil {
 			p.removeIfEmpty(p.group.service, at)
 			continue
 		}
-		end := &p.branches[p.leaf(p.order, at.node.class).number]
-		for k := end; k != nil; k = k.parent {
-			k.tasks += int(at.tasks)
+		leaf := &p.branches[p.leaf(p.order, at.node.class).number]
+		for state := leaf; state != nil; state = state.parent {
+			state.tasks += int(at.tasks)
 		}
-		if all && at.node.open && (trouble > 0 || at.tasks > 0 && p.group.strategy != Binpack) {
+		ranksLower := failed > 0 || (at.tasks > 0 && p.group.strategy != Binpack)
+		if all && at.node.open && ranksLower {
 			at.node.pass = p.passes
-			end.candidates.add(candidate{at.node, at.tasks, trouble})
+			leaf.candidates.add(candidate{at.node, at.tasks, failed})
 		}
 		p.removeIfEmpty(p.group.service, at)
 	}
 }
 
-// addCandidates adds the nodes to consider, if not all of them are.
+// addCandidates adds each open node in among to the candidates of its leaf.
 func (p *pass) addCandidates(now time.Time, among []string) {
 	for _, id := range among {
 		n := p.nodes[id]
@@ -118,38 +124,38 @@ func (p *pass) addCandidates(now time.Time, among []string) {
 			continue
 		}
 		n.pass = p.passes
-		of := candidate{node: n}
+		c := candidate{node: n}
 		if s := p.services[p.group.service]; s != nil && s.nodes[n] != nil {
-			of.tasks, of.failures = s.nodes[n].tasks, s.nodes[n].recent(p.group.version, now)
+			c.tasks, c.failures = s.nodes[n].tasks, s.nodes[n].recent(p.group.version, now)
 		}
-		p.branches[p.leaf(p.order, n.class).number].candidates.add(of)
+		p.branches[p.leaf(p.order, n.class).number].candidates.add(c)
 	}
 }
 
-func (k *branchState) advance(more bool) {
-	k.next = nil
+func (b *branchState) advance(more bool) {
+	b.next = nil
 	if more {
-		k.next = k.line.Item()
+		b.next = b.iter.Item()
 	}
 }
 
-// updateBest updates the best node of a branch, after its children.
-func (p *pass) updateBest(k *branchState) {
-	for ; k.next != nil; k.advance(k.line.Next()) {
-		if k.next.pass != p.passes && p.check(p.group, k.next) == fits {
-			k.best = candidate{node: k.next}
+// updateBest recomputes the best node of a branch. Its children must be up to date.
+func (p *pass) updateBest(state *branchState) {
+	for ; state.next != nil; state.advance(state.iter.Next()) {
+		if state.next.pass != p.passes && p.check(p.group, state.next) == fits {
+			state.best = candidate{node: state.next}
 			return
 		}
 	}
-	for ; k.candidates.len() > 0; k.candidates.drop() {
-		if best := k.candidates.top(); p.check(p.group, best.node) == fits {
-			k.best = best
+	for ; state.candidates.len() > 0; state.candidates.drop() {
+		if best := state.candidates.top(); p.check(p.group, best.node) == fits {
+			state.best = best
 			return
 		}
 	}
-	k.best = candidate{}
-	if k.children.len() > 0 {
-		k.best = k.children.top().best
+	state.best = candidate{}
+	if state.children.len() > 0 {
+		state.best = state.children.top().best
 	}
 }
 
@@ -157,35 +163,37 @@ func (p *pass) hasCandidate() bool { return p.branches[0].best.node != nil }
 
 // place places one task and records the allocation.
 func (p *pass) place() Placement {
-	k := &p.branches[0]
-	for !k.isEnd {
-		k = k.children.top()
+	state := &p.branches[0]
+	for !state.isLeaf {
+		state = state.children.top()
 	}
-	n := k.best.node
-	at := p.book(p.group, n)
+	n := state.best.node
+	at := p.reserve(p.group, n)
 	switch {
-	case n != k.next:
-		seat := k.candidates.top()
-		seat.tasks++
-		k.candidates.replace(seat)
+	case n != state.next:
+		top := state.candidates.top()
+		top.tasks++
+		state.candidates.replace(top)
 	case p.group.strategy != Binpack:
-		k.candidates.add(candidate{node: n, tasks: 1})
-		k.advance(k.line.Next())
+		state.candidates.add(candidate{node: n, tasks: 1})
+		state.advance(state.iter.Next())
 	}
-	p.updateBest(k)
-	for k.tasks++; k.parent != nil; k.tasks++ {
-		if k.best.node == nil {
-			k.parent.children.drop()
+	p.updateBest(state)
+	state.tasks++
+	for state.parent != nil {
+		if state.best.node == nil {
+			state.parent.children.drop()
 		} else {
-			k.parent.children.replace(k)
+			state.parent.children.replace(state)
 		}
-		k = k.parent
-		p.updateBest(k)
+		state = state.parent
+		p.updateBest(state)
+		state.tasks++
 	}
 	return at
 }
 
-// compareCandidates sorts nodes by preference for one service.
+// compareCandidates reports whether a is a better node for the service than b.
 func (p *pass) compareCandidates(a, b candidate) bool {
 	if a.failures != b.failures {
 		return a.failures < b.failures
@@ -196,8 +204,8 @@ func (p *pass) compareCandidates(a, b candidate) bool {
 	return p.group.strategy.compare(a.node, b.node, a.node.weight, b.node.weight) < 0
 }
 
-// compareBranches sorts branches: the one with the fewest tasks of the service comes first, unless it has
-// only nodes with recent failures left.
+// compareBranches reports whether a is a better branch than b. It compares the recent failures on their
+// best nodes, then the service's tasks in the branches, then the best nodes themselves.
 func (p *pass) compareBranches(a, b *branchState) bool {
 	if order := cmp.Or(cmp.Compare(a.best.failures, b.best.failures), cmp.Compare(a.tasks, b.tasks)); order != 0 {
 		return order < 0

@@ -6,17 +6,16 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// Placement is the placement of one task.
+// Placement is the node and the resources chosen for one task.
 type Placement struct {
 	Node *swarmv1.Node
 	// Generic contains the generic resources allocated to the task.
 	Generic []*swarmv1.GenericResource
 }
 
-// Place places count tasks of a group, with the same result as placing them one by one, and
-// records the allocations. If it returns fewer, no node can run another task; the next call
-// needs to consider only the nodes that have changed since, see [Set.Changed]. If among is
-// empty, all nodes are considered. [Set.Undo] releases the allocations.
+// Place places up to count tasks of a group and records their allocations, which [Set.Undo] releases.
+// It considers the nodes in among, or all nodes if among is empty. The result is the same as placing
+// the tasks one by one. It returns fewer than count placements if it runs out of suitable nodes.
 func (f *Set) Place(g *Group, count int, now time.Time, among ...string) []Placement {
 	p := f.begin(g, now, among)
 	var places []Placement
@@ -33,7 +32,7 @@ func (f *Set) PlaceOn(g *Group, nodeID string) (Placement, bool) {
 	if n == nil || f.check(g, n) != fits {
 		return Placement{}, false
 	}
-	return f.book(g, n), true
+	return f.reserve(g, n), true
 }
 
 // Fits reports whether a node can run another task of the group.
@@ -43,7 +42,7 @@ func (f *Set) Fits(g *Group, nodeID string) bool {
 }
 
 // MayFit reports whether a node can run another task of the group, now or after other tasks have
-// stopped: it lacks nothing but free ports, CPU or memory.
+// stopped. That is the case if it lacks only free ports or resources.
 func (f *Set) MayFit(g *Group, nodeID string) bool {
 	n := f.nodes[nodeID]
 	if n == nil {
@@ -69,7 +68,8 @@ func (f *Set) ExplainOn(g *Group, nodeID string) Refusal {
 	return r
 }
 
-func (f *Set) book(g *Group, n *node) Placement {
+// reserve allocates the resources of one task of g on n.
+func (f *Set) reserve(g *Group, n *node) Placement {
 	at := Placement{Node: n.object}
 	for _, r := range g.generic {
 		asked, amount := n.asked(r)

@@ -9,15 +9,14 @@ import (
 
 // Set records the resources and allocations of all nodes. It is not safe for concurrent use.
 type Set struct {
-	nodes    map[string]*node
-	services map[string]*service
-	classes  classes
-	orders   []*order
-	// outdated contains the nodes whose position in the orders is outdated, changed those that
-	// Changed will return.
-	outdated, changed []*node
-	passes            uint64
-	nodeCount         int // number of nodes in the swarm
+	nodes     map[string]*node
+	services  map[string]*service
+	classes   classes
+	orders    []*order
+	outdated  []*node // nodes that updateOrders must re-sort
+	changed   []*node // nodes that the next call of Changed returns
+	passes    uint64  // number of the current pass
+	nodeCount int     // number of nodes in the swarm
 }
 
 // service contains the nodes with tasks or recent failures of a service.
@@ -58,8 +57,7 @@ func (f *Set) Update(object *swarmv1.Node) {
 	n.weigh()
 }
 
-// reclassify rebuilds the classes and discards the orders, to free classes that no node belongs
-// to any more.
+// reclassify rebuilds the classes and discards the orders, which frees unused classes.
 func (f *Set) reclassify() {
 	f.classes.renew()
 	f.orders = nil
@@ -93,6 +91,7 @@ func (f *Set) node(id string) *node {
 	return n
 }
 
+// forget deletes n if it has left the swarm and has no allocations.
 func (f *Set) forget(n *node) {
 	if n.object == nil && n.claims == 0 {
 		delete(f.nodes, n.id)
@@ -110,43 +109,43 @@ func (f *Set) Release(nodeID string, c Allocation) {
 	}
 }
 
-func (f *Set) allocate(n *node, c *Allocation, times int32) {
+func (f *Set) allocate(n *node, c *Allocation, sign int32) {
 	f.markChanged(n)
-	n.allocate(c, times)
+	n.allocate(c, sign)
 	if c.Service != "" && c.Runs {
-		s := f.serviceNode(c.Service, n)
-		s.tasks += times
-		f.removeIfEmpty(c.Service, s)
+		at := f.serviceNode(c.Service, n)
+		at.tasks += sign
+		f.removeIfEmpty(c.Service, at)
 	}
 }
 
 func (f *Set) serviceNode(id string, n *node) *serviceNode {
-	s := f.services[id]
-	if s == nil {
-		s = &service{nodes: map[*node]*serviceNode{}}
-		f.services[id] = s
+	svc := f.services[id]
+	if svc == nil {
+		svc = &service{nodes: map[*node]*serviceNode{}}
+		f.services[id] = svc
 	}
-	at := s.nodes[n]
+	at := svc.nodes[n]
 	if at == nil {
 		at = &serviceNode{node: n}
-		s.nodes[n] = at
+		svc.nodes[n] = at
 	}
 	return at
 }
 
-// removeIfEmpty removes the state of a service on a node without tasks and failures.
+// removeIfEmpty deletes the state of service id on a node if it records no tasks and no failures.
 func (f *Set) removeIfEmpty(id string, at *serviceNode) {
 	if at.tasks > 0 || len(at.failures) > 0 {
 		return
 	}
-	s := f.services[id]
-	delete(s.nodes, at.node)
-	if len(s.nodes) == 0 {
+	svc := f.services[id]
+	delete(svc.nodes, at.node)
+	if len(svc.nodes) == 0 {
 		delete(f.services, id)
 	}
 }
 
-// markChanged marks a node as changed.
+// markChanged queues n for updateOrders and for Changed.
 func (f *Set) markChanged(n *node) {
 	if !n.outdated {
 		n.outdated = true
@@ -159,7 +158,7 @@ func (f *Set) markChanged(n *node) {
 }
 
 // Changed returns the IDs of the nodes that have changed since the last call. If no node was
-// found for a group, a retry is useful only if one of them [Set.Fits].
+// found for a group, a retry needs to check only these nodes.
 func (f *Set) Changed() []string {
 	ids := make([]string, len(f.changed))
 	for i, n := range f.changed {
@@ -175,8 +174,8 @@ func (f *Set) Changed() []string {
 func (f *Set) Len() int { return f.nodeCount }
 
 const (
-	// failureLimit is the number of failures of a service version within Window after which a node
-	// is used for it only if there is no other.
+	// After failureLimit failures of one service version within FailureWindow, a node becomes the
+	// last choice for that version.
 	failureLimit = 5
 	// FailureWindow is the time after which a failure is forgotten.
 	FailureWindow = 5 * time.Minute
@@ -198,34 +197,34 @@ func (f *Set) Failed(nodeID, service string, version uint64, at time.Time) {
 	if n == nil || n.object == nil || service == "" {
 		return
 	}
-	s := f.serviceNode(service, n)
-	if len(s.failures) == maxFailures {
-		s.failures = slices.Delete(s.failures, 0, 1)
+	state := f.serviceNode(service, n)
+	if len(state.failures) == maxFailures {
+		state.failures = slices.Delete(state.failures, 0, 1)
 	}
-	s.failures = append(s.failures, failure{version, at})
+	state.failures = append(state.failures, failure{version, at})
 }
 
 // ForgetFailures discards the recorded failures of a removed service.
 func (f *Set) ForgetFailures(service string) {
-	if s := f.services[service]; s != nil {
-		for _, at := range s.nodes {
+	if svc := f.services[service]; svc != nil {
+		for _, at := range svc.nodes {
 			at.failures = nil
 			f.removeIfEmpty(service, at)
 		}
 	}
 }
 
-// recent returns the number of failures of a version within Window, or 0 if there are fewer than
-// failureLimit. It removes older failures.
-func (f *failures) recent(version uint64, now time.Time) (often int32) {
+// recent returns the number of failures of a version within FailureWindow, or 0 if there are fewer
+// than failureLimit. It also deletes expired failures.
+func (f *failures) recent(version uint64, now time.Time) (n int32) {
 	*f = slices.DeleteFunc(*f, func(x failure) bool { return now.Sub(x.at) >= FailureWindow })
 	for _, x := range *f {
 		if x.version == version {
-			often++
+			n++
 		}
 	}
-	if often < failureLimit {
+	if n < failureLimit {
 		return 0
 	}
-	return often
+	return n
 }
