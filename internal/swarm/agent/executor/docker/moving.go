@@ -133,8 +133,8 @@ func (n *networks) nameInEngine(ctx context.Context, nw *swarmv1.Network) string
 	return existing.Items[0].Name
 }
 
-// leaveEngineSwarm has the engine leave the swarm in which it takes part by itself, if it has this node ID
-// there. Containers keep running, and stay in skep's part of their networks.
+// leaveEngineSwarm runs `docker swarm leave` on the local engine if its node ID is engineNodeID.
+// Containers keep running, and stay attached to skep's part of their networks.
 func (e *Executor) leaveEngineSwarm(ctx context.Context, engineNodeID string) error {
 	if engineNodeID == "" {
 		return nil

@@ -10,10 +10,11 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
-// ServeSocket sets the socket that replaces the engine's in the mounts of tasks. recreated means
-// that the socket is new: running containers with the previous one, where connections are
-// refused, get the new one. It must be called before Run.
-func (e *Executor) ServeSocket(path string, made bool) { e.socket, e.staleSockets = path, made }
+// ServeSocket sets the socket that tasks get when they mount the engine's socket. If recreated is set,
+// running containers still mount a dead socket, and Run replaces it. ServeSocket must be called before Run.
+func (e *Executor) ServeSocket(path string, recreated bool) {
+	e.socket, e.staleSockets = path, recreated
+}
 
 // renewSockets replaces the socket in all running containers that have mounted an earlier one.
 func (e *Executor) renewSockets(ctx context.Context) {
@@ -21,7 +22,8 @@ func (e *Executor) renewSockets(ctx context.Context) {
 	pause := backoff.Backoff{Min: firstPause, Max: unreachablePause}
 	for {
 		var err error
-		if running, err = e.engine.api().ContainerList(ctx, client.ContainerListOptions{}); err == nil {
+		running, err = e.engine.api().ContainerList(ctx, client.ContainerListOptions{})
+		if err == nil {
 			break
 		}
 		if pause.Wait(ctx) != nil {

@@ -81,17 +81,18 @@ func (w *watch) wake(taskID string) {
 // watchEvents keeps one event stream open for all tasks until ctx is canceled. Whenever it is
 // opened, all waiting goroutines check their tasks, because events may have been missed.
 func (e *Executor) watchEvents(ctx context.Context) {
-	reached := true
+	firstAttempt := true
 	pause := backoff.Backoff{Min: firstPause, Max: maxPause}
 	for {
 		opened, err := e.streamEvents(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if opened || reached {
+		if opened || firstAttempt { // log once for each outage
 			e.log.Warn("the engine does not respond; retrying. Its containers are not affected", "err", err)
 		}
-		if reached = false; opened {
+		firstAttempt = false
+		if opened {
 			pause.Reset()
 		}
 		if err := e.engine.resetClient(); err != nil {
