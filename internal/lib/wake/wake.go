@@ -1,5 +1,5 @@
-// Package wake provides a signal with which one goroutine notifies another that there is
-// something to do. The signal carries no data: what there is to do is kept elsewhere,
+// Package wake provides signals with which one goroutine notifies others that there is
+// something to do. A signal carries no data: what there is to do is kept elsewhere,
 // under a lock, and is changed before the signal is sent.
 package wake
 
