@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 )
@@ -81,7 +82,7 @@ func TestSettings_errorForADamagedFileNamesTheRemedy(t *testing.T) {
 	if got, err := f.settings(); err != nil || got.Step != joining || got.Join.Token != "t" {
 		t.Fatalf("got %+v, %v", got, err)
 	}
-	if err := writeFile(f.path(settingsFile), []byte(`{"step":`)); err != nil {
+	if err := os.WriteFile(f.path(settingsFile), []byte(`{"step":`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.settings(); err == nil || !strings.Contains(err.Error(), "leave the swarm with --force") {

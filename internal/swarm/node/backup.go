@@ -191,9 +191,9 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
-	seat := &swarmv1.RaftMember{RaftId: rand.Uint64N(1<<63-1) + 1, NodeId: me.NodeID, Addr: set.Advertise}
+	raftMember := &swarmv1.RaftMember{RaftId: rand.Uint64N(1<<63-1) + 1, NodeId: me.NodeID, Addr: set.Advertise}
 	snapshot := &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{Index: &from.index, Term: &from.term}}
-	if err := raftlog.Restore(raftlog.Config{Dir: f.path(raftFolder), Keys: files}, seat, snapshot); err != nil {
+	if err := raftlog.Restore(raftlog.Config{Dir: f.path(raftFolder), Keys: files}, raftMember, snapshot); err != nil {
 		return nil, err
 	}
 	r := &Restored{

@@ -11,8 +11,8 @@ import (
 
 // Control returns a client of this node's manager, which forwards calls to the leader where
 // necessary. The error says why there is no manager.
-func (n *Node) Control(ctx context.Context) (swarmv1.ControlClient, error) {
-	conn, err := n.manager(ctx)
+func (n *Node) Control(context.Context) (swarmv1.ControlClient, error) {
+	conn, err := n.managerConn()
 	if err != nil {
 		return nil, err
 	}
@@ -20,8 +20,8 @@ func (n *Node) Control(ctx context.Context) (swarmv1.ControlClient, error) {
 }
 
 // Watch is like Control, for the Watch service.
-func (n *Node) Watch(ctx context.Context) (swarmv1.WatchClient, error) {
-	conn, err := n.manager(ctx)
+func (n *Node) Watch(context.Context) (swarmv1.WatchClient, error) {
+	conn, err := n.managerConn()
 	if err != nil {
 		return nil, err
 	}
@@ -29,8 +29,8 @@ func (n *Node) Watch(ctx context.Context) (swarmv1.WatchClient, error) {
 }
 
 // Logs is like Control, for the Logs service.
-func (n *Node) Logs(ctx context.Context) (swarmv1.LogsClient, error) {
-	conn, err := n.manager(ctx)
+func (n *Node) Logs(context.Context) (swarmv1.LogsClient, error) {
+	conn, err := n.managerConn()
 	if err != nil {
 		return nil, err
 	}
@@ -38,50 +38,28 @@ func (n *Node) Logs(ctx context.Context) (swarmv1.LogsClient, error) {
 }
 
 // CA is like Control, for the CA service.
-func (n *Node) CA(ctx context.Context) (swarmv1.CAClient, error) {
-	conn, err := n.manager(ctx)
+func (n *Node) CA(context.Context) (swarmv1.CAClient, error) {
+	conn, err := n.managerConn()
 	if err != nil {
 		return nil, err
 	}
 	return swarmv1.NewCAClient(conn), nil
 }
 
-func (n *Node) manager(context.Context) (*grpc.ClientConn, error) {
-	if err := n.managerError(); err != nil {
-		return nil, err
-	}
+// managerConn returns the connection to this node's manager, or why none serves requests.
+func (n *Node) managerConn() (*grpc.ClientConn, error) {
 	n.mu.Lock()
+	defer n.mu.Unlock()
 	m := n.member
-	n.mu.Unlock()
-	if m == nil {
+	switch {
+	case n.state == locked, errors.Is(n.err, ErrExpired):
+		return nil, n.err
+	case m == nil:
 		return nil, ErrNoSwarm
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.client == nil {
+	case m.client != nil:
+		return m.client, nil
+	case m.identity == nil || m.identity.Subject().Role == swarmv1.NodeRole_MANAGER:
 		return nil, ErrNotReady
 	}
-	return m.client, nil
-}
-
-// managerError returns why this node has no manager that serves requests, or nil if it has one.
-func (n *Node) managerError() error {
-	n.mu.Lock()
-	m, trouble := n.member, n.loadErr
-	n.mu.Unlock()
-	switch {
-	case errors.Is(trouble, ErrLocked), errors.Is(trouble, ErrExpired):
-		return trouble
-	case m == nil:
-		return ErrNoSwarm
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	switch {
-	case m.client != nil:
-		return nil
-	case m.identity == nil || m.identity.Subject().Role == swarmv1.NodeRole_MANAGER:
-		return ErrNotReady
-	}
-	return ErrWorker
+	return nil, ErrWorker
 }

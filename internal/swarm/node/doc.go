@@ -3,7 +3,7 @@
 //
 // A [Node] is a member of one swarm or of none. Init, Join, Leave and Unlock write their intent to
 // disk before they act, so that the next start completes or undoes what a crash interrupted (see
-// phase in settings.go).
+// phase in settings.go). While skep runs, the membership is a state machine (see state.go).
 //
 // A member always runs an agent, and also a manager while its certificate has the manager role. Role
 // changes arrive as certificates: the leader changes the role, the agent learns of it in its session

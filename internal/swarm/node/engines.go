@@ -104,36 +104,19 @@ type Machine = nodeinfo.Node
 // Machines calls update with all nodes of the swarm, and again after each change, until ctx is done
 // or this node is no longer a manager. Without a manager it returns at once.
 func (n *Node) Machines(ctx context.Context, update func([]Machine)) {
-	changed := n.Changed()
 	it := n.runningManager()
 	if it == nil {
 		return
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		defer cancel()
-		for n.runningManager() == it {
-			select {
-			case <-changed:
-				changed = n.Changed()
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	it.Machines(ctx, update)
-	cancel()
-	<-watched
+	running := func() bool { return n.runningManager() == it }
+	n.runWhile(ctx, running, func(ctx context.Context) { it.Machines(ctx, update) })
 }
 
 // DialEngine connects to the engine of another node. Only managers can.
 func (n *Node) DialEngine(ctx context.Context, nodeID string) (net.Conn, error) {
 	it := n.runningManager()
 	if it == nil {
-		if err := n.managerError(); err != nil {
+		if _, err := n.managerConn(); err != nil {
 			return nil, err
 		}
 		return nil, ErrNotReady
@@ -143,23 +126,16 @@ func (n *Node) DialEngine(ctx context.Context, nodeID string) (net.Conn, error) 
 
 // runningManager returns this node's manager once it serves requests, or nil.
 func (n *Node) runningManager() *manager.Manager {
-	n.mu.Lock()
-	m := n.member
-	n.mu.Unlock()
-	if m == nil {
-		return nil
+	if m := n.membership(); m != nil {
+		return m.ownManager()
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.manager
+	return nil
 }
 
 // BringImage makes the managers copy the image of one of this node's tasks to its engine from
 // another node, and returns the image's ID.
 func (n *Node) BringImage(ctx context.Context, t *swarmv1.Task) (string, error) {
-	n.mu.Lock()
-	m := n.member
-	n.mu.Unlock()
+	m := n.membership()
 	if m == nil {
 		return "", ErrNoSwarm
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,17 +72,16 @@ func (n *Node) Init(ctx context.Context, r InitRequest) (nodeID string, err erro
 		err = m.await(ctx)
 	}
 	if err == nil {
-		now := *set
-		now.Step = member
-		if err = n.folder.saveSettings(&now); err == nil {
-			m.setSettings(&now)
-			if len(manager.UnlockKey(cluster)) > 0 {
-				m.renewer.Renew() // the first key was on disk before the lock
-			}
-			return m.identity.Subject().NodeID, nil
-		}
+		set, err = n.folder.saveStep(set, member)
 	}
-	return "", errors.Join(err, n.resetMembership())
+	if err != nil {
+		return "", errors.Join(err, n.resetMembership())
+	}
+	m.setSettings(set)
+	if len(manager.UnlockKey(cluster)) > 0 {
+		m.renewer.Renew() // the first key was on disk before the lock
+	}
+	return m.identity.Subject().NodeID, nil
 }
 
 // startNewSwarm issues this node the first certificate of a new swarm and starts its membership.
@@ -119,9 +119,7 @@ func (n *Node) resolveAddresses(listen, advertise, dataPath string) (*settings, 
 	if err != nil {
 		return nil, err
 	}
-	if advertise == "" {
-		advertise = n.cfg.Advertise
-	}
+	advertise = cmp.Or(advertise, n.cfg.Advertise)
 	if set.Advertise, err = advertiseAddress(advertise, set.Listen, n.ifaces); err != nil {
 		return nil, err
 	}
@@ -150,23 +148,18 @@ func (n *Node) resolveListen(listen, dataPath string) (*settings, error) {
 func (n *Node) isMember() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.member != nil || n.loadErr != nil || n.settings != nil
+	return n.state != inactive
 }
 
 // resetMembership removes the node from its swarm locally.
 func (n *Node) resetMembership() error {
-	n.mu.Lock()
-	m := n.member
-	n.mu.Unlock()
-	if m != nil {
-		m.stop()
-	}
+	n.stopMembership()
 	left := n.removeTasks()
 	if err := n.folder.removeAll(); err != nil {
-		n.setState(nil, nil, fmt.Errorf("%w; make it writable and start skep again", err))
+		n.dropMembership(nil, fmt.Errorf("%w; make it writable and start skep again", err))
 		return err
 	}
-	n.setState(nil, nil, nil)
+	n.dropMembership(nil, nil)
 	return left
 }
 
@@ -190,36 +183,29 @@ func (n *Node) removeTasks() error {
 
 // await blocks until the membership is active, and returns the reason if it cannot become so.
 func (m *membership) await(ctx context.Context) error {
+	var gaveUp error
 	select {
 	case <-m.ready:
 		return nil
 	case <-m.done:
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.lastErr != nil {
-			return m.lastErr
-		}
-		return errStopped
 	case <-ctx.Done():
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.lastErr != nil {
-			return fmt.Errorf("%w: %w", ctx.Err(), m.lastErr)
-		}
-		return ctx.Err()
+		gaveUp = ctx.Err()
 	}
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	if gaveUp != nil && m.node.err != nil {
+		return fmt.Errorf("%w: %w", gaveUp, m.node.err)
+	}
+	return cmp.Or(gaveUp, m.node.err, error(errStopped))
 }
 
 // setSettings updates the settings in memory after they were written to disk.
 func (m *membership) setSettings(set *settings) {
-	m.mu.Lock()
-	m.settings = set
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	m.settings, m.node.settings = set, set
 	if set.Step != founding {
 		m.founding = nil // it contains the root's key
 	}
-	m.mu.Unlock()
-	m.node.mu.Lock()
-	defer m.node.mu.Unlock()
-	m.node.settings = set
-	m.node.notify()
+	m.node.changed.Notify()
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager"
@@ -70,12 +71,9 @@ func (r RestoreRequest) createFrom(from *dockerstate.Manager) (*RestoredFromDock
 }
 
 func readDocker(dir, unlockKey string) (*dockerstate.Manager, error) {
-	var kek []byte
-	if unlockKey != "" {
-		var err error
-		if kek, err = ca.ParseUnlockKey(unlockKey); err != nil {
-			return nil, err
-		}
+	kek, err := parseOptionalKey(unlockKey)
+	if err != nil {
+		return nil, err
 	}
 	from, err := dockerstate.Read(dir, kek)
 	if errors.Is(err, ca.ErrLocked) {
@@ -153,5 +151,6 @@ func (f folder) writeWorker(cluster *swarmv1.Cluster, id string, manager *swarmv
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.saveRemotes([]*swarmv1.Peer{manager}), writeFile(f.path(dockerstate.AddressFile), text))
+	err = durable.WriteFile(f.path(dockerstate.AddressFile), text, 0o600)
+	return errors.Join(f.saveRemotes([]*swarmv1.Peer{manager}), err)
 }

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -71,6 +72,7 @@ func (m *machine) start() {
 	if os.Getenv("SKEP_TEST_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", m.name)
 	}
+	cfg.Logger = slog.New(moveChecker{cfg.Logger.Handler(), m.t})
 	if m.cfg != nil {
 		m.cfg(&cfg)
 	}
@@ -80,6 +82,23 @@ func (m *machine) start() {
 	run := m.Node
 	done := m.done
 	go func() { done <- run.Run(ctx) }()
+}
+
+// moveChecker fails the test if the node logs an illegal move of its state machine.
+type moveChecker struct {
+	slog.Handler
+	t *testing.T
+}
+
+func (c moveChecker) Enabled(ctx context.Context, level slog.Level) bool {
+	return level >= slog.LevelError || c.Handler.Enabled(ctx, level)
+}
+
+func (c moveChecker) Handle(ctx context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, "illegal change") {
+		r.Attrs(func(a slog.Attr) bool { c.t.Errorf("%s: %v", r.Message, a); return true })
+	}
+	return c.Handler.Handle(ctx, r)
 }
 
 // stop ends the node as a signal would.

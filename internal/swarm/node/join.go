@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,13 +59,12 @@ func (n *Node) Join(ctx context.Context, r JoinRequest) error {
 	case isClosed(m.done):
 		return errors.Join(err, n.resetMembership())
 	}
-	m.background.Store(true)
-	m.mu.Lock()
-	silent := m.identity == nil
-	m.mu.Unlock()
-	if silent {
-		m.setError(fmt.Errorf("no response yet from the managers at %s", strings.Join(set.Join.Remotes, ", ")))
+	n.mu.Lock()
+	m.userWaiting = false
+	if n.state == enrolling {
+		n.moveTo(enrolling, fmt.Errorf("no response yet from the managers at %s", strings.Join(set.Join.Remotes, ", ")))
 	}
+	n.mu.Unlock()
 	if ctx.Err() != nil {
 		return ctx.Err() // the request was cancelled; the join continues
 	}
@@ -91,10 +91,7 @@ func (n *Node) joinSettings(r JoinRequest) (*settings, error) {
 		}
 		set.Join.Remotes = append(set.Join.Remotes, net.JoinHostPort(host, port))
 	}
-	advertise := r.AdvertiseAddr
-	if advertise == "" {
-		advertise = n.cfg.Advertise
-	}
+	advertise := cmp.Or(r.AdvertiseAddr, n.cfg.Advertise)
 	if advertise == "" {
 		// The managers see the node's address, so the user need not choose one.
 		set.Local = localAddressFor(set.Join.Remotes[0])

@@ -21,12 +21,12 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	}
 	defer end()
 	n.mu.Lock()
-	m, set, trouble := n.member, n.settings, n.loadErr
+	state, m, set := n.state, n.member, n.settings
 	n.mu.Unlock()
 	switch {
-	case m == nil && set == nil && trouble == nil:
+	case state == inactive:
 		return ErrNotInSwarm
-	case errors.Is(trouble, ErrLocked) && !force:
+	case state == locked && !force:
 		return ErrLeaveLocked
 	case m != nil && !force:
 		if err := m.checkLeave(); err != nil {
@@ -39,9 +39,7 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	if set == nil {
 		set = &settings{}
 	}
-	now := *set
-	now.Step, now.Join = leaving, nil
-	if err := n.folder.saveSettings(&now); err != nil {
+	if _, err := n.folder.saveStep(set, leaving); err != nil {
 		return err
 	}
 	return n.resetMembership()
@@ -49,9 +47,9 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 
 // checkLeave returns the warnings that engines give to managers, which should be demoted first.
 func (m *membership) checkLeave() error {
-	m.mu.Lock()
+	m.node.mu.Lock()
 	it, identity := m.manager, m.identity
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	switch {
 	case identity == nil || identity.Subject().Role != swarmv1.NodeRole_MANAGER:
 		return nil
@@ -80,9 +78,9 @@ const demoteRetryDelay = 500 * time.Millisecond
 // leaveQuorum has the other managers remove this one from the quorum, if they can. Otherwise they
 // would keep counting it. A forced leave goes on without it.
 func (m *membership) leaveQuorum(ctx context.Context) {
-	m.mu.Lock()
+	m.node.mu.Lock()
 	it, client := m.manager, m.client
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	if it == nil || len(it.Members()) < 2 {
 		return
 	}
@@ -95,21 +93,12 @@ func (m *membership) leaveQuorum(ctx context.Context) {
 	for err != nil && backoff.Sleep(ctx, demoteRetryDelay) == nil {
 		err = m.demoteSelf(ctx, control)
 	}
-	for err == nil {
-		changed := m.node.Changed()
-		m.mu.Lock()
-		gone := m.manager == nil
-		m.mu.Unlock()
-		if gone {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
+	if err == nil {
+		err = m.node.waitUntil(ctx, func() bool { return m.ownManager() == nil })
 	}
-	m.log.Warn("this manager is still part of the quorum: demote and remove its node on another manager", "err", err)
+	if err != nil {
+		m.log.Warn("this manager is still part of the quorum: demote and remove its node on another manager", "err", err)
+	}
 }
 
 // demoteSelf sets the desired role of this node to worker.
@@ -133,10 +122,10 @@ func (n *Node) Unlock(ctx context.Context, key string) error {
 	}
 	defer end()
 	n.mu.Lock()
-	set, trouble := n.settings, n.loadErr
+	state, set := n.state, n.settings
 	n.mu.Unlock()
-	if !errors.Is(trouble, ErrLocked) {
-		if err := n.managerError(); err != nil {
+	if state != locked {
+		if _, err := n.managerConn(); err != nil {
 			return err
 		}
 		return ErrNotLocked
@@ -150,7 +139,7 @@ func (n *Node) Unlock(ctx context.Context, key string) error {
 	case errors.Is(err, ErrLocked):
 		return ErrWrongUnlockKey
 	case err != nil:
-		n.setState(nil, set, err)
+		n.dropMembership(set, err)
 		return err
 	}
 	m := n.start(set, files, identity, nil)

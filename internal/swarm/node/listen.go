@@ -27,22 +27,19 @@ func (n *Node) Listen(ctx context.Context, listen, advertise string) error {
 		return err
 	}
 	defer end()
-	if err := n.managerError(); err != nil {
+	if _, err := n.managerConn(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.runCtx, cancel)()
-	n.mu.Lock()
-	m := n.member
-	n.mu.Unlock()
-	return m.moveManager(ctx, listen, advertise)
+	return n.membership().moveManager(ctx, listen, advertise)
 }
 
 func (m *membership) moveManager(ctx context.Context, listen, advertise string) error {
-	m.mu.Lock()
+	m.node.mu.Lock()
 	it, now := m.manager, *m.settings
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	if it == nil {
 		return ErrNotReady
 	}

@@ -1,11 +1,11 @@
 package node
 
 import (
-	"errors"
 	"net"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager"
 )
 
@@ -36,23 +36,51 @@ type Local struct {
 // Local returns the node's current state.
 func (n *Node) Local() Local {
 	n.mu.Lock()
-	m, set, trouble := n.member, n.settings, n.loadErr
-	n.mu.Unlock()
+	defer n.mu.Unlock()
 	var l Local
-	if set != nil {
-		l.NodeAddr = set.Local
+	var identity *ca.Identity
+	if n.settings != nil {
+		l.NodeAddr = n.settings.Local
 	}
-	switch {
-	case m != nil:
-		m.describe(&l)
-	case errors.Is(trouble, ErrLocked):
-		l.State = Locked
-	case trouble != nil:
-		l.State, l.Error = Failed, trouble.Error()
-	default:
-		l.State = Inactive
+	if m := n.member; m != nil {
+		identity, l.Manager = m.identity, m.manager != nil
+		if m.remotes != nil {
+			l.Remotes = m.remotes.List()
+		}
+	}
+	var subject ca.Subject
+	if identity != nil {
+		subject = identity.Subject()
+	}
+	l.NodeID, l.SwarmID = subject.NodeID, subject.ClusterID
+	shown, err := n.state.shown(n.err, subject.Role)
+	if err == nil && identity != nil && n.expired(identity) {
+		err = ErrExpired
+	}
+	l.State = shown
+	if err != nil {
+		l.Error = err.Error()
 	}
 	return l
+}
+
+// shown returns the state and the error that `docker info` shows for a node with this error and role.
+func (s state) shown(err error, role swarmv1.NodeRole) (State, error) {
+	switch {
+	case s == inactive:
+		return Inactive, nil
+	case s == locked:
+		return Locked, nil
+	case s == enrolling:
+		return Pending, err
+	case s == failed:
+		return Failed, err
+	case err != nil && role == swarmv1.NodeRole_MANAGER:
+		return Failed, err // until the manager has restarted; a demoted node does not need it
+	case s == active:
+		return Active, nil
+	}
+	return Pending, nil
 }
 
 // Counts returns the numbers of objects in the swarm if this node is the leader, and nil otherwise.
@@ -68,18 +96,11 @@ func (n *Node) Counts() *manager.Counts {
 // none.
 func (n *Node) CertificateValidity() (from, to time.Time) {
 	n.mu.Lock()
-	m := n.member
-	n.mu.Unlock()
-	if m == nil {
+	defer n.mu.Unlock()
+	if n.member == nil || n.member.identity == nil {
 		return from, to
 	}
-	m.mu.Lock()
-	identity := m.identity
-	m.mu.Unlock()
-	if identity == nil {
-		return from, to
-	}
-	return identity.Validity()
+	return n.member.identity.Validity()
 }
 
 func hostOf(addr string) string {

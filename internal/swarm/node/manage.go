@@ -33,7 +33,7 @@ func (m *membership) manage(ctx context.Context) {
 			case <-m.managerChanged:
 			case <-ctx.Done():
 			}
-			m.markReady()
+			m.activate()
 			continue
 		}
 		began := time.Now()
@@ -45,9 +45,9 @@ func (m *membership) manage(ctx context.Context) {
 		case errors.Is(err, manager.ErrRemoved):
 			m.log.Info("this manager was removed from the quorum")
 			if m.isManager() {
-				m.mu.Lock()
+				m.node.mu.Lock()
 				m.removed = true
-				m.mu.Unlock()
+				m.node.mu.Unlock()
 				m.renewer.Renew()
 			}
 			if err := m.removeManagerState(); err != nil {
@@ -58,16 +58,16 @@ func (m *membership) manage(ctx context.Context) {
 			// Permanent: the log must not be read again before an operator has looked at it.
 			err = fmt.Errorf("this node's manager has stopped and needs a restart of skep: %w", err)
 			m.log.Error("manager failed permanently", "err", err)
-			m.setPermanentError(err)
+			m.node.fail(err)
 			<-ctx.Done()
 			return
 		}
-		refused := errors.Is(err, manager.ErrManagedByDocker) && m.userWaiting()
+		refused := errors.Is(err, manager.ErrManagedByDocker) && m.isUserWaiting()
 		if refused {
 			m.removeFromSwarm(ctx)
 		}
 		if refused || m.isFounding() {
-			m.setPermanentError(err) // no other node knows of the swarm yet, and a user is waiting
+			m.node.fail(err) // no other node knows of the swarm yet, and a user is waiting
 			m.cancel()
 			return
 		}
@@ -76,26 +76,35 @@ func (m *membership) manage(ctx context.Context) {
 		}
 		next := pause.Next()
 		m.log.Warn("manager failed; restarting", "err", err, "in", next)
-		m.setError(err)
+		m.node.setRetryError(err)
 		_ = backoff.Sleep(ctx, next)
 	}
 }
 
 // isManager reports whether this node should run a manager.
 func (m *membership) isManager() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	return m.needsManager()
+}
+
+// needsManager is isManager for callers that hold node.mu.
+func (m *membership) needsManager() bool {
 	return m.identity.Subject().Role == swarmv1.NodeRole_MANAGER && !m.removed
 }
 
-func (m *membership) isFounding() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.settings.Step == founding
+// ownManager returns this node's manager once it serves requests, or nil.
+func (m *membership) ownManager() *manager.Manager {
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	return m.manager
 }
 
-// userWaiting reports whether a user is waiting for this node to join.
-func (m *membership) userWaiting() bool { return !m.background.Load() && !isClosed(m.ready) }
+func (m *membership) isFounding() bool {
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	return m.settings.Step == founding
+}
 
 // removeFromSwarm deletes this node's entry after it joined with a manager token but cannot be a
 // manager. If that fails, the entry stays until `docker node rm`.
@@ -133,9 +142,9 @@ func (m *membership) removeManagerState() error {
 func (m *membership) runManager(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	m.mu.Lock()
+	m.node.mu.Lock()
 	set, found := m.settings, m.founding
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	if set.Step != founding {
 		found = nil // a founder that was demoted rejoins like any other node
 	}
@@ -177,11 +186,8 @@ func (m *membership) saveKnownManagers(managers map[string]*swarmv1.ManagerStatu
 	for id, it := range managers {
 		all = append(all, &swarmv1.Peer{NodeId: id, Addr: it.GetAddr()})
 	}
-	m.remotes.Set(all) // the last address of a node wins
-	// Before the log is removed.
-	if err := m.node.folder.saveRemotes(m.remotes.List()); err != nil {
-		m.log.Error("cannot save the list of managers; this node may not find its swarm after a restart", "err", err)
-	}
+	m.remotes.Set(all)              // the last address of a node wins
+	m.saveRemotes(m.remotes.List()) // before the log is removed
 }
 
 // superviseManager publishes a manager once it is ready, and stops it when the node's certificate no
@@ -189,7 +195,7 @@ func (m *membership) saveKnownManagers(managers map[string]*swarmv1.ManagerStatu
 func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *manager.Manager, ended <-chan struct{}) {
 	select {
 	case <-mgr.Ready():
-		m.setError(nil)
+		m.node.setRetryError(nil)
 		m.saveObservedAddress(mgr)
 		m.setManager(mgr)
 	case <-ended:
@@ -217,9 +223,9 @@ func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *man
 // saveObservedAddress saves the address at which the other managers see this one, if none was
 // configured.
 func (m *membership) saveObservedAddress(it *manager.Manager) {
-	m.mu.Lock()
+	m.node.mu.Lock()
 	now := *m.settings
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	seen := it.Members()[m.identity.Subject().NodeID].GetAddr()
 	if !isUnspecified(hostOf(now.Advertise)) || isUnspecified(hostOf(seen)) {
 		return
@@ -239,18 +245,18 @@ func (m *membership) setManager(it *manager.Manager) {
 	if it != nil {
 		var err error
 		if client, err = it.Connect(); err != nil {
-			m.setPermanentError(err) // a programming error: Connect does not dial yet
+			m.node.fail(err) // a programming error: Connect does not dial yet
 			return
 		}
 	}
-	m.mu.Lock()
+	m.node.mu.Lock()
 	old := m.client
 	m.manager, m.client, m.skipOwn = it, client, false
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	if old != nil {
 		old.Close()
 	}
-	m.markReady()
+	m.activate()
 }
 
 // fetchUnlockKey locks this manager's keys if the swarm has an unlock key. It must run before any of

@@ -2,10 +2,8 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -24,18 +22,15 @@ import (
 )
 
 // membership is a node's participation in one swarm: an agent, certificate renewal, and a manager
-// while the certificate has that role.
+// while the certificate has that role. Its goroutines move the node from one [state] to the next.
 type membership struct {
 	node  *Node
 	log   *slog.Logger
 	files *ca.Files
-	// background is set when no user waits for the join any more, so that it may take any time.
-	background atomic.Bool
 
 	cancel context.CancelFunc
 	done   chan struct{} // closed when all goroutines have ended
-	ready  chan struct{} // closed when the node is active in the swarm
-	once   sync.Once     // guards closing ready
+	ready  chan struct{} // closed at the move to active
 
 	// Set once the node has a certificate.
 	renewer *enroll.Renewer
@@ -44,17 +39,15 @@ type membership struct {
 	conns          managerConns
 	managerChanged wake.Signal // wakes the manager loop
 
-	mu         sync.Mutex
-	settings   *settings         // as on disk; guarded by mu; immutable
-	founding   *manager.Founding // set only while the node creates a swarm; guarded by mu
-	identity   *ca.Identity      // nil before the node has a certificate; guarded by mu
-	manager    *manager.Manager  // nil while none runs; guarded by mu
-	client     *grpc.ClientConn  // connected to manager; guarded by mu
-	lastErr    error             // nil after recovery; guarded by mu
-	failed     bool              // lastErr is permanent; guarded by mu
-	registered bool              // a manager has accepted the agent's session; guarded by mu
-	removed    bool              // removed from the quorum and not promoted since; guarded by mu
-	skipOwn    bool              // the own manager failed: connect to another one next; guarded by mu
+	// Guarded by node.mu.
+	settings    *settings         // as on disk; immutable
+	founding    *manager.Founding // set only while the node creates a swarm
+	identity    *ca.Identity      // nil before the node has a certificate
+	manager     *manager.Manager  // nil while none serves requests
+	client      *grpc.ClientConn  // connected to manager
+	userWaiting bool              // a request waits for the move to active, and gets the error instead of a retry
+	removed     bool              // the manager was removed from the quorum, and not promoted since
+	skipOwn     bool              // the last connection to the own manager failed: try another one next
 }
 
 // start starts a membership and makes it the node's current one.
@@ -63,22 +56,36 @@ func (n *Node) start(set *settings, files *ca.Files, identity *ca.Identity, foun
 	m := &membership{
 		node: n, log: n.log, files: files, founding: found, cancel: cancel,
 		done: make(chan struct{}), ready: make(chan struct{}), managerChanged: wake.New(),
-		settings: set, identity: identity,
+		settings: set, identity: identity, userWaiting: isClosed(n.loaded),
 	}
-	m.background.Store(!isClosed(n.loaded))
-	n.setState(m, set, nil)
+	first := registering
+	if identity == nil {
+		first = enrolling
+	}
+	n.mu.Lock()
+	n.member, n.settings = m, set
+	n.moveTo(first, nil)
+	n.mu.Unlock()
 	go func() {
 		defer close(m.done)
 		defer cancel()
 		m.run(ctx)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.err != nil {
+			n.moveTo(failed, n.err) // the attempt is not repeated any more
+		}
 	}()
 	return m
 }
 
-// stop ends a membership's goroutines. The node stays a member of the swarm.
-func (m *membership) stop() {
-	m.cancel()
-	<-m.done
+// stopMembership ends the goroutines of the membership, if there is one. The node stays a member of
+// the swarm.
+func (n *Node) stopMembership() {
+	if m := n.membership(); m != nil {
+		m.cancel()
+		<-m.done
+	}
 }
 
 func (m *membership) run(ctx context.Context) {
@@ -86,7 +93,7 @@ func (m *membership) run(ctx context.Context) {
 	if identity == nil {
 		var err error
 		if identity, err = m.enrol(ctx); err != nil {
-			m.setError(err)
+			m.node.fail(err)
 			return
 		}
 	}
@@ -94,10 +101,10 @@ func (m *membership) run(ctx context.Context) {
 	if err != nil {
 		m.log.Warn("cannot read the list of known managers", "err", err)
 	}
-	m.mu.Lock()
+	m.node.mu.Lock()
 	m.remotes = remotes.New(peers...)
 	m.renewer = enroll.NewRenewer(enroll.Config{Identity: identity, Files: m.files, Connect: m.connect, Logger: m.log})
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	taskDir := m.node.cfg.Dir
 	if m.node.cfg.Ephemeral {
 		taskDir = ""
@@ -114,7 +121,7 @@ func (m *membership) run(ctx context.Context) {
 		wg.Go(func() {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
 				m.log.Error("component stopped", "part", what, "err", err)
-				m.setPermanentError(err)
+				m.node.fail(err)
 			}
 		})
 	}
@@ -138,31 +145,6 @@ func (m *membership) run(ctx context.Context) {
 	wg.Wait()
 }
 
-// setError records the last error, which Local reports; nil clears it.
-func (m *membership) setError(err error) {
-	m.mu.Lock()
-	same := fmt.Sprint(m.lastErr) == fmt.Sprint(err)
-	m.lastErr = err
-	m.mu.Unlock()
-	if !same {
-		m.notify()
-	}
-}
-
-// setPermanentError records an error that needs an operator.
-func (m *membership) setPermanentError(err error) {
-	m.mu.Lock()
-	m.lastErr, m.failed = err, true
-	m.mu.Unlock()
-	m.notify()
-}
-
-func (m *membership) notify() {
-	m.node.mu.Lock()
-	defer m.node.mu.Unlock()
-	m.node.notify()
-}
-
 // enrolRetryDelay is the delay between attempts to get a certificate in the background.
 const enrolRetryDelay = 5 * time.Second
 
@@ -175,10 +157,10 @@ func (m *membership) enrol(ctx context.Context) (*ca.Identity, error) {
 		if err == nil {
 			return m.saveCertificate(joined)
 		}
-		if !m.background.Load() || ctx.Err() != nil {
+		if m.isUserWaiting() || ctx.Err() != nil {
 			return nil, err
 		}
-		m.setError(err)
+		m.node.setRetryError(err)
 		if err := backoff.Sleep(ctx, enrolRetryDelay); err != nil {
 			return nil, err
 		}
@@ -202,15 +184,15 @@ func (m *membership) saveCertificate(joined *enroll.Joined) (*ca.Identity, error
 	if err != nil {
 		return nil, err
 	}
-	now := *m.settings
-	now.Step, now.Join = member, nil
-	if err := m.node.folder.saveSettings(&now); err != nil {
+	set, err := m.node.folder.saveStep(m.settings, member)
+	if err != nil {
 		return nil, err
 	}
-	m.mu.Lock()
-	m.identity, m.lastErr = identity, nil
-	m.mu.Unlock()
-	m.setSettings(&now)
+	m.node.mu.Lock()
+	m.identity = identity
+	m.node.moveTo(registering, nil)
+	m.node.mu.Unlock()
+	m.setSettings(set)
 	return identity, nil
 }
 
@@ -218,12 +200,12 @@ func (m *membership) saveCertificate(joined *enroll.Joined) (*ca.Identity, error
 func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good bool), error) {
 	for {
 		changed := m.node.Changed()
-		m.mu.Lock()
+		m.node.mu.Lock()
 		own, role := m.manager, m.identity.Subject().Role
 		if m.skipOwn && len(m.remotes.List()) > 1 {
 			own, m.skipOwn = nil, false
 		}
-		m.mu.Unlock()
+		m.node.mu.Unlock()
 		if own != nil {
 			return m.connectOwn(own)
 		}
@@ -251,9 +233,9 @@ func (m *membership) connectOwn(own *manager.Manager) (*grpc.ClientConn, func(go
 	return conn, func(good bool) {
 		conn.Close()
 		if !good {
-			m.mu.Lock()
+			m.node.mu.Lock()
 			m.skipOwn = true
-			m.mu.Unlock()
+			m.node.mu.Unlock()
 		}
 	}, nil
 }
@@ -280,12 +262,10 @@ func (m *membership) persistRemotes(ctx context.Context) {
 	for {
 		changed := m.remotes.Changed()
 		if now := m.remotes.List(); len(now) > 0 && !samePeers(now, written) {
-			if err := m.node.folder.saveRemotes(now); err != nil {
-				m.log.Error("cannot save the list of managers; this node may not find its swarm after a restart", "err", err)
-			} else {
+			if m.saveRemotes(now) {
 				written = now
 			}
-			m.notify()
+			m.node.changed.Notify()
 		}
 		select {
 		case <-changed:
@@ -293,6 +273,15 @@ func (m *membership) persistRemotes(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// saveRemotes saves the known managers and reports whether it succeeded. It logs the error.
+func (m *membership) saveRemotes(all []*swarmv1.Peer) bool {
+	err := m.node.folder.saveRemotes(all)
+	if err != nil {
+		m.log.Error("cannot save the list of managers; this node may not find its swarm after a restart", "err", err)
+	}
+	return err == nil
 }
 
 // describeNode extends the engine's description with the TLS state and the capabilities of this
@@ -319,9 +308,7 @@ func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription
 // isReplaceable reports whether another node could run this node's tasks. A worker does not know the
 // other nodes, and assumes so.
 func (m *membership) isReplaceable() bool {
-	m.mu.Lock()
-	own := m.manager
-	m.mu.Unlock()
+	own := m.ownManager()
 	return own == nil || own.OthersAcceptTasks()
 }
 
@@ -349,28 +336,36 @@ func (m *membership) onSessionMessage(msg *swarmv1.SessionMessage) {
 	if me.GetRole() != identity.Subject().Role || me.GetCertificate().GetStatus().GetState() == swarmv1.IssuanceStatus_ROTATE {
 		m.renewer.Renew()
 	}
-	m.mu.Lock()
-	m.registered = true
+	m.node.mu.Lock()
+	if m.node.state == registering {
+		m.node.moveTo(starting, m.node.err)
+	}
 	if me.GetRole() == swarmv1.NodeRole_MANAGER && me.GetSpec().GetDesiredRole() == swarmv1.NodeRole_MANAGER {
 		m.removed = false
 	}
-	m.mu.Unlock()
+	m.node.mu.Unlock()
 	m.managerChanged.Notify()
-	m.markReady()
+	m.activate()
 }
 
-// markReady closes ready once the node is active in the swarm.
-func (m *membership) markReady() {
-	m.mu.Lock()
-	works := m.registered && m.identity != nil
-	if works && m.identity.Subject().Role == swarmv1.NodeRole_MANAGER && !m.removed {
-		works = m.manager != nil && isClosed(m.manager.Ready())
+// activate moves a starting node to active, unless its role needs a manager that does not serve
+// requests yet.
+func (m *membership) activate() {
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	managerMissing := m.manager == nil && m.needsManager()
+	if m.node.state == starting && !managerMissing {
+		m.node.moveTo(active, m.node.err)
+		m.userWaiting = false
+		close(m.ready)
 	}
-	m.mu.Unlock()
-	if works {
-		m.once.Do(func() { close(m.ready) })
-	}
-	m.notify()
+	m.node.changed.Notify() // the callers have changed the role or the manager
+}
+
+func (m *membership) isUserWaiting() bool {
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	return m.userWaiting
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -379,34 +374,5 @@ func isClosed(c <-chan struct{}) bool {
 		return true
 	default:
 		return false
-	}
-}
-
-// describe fills in l from the membership.
-func (m *membership) describe(l *Local) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	l.State = Pending
-	if isClosed(m.ready) {
-		l.State = Active
-	}
-	// A former manager's error does not affect a worker.
-	demoted := m.identity != nil && m.identity.Subject().Role == swarmv1.NodeRole_WORKER && !m.failed && !isClosed(m.done)
-	if m.lastErr != nil && !demoted {
-		l.Error = m.lastErr.Error()
-		// A manager that fails to start is retried.
-		if isClosed(m.done) || m.failed || m.identity != nil && m.manager == nil {
-			l.State = Failed
-		}
-	}
-	if m.identity != nil {
-		l.NodeID, l.SwarmID = m.identity.Subject().NodeID, m.identity.Subject().ClusterID
-		if l.Error == "" && m.node.expired(m.identity) {
-			l.Error = ErrExpired.Error()
-		}
-	}
-	l.Manager = m.manager != nil && isClosed(m.manager.Ready())
-	if m.remotes != nil {
-		l.Remotes = m.remotes.List()
 	}
 }

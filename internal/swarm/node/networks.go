@@ -49,32 +49,13 @@ func (m *membership) followNetworks(ctx context.Context) {
 	}()
 	for ctx.Err() == nil {
 		address := m.dataPathAddress()
-		m.runWithAddress(ctx, address, func(ctx context.Context) {
+		unchanged := func() bool { return m.dataPathAddress() == address }
+		m.node.runWhile(ctx, unchanged, func(ctx context.Context) {
 			m.node.cfg.Networks.Follow(ctx, NetworkMember{
 				NodeID: m.identity.Subject().NodeID, Address: address, Connect: m.connect, Each: m.eachManager,
 			})
 		})
 	}
-}
-
-// runWithAddress runs do until ctx is done or this node's data path address changes.
-func (m *membership) runWithAddress(ctx context.Context, address string, do func(context.Context)) {
-	ctx, cancel := context.WithCancel(ctx)
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		defer cancel()
-		for changed := m.node.Changed(); m.dataPathAddress() == address; changed = m.node.Changed() {
-			select {
-			case <-changed:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	do(ctx)
-	cancel()
-	<-watched
 }
 
 // connectTimeout bounds a connection when all managers are called, so that one that is down delays
@@ -84,10 +65,7 @@ const connectTimeout = 500 * time.Millisecond
 func (m *membership) eachManager(ctx context.Context, do func(*grpc.ClientConn)) {
 	var asked sync.WaitGroup
 	defer asked.Wait()
-	m.mu.Lock()
-	own := m.manager
-	m.mu.Unlock()
-	if own != nil {
+	if own := m.ownManager(); own != nil {
 		if conn, err := own.Connect(); err == nil {
 			asked.Go(func() { defer conn.Close(); do(conn) })
 		}
@@ -113,8 +91,8 @@ func (m *membership) eachManager(ctx context.Context, do func(*grpc.ClientConn))
 
 // dataPathAddress returns the IP address where this node's containers are reachable.
 func (m *membership) dataPathAddress() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
 	return cmp.Or(m.settings.DataPath, m.settings.Local)
 }
 
@@ -131,10 +109,4 @@ func (n *Node) FindNetwork(ctx context.Context, name string) (*swarmv1.Network, 
 	answer, err := skepv1.NewNetworksClient(conn).Find(ctx, &skepv1.FindRequest{Name: name})
 	done(err == nil || !errors.Is(err, context.DeadlineExceeded))
 	return answer.GetNetwork(), err
-}
-
-func (n *Node) membership() *membership {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.member
 }

@@ -5,13 +5,14 @@ import (
 	"testing"
 )
 
-func TestRunWithAddress_endsWhenTheAddressChanges(t *testing.T) {
+func TestRunWhile_endsWhenTheAddressChanges(t *testing.T) {
 	n := New(Config{})
 	m := &membership{node: n, settings: &settings{Local: "10.0.0.1"}}
 	begun, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		m.runWithAddress(t.Context(), m.dataPathAddress(), func(ctx context.Context) {
+		unchanged := func() bool { return m.dataPathAddress() == "10.0.0.1" }
+		n.runWhile(t.Context(), unchanged, func(ctx context.Context) {
 			close(begun)
 			<-ctx.Done()
 		})

@@ -14,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager"
@@ -89,11 +90,13 @@ type Node struct {
 
 	runCtx context.Context // of Run; written before loaded is closed
 
-	mu       sync.Mutex
-	member   *membership   // nil without a usable membership; guarded by mu
-	loadErr  error         // why the membership is unusable; guarded by mu
-	settings *settings     // as on disk; guarded by mu; immutable
-	changed  chan struct{} // closed at the next change; guarded by mu
+	changed wake.Broadcast // see Changed
+
+	mu       sync.Mutex  // guards the fields below, and those of member that say so
+	state    state       // changed only by moveTo
+	err      error       // why the node is locked or has failed, or why it is retrying
+	member   *membership // nil if none could be started
+	settings *settings   // as on disk; immutable
 }
 
 // New returns a node. It accesses no file before Run.
@@ -106,7 +109,8 @@ func New(cfg Config) *Node {
 	}
 	return &Node{
 		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,
-		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}), changed: make(chan struct{}),
+		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
+		state: inactive,
 	}
 }
 
@@ -130,12 +134,7 @@ func (n *Node) Run(ctx context.Context) error {
 	close(n.loaded)
 	<-ctx.Done()
 	n.operation <- struct{}{} // never released: no operation starts after this one
-	n.mu.Lock()
-	m := n.member
-	n.mu.Unlock()
-	if m != nil {
-		m.stop()
-	}
+	n.stopMembership()
 	return nil
 }
 
@@ -159,7 +158,7 @@ func (f folder) lock() (unlock func(), err error) {
 func (n *Node) resume() error {
 	set, err := n.folder.settings()
 	if err != nil {
-		n.setState(nil, nil, err)
+		n.dropMembership(nil, err)
 		return nil
 	}
 	if set == nil {
@@ -178,26 +177,22 @@ func (n *Node) resume() error {
 		_, identity, _ := n.load(set, nil)
 		switch {
 		case identity != nil: // interrupted before the settings were updated
-			now := *set
-			now.Step, now.Join = member, nil
-			if err := n.folder.saveSettings(&now); err != nil {
+			set, err = n.folder.saveStep(set, member)
+			if err != nil {
 				return err
 			}
-			set = &now
 		case n.cfg.Joins:
 			return n.folder.removeAll()
 		}
 	}
 	set, err = n.applyAddresses(set)
 	if err != nil {
-		n.setState(nil, set, err)
+		n.dropMembership(set, err)
 		return nil
 	}
-	var kek []byte
-	if n.cfg.UnlockKey != "" {
-		if kek, err = ca.ParseUnlockKey(n.cfg.UnlockKey); err != nil {
-			return fmt.Errorf("--unlock-key: %w", err)
-		}
+	kek, err := parseOptionalKey(n.cfg.UnlockKey)
+	if err != nil {
+		return fmt.Errorf("--unlock-key: %w", err)
 	}
 	n.startMember(set, kek)
 	return nil
@@ -250,7 +245,7 @@ func (n *Node) applyAddresses(set *settings) (*settings, error) {
 func (n *Node) startMember(set *settings, kek []byte) error {
 	files, identity, err := n.load(set, kek)
 	if err != nil {
-		n.setState(nil, set, err)
+		n.dropMembership(set, err)
 		return err
 	}
 	n.start(set, files, identity, nil)
@@ -284,27 +279,59 @@ func (n *Node) expired(identity *ca.Identity) bool {
 	return n.now().After(until)
 }
 
-// setState replaces the node's membership state and notifies waiters.
-func (n *Node) setState(m *membership, set *settings, trouble error) {
+// dropMembership records that no membership runs. err is the reason, or nil if the node is in no
+// swarm.
+func (n *Node) dropMembership(set *settings, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.member, n.settings, n.loadErr = m, set, trouble
-	n.notify()
+	n.member, n.settings = nil, set
+	switch {
+	case err == nil:
+		n.moveTo(inactive, nil)
+	case errors.Is(err, ErrLocked):
+		n.moveTo(locked, err)
+	default:
+		n.moveTo(failed, err)
+	}
 }
 
-// notify wakes all waiters of Changed. n.mu must be held.
-func (n *Node) notify() {
-	close(n.changed)
-	n.changed = make(chan struct{})
+// membership returns the node's current membership, or nil.
+func (n *Node) membership() *membership {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.member
+}
+
+// runWhile runs do with a context that is cancelled when holds returns false. It calls holds after
+// each change of the node.
+func (n *Node) runWhile(ctx context.Context, holds func() bool, do func(context.Context)) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		defer cancel()
+		_ = n.waitUntil(ctx, func() bool { return !holds() }) // an error means that do has ended
+	})
+	do(ctx)
+}
+
+// waitUntil blocks until reached returns true or ctx is done. It calls reached after each change of
+// the node.
+func (n *Node) waitUntil(ctx context.Context, reached func() bool) error {
+	for changed := n.Changed(); !reached(); changed = n.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // Changed returns a channel that is closed when the result of Local may have changed. Call it before
 // Local.
-func (n *Node) Changed() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.changed
-}
+func (n *Node) Changed() <-chan struct{} { return n.changed.Next() }
 
 // begin blocks until the node is free for another operation. The caller must call end.
 func (n *Node) begin(ctx context.Context) (end func(), err error) {

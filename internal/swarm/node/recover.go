@@ -60,14 +60,19 @@ func (r *Recovery) prepare(unlockKey, advertise string) error {
 
 var errNoUnlockKey = errors.New("the swarm uses autolock: set the unlock key with --unlock-key-file or $SKEP_UNLOCK_KEY")
 
+// parseOptionalKey decodes an unlock key. It returns nil for "".
+func parseOptionalKey(unlockKey string) ([]byte, error) {
+	if unlockKey == "" {
+		return nil, nil
+	}
+	return ca.ParseUnlockKey(unlockKey)
+}
+
 // openLocked loads the keys of a stopped node.
 func openLocked(f folder, unlockKey string) (*ca.Files, error) {
-	var kek []byte
-	if unlockKey != "" {
-		var err error
-		if kek, err = ca.ParseUnlockKey(unlockKey); err != nil {
-			return nil, err
-		}
+	kek, err := parseOptionalKey(unlockKey)
+	if err != nil {
+		return nil, err
 	}
 	files, err := ca.OpenFiles(f.path(certFolder))
 	if err != nil {
@@ -110,10 +115,10 @@ func (r *Recovery) Close() error {
 // forceNewCluster makes this manager the only one of the swarm while skep runs.
 func (n *Node) forceNewCluster(ctx context.Context, r InitRequest) (string, error) {
 	n.mu.Lock()
-	m, set, trouble := n.member, n.settings, n.loadErr
+	m, set, loadErr := n.member, n.settings, n.err
 	n.mu.Unlock()
 	if m == nil {
-		return "", errors.Join(trouble, ErrNotReady)
+		return "", errors.Join(loadErr, ErrNotReady)
 	}
 	if !raftlog.Exists(n.folder.path(raftFolder)) {
 		return "", ErrWorker
@@ -127,7 +132,7 @@ func (n *Node) forceNewCluster(ctx context.Context, r InitRequest) (string, erro
 		chosen.Step = member
 		now = *chosen
 	}
-	m.stop()
+	n.stopMembership()
 	err := n.folder.saveSettings(&now)
 	if err == nil {
 		err = n.rewriteLog(m.files, now.Advertise)

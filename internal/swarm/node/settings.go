@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 // phase is the progress of joining or leaving a swarm. It is written to disk before the step that it
@@ -98,10 +99,17 @@ func (f folder) saveSettings(s *settings) error {
 	if err != nil {
 		return err
 	}
-	if err := writeFile(f.path(settingsFile), append(text, '\n')); err != nil {
+	if err := durable.WriteFile(f.path(settingsFile), append(text, '\n'), 0o600); err != nil {
 		return fmt.Errorf("write the node's settings: %w", err)
 	}
 	return nil
+}
+
+// saveStep saves and returns a copy of s with another step, and without the join token.
+func (f folder) saveStep(s *settings, step phase) (*settings, error) {
+	next := *s
+	next.Step, next.Join = step, nil
+	return &next, f.saveSettings(&next)
 }
 
 // removeAll deletes all state of a swarm. The settings are deleted last: as long as they exist, the
@@ -112,7 +120,7 @@ func (f folder) removeAll() error {
 			return fmt.Errorf("remove the swarm's state: %w", err)
 		}
 	}
-	return syncFolder(string(f))
+	return durable.SyncDir(string(f))
 }
 
 // removeLog deletes the Raft log atomically, because an incomplete log could not be opened.
@@ -161,7 +169,7 @@ func (f folder) saveRemotes(all []*swarmv1.Peer) error {
 	if err != nil {
 		return err
 	}
-	if err := writeFile(f.path(remotesFile), text); err != nil {
+	if err := durable.WriteFile(f.path(remotesFile), text, 0o600); err != nil {
 		return fmt.Errorf("write the known managers: %w", err)
 	}
 	return nil
@@ -174,36 +182,4 @@ func samePeers(a, b []*swarmv1.Peer) bool {
 	}
 	a, b = slices.SortedFunc(slices.Values(a), byID), slices.SortedFunc(slices.Values(b), byID)
 	return slices.EqualFunc(a, b, func(x, y *swarmv1.Peer) bool { return proto.Equal(x, y) })
-}
-
-// writeFile replaces a file atomically and returns when the change is durable.
-func writeFile(path string, text []byte) error {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*") // mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp.Name())
-	_, err = tmp.Write(text)
-	if err == nil {
-		err = tmp.Sync()
-	}
-	if cerr := tmp.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = os.Rename(tmp.Name(), path)
-	}
-	if err != nil {
-		return err
-	}
-	return syncFolder(filepath.Dir(path))
-}
-
-func syncFolder(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }
