@@ -72,13 +72,16 @@ func (f *fleet) join(ctx context.Context, number, atATime int, timing sim.Timing
 		w := &worker{engine: sim.New(timing), stop: off}
 		f.nodes = append(f.nodes, w)
 		n := node.New(node.Config{
-			Dir: filepath.Join(f.dir, name), Executor: engine{w.engine, &f.starts}, EngineAPI: api(name),
-			Describe:  func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name), nil },
-			Ephemeral: true, DialOptions: []grpc.DialOption{grpc.WithContextDialer(w.cable.dial)},
+			Dir: filepath.Join(f.dir, name), Ephemeral: true,
+			DialOptions: []grpc.DialOption{grpc.WithContextDialer(w.cable.dial)},
 		})
+		components := node.Components{
+			Executor: engine{w.engine, &f.starts}, EngineAPI: api(name),
+			Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name), nil },
+		}
 		w.node = n
 		slots <- struct{}{}
-		f.running.Go(func() { _ = n.Run(ctx) })
+		f.running.Go(func() { _ = n.Run(ctx, components) })
 		joining.Go(func() {
 			defer func() { <-slots }()
 			failed[i] = n.Join(ctx, to)

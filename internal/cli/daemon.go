@@ -92,7 +92,7 @@ or files, instead of flags.`,
 			if err != nil {
 				return err
 			}
-			done, err := connectProcess(cmd, &cfg.ServerConfig)
+			done, err := connectProcess(cmd, &cfg.Config)
 			if err != nil {
 				return err
 			}
@@ -135,7 +135,7 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 
 // config validates the flags and returns the configuration.
 func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (daemon.DaemonConfig, error) {
-	cfg := daemon.DaemonConfig{ServerConfig: f.serverConfig(), Engine: f.engine, RunDir: f.runDir, NodeNames: f.nodeNames, Logger: logger}
+	cfg := daemon.DaemonConfig{Config: f.serverConfig(), Engine: f.engine, RunDir: f.runDir, NodeNames: f.nodeNames, Logger: logger}
 	if err := f.tls.Check(); err != nil {
 		return cfg, err
 	}
@@ -154,7 +154,10 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	if cfg.ShutdownTimeout, err = f.grace(); err != nil {
 		return cfg, err
 	}
-	cfg.Node = node.Config{Dir: f.stateDir, Listen: f.listenAddr, Advertise: f.advertiseAddr, ControlSocket: f.controlSocket, ElectionTicks: f.electionTick, Strategy: f.strategy}
+	cfg.Node = node.Config{
+		Dir: f.stateDir, Listen: f.listenAddr, Advertise: f.advertiseAddr, ControlSocket: f.controlSocket,
+		ElectionTicks: f.electionTick, Strategy: f.strategy, Logger: logger,
+	}
 	if cfg.Node.RunOptions, err = runoptions.ParsePolicy(f.runOptions); err != nil {
 		return cfg, fmt.Errorf("--allow-run-options: %w", err)
 	}
@@ -199,7 +202,7 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	case len(f.join) > 0 && token == "":
 		return cfg, errors.New("--join needs a token: docker swarm join-token worker shows it on a manager")
 	case len(f.join) > 0:
-		cfg.Join = &node.JoinRequest{RemoteAddrs: f.join, Token: token}
+		cfg.Node.Join = &node.JoinRequest{RemoteAddrs: f.join, Token: token}
 	case f.token != "" || f.tokenFile != "":
 		return cfg, errors.New("--token needs the address of a manager: set it with --join")
 	}

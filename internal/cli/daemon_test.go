@@ -48,8 +48,8 @@ func TestDaemon_takesSecretsFromFilesAndTheEnvironment(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg, err := daemonConfig(t, map[string]string{"SKEP_UNLOCK_KEY": "from-env"}, "--join", "10.0.0.1", "--token-file", file)
-	if err != nil || cfg.Join == nil || cfg.Join.Token != "from-file" || cfg.Node.UnlockKey != "from-env" {
-		t.Errorf("%+v, %v", cfg.Join, err)
+	if err != nil || cfg.Node.Join == nil || cfg.Node.Join.Token != "from-file" || cfg.Node.UnlockKey != "from-env" {
+		t.Errorf("%+v, %v", cfg.Node.Join, err)
 	}
 	for name, args := range map[string][]string{
 		"a place without a token": {"--join", "10.0.0.1"},

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/standalone/discovery"
 	"github.com/skep/skep/internal/standalone/discovery/backends"
+	"github.com/skep/skep/internal/standalone/replica"
 )
 
 // manageFlags are the unparsed flags of `skep manage`. Durations and numbers are parsed later,
@@ -75,7 +76,7 @@ engines (etcd://, consul://, zk:// or token://). The default is $SKEP_DISCOVERY.
 			if err != nil {
 				return err
 			}
-			done, err := connectProcess(cmd, &cfg.ServerConfig)
+			done, err := connectProcess(cmd, &cfg.Config)
 			if err != nil {
 				return err
 			}
@@ -124,7 +125,7 @@ func registerNodeNames(flags *pflag.FlagSet, to *bool) {
 // config validates the flags in the same order as standalone Swarm and returns the
 // configuration.
 func (f *manageFlags) config(args []string, getenv func(string) string, logger *slog.Logger) (daemon.ManageConfig, error) {
-	cfg := daemon.ManageConfig{ServerConfig: f.serverConfig(), FailureRetry: f.failureRetry, Logger: logger}
+	cfg := daemon.ManageConfig{Config: f.serverConfig(), FailureRetry: f.failureRetry, Logger: logger}
 	if err := f.tls.Check(); err != nil {
 		return cfg, err
 	}
@@ -174,8 +175,8 @@ func (f *manageFlags) config(args []string, getenv func(string) string, logger *
 }
 
 // replicated validates the flags for several managers.
-func (f *manageFlags) replicated(url string, opts map[string]string, getenv func(string) string) (*daemon.Replication, error) {
-	r := &daemon.Replication{Discovery: url, Opts: opts}
+func (f *manageFlags) replicated(url string, opts map[string]string, getenv func(string) string) (*replica.Config, error) {
+	r := &replica.Config{Discovery: url, Opts: opts}
 	var err error
 	if r.Advertise, err = advertised(f.advertise, getenv, "--advertise address must be provided when using --leader-election"); err != nil {
 		return nil, err

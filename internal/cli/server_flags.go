@@ -11,14 +11,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/skep/skep/internal/daemon"
+	"github.com/skep/skep/internal/daemon/apiserver"
 	"github.com/skep/skep/internal/lib/format"
 )
 
 // serverFlags are the flags of the API endpoint, which manage and daemon have in common.
 type serverFlags struct {
 	hosts           []string
-	tls             daemon.TLSFiles
+	tls             apiserver.TLSFiles
 	insecure, cors  bool
 	plugins         []string
 	metricsAddr     string
@@ -41,8 +41,8 @@ func (f *serverFlags) register(flags *pflag.FlagSet, defaultHost string) {
 	flags.StringVar(&f.shutdownTimeout, "shutdown-timeout", "10s", "`DURATION` to wait for requests in progress when skep stops")
 }
 
-func (f *serverFlags) serverConfig() daemon.ServerConfig {
-	return daemon.ServerConfig{
+func (f *serverFlags) serverConfig() apiserver.Config {
+	return apiserver.Config{
 		Hosts: f.hosts, TLS: f.tls, Insecure: f.insecure, CORS: f.cors, AuthZPlugins: f.plugins, MetricsAddr: f.metricsAddr,
 	}
 }
@@ -57,13 +57,13 @@ func (f *serverFlags) grace() (time.Duration, error) {
 
 // connectProcess completes the server configuration with SIGHUP handling, inherited sockets and systemd
 // notification. The returned function stops the signal handling.
-func connectProcess(cmd *cobra.Command, server *daemon.ServerConfig) (done func(), err error) {
+func connectProcess(cmd *cobra.Command, server *apiserver.Config) (done func(), err error) {
 	if server.Experimental, err = cmd.Flags().GetBool(experimentalFlag); err != nil {
 		return nil, err
 	}
 	hangup := make(chan os.Signal, 1) // one pending signal is enough
 	signal.Notify(hangup, syscall.SIGHUP)
-	server.Reload, server.Inherited, server.Notify = hangup, daemon.InheritedSockets(), daemon.NotifySystemd
+	server.Reload, server.Inherited, server.Notify = hangup, apiserver.InheritedSockets(), apiserver.NotifySystemd
 	return func() { signal.Stop(hangup) }, nil
 }
 

@@ -1,3 +1,3 @@
-// Package daemon assembles and runs the components of `skep manage` and `skep daemon`. It is the
-// only package that imports all the others.
+// Package daemon wires the components of `skep manage` (manage.go) and of `skep daemon` (daemon.go),
+// and runs them. Both serve their API through package apiserver. Logic belongs in the components.
 package daemon

@@ -2,33 +2,33 @@ package daemon
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"log/slog"
-	"net/http"
+	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/skep/skep/internal/daemon/apiserver"
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/containers"
 	"github.com/skep/skep/internal/multiengine/info"
 	"github.com/skep/skep/internal/multiengine/placement"
-	"github.com/skep/skep/internal/multiengine/router/build"
-	"github.com/skep/skep/internal/multiengine/router/container"
-	"github.com/skep/skep/internal/multiengine/router/exec"
-	"github.com/skep/skep/internal/multiengine/router/image"
-	"github.com/skep/skep/internal/multiengine/router/network"
-	"github.com/skep/skep/internal/multiengine/router/system"
-	"github.com/skep/skep/internal/multiengine/router/volume"
+	"github.com/skep/skep/internal/multiengine/reschedulestore"
+	"github.com/skep/skep/internal/multiengine/router"
 	"github.com/skep/skep/internal/standalone/discovery"
 	"github.com/skep/skep/internal/standalone/noswarm"
+	"github.com/skep/skep/internal/standalone/replica"
 )
 
 // ManageConfig configures `skep manage`.
 type ManageConfig struct {
 	Discovery discovery.Backend
 	Policy    *placement.Policy
-	ServerConfig
+	apiserver.Config
 	Logger *slog.Logger
 
 	CreateRetry            int
@@ -40,9 +40,9 @@ type ManageConfig struct {
 	// that name.
 	RefreshNodeFilter bool
 	RefreshNameFilter string
-	// NodeNames is passed to cluster.Config.
+	// NodeNames is passed to multiengine.Config.
 	NodeNames bool
-	// StandaloneSwarm is passed to cluster.Config.
+	// StandaloneSwarm is passed to multiengine.Config.
 	StandaloneSwarm bool
 
 	// StateDir holds the state that must survive a restart; empty disables that. A directory
@@ -52,26 +52,17 @@ type ManageConfig struct {
 	// DiscoveryURL is the URL of Discovery as the user wrote it.
 	DiscoveryURL string
 	// Replication is nil for a single manager.
-	Replication *Replication
-}
-
-// manager is a running `skep manage`.
-type manager struct {
-	*apiServer
-	cfg         ManageConfig
-	cluster     *multiengine.Cluster
-	replication *replication // nil for a single manager
+	Replication *replica.Config
 }
 
 // Manage serves the discovered engines as one Docker API on all hosts until ctx is done.
 func Manage(ctx context.Context, cfg ManageConfig) error {
-	p, err := newAPIServer(cfg.ServerConfig, cfg.Logger)
+	credentials, err := apiserver.LoadCredentials(cfg.TLS)
 	if err != nil {
 		return err
 	}
-	m := &manager{apiServer: p, cfg: cfg}
 	clusterConfig := multiengine.Config{
-		Policy: cfg.Policy, Dial: m.credentials.Dial, Logger: cfg.Logger, CreateRetry: cfg.CreateRetry,
+		Policy: cfg.Policy, Dial: credentials.Dial, Logger: cfg.Logger, CreateRetry: cfg.CreateRetry,
 		RefreshMin: cfg.RefreshMin, RefreshMax: cfg.RefreshMax, FailureRetry: cfg.FailureRetry,
 		Experimental: cfg.Experimental, NodeNames: cfg.NodeNames, StandaloneSwarm: cfg.StandaloneSwarm,
 		ListRefresh: containers.ListRefresh{ByNode: cfg.RefreshNodeFilter, Name: cfg.RefreshNameFilter},
@@ -84,80 +75,70 @@ func Manage(ctx context.Context, cfg ManageConfig) error {
 		defer known.Close()
 		clusterConfig.RescheduleStore = known
 	}
-	if m.replication, err = newReplication(cfg.Replication, cfg.Logger); err != nil {
+	var replicated *replica.Replica // nil for a single manager
+	if cfg.Replication != nil {
+		replicated, err = replica.Open(*cfg.Replication, cfg.Logger)
+		if err != nil {
+			return err
+		}
+		defer replicated.Close()
+		clusterConfig.Term, clusterConfig.Role = replicated.Term, replicated.Role
+	}
+	cluster, err := multiengine.New(clusterConfig)
+	if err != nil {
 		return err
 	}
-	defer m.replication.close()
-	if r := m.replication; r != nil {
-		clusterConfig.Term, clusterConfig.Role = r.term, r.election.Role
-	}
-	if m.cluster, err = multiengine.New(clusterConfig); err != nil {
+	registry := metrics.New(info.ServerVersion, clusterCounts{cluster})
+	server, err := apiserver.New(ctx, cfg.Config, credentials, registry, cfg.Logger)
+	if err != nil {
 		return err
 	}
-	m.metrics = metrics.New(info.ServerVersion, clusterCounts{m.cluster})
-	if err := m.loadPlugins(ctx); err != nil {
+	defer server.Close()
+	if err := server.Open(); err != nil {
 		return err
 	}
-	defer m.apiServer.close()
-	return m.run(ctx)
-}
 
-// run opens the listeners and runs all components until ctx is done or one of them fails.
-func (m *manager) run(ctx context.Context) error {
-	if err := m.open(); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	var wg sync.WaitGroup
-	// The cluster stops after the API server, because requests in progress still need the
-	// engines.
+	defer wg.Wait()
+	// The cluster stops after the API server, because requests in progress still need the engines.
 	serving, served := context.WithCancel(context.WithoutCancel(ctx))
 	defer served()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	lists := make(chan []string)
-	handler := m.handler(serving, ctx, &wg)
-	wg.Go(func() { watchDiscovery(ctx, m.cfg, lists) })
-	wg.Go(func() { m.cluster.Run(serving, lists) })
-	err := m.serve(ctx, handler)
-	cancel()
-	served()
-	wg.Wait()
-	return err
+	wg.Go(func() { watchDiscovery(ctx, cfg, lists) })
+	wg.Go(func() { cluster.Run(serving, lists) })
+	options, routers := server.Options(cluster.APIVersion), ManageRouters(cluster)
+	if replicated == nil {
+		return server.Serve(ctx, dockerapi.NewHandler(options, routers...))
+	}
+	handler, elect := replicated.Handler(cluster, credentials.Dial, options, routers...)
+	wg.Go(func() { elect(serving, ctx) })
+	return server.Serve(ctx, handler)
 }
 
-// clusterCounts adapts a cluster to metrics.Source.
-type clusterCounts struct{ *multiengine.Cluster }
-
-var _ metrics.Source = clusterCounts{}
-
-func (c clusterCounts) Counts() metrics.Counts { return metrics.Counts(c.Stats()) }
-
-// handler returns the handler of the API endpoint.
-func (m *manager) handler(ctx, stopping context.Context, wg *sync.WaitGroup) http.Handler {
-	options, routers := m.options(m.cluster.APIVersion), ManageRouters(m.cluster)
-	if m.replication == nil {
-		return dockerapi.NewHandler(options, routers...)
+// openRescheduleStore opens the database in which this manager remembers its containers across
+// restarts. It returns nil if there is no state directory. Each discovery URL has its own file,
+// because containers of one cluster must not be rescheduled into another.
+func openRescheduleStore(cfg ManageConfig) (*reschedulestore.Store, error) {
+	if cfg.StateDir == "" {
+		return nil, nil
 	}
-	// Forwarded requests pass the authorization plugins, the log and the metrics, too.
-	return dockerapi.Guard(options, m.replication.handler(ctx, stopping, wg, m.cluster, dockerapi.Routes(options, routers...), m.credentials.Dial))
+	sum := sha256.Sum256([]byte(cfg.DiscoveryURL))
+	known, err := reschedulestore.Open(filepath.Join(cfg.StateDir, "manage", hex.EncodeToString(sum[:6])+".db"))
+	switch {
+	case err == nil:
+		return known, nil
+	case cfg.StateRequired:
+		return nil, fmt.Errorf("--state-dir: %w", err)
+	}
+	cfg.Logger.Warn("cannot store container state; after a restart, this manager cannot reschedule containers of engines that are down at that time; set --state-dir to a directory of its own", "err", err)
+	return nil, nil
 }
 
 // ManageRouters returns the routers of `skep manage`.
 func ManageRouters(c *multiengine.Cluster) []dockerapi.Router {
-	return append(virtualEngine(c), noswarm.New())
-}
-
-// virtualEngine returns the routers that present many engines as one.
-func virtualEngine(c *multiengine.Cluster) []dockerapi.Router {
-	return []dockerapi.Router{
-		system.New(c),
-		container.New(c),
-		exec.New(c),
-		image.New(c),
-		build.New(c),
-		network.New(c),
-		volume.New(c),
-	}
+	return append(router.All(c), noswarm.New())
 }
 
 // watchDiscovery sends the engine addresses found by discovery to lists until ctx is done.

@@ -13,8 +13,11 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/skep/skep/internal/daemon/apiserver"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/standalone/discovery"
+	"github.com/skep/skep/internal/standalone/replica"
+	"github.com/skep/skep/internal/testing/certtest"
 	"github.com/skep/skep/internal/testing/enginetest"
 	"github.com/skep/skep/internal/testing/simengine"
 )
@@ -56,7 +59,7 @@ func managed(t *testing.T) (cfg ManageConfig, dir string) {
 	return ManageConfig{
 		Discovery: discovered{address: "unix://" + filepath.Join(dir, "engine.sock")}, Policy: policy, Logger: slog.New(slog.DiscardHandler),
 		StateDir: filepath.Join(dir, "state"), StateRequired: true,
-		ServerConfig: ServerConfig{Hosts: []string{"unix://" + filepath.Join(dir, "skep.sock")}, MetricsAddr: "unix://" + filepath.Join(dir, "metrics.sock")},
+		Config: apiserver.Config{Hosts: []string{"unix://" + filepath.Join(dir, "skep.sock")}, MetricsAddr: "unix://" + filepath.Join(dir, "metrics.sock")},
 	}, dir
 }
 
@@ -76,7 +79,11 @@ func get(socket, path string) string {
 
 func TestManage_servesEnginesAndReloadsUntilItIsStopped(t *testing.T) {
 	cfg, dir := managed(t)
-	cfg.TLS = newAuthority(t).files("manager")
+	certs := certtest.NewAuthority(t, "ca").Files("manager")
+	cfg.TLS = apiserver.TLSFiles{
+		Verify: true, CA: filepath.Join(certs, "ca.pem"),
+		Cert: filepath.Join(certs, "cert.pem"), Key: filepath.Join(certs, "key.pem"),
+	}
 	reload, states := make(chan os.Signal), make(chan string, 10)
 	cfg.Reload, cfg.Notify = reload, func(state string) error { states <- state; return errors.New("ignored") }
 	ctx, stop := context.WithCancel(t.Context())
@@ -118,9 +125,9 @@ func TestManage_servesEnginesAndReloadsUntilItIsStopped(t *testing.T) {
 
 func TestManage_doesNotStartWithAnInvalidConfiguration(t *testing.T) {
 	for want, spoil := range map[string]func(cfg *ManageConfig, dir string){
-		"--tlscert":                func(cfg *ManageConfig, dir string) { cfg.TLS = TLSFiles{Enable: true, Cert: dir, Key: dir} },
+		"--tlscert":                func(cfg *ManageConfig, dir string) { cfg.TLS = apiserver.TLSFiles{Enable: true, Cert: dir, Key: dir} },
 		"--state-dir":              func(cfg *ManageConfig, dir string) { cfg.StateDir = filepath.Join(dir, "engine.sock") },
-		"open the leader election": func(cfg *ManageConfig, _ string) { cfg.Replication = &Replication{Discovery: "nodes://a"} },
+		"open the leader election": func(cfg *ManageConfig, _ string) { cfg.Replication = &replica.Config{Discovery: "nodes://a"} },
 		"no address to listen on":  func(cfg *ManageConfig, _ string) { cfg.Hosts = nil },
 		"--metrics-addr":           func(cfg *ManageConfig, _ string) { cfg.MetricsAddr = "x://y" },
 		"ftp":                      func(cfg *ManageConfig, _ string) { cfg.Hosts = append(cfg.Hosts, "ftp://host") },

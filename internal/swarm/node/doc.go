@@ -9,6 +9,6 @@
 // changes arrive as certificates: the leader changes the role, the agent learns of it in its session
 // and renews the certificate, and the manager is started or stopped.
 //
-// The package depends neither on the engine nor on HTTP: internal/daemon provides the engine's
-// description and serves the Docker API on top of a Node.
+// The package depends neither on the engine nor on HTTP: internal/daemon provides the
+// [Components] and serves the Docker API on top of a Node.
 package node

@@ -11,7 +11,9 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/rpc/remotes"
 	"github.com/skep/skep/internal/swarm/rpc/tlsbatch"
@@ -27,9 +29,19 @@ type EngineAPI struct {
 	Serve func(ctx context.Context, managers net.Listener)
 }
 
+// Engines gives this node's manager access to the engines of all nodes.
+type Engines interface {
+	// Reservations reports the resources used by containers outside of services.
+	Reservations() scheduler.Others
+	// CopyImage copies an image to a node; see [manager.BringFunc].
+	CopyImage(ctx context.Context, nodeID, image string) (imageID string, err error)
+	// Usage returns the CPU and memory that a task's container uses.
+	Usage(context.Context, *swarmv1.Task) (autoscaler.Usage, error)
+}
+
 // serveEngine makes this node's engine reachable for the swarm's managers until ctx is done.
 func (m *membership) serveEngine(ctx context.Context) {
-	serve := m.node.cfg.EngineAPI.Serve
+	serve := m.node.components.EngineAPI.Serve
 	if serve == nil {
 		return
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"time"
@@ -11,7 +10,7 @@ import (
 )
 
 func TestLoad_refusesAWorkersExpiredCertificate(t *testing.T) {
-	n := New(Config{Dir: t.TempDir(), Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return nil, nil }})
+	n := New(Config{Dir: t.TempDir()})
 	n.now = func() time.Time { return time.Now().Add(100 * 24 * time.Hour) }
 	root, err := ca.CreateRoot()
 	if err != nil {

@@ -169,12 +169,12 @@ const taskCleanupTimeout = 50 * time.Second
 // removeTasks removes the swarm's tasks from this node. The error names those that are left. A node
 // whose join failed has no tasks, so its engine is not called.
 func (n *Node) removeTasks() error {
-	if _, err := os.Stat(n.folder.path(workerFolder)); err != nil || n.cfg.Executor == nil {
+	if _, err := os.Stat(n.folder.path(workerFolder)); err != nil || n.components.Executor == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(n.runCtx, taskCleanupTimeout)
 	defer cancel()
-	if err := agent.Clear(ctx, n.cfg.Executor, n.cfg.Dir, n.log); err != nil {
+	if err := agent.Clear(ctx, n.components.Executor, n.cfg.Dir, n.log); err != nil {
 		n.log.Warn("cannot remove the swarm's containers from this node: remove those with the label skep.task by hand", "err", err)
 		return fmt.Errorf("this node has left the swarm, but containers of its tasks may still be there: remove those that \"docker ps -a --filter label=skep.task\" shows: %w", err)
 	}

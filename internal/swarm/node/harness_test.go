@@ -33,11 +33,17 @@ type machine struct {
 	name string
 	dir  string
 	addr string // host:port
-	cfg  func(*node.Config)
+	cfg  func(*machineConfig)
 
 	*node.Node
 	cancel context.CancelFunc
 	done   chan error
+}
+
+// machineConfig is what a test can change before a machine starts.
+type machineConfig struct {
+	node.Config
+	node.Components
 }
 
 // subnet and port separate the tests of concurrent processes from each other and from a swarm of
@@ -61,13 +67,12 @@ func newMachine(t *testing.T, name string) *machine {
 
 func (m *machine) start() {
 	m.t.Helper()
-	cfg := node.Config{
-		Dir: m.dir, Listen: m.addr, Advertise: m.addr,
-		Describe: func(context.Context) (*swarmv1.NodeDescription, error) {
-			return &swarmv1.NodeDescription{Hostname: m.name, Platform: &swarmv1.Platform{Os: "linux", Architecture: "x86_64"}}, nil
-		},
-		Patience: testTimeout,
-		Logger:   slog.New(slog.DiscardHandler),
+	cfg := machineConfig{Config: node.Config{
+		Dir: m.dir, Listen: m.addr, Advertise: m.addr, JoinTimeout: testTimeout, Logger: slog.New(slog.DiscardHandler),
+	}}
+	cfg.Describe = func(context.Context) (*swarmv1.NodeDescription, error) {
+		platform := &swarmv1.Platform{Os: "linux", Architecture: "x86_64"}
+		return &swarmv1.NodeDescription{Hostname: m.name, Platform: platform}, nil
 	}
 	if os.Getenv("SKEP_TEST_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", m.name)
@@ -76,12 +81,12 @@ func (m *machine) start() {
 	if m.cfg != nil {
 		m.cfg(&cfg)
 	}
-	m.Node = node.New(cfg)
+	m.Node = node.New(cfg.Config)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel, m.done = cancel, make(chan error, 1)
 	run := m.Node
 	done := m.done
-	go func() { done <- run.Run(ctx) }()
+	go func() { done <- run.Run(ctx, cfg.Components) }()
 }
 
 // moveChecker fails the test if the node logs an illegal move of its state machine.

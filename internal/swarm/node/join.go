@@ -10,11 +10,12 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/ca"
 )
 
-// joinTimeout is how long a Join request waits, as in Docker Engine.
-const joinTimeout = 20 * time.Second
+// defaultJoinTimeout is how long a Join request waits, as in Docker Engine.
+const defaultJoinTimeout = 20 * time.Second
 
 // JoinRequest makes this node a member of an existing swarm.
 type JoinRequest struct {
@@ -48,7 +49,7 @@ func (n *Node) Join(ctx context.Context, r JoinRequest) error {
 		return errors.Join(err, n.resetMembership())
 	}
 	m := n.start(set, files, nil, nil)
-	waiting, cancel := context.WithTimeout(ctx, n.cfg.Patience)
+	waiting, cancel := context.WithTimeout(ctx, n.cfg.JoinTimeout)
 	defer cancel()
 	err = m.await(waiting)
 	switch {
@@ -69,6 +70,31 @@ func (n *Node) Join(ctx context.Context, r JoinRequest) error {
 		return ctx.Err() // the request was cancelled; the join continues
 	}
 	return ErrJoinTimeout
+}
+
+// joinRetry is the time between attempts to join a swarm at startup.
+const joinRetry = 10 * time.Second
+
+// joinAtStart joins the swarm of Config.Join, unless the node is already in one. It retries,
+// because machines often start at the same time and the manager may not be up yet.
+func (n *Node) joinAtStart(ctx context.Context) {
+	for {
+		err := n.Join(ctx, *n.cfg.Join)
+		switch {
+		case err == nil:
+			n.log.Info("this node has joined the swarm", "node", n.Local().NodeID)
+			return
+		case errors.Is(err, ErrInSwarm), errors.Is(err, ErrJoinTimeout), ctx.Err() != nil:
+			return // already in a swarm, or the node keeps trying by itself
+		case errors.Is(err, ErrManagedByDocker):
+			n.log.Error("this node cannot join the swarm", "err", err)
+			return // each retry would add a node to that swarm and remove it again
+		}
+		n.log.Error("joining the swarm failed; retrying", "err", err, "in", joinRetry)
+		if backoff.Sleep(ctx, joinRetry) != nil {
+			return
+		}
+	}
 }
 
 func (n *Node) joinSettings(r JoinRequest) (*settings, error) {

@@ -84,7 +84,7 @@ func (m *membership) leaveQuorum(ctx context.Context) {
 	if it == nil || len(it.Members()) < 2 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.node.cfg.Patience/2)
+	ctx, cancel := context.WithTimeout(ctx, m.node.cfg.JoinTimeout/2)
 	defer cancel()
 	// A rejected request may succeed a moment later, after a leader election or when unreachable
 	// managers are back.
@@ -143,7 +143,7 @@ func (n *Node) Unlock(ctx context.Context, key string) error {
 		return err
 	}
 	m := n.start(set, files, identity, nil)
-	waiting, cancel := context.WithTimeout(ctx, n.cfg.Patience)
+	waiting, cancel := context.WithTimeout(ctx, n.cfg.JoinTimeout)
 	defer cancel()
 	if err := m.await(waiting); err != nil && waiting.Err() == nil {
 		return err

@@ -22,7 +22,7 @@ import (
 func newPatientMachine(t *testing.T, name string) *machine {
 	t.Helper()
 	m := newMachine(t, name)
-	m.cfg = func(c *node.Config) {
+	m.cfg = func(c *machineConfig) {
 		c.ElectionTicks = 100
 		c.EngineAPI = node.EngineAPI{Access: "full", Serve: echo}
 	}

@@ -154,13 +154,17 @@ func (m *membership) runManager(ctx context.Context) error {
 			return err
 		}
 	}
-	it := manager.New(manager.Config{
+	cfg := manager.Config{
 		Dir: log, Files: m.files, Identity: m.identity,
 		Listen: set.Listen, Advertise: set.Advertise, ControlSocket: m.node.cfg.ControlSocket,
-		Founding: found, Join: m.connect, Audit: m.node.cfg.Audit,
-		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions, Others: m.node.cfg.Others, Bring: m.node.cfg.Bring, Measure: m.node.cfg.Measure,
+		Founding: found, Join: m.connect, Audit: m.node.components.Audit,
+		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions,
 		Tick: m.node.cfg.Tick, ElectionTicks: m.node.cfg.ElectionTicks, Logger: m.log,
-	})
+	}
+	if engines := m.node.components.Engines; engines != nil {
+		cfg.Others, cfg.Bring, cfg.Measure = engines.Reservations(), engines.CopyImage, engines.Usage
+	}
+	it := manager.New(cfg)
 	ended := make(chan struct{})
 	followed := make(chan struct{})
 	go func() {

@@ -57,7 +57,7 @@ func TestWorker_closesConnectionsToFormerManagersAndOfTheOldRoot(t *testing.T) {
 	t.Parallel()
 	m1, m2, w1 := newMachine(t, "m1"), newMachine(t, "m2"), newMachine(t, "w1")
 	networks := idleNetworks{make(chan node.NetworkMember)}
-	w1.cfg = func(c *node.Config) { c.Networks = networks }
+	w1.cfg = func(c *machineConfig) { c.Networks = networks }
 	w1.restart()
 	m1.initSwarm()
 	m2.join(m1, manager)
@@ -79,7 +79,7 @@ func TestRestore_makesNodesRenewTheirCertificates(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(shortDir(t), "s")
 	m1, w1 := newMachine(t, "m1"), newMachine(t, "w1")
-	m1.cfg = func(c *node.Config) { c.ControlSocket = socket }
+	m1.cfg = func(c *machineConfig) { c.ControlSocket = socket }
 	m1.restart()
 	m1.initSwarm()
 	w1.join(m1, worker)

@@ -111,7 +111,7 @@ func (m *membership) run(ctx context.Context) {
 	}
 	worker := agent.New(agent.Config{
 		Connect: m.connect, Describe: m.describeNode, Messages: m.onSessionMessage,
-		Executor: m.node.cfg.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
+		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
 	})
 
 	var wg sync.WaitGroup
@@ -287,7 +287,7 @@ func (m *membership) saveRemotes(all []*swarmv1.Peer) bool {
 // describeNode extends the engine's description with the TLS state and the capabilities of this
 // node.
 func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription, error) {
-	d, err := m.node.cfg.Describe(ctx)
+	d, err := m.node.components.Describe(ctx)
 	if d == nil {
 		return nil, err
 	}
@@ -296,8 +296,9 @@ func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription
 	if d.Engine == nil {
 		d.Engine = &swarmv1.EngineDescription{}
 	}
-	can := extension.Capabilities{Skep: true, CanManage: true, RunOptions: true, EngineAPI: m.node.cfg.EngineAPI.Access}
-	if networks := m.node.cfg.Networks; networks != nil {
+	access := m.node.components.EngineAPI.Access
+	can := extension.Capabilities{Skep: true, CanManage: true, RunOptions: true, EngineAPI: access}
+	if networks := m.node.components.Networks; networks != nil {
 		can.Networks, can.TunnelAddress = true, m.dataPathAddress()
 		can.Key, can.OtherKey = networks.Keys()
 	}

@@ -39,19 +39,19 @@ type NetworkMember struct {
 }
 
 func (m *membership) followNetworks(ctx context.Context) {
-	if m.node.cfg.Networks == nil {
+	if m.node.components.Networks == nil {
 		return
 	}
 	defer func() {
 		if m.node.runCtx.Err() == nil { // on a normal stop, containers keep running
-			m.node.cfg.Networks.Leave()
+			m.node.components.Networks.Leave()
 		}
 	}()
 	for ctx.Err() == nil {
 		address := m.dataPathAddress()
 		unchanged := func() bool { return m.dataPathAddress() == address }
 		m.node.runWhile(ctx, unchanged, func(ctx context.Context) {
-			m.node.cfg.Networks.Follow(ctx, NetworkMember{
+			m.node.components.Networks.Follow(ctx, NetworkMember{
 				NodeID: m.identity.Subject().NodeID, Address: address, Connect: m.connect, Each: m.eachManager,
 			})
 		})

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,10 +18,7 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/manager"
-	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
-	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
@@ -33,28 +31,11 @@ type Config struct {
 	Listen, Advertise string
 	// ControlSocket is the path of the manager's unix socket for local programs; "" for none.
 	ControlSocket string
-	// Audit is passed to the manager.
-	Audit *audit.Log
 	// UnlockKey unlocks the manager at startup; if empty, call [Node.Unlock].
 	UnlockKey string
-	// Joins means that Join is called after the start. An earlier join that did not succeed is then
-	// discarded, so that a wrong address or token can be corrected.
-	Joins bool
-	// Describe returns the machine's properties. It may be slow or fail without affecting the
-	// membership.
-	Describe func(context.Context) (*swarmv1.NodeDescription, error)
-	// Executor runs the swarm's tasks on this node; nil for none. It must outlive the node.
-	Executor executor.Executor
-	// Networks implements overlay networks; nil for none.
-	Networks Networks
-	// EngineAPI configures the managers' access to this node's engine.
-	EngineAPI EngineAPI
-	// Others reports containers outside the swarm to the scheduler, and Bring copies an image to a
-	// node, while this node is a manager. Both may be nil.
-	Others scheduler.Others
-	Bring  manager.BringFunc
-	// Measure returns the use of a task's container while this node leads; it may be nil, too.
-	Measure autoscaler.MeasureFunc
+	// Join is the swarm that Run joins, unless the node is already in one; may be nil. An earlier join
+	// that did not succeed is then discarded, so that a wrong address or token can be corrected.
+	Join *JoinRequest
 	// Strategy is the task placement strategy while this node leads: "spread" (also if empty) or
 	// "binpack".
 	Strategy string
@@ -64,15 +45,28 @@ type Config struct {
 	// election; 0 for the defaults.
 	Tick          time.Duration
 	ElectionTicks int
-	// Patience is how long Join blocks; 0 means 20 s. A leaving manager waits half as long for the
-	// other managers.
-	Patience time.Duration
+	// JoinTimeout is how long Join and Unlock block; 0 means 20 s. A leaving manager waits half as
+	// long for the other managers.
+	JoinTimeout time.Duration
 	// Ephemeral is for simulated nodes, which never restart and of which one process runs thousands:
 	// the node neither locks Dir nor stores its tasks, so it keeps no file open.
 	Ephemeral bool
 	// DialOptions are added to those of the agent's connections to managers.
 	DialOptions []grpc.DialOption
 	Logger      *slog.Logger // nil discards
+}
+
+// Components are the parts of the daemon that a node uses. They are passed to Run and not to New,
+// because most of them also use the node. All but Describe are optional.
+type Components struct {
+	// Describe returns the machine's properties. It may be slow or fail without affecting the
+	// membership.
+	Describe  func(context.Context) (*swarmv1.NodeDescription, error)
+	Executor  executor.Executor // runs the swarm's tasks on this node; it must outlive the node
+	Networks  Networks
+	EngineAPI EngineAPI
+	Engines   Engines
+	Audit     *audit.Log // for the manager
 }
 
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous
@@ -88,7 +82,9 @@ type Node struct {
 	loaded    chan struct{} // closed by Run when the previous state is loaded
 	ended     chan struct{} // closed when Run accepts no more operations
 
-	runCtx context.Context // of Run; written before loaded is closed
+	// The arguments of Run, written before loaded is closed.
+	runCtx     context.Context
+	components Components
 
 	changed wake.Broadcast // see Changed
 
@@ -104,9 +100,7 @@ func New(cfg Config) *Node {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.Patience == 0 {
-		cfg.Patience = joinTimeout
-	}
+	cfg.JoinTimeout = cmp.Or(cfg.JoinTimeout, defaultJoinTimeout)
 	return &Node{
 		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,
 		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
@@ -116,7 +110,7 @@ func New(cfg Config) *Node {
 
 // Run restores the previous membership and maintains it until ctx is done. It returns an error only
 // if the state directory cannot be used; [Node.Local] reports all others.
-func (n *Node) Run(ctx context.Context) error {
+func (n *Node) Run(ctx context.Context, components Components) error {
 	defer close(n.ended)
 	unlock, err := n.folder.lock()
 	if err != nil {
@@ -127,11 +121,14 @@ func (n *Node) Run(ctx context.Context) error {
 	} else {
 		defer unlock()
 	}
-	n.runCtx = ctx
+	n.runCtx, n.components = ctx, components
 	if err := n.resume(); err != nil {
 		return err
 	}
 	close(n.loaded)
+	if n.cfg.Join != nil {
+		n.joinAtStart(ctx)
+	}
 	<-ctx.Done()
 	n.operation <- struct{}{} // never released: no operation starts after this one
 	n.stopMembership()
@@ -181,7 +178,7 @@ func (n *Node) resume() error {
 			if err != nil {
 				return err
 			}
-		case n.cfg.Joins:
+		case n.cfg.Join != nil:
 			return n.folder.removeAll()
 		}
 	}

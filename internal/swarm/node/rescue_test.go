@@ -42,7 +42,7 @@ func TestBackup_isRestoredAsANewSwarm(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(shortDir(t), "s")
 	m1 := newMachine(t, "m1")
-	m1.cfg = func(c *node.Config) { c.ControlSocket = socket }
+	m1.cfg = func(c *machineConfig) { c.ControlSocket = socket }
 	m1.restart()
 	m1.initSwarm()
 	m1.createSecret("kept")

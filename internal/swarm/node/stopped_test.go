@@ -15,7 +15,7 @@ import (
 func TestJoin_continuesAfterAnInterruption(t *testing.T) {
 	t.Parallel()
 	m1, m2 := newMachine(t, "m1"), newMachine(t, "m2")
-	m2.cfg = func(c *node.Config) { c.Advertise = newAddr() } // where nothing listens
+	m2.cfg = func(c *machineConfig) { c.Advertise = newAddr() } // where nothing listens
 	m2.restart()
 	m1.initSwarm()
 	ended := make(chan error, 1)
@@ -53,7 +53,7 @@ func TestStart_keepsACertificateSavedJustBeforeAStop(t *testing.T) {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w1.cfg = func(c *node.Config) { c.Joins = true }
+	w1.cfg = func(c *machineConfig) { c.Join = &node.JoinRequest{} }
 	w1.start()
 	if err := w1.Join(w1.ctx(), node.JoinRequest{}); !errors.Is(err, node.ErrInSwarm) {
 		t.Fatalf("Join after a restart: got error %v, want ErrInSwarm", err)
@@ -65,4 +65,19 @@ func TestStart_keepsACertificateSavedJustBeforeAStop(t *testing.T) {
 	if text, err := os.ReadFile(config); err != nil || strings.Contains(string(text), "SWMTKN") {
 		t.Errorf("the join token is still in the config file: %v", err)
 	}
+}
+
+func TestRun_joinsTheConfiguredSwarmInPlaceOfAnUnfinishedJoin(t *testing.T) {
+	t.Parallel()
+	m1, w1 := newMachine(t, "m1"), newMachine(t, "w1")
+	m1.initSwarm()
+	w1.stop()
+	text := `{"step": "joining", "join": {"remote_addrs": ["` + m1.addr + `"], "token": "SWMTKN-1-x"}}`
+	if err := os.WriteFile(filepath.Join(w1.dir, "config"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	token := m1.cluster().GetRootCa().GetJoinTokens().GetWorker()
+	w1.cfg = func(c *machineConfig) { c.Join = &node.JoinRequest{RemoteAddrs: []string{m1.addr}, Token: token} }
+	w1.start()
+	w1.untilState(node.Active)
 }

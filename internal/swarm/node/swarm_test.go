@@ -208,7 +208,7 @@ func TestLock_keepsAManagerLockedAfterARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	m1.untilManagers(m1, m2)
-	m2.cfg = func(c *node.Config) { c.UnlockKey = key }
+	m2.cfg = func(c *machineConfig) { c.UnlockKey = key }
 	m2.restart()
 	m1.untilManagers(m1, m2)
 }

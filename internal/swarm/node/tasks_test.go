@@ -26,7 +26,7 @@ func TestNode_removesUnknownTasksAndAllTasksWhenItLeaves(t *testing.T) {
 	run("of an earlier swarm")
 	m1 := newMachine(t, "m1")
 	m1.stop()
-	m1.cfg = func(c *node.Config) { c.Executor = engine }
+	m1.cfg = func(c *machineConfig) { c.Executor = engine }
 	m1.start()
 	m1.initSwarm()
 	until(t, "the state of the previous swarm is removed", func() bool { return len(engine.Running()) == 0 })
@@ -51,7 +51,7 @@ func TestLeave_namesTheTasksThatAreLeft(t *testing.T) {
 	t.Parallel()
 	m1 := newMachine(t, "m1")
 	m1.stop()
-	m1.cfg = func(c *node.Config) { c.Executor = stuck{sim.New(sim.Timing{})} }
+	m1.cfg = func(c *machineConfig) { c.Executor = stuck{sim.New(sim.Timing{})} }
 	m1.start()
 	m1.initSwarm()
 	if err := m1.Leave(m1.ctx(), true); err == nil || !strings.Contains(err.Error(), "task t1: device or resource busy") {

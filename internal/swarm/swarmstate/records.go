@@ -44,7 +44,7 @@ func (s *State) Records(kind string) map[string][]byte {
 
 // UpdateRecord implements state.Swarm.
 func (s *State) UpdateRecord(ctx context.Context, kind, key string, change func(old []byte) ([]byte, error)) error {
-	control, err := s.manager().Control(ctx)
+	control, err := s.manager.Control(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func write(ctx context.Context, control swarmv1.ControlClient, kind, key string,
 // FollowRecords calls changed at once and after each change of a record, until ctx is done. It
 // returns at once if this node is not a manager.
 func (s *State) FollowRecords(ctx context.Context, changed func()) {
-	replica := s.manager().Store()
+	replica := s.manager.Store()
 	for err := store.ErrLagged; replica != nil && errors.Is(err, store.ErrLagged); {
 		_, watch := replica.Watch(store.KindResource)
 		for err = nil; err == nil; _, err = watch.Next(ctx) {

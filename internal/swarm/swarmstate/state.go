@@ -24,18 +24,17 @@ type Manager interface {
 
 // State implements state.Swarm. On a node that is not a manager, it is empty.
 type State struct {
-	manager func() Manager
+	manager Manager
 	empty   *store.View
 }
 
 var _ state.Swarm = (*State)(nil)
 
-// New returns the state of a manager. The function is called at each use, so the manager may be
-// created later.
-func New(manager func() Manager) *State { return &State{manager: manager, empty: store.New().View()} }
+// New returns the state of a manager.
+func New(manager Manager) *State { return &State{manager: manager, empty: store.New().View()} }
 
 func (s *State) view() *store.View {
-	if replica := s.manager().Store(); replica != nil {
+	if replica := s.manager.Store(); replica != nil {
 		return replica.View()
 	}
 	return s.empty

@@ -29,7 +29,7 @@ func open(t *testing.T, objects ...store.Object) *swarmstate.State {
 			t.Fatal(err)
 		}
 	}
-	return swarmstate.New(func() swarmstate.Manager { return manager{n} })
+	return swarmstate.New(manager{n})
 }
 
 func service(name string) *swarmv1.Service {

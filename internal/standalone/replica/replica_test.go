@@ -1,4 +1,4 @@
-package daemon
+package replica
 
 import (
 	"bytes"
@@ -10,14 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/multiengine/router"
 	"github.com/skep/skep/internal/standalone/election"
 	"github.com/skep/skep/internal/standalone/kvstore"
 )
 
-func TestReplication_localRequestsPassTheMiddlewareOnce(t *testing.T) {
+func TestHandler_localRequestsPassTheMiddlewareOnce(t *testing.T) {
 	policy, err := placement.NewPolicy("spread", nil, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -32,19 +33,16 @@ func TestReplication_localRequestsPassTheMiddlewareOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	m := &manager{
-		apiServer: &apiServer{
-			logger:  slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})),
-			metrics: metrics.New("test", clusterCounts{c}),
-		},
-		cluster:     c,
-		replication: &replication{election: e, logger: logger},
+	options := dockerapi.Options{
+		Logger:     slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		APIVersion: c.APIVersion,
 	}
+	h, run := (&Replica{election: e, logger: logger}).Handler(c, nil, options, router.All(c)...)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	h := m.handler(ctx, ctx, &wg)
+	wg.Go(func() { run(ctx, ctx) })
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1.41/_ping", nil))
 	if n := bytes.Count(log.Bytes(), []byte("msg=request ")); w.Code != http.StatusOK || n != 1 {

@@ -1,4 +1,6 @@
-package daemon
+// Package apiserver is the Docker API endpoint of `skep manage` and `skep daemon`: listeners, TLS,
+// authorization plugins and systemd. It knows nothing of the handlers that it serves.
+package apiserver
 
 import (
 	"context"
@@ -18,8 +20,8 @@ import (
 	"github.com/skep/skep/internal/multiengine/info"
 )
 
-// ServerConfig configures the Docker API endpoint that users connect to.
-type ServerConfig struct {
+// Config configures the Docker API endpoint that users connect to.
+type Config struct {
 	Hosts    []string
 	TLS      TLSFiles
 	Insecure bool // allow plaintext TCP on addresses other than loopback
@@ -41,10 +43,10 @@ type ServerConfig struct {
 	Notify func(state string) error
 }
 
-// apiServer owns the listeners, TLS certificates and authorization plugins of the Docker API
+// Server owns the listeners, TLS certificates and authorization plugins of the Docker API
 // endpoint.
-type apiServer struct {
-	cfg         ServerConfig
+type Server struct {
+	cfg         Config
 	logger      *slog.Logger
 	credentials *Credentials // nil without TLS
 	metrics     *metrics.Metrics
@@ -55,17 +57,17 @@ type apiServer struct {
 	metricsListener net.Listener // serves metrics; nil if they are disabled
 }
 
-// newAPIServer loads the certificates. The caller sets metrics before calling open.
-func newAPIServer(cfg ServerConfig, logger *slog.Logger) (*apiServer, error) {
-	credentials, err := LoadCredentials(cfg.TLS)
-	if err != nil {
-		return nil, err
+// New finds the authorization plugins. c is loaded from cfg.TLS. The caller must call Close.
+func New(ctx context.Context, cfg Config, c *Credentials, m *metrics.Metrics, logger *slog.Logger) (*Server, error) {
+	s := &Server{
+		cfg: cfg, logger: logger, credentials: c, metrics: m,
+		service: serviceManager{notify: cfg.Notify, logger: logger},
 	}
-	return &apiServer{cfg: cfg, logger: logger, credentials: credentials, service: serviceManager{notify: cfg.Notify, logger: logger}}, nil
+	return s, s.loadPlugins(ctx)
 }
 
-// options returns the options of the API handlers behind this server.
-func (s *apiServer) options(version func() apiversion.Version) dockerapi.Options {
+// Options returns the options of the API handlers behind this server.
+func (s *Server) Options(version func() apiversion.Version) dockerapi.Options {
 	return dockerapi.Options{
 		Logger: s.logger, APIVersion: version, Server: info.ServerVersion + " (linux)", CORS: s.cfg.CORS,
 		Experimental: s.cfg.Experimental,
@@ -76,8 +78,8 @@ func (s *apiServer) options(version func() apiversion.Version) dockerapi.Options
 	}
 }
 
-// open opens all listeners, or none if one fails. Connections wait until serve is called.
-func (s *apiServer) open() (err error) {
+// Open opens all listeners, or none if one fails. Connections wait until Serve is called.
+func (s *Server) Open() (err error) {
 	if s.listeners, err = s.listenAll(dockerapi.ListenOptions{TLS: s.credentials.Server(), Insecure: s.cfg.Insecure}); err != nil {
 		return err
 	}
@@ -87,9 +89,9 @@ func (s *apiServer) open() (err error) {
 	return err
 }
 
-// serve handles requests with h until ctx is done and the requests in progress have ended.
-// Whatever h needs must keep running until serve has returned.
-func (s *apiServer) serve(ctx context.Context, h http.Handler) error {
+// Serve handles requests with h until ctx is done and the requests in progress have ended.
+// Whatever h needs must keep running until Serve has returned.
+func (s *Server) Serve(ctx context.Context, h http.Handler) error {
 	server := s.newServer(h)
 	serving, served := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithCancel(ctx)
@@ -113,7 +115,7 @@ func (s *apiServer) serve(ctx context.Context, h http.Handler) error {
 	return server.Serve(ctx, s.listeners...)
 }
 
-func (s *apiServer) newServer(h http.Handler) *dockerapi.Server {
+func (s *Server) newServer(h http.Handler) *dockerapi.Server {
 	server := dockerapi.NewServer(h, s.logger)
 	if s.cfg.ShutdownTimeout > 0 {
 		server.Grace = s.cfg.ShutdownTimeout
@@ -122,7 +124,7 @@ func (s *apiServer) newServer(h http.Handler) *dockerapi.Server {
 }
 
 // watchReloads reloads the certificates each time that Reload receives a signal.
-func (s *apiServer) watchReloads(ctx context.Context) {
+func (s *Server) watchReloads(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -135,7 +137,7 @@ func (s *apiServer) watchReloads(ctx context.Context) {
 	}
 }
 
-func (s *apiServer) reload() {
+func (s *Server) reload() {
 	if s.credentials == nil {
 		s.logger.Info("nothing to reload: neither --tls nor --tlsverify is set")
 		return
@@ -149,7 +151,7 @@ func (s *apiServer) reload() {
 	s.logger.Info("certificates reloaded; they apply to new connections")
 }
 
-func (s *apiServer) loadPlugins(ctx context.Context) error {
+func (s *Server) loadPlugins(ctx context.Context) error {
 	if len(s.cfg.AuthZPlugins) == 0 {
 		return nil
 	}
@@ -166,15 +168,15 @@ func (s *apiServer) loadPlugins(ctx context.Context) error {
 	return nil
 }
 
-// close releases the authorization plugins.
-func (s *apiServer) close() {
+// Close releases the authorization plugins.
+func (s *Server) Close() {
 	if s.authorizer != nil {
 		s.authorizer.Close()
 	}
 }
 
 // listenAll opens a listener for each host, or none if one fails.
-func (s *apiServer) listenAll(o dockerapi.ListenOptions) ([]net.Listener, error) {
+func (s *Server) listenAll(o dockerapi.ListenOptions) ([]net.Listener, error) {
 	var listeners []net.Listener
 	for _, host := range s.cfg.Hosts {
 		opened, err := listen(host, s.cfg.Inherited, o)
@@ -207,7 +209,7 @@ func listen(host string, inherited []*os.File, o dockerapi.ListenOptions) ([]net
 
 // warnIfExposed logs a warning if a listener accepts unauthenticated clients from other
 // machines.
-func (s *apiServer) warnIfExposed(host string, l net.Listener) {
+func (s *Server) warnIfExposed(host string, l net.Listener) {
 	switch {
 	case !dockerapi.Exposed(l) || s.cfg.TLS.Verify:
 	case s.cfg.TLS.Enable:
@@ -220,7 +222,7 @@ func (s *apiServer) warnIfExposed(host string, l net.Listener) {
 // listenMetrics opens the address for metrics and profiles. It needs no client certificate,
 // although profiles reveal much about what runs, so it is limited to loopback unless Insecure is
 // set.
-func (s *apiServer) listenMetrics() (net.Listener, error) {
+func (s *Server) listenMetrics() (net.Listener, error) {
 	if s.cfg.MetricsAddr == "" {
 		return nil, nil
 	}

@@ -1,4 +1,6 @@
-package daemon
+// Package replica makes `skep manage` one of several replicas: it takes part in the election, forwards
+// requests to the primary, and copies what it needs to reschedule containers after a failover.
+package replica
 
 import (
 	"context"
@@ -9,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/standalone/election"
@@ -17,27 +20,24 @@ import (
 	"github.com/skep/skep/internal/standalone/leaderproxy"
 )
 
-// Replication configures a manager that is one of several replicas.
-type Replication struct {
+// Config configures a Replica.
+type Config struct {
 	TTL       time.Duration // of the leader lease
 	Advertise string        // host:port at which other managers reach this one
 	Discovery string        // URL of the store that holds the election
 	Opts      map[string]string
 }
 
-// replication runs the leader election of a manager and forwards requests to the primary. It is
-// nil for a single manager.
-type replication struct {
-	cfg      Replication
+// Replica runs the leader election of a manager and forwards requests to the primary.
+type Replica struct {
+	cfg      Config
 	election *election.Election
 	store    kvstore.Store
 	logger   *slog.Logger
 }
 
-func newReplication(cfg *Replication, logger *slog.Logger) (*replication, error) {
-	if cfg == nil {
-		return nil, nil
-	}
+// Open opens the store of the election. The caller must call Close.
+func Open(cfg Config, logger *slog.Logger) (*Replica, error) {
 	scheme, rest, _ := strings.Cut(cfg.Discovery, "://")
 	store, prefix, err := stores.Open(scheme, rest, cfg.Opts, logger)
 	if err != nil {
@@ -50,13 +50,11 @@ func newReplication(cfg *Replication, logger *slog.Logger) (*replication, error)
 		store.Close()
 		return nil, err
 	}
-	return &replication{cfg: *cfg, election: e, store: store, logger: logger}, nil
+	return &Replica{cfg: cfg, election: e, store: store, logger: logger}, nil
 }
 
-func (r *replication) close() {
-	if r == nil {
-		return
-	}
+// Close closes the store of the election.
+func (r *Replica) Close() {
 	if err := r.store.Close(); err != nil {
 		r.logger.Warn("closing the leader election store failed", "err", err)
 	}
@@ -67,21 +65,26 @@ func (r *replication) close() {
 // waiting for it would leave the cluster without a primary that accepts requests.
 const handoverTimeout = time.Second
 
-// handler returns the handler of this manager: local while it is the primary, otherwise a proxy to
-// the primary. Its goroutines end with ctx and are added to wg. When stopping is done, this
-// manager resigns while requests may still be in progress.
-func (r *replication) handler(ctx, stopping context.Context, wg *sync.WaitGroup, c *multiengine.Cluster, local http.Handler, dial engine.DialFunc) http.Handler {
-	local = serveStranded(c, local)
-	wg.Go(func() { r.syncStranded(ctx, c, dial) })
+// Handler returns the API of this manager: the routers while it is the primary, otherwise a proxy to
+// the primary. run takes part in the election until ctx is done. When stopping is done, this manager
+// resigns while requests may still be in progress.
+func (r *Replica) Handler(
+	c *multiengine.Cluster, dial engine.DialFunc, options dockerapi.Options, routers ...dockerapi.Router,
+) (_ http.Handler, run func(ctx, stopping context.Context)) {
+	local := serveStranded(c, dockerapi.Routes(options, routers...))
 	h := leaderproxy.New(leaderproxy.Config{
 		Election: r.election, Local: local, Advertise: r.cfg.Advertise, Dial: dial,
 		Wait: r.cfg.TTL + 10*time.Second, Ping: max(time.Second, r.cfg.TTL/4), Logger: r.logger, Writing: r.withTermGate,
 	})
-	wg.Go(func() { _ = h.Run(ctx) })
-	candidate, withdraw := context.WithCancel(ctx)
-	wg.Go(func() { _ = r.election.Run(candidate) })
-	wg.Go(func() {
+	// Forwarded requests pass the authorization plugins, the log and the metrics, too.
+	return dockerapi.Guard(options, h), func(ctx, stopping context.Context) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		candidate, withdraw := context.WithCancel(ctx)
 		defer withdraw()
+		wg.Go(func() { r.syncStranded(ctx, c, dial) })
+		wg.Go(func() { _ = h.Run(ctx) })
+		wg.Go(func() { _ = r.election.Run(candidate) })
 		select {
 		case <-stopping.Done():
 			quiet, cancel := context.WithTimeout(ctx, handoverTimeout)
@@ -89,13 +92,12 @@ func (r *replication) handler(ctx, stopping context.Context, wg *sync.WaitGroup,
 			h.WaitForWrites(quiet)
 		case <-ctx.Done():
 		}
-	})
-	return h
+	}
 }
 
 // withTermGate returns a context under which write requests are not sent to engines once this
 // manager has lost the lease that it holds now.
-func (r *replication) withTermGate(ctx context.Context) context.Context {
+func (r *Replica) withTermGate(ctx context.Context) context.Context {
 	term := r.election.TermContext()
 	return engine.WithPrecondition(ctx, func() error {
 		if err := context.Cause(term); err != nil {
@@ -109,10 +111,13 @@ func (r *replication) withTermGate(ctx context.Context) context.Context {
 	})
 }
 
-// term is withTermGate for actions that the cluster starts by itself. It also reports whether
+// Term gates the actions that the cluster starts by itself, like withTermGate, and reports whether
 // this manager may act now. The context is created first, so that it belongs to this term or to
 // none, even if another term begins in between.
-func (r *replication) term(ctx context.Context) (_ context.Context, acting bool) {
+func (r *Replica) Term(ctx context.Context) (_ context.Context, acting bool) {
 	ctx = r.withTermGate(ctx)
 	return ctx, r.election.IsPrimary()
 }
+
+// Role returns this manager's role and the primary's address, for `docker info`.
+func (r *Replica) Role() (role, primary string) { return r.election.Role() }

@@ -1,4 +1,4 @@
-package daemon
+package apiserver
 
 import (
 	"log/slog"
@@ -11,7 +11,7 @@ import (
 func TestOpenTaskSocket_usesTheInheritedSocket(t *testing.T) {
 	dir := t.TempDir()
 	var inherited []*os.File
-	for _, name := range []string{"skep.sock", taskSocket} {
+	for _, name := range []string{"skep.sock", "docker.sock"} {
 		l, err := net.Listen("unix", filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)
@@ -23,14 +23,14 @@ func TestOpenTaskSocket_usesTheInheritedSocket(t *testing.T) {
 		}
 		inherited = append(inherited, f)
 	}
-	p := &apiServer{cfg: ServerConfig{Hosts: []string{"fd://"}, Inherited: inherited}, logger: slog.New(slog.DiscardHandler)}
-	if err := p.open(); err != nil {
+	p := &Server{cfg: Config{Hosts: []string{"fd://"}, Inherited: inherited}, logger: slog.New(slog.DiscardHandler)}
+	if err := p.Open(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { closeAll(p.listeners) }()
-	l, kept := p.openTaskSocket(filepath.Join(dir, taskSocket))
+	l, kept := p.OpenTaskSocket(filepath.Join(dir, "docker.sock"))
 	if l == nil || !kept {
-		t.Fatalf("openTaskSocket = %v, %v; want the inherited listener and true", l, kept)
+		t.Fatalf("OpenTaskSocket = %v, %v; want the inherited listener and true", l, kept)
 	}
 	defer l.Close()
 	if len(p.listeners) != 1 || filepath.Base(p.listeners[0].Addr().String()) != "skep.sock" {
@@ -39,12 +39,12 @@ func TestOpenTaskSocket_usesTheInheritedSocket(t *testing.T) {
 }
 
 func TestOpenTaskSocket_replacesAnUnusedSocket(t *testing.T) {
-	p := &apiServer{logger: slog.New(slog.DiscardHandler)}
-	path := filepath.Join(t.TempDir(), "skep", taskSocket)
+	p := &Server{logger: slog.New(slog.DiscardHandler)}
+	path := filepath.Join(t.TempDir(), "skep", "docker.sock")
 	for range 2 {
-		l, kept := p.openTaskSocket(path)
+		l, kept := p.OpenTaskSocket(path)
 		if l == nil || kept {
-			t.Fatalf("openTaskSocket = %v, %v; want a new listener and false", l, kept)
+			t.Fatalf("OpenTaskSocket = %v, %v; want a new listener and false", l, kept)
 		}
 		l.Close()
 		if _, err := os.Lstat(path); err != nil {

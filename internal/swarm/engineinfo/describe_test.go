@@ -1,9 +1,7 @@
-package daemon
+package engineinfo
 
 import (
-	"context"
 	"encoding/json"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -13,17 +11,13 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 )
 
-func viewOf(t *testing.T, server *httptest.Server) *engineView {
+func describerOf(t *testing.T, server *httptest.Server) *Describer {
 	t.Helper()
-	address, err := engine.ParseAddress(server.Listener.Addr().String())
+	describer, err := New(server.Listener.Addr().String(), engine.NetworkDial())
 	if err != nil {
 		t.Fatal(err)
 	}
-	view := newEngineView(address, func(ctx context.Context, network, target string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, target)
-	})
-	t.Cleanup(view.client.CloseIdleConnections)
-	return view
+	return describer
 }
 
 func TestDescription_hasTheGPUsOfCDIFiles(t *testing.T) {
@@ -48,7 +42,7 @@ func TestDescription_hasTheGPUsOfCDIFiles(t *testing.T) {
 	}
 }
 
-func TestEngineView_remembersAnEngineThatIsDown(t *testing.T) {
+func TestDescriber_remembersAnEngineThatIsDown(t *testing.T) {
 	up := false
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if !up {
@@ -60,13 +54,13 @@ func TestEngineView_remembersAnEngineThatIsDown(t *testing.T) {
 			"GenericResources":[{"NamedResourceSpec":{"Kind":"gpu","Value":"u1"}},{"DiscreteResourceSpec":{"Kind":"ssd","Value":3}}],"New":{"a":1}}`))
 	}))
 	defer server.Close()
-	view := viewOf(t, server)
-	bare, err := view.describe(t.Context())
+	describer := describerOf(t, server)
+	bare, err := describer.Describe(t.Context())
 	if err != nil || bare.GetHostname() == "" || bare.GetPlatform().GetOs() != "linux" {
 		t.Errorf("description without a reachable engine: got %v, %v", bare, err)
 	}
 	up = true
-	d, err := view.describe(t.Context())
+	d, err := describer.Describe(t.Context())
 	if err != nil || d.GetHostname() != "n1" || d.GetResources().GetNanoCpus() != 2e9 || d.GetEngine().GetLabels()["rack"] != "a" || len(d.GetResources().GetGeneric()) != 2 {
 		t.Errorf("%v, %v", d, err)
 	}
@@ -79,24 +73,24 @@ func TestEngineView_remembersAnEngineThatIsDown(t *testing.T) {
 		t.Errorf("plugins %v, want %v", names, want)
 	}
 	up = false
-	if again, _ := view.describe(t.Context()); again.GetHostname() != "n1" {
+	if again, _ := describer.Describe(t.Context()); again.GetHostname() != "n1" {
 		t.Errorf("description after the engine went down: got %v, want the previous one", again)
 	}
 }
 
-func TestEngineView_refusesAnEngineThatIsTooOld(t *testing.T) {
+func TestDescriber_refusesAnEngineThatIsTooOld(t *testing.T) {
 	answer := `{"Version":"19.03.15","ApiVersion":"1.40"}`
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(answer)) }))
-	view := viewOf(t, server)
-	if err := view.checkVersion(t.Context()); err == nil || !strings.Contains(err.Error(), "this machine's engine: its version 19.03.15 (API 1.40) is too old") {
+	describer := describerOf(t, server)
+	if err := describer.CheckVersion(t.Context()); err == nil || !strings.Contains(err.Error(), "this machine's engine: its version 19.03.15 (API 1.40) is too old") {
 		t.Errorf("engine 19.03: got error %v, want that it is too old", err)
 	}
 	answer = `{"Version":"20.10.24+dfsg1","ApiVersion":"1.41"}`
-	if err := view.checkVersion(t.Context()); err != nil {
+	if err := describer.CheckVersion(t.Context()); err != nil {
 		t.Errorf("engine 20.10, the oldest supported version: %v", err)
 	}
 	server.Close()
-	if err := view.checkVersion(t.Context()); err != nil {
+	if err := describer.CheckVersion(t.Context()); err != nil {
 		t.Errorf("an unreachable engine: %v", err)
 	}
 }

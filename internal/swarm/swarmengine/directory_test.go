@@ -1,4 +1,4 @@
-package daemon
+package swarmengine
 
 import (
 	"slices"
@@ -12,7 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/node"
 )
 
-func TestEngineDirectory_containsReachableEngines(t *testing.T) {
+func TestDirectory_containsReachableEngines(t *testing.T) {
 	web := &nodeinfo.Reserved{Memory: 5, Ports: []*swarmv1.PortConfig{{PublishedPort: 80, Protocol: swarmv1.PortConfig_UDP}}}
 	all := []node.Machine{
 		{ID: "a", Name: "n1", Addr: "10.0.0.1", Skep: true, EngineAPI: "full", Active: true, Reserved: web},
@@ -22,7 +22,7 @@ func TestEngineDirectory_containsReachableEngines(t *testing.T) {
 		{ID: "e", Name: "n5", Labels: map[string]string{labelEngine: "unix:///run/docker.sock"}},
 		{ID: "f", Name: "n6", Labels: map[string]string{labelEngine: "10.0.0.4:2376"}},
 	}
-	var p engineDirectory
+	var p directory
 	addresses, others, _ := p.update(all)
 	if want := []string{"10.0.0.4:2376", "node://a"}; !slices.Equal(addresses, want) || !others {
 		t.Errorf("reached are %v, want %v", addresses, want)
@@ -54,7 +54,7 @@ func TestEngineDirectory_containsReachableEngines(t *testing.T) {
 }
 
 func TestReservations_reportOnlyChanges(t *testing.T) {
-	b := newReservations()
+	b := new(reservations)
 	nodes := map[string]string{"node://a": "a", "node://b": "b"}
 	held := map[string]state.Resources{
 		"node://a": {Memory: 7, Ports: []placement.Port{{First: 80, Last: 80, Protocol: "tcp"}, {Protocol: "tcp"}}},
@@ -86,8 +86,8 @@ func TestReservations_reportOnlyChanges(t *testing.T) {
 	}
 }
 
-func TestEngineDirectory_aHostnameDoesNotStandForAnotherNodesID(t *testing.T) {
-	var p engineDirectory
+func TestDirectory_aHostnameDoesNotStandForAnotherNodesID(t *testing.T) {
+	var p directory
 	p.update([]node.Machine{{ID: "a", Name: "n1", Skep: true}, {ID: "b", Name: "a", Skep: true}})
 	if a, b := p.attributes("node://a").Name, p.attributes("node://b").Name; a != "n1" || b != "b" {
 		t.Errorf("the nodes are called %s and %s", a, b)

@@ -1,12 +1,10 @@
-package daemon
+// Package engineinfo describes this machine to the swarm's managers, from the local engine's /info.
+package engineinfo
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"runtime"
@@ -21,43 +19,39 @@ import (
 	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
-// engineView reads the description of this machine from the local engine, for the swarm's
-// managers. While the engine is down, the last description is used.
-type engineView struct {
-	client http.Client
+// Describer reads the description of this machine from the local engine. While the engine is down,
+// the last description is used.
+type Describer struct {
+	engine *engine.Engine // only sends requests: it is never run
 
 	mu   sync.Mutex
 	last *swarmv1.NodeDescription // nil before the engine has answered; guarded by mu
 }
 
-const (
-	// describeTimeout is short, because a node registers with its managers only after this call.
-	describeTimeout = 2 * time.Second
-	maxInfo         = 4 << 20 // bytes
-)
+// requestTimeout is short, because a node registers with its managers only after Describe.
+const requestTimeout = 2 * time.Second
 
-func newEngineView(address engine.Address, dial engine.DialFunc) *engineView {
-	return &engineView{client: http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return dial(ctx, address.Network, address.Target)
-		},
-		MaxIdleConns: 1, IdleConnTimeout: time.Minute,
-	}}}
+// New returns a Describer for the engine at address. It does not connect.
+func New(address string, dial engine.DialFunc) (*Describer, error) {
+	var unused struct{ engine.Observer } // only a running engine calls its observer
+	e, err := engine.New(engine.Config{Address: address, Dial: dial, Observer: unused})
+	return &Describer{engine: e}, err
 }
 
-// describe returns the description of this machine. It never fails: a node whose engine is down
+// Describe returns the description of this machine. It never fails: a node whose engine is down
 // is still a node.
-func (v *engineView) describe(ctx context.Context) (*swarmv1.NodeDescription, error) {
-	info, err := v.info(ctx)
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (d *Describer) Describe(ctx context.Context) (*swarmv1.NodeDescription, error) {
+	var info engineInfo
+	err := d.get(ctx, "/info", &info)
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	switch {
 	case err == nil:
-		v.last = info.description()
-	case v.last == nil:
+		d.last = info.description()
+	case d.last == nil:
 		return fallbackDescription(), nil
 	}
-	return v.last, nil
+	return d.last, nil
 }
 
 // engineInfo contains the fields of the engine's /info that managers need.
@@ -77,22 +71,14 @@ type engineInfo struct {
 	DiscoveredDevices []struct{ Source, ID string }
 }
 
-func (v *engineView) info(ctx context.Context) (*engineInfo, error) {
-	var info engineInfo
-	if err := v.get(ctx, "/info", &info); err != nil {
-		return nil, err
-	}
-	return &info, nil
-}
-
-// checkVersion returns an error if the engine answers and its version is too old. An engine that
+// CheckVersion returns an error if the engine answers and its version is too old. An engine that
 // does not answer is accepted, because it may start later.
-func (v *engineView) checkVersion(ctx context.Context) error {
+func (d *Describer) CheckVersion(ctx context.Context) error {
 	var found struct {
 		Version string
 		API     string `json:"ApiVersion"`
 	}
-	if err := v.get(ctx, "/version", &found); err != nil {
+	if err := d.get(ctx, "/version", &found); err != nil {
 		return nil
 	}
 	api, err := apiversion.Parse(found.API)
@@ -106,22 +92,10 @@ func (v *engineView) checkVersion(ctx context.Context) error {
 }
 
 // get decodes the engine's response to a GET request into answer.
-func (v *engineView) get(ctx context.Context, path string, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+func (d *Describer) get(ctx context.Context, path string, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine"+path, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := v.client.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the engine answered %s", resp.Status)
-	}
-	return json.NewDecoder(io.LimitReader(resp.Body, maxInfo)).Decode(answer)
+	return d.engine.Call(ctx, engine.Request{Method: http.MethodGet, Path: path, Unversioned: true}, nil, answer)
 }
 
 func (i *engineInfo) description() *swarmv1.NodeDescription {

@@ -1,4 +1,4 @@
-package daemon
+package swarmengine
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/state"
@@ -20,10 +22,11 @@ const reservationInterval = 10 * time.Millisecond
 // reservations reports the resources used by containers outside of services to the service
 // scheduler, by node.
 type reservations struct {
-	mu      sync.Mutex
-	byNode  map[string]*nodeReservation // by node ID; guarded by mu, as are all below
-	claims  map[string]*nodeset.Allocation
-	changed chan struct{} // closed at the next change
+	changed wake.Broadcast
+
+	mu     sync.Mutex
+	byNode map[string]*nodeReservation    // by node ID; guarded by mu
+	claims map[string]*nodeset.Allocation // by node ID; guarded by mu
 }
 
 type nodeReservation struct {
@@ -31,54 +34,49 @@ type nodeReservation struct {
 	claim *nodeset.Allocation
 }
 
-func newReservations() *reservations { return &reservations{changed: make(chan struct{})} }
-
 // Held implements scheduler.Others.
-func (b *reservations) Held() (map[string]*nodeset.Allocation, <-chan struct{}) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.claims, b.changed
+func (r *reservations) Held() (map[string]*nodeset.Allocation, <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.claims, r.changed.Next()
 }
 
 // run follows the reservations of a cluster's engines until ctx is done.
-func (b *reservations) run(ctx context.Context, c *multiengine.Cluster, at *engineDirectory) {
+func (r *reservations) run(ctx context.Context, c *multiengine.Cluster, engines *directory) {
 	for {
 		select {
 		case <-c.ReservationsChanged():
 		case <-ctx.Done():
 			return
 		}
-		b.update(c.ReservedResources(), at.nodeIDs())
-		select {
-		case <-time.After(reservationInterval):
-		case <-ctx.Done():
+		r.update(c.ReservedResources(), engines.nodeIDs())
+		if backoff.Sleep(ctx, reservationInterval) != nil {
 			return
 		}
 	}
 }
 
 // update replaces the reservations of the nodes on which something has changed.
-func (b *reservations) update(held map[string]state.Resources, nodes map[string]string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (r *reservations) update(held map[string]state.Resources, nodes map[string]string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	byNode, claims, same := map[string]*nodeReservation{}, map[string]*nodeset.Allocation{}, true
 	for address, now := range held {
 		id := nodes[address]
 		if id == "" || now.CPU == 0 && now.Memory == 0 && len(now.Ports) == 0 {
 			continue
 		}
-		p := b.byNode[id]
+		p := r.byNode[id]
 		if p == nil || p.held.CPU != now.CPU || p.held.Memory != now.Memory || !slices.Equal(p.held.Ports, now.Ports) {
 			p, same = &nodeReservation{now, toClaim(&now)}, false
 		}
 		byNode[id], claims[id] = p, p.claim
 	}
-	if same && len(byNode) == len(b.byNode) {
+	if same && len(byNode) == len(r.byNode) {
 		return
 	}
-	b.byNode, b.claims = byNode, claims
-	close(b.changed)
-	b.changed = make(chan struct{})
+	r.byNode, r.claims = byNode, claims
+	r.changed.Notify()
 }
 
 // toClaim converts reservations to the scheduler's type. A port published on one address of a

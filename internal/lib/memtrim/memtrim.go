@@ -1,4 +1,5 @@
-package daemon
+// Package memtrim returns unused heap memory to the operating system.
+package memtrim
 
 import (
 	"context"
@@ -10,25 +11,24 @@ import (
 const (
 	// idleCheckInterval is the interval at which the daemon checks whether it is idle.
 	idleCheckInterval = 15 * time.Second
-	// quiet is the maximum number of bytes that an idle daemon allocates per interval; a startup
-	// or a task takes more.
+	// idleAllocLimit is the maximum number of bytes that an idle daemon allocates per interval; a
+	// startup or a task takes more.
 	idleAllocLimit = 1 << 20
-	// worthwhile is the minimum number of bytes allocated since the last release for another one
+	// minReclaim is the minimum number of bytes allocated since the last release for another one
 	// to pay off.
 	minReclaim = 4 << 20
 )
 
-// returnMemory returns unused heap memory to the operating system after a burst of work. The Go
-// runtime would keep as much as the next burst might need, which is a lot next to the containers
-// of a small machine.
-func returnMemory(ctx context.Context) {
+// Run releases memory after each burst of work, until ctx is done. The Go runtime would keep as much
+// as the next burst might need, which is a lot next to the containers of a small machine.
+func Run(ctx context.Context) {
 	tick := time.NewTicker(idleCheckInterval)
 	defer tick.Stop()
-	var r idleDetector
+	var d idleDetector
 	for {
 		select {
 		case <-tick.C:
-			if r.shouldRelease(allocated()) {
+			if d.shouldRelease(allocated()) {
 				debug.FreeOSMemory()
 			}
 		case <-ctx.Done():
@@ -42,13 +42,13 @@ func returnMemory(ctx context.Context) {
 type idleDetector struct{ lastSample, lastRelease uint64 }
 
 // shouldRelease reports whether to return memory now, given the total bytes allocated since the start.
-func (r *idleDetector) shouldRelease(allocated uint64) bool {
-	calm := allocated-r.lastSample < idleAllocLimit
-	r.lastSample = allocated
-	if !calm || allocated-r.lastRelease < minReclaim {
+func (d *idleDetector) shouldRelease(allocated uint64) bool {
+	idle := allocated-d.lastSample < idleAllocLimit
+	d.lastSample = allocated
+	if !idle || allocated-d.lastRelease < minReclaim {
 		return false
 	}
-	r.lastRelease = allocated
+	d.lastRelease = allocated
 	return true
 }
 

@@ -1,21 +1,18 @@
-package daemon
+package apiserver
 
 import (
 	"context"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
 )
 
-// taskSocket is the name of the socket in --run-dir that tasks get in place of the engine's
-// socket when they mount that.
-const taskSocket = "docker.sock"
-
-// openTaskSocket opens the socket for tasks. kept reports that a service manager has opened it,
+// OpenTaskSocket opens the socket for tasks. kept reports that a service manager has opened it,
 // so that it stays the same across restarts. Without this socket, tasks get the engine's own.
-func (s *apiServer) openTaskSocket(path string) (l net.Listener, kept bool) {
+func (s *Server) OpenTaskSocket(path string) (l net.Listener, kept bool) {
 	if len(s.cfg.Inherited) > 0 {
 		for i, l := range s.listeners {
 			if l.Addr().Network() == "unix" && l.Addr().String() == path {
@@ -37,10 +34,10 @@ func (s *apiServer) openTaskSocket(path string) (l net.Listener, kept bool) {
 	return l, false
 }
 
-// serveTasks serves API requests of tasks until ctx is done and the requests in progress have
+// ServeTasks serves API requests of tasks until ctx is done and the requests in progress have
 // ended.
-func (s *apiServer) serveTasks(ctx context.Context, c components) {
-	if err := s.newServer(c.taskHandler).Serve(ctx, c.socket); err != nil {
+func (s *Server) ServeTasks(ctx context.Context, h http.Handler, l net.Listener) {
+	if err := s.newServer(h).Serve(ctx, l); err != nil {
 		s.logger.Error("cannot serve the API socket for tasks any more", "err", err)
 	}
 }

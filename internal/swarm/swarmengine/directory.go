@@ -1,4 +1,4 @@
-package daemon
+package swarmengine
 
 import (
 	"fmt"
@@ -18,9 +18,9 @@ import (
 // labelEngine is the node label that holds the address of an engine that runs without skep.
 const labelEngine = "skep.engine"
 
-// engineDirectory maps the nodes of the swarm to their engines, as far as a manager can reach
+// directory maps the nodes of the swarm to their engines, as far as a manager can reach
 // them.
-type engineDirectory struct {
+type directory struct {
 	mu        sync.Mutex
 	byAddress map[string]*engineEntry // guarded by mu, as are all below
 	addresses map[string]string       // by node ID
@@ -35,11 +35,11 @@ type engineEntry struct {
 // update replaces the directory by the given nodes. It returns the addresses of all engines,
 // whether that set differs from the previous one, and the addresses of engines whose attributes
 // have changed.
-func (p *engineDirectory) update(all []node.Machine) (addresses []string, others bool, changed []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	before := p.byAddress
-	p.byAddress, p.addresses, p.missing = make(map[string]*engineEntry, len(all)), make(map[string]string, len(all)), nil
+func (d *directory) update(all []node.Machine) (addresses []string, others bool, changed []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	before := d.byAddress
+	d.byAddress, d.addresses, d.missing = make(map[string]*engineEntry, len(all)), make(map[string]string, len(all)), nil
 	for i := range all {
 		m := &all[i]
 		if isNodeID(all, m.Name) {
@@ -48,20 +48,20 @@ func (p *engineDirectory) update(all []node.Machine) (addresses []string, others
 			m = &renamed
 		}
 		address, err := addressOf(m)
-		if err == nil && p.byAddress[address] != nil {
-			err = fmt.Errorf("its engine's address %s is that of node %s, too", address, p.byAddress[address].ID)
+		if err == nil && d.byAddress[address] != nil {
+			err = fmt.Errorf("its engine's address %s is that of node %s, too", address, d.byAddress[address].ID)
 		}
 		if err != nil {
-			p.missing = append(p.missing, fmt.Sprintf("The containers of node %s are not shown: %v", m.Name, err))
+			d.missing = append(d.missing, fmt.Sprintf("The containers of node %s are not shown: %v", m.Name, err))
 			continue
 		}
 		now := newEngineEntry(m, before[address])
 		if before[address] != nil && before[address] != now {
 			changed = append(changed, address)
 		}
-		p.byAddress[address], p.addresses[m.ID] = now, address
+		d.byAddress[address], d.addresses[m.ID] = now, address
 	}
-	addresses = slices.Sorted(maps.Keys(p.byAddress))
+	addresses = slices.Sorted(maps.Keys(d.byAddress))
 	return addresses, before == nil || !slices.Equal(addresses, slices.Sorted(maps.Keys(before))), changed
 }
 
@@ -122,28 +122,28 @@ func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
 func protocolOf(p *swarmv1.PortConfig) string { return strings.ToLower(p.GetProtocol().String()) }
 
 // attributes returns the attributes of the engine at an address, or nil if it is unknown.
-func (p *engineDirectory) attributes(address string) *state.NodeAttributes {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if found := p.byAddress[address]; found != nil {
+func (d *directory) attributes(address string) *state.NodeAttributes {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if found := d.byAddress[address]; found != nil {
 		return &found.NodeAttributes
 	}
 	return nil
 }
 
 // addressOfNode returns the address of a node's engine.
-func (p *engineDirectory) addressOfNode(nodeID string) (string, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	address, ok := p.addresses[nodeID]
+func (d *directory) addressOfNode(nodeID string) (string, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	address, ok := d.addresses[nodeID]
 	return address, ok
 }
 
 // nodeIDByName returns the ID of the node with this name or ID.
-func (p *engineDirectory) nodeIDByName(name string) (nodeID string, ok bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, found := range p.byAddress {
+func (d *directory) nodeIDByName(name string) (nodeID string, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, found := range d.byAddress {
 		if found.ID == name || found.Name == name {
 			return found.ID, true
 		}
@@ -152,18 +152,18 @@ func (p *engineDirectory) nodeIDByName(name string) (nodeID string, ok bool) {
 }
 
 // nodeIDs returns the node IDs of all engines by address.
-func (p *engineDirectory) nodeIDs() map[string]string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	ids := make(map[string]string, len(p.byAddress))
-	for address, found := range p.byAddress {
+func (d *directory) nodeIDs() map[string]string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	ids := make(map[string]string, len(d.byAddress))
+	for address, found := range d.byAddress {
 		ids[address] = found.ID
 	}
 	return ids
 }
 
-func (p *engineDirectory) warnings() []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.missing
+func (d *directory) warnings() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.missing
 }

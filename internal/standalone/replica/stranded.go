@@ -1,4 +1,4 @@
-package daemon
+package replica
 
 import (
 	"context"
@@ -44,7 +44,7 @@ func serveStranded(c *multiengine.Cluster, next http.Handler) http.Handler {
 // syncStranded periodically copies the primary's records of containers on unreachable engines,
 // until ctx is done. Without them, a replica that was started after such an engine failed could
 // not reschedule its containers after a failover.
-func (r *replication) syncStranded(ctx context.Context, c *multiengine.Cluster, dial engine.DialFunc) {
+func (r *Replica) syncStranded(ctx context.Context, c *multiengine.Cluster, dial engine.DialFunc) {
 	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
 	ticker := time.NewTicker(max(syncMinInterval, r.cfg.TTL/syncsPerTTL))
 	defer ticker.Stop()
