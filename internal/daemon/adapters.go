@@ -20,7 +20,8 @@ type swarmNode struct{ *node.Node }
 func (n swarmNode) Local() swarmapi.LocalState {
 	l := n.Node.Local()
 	return swarmapi.LocalState{
-		State: swarmapi.State(l.State), NodeID: l.NodeID, NodeAddr: l.NodeAddr, Error: l.Error, Manager: l.Manager, Remotes: l.Remotes,
+		State: swarmapi.State(l.State), NodeID: l.NodeID, NodeAddr: l.NodeAddr,
+		Error: l.Error, Manager: l.Manager, Remotes: l.Remotes,
 	}
 }
 
@@ -75,7 +76,8 @@ func swarmMetrics(here *node.Node) metrics.Swarm {
 		return s
 	}
 	s.Leader = &metrics.Leader{
-		Nodes: c.Nodes, Tasks: c.Tasks, Services: c.Services, Networks: c.Networks, Secrets: c.Secrets, Configs: c.Configs,
+		Nodes: c.Nodes, Tasks: c.Tasks, Services: c.Services,
+		Networks: c.Networks, Secrets: c.Secrets, Configs: c.Configs,
 		Managers:      map[string]int{"reachable": c.Managers.Reachable, "unreachable": c.Managers.Unreachable},
 		SpareManagers: c.Managers.Spare(),
 		Starts:        c.Starts.Count, StartSeconds: c.Starts.Seconds, StartsWithin: c.Starts.Within,

@@ -63,7 +63,19 @@ func New(ctx context.Context, cfg Config, c *Credentials, m *metrics.Metrics, lo
 		cfg: cfg, logger: logger, credentials: c, metrics: m,
 		service: serviceManager{notify: cfg.Notify, logger: logger},
 	}
-	return s, s.loadPlugins(ctx)
+	var plugins []*dockerapi.Plugin
+	for _, name := range cfg.AuthZPlugins {
+		plugin, err := dockerapi.FindPlugin(ctx, name, dockerapi.DockerPluginDirs())
+		if err != nil {
+			dockerapi.NewAuthorizer(logger, plugins...).Close()
+			return nil, err
+		}
+		plugins = append(plugins, plugin)
+	}
+	if len(plugins) > 0 {
+		s.authorizer = dockerapi.NewAuthorizer(logger, plugins...)
+	}
+	return s, nil
 }
 
 // Options returns the options of the API handlers behind this server.
@@ -149,23 +161,6 @@ func (s *Server) reload() {
 		return
 	}
 	s.logger.Info("certificates reloaded; they apply to new connections")
-}
-
-func (s *Server) loadPlugins(ctx context.Context) error {
-	if len(s.cfg.AuthZPlugins) == 0 {
-		return nil
-	}
-	var plugins []*dockerapi.Plugin
-	for _, name := range s.cfg.AuthZPlugins {
-		plugin, err := dockerapi.FindPlugin(ctx, name, dockerapi.DockerPluginDirs())
-		if err != nil {
-			dockerapi.NewAuthorizer(s.logger, plugins...).Close()
-			return err
-		}
-		plugins = append(plugins, plugin)
-	}
-	s.authorizer = dockerapi.NewAuthorizer(s.logger, plugins...)
-	return nil
 }
 
 // Close releases the authorization plugins.

@@ -233,6 +233,11 @@ func (f folder) issueCertificate(cluster *swarmv1.Cluster, subject ca.Subject) (
 	if err != nil {
 		return nil, err
 	}
+	return f.signCertificate(root, cluster, subject)
+}
+
+// signCertificate saves a new key, and a certificate for it that root has signed.
+func (f folder) signCertificate(root *ca.Root, cluster *swarmv1.Cluster, subject ca.Subject) (*ca.Files, error) {
 	csr, key, err := ca.NewRequest()
 	if err != nil {
 		return nil, err

@@ -12,38 +12,30 @@ import (
 // Control returns a client of this node's manager, which forwards calls to the leader where
 // necessary. The error says why there is no manager.
 func (n *Node) Control(context.Context) (swarmv1.ControlClient, error) {
-	conn, err := n.managerConn()
-	if err != nil {
-		return nil, err
-	}
-	return swarmv1.NewControlClient(conn), nil
+	return managerClient(n, swarmv1.NewControlClient)
 }
 
 // Watch is like Control, for the Watch service.
 func (n *Node) Watch(context.Context) (swarmv1.WatchClient, error) {
-	conn, err := n.managerConn()
-	if err != nil {
-		return nil, err
-	}
-	return swarmv1.NewWatchClient(conn), nil
+	return managerClient(n, swarmv1.NewWatchClient)
 }
 
 // Logs is like Control, for the Logs service.
 func (n *Node) Logs(context.Context) (swarmv1.LogsClient, error) {
-	conn, err := n.managerConn()
-	if err != nil {
-		return nil, err
-	}
-	return swarmv1.NewLogsClient(conn), nil
+	return managerClient(n, swarmv1.NewLogsClient)
 }
 
 // CA is like Control, for the CA service.
 func (n *Node) CA(context.Context) (swarmv1.CAClient, error) {
+	return managerClient(n, swarmv1.NewCAClient)
+}
+
+func managerClient[C any](n *Node, newClient func(grpc.ClientConnInterface) C) (none C, _ error) {
 	conn, err := n.managerConn()
 	if err != nil {
-		return nil, err
+		return none, err
 	}
-	return swarmv1.NewCAClient(conn), nil
+	return newClient(conn), nil
 }
 
 // managerConn returns the connection to this node's manager, or why none serves requests.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -45,15 +46,12 @@ func (m *membership) serveEngine(ctx context.Context) {
 	if serve == nil {
 		return
 	}
-	door := tunnel.NewListener(tunnel.ListenerConfig{Managers: m.otherManagers, Dial: m.dialManager, Logger: m.log})
-	served := make(chan struct{})
-	go func() {
-		defer close(served)
-		serve(ctx, door)
-	}()
-	door.Run(ctx)
-	door.Close()
-	<-served
+	listener := tunnel.NewListener(tunnel.ListenerConfig{Managers: m.otherManagers, Dial: m.dialManager, Logger: m.log})
+	var serving sync.WaitGroup
+	serving.Go(func() { serve(ctx, listener) })
+	listener.Run(ctx)
+	_ = listener.Close() // always returns nil
+	serving.Wait()
 }
 
 // otherManagers returns the managers known from sessions, without this node's own, which needs no

@@ -31,8 +31,14 @@ func TestLoad_refusesAWorkersExpiredCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.startMember(&settings{Step: member}, nil); !errors.Is(err, ErrExpired) {
-		t.Errorf("startMember with an expired certificate: got error %v, want ErrExpired", err)
+	if err := n.folder.saveSettings(&settings{Step: member}); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.resume(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.Control(t.Context()); !errors.Is(err, ErrExpired) {
+		t.Errorf("Control with an expired certificate: got error %v, want ErrExpired", err)
 	}
 	if l := n.Local(); l.State != Failed || l.Error != ErrExpired.Error() {
 		t.Errorf("local state is %+v, want state Failed with the error ErrExpired", l)

@@ -86,28 +86,17 @@ func (n *Node) Init(ctx context.Context, r InitRequest) (nodeID string, err erro
 
 // startNewSwarm issues this node the first certificate of a new swarm and starts its membership.
 func (n *Node) startNewSwarm(set *settings, root *ca.Root, found *manager.Founding) (*membership, error) {
-	csr, key, err := ca.NewRequest()
-	if err != nil {
-		return nil, err
-	}
 	me := ca.Subject{NodeID: randomid.New(), ClusterID: found.Cluster.GetId(), Role: swarmv1.NodeRole_MANAGER}
-	chain, err := root.Sign(csr, me, found.Cluster.GetSpec().GetCaConfig().GetNodeCertExpiry().AsDuration())
+	files, err := n.folder.signCertificate(root, found.Cluster, me)
 	if err != nil {
 		return nil, err
 	}
-	files, err := ca.OpenFiles(n.folder.path(certFolder))
-	if err == nil {
-		err = files.Save(chain, key, root.Bundle())
-	}
-	if err == nil {
-		// Before the log is created, so that none of it is ever stored unencrypted.
-		err = files.Lock(manager.UnlockKey(found.Cluster), 0)
-	}
+	identity, err := files.Load(nil)
 	if err != nil {
 		return nil, err
 	}
-	identity, err := ca.NewIdentity(chain, key, root.Bundle())
-	if err != nil {
+	// Before the log is created, so that none of it is ever stored unencrypted.
+	if err := files.Lock(manager.UnlockKey(found.Cluster), 0); err != nil {
 		return nil, err
 	}
 	return n.start(set, files, identity, found), nil

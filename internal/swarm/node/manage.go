@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -165,15 +166,11 @@ func (m *membership) runManager(ctx context.Context) error {
 		cfg.Others, cfg.Bring, cfg.Measure = engines.Reservations(), engines.CopyImage, engines.Usage
 	}
 	it := manager.New(cfg)
-	ended := make(chan struct{})
-	followed := make(chan struct{})
-	go func() {
-		defer close(followed)
-		m.superviseManager(ctx, cancel, it, ended)
-	}()
+	var supervising sync.WaitGroup
+	supervising.Go(func() { m.superviseManager(ctx, cancel, it) })
 	err := it.Run(ctx)
-	close(ended)
-	<-followed
+	cancel()
+	supervising.Wait()
 	m.saveKnownManagers(it.Members())
 	m.setManager(nil)
 	return err
@@ -196,14 +193,12 @@ func (m *membership) saveKnownManagers(managers map[string]*swarmv1.ManagerStatu
 
 // superviseManager publishes a manager once it is ready, and stops it when the node's certificate no
 // longer has the manager role.
-func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *manager.Manager, ended <-chan struct{}) {
+func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *manager.Manager) {
 	select {
 	case <-mgr.Ready():
 		m.node.setRetryError(nil)
 		m.saveObservedAddress(mgr)
 		m.setManager(mgr)
-	case <-ended:
-		return
 	case <-ctx.Done():
 		return
 	}
@@ -216,8 +211,6 @@ func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *man
 		}
 		select {
 		case <-changed:
-		case <-ended:
-			return
 		case <-ctx.Done():
 			return
 		}

@@ -191,7 +191,12 @@ func (n *Node) resume() error {
 	if err != nil {
 		return fmt.Errorf("--unlock-key: %w", err)
 	}
-	n.startMember(set, kek)
+	files, identity, err := n.load(set, kek)
+	if err != nil {
+		n.dropMembership(set, err)
+		return nil
+	}
+	n.start(set, files, identity, nil)
 	return nil
 }
 
@@ -235,18 +240,6 @@ func (n *Node) applyAddresses(set *settings) (*settings, error) {
 		now.Local = host
 	}
 	return &now, n.folder.saveSettings(&now)
-}
-
-// startMember resumes the membership, with the unlock key if there is one. Local reports an error
-// until it is resolved.
-func (n *Node) startMember(set *settings, kek []byte) error {
-	files, identity, err := n.load(set, kek)
-	if err != nil {
-		n.dropMembership(set, err)
-		return err
-	}
-	n.start(set, files, identity, nil)
-	return nil
 }
 
 // load reads the node's identity, which is nil if the node has no certificate yet.

@@ -74,8 +74,9 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	}
 	e := &Engine{cfg: cfg, node: n, state: swarmstate.New(n), ready: make(chan struct{})}
 	e.cluster, err = multiengine.New(multiengine.Config{
-		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, NodeNames: cfg.NodeNames,
-		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log), Dial: e.dial, EnsureNetwork: e.ensureNetwork,
+		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,
+		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork,
+		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log),
 		// Only the leader reschedules containers of failed nodes.
 		Term: func(ctx context.Context) (context.Context, bool) { return ctx, e.node.Leads() },
 	})
