@@ -201,6 +201,10 @@ func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good b
 	for {
 		changed := m.node.Changed()
 		m.node.mu.Lock()
+		if m.remotes == nil { // the node has no certificate yet
+			m.node.mu.Unlock()
+			return nil, nil, remotes.ErrNone
+		}
 		own, role := m.manager, m.identity.Subject().Role
 		if m.skipOwn && len(m.remotes.List()) > 1 {
 			own, m.skipOwn = nil, false

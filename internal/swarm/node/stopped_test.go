@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/rpc/remotes"
 )
 
 // Once a manager has a certificate, the others may count it in the quorum, even if it is stopped
@@ -80,4 +81,22 @@ func TestRun_joinsTheConfiguredSwarmInPlaceOfAnUnfinishedJoin(t *testing.T) {
 	w1.cfg = func(c *machineConfig) { c.Join = &node.JoinRequest{RemoteAddrs: []string{m1.addr}, Token: token} }
 	w1.start()
 	w1.untilState(node.Active)
+}
+
+func TestFindNetwork_failsWhileAJoinIsPending(t *testing.T) {
+	t.Parallel()
+	w1 := newMachine(t, "w1")
+	w1.stop()
+	text := `{"step": "joining", "join": {"remote_addrs": ["` + w1.addr + `"], "token": "SWMTKN-1-x"}}`
+	if err := os.WriteFile(filepath.Join(w1.dir, "config"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	w1.start()
+	w1.untilState(node.Pending)
+	if _, err := w1.FindNetwork(w1.ctx(), "front"); !errors.Is(err, remotes.ErrNone) {
+		t.Errorf("got error %v, want that no manager is known", err)
+	}
+	if err := w1.Leave(w1.ctx(), false); err != nil {
+		t.Errorf("Leave: %v", err)
+	}
 }
