@@ -117,9 +117,11 @@ func TestManage_servesEnginesAndReloadsUntilItIsStopped(t *testing.T) {
 		}
 	}
 	stop()
-	next("STOPPING=1")
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+	if len(states) != 1 || <-states != "STOPPING=1" {
+		t.Error("the service manager was not told STOPPING=1 before the end")
 	}
 }
 
