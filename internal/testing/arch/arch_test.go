@@ -47,7 +47,7 @@ var inSwarm = map[string][]string{
 	"ca":                       {"manager/raft/raftkeys"},
 	"ca/catest":                {"ca"},
 	"ca/enroll":                {"ca", "rpc"},
-	"engineinfo":             {"runoptions"},
+	"engineinfo":               {"runoptions"},
 	"engineproxy":              {"swarmapi"},
 	"manager":                  {"ca", "manager/...", "rpc", "runoptions", "rpc/tunnel"},
 	"manager/allocator":        {"manager/allocator/...", "manager/reported", "manager/store", "manager/tasks", "rpc"},
@@ -83,7 +83,7 @@ var inSwarm = map[string][]string{
 	"rpc":                      {"ca", "rpc/tlsbatch"},
 	"swarmapi":                 {"ca", "swarmapi/convert", "manager/control/validate"},
 	"swarmapi/swarmtest":       {"ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/watchapi", "rpc"},
-	"swarmengine":            {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate"},
+	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate"},
 	"swarmstate":               {"manager/store"},
 }
 
