@@ -3,10 +3,10 @@
 //
 //   - model follows the cluster, and keeps a View of it,
 //   - guard admits only the user's browser,
-//   - pages renders views as HTML, and sends changed parts to open pages,
+//   - pages renders views as HTML, and keeps open pages current,
 //   - actions changes services, nodes and other objects, after showing what will happen,
 //   - streams has the logs of services and terminals in containers.
 //
-// Pages are rendered from Go templates. Scripts only exchange parts of them, so all pages can be read
+// Pages are rendered from Go templates. Scripts only apply newer HTML, so all pages can be read
 // without scripts.
 package ui

@@ -1,7 +1,6 @@
 package pages
 
 import (
-	"io"
 	"net/http/httptest"
 	"testing"
 	"time"
@@ -14,28 +13,13 @@ func BenchmarkLarge(b *testing.B) {
 	for _, path := range []string{"/", "/tasks", "/tasks?q=service-003", "/nodes", "/services", "/services/" + v.Services[0].ID} {
 		b.Run(path[:min(len(path), 12)], func(b *testing.B) {
 			address := httptest.NewRequest("GET", path, nil).URL
-			before, err := h.render(h.pageOf(v, address))
-			if err != nil {
-				b.Fatal(err)
-			}
-			size := &counter{}
-			before.write(size, time.Now(), nil)
 			for b.Loop() {
-				now, err := h.render(h.pageOf(v, address))
-				if err != nil || len(changedParts(before, now, time.Now())) > 0 {
-					b.Fatal("the page has changed: ", err)
+				content, err := h.render(h.pageOf(v, address))
+				if err != nil {
+					b.Fatal(err)
 				}
+				b.ReportMetric(float64(len(content))/1024, "KiB/page")
 			}
-			b.ReportMetric(float64(size.bytes)/1024, "KiB/page")
 		})
 	}
 }
-
-type counter struct{ bytes int }
-
-func (c *counter) WriteString(s string) (int, error) {
-	c.bytes += len(s)
-	return len(s), nil
-}
-
-var _ io.StringWriter = (*counter)(nil)

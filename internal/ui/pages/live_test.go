@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -38,7 +37,7 @@ func open(t *testing.T, h http.Handler, address string) *stream {
 	return &stream{Scanner: lines, t: t, stop: func() { _ = w.reader.Close(); <-ended }}
 }
 
-// next returns the next message, or one without parts for a comment.
+// next returns the next message, or an empty one for a comment.
 func (s *stream) next() (m message) {
 	s.t.Helper()
 	for s.Scan() && s.Text() != "" {
@@ -51,13 +50,7 @@ func (s *stream) next() (m message) {
 	return m
 }
 
-func (m message) ids() (ids []string) {
-	for id := range m.Parts {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
-}
+func (m message) has(text string) bool { return strings.Contains(string(m.Main), text) }
 
 // liveAddress returns where a page gets its changes.
 func liveAddress(t *testing.T, h http.Handler, path string) string {
@@ -85,68 +78,56 @@ func withTask(v *model.View, id string) *model.View {
 	return &out
 }
 
-func TestLive_sendsOnlyTheRowOfATaskThatHasChanged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		v := large(1000, time.Now())
-		feed := newFakeFeed(v)
-		h := New(feed, Options{})
-		task := v.Services[0].Tasks[3]
-		page := "/tasks?q=" + url.QueryEscape(v.Services[0].Name+".")
-		s := open(t, h, liveAddress(t, h, page))
-		defer s.stop()
-		if m := s.next(); len(m.Parts) > 0 {
-			t.Fatalf("a current page receives %v", m.ids())
-		}
-		feed.set(withTask(v, task.ID))
-		m := s.next()
-		if want := []string{"t-" + task.ID}; !slices.Equal(m.ids(), want) {
-			t.Errorf("the page receives %v, not %v", m.ids(), want)
-		}
-		if size := len(m.Parts["t-"+task.ID]); size > 1000 {
-			t.Errorf("a changed task needs %d bytes", size)
-		}
-	})
-}
-
-func TestLive_sendsEverythingToAPageThatConnectsAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := New(newFakeFeed(shop(time.Now())), Options{})
-		address := liveAddress(t, h, "/services")
-		for _, want := range [][]string{nil, {"page"}} {
-			s := open(t, h, address)
-			if m := s.next(); !slices.Equal(m.ids(), want) {
-				t.Errorf("the page receives %v, not %v", m.ids(), want)
-			}
-			s.stop()
-		}
-	})
-}
-
-func TestLive_knowsWhatAPageHasThatIsOlderThanTheView(t *testing.T) {
+func TestLive_sendsAPageOnlyIfItHasChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := shop(time.Now())
 		feed := newFakeFeed(v)
 		h := New(feed, Options{})
-		address := liveAddress(t, h, "/tasks")
-		task := v.Services[0].Tasks[0].ID
-		feed.set(withTask(v, task))
-		s := open(t, h, address)
+		s := open(t, h, liveAddress(t, h, "/services/"+v.Services[0].ID))
 		defer s.stop()
-		if m := s.next(); !slices.Equal(m.ids(), []string{"t-" + task}) {
-			t.Errorf("the page receives %v", m.ids())
+		first := s.next() // the view may have changed since the browser loaded the page
+		if first.Title != "shop_api" || !first.has("shop_api.1") {
+			t.Fatalf("a page that connects receives %v", first)
+		}
+		feed.set(withTask(v, v.Services[1].Tasks[0].ID))
+		if m := s.next(); m != (message{}) {
+			t.Errorf("after a change of another service, the page receives %v", m)
+		}
+		feed.set(withTask(v, v.Services[0].Tasks[0].ID))
+		if m := s.next(); first.has("&lt;1 min") || !m.has("&lt;1 min") {
+			t.Errorf("after the restart of a task, the page receives %v", m)
 		}
 	})
 }
 
-func TestLoadedPages_areFew(t *testing.T) {
-	var l loadedPages
-	first := l.add(&part{id: "first"})
-	for range maxLoaded {
-		l.add(&part{})
-	}
-	if got := l.take(first); got.id != "" || len(l.all) != maxLoaded {
-		t.Errorf("%d pages are kept", len(l.all))
-	}
+func TestLive_keepsAgesCurrent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := &model.View{Secrets: []*model.Secret{{Name: "key", Created: time.Now().Add(-45 * time.Second)}}}
+		h := New(newFakeFeed(v), Options{})
+		s := open(t, h, liveAddress(t, h, "/secrets"))
+		defer s.stop()
+		for _, want := range []string{">&lt;1 min<", ">1 min<"} {
+			if m := s.next(); !m.has(want) {
+				t.Errorf("the page has no %s: %v", want, m)
+			}
+		}
+	})
+}
+
+func TestLive_limitsTheBytesPerSecondOfALargePage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := large(1000, time.Now())
+		feed := newFakeFeed(v)
+		h := New(feed, Options{})
+		s := open(t, h, liveAddress(t, h, "/tasks"))
+		defer s.stop()
+		size, start := len(s.next().Main), time.Now()
+		feed.set(withTask(v, v.Services[0].Tasks[0].ID))
+		s.next()
+		if took := time.Since(start); float64(size)/took.Seconds() > liveRate+1 || took > 2*time.Second {
+			t.Errorf("after %d bytes, the next message comes in %v", size, took)
+		}
+	})
 }
 
 func TestLive_waitsBetweenMessages(t *testing.T) {
@@ -163,8 +144,8 @@ func TestLive_waitsBetweenMessages(t *testing.T) {
 			now.Problem = problem
 			feed.set(&now)
 		}
-		if m := s.next(); !strings.Contains(m.Parts["page"], "</strong> c</p>") {
-			t.Errorf("the page receives %v instead of the newest view", m.Parts)
+		if m := s.next(); !m.has("</strong> c</p>") {
+			t.Errorf("the page receives %v instead of the newest view", m)
 		}
 		if took := time.Since(start); took != liveInterval {
 			t.Errorf("the message comes after %v", took)
@@ -179,11 +160,11 @@ func TestLive_collectsWhatAContainerUsesWhileItsPageIsOpen(t *testing.T) {
 		h := New(newFakeFeed(v), Options{Stats: stats})
 		s := open(t, h, liveAddress(t, h, "/tasks/"+v.Services[0].Tasks[0].ID))
 		s.next()
-		if m := s.next(); !strings.Contains(m.Parts["page"], "<dd>0.50</dd>") || !strings.Contains(m.Parts["page"], "206 MiB <small>of 1 GiB") {
-			t.Errorf("the page receives %v", m.Parts)
+		if m := s.next(); !m.has("<dd>0.50</dd>") || !m.has("206 MiB <small>of 1 GiB") {
+			t.Errorf("the page receives %v", m)
 		}
-		if m := s.next(); !slices.Equal(m.ids(), []string{"usage"}) {
-			t.Errorf("another sample changes %v", m.ids())
+		if m := s.next(); !m.has("209 MiB") {
+			t.Errorf("after another sample, the page receives %v", m)
 		}
 		s.stop()
 		synctest.Wait()

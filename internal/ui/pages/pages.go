@@ -1,4 +1,4 @@
-// Package pages renders views of a cluster as HTML, and sends the changed parts of open pages.
+// Package pages renders views of a cluster as HTML, and keeps open pages current.
 //
 // # Pages of other packages
 //
@@ -12,18 +12,18 @@
 //
 // # Live pages
 //
-// /live?page=/services renders that page whenever there is a newer view, and sends what has changed as
-// server-sent events. See parts.go for what a part is.
+// /live?page=/services renders that page whenever there is a newer view, and sends its <main> as a
+// server-sent event if it has changed. The script changes only the elements that differ. It matches them
+// by their IDs, so each row of a table needs one to keep the user's focus and selection. Templates
+// put no white space between rows: with it, the time to match them grows with the square of their number.
 package pages
 
 import (
-	"hash/maphash"
 	"html/template"
 	"io/fs"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -41,15 +41,13 @@ type handler struct {
 	feed      model.Feed
 	options   Options
 	templates *template.Template
-	seed      maphash.Seed
-	loaded    loadedPages
 }
 
 // New returns the handler of all pages that show the cluster.
 func New(feed model.Feed, o Options) http.Handler { return newHandler(feed, o).routes() }
 
 func newHandler(feed model.Feed, o Options) *handler {
-	return &handler{feed: feed, options: o, templates: parseTemplates(o.Root), seed: maphash.MakeSeed()}
+	return &handler{feed: feed, options: o, templates: parseTemplates(o.Root)}
 }
 
 func (h *handler) routes() http.Handler {
@@ -72,26 +70,20 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	var text strings.Builder
-	content.write(&text, time.Now(), nil)
 	status := http.StatusOK
 	if page.template == "missing" {
 		status = http.StatusNotFound
 	}
-	live := url.Values{"page": {r.URL.RequestURI()}, "loaded": {h.loaded.add(content)}}
+	live := url.Values{"page": {r.URL.RequestURI()}}
 	layout{
 		Title: page.Title, Section: page.Section, Cluster: view.Name, Server: view.Server, Kind: view.Kind,
-		Live: "/live?" + live.Encode(), Content: template.HTML(text.String()), //nolint:gosec // of templates
+		Live: "/live?" + live.Encode(), Content: content,
 	}.write(w, status, h.templates)
 }
 
-// render executes the template of a page.
-func (h *handler) render(p *page) (*part, error) {
+// render returns the <main> element of a page.
+func (h *handler) render(p *page) (template.HTML, error) {
 	var text strings.Builder
-	text.WriteString(markPart + `<main id="page" tabindex="-1">`)
-	if err := h.templates.ExecuteTemplate(&text, p.template, p); err != nil {
-		return nil, err
-	}
-	text.WriteString("</main>" + markEndPart)
-	return splitParts(text.String(), h.seed)
+	err := h.templates.ExecuteTemplate(&text, p.template, p)
+	return template.HTML(`<main id="page" tabindex="-1">` + text.String() + "</main>"), err
 }

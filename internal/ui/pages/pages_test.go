@@ -49,9 +49,6 @@ func TestPages_haveNoScriptsOrStylesInThem(t *testing.T) {
 		if found := inline.FindString(w.Body.String()); found != "" {
 			t.Errorf("%s has %q", path, found)
 		}
-		if strings.Contains(w.Body.String(), "\x00") {
-			t.Errorf("%s has marks of parts", path)
-		}
 	}
 }
 

@@ -15,8 +15,6 @@ import (
 func functions() template.FuncMap {
 	return template.FuncMap{
 		"static":         static,
-		"part":           func() template.HTML { return markPart },
-		"endpart":        func() template.HTML { return markEndPart },
 		"ago":            ago,
 		"key":            key,
 		"bytes":          formatBytes,
@@ -40,7 +38,7 @@ func functions() template.FuncMap {
 	}
 }
 
-// age returns a duration in one unit. The script in static/live.js does the same.
+// age returns a duration in one unit.
 func age(d time.Duration) string {
 	switch {
 	case d < time.Minute:
@@ -58,8 +56,8 @@ func ago(t time.Time) template.HTML {
 	if t.IsZero() {
 		return ""
 	}
-	return template.HTML(fmt.Sprintf(`<time datetime="%s" title="%s">%s%d;</time>`, //nolint:gosec // only numbers
-		t.UTC().Format(time.RFC3339), t.Local().Format("2006-01-02 15:04:05 MST"), markAge, t.Unix()))
+	return template.HTML(fmt.Sprintf(`<time datetime="%s" title="%s">%s</time>`, t.UTC().Format(time.RFC3339),
+		t.Local().Format("2006-01-02 15:04:05 MST"), template.HTMLEscapeString(age(time.Since(t)))))
 }
 
 // key returns text that may be part of an element's ID, for names that may contain anything.

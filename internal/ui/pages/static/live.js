@@ -1,15 +1,15 @@
-// Keeps open pages current. The server renders all HTML; this script exchanges parts of it. See the
+// Keeps open pages current. The server renders all HTML; this script applies the differences. See the
 // package documentation of internal/ui/pages for the conventions.
 'use strict';
 
 const page = () => document.getElementById('page');
 const dialog = document.getElementById('dialog');
 
-// --- Exchange of parts ---
+// --- Applying new HTML ---
 
 const morphing = {
   callbacks: {
-    beforeNodeMorphed: (_, now) => !(now.dataset && 'same' in now.dataset),
+    beforeNodeMorphed: (old, now) => !old.isEqualNode(now), // much faster than morphing equal rows
     beforeAttributeUpdated: (name) => name !== 'open',
   },
 };
@@ -17,7 +17,6 @@ const morphing = {
 function replace(old, now) {
   // The focused link is updated, and the field with the cursor is not.
   Idiomorph.morph(old, now, { ...morphing, ignoreActiveValue: !!document.activeElement?.matches('input, textarea') });
-  showAges();
 }
 
 // --- Changes from the server ---
@@ -38,16 +37,13 @@ function follow(address) {
     if (source.readyState === EventSource.CLOSED) setTimeout(() => { if (events === source) follow(address); }, 5000);
   };
   source.onmessage = (event) => {
-    const { title, parts } = JSON.parse(event.data);
+    const { title, main } = JSON.parse(event.data);
     document.title = `${title} · skep`;
-    for (const [id, html] of Object.entries(parts)) {
-      const old = document.getElementById(id);
-      if (old) replace(old, html);
-    }
+    replace(page(), main);
   };
 }
 
-// A hidden page needs no changes. It gets all of them when it is shown again.
+// A hidden page needs no changes. It gets the current content when it is shown again.
 document.addEventListener('visibilitychange', () => follow(document.hidden ? '' : document.body.dataset.live));
 addEventListener('pagehide', () => follow(''));
 addEventListener('pageshow', () => follow(document.body.dataset.live));
@@ -149,24 +145,6 @@ document.addEventListener('submit', (event) => {
     });
   }
 });
-
-// --- Ages, as in age() of words.go ---
-
-function age(seconds) {
-  if (seconds < 60) return '<1 min';
-  if (seconds < 3600) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 48 * 3600) return `${Math.floor(seconds / 3600)} h`;
-  return `${Math.floor(seconds / 86400)} days`;
-}
-
-function showAges() {
-  for (const time of document.querySelectorAll('#page time[datetime]')) {
-    const text = age((Date.now() - Date.parse(time.dateTime)) / 1000);
-    if (time.textContent !== text) time.textContent = text;
-  }
-}
-
-setInterval(showAges, 15000);
 
 // On narrow screens, the navigation scrolls.
 document.querySelector('.top [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' });
