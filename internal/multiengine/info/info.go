@@ -2,25 +2,21 @@
 package info
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/multiengine/events"
 	"github.com/skep/skep/internal/multiengine/placement"
@@ -117,13 +113,13 @@ func (s *Reporter) summary() (system.Info, []*engineStatus) {
 	}
 	members, engines := s.engineStatuses()
 	for _, status := range engines {
-		info.Containers += status.containers
-		info.ContainersRunning += status.running
-		info.ContainersPaused += status.paused
-		info.ContainersStopped += status.stopped
-		info.Images += status.images
-		info.NCPU += int(status.cpu / state.NanoCPU)
-		info.MemTotal += status.memory
+		info.Containers += status.Containers
+		info.ContainersRunning += status.ContainersRunning
+		info.ContainersPaused += status.ContainersPaused
+		info.ContainersStopped += status.ContainersStopped
+		info.Images += status.Images
+		info.NCPU += int(status.NanoCPUs / state.NanoCPU)
+		info.MemTotal += status.MemoryBytes
 	}
 	info.SystemStatus = append(s.roleRows(), [][2]string{
 		{"Strategy", s.cluster.Config.Policy.Strategy()},
@@ -192,92 +188,9 @@ func (i *infoCache) get(m *state.Member, policy *placement.Policy) *engineStatus
 	same := i.cached != nil && view == i.view && status.Err == nil && i.status.Err == nil &&
 		status.State == i.status.State && status.Updated.Equal(i.status.Updated)
 	if !same {
-		made := newEngineStatus(m, policy)
-		i.view, i.status, i.cached = view, status, &made
+		i.view, i.status, i.cached = view, status, newEngineStatus(m, policy)
 	}
 	return i.cached
-}
-
-// engineStatus is one engine's part of Info.
-type engineStatus struct {
-	containers, running, paused, stopped, images int
-	cpu, memory                                  int64
-	rows                                         [][2]string
-	encoded                                      []byte // rows as JSON, without the outer brackets
-}
-
-func newEngineStatus(m *state.Member, policy *placement.Policy) engineStatus {
-	var s engineStatus
-	id, status := m.Identity(), m.Status()
-	row := func(key, value string) { s.rows = append(s.rows, [2]string{"  └ " + key, value}) }
-	if id == nil || status.State == engine.Pending {
-		s.rows = append(s.rows, [2]string{" (unknown)", m.Address().String()})
-		row("Status", status.State.String())
-	} else {
-		s.count(m.Engine)
-		node := m.PlacementNode()
-		s.cpu, s.memory = policy.Capacity(node)
-		s.rows = append(s.rows, [2]string{" " + id.Name, m.Address().String()})
-		row("ID", id.ID)
-		row("Status", status.State.String())
-		row("Containers", s.containerCount(m.Answers()))
-		row("Reserved CPUs", fmt.Sprintf("%s / %s", formatCPUs(node.UsedCPU), formatCPUs(s.cpu)))
-		row("Reserved Memory", fmt.Sprintf("%s / %s", binarySize(node.UsedMemory), binarySize(s.memory)))
-		row("Labels", strings.Join(id.LabelList(), ", "))
-	}
-	if status.Err != nil {
-		row("Error", strings.Join(strings.Fields(status.Err.Error()), " "))
-	}
-	row("UpdatedAt", status.Updated.UTC().Format(time.RFC3339))
-	if id != nil {
-		row("ServerVersion", id.ServerVersion)
-	}
-	s.encoded = encodeRows(s.rows)
-	return s
-}
-
-func encodeRows(rows [][2]string) []byte {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	rawjson.Must(enc.Encode(rows))
-	return bytes.Clone(b.Bytes()[len("[") : b.Len()-len("]\n")])
-}
-
-func (s *engineStatus) count(e *engine.Engine) {
-	for _, found := range e.Containers() {
-		s.containers++
-		switch st := &found.State; {
-		case st.Paused:
-			s.paused++
-		case st.Running || st.Restarting:
-			s.running++
-		default:
-			s.stopped++
-		}
-	}
-	for _, img := range e.Images().All {
-		if slices.ContainsFunc(img.RepoTags, func(tag string) bool { return tag != "<none>:<none>" }) {
-			s.images++
-		}
-	}
-}
-
-func (s *engineStatus) containerCount(answers bool) string {
-	if !answers {
-		return fmt.Sprint(s.containers)
-	}
-	return fmt.Sprintf("%d (%d Running, %d Paused, %d Stopped)", s.containers, s.running, s.paused, s.stopped)
-}
-
-// formatCPUs formats nano-CPUs as a number of CPUs.
-func formatCPUs(nano int64) string {
-	return strings.TrimSuffix(strings.TrimRight(fmt.Sprintf("%.3f", float64(nano)/state.NanoCPU), "0"), ".")
-}
-
-// binarySize formats bytes like standalone Swarm, for scripts that parse it: "20 MiB".
-func binarySize(bytes int64) string {
-	return units.CustomSize("%.4g %s", float64(bytes), 1024, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"})
 }
 
 // unameMachine converts a Go architecture to the name that uname reports.

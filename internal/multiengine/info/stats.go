@@ -23,9 +23,9 @@ func (s *Reporter) Stats() Stats {
 	members, statuses := s.engineStatuses()
 	for i, status := range statuses {
 		stats.Engines[members[i].State().String()]++
-		stats.Containers["running"] += status.running
-		stats.Containers["paused"] += status.paused
-		stats.Containers["stopped"] += status.stopped
+		stats.Containers["running"] += status.ContainersRunning
+		stats.Containers["paused"] += status.ContainersPaused
+		stats.Containers["stopped"] += status.ContainersStopped
 	}
 	stats.Reservations = s.cluster.Reservations()
 	stats.Moved, stats.MovesFailed = s.rescheduler.Moves()

@@ -17,6 +17,8 @@ type cluster struct {
 	problem string // why the state may be out of date
 	api     identity
 	until   time.Time // when the view is out of date without any change; zero for never
+	// nodesProblem is why the nodes cannot be listed; "" if they can.
+	nodesProblem string
 	// manyEngines says that lists have the containers of several engines, with names like NODE/NAME.
 	manyEngines bool
 
@@ -190,7 +192,7 @@ func (c *cluster) connect(api identity, manyEngines bool) {
 func (c *cluster) next() *View {
 	old := c.view
 	v := *old
-	v.Problem = c.problem
+	v.Problem = cmp.Or(c.problem, c.nodesProblem)
 	if c.loaded {
 		v.Kind, v.Name, v.Server = c.api.kind, c.api.info.Name, c.api.server
 		c.fill(&v)

@@ -1,96 +1,84 @@
 package model
 
 import (
+	"cmp"
 	"context"
-	"strconv"
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"strings"
 
-	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/info"
 )
 
-// followEngines follows the engines behind an API without a swarm: one, or those of skep manage.
-func (s *session) followEngines(ctx context.Context, api identity) error {
-	set := func(i *system.Info) func(*cluster) {
-		return func(c *cluster) {
-			if api.kind == Engines {
-				c.setNodes(enginesOf(i.SystemStatus))
-			} else {
-				c.setNodes([]*Node{engineOf(i)})
-			}
-		}
-	}
-	s.update(set(&api.info))
-	s.complete()
-	return keepReading(ctx, s.swarm, s.paced(&list{often: 40, idle: refreshInterval, always: api.kind == Engines, read: func(ctx context.Context) error {
-		answer, err := s.api.Info(ctx, client.InfoOptions{})
-		if err == nil {
-			s.update(set(&answer.Info))
-		}
+// readEngine reads a single engine as the only node.
+func (s *session) readEngine(ctx context.Context) error {
+	answer, err := s.api.Info(ctx, client.InfoOptions{})
+	if err != nil {
 		return err
-	}})...)
-}
-
-// engineOf describes a single engine as a node.
-func engineOf(i *system.Info) *Node {
-	return &Node{
+	}
+	i := &answer.Info
+	n := &Node{
 		ID: i.ID, Name: i.Name, State: string(swarm.NodeStateReady), Availability: string(swarm.NodeAvailabilityActive),
-		Engine: i.ServerVersion, Platform: platform(i.OSType, i.Architecture), CPUs: float64(i.NCPU), Memory: i.MemTotal, Labels: labelsOf(i.Labels),
+		Engine: i.ServerVersion, Platform: platform(i.OSType, i.Architecture), Labels: labelsOf(i.Labels),
+		CPUs: float64(i.NCPU), Memory: i.MemTotal,
 	}
+	s.update(func(c *cluster) { c.setNodes([]*Node{n}) })
+	return nil
 }
 
-// enginesOf reads the engines from the lines that skep manage adds to docker info. A line with one space
-// in front starts an engine, and its properties follow.
-func enginesOf(status [][2]string) []*Node {
-	var (
-		all []*Node
-		n   *Node
-	)
-	for _, row := range status {
-		property, isProperty := strings.CutPrefix(row[0], "  └ ")
-		name, isEngine := strings.CutPrefix(row[0], " ")
-		switch {
-		case isProperty && n != nil:
-			n.set(property, row[1])
-		case isEngine && !isProperty:
-			n = &Node{ID: row[1], Name: name, Addr: row[1], Availability: string(swarm.NodeAvailabilityActive)}
-			if name == "(unknown)" {
-				n.Name = row[1]
-			}
-			all = append(all, n)
-		}
+// readEngines reads the engines of skep manage as nodes. If the manager lacks or denies the route, views
+// have no nodes and a Problem, but containers, logs and terminals still work.
+func (s *session) readEngines(ctx context.Context) error {
+	resp, err := s.get(ctx, info.EnginesPath)
+	if err != nil {
+		return err
 	}
-	return all
+	defer resp.Body.Close()
+	var engines []*info.EngineSummary
+	var problem string
+	switch resp.StatusCode {
+	case http.StatusOK:
+		err = json.NewDecoder(resp.Body).Decode(&engines)
+	case http.StatusNotFound:
+		problem = "The nodes are not shown, because this manager is older than skep ui. Upgrade skep manage."
+	case http.StatusForbidden:
+		problem = "The nodes are not shown, because the manager denies GET " + info.EnginesPath +
+			". Allow it in the authorization plugin."
+	default:
+		err = errorOf(resp)
+	}
+	if err != nil {
+		return fmt.Errorf("list the engines: %w", err)
+	}
+	nodes := make([]*Node, len(engines))
+	for i, e := range engines {
+		nodes[i] = engineNode(e)
+	}
+	s.update(func(c *cluster) {
+		c.setNodes(nodes)
+		c.nodesProblem = problem
+	})
+	return nil
 }
 
-// set stores a property from docker info.
-func (n *Node) set(property, value string) {
-	switch property {
-	case "ID":
-		n.ID = value
-	case "Status":
-		n.State = strings.ToLower(value)
-		if n.State == "healthy" {
-			n.State = string(swarm.NodeStateReady)
-		}
-	case "Reserved CPUs":
-		used, all, _ := strings.Cut(value, " / ")
-		n.ReservedCPUs, _ = strconv.ParseFloat(used, 64)
-		n.CPUs, _ = strconv.ParseFloat(all, 64)
-	case "Reserved Memory":
-		used, all, _ := strings.Cut(value, " / ")
-		n.ReservedMemory, _ = units.RAMInBytes(used)
-		n.Memory, _ = units.RAMInBytes(all)
-	case "Labels":
-		n.Labels = labelsOf(strings.Split(value, ", "))
-		n.Platform = platform(n.Labels["ostype"], "")
-	case "Error":
-		n.Message = value
-	case "ServerVersion":
-		n.Engine = value
+// engineNode converts an engine of skep manage. A pending engine has its address as ID and name.
+func engineNode(e *info.EngineSummary) *Node {
+	n := &Node{
+		ID: cmp.Or(e.ID, e.Addr), Name: cmp.Or(e.Name, e.Addr), Addr: e.Addr,
+		State: strings.ToLower(e.Status), Message: e.Error, Availability: string(swarm.NodeAvailabilityActive),
+		Engine: e.ServerVersion, Platform: platform(e.OSType, e.Architecture), Labels: labelsOf(e.Labels),
+		CPUs: float64(e.NanoCPUs) / nanoCPUs, ReservedCPUs: float64(e.ReservedNanoCPUs) / nanoCPUs,
+		Memory: e.MemoryBytes, ReservedMemory: e.ReservedMemoryBytes,
 	}
+	if e.Status == engine.Healthy.String() {
+		n.State = string(swarm.NodeStateReady)
+	}
+	return n
 }
 
 func labelsOf(list []string) map[string]string {

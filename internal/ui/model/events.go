@@ -25,11 +25,12 @@ const (
 func (s *session) subscribe(ctx context.Context, api identity) client.EventsResult {
 	var since string
 	s.update(func(c *cluster) {
+		nodes := max(len(c.nodes), api.info.Swarm.Nodes) // 0 if unknown
 		switch {
 		case !c.lastEvent.IsZero():
 			last := c.lastEvent.Add(1)
 			since = fmt.Sprintf("%d.%09d", last.Unix(), last.Nanosecond())
-		case api.nodes() <= fewNodes:
+		case nodes > 0 && nodes <= fewNodes:
 			since = fmt.Sprint(time.Now().Add(-pastEvents).Unix())
 		}
 	})

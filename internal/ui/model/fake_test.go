@@ -46,6 +46,7 @@ type fakeAPI struct {
 	containers []container.Summary
 	networks   []network.Summary
 	volumes    []volume.Volume
+	engines    http.HandlerFunc // serves /skep/engines; nil if there is no such route
 	requests   map[string]int
 	events     chan events.Message
 	watch      chan string // lines of /skep/watch; nil if there is no such route
@@ -120,7 +121,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests[path]++
 	w.Header().Set("Server", f.header)
 	w.Header().Set("Api-Version", "1.51")
-	watch, real := f.watch, f.swarm
+	watch, real, engines := f.watch, f.swarm, f.engines
 	answers := map[string]func() any{
 		"/_ping": func() any { return "OK" }, "/info": func() any { return f.info }, "/nodes": func() any { return f.nodes },
 		"/services": func() any { return f.services }, "/tasks": func() any { return f.chosenTasks(r) },
@@ -143,6 +144,8 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		real.ServeHTTP(w, r)
 	case path == "/skep/watch" && watch != nil:
 		stream(w, r, watch)
+	case path == "/skep/engines" && engines != nil:
+		engines(w, r)
 	case answers[path] == nil:
 		w.WriteHeader(http.StatusNotFound)
 	default:

@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -210,12 +211,12 @@ func TestModel_showsTheEnginesOfSkepManage(t *testing.T) {
 	f := newFakeAPI(t)
 	f.set(func() {
 		f.header = "skep/0.1.0 (linux)"
-		f.info.SystemStatus = [][2]string{
-			{"Role", "primary"}, {"Nodes", "2"},
-			{" n1", "10.0.0.1:2375"}, {"  └ ID", "A"}, {"  └ Status", "Healthy"}, {"  └ Containers", "1"}, {"  └ Reserved CPUs", "1.5 / 4"},
-			{"  └ Reserved Memory", "512 MiB / 7.5 GiB"}, {"  └ Labels", "disk=ssd, zone=a"}, {"  └ UpdatedAt", "x"}, {"  └ ServerVersion", "29.0.0"},
-			{" (unknown)", "10.0.0.2:2375"}, {"  └ Status", "Pending"}, {"  └ Error", "connection refused"},
-		}
+		f.info.SystemStatus = [][2]string{{"Role", "primary"}}
+		f.engines = respond(http.StatusOK, `[
+			{"ID": "A", "Name": "n1", "Addr": "10.0.0.1:2375", "Status": "Healthy", "ServerVersion": "29.0.0",
+			"NanoCPUs": 4000000000, "ReservedNanoCPUs": 1500000000, "Labels": ["disk=ssd", "zone=a"],
+			"MemoryBytes": 8053063680, "ReservedMemoryBytes": 536870912},
+			{"Addr": "10.0.0.2:2375", "Status": "Pending", "Error": "connection refused"}]`)
 		f.containers = []container.Summary{{ID: "c", Names: []string{"/db", "/n1/db", "/web/db"}}}
 	})
 	v := await(t, f.follow(), func(v *model.View) bool { return len(v.Containers) == 1 && len(v.Nodes) == 2 })
@@ -228,5 +229,33 @@ func TestModel_showsTheEnginesOfSkepManage(t *testing.T) {
 	}
 	if n := v.Node("10.0.0.2:2375"); n == nil || n.State != "pending" || n.Message != "connection refused" {
 		t.Errorf("node: %+v", n)
+	}
+}
+
+func respond(status int, body string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		_, _ = w.Write([]byte(body))
+	}
+}
+
+func TestModel_saysWhySkepManageListsNoEngines(t *testing.T) {
+	for status, advice := range map[int]string{
+		http.StatusNotFound:  "Upgrade skep manage",
+		http.StatusForbidden: "authorization plugin",
+	} {
+		f := newFakeAPI(t)
+		f.set(func() {
+			f.info.SystemStatus = [][2]string{{"Role", "primary"}, {" n1", "10.0.0.1:2375"}}
+			f.containers = []container.Summary{{ID: "c", Names: []string{"/db", "/n1/db"}}}
+			f.engines = respond(status, "{}")
+		})
+		feed := f.follow()
+		v := await(t, feed, func(v *model.View) bool { return len(v.Containers) == 1 })
+		if v.Kind != model.Engines || len(v.Nodes) > 0 || !strings.Contains(v.Problem, advice) {
+			t.Errorf("after %d: %s with %d nodes and the problem %q", status, v.Kind, len(v.Nodes), v.Problem)
+		}
+		f.set(func() { f.engines = respond(http.StatusOK, `[{"ID": "A"}]`) })
+		await(t, feed, func(v *model.View) bool { return len(v.Nodes) == 1 && v.Problem == "" })
 	}
 }

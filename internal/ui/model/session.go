@@ -80,18 +80,26 @@ func (s *session) run(ctx context.Context) error {
 	if api.watch != nil {
 		defer api.watch.Close()
 	}
+	nodes := &list{read: s.readEngine, often: 40, idle: refreshInterval} // used only without a swarm
+	if api.kind == Engines {
+		nodes.read, nodes.always = s.readEngines, true
+	}
+	if api.kind != Swarm {
+		if err := nodes.update(ctx); err != nil { // subscribe needs their number
+			return err
+		}
+	}
 	events := s.subscribe(ctx, api) // before the first lists, so that no change is missed
 	follow(func(context.Context) error { return s.followEvents(events) })
 	follow(s.followInventory)
-	switch api.kind {
-	case Swarm:
-		if api.watch != nil {
-			follow(func(context.Context) error { return s.readWatch(api.watch) })
-		} else {
-			follow(s.pollSwarm)
-		}
+	switch {
+	case api.watch != nil:
+		follow(func(context.Context) error { return s.readWatch(api.watch) })
+	case api.kind == Swarm:
+		follow(s.pollSwarm)
 	default:
-		follow(func(ctx context.Context) error { return s.followEngines(ctx, api) })
+		s.complete()
+		follow(func(ctx context.Context) error { return keepReading(ctx, s.swarm, s.paced(nodes)...) })
 	}
 	<-ctx.Done()
 	return context.Cause(ctx)
@@ -146,7 +154,7 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 		if manyEngines = api.watch != nil; manyEngines {
 			api.server = server // pings are answered by the manager's own engine
 		}
-	case len(enginesOf(api.info.SystemStatus)) > 0:
+	case len(api.info.SystemStatus) > 0: // engines leave it empty
 		api.kind, manyEngines = Engines, true
 	default:
 		api.kind = Engine
@@ -173,11 +181,6 @@ func (i identity) sameCluster(as identity) bool {
 		return i.info.ID == as.info.ID
 	}
 	return a == nil || b == nil || a.ID == b.ID // without a leader, managers do not say which it is
-}
-
-// nodes returns the number of nodes.
-func (i identity) nodes() int {
-	return max(1, i.info.Swarm.Nodes, len(enginesOf(i.info.SystemStatus)))
 }
 
 // ping returns the API's server and the role of its node in a swarm.
@@ -211,6 +214,12 @@ func (s *session) get(ctx context.Context, path string) (*http.Response, error) 
 		return nil, err
 	}
 	return s.raw.Do(r)
+}
+
+// errorOf returns the status and the start of the body of a failed response.
+func errorOf(resp *http.Response) error {
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status is enough if this fails
+	return fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(text)))
 }
 
 // watchdog returns an error when the API does not answer any more, or something else does.

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,8 +43,7 @@ func (s *session) watch(ctx context.Context) (stream io.ReadCloser, server strin
 		return nil, "", resp.Body.Close()
 	}
 	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-	return nil, "", fmt.Errorf("watch the swarm: %s: %s", resp.Status, bytes.TrimSpace(text))
+	return nil, "", fmt.Errorf("watch the swarm: %w", errorOf(resp))
 }
 
 // readWatch applies the lines of a stream until it ends.

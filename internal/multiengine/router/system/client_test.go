@@ -162,3 +162,23 @@ func TestAuth_usesAnEngineWithoutFreeSlots(t *testing.T) {
 		t.Errorf("%d %s", resp.StatusCode, body)
 	}
 }
+
+// The names of the fields are part of the API. Capacities include the default overcommit of 5 %.
+func TestEngines_servesEachEngineAsJSON(t *testing.T) {
+	n1 := enginetest.Start(t, enginetest.Config{Name: "n1", IP: "10.0.0.1", CPUs: 2, Memory: 1e9})
+	n1.AddContainer(enginetest.Container{Name: "web", Running: true})
+	var all []map[string]any
+	open(t, enginetest.Cluster(t, multiengine.Config{}, n1), false).decode("/skep/engines", &all)
+	if len(all) != 1 {
+		t.Fatalf("got %v, want one engine", all)
+	}
+	for field, want := range map[string]any{
+		"ID": "ID-n1", "Name": "n1", "Addr": n1.Address(), "Status": "Healthy", "Error": "", "OSType": "linux",
+		"NanoCPUs": 2.1e9, "ReservedNanoCPUs": 0.0, "MemoryBytes": 1.05e9, "ReservedMemoryBytes": 0.0,
+		"Containers": 1.0, "ContainersRunning": 1.0, "ServerVersion": "27.3.1",
+	} {
+		if got := all[0][field]; got != want {
+			t.Errorf("%s is %v, want %v", field, got, want)
+		}
+	}
+}

@@ -1,5 +1,5 @@
 // Package system handles the Docker API's routes about the engine as a whole: ping,
-// version, info, events, disk usage, and registry logins.
+// version, info, the list of engines, events, disk usage, and registry logins.
 package system
 
 import (
@@ -19,12 +19,14 @@ import (
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/events"
+	"github.com/skep/skep/internal/multiengine/info"
 )
 
 // Backend is the part of a cluster that these routes use.
 type Backend interface {
 	Info() system.Info
 	WriteInfo(io.Writer) error
+	EngineSummaries() []*info.EngineSummary
 	APIVersion() apiversion.Version
 	Events(ctx context.Context, o events.Options, started func(), emit func(json.RawMessage) error) error
 	DiskUsage(ctx context.Context, types []string, v apiversion.Version) ([]byte, error)
@@ -47,6 +49,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: http.MethodGet, Path: "/_ping", Handler: s.ping},
 		{Method: http.MethodGet, Path: "/version", Handler: s.version},
 		{Method: http.MethodGet, Path: "/info", Handler: s.info},
+		{Method: http.MethodGet, Path: info.EnginesPath, Handler: s.engines},
 		{Method: http.MethodGet, Path: "/events", Handler: s.events},
 		{Method: http.MethodGet, Path: "/system/df", Handler: s.diskUsage},
 		{Method: http.MethodPost, Path: "/auth", Handler: s.auth},
@@ -70,18 +73,18 @@ func (s *Router) ping(w http.ResponseWriter, r *http.Request, _ map[string]strin
 }
 
 func (s *Router) version(w http.ResponseWriter, _ *http.Request, _ map[string]string) error {
-	info, api := s.cluster.Info(), s.cluster.APIVersion().String()
+	about, api := s.cluster.Info(), s.cluster.APIVersion().String()
 	details := map[string]string{
 		"ApiVersion": api, "MinAPIVersion": apiversion.Min.String(), "GitCommit": version.Commit(), "GoVersion": runtime.Version(),
-		"Os": runtime.GOOS, "Arch": runtime.GOARCH, "KernelVersion": info.KernelVersion, "BuildTime": version.BuildTime(),
-		"Experimental": strconv.FormatBool(info.ExperimentalBuild),
+		"Os": runtime.GOOS, "Arch": runtime.GOARCH, "KernelVersion": about.KernelVersion, "BuildTime": version.BuildTime(),
+		"Experimental": strconv.FormatBool(about.ExperimentalBuild),
 	}
 	answer := map[string]any{
 		"Platform":   map[string]string{"Name": "skep"},
-		"Components": []map[string]any{{"Name": "Engine", "Version": info.ServerVersion, "Details": details}},
-		"Version":    info.ServerVersion, "ApiVersion": api, "MinAPIVersion": apiversion.Min.String(),
+		"Components": []map[string]any{{"Name": "Engine", "Version": about.ServerVersion, "Details": details}},
+		"Version":    about.ServerVersion, "ApiVersion": api, "MinAPIVersion": apiversion.Min.String(),
 		"GitCommit": version.Commit(), "GoVersion": runtime.Version(), "Os": runtime.GOOS, "Arch": runtime.GOARCH,
-		"KernelVersion": info.KernelVersion, "BuildTime": version.BuildTime(), "Experimental": info.ExperimentalBuild,
+		"KernelVersion": about.KernelVersion, "BuildTime": version.BuildTime(), "Experimental": about.ExperimentalBuild,
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, answer)
 }
@@ -90,6 +93,10 @@ func (s *Router) info(w http.ResponseWriter, _ *http.Request, _ map[string]strin
 	w.Header().Set("Content-Type", "application/json")
 	_ = s.cluster.WriteInfo(w) // fails only if the client has disconnected
 	return nil
+}
+
+func (s *Router) engines(w http.ResponseWriter, _ *http.Request, _ map[string]string) error {
+	return dockerapi.WriteJSON(w, http.StatusOK, s.cluster.EngineSummaries())
 }
 
 func (s *Router) events(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
