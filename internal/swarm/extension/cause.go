@@ -49,6 +49,8 @@ const (
 	NetworkFailed
 
 	HeartbeatFailure
+
+	NumCauses // the size of a table with an entry for each cause
 )
 
 // Reason is a group of causes. Reasons are label values of metrics, which alerts match;

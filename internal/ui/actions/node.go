@@ -109,7 +109,7 @@ func drainEffects(view *model.View, n *model.Node, services []swarm.Service) (ef
 func tasksOn(n *model.Node, service string) int {
 	found := 0
 	for _, t := range n.Tasks {
-		if t.Service != nil && t.Service.ID == service && shallRun(t) {
+		if t.Service != nil && t.Service.ID == service && t.Active() {
 			found++
 		}
 	}
@@ -157,7 +157,7 @@ func pauseNode(ctx context.Context, t *target) (*plan, error) {
 	}
 	running := 0
 	for _, t := range seen.Tasks {
-		if shallRun(t) {
+		if t.Active() {
 			running++
 		}
 	}

@@ -1,7 +1,6 @@
 package actions
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,8 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -16,7 +17,6 @@ import (
 type room struct {
 	Nodes     []nodeRoom // that accept the service, the most room first
 	Unlimited bool       // nothing limits the number of tasks on a node
-	Unchecked []string   // constraints that a view has no values for
 }
 
 type nodeRoom struct {
@@ -47,14 +47,12 @@ func (r room) names() []string {
 // roomFor computes the room on nodes for more tasks of a service.
 func roomFor(nodes []*model.Node, id string, spec *swarm.ServiceSpec) room {
 	r := room{Unlimited: true}
+	var constraints constraint.Set
+	if p := spec.TaskTemplate.Placement; p != nil {
+		constraints, _ = constraint.Parse(p.Constraints) // after an error no node matches, as in the scheduler
+	}
 	for _, n := range nodes {
-		accepted, unchecked := accepts(n, spec.TaskTemplate.Placement)
-		for _, c := range unchecked {
-			if !slices.Contains(r.Unchecked, c) {
-				r.Unchecked = append(r.Unchecked, c)
-			}
-		}
-		if !accepted || n.State != "ready" || n.Availability != "active" {
+		if !n.Schedulable() || !constraints.Match(constraintTarget(n)) {
 			continue
 		}
 		more, limited := moreOn(n, id, spec)
@@ -80,12 +78,7 @@ func moreOn(n *model.Node, service string, spec *swarm.ServiceSpec) (more int, l
 	if memory > 0 {
 		limit(int((n.Memory - n.ReservedMemory) / memory))
 	}
-	here := 0
-	for _, t := range n.Tasks {
-		if t.Service != nil && t.Service.ID == service && shallRun(t) {
-			here++
-		}
-	}
+	here := tasksOn(n, service)
 	if p := spec.TaskTemplate.Placement; p != nil && p.MaxReplicas > 0 {
 		limit(int(p.MaxReplicas) - here) //nolint:gosec // a small number
 	}
@@ -122,61 +115,19 @@ func publishesOnHost(spec *swarm.ServiceSpec) bool {
 	})
 }
 
-// shallRun reports whether a task runs or is to.
-func shallRun(t *model.Task) bool { return t.Desired == "running" || t.Desired == "ready" }
-
-// accepts reports whether a node satisfies constraints, and returns those that a view cannot tell.
-func accepts(n *model.Node, p *swarm.Placement) (ok bool, unchecked []string) {
-	if p == nil {
-		return true, nil
+// constraintTarget returns a node with the attributes that constraints can name.
+func constraintTarget(n *model.Node) *swarmv1.Node {
+	os, architecture, _ := strings.Cut(n.Platform, "/")
+	role := swarmv1.NodeRole_WORKER
+	if n.Manager {
+		role = swarmv1.NodeRole_MANAGER
 	}
-	ok = true
-	for _, c := range p.Constraints {
-		key, value, equal := strings.Cut(c, "==")
-		if !equal {
-			key, value, _ = strings.Cut(c, "!=")
-		}
-		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
-		if n.Skep && strings.EqualFold(key, architectureKey) {
-			value = cmp.Or(engineArchitectures[strings.ToLower(value)], value) // skep accepts both names
-		}
-		has, known := attribute(n, key)
-		switch {
-		case !known:
-			unchecked = append(unchecked, c)
-		case strings.EqualFold(has, value) != equal:
-			ok = false
-		}
+	return &swarmv1.Node{
+		Id: n.ID, Role: role, Status: &swarmv1.NodeStatus{Addr: n.Addr},
+		Spec: &swarmv1.NodeSpec{Annotations: &swarmv1.Annotations{Labels: n.Labels}},
+		Description: &swarmv1.NodeDescription{
+			Hostname: n.Name, Platform: &swarmv1.Platform{Os: os, Architecture: architecture},
+			Engine: &swarmv1.EngineDescription{Labels: n.EngineLabels},
+		},
 	}
-	return ok, unchecked
-}
-
-const architectureKey = "node.platform.arch"
-
-// engineArchitectures has the names that engines use for architectures, by those of views and of Go.
-var engineArchitectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
-
-// attribute returns the value of a node that a constraint names.
-func attribute(n *model.Node, key string) (value string, known bool) {
-	os, arch, _ := strings.Cut(n.Platform, "/")
-	switch strings.ToLower(key) {
-	case "node.id":
-		return n.ID, true
-	case "node.hostname":
-		return n.Name, true
-	case "node.role":
-		if n.Manager {
-			return "manager", true
-		}
-		return "worker", true
-	case "node.platform.os":
-		return os, os != ""
-	case architectureKey:
-		name, known := engineArchitectures[arch]
-		return name, known
-	}
-	if label, ok := strings.CutPrefix(key, "node.labels."); ok {
-		return n.Labels[label], true
-	}
-	return "", false
 }

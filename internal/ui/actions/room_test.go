@@ -8,34 +8,31 @@ import (
 	"github.com/skep/skep/internal/ui/model"
 )
 
-func TestAccepts_readsConstraintsAsTheSwarmDoes(t *testing.T) {
-	docker := model.Node{ID: "id1", Name: "n1", Manager: true, Platform: "linux/amd64", Labels: map[string]string{"disk": "ssd"}}
-	skep := docker
-	skep.Skep = true
-	for _, c := range []struct {
-		constraint       string
-		onDocker, onSkep bool
-	}{
-		{"node.id==id1", true, true},
-		{"node.hostname != N1", false, false},
-		{"node.role == manager", true, true},
-		{"node.role==worker", false, false},
-		{"node.platform.os==linux", true, true},
-		{"node.platform.os==windows", false, false},
-		{"node.platform.arch==x86_64", true, true},
-		{"node.platform.arch==amd64", false, true},
-		{"node.platform.arch!=amd64", true, false},
-		{"node.platform.arch==arm64", false, false},
-		{"node.labels.disk==ssd", true, true},
-		{"node.labels.disk!=ssd", false, false},
-		{"node.labels.zone==a", false, false},
-		{"node.labels.zone!=a", true, true},
+func TestRoomFor_matchesConstraintsAgainstEachAttribute(t *testing.T) {
+	nodes := []*model.Node{{
+		ID: "id1", Name: "n1", Addr: "10.0.0.1", Manager: true, Platform: "linux/amd64",
+		State: "ready", Availability: "active",
+		Labels: map[string]string{"disk": "ssd"}, EngineLabels: map[string]string{"gpu": "1"},
+	}}
+	for constraint, want := range map[string]bool{
+		"node.id==id1":               true,
+		"node.hostname != N1":        false,
+		"node.ip==10.0.0.0/24":       true,
+		"node.role == manager":       true,
+		"node.role==worker":          false,
+		"node.platform.os==linux":    true,
+		"node.platform.arch==x86_64": true,
+		"node.platform.arch==arm64":  false,
+		"node.labels.disk==ssd":      true,
+		"node.labels.zone!=a":        true,
+		"engine.labels.gpu==1":       true,
+		"engine.labels.disk==ssd":    false,
+		"node.colour!=red":           false,
 	} {
-		placement := &swarm.Placement{Constraints: []string{c.constraint}}
-		onDocker, unchecked := accepts(&docker, placement)
-		onSkep, _ := accepts(&skep, placement)
-		if onDocker != c.onDocker || onSkep != c.onSkep || len(unchecked) > 0 {
-			t.Errorf("%s: Docker %t, skep %t, unchecked %q", c.constraint, onDocker, onSkep, unchecked)
+		var spec swarm.ServiceSpec
+		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{constraint}}
+		if got := len(roomFor(nodes, "web", &spec).Nodes) == 1; got != want {
+			t.Errorf("%s: got %t, want %t", constraint, got, want)
 		}
 	}
 }
@@ -59,9 +56,6 @@ func TestScale_saysWhatLimitsTheRoom(t *testing.T) {
 		"a constraint": {func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.labels.disk==ssd"}}
 		}, "No node accepts its tasks now, so more of them would wait."},
-		"an unknown constraint": {func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"engine.labels.gpu==1"}}
-		}, "Not considered here: the constraint engine.labels.gpu==1."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := objects()

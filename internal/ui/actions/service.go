@@ -98,9 +98,6 @@ func roomTexts(view *model.View, s *swarm.Service) []string {
 	if reserved != "" {
 		texts = append(texts, "Each task reserves "+reserved+".")
 	}
-	if len(r.Unchecked) > 0 {
-		texts = append(texts, "Not considered here: the constraint "+list(r.Unchecked)+".")
-	}
 	return texts
 }
 

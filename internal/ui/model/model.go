@@ -26,11 +26,10 @@ type Model struct {
 	api     *client.Client
 	logger  *slog.Logger
 	changed wake.Signal // the cluster has changed since the last view
+	newView wake.Broadcast
 
 	mu      sync.Mutex
-	cluster *cluster      // guarded by mu
-	view    *View         // guarded by mu
-	newer   chan struct{} // closed when there is a newer view; guarded by mu
+	cluster *cluster // guarded by mu
 }
 
 var _ Feed = (*Model)(nil)
@@ -41,22 +40,18 @@ func New(api *client.Client, logger *slog.Logger) *Model {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	c := newCluster(&View{Problem: "not connected yet"})
-	return &Model{api: api, logger: logger, changed: wake.New(), cluster: c, view: c.view, newer: make(chan struct{})}
+	return &Model{api: api, logger: logger, changed: wake.New(), cluster: c}
 }
 
 // View implements [Feed]. Before the first connection, the view is empty and has a Problem.
 func (m *Model) View() *View {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.view
+	return m.cluster.view
 }
 
 // Changed implements [Feed].
-func (m *Model) Changed() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.newer
-}
+func (m *Model) Changed() <-chan struct{} { return m.newView.Next() }
 
 // Run follows the cluster until ctx is done. When the API is away, it tries again.
 func (m *Model) Run(ctx context.Context) error {
@@ -127,10 +122,9 @@ func (m *Model) publish(ctx context.Context) {
 func (m *Model) next() <-chan time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if view := m.cluster.next(); view != m.view {
-		m.view = view
-		close(m.newer)
-		m.newer = make(chan struct{})
+	old := m.cluster.view
+	if m.cluster.next() != old {
+		m.newView.Notify()
 	}
 	if m.cluster.until.IsZero() {
 		return nil

@@ -3,13 +3,12 @@ package model
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
-)
 
-// engineAPIPlugin is the type of the plugin that marks nodes of skep.
-const engineAPIPlugin = "Engine API"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
+)
 
 const nanoCPUs = 1e9
 
@@ -22,7 +21,7 @@ func plainNode(n *swarm.Node) *Node {
 		State: string(n.Status.State), Message: n.Status.Message,
 		Engine: d.Engine.EngineVersion, Platform: platform(d.Platform.OS, d.Platform.Architecture), Labels: n.Spec.Labels,
 		CPUs: float64(d.Resources.NanoCPUs) / nanoCPUs, Memory: d.Resources.MemoryBytes,
-		Skep: slices.ContainsFunc(d.Engine.Plugins, func(p swarm.PluginDescription) bool { return strings.EqualFold(p.Type, engineAPIPlugin) }),
+		Skep: extension.CapabilitiesOfAPI(d.Engine.Plugins...).Skep, EngineLabels: d.Engine.Labels,
 	}
 	if m := n.ManagerStatus; m != nil {
 		out.Leader = m.Leader
@@ -38,13 +37,7 @@ func platform(os, architecture string) string {
 	if os == "" || architecture == "" {
 		return os
 	}
-	switch architecture {
-	case "x86_64":
-		architecture = "amd64"
-	case "aarch64":
-		architecture = "arm64"
-	}
-	return os + "/" + architecture
+	return os + "/" + constraint.Architecture(architecture)
 }
 
 // fullNode returns a node with its tasks and what they reserve.
@@ -66,7 +59,7 @@ func (c *cluster) fullNode(n *nodeState) *Node {
 
 // rank orders tasks that shall run before others.
 func rank(t *Task) int {
-	if t.active() {
+	if t.Active() {
 		return 0
 	}
 	return 1

@@ -112,13 +112,13 @@ func (c *cluster) fullService(s *serviceState) *Service {
 func (s *Service) count() {
 	active := 0
 	for _, t := range s.Tasks {
-		if t.active() {
+		if t.Active() {
 			active++
 		}
-		if t.wanted() && t.State == string(swarm.TaskStateRunning) {
+		if t.Wanted() && t.Running() {
 			s.Running++
 		}
-		if t.wanted() && t.State == string(swarm.TaskStateComplete) {
+		if t.Wanted() && t.State == string(swarm.TaskStateComplete) {
 			s.Completed++
 		}
 	}
@@ -155,7 +155,7 @@ func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, u
 		}
 		t := &tasks[i].plain
 		why := reasonAt(s, tasks[i:end])
-		if why == "" && t.active() && end > i+1 && tasks[i+1].plain.failed() && now.Sub(t.Since).Abs() < settleTime {
+		if why == "" && t.Active() && end > i+1 && tasks[i+1].plain.Failed() && now.Sub(t.Since).Abs() < settleTime {
 			why = tasks[i+1].plain.reason()
 			if settled := t.Since.Add(settleTime); until.IsZero() || settled.Before(until) {
 				until = settled
@@ -183,11 +183,11 @@ func reasonAt(s *Service, tasks []*taskState) string {
 	for i, state := range tasks {
 		t := &state.plain
 		switch {
-		case t.active() && t.State != string(swarm.TaskStateRunning):
+		case t.Active() && !t.Running():
 			if t.Error != "" {
 				return t.Error
 			}
-		case t.failed():
+		case t.Failed():
 			if i == 0 && s.Mode == "replicated" && s.Running >= s.Desired {
 				return "" // the service has been scaled down since
 			}
@@ -208,7 +208,7 @@ func (u *Update) count(s *Service, tasks []*taskState) {
 		return
 	}
 	for _, t := range tasks {
-		if t.plain.wanted() && t.plain.State == string(swarm.TaskStateRunning) && !t.plain.Created.Before(u.Started) {
+		if t.plain.Wanted() && t.plain.Running() && !t.plain.Created.Before(u.Started) {
 			u.Done++
 		}
 	}

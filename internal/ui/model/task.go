@@ -47,33 +47,6 @@ func (t *taskState) occupies() bool {
 	return false
 }
 
-// ended reports whether the task will never run again.
-func (t *Task) ended() bool {
-	switch swarm.TaskState(t.State) {
-	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned:
-		return true
-	}
-	return false
-}
-
-// failed reports whether the task has ended by itself, and not as wanted.
-func (t *Task) failed() bool {
-	state := swarm.TaskState(t.State)
-	return state == swarm.TaskStateFailed || state == swarm.TaskStateRejected || state == swarm.TaskStateOrphaned
-}
-
-// wanted reports whether the swarm wants the task to run.
-func (t *Task) wanted() bool {
-	switch swarm.TaskState(t.Desired) {
-	case swarm.TaskStateReady, swarm.TaskStateRunning, swarm.TaskStateComplete:
-		return true
-	}
-	return false
-}
-
-// active reports whether the task runs or shall run.
-func (t *Task) active() bool { return t.wanted() && !t.ended() }
-
 // setTask stores a task.
 func (c *cluster) setTask(now *taskState) {
 	id := now.plain.ID
@@ -82,7 +55,7 @@ func (c *cluster) setTask(now *taskState) {
 			return
 		}
 		c.forgetTask(id)
-		if now.plain.failed() && !old.plain.failed() {
+		if now.plain.Failed() && !old.plain.Failed() {
 			defer func() { c.addEvent(c.failure(now)) }()
 		}
 	}

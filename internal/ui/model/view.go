@@ -53,6 +53,7 @@ type Node struct {
 	Skep           bool   // run by skep, and not by the engine's own swarm mode
 	Platform       string // such as linux/amd64
 	Labels         map[string]string
+	EngineLabels   map[string]string // set only in a swarm
 
 	CPUs, ReservedCPUs     float64
 	Memory, ReservedMemory int64 // bytes

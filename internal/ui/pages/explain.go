@@ -3,37 +3,47 @@ package pages
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/ui/model"
 )
 
-// explanations are sentences for messages of engines and schedulers that contain some text. The first
-// that matches is used, so special ones come before general ones.
-var explanations = []struct{ text, sentence string }{
-	{"insufficient resources", "No node has enough free CPU or memory for what the task reserves."},
-	{"scheduling constraints not satisfied", "No node meets the placement constraints of the service."},
-	{"host-mode port already in use", "The port that the task publishes on its node is in use on every suitable node."},
-	{"max replicas per node", "Every suitable node has as many tasks of this service as it may have."},
-	{"unsupported platform", "The image is not made for the platform of any node."},
-	{"missing plugin", "No node has a plugin that the service needs."},
-	{"not available for new tasks", "All nodes are drained, paused or down."},
-	{"no suitable node", "No node can take the task now."},
-	{"no such image", "The node cannot get the image. Check its name and tag, and whether nodes may pull it."},
-	{"manifest unknown", "The registry has no image with this tag."},
-	{"pull access denied", "The registry refuses the image. Check its name, and deploy with --with-registry-auth."},
-	{"unauthorized", "The registry refuses the image. Deploy with --with-registry-auth after docker login."},
-	{"toomanyrequests", "The registry has had too many requests from this node. It will work again later."},
-	{"exec format error", "The program in the image is made for another kind of processor."},
-	{"executable file not found", "The command is not in the image."},
-	{"port is already allocated", "Another container on the node uses the port."},
-	{"address already in use", "Another program on the node uses the port."},
-	{"bind source path does not exist", "A directory that the task mounts does not exist on the node."},
-	{"no space left on device", "The disk of the node is full."},
-	{"unhealthy container", "The container was stopped because its health check kept failing."},
-	{"heartbeat failure", "The managers hear nothing from the node: it is off, or the network is broken."},
-	{"node is down", "The node is down."},
-	{"secret", "The task needs a secret that it cannot get."},
+// sentences explains each cause to users.
+var sentences = [extension.NumCauses]string{
+	extension.NodesUnavailable:      "All nodes are drained, paused or down.",
+	extension.InsufficientResources: "No node has enough free CPU or memory for what the task reserves.",
+	extension.MissingPlugin:         "No node has a plugin that the service needs.",
+	extension.NoRunOptions:          "No node supports the label skep.run. Upgrade skep on the nodes.",
+	extension.ConstraintsNotMet:     "No node meets the placement constraints of the service.",
+	extension.UnsupportedPlatform:   "The image is not made for the platform of any node.",
+	extension.HostPortInUse:         "The port that the task publishes on its node is in use on every suitable node.",
+	extension.MaxReplicasPerNode:    "Every suitable node has as many tasks of this service as it may have.",
+	extension.NoClusterVolumes:      "The service mounts a cluster volume, which skep does not support.",
+	extension.NoSuitableNode:        "No node can take the task now.",
+	extension.WaitsForService:       "The task waits for another service.",
+	extension.PortPublished:         "Another service publishes the same port.",
+
+	extension.Exited:            "The program ended with an error. Its logs should say why.",
+	extension.OutOfMemory:       "The program was killed because it ran out of memory.",
+	extension.Unhealthy:         "The container was stopped because its health check kept failing.",
+	extension.NoConnections:     "The task was stopped because it accepted no connections on its published ports.",
+	extension.DiskFull:          "The disk of the node is full.",
+	extension.PortAllocated:     "Another container on the node uses the port.",
+	extension.AddressInUse:      "Another program on the node uses the port.",
+	extension.ImageMissing:      "The node cannot get the image. Check its name and tag, and whether nodes may pull it.",
+	extension.TagUnknown:        "The registry has no image with this tag.",
+	extension.PullDenied:        "The registry refuses the image. Check its name, and deploy with --with-registry-auth.",
+	extension.PullUnauthorized:  "The registry refuses the image. Deploy with --with-registry-auth after docker login.",
+	extension.PullRateLimited:   "The registry has had too many requests from this node. It will work again later.",
+	extension.PullFailed:        "The node cannot pull the image.",
+	extension.BindSourceMissing: "A directory that the task mounts does not exist on the node.",
+	extension.MountFailed:       "A volume or directory cannot be mounted.",
+	extension.WrongArchitecture: "The program in the image is made for another kind of processor.",
+	extension.CommandNotFound:   "The command is not in the image.",
+	extension.CommandFailed:     "The command cannot be started. Check the command, its user and its directory.",
+	extension.SecretMissing:     "The task needs a secret that it cannot get.",
+	extension.NetworkFailed:     "The task has a problem with a network.",
+	extension.HeartbeatFailure:  "The managers hear nothing from the node: it is off, or the network is broken.",
 }
 
 // exits are sentences for exit codes with a common meaning.
@@ -50,19 +60,19 @@ var exits = map[int]string{
 	143: "The program was asked to stop, and did.",
 }
 
-// explain returns a sentence for a message of an engine or scheduler, or "" if it has none.
-func explain(message string) string {
-	lower := strings.ToLower(message)
-	for _, e := range explanations {
-		if strings.Contains(lower, e.text) {
-			return e.sentence
-		}
+// reasonOf returns the error of a task with its explanation, which is "" if the cause is unknown.
+func reasonOf(message string) reason {
+	cause := extension.CauseOf(message)
+	if code, ok := extension.ExitCode(message); ok && cause == extension.Exited {
+		return reason{explainExit(code), message}
 	}
-	var code int
-	if i := strings.Index(lower, "non-zero exit ("); i >= 0 {
-		if _, err := fmt.Sscanf(lower[i:], "non-zero exit (%d)", &code); err == nil {
-			return explainExit(code)
-		}
+	return reason{sentences[cause], message}
+}
+
+// explainNode returns a sentence for the message of a node, or "". All other causes are about tasks.
+func explainNode(message string) string {
+	if cause := extension.CauseOf(message); cause == extension.HeartbeatFailure {
+		return sentences[cause]
 	}
 	return ""
 }
@@ -76,20 +86,17 @@ type reason struct{ Sentence, Message string }
 
 // why returns why a task is pending or failed. Both texts are empty if nothing is wrong.
 func why(t *model.Task) reason {
-	s := taskState(t)
 	switch {
-	case s.Class == "ok", s.Class == "done" && t.Error == "":
+	case t.Running():
 		return reason{}
 	case t.Error != "":
-		return reason{explain(t.Error), t.Error}
-	case s.Class == "bad" && t.ExitCode != 0:
+		return reasonOf(t.Error)
+	case t.Failed() && t.ExitCode != 0:
 		return reason{explainExit(t.ExitCode), t.Message}
+	case t.Failed():
+		return reasonOf(t.Message)
 	}
-	message := t.Message
-	if message == t.State || explain(message) == "" && waiting[t.State] != "" {
-		message = "" // managers and nodes name the step again
-	}
-	return reason{cmp.Or(explain(t.Message), waiting[t.State]), message}
+	return reason{Sentence: waiting[t.State]} // without an error, the message only repeats the state
 }
 
 // waiting says what happens in states that a task leaves by itself.

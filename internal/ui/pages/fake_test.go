@@ -97,7 +97,7 @@ func (c *cluster) task(s *model.Service, slot int, n *model.Node, state string, 
 	if state != "pending" {
 		t.Container = c.id() + c.id()
 	}
-	if stateOf(state).Class == "bad" {
+	if t.Failed() {
 		t.Desired = "shutdown"
 	}
 	s.Tasks = append(s.Tasks, t)

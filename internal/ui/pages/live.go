@@ -89,7 +89,7 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) {
 func (p *openPage) next(ctx context.Context) (message, <-chan struct{}, error) {
 	page := p.pageOf(p.feed.View(), p.address)
 	if p.used == nil && page.container != "" && p.options.Stats != nil {
-		p.used = newUsage()
+		p.used = &usage{}
 		p.workers.Go(func() { p.used.follow(ctx, p.options.Stats, page.container) })
 	}
 	var moreUsed <-chan struct{}

@@ -160,10 +160,10 @@ func TestLive_collectsWhatAContainerUsesWhileItsPageIsOpen(t *testing.T) {
 		h := New(newFakeFeed(v), Options{Stats: stats})
 		s := open(t, h, liveAddress(t, h, "/tasks/"+v.Services[0].Tasks[0].ID))
 		s.next()
-		if m := s.next(); !m.has("<dd>0.50</dd>") || !m.has("206 MiB <small>of 1 GiB") {
+		if m := s.next(); !m.has("<dd>0.50</dd>") || !m.has("206MiB <small>of 1GiB") {
 			t.Errorf("the page receives %v", m)
 		}
-		if m := s.next(); !m.has("209 MiB") {
+		if m := s.next(); !m.has("209MiB") {
 			t.Errorf("after another sample, the page receives %v", m)
 		}
 		s.stop()

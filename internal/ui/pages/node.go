@@ -13,7 +13,7 @@ type node struct {
 }
 
 func nodeOf(v *model.View, n *model.Node, q query) node {
-	out := node{Node: n, State: stateOf(n.State), Swarm: v.Kind == model.Swarm, Labels: labelsOf(n.Labels)}
+	out := node{Node: n, State: nodeState(n), Swarm: v.Kind == model.Swarm, Labels: labelsOf(n.Labels)}
 	if out.Swarm {
 		out.Tasks = tableOf(n.Tasks, q, taskText)
 	} else {

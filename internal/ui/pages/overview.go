@@ -12,9 +12,8 @@ import (
 )
 
 const (
-	// manyProblems is how many the overview lists. Of nodes that are down it names a few.
-	manyProblems = 25
-	manyDown     = 5
+	manyProblems = 25 // the most problems that the overview lists
+	manyDown     = 5  // if more nodes are down, they are listed as one problem
 )
 
 // overview is the first page.
@@ -72,10 +71,10 @@ func problemsOf(v *model.View) []problem {
 func nodeProblems(nodes []*model.Node) []problem {
 	var all []problem
 	for _, n := range nodes {
-		if s := stateOf(n.State); s.Class != "ok" {
+		if n.Health() != model.Healthy {
 			all = append(all, problem{
-				State: s, Kind: "node", ID: n.ID, Name: n.Name, Address: "/nodes/" + n.ID,
-				Summary: nodeSummary(n), Reason: reason{explain(n.Message), n.Message},
+				State: nodeState(n), Kind: "node", ID: n.ID, Name: n.Name, Address: "/nodes/" + n.ID,
+				Summary: nodeSummary(n), Reason: reason{explainNode(n.Message), n.Message},
 			})
 		}
 	}
@@ -104,7 +103,7 @@ func namesOf(all []problem) string {
 }
 
 func severity(p problem) int {
-	if p.State.Class == "bad" {
+	if p.State.Health == model.Failed {
 		return 0
 	}
 	return 1
@@ -115,7 +114,8 @@ func missing(s *model.Service) int { return max(0, s.Desired-s.Running-s.Complet
 
 // problemOf returns what is wrong with a service, if anything is.
 func problemOf(s *model.Service) (problem, bool) {
-	p := problem{Kind: "service", ID: s.ID, Name: s.Name, Address: "/services/" + s.ID, State: state{"wait", "degraded"}, Reason: reason{explain(s.Problem), s.Problem}}
+	p := problem{Kind: "service", ID: s.ID, Name: s.Name, Address: "/services/" + s.ID}
+	p.State, p.Reason = state{model.Waiting, "degraded"}, reasonOf(s.Problem)
 	var summary []string
 	n := missing(s)
 	switch {
@@ -124,36 +124,37 @@ func problemOf(s *model.Service) (problem, bool) {
 	case n > 0 && s.Problem == "" && s.Running == 0:
 		p.State.Word = "starting"
 	case n > 0 && s.Running == 0:
-		p.State = state{"bad", "stopped"}
+		p.State = state{model.Failed, "stopped"}
 	case n == 0 && s.Problem != "":
 		summary = append(summary, "Tasks keep failing")
 	}
-	if u := s.Update; u != nil && strings.Contains(u.State, "paused") {
-		p.Paused, p.State = true, state{"bad", "update paused"}
+	if u := s.Update; u != nil && u.Paused() {
+		p.Paused, p.State = true, state{model.Failed, "update paused"}
 		if u.All > 0 {
 			summary = append(summary, fmt.Sprintf("%d of %d tasks updated", u.Done, u.All))
 		} else {
 			summary = append(summary, "Update paused")
 		}
 		if p.Reason.Message == "" {
-			p.Reason = reason{explain(u.Message), u.Message}
+			p.Reason = reasonOf(u.Message)
 		}
 	}
 	if n > 0 {
 		summary = append(summary, count(s.Running)+" of "+plural(s.Desired, "task runs", "tasks run"))
 		p.Since = troubleSince(s)
 	}
-	if s.Problem != "" && p.State.Class == "wait" {
-		p.State = state{"bad", "failing"}
+	if s.Problem != "" && p.State.Health == model.Waiting {
+		p.State = state{model.Failed, "failing"}
 	}
 	p.Summary = strings.Join(summary, ". ")
 	return p, len(summary) > 0
 }
 
-// troubleSince returns when the last of a service's wanted tasks stopped running or began to wait.
+// troubleSince returns the earliest time at which a wanted task that does not run reached its state.
 func troubleSince(s *model.Service) (since time.Time) {
 	for _, t := range s.Tasks {
-		if class := taskState(t).Class; wanted(t) && class != "ok" && (since.IsZero() || t.Since.Before(since)) {
+		isMissing := t.Wanted() && !t.Running()
+		if isMissing && (since.IsZero() || t.Since.Before(since)) {
 			since = t.Since
 		}
 	}
@@ -175,7 +176,7 @@ func totalsOf(v *model.View) totals {
 		if n.Manager {
 			t.Managers++
 		}
-		if n.State == "ready" {
+		if n.Health() == model.Healthy {
 			t.Ready++
 			t.CPUs += n.CPUs
 			t.Memory += n.Memory
@@ -192,7 +193,7 @@ func serviceState(s *model.Service) problem {
 		return p
 	}
 	if s.Completed > 0 && s.Running == 0 {
-		return problem{State: state{"done", "complete"}}
+		return problem{State: state{model.Inactive, "complete"}}
 	}
-	return problem{State: state{"ok", "running"}}
+	return problem{State: state{model.Healthy, "running"}}
 }

@@ -74,7 +74,7 @@ func (h *handler) fillDetails(p *page, id string, q query) {
 	case "tasks":
 		if t := p.View.Task(id); t != nil {
 			p.Title, p.Data = t.Name, t
-			if t.State == "running" {
+			if t.Running() {
 				p.container = t.Container
 			}
 			return

@@ -49,20 +49,20 @@ func serviceOf(s *model.Service, q query, now time.Time) service {
 	return out
 }
 
-// troublesOf groups the tasks that wait or have failed lately by reason, the most frequent first.
+// troublesOf groups the tasks that wait or have failed lately by reason. Failures come first, then the
+// most frequent reasons.
 func troublesOf(s *model.Service, now time.Time) []trouble {
 	groups := make(map[reason]*trouble)
 	for _, t := range s.Tasks {
-		st := taskState(t)
-		waits := st.Class == "wait" && wanted(t)
-		failed := st.Class == "bad" && (wanted(t) || recently(t.Since, now))
+		waits := t.Active() && !t.Running()
+		failed := t.Failed() && (t.Wanted() || recently(t.Since, now))
 		if !waits && !failed {
 			continue
 		}
 		r := why(t)
 		g := groups[r]
 		if g == nil {
-			g = &trouble{reason: r, State: st, Last: t}
+			g = &trouble{reason: r, State: taskState(t), Last: t}
 			groups[r] = g
 		}
 		g.Tasks++
@@ -78,7 +78,8 @@ func troublesOf(s *model.Service, now time.Time) []trouble {
 		all = append(all, *g)
 	}
 	slices.SortFunc(all, func(a, b trouble) int {
-		return cmp.Or(cmp.Compare(a.State.Class, b.State.Class), cmp.Compare(b.Tasks, a.Tasks), cmp.Compare(a.Message, b.Message))
+		return cmp.Or(cmp.Compare(b.State.Health, a.State.Health),
+			cmp.Compare(b.Tasks, a.Tasks), cmp.Compare(a.Message, b.Message))
 	})
 	return all
 }

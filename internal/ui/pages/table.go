@@ -2,6 +2,7 @@ package pages
 
 import (
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -166,17 +167,17 @@ func allTasks(v *model.View) []*model.Task {
 	var bad, waiting, other, past []*model.Task
 	for _, s := range v.Services {
 		for _, t := range s.Tasks {
-			switch class := taskState(t).Class; {
-			case !wanted(t) && class != "bad":
-				past = append(past, t)
-			case class == "bad":
+			switch {
+			case t.Failed():
 				bad = append(bad, t)
-			case class == "wait":
+			case !t.Wanted():
+				past = append(past, t)
+			case t.Health() == model.Waiting:
 				waiting = append(waiting, t)
 			default:
 				other = append(other, t)
 			}
 		}
 	}
-	return append(append(append(bad, waiting...), other...), past...)
+	return slices.Concat(bad, waiting, other, past)
 }

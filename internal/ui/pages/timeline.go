@@ -47,7 +47,7 @@ func timelineOf(s *model.Service, now time.Time) *timeline {
 		if !t.Created.IsZero() {
 			starts = append(starts, t.Created)
 		}
-		if taskState(t).Class == "bad" {
+		if t.Failed() {
 			failures = append(failures, t.Since)
 		}
 	}

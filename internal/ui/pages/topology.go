@@ -8,8 +8,7 @@ import (
 	"github.com/skep/skep/internal/ui/model"
 )
 
-// manyNodes and manyMarks are from when on the topology has a number for each node instead of a mark for
-// each task.
+// Above either limit, the topology shows a count for each node instead of a mark for each task.
 const (
 	manyNodes = 60
 	manyMarks = 3000
@@ -31,6 +30,14 @@ type tile struct {
 	Running, Failed int
 }
 
+// Badge returns the node's state, or its availability if it is ready but paused or drained.
+func (t tile) Badge() state {
+	if t.Health() == model.Healthy && !t.Schedulable() {
+		return state{model.Inactive, t.Availability}
+	}
+	return t.State
+}
+
 // mark is a task, or a container where there is no swarm.
 type mark struct {
 	Name, Address string
@@ -45,7 +52,7 @@ type cell struct {
 	Level           int // 0 to 8: what runs, relative to the node with the most
 }
 
-// spread is how even the load of the nodes is that may run tasks.
+// spread summarizes the task counts of schedulable nodes.
 type spread struct {
 	Least, Median, Most int
 	Uneven              bool
@@ -60,7 +67,7 @@ func topologyOf(v *model.View, now time.Time) topology {
 	}
 	all, marks := make([]tile, 0, len(v.Nodes)), 0
 	for _, n := range v.Nodes {
-		next := tile{Node: n, State: stateOf(n.State)}
+		next := tile{Node: n, State: nodeState(n)}
 		if containers != nil {
 			next.addContainers(containers[n.Name])
 		} else {
@@ -98,9 +105,9 @@ func containersByNode(v *model.View) map[string][]*model.Container {
 // addTasks adds the tasks that run or shall run, and those that have failed lately.
 func (t *tile) addTasks(now time.Time) {
 	for _, task := range t.Tasks {
-		s := taskState(task)
-		if s.Class == "bad" && recently(task.Since, now) || task.State == "running" || wanted(task) && !ended(task) {
-			t.add(mark{task.Name, "/tasks/" + task.ID, s})
+		failedLately := task.Failed() && recently(task.Since, now)
+		if task.Running() || task.Active() || failedLately {
+			t.add(mark{task.Name, "/tasks/" + task.ID, taskState(task)})
 		}
 	}
 	t.sort()
@@ -109,8 +116,8 @@ func (t *tile) addTasks(now time.Time) {
 // addContainers adds the containers that have not ended.
 func (t *tile) addContainers(all []*model.Container) {
 	for _, c := range all {
-		if s := stateOf(c.State); s.Class != "done" && c.State != "created" {
-			t.add(mark{c.Name, "/containers/" + c.ID, s})
+		if c.Health() != model.Inactive && c.State != "created" {
+			t.add(mark{c.Name, "/containers/" + c.ID, state{c.Health(), c.State}})
 		}
 	}
 	t.sort()
@@ -118,29 +125,25 @@ func (t *tile) addContainers(all []*model.Container) {
 
 func (t *tile) add(m mark) {
 	t.Marks = append(t.Marks, m)
-	switch m.State.Class {
-	case "ok":
+	switch m.State.Health {
+	case model.Healthy:
 		t.Running++
-	case "bad":
+	case model.Failed:
 		t.Failed++
 	}
 }
 
-// sort puts what runs first, so that nodes can be compared like bars of a chart.
+// sort puts running tasks first, so that nodes can be compared like bars of a chart.
 func (t *tile) sort() {
-	order := map[string]int{"wait": 1, "bad": 2}
 	slices.SortStableFunc(t.Marks, func(a, b mark) int {
-		return cmp.Or(cmp.Compare(order[a.State.Class], order[b.State.Class]), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(a.State.Health, b.State.Health), cmp.Compare(a.Name, b.Name))
 	})
 }
 
 func cellsOf(nodes []tile) []cell {
 	out, most := make([]cell, 0, len(nodes)), 1
 	for _, n := range nodes {
-		c := cell{ID: n.ID, Name: n.Name, State: n.State, Running: n.Running, Failed: n.Failed}
-		if n.Availability != "active" && c.State.Class == "ok" {
-			c.State = state{"done", n.Availability}
-		}
+		c := cell{ID: n.ID, Name: n.Name, State: n.Badge(), Running: n.Running, Failed: n.Failed}
 		most = max(most, c.Running)
 		out = append(out, c)
 	}
@@ -154,7 +157,7 @@ func cellsOf(nodes []tile) []cell {
 func spreadOf(nodes []tile, cells []cell) (s spread) {
 	var usable []cell
 	for i, n := range nodes {
-		if n.State.Class == "ok" && n.Availability == "active" {
+		if n.Schedulable() {
 			usable = append(usable, cells[i])
 		}
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // StatsAPI is the part of the Docker API that says what a container uses.
@@ -21,17 +23,16 @@ const usageSamples = 120
 
 // usage has what a container has used lately. It is only collected while its page is open.
 type usage struct {
-	mu      sync.Mutex // guards the fields below
-	samples []sample
-	changed chan struct{} // closed when there is another sample
+	changed wake.Broadcast // after each sample
+
+	mu      sync.Mutex
+	samples []sample // guarded by mu
 }
 
 type sample struct {
 	CPUs          float64
 	Memory, Limit int64
 }
-
-func newUsage() *usage { return &usage{changed: make(chan struct{})} }
 
 // follow collects samples until ctx is done, the container ends, or the API cannot reach it.
 func (u *usage) follow(ctx context.Context, api StatsAPI, id string) {
@@ -72,8 +73,7 @@ func (u *usage) add(s sample) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.samples = append(u.samples[max(0, len(u.samples)-usageSamples+1):], s)
-	close(u.changed)
-	u.changed = make(chan struct{})
+	u.changed.Notify()
 }
 
 // usageCharts is what a page shows of a usage.
@@ -87,13 +87,13 @@ func (u *usage) charts() (*usageCharts, <-chan struct{}) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.samples) == 0 {
-		return nil, u.changed
+		return nil, u.changed.Next()
 	}
 	cpus, memory := make([]float64, 0, len(u.samples)), make([]float64, 0, len(u.samples))
 	for _, s := range u.samples {
 		cpus, memory = append(cpus, s.CPUs), append(memory, float64(s.Memory))
 	}
-	return &usageCharts{sample: u.samples[len(u.samples)-1], CPUArea: area(cpus, 0.1), MemoryArea: area(memory, 1<<20)}, u.changed
+	return &usageCharts{sample: u.samples[len(u.samples)-1], CPUArea: area(cpus, 0.1), MemoryArea: area(memory, 1<<20)}, u.changed.Next()
 }
 
 // area returns the polygon below values, the last of which is at the right. The highest one, or least if

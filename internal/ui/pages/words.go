@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
+
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -17,23 +19,21 @@ func functions() template.FuncMap {
 		"static":         static,
 		"ago":            ago,
 		"key":            key,
-		"bytes":          formatBytes,
+		"bytes":          func(n int64) string { return units.BytesSize(float64(n)) },
 		"cpus":           formatCPUs,
 		"percent":        percent,
 		"count":          count,
 		"plural":         plural,
 		"image":          shortImage,
 		"short":          func(id string) string { return id[:min(len(id), 12)] },
-		"stateOf":        stateOf,
+		"nodeState":      nodeState,
 		"containerState": containerState,
 		"taskName":       taskName,
 		"taskState":      taskState,
 		"updateState":    updateState,
 		"serviceState":   serviceState,
-		"past":           func(t *model.Task) bool { return !wanted(t) },
-		"explain":        explain,
+		"explainNode":    explainNode,
 		"why":            why,
-		"paused":         func(state string) bool { return strings.Contains(state, "paused") },
 		"join":           func(all []string) string { return strings.Join(all, ", ") },
 	}
 }
@@ -67,17 +67,6 @@ func key(names ...string) string {
 		_, _ = sum.Write([]byte(n + "\x00"))
 	}
 	return fmt.Sprintf("%x", sum.Sum64())
-}
-
-func formatBytes(n int64) string {
-	if n <= 0 {
-		return "0"
-	}
-	value, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
-	for value >= 1024 && len(units) > 1 {
-		value, units = value/1024, units[1:]
-	}
-	return trimZero(value) + " " + units[0]
 }
 
 func formatCPUs(n float64) string {
@@ -142,39 +131,29 @@ func shortImage(image string) string {
 	return name + "@" + digest[:min(len(digest), 19)]
 }
 
-// state is how a state is shown: a class that decides shape and colour, and a word.
-type state struct{ Class, Word string }
-
-// stateOf returns how the state of a task, node or container is shown.
-func stateOf(name string) state {
-	switch name {
-	case "running", "ready", "healthy":
-		return state{"ok", name}
-	case "new", "pending", "assigned", "accepted", "preparing", "starting", "created", "restarting", "paused", "unknown":
-		return state{"wait", name}
-	case "failed", "rejected", "orphaned", "down", "disconnected", "unhealthy", "dead":
-		return state{"bad", name}
-	}
-	return state{"done", name}
+// state is the badge of a task, node, container or service. Health decides its shape and colour.
+type state struct {
+	Health model.Health
+	Word   string
 }
 
-// taskState returns how a task is shown. A task may be ready, and wait for the one that it replaces.
-func taskState(t *model.Task) state {
-	s := stateOf(t.State)
-	if t.State == "ready" {
-		s.Class = "wait"
-	}
-	return s
+// Class returns the CSS class of the badge.
+func (s state) Class() string {
+	return [...]string{model.Healthy: "ok", model.Waiting: "wait", model.Failed: "bad", model.Inactive: "done"}[s.Health]
 }
+
+func taskState(t *model.Task) state { return state{t.Health(), t.State} }
+
+func nodeState(n *model.Node) state { return state{n.Health(), n.State} }
 
 // containerState returns how a container is shown. Of its status, such as "Up 3 hours (healthy)", only
 // the health or exit code is used: the time was true when the engine was asked.
 func containerState(c *model.Container) state {
-	s := stateOf(c.State)
+	s := state{c.Health(), c.State}
 	_, detail, _ := strings.Cut(c.Status, "(")
 	detail, _, _ = strings.Cut(detail, ")")
 	if detail == "unhealthy" {
-		s.Class = "bad"
+		s.Health = model.Failed
 	}
 	if detail != "" && !strings.EqualFold(detail, s.Word) {
 		s.Word += " (" + detail + ")"
@@ -184,16 +163,6 @@ func containerState(c *model.Container) state {
 
 // taskName returns the name of the task that a container belongs to. The container's name has its ID, too.
 func taskName(c *model.Container) string { return strings.TrimSuffix(c.Name, "."+c.Task) }
-
-func ended(t *model.Task) bool {
-	c := taskState(t).Class
-	return c == "bad" || c == "done"
-}
-
-// wanted reports whether the swarm wants a task to run.
-func wanted(t *model.Task) bool {
-	return t.Desired == "running" || t.Desired == "ready" || t.Desired == "complete"
-}
 
 // updateState returns the state of an update in words.
 func updateState(name string) string {
@@ -211,7 +180,7 @@ func updateState(name string) string {
 // running returns how many of the tasks run.
 func running(all []*model.Task) (n int) {
 	for _, t := range all {
-		if t.State == "running" {
+		if t.Running() {
 			n++
 		}
 	}

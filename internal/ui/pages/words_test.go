@@ -6,38 +6,36 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/ui/model"
 )
 
 func TestWords(t *testing.T) {
-	for got, want := range map[string]string{
-		age(-time.Hour):                                 "<1 min", // of a machine whose clock is ahead
-		age(59 * time.Minute):                           "59 min",
-		age(47 * time.Hour):                             "47 h",
-		age(48 * time.Hour):                             "2 days",
-		formatBytes(0):                                  "0",
-		formatBytes(1536 << 20):                         "1.5 GiB",
-		formatBytes(700 << 40):                          "700 TiB",
-		count(1234567):                                  "1,234,567",
-		count(-12):                                      "-12",
-		plural(1, "task", "tasks"):                      "1 task",
-		formatCPUs(31904):                               "31,904",
-		shortImage("web@sha256:0123456789abcdef"):       "web@sha256:0123456789ab",
-		shortImage("host:5000/web:1@sha256:0123456789"): "host:5000/web:1",
-		shortImage(""):                                  "",
+	for i, tc := range []struct{ got, want string }{
+		{age(-time.Hour), "<1 min"}, // of a machine whose clock is ahead
+		{age(59 * time.Minute), "59 min"},
+		{age(47 * time.Hour), "47 h"},
+		{age(48 * time.Hour), "2 days"},
+		{count(1234567), "1,234,567"},
+		{count(-12), "-12"},
+		{plural(1, "task", "tasks"), "1 task"},
+		{formatCPUs(31904), "31,904"},
+		{shortImage("web@sha256:0123456789abcdef"), "web@sha256:0123456789ab"},
+		{shortImage("host:5000/web:1@sha256:0123456789"), "host:5000/web:1"},
+		{shortImage(""), ""},
 	} {
-		if got != want {
-			t.Errorf("%q, not %q", got, want)
+		if tc.got != tc.want {
+			t.Errorf("row %d: got %q, want %q", i, tc.got, tc.want)
 		}
 	}
 }
 
 func TestContainerState(t *testing.T) {
 	for status, want := range map[string]state{
-		"Up 3 hours":             {"ok", "running"},
-		"Up 3 hours (healthy)":   {"ok", "running (healthy)"},
-		"Up 3 hours (unhealthy)": {"bad", "running (unhealthy)"},
-		"":                       {"ok", "running"},
+		"Up 3 hours":             {model.Healthy, "running"},
+		"Up 3 hours (healthy)":   {model.Healthy, "running (healthy)"},
+		"Up 3 hours (unhealthy)": {model.Failed, "running (unhealthy)"},
+		"":                       {model.Healthy, "running"},
 	} {
 		if got := containerState(&model.Container{State: "running", Status: status}); got != want {
 			t.Errorf("%q is shown as %v", status, got)
@@ -65,6 +63,11 @@ func TestWhy(t *testing.T) {
 			reason{"The node cannot get the image. Check its name and tag, and whether nodes may pull it.", "No such image: web:2"},
 		},
 		{"the program has ended", model.Task{State: "failed", Error: "task: non-zero exit (3)"}, reason{"The program ended with the error 3. Its logs should say why.", "task: non-zero exit (3)"}},
+		{
+			"a cause comes before the exit code",
+			model.Task{State: "failed", Error: extension.ExitMessage(137, extension.MessageUnhealthy)},
+			reason{sentences[extension.Unhealthy], "task: non-zero exit (137): dockerexec: unhealthy container"},
+		},
 		{"only the code is known", model.Task{State: "failed", ExitCode: 127}, reason{"The command is not in the image.", ""}},
 		{"an unknown message stays as it is", model.Task{State: "failed", Error: "<b>odd</b>"}, reason{"", "<b>odd</b>"}},
 		{"a step that takes time", model.Task{State: "preparing", Message: "preparing"}, reason{"The node pulls the image and creates the container.", ""}},
@@ -74,5 +77,22 @@ func TestWhy(t *testing.T) {
 				t.Error(diff)
 			}
 		})
+	}
+}
+
+func TestSentences_explainEveryCause(t *testing.T) {
+	for cause := extension.UnknownCause + 1; cause < extension.NumCauses; cause++ {
+		if sentences[cause] == "" {
+			t.Errorf("cause %d has no sentence: add one to explain.go", cause)
+		}
+	}
+}
+
+func TestExplainNode_usesNoSentenceAboutTasks(t *testing.T) {
+	if explainNode(extension.MessageHeartbeatFailure) == "" {
+		t.Error("missed heartbeats are not explained")
+	}
+	if got := explainNode("dial tcp 10.0.0.2:2375: connect: network is unreachable"); got != "" {
+		t.Errorf("an unreachable engine is explained by %q", got)
 	}
 }

@@ -1,0 +1,82 @@
+package model
+
+import "github.com/moby/moby/api/types/swarm"
+
+// Health groups the states of tasks, nodes and containers.
+type Health uint8
+
+// The values of Health.
+const (
+	Healthy  Health = iota // running or ready
+	Waiting                // not running yet, or paused
+	Failed                 // failed or unreachable
+	Inactive               // completed, or stopped on purpose
+)
+
+// Health returns the group of the task's state.
+func (t *Task) Health() Health {
+	switch swarm.TaskState(t.State) {
+	case swarm.TaskStateRunning:
+		return Healthy
+	case swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateOrphaned:
+		return Failed
+	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateRemove:
+		return Inactive
+	}
+	return Waiting
+}
+
+// Running reports whether the task's state is running.
+func (t *Task) Running() bool { return t.Health() == Healthy }
+
+// Failed reports whether the task's state is failed, rejected or orphaned.
+func (t *Task) Failed() bool { return t.Health() == Failed }
+
+// Ended reports whether the task is in a terminal state.
+func (t *Task) Ended() bool { return t.Failed() || t.Health() == Inactive }
+
+// Wanted reports whether the task's desired state is ready, running or, in a job, complete.
+func (t *Task) Wanted() bool {
+	switch swarm.TaskState(t.Desired) {
+	case swarm.TaskStateReady, swarm.TaskStateRunning, swarm.TaskStateComplete:
+		return true
+	}
+	return false
+}
+
+// Active reports whether the task is wanted and has not ended.
+func (t *Task) Active() bool { return t.Wanted() && !t.Ended() }
+
+// Health returns the group of the node's state.
+func (n *Node) Health() Health {
+	switch n.State {
+	case "ready":
+		return Healthy
+	case "unknown", "pending":
+		return Waiting
+	case "down", "disconnected", "unhealthy":
+		return Failed
+	}
+	return Inactive
+}
+
+// Schedulable reports whether the node accepts new tasks.
+func (n *Node) Schedulable() bool { return n.Health() == Healthy && n.Availability == "active" }
+
+// Health returns the group of the container's state. It ignores the container's health check.
+func (c *Container) Health() Health {
+	switch c.State {
+	case "running":
+		return Healthy
+	case "created", "restarting", "paused":
+		return Waiting
+	case "dead":
+		return Failed
+	}
+	return Inactive
+}
+
+// Paused reports whether the update or its rollback is paused.
+func (u *Update) Paused() bool {
+	return u.State == string(swarm.UpdateStatePaused) || u.State == string(swarm.UpdateStateRollbackPaused)
+}
