@@ -9,17 +9,17 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// cluster is what is known about a cluster, in a form in which single objects can be replaced.
-// Objects of views are kept until something about them changes.
+// cluster is the mutable state from which views are built. It caches the objects of the last view, and
+// rebuilds only those that have changed.
 type cluster struct {
-	view    *View  // the last one
-	loaded  bool   // there have been lists of everything that a view needs
+	view    *View  // the last view
+	loaded  bool   // the initial lists have been read
 	problem string // why the state may be out of date
 	api     identity
-	until   time.Time // when the view is out of date without any change; zero for never
+	expires time.Time // when the view must be rebuilt even without a change; zero for never
 	// nodesProblem is why the nodes cannot be listed; "" if they can.
 	nodesProblem string
-	// manyEngines says that lists have the containers of several engines, with names like NODE/NAME.
+	// manyEngines is set if the API lists containers of several engines, with names like NODE/NAME.
 	manyEngines bool
 
 	nodes    map[string]*nodeState
@@ -27,33 +27,33 @@ type cluster struct {
 	tasks    map[string]*taskState
 
 	containers map[string]*containerState
-	sorted     []*Container // all of them by name; nil after a change
-	users      *users       // of containers; nil after a change
+	sorted     []*Container // cache of all containers, sorted by name; nil after a change
+	users      *users       // cache of containerUsers; nil after a change
 	networks   []*Network
 	volumes    []*Volume
 	secrets    map[string]*Secret
 	configs    map[string]*Secret
-	events     []*Event // newest first; replaced when there is a new one
+	events     []*Event // newest first; copied on write, because views share it
 	// lastEvent is the time of the last event that the API has sent.
 	lastEvent time.Time
-	// networkNames has the names of networks by ID. Services refer to networks by ID.
+	// networkNames maps network IDs to names. Services refer to networks by ID.
 	networkNames map[string]string
 }
 
 // nodeState is a node with its tasks. A task may be known before its node.
 type nodeState struct {
-	plain *Node // without tasks and their reservations; nil if the node is unknown
-	full  *Node // nil if it must be made anew
+	base  *Node // without tasks and reservations; nil if the node is unknown
+	full  *Node // cache of fullNode; nil after a change
 	tasks map[string]*taskState
 }
 
 // serviceState is a service with its tasks. A task may be known before its service.
 type serviceState struct {
-	spec  *swarm.Service
-	plain *Service // without tasks and what follows from them; nil if the service is unknown
-	full  *Service // nil if it must be made anew
-	tasks map[string]*taskState
-	until time.Time // when full is out of date without any change; zero for never
+	spec    *swarm.Service
+	base    *Service // without tasks, counts and problem; nil if the service is unknown
+	full    *Service // cache of fullService; nil after a change
+	tasks   map[string]*taskState
+	expires time.Time // when full must be rebuilt even without a change; zero for never
 }
 
 func newCluster(last *View) *cluster {
@@ -83,20 +83,20 @@ func (c *cluster) service(id string) *serviceState {
 	return s
 }
 
-// setNode stores a node, without tasks. A nil node is removed.
-func (c *cluster) setNode(id string, plain *Node) {
-	if plain == nil && c.nodes[id] == nil {
+// setNode stores a node. If base is nil, it removes the node.
+func (c *cluster) setNode(id string, base *Node) {
+	if base == nil && c.nodes[id] == nil {
 		return
 	}
 	n := c.node(id)
-	if reflect.DeepEqual(n.plain, plain) {
+	if reflect.DeepEqual(n.base, base) {
 		return
 	}
-	n.plain, n.full = plain, nil
+	n.base, n.full = base, nil
 	for _, t := range n.tasks {
-		c.touch(t)
+		c.invalidate(t)
 	}
-	if plain == nil && len(n.tasks) == 0 {
+	if base == nil && len(n.tasks) == 0 {
 		delete(c.nodes, id)
 	}
 }
@@ -115,25 +115,25 @@ func (c *cluster) setNodes(all []*Node) {
 	}
 }
 
-// setService stores a service. A nil spec removes it.
+// setService stores a service. If spec is nil, it removes the service.
 func (c *cluster) setService(id string, spec *swarm.Service) {
 	if spec == nil && c.services[id] == nil {
 		return
 	}
 	s := c.service(id)
-	var plain *Service
+	var base *Service
 	if spec != nil {
-		plain = plainService(spec, c.networkNames)
+		base = convertService(spec, c.networkNames)
 	}
 	s.spec = spec
-	if reflect.DeepEqual(s.plain, plain) {
+	if reflect.DeepEqual(s.base, base) {
 		return
 	}
-	s.plain, s.full = plain, nil
+	s.base, s.full = base, nil
 	for _, t := range s.tasks {
-		c.touch(t)
+		c.invalidate(t)
 	}
-	if plain == nil && len(s.tasks) == 0 {
+	if base == nil && len(s.tasks) == 0 {
 		delete(c.services, id)
 	}
 }
@@ -152,8 +152,8 @@ func (c *cluster) setServices(all []swarm.Service) {
 	}
 }
 
-// nameNetworks stores the names of networks, and applies them to services.
-func (c *cluster) nameNetworks(names map[string]string) {
+// setNetworkNames stores the names of networks, and updates the services that use them.
+func (c *cluster) setNetworkNames(names map[string]string) {
 	changed := false
 	for id, name := range names {
 		if c.networkNames[id] != name {
@@ -170,8 +170,8 @@ func (c *cluster) nameNetworks(names map[string]string) {
 	}
 }
 
-// touch makes a task new in the next view, and with it its service and node.
-func (c *cluster) touch(t *taskState) {
+// invalidate drops the cached objects of a task, its service and its node.
+func (c *cluster) invalidate(t *taskState) {
 	t.shown = nil
 	c.service(t.service).full = nil
 	if t.node != "" {
@@ -179,8 +179,8 @@ func (c *cluster) touch(t *taskState) {
 	}
 }
 
-// connect is called when something answers at the API. If it is another cluster than before, nothing of
-// the old one is kept.
+// connect records which server a new session has reached. If it belongs to a different cluster, all state is
+// discarded.
 func (c *cluster) connect(api identity, manyEngines bool) {
 	if !api.sameCluster(c.api) {
 		*c = *newCluster(c.view)
@@ -188,7 +188,7 @@ func (c *cluster) connect(api identity, manyEngines bool) {
 	c.api, c.manyEngines = api, manyEngines
 }
 
-// next returns a view of the current state. It is the last one if nothing has changed.
+// next returns a view of the current state. It returns the previous view if nothing has changed.
 func (c *cluster) next() *View {
 	old := c.view
 	v := *old
@@ -205,7 +205,7 @@ func (c *cluster) next() *View {
 	return &v
 }
 
-// fill sets the lists of a view. Those that have not changed stay as they are.
+// fill sets the lists of a view, and reuses those that have not changed.
 func (c *cluster) fill(v *View) {
 	v.Services = reuse(v.Services, c.viewServices())
 	v.Nodes = reuse(v.Nodes, c.viewNodes())
@@ -226,7 +226,7 @@ func (v *View) equal(w *View) bool {
 		slices.Equal(v.Secrets, w.Secrets) && slices.Equal(v.Configs, w.Configs) && slices.Equal(v.Events, w.Events)
 }
 
-// reuse returns old if both lists have the same objects.
+// reuse returns old if both lists have the same elements, and now otherwise.
 func reuse[T comparable](old, now []T) []T {
 	if slices.Equal(old, now) {
 		return old
@@ -234,7 +234,7 @@ func reuse[T comparable](old, now []T) []T {
 	return now
 }
 
-// share replaces the objects of now by those of old that are equal.
+// share returns now, but reuses the pointers of old for objects that have not changed.
 func share[T any](old, now []*T, key func(*T) string) []*T {
 	before := make(map[string]*T, len(old))
 	for _, o := range old {
@@ -251,7 +251,7 @@ func share[T any](old, now []*T, key func(*T) string) []*T {
 func (c *cluster) viewNodes() []*Node {
 	all := make([]*Node, 0, len(c.nodes))
 	for _, n := range c.nodes {
-		if n.plain == nil {
+		if n.base == nil {
 			continue
 		}
 		if n.full == nil {
@@ -265,16 +265,17 @@ func (c *cluster) viewNodes() []*Node {
 
 func (c *cluster) viewServices() []*Service {
 	all, now := make([]*Service, 0, len(c.services)), time.Now()
-	c.until = time.Time{}
+	c.expires = time.Time{}
 	for _, s := range c.services {
-		if s.plain == nil {
+		if s.base == nil {
 			continue
 		}
-		if s.full == nil || !s.until.IsZero() && !now.Before(s.until) {
+		expired := !s.expires.IsZero() && !now.Before(s.expires)
+		if s.full == nil || expired {
 			s.full = c.fullService(s)
 		}
-		if !s.until.IsZero() && (c.until.IsZero() || s.until.Before(c.until)) {
-			c.until = s.until
+		if !s.expires.IsZero() && (c.expires.IsZero() || s.expires.Before(c.expires)) {
+			c.expires = s.expires
 		}
 		all = append(all, s.full)
 	}

@@ -17,14 +17,14 @@ const (
 	serviceNameLabel = "com.docker.swarm.service.name"
 )
 
-// containerState is a container with what it uses.
+// containerState is a container with the names of its networks and volumes.
 type containerState struct {
 	shown             *Container
-	user              string // the name under which it uses networks and volumes: that of its service, if it has one
+	user              string // name for UsedBy lists: the service's, or else the container's own
 	networks, volumes []string
 }
 
-// setContainers replaces all containers, or those with the given IDs.
+// setContainers replaces the containers with the given IDs, or all containers if there are no IDs.
 func (c *cluster) setContainers(all []container.Summary, ids ...string) {
 	known := make(map[string]bool, len(all))
 	for i := range all {
@@ -66,8 +66,8 @@ func (c *cluster) setContainer(s *container.Summary) {
 	}
 }
 
-// containerName returns a container's name and node. APIs of many engines add the name NODE/NAME before
-// those that old links give to a container. A single engine has only the latter.
+// containerName returns a container's name and node. A name with a slash is either NODE/NAME or a legacy link.
+// Servers with many engines list NODE/NAME first; a single engine has only links.
 func containerName(names []string, manyEngines bool) (name, node string) {
 	for _, full := range names {
 		full = strings.TrimPrefix(full, "/")
@@ -82,8 +82,8 @@ func containerName(names []string, manyEngines bool) (name, node string) {
 	return name, node
 }
 
-// viewContainers returns all containers by name. There can be tens of thousands, and most changes of a
-// cluster are about something else: so the last result is kept until a container changes.
+// viewContainers returns all containers, sorted by name. There can be tens of thousands, so the result is
+// cached until a container changes.
 func (c *cluster) viewContainers() []*Container {
 	if c.sorted != nil {
 		return c.sorted

@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	// pastEvents is how old events may be that have happened before the first connection.
-	pastEvents = time.Hour
-	// fewNodes is up to how many nodes are asked for past events: each sends hundreds.
-	fewNodes = 50
+	// pastEventsAge is how far back the first session requests events.
+	pastEventsAge = time.Hour
+	// Past events are requested only in clusters of at most this many nodes, because each node sends hundreds.
+	maxNodesForPastEvents = 50
 )
 
-// subscribe asks for events: for those since the last one that is known, or else for a few past ones.
+// subscribe opens the event stream. It resumes after the last event received. If there was none, small
+// clusters also get their past events.
 func (s *session) subscribe(ctx context.Context, api identity) client.EventsResult {
 	var since string
 	s.update(func(c *cluster) {
@@ -30,19 +31,19 @@ func (s *session) subscribe(ctx context.Context, api identity) client.EventsResu
 		case !c.lastEvent.IsZero():
 			last := c.lastEvent.Add(1)
 			since = fmt.Sprintf("%d.%09d", last.Unix(), last.Nanosecond())
-		case nodes > 0 && nodes <= fewNodes:
-			since = fmt.Sprint(time.Now().Add(-pastEvents).Unix())
+		case nodes > 0 && nodes <= maxNodesForPastEvents:
+			since = fmt.Sprint(time.Now().Add(-pastEventsAge).Unix())
 		}
 	})
 	return s.api.Events(ctx, client.EventsListOptions{Since: since})
 }
 
-// followEvents stores events, and marks what they are about as stale.
+// followEvents stores events, and marks the objects that they name as stale.
 func (s *session) followEvents(stream client.EventsResult) error {
 	for {
 		select {
 		case ev := <-stream.Messages:
-			s.notice(ev)
+			s.handleEvent(ev)
 		case err := <-stream.Err:
 			if err == nil || errors.Is(err, io.EOF) {
 				return errors.New("the stream of events has ended")
@@ -52,7 +53,7 @@ func (s *session) followEvents(stream client.EventsResult) error {
 	}
 }
 
-func (s *session) notice(ev events.Message) {
+func (s *session) handleEvent(ev events.Message) {
 	if isNoise(ev) {
 		return
 	}
@@ -71,8 +72,8 @@ func (s *session) notice(ev events.Message) {
 	})
 }
 
-// isNoise reports whether an event changes nothing that a view shows. Each health check causes three of
-// them, and each start of a container one for each of its networks and volumes.
+// isNoise reports whether an event is irrelevant for views. Such events are frequent: every health check
+// causes three.
 func isNoise(ev events.Message) bool {
 	action, _, _ := strings.Cut(string(ev.Action), ":")
 	switch events.Action(action) {
@@ -109,7 +110,7 @@ func detailOf(attributes map[string]string) string {
 	return strings.Join(all, ", ")
 }
 
-// addEvent puts an event before all others.
+// addEvent stores an event as the newest, and drops the oldest beyond MaxEvents.
 func (c *cluster) addEvent(ev *Event) {
 	kept := c.events[:min(len(c.events), MaxEvents-1)]
 	c.events = append([]*Event{ev}, kept...)

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Kinds of lists, as events name their objects.
+// Kinds of lists. Except for changedContainers, they are types of Docker events.
 const (
 	containerKind     = "container"
 	changedContainers = "changed containers"
@@ -17,17 +17,17 @@ const (
 )
 
 const (
-	// refreshInterval is the interval between reads of lists that no event has made stale. The status of
-	// containers has their age, for which there are no events.
+	// refreshInterval is how often lists are read without an event. A container's status includes its age,
+	// which changes without events.
 	refreshInterval = 30 * time.Second
-	// maxChanged is how many containers are read one by one. For more, the whole list is.
+	// maxChanged is the most containers that are requested by ID. Above it, all containers are listed.
 	maxChanged = 100
 )
 
-// followInventory follows the containers, networks and volumes that the API lists. The first view needs
-// only the networks, and waits for nothing else.
+// followInventory polls containers, networks and volumes. Networks are read at once; the others wait until the
+// session is loaded, so that they do not delay the first view.
 func (s *session) followInventory(ctx context.Context) error {
-	networks := &list{kind: networkKind, read: s.readNetworks, often: 40, idle: refreshInterval}
+	networks := &list{kind: networkKind, read: s.readNetworks, costFactor: 40, idleInterval: refreshInterval}
 	if err := networks.update(ctx); err != nil {
 		return err
 	}
@@ -36,11 +36,11 @@ func (s *session) followInventory(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	return keepReading(ctx, s.inventory, s.paced(
+	return pollLists(ctx, s.inventory, s.withLatency(
 		networks,
-		&list{kind: containerKind, read: s.readContainers, often: 40, idle: refreshInterval},
-		&list{kind: volumeKind, read: s.readVolumes, often: 40, idle: refreshInterval},
-		&list{kind: changedContainers, read: s.readChanged, often: 10, idle: time.Hour},
+		&list{kind: containerKind, read: s.readContainers, costFactor: 40, idleInterval: refreshInterval},
+		&list{kind: volumeKind, read: s.readVolumes, costFactor: 40, idleInterval: refreshInterval},
+		&list{kind: changedContainers, read: s.readChanged, costFactor: 10, idleInterval: time.Hour},
 	)...)
 }
 
@@ -68,11 +68,12 @@ func (s *session) readContainers(ctx context.Context) error {
 	return err
 }
 
-// readChanged reads the containers that events were about, and those of the read before once more.
+// readChanged reads the containers that events have marked as stale. It also reads those of the previous call
+// again, because lists can lag behind events.
 func (s *session) readChanged(ctx context.Context) error {
 	changed := s.inventory.takeContainers()
-	ids := slices.Concat(changed, s.confirm)
-	s.confirm = changed
+	ids := slices.Concat(changed, s.recheck)
+	s.recheck = changed
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	switch {

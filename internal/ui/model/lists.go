@@ -11,62 +11,60 @@ import (
 )
 
 const (
-	// minListInterval is the least time between two reads of a list.
+	// minListInterval is the minimum time between two reads of a list.
 	minListInterval = 500 * time.Millisecond
-	// inventoryLag is how much earlier than the lists of skep its events are: they come from the engines,
-	// whose lists it reads when it gets them. Busy engines need more, so each list that was stale is read
-	// once more after confirmDelay.
+	// inventoryLag is how long skep's lists usually lag behind its events.
 	inventoryLag = 100 * time.Millisecond
-	confirmDelay = 2 * time.Second
+	// recheckDelay is the time until a stale list is read a second time, in case the lag was longer.
+	recheckDelay = 2 * time.Second
 )
 
-// list is read again and again, in intervals that follow its cost: a manager must not notice
-// the page.
+// list polls one list endpoint of the API. Slow lists are polled less often, to limit the load on the manager.
 type list struct {
-	kind string // stale objects of this kind make the list stale
+	kind string // events of this kind mark the list as stale
 	read func(context.Context) error
-	// often is how many times longer than its last read a stale list waits for the next one, and idle how
-	// long a list waits at least that no event has made stale.
-	often int
-	idle  time.Duration
-	// always is set if no events tell of changes: the list counts as stale at all times.
-	always bool
-	// latency is the part of each read that costs the manager nothing.
+	// costFactor sets the wait before a stale list is read: costFactor times the duration of the last read.
+	costFactor int
+	// idleInterval is the minimum time between two reads while the list is not stale.
+	idleInterval time.Duration
+	// noEvents is set if the API has no events for this list. It is then always treated as stale.
+	noEvents bool
+	// latency is the network round trip, which is subtracted from the duration of each read.
 	latency time.Duration
 
-	stale   bool
-	since   time.Time // when it has become stale
-	confirm bool      // the last read was of a stale list
-	ended   time.Time // end of the last read; zero before the first
-	cost    time.Duration
+	stale      bool
+	staleSince time.Time
+	recheck    bool          // a second read is due; see recheckDelay
+	lastRead   time.Time     // end of the last read; zero before the first
+	cost       time.Duration // duration of the last read
 }
 
-// next returns when the list is to be read.
+// next returns the time of the next read.
 func (l *list) next() time.Time {
-	if l.ended.IsZero() {
+	if l.lastRead.IsZero() {
 		return time.Time{}
 	}
-	interval := max(minListInterval, time.Duration(l.often)*l.cost)
+	interval := max(minListInterval, time.Duration(l.costFactor)*l.cost)
 	switch {
-	case l.always:
+	case l.noEvents:
 	case l.stale:
-		if settled := l.since.Add(inventoryLag); settled.After(l.ended.Add(interval)) {
+		if settled := l.staleSince.Add(inventoryLag); settled.After(l.lastRead.Add(interval)) {
 			return settled
 		}
-	case l.confirm:
-		interval = max(interval, confirmDelay)
+	case l.recheck:
+		interval = max(interval, recheckDelay)
 	default:
-		interval = max(l.idle, 10*interval)
+		interval = max(l.idleInterval, 10*interval)
 	}
-	return l.ended.Add(interval)
+	return l.lastRead.Add(interval)
 }
 
-// keepReading reads lists when they are due until ctx is done. It returns the first error.
-func keepReading(ctx context.Context, news *staleness, lists ...*list) error {
+// pollLists reads each list when it is due, until ctx is done. It returns the first error.
+func pollLists(ctx context.Context, marks *staleness, lists ...*list) error {
 	for ctx.Err() == nil {
 		for _, l := range lists {
-			if news.take(l.kind) && !l.stale {
-				l.stale, l.since = true, time.Now()
+			if marks.take(l.kind) && !l.stale {
+				l.stale, l.staleSince = true, time.Now()
 			}
 		}
 		due := lists[0]
@@ -79,7 +77,7 @@ func keepReading(ctx context.Context, news *staleness, lists ...*list) error {
 			timer := time.NewTimer(wait)
 			select {
 			case <-timer.C:
-			case <-news.signal:
+			case <-marks.signal:
 			case <-ctx.Done():
 			}
 			timer.Stop()
@@ -94,28 +92,28 @@ func keepReading(ctx context.Context, news *staleness, lists ...*list) error {
 
 // update reads the list, and measures how long that takes.
 func (l *list) update(ctx context.Context) error {
-	l.confirm, l.stale = l.stale, false // changes during the read make it stale again
+	l.recheck, l.stale = l.stale, false // changes during the read make it stale again
 	started := time.Now()
 	err := l.read(ctx)
-	l.ended = time.Now()
-	l.cost = max(0, l.ended.Sub(started)-l.latency)
+	l.lastRead = time.Now()
+	l.cost = max(0, l.lastRead.Sub(started)-l.latency)
 	return err
 }
 
-// staleness is what events say has changed since it was read.
+// staleness records the lists and containers that events have marked as stale.
 type staleness struct {
 	signal wake.Signal
 
 	mu    sync.Mutex
 	kinds map[string]bool // guarded by mu
-	ids   map[string]bool // of containers; guarded by mu
+	ids   map[string]bool // container IDs; guarded by mu
 }
 
 func newStaleness() *staleness {
 	return &staleness{signal: wake.New(), kinds: map[string]bool{}, ids: map[string]bool{}}
 }
 
-// mark makes all lists of a kind stale.
+// mark marks the lists of a kind as stale.
 func (s *staleness) mark(kind string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +130,7 @@ func (s *staleness) take(kind string) bool {
 	return marked
 }
 
-// markContainer makes one container stale.
+// markContainer marks one container as stale.
 func (s *staleness) markContainer(id string) {
 	s.mu.Lock()
 	s.ids[id] = true
@@ -140,7 +138,7 @@ func (s *staleness) markContainer(id string) {
 	s.mark(changedContainers)
 }
 
-// takeContainers returns the containers that are stale.
+// takeContainers returns the IDs of the stale containers, and clears their marks.
 func (s *staleness) takeContainers() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

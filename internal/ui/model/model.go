@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	// gatherTime is how long changes are gathered before there is a new view: most come in groups.
-	gatherTime = 50 * time.Millisecond
-	// minViewInterval is the least time between two views.
+	// debounceTime is the delay between a change and the next view, because changes come in bursts.
+	debounceTime = 50 * time.Millisecond
+	// minViewInterval is the minimum time between two views.
 	minViewInterval = 300 * time.Millisecond
 )
 
-// Model follows a cluster through a Docker API. It has views only while Run runs, and keeps the last one.
+// Model watches a cluster through a Docker API. It publishes views while Run runs, and keeps the last one
+// afterwards.
 type Model struct {
 	api     *client.Client
 	logger  *slog.Logger
@@ -34,7 +35,7 @@ type Model struct {
 
 var _ Feed = (*Model)(nil)
 
-// New returns a Model. The caller closes api after Run has returned. A nil logger discards.
+// New returns a Model. The caller closes api after Run has returned. A nil logger discards all logs.
 func New(api *client.Client, logger *slog.Logger) *Model {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
@@ -53,7 +54,7 @@ func (m *Model) View() *View {
 // Changed implements [Feed].
 func (m *Model) Changed() <-chan struct{} { return m.newView.Next() }
 
-// Run follows the cluster until ctx is done. When the API is away, it tries again.
+// Run watches the cluster until ctx is done. It reconnects after errors.
 func (m *Model) Run(ctx context.Context) error {
 	var publishing sync.WaitGroup
 	defer publishing.Wait()
@@ -69,8 +70,8 @@ func (m *Model) Run(ctx context.Context) error {
 		if s.isLoaded() {
 			retry.Reset()
 		}
-		// Connections end for good reasons, too. Then the next attempt shows at once whether there is a
-		// problem; but if the API is silent, that takes long.
+		// A loaded session can end normally, so its error is not shown: if the API is down, the next attempt
+		// fails at once. A timeout is shown now, because the next attempt would be slow too.
 		if !s.isLoaded() || errors.Is(err, context.DeadlineExceeded) {
 			m.update(func(c *cluster) { c.problem = "cannot read from the Docker API: " + reasonOf(err) })
 		}
@@ -81,7 +82,7 @@ func (m *Model) Run(ctx context.Context) error {
 	return nil
 }
 
-// reasonOf returns the text of an error without the address of a request, which says nothing to users.
+// reasonOf returns the text of an error without the request's URL, which users do not need.
 func reasonOf(err error) string {
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		err = request.Err
@@ -89,7 +90,7 @@ func reasonOf(err error) string {
 	return err.Error()
 }
 
-// update changes the cluster. There will be a new view soon.
+// update calls change with the lock held, and schedules a new view.
 func (m *Model) update(change func(*cluster)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,7 +98,7 @@ func (m *Model) update(change func(*cluster)) {
 	m.changed.Notify()
 }
 
-// publish makes new views after changes until ctx is done.
+// publish creates a new view after each burst of changes, until ctx is done.
 func (m *Model) publish(ctx context.Context) {
 	var outdated <-chan time.Time
 	for {
@@ -107,18 +108,18 @@ func (m *Model) publish(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if backoff.Sleep(ctx, gatherTime) != nil {
+		if backoff.Sleep(ctx, debounceTime) != nil {
 			return
 		}
 		outdated = m.next()
-		if backoff.Sleep(ctx, minViewInterval-gatherTime) != nil {
+		if backoff.Sleep(ctx, minViewInterval-debounceTime) != nil {
 			return
 		}
 	}
 }
 
-// next replaces the view if something has changed. It returns a channel that receives when the new one is
-// out of date without any change, or nil.
+// next publishes a new view if something has changed. The returned channel fires when that view expires; it is
+// nil if the view does not expire.
 func (m *Model) next() <-chan time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -126,8 +127,8 @@ func (m *Model) next() <-chan time.Time {
 	if m.cluster.next() != old {
 		m.newView.Notify()
 	}
-	if m.cluster.until.IsZero() {
+	if m.cluster.expires.IsZero() {
 		return nil
 	}
-	return time.After(time.Until(m.cluster.until))
+	return time.After(time.Until(m.cluster.expires))
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// compareNames orders names with numbers as people do: n2 comes before n10.
+// compareNames compares names in natural order: n2 comes before n10.
 func compareNames(a, b string) int {
 	for a != "" && b != "" {
 		if isDigit(a[0]) && isDigit(b[0]) {

@@ -12,8 +12,8 @@ import (
 
 const nanoCPUs = 1e9
 
-// plainNode converts a node of a swarm.
-func plainNode(n *swarm.Node) *Node {
+// convertNode converts a node of a swarm.
+func convertNode(n *swarm.Node) *Node {
 	d := &n.Description
 	out := &Node{
 		ID: n.ID, Name: cmp.Or(d.Hostname, n.Spec.Name, n.ID), Addr: n.Status.Addr,
@@ -32,7 +32,7 @@ func plainNode(n *swarm.Node) *Node {
 	return out
 }
 
-// platform returns the name of a platform with the architecture as images have it.
+// platform returns OS/ARCH with the architecture names of images, such as linux/amd64.
 func platform(os, architecture string) string {
 	if os == "" || architecture == "" {
 		return os
@@ -40,13 +40,13 @@ func platform(os, architecture string) string {
 	return os + "/" + constraint.Architecture(architecture)
 }
 
-// fullNode returns a node with its tasks and what they reserve.
+// fullNode returns a node with its tasks and the sum of their reservations.
 func (c *cluster) fullNode(n *nodeState) *Node {
-	out := *n.plain
+	out := *n.base
 	out.Tasks = make([]*Task, 0, len(n.tasks))
 	for _, t := range n.tasks {
 		out.Tasks = append(out.Tasks, c.task(t))
-		if t.occupies() {
+		if t.holdsReservations() {
 			out.ReservedCPUs += t.cpus
 			out.ReservedMemory += t.memory
 		}
@@ -57,7 +57,7 @@ func (c *cluster) fullNode(n *nodeState) *Node {
 	return &out
 }
 
-// rank orders tasks that shall run before others.
+// rank returns a sort key that puts active tasks first.
 func rank(t *Task) int {
 	if t.Active() {
 		return 0

@@ -9,49 +9,49 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Kinds of a swarm's lists, as events name their objects.
+// Kinds of a swarm's lists. Those that have Docker events are named after the event type.
 const (
-	nodeKind     = "node"
-	serviceKind  = "service"
-	taskKind     = "task"
-	secretKind   = "secret"
-	configKind   = "config"
-	busyServices = "busy services"
+	nodeKind         = "node"
+	serviceKind      = "service"
+	taskKind         = "task"
+	secretKind       = "secret"
+	configKind       = "config"
+	changingServices = "changing services"
 )
 
-// poller follows a swarm by lists, for managers of Docker Engine. There are no events about tasks, and a
-// list of all is expensive. So services are listed with their counts of tasks, and the tasks of those
-// whose counts have changed; all tasks are only listed from time to time.
+// poller polls the swarm of a Docker Engine manager, which lacks /skep/watch. Tasks have no events, and
+// listing all of them is expensive. So it polls the task counts of services, and lists the tasks only of
+// services that are changing. It lists all tasks less often.
 type poller struct {
 	*session
-	counts map[string]swarm.ServiceStatus // by service, when its tasks were read
-	busy   map[string]bool                // services whose tasks are to be read
+	counts   map[string]swarm.ServiceStatus // task counts at the last poll, by service ID
+	changing map[string]bool                // IDs of the services for the next readChanging
 }
 
-// pollSwarm follows the swarm until ctx is done.
+// pollSwarm polls the swarm until ctx is done.
 func (s *session) pollSwarm(ctx context.Context) error {
-	p := &poller{session: s, counts: map[string]swarm.ServiceStatus{}, busy: map[string]bool{}}
-	lists := s.paced(
-		&list{kind: nodeKind, read: p.readNodes, often: 40, idle: refreshInterval},
-		&list{kind: serviceKind, read: p.readServices, often: 40, always: true},
-		&list{read: p.readTasks, often: 80, always: true},
-		&list{kind: secretKind, read: p.readSecrets, often: 40, idle: refreshInterval},
-		&list{kind: configKind, read: p.readConfigs, often: 40, idle: refreshInterval},
-		&list{kind: busyServices, read: p.readBusy, often: 80, idle: refreshInterval},
+	p := &poller{session: s, counts: map[string]swarm.ServiceStatus{}, changing: map[string]bool{}}
+	lists := s.withLatency(
+		&list{kind: nodeKind, read: p.readNodes, costFactor: 40, idleInterval: refreshInterval},
+		&list{kind: serviceKind, read: p.readServices, costFactor: 40, noEvents: true},
+		&list{read: p.readTasks, costFactor: 80, noEvents: true},
+		&list{kind: secretKind, read: p.readSecrets, costFactor: 40, idleInterval: refreshInterval},
+		&list{kind: configKind, read: p.readConfigs, costFactor: 40, idleInterval: refreshInterval},
+		&list{kind: changingServices, read: p.readChanging, costFactor: 80, idleInterval: refreshInterval},
 	)
 	for _, l := range lists {
 		if err := l.update(ctx); err != nil {
 			return err
 		}
 	}
-	s.complete()
-	return keepReading(ctx, s.swarm, lists...)
+	s.markLoaded()
+	return pollLists(ctx, s.swarm, lists...)
 }
 
-func plainNodes(all []swarm.Node) []*Node {
+func convertNodes(all []swarm.Node) []*Node {
 	out := make([]*Node, len(all))
 	for i := range all {
-		out[i] = plainNode(&all[i])
+		out[i] = convertNode(&all[i])
 	}
 	return out
 }
@@ -59,12 +59,13 @@ func plainNodes(all []swarm.Node) []*Node {
 func (p *poller) readNodes(ctx context.Context) error {
 	answer, err := p.api.NodeList(ctx, client.NodeListOptions{})
 	if err == nil {
-		p.update(func(c *cluster) { c.setNodes(plainNodes(answer.Items)) })
+		p.update(func(c *cluster) { c.setNodes(convertNodes(answer.Items)) })
 	}
 	return err
 }
 
-// readServices reads all services, and finds those whose tasks must be read.
+// readServices reads all services. It marks a service as changing if its counts have changed, if it has not
+// converged, or if it is being updated.
 func (p *poller) readServices(ctx context.Context) error {
 	answer, err := p.api.ServiceList(ctx, client.ServiceListOptions{Status: true})
 	if err != nil {
@@ -77,24 +78,24 @@ func (p *poller) readServices(ctx context.Context) error {
 		}
 		updating := s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStateUpdating
 		if *now != p.counts[s.ID] || now.RunningTasks != now.DesiredTasks || updating {
-			p.busy[s.ID] = true
+			p.changing[s.ID] = true
 		}
 		p.counts[s.ID] = *now
 	}
-	if len(p.busy) > 0 {
-		p.swarm.mark(busyServices)
+	if len(p.changing) > 0 {
+		p.swarm.mark(changingServices)
 	}
 	p.update(func(c *cluster) { c.setServices(answer.Items) })
 	return nil
 }
 
-// readBusy reads the tasks of services that change.
-func (p *poller) readBusy(ctx context.Context) error {
-	if len(p.busy) == 0 {
+// readChanging reads the tasks of the services that are marked as changing.
+func (p *poller) readChanging(ctx context.Context) error {
+	if len(p.changing) == 0 {
 		return nil
 	}
-	ids := slices.Collect(maps.Keys(p.busy))
-	clear(p.busy)
+	ids := slices.Collect(maps.Keys(p.changing))
+	clear(p.changing)
 	answer, err := p.api.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("service", ids...)})
 	if err == nil {
 		p.update(func(c *cluster) { c.setTasks(taskStates(answer.Items), ids...) })
@@ -105,7 +106,7 @@ func (p *poller) readBusy(ctx context.Context) error {
 func (p *poller) readTasks(ctx context.Context) error {
 	answer, err := p.api.TaskList(ctx, client.TaskListOptions{})
 	if err == nil {
-		clear(p.busy)
+		clear(p.changing)
 		p.update(func(c *cluster) { c.setTasks(taskStates(answer.Items)) })
 	}
 	return err
@@ -122,7 +123,7 @@ func taskStates(all []swarm.Task) []*taskState {
 func (p *poller) readSecrets(ctx context.Context) error {
 	answer, err := p.api.SecretList(ctx, client.SecretListOptions{})
 	if err == nil {
-		p.update(func(c *cluster) { c.secrets = byID(answer.Items, plainSecret) })
+		p.update(func(c *cluster) { c.secrets = byID(answer.Items, convertSecret) })
 	}
 	return err
 }
@@ -130,15 +131,15 @@ func (p *poller) readSecrets(ctx context.Context) error {
 func (p *poller) readConfigs(ctx context.Context) error {
 	answer, err := p.api.ConfigList(ctx, client.ConfigListOptions{})
 	if err == nil {
-		p.update(func(c *cluster) { c.configs = byID(answer.Items, plainConfig) })
+		p.update(func(c *cluster) { c.configs = byID(answer.Items, convertConfig) })
 	}
 	return err
 }
 
-func byID[T any](all []T, plain func(*T) *Secret) map[string]*Secret {
+func byID[T any](all []T, base func(*T) *Secret) map[string]*Secret {
 	out := make(map[string]*Secret, len(all))
 	for i := range all {
-		s := plain(&all[i])
+		s := base(&all[i])
 		out[s.ID] = s
 	}
 	return out

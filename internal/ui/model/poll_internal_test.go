@@ -22,7 +22,7 @@ type slowManager struct {
 	mu       sync.Mutex
 	services []swarm.Service
 	tasks    []swarm.Task
-	busy     time.Duration // time that it has spent on requests
+	changing time.Duration // time that it has spent on requests
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -45,7 +45,7 @@ func (m *slowManager) RoundTrip(r *http.Request) (*http.Response, error) {
 		answer = chosen
 	}
 	body, err := json.Marshal(answer)
-	m.busy += cost
+	m.changing += cost
 	m.mu.Unlock()
 	time.Sleep(cost)
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body)), Header: http.Header{}, Request: r}, err
@@ -67,7 +67,7 @@ func (m *slowManager) run(version uint64, tasks ...string) {
 func (m *slowManager) spent() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.busy
+	return m.changing
 }
 
 func TestPoller_seesChangesSoonWithoutListingAllTasks(t *testing.T) {

@@ -15,8 +15,8 @@ const (
 	composeLabel = "com.docker.compose.project"
 )
 
-// plainService converts a service.
-func plainService(s *swarm.Service, networkNames map[string]string) *Service {
+// convertService converts a service, without its tasks.
+func convertService(s *swarm.Service, networkNames map[string]string) *Service {
 	out := &Service{
 		ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[stackLabel], Labels: s.Spec.Labels,
 		Created: s.CreatedAt, Updated: s.UpdatedAt, Mode: modeOf(s.Spec.Mode), Ports: portsOf(s),
@@ -81,9 +81,9 @@ func portsOf(s *swarm.Service) []string {
 	return out
 }
 
-// fullService returns a service with its tasks and what follows from them.
+// fullService returns a service with its tasks, its counts and its problem.
 func (c *cluster) fullService(s *serviceState) *Service {
-	out := *s.plain
+	out := *s.base
 	states := make([]*taskState, 0, len(s.tasks))
 	for _, t := range s.tasks {
 		states = append(states, t)
@@ -92,14 +92,14 @@ func (c *cluster) fullService(s *serviceState) *Service {
 		if a.slot == 0 && b.slot == 0 && a.node != b.node {
 			return cmp.Or(compareNames(c.task(a).Name, c.task(b).Name), cmp.Compare(a.node, b.node))
 		}
-		return cmp.Or(cmp.Compare(a.slot, b.slot), b.plain.Created.Compare(a.plain.Created), cmp.Compare(a.plain.ID, b.plain.ID))
+		return cmp.Or(cmp.Compare(a.slot, b.slot), b.base.Created.Compare(a.base.Created), cmp.Compare(a.base.ID, b.base.ID))
 	})
 	out.Tasks = make([]*Task, len(states))
 	for i, t := range states {
 		out.Tasks[i] = c.task(t)
 	}
 	out.count()
-	out.Problem, s.until = problemOf(&out, states, time.Now())
+	out.Problem, s.expires = problemOf(&out, states, time.Now())
 	if out.Update != nil {
 		update := *out.Update
 		update.count(&out, states)
@@ -108,7 +108,7 @@ func (c *cluster) fullService(s *serviceState) *Service {
 	return &out
 }
 
-// count sets the numbers of tasks. Those of a service with replicas are in its spec.
+// count sets Running and Completed. It also sets Desired, unless the spec has a number of replicas.
 func (s *Service) count() {
 	active := 0
 	for _, t := range s.Tasks {
@@ -127,38 +127,39 @@ func (s *Service) count() {
 	}
 }
 
-// place is where one task of a service runs at a time: a slot, or a node for global services.
-type place struct {
+// slotKey identifies a slot of a replicated service, or a node of a global service.
+type slotKey struct {
 	slot int
 	node string
 }
 
-func (t *taskState) place() place {
+func (t *taskState) slotKey() slotKey {
 	if t.slot > 0 {
-		return place{slot: t.slot}
+		return slotKey{slot: t.slot}
 	}
-	return place{node: t.node}
+	return slotKey{node: t.node}
 }
 
-// settleTime is how long a task must run after a failure before all is well. Otherwise a service whose
-// tasks fail again and again would have a problem only half of the time.
+// settleTime is how long a replacement must run before the failure of the previous task stops being a problem.
+// Without it, the problem of a crash-looping service would flap.
 const settleTime = 10 * time.Second
 
-// problemOf returns the most frequent reason why tasks of a service do not run. Tasks must be in the
-// order of their places, the newest first. If the answer changes with time alone, until is when.
-func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, until time.Time) {
+// problemOf returns the most frequent reason why tasks of a service do not run. tasks must be sorted by slot,
+// then newest first. expires is when the result must be computed again, or zero; see settleTime.
+func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, expires time.Time) {
 	reasons := map[string]int{}
 	for i := 0; i < len(tasks); {
 		end := i + 1
-		for end < len(tasks) && tasks[end].place() == tasks[i].place() {
+		for end < len(tasks) && tasks[end].slotKey() == tasks[i].slotKey() {
 			end++
 		}
-		t := &tasks[i].plain
-		why := reasonAt(s, tasks[i:end])
-		if why == "" && t.Active() && end > i+1 && tasks[i+1].plain.Failed() && now.Sub(t.Since).Abs() < settleTime {
-			why = tasks[i+1].plain.reason()
-			if settled := t.Since.Add(settleTime); until.IsZero() || settled.Before(until) {
-				until = settled
+		t := &tasks[i].base
+		why := slotProblem(s, tasks[i:end])
+		replacesFailed := t.Active() && end > i+1 && tasks[i+1].base.Failed()
+		if why == "" && replacesFailed && now.Sub(t.Since).Abs() < settleTime {
+			why = tasks[i+1].base.reason()
+			if settled := t.Since.Add(settleTime); expires.IsZero() || settled.Before(expires) {
+				expires = settled
 			}
 		}
 		if why != "" {
@@ -171,17 +172,17 @@ func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, u
 			problem = why
 		}
 	}
-	return problem, until
+	return problem, expires
 }
 
 // reason returns why the task has failed.
 func (t *Task) reason() string { return cmp.Or(t.Error, t.Message, t.State) }
 
-// reasonAt returns why no task runs at a place, or "" if one does or none shall. It is what the newest
-// task says, or why the one before it has failed.
-func reasonAt(s *Service, tasks []*taskState) string {
+// slotProblem returns why a slot has no running task, or "" if it has one or needs none. The reason is the
+// error of the newest task, or else the error of the failed task that it replaces.
+func slotProblem(s *Service, tasks []*taskState) string {
 	for i, state := range tasks {
-		t := &state.plain
+		t := &state.base
 		switch {
 		case t.Active() && !t.Running():
 			if t.Error != "" {
@@ -199,7 +200,8 @@ func reasonAt(s *Service, tasks []*taskState) string {
 	return ""
 }
 
-// count sets how far an update is. All tasks that were created since it started have the new spec.
+// count sets the progress of an update. A running task counts as updated if it was created after the update
+// started.
 func (u *Update) count(s *Service, tasks []*taskState) {
 	u.All = s.Desired
 	switch swarm.UpdateState(u.State) {
@@ -208,7 +210,7 @@ func (u *Update) count(s *Service, tasks []*taskState) {
 		return
 	}
 	for _, t := range tasks {
-		if t.plain.Wanted() && t.plain.Running() && !t.plain.Created.Before(u.Started) {
+		if t.base.Wanted() && t.base.Running() && !t.base.Created.Before(u.Started) {
 			u.Done++
 		}
 	}

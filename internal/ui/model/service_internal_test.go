@@ -61,8 +61,8 @@ func TestService_keepsTheProblemUntilARestartedTaskHasSettled(t *testing.T) {
 		if got := c.viewServices()[0]; got.Problem != "exit 1" || got.Running != 1 {
 			t.Errorf("right after the restart: %+v", got)
 		}
-		time.Sleep(time.Until(c.until))
-		if got := c.viewServices()[0]; got.Problem != "" || !c.until.IsZero() {
+		time.Sleep(time.Until(c.expires))
+		if got := c.viewServices()[0]; got.Problem != "" || !c.expires.IsZero() {
 			t.Errorf("later: %+v", got)
 		}
 	})

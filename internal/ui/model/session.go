@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	// answerTimeout limits how long pings take.
-	answerTimeout = 5 * time.Second
-	// pingInterval is the interval between checks whether the API still answers. Nothing else shows
-	// that a machine has lost its power.
+	// pingTimeout is the timeout of one ping.
+	pingTimeout = 5 * time.Second
+	// pingInterval is the time between pings. Only pings detect a server that has died without closing its
+	// connections.
 	pingInterval = 3 * time.Second
 )
 
-// session is one connection to the API: from its first request until any part of it fails.
+// session is one attempt to watch the API. It ends when any of its requests fails.
 type session struct {
 	*Model
-	raw    *http.Client  // for what client.Client has no methods
-	loaded chan struct{} // closed when everything that a view needs has been read
+	raw    *http.Client  // for routes that client.Client lacks
+	loaded chan struct{} // closed when the initial lists have been read
 
-	// latency is how long the API takes for a request that costs it nothing.
+	// latency is the round-trip time of a ping.
 	latency time.Duration
 
-	// What events say is out of date.
+	// Events mark the swarm's lists and the inventory (containers, networks, volumes) as stale.
 	swarm, inventory *staleness
-	confirm          []string // containers to be read once more; owned by followInventory
+	recheck          []string // IDs of containers to read a second time; owned by followInventory
 }
 
 func newSession(m *Model) *session {
@@ -44,12 +44,12 @@ func newSession(m *Model) *session {
 		Model: m, loaded: make(chan struct{}), swarm: newStaleness(), inventory: newStaleness(),
 		raw: &http.Client{Transport: &http.Transport{
 			DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-			IdleConnTimeout: 10 * pingInterval, // a new connection may be a new process of ssh
+			IdleConnTimeout: 10 * pingInterval, // long, because each connection may start an ssh process
 		}},
 	}
 }
 
-// run follows the cluster until something fails, and returns the reason.
+// run watches the cluster until a request fails, and returns its error.
 func (s *session) run(ctx context.Context) error {
 	defer s.raw.CloseIdleConnections()
 	var parts sync.WaitGroup
@@ -63,7 +63,7 @@ func (s *session) run(ctx context.Context) error {
 			}
 		})
 	}
-	if _, err := s.ping(ctx); err != nil { // connects
+	if _, err := s.ping(ctx); err != nil { // opens the connection, so that the next ping measures only latency
 		return err
 	}
 	started := time.Now()
@@ -72,7 +72,7 @@ func (s *session) run(ctx context.Context) error {
 		return err
 	}
 	s.latency = time.Since(started)
-	follow(func(ctx context.Context) error { return s.watchdog(ctx, pinged) }) // ends requests that hang
+	follow(func(ctx context.Context) error { return s.watchdog(ctx, pinged) }) // cancels requests that hang
 	api, err := s.identify(ctx, pinged)
 	if err != nil {
 		return err
@@ -80,12 +80,12 @@ func (s *session) run(ctx context.Context) error {
 	if api.watch != nil {
 		defer api.watch.Close()
 	}
-	nodes := &list{read: s.readEngine, often: 40, idle: refreshInterval} // used only without a swarm
+	nodes := &list{read: s.readEngine, costFactor: 40, idleInterval: refreshInterval} // used only without a swarm
 	if api.kind == Engines {
-		nodes.read, nodes.always = s.readEngines, true
+		nodes.read, nodes.noEvents = s.readEngines, true
 	}
 	if api.kind != Swarm {
-		if err := nodes.update(ctx); err != nil { // subscribe needs their number
+		if err := nodes.update(ctx); err != nil { // subscribe needs the number of nodes
 			return err
 		}
 	}
@@ -98,20 +98,20 @@ func (s *session) run(ctx context.Context) error {
 	case api.kind == Swarm:
 		follow(s.pollSwarm)
 	default:
-		s.complete()
-		follow(func(ctx context.Context) error { return keepReading(ctx, s.swarm, s.paced(nodes)...) })
+		s.markLoaded()
+		follow(func(ctx context.Context) error { return pollLists(ctx, s.swarm, s.withLatency(nodes)...) })
 	}
 	<-ctx.Done()
 	return context.Cause(ctx)
 }
 
-// complete is called after the first lists. From then on there are views.
-func (s *session) complete() {
+// markLoaded is called after the initial lists have been read. Until then, views show no new objects.
+func (s *session) markLoaded() {
 	s.update(func(c *cluster) { c.loaded, c.problem = true, "" })
 	close(s.loaded)
 }
 
-// isLoaded reports whether complete has been called.
+// isLoaded reports whether markLoaded has been called.
 func (s *session) isLoaded() bool {
 	select {
 	case <-s.loaded:
@@ -121,17 +121,17 @@ func (s *session) isLoaded() bool {
 	}
 }
 
-// identity is what answers at the API.
+// identity describes the server behind the API.
 type identity struct {
 	kind   Kind
-	server string
-	pinged string // the server that answers pings
-	swarm  string // the node's role, as answers to pings have it
+	server string // name and version, for the view
+	pinged string // name and version in the Server header of pings
+	swarm  string // the Swarm header of pings, which has the node's role
 	info   system.Info
-	watch  io.ReadCloser // stream of a swarm; nil if the manager has none
+	watch  io.ReadCloser // body of /skep/watch; nil if the server lacks that route
 }
 
-// identify finds out what answers at the API. The caller closes the stream.
+// identify determines the kind of the server. The caller closes the result's watch stream.
 func (s *session) identify(ctx context.Context, api identity) (identity, error) {
 	answer, err := s.api.Info(ctx, client.InfoOptions{})
 	if err != nil {
@@ -140,7 +140,7 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 	api.info = answer.Info
 	switch state := api.info.Swarm.LocalNodeState; state {
 	case swarm.LocalNodeStatePending, swarm.LocalNodeStateLocked, swarm.LocalNodeStateError:
-		// It may be a manager again soon, so this is no reason to show a single engine.
+		// The node may soon be a manager again, so do not show it as a single engine.
 		return api, fmt.Errorf("this node is not ready in its swarm: its state is %s. %s", state, api.info.Swarm.Error)
 	}
 	manyEngines := false
@@ -154,7 +154,7 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 		if manyEngines = api.watch != nil; manyEngines {
 			api.server = server // pings are answered by the manager's own engine
 		}
-	case len(api.info.SystemStatus) > 0: // engines leave it empty
+	case len(api.info.SystemStatus) > 0: // only skep manage sets this field
 		api.kind, manyEngines = Engines, true
 	default:
 		api.kind = Engine
@@ -163,15 +163,15 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 	return api, nil
 }
 
-// paced returns lists whose costs do not include the latency of the connection.
-func (s *session) paced(lists ...*list) []*list {
+// withLatency sets the latency of lists to that of the session, and returns them.
+func (s *session) withLatency(lists ...*list) []*list {
 	for _, l := range lists {
 		l.latency = s.latency
 	}
 	return lists
 }
 
-// sameCluster reports whether both are of one cluster.
+// sameCluster reports whether two servers belong to the same cluster.
 func (i identity) sameCluster(as identity) bool {
 	a, b := i.info.Swarm.Cluster, as.info.Swarm.Cluster
 	switch {
@@ -180,12 +180,12 @@ func (i identity) sameCluster(as identity) bool {
 	case i.kind != Swarm:
 		return i.info.ID == as.info.ID
 	}
-	return a == nil || b == nil || a.ID == b.ID // without a leader, managers do not say which it is
+	return a == nil || b == nil || a.ID == b.ID // managers without a leader report no cluster ID
 }
 
-// ping returns the API's server and the role of its node in a swarm.
+// ping returns the server's name and version, and its role in a swarm.
 func (s *session) ping(ctx context.Context) (identity, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	resp, err := s.get(ctx, "/_ping")
 	if err != nil {
@@ -195,13 +195,13 @@ func (s *session) ping(ctx context.Context) (identity, error) {
 	if resp.StatusCode != http.StatusOK {
 		return identity{}, errors.New(resp.Status)
 	}
-	if _, err := io.Copy(io.Discard, resp.Body); err != nil { // otherwise the connection is not used again
+	if _, err := io.Copy(io.Discard, resp.Body); err != nil { // drain it, so that the connection is reused
 		return identity{}, err
 	}
 	return identity{server: serverOf(resp), pinged: serverOf(resp), swarm: resp.Header.Get("Swarm")}, nil
 }
 
-// serverOf returns the name and version of what has answered.
+// serverOf returns the name and version in the Server header, such as "skep 1.2".
 func serverOf(resp *http.Response) string {
 	server, _, _ := strings.Cut(resp.Header.Get("Server"), " ")
 	return strings.Replace(server, "/", " ", 1)
@@ -222,7 +222,7 @@ func errorOf(resp *http.Response) error {
 	return fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(text)))
 }
 
-// watchdog returns an error when the API does not answer any more, or something else does.
+// watchdog pings the API. It returns an error when a ping fails, or when the server's version or role changes.
 func (s *session) watchdog(ctx context.Context, at identity) error {
 	tick := time.NewTicker(pingInterval)
 	defer tick.Stop()

@@ -14,33 +14,33 @@ type taskState struct {
 	slot          int
 	cpus          float64 // reserved
 	memory        int64
-	plain         Task  // without its service, node and name
-	shown         *Task // nil if it must be made anew
+	base          Task  // without its service, node and name
+	shown         *Task // cache of cluster.task; nil after a change
 }
 
 func newTaskState(t *swarm.Task) *taskState {
 	out := &taskState{
 		version: t.Version.Index, service: t.ServiceID, node: t.NodeID, slot: t.Slot,
-		plain: Task{
+		base: Task{
 			ID: t.ID, Name: t.Name, State: string(t.Status.State), Desired: string(t.DesiredState),
 			Message: t.Status.Message, Error: t.Status.Err, Created: t.CreatedAt, Since: t.Status.Timestamp,
 		},
 	}
 	if s := t.Spec.ContainerSpec; s != nil {
-		out.plain.Image = s.Image
+		out.base.Image = s.Image
 	}
 	if r := t.Spec.Resources; r != nil && r.Reservations != nil {
 		out.cpus, out.memory = float64(r.Reservations.NanoCPUs)/nanoCPUs, r.Reservations.MemoryBytes
 	}
 	if s := t.Status.ContainerStatus; s != nil {
-		out.plain.Container, out.plain.ExitCode = s.ContainerID, s.ExitCode
+		out.base.Container, out.base.ExitCode = s.ContainerID, s.ExitCode
 	}
 	return out
 }
 
-// occupies reports whether the node keeps resources for the task.
-func (t *taskState) occupies() bool {
-	switch swarm.TaskState(t.plain.State) {
+// holdsReservations reports whether the task's reservations count against its node.
+func (t *taskState) holdsReservations() bool {
+	switch swarm.TaskState(t.base.State) {
 	case swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing, swarm.TaskStateReady, swarm.TaskStateStarting, swarm.TaskStateRunning:
 		return true
 	}
@@ -49,13 +49,13 @@ func (t *taskState) occupies() bool {
 
 // setTask stores a task.
 func (c *cluster) setTask(now *taskState) {
-	id := now.plain.ID
+	id := now.base.ID
 	if old := c.tasks[id]; old != nil {
 		if old.version == now.version {
 			return
 		}
-		c.forgetTask(id)
-		if now.plain.Failed() && !old.plain.Failed() {
+		c.unlinkTask(id)
+		if now.base.Failed() && !old.base.Failed() {
 			defer func() { c.addEvent(c.failure(now)) }()
 		}
 	}
@@ -64,10 +64,10 @@ func (c *cluster) setTask(now *taskState) {
 	if now.node != "" {
 		c.node(now.node).tasks[id] = now
 	}
-	c.touch(now)
+	c.invalidate(now)
 }
 
-// failure returns an event for a task that has failed. Docker has none.
+// failure returns an event for a failed task. Docker has no events for tasks.
 func (c *cluster) failure(t *taskState) *Event {
 	shown := c.task(t)
 	ev := &Event{Time: shown.Since, Kind: taskKind, Action: shown.State, ID: shown.ID, Name: shown.Name, Detail: shown.reason()}
@@ -82,18 +82,18 @@ func (c *cluster) removeTask(id string) {
 	if t == nil {
 		return
 	}
-	c.forgetTask(id)
-	if s := c.services[t.service]; s.plain == nil && len(s.tasks) == 0 {
+	c.unlinkTask(id)
+	if s := c.services[t.service]; s.base == nil && len(s.tasks) == 0 {
 		delete(c.services, t.service)
 	}
-	if n := c.nodes[t.node]; n != nil && n.plain == nil && len(n.tasks) == 0 {
+	if n := c.nodes[t.node]; n != nil && n.base == nil && len(n.tasks) == 0 {
 		delete(c.nodes, t.node)
 	}
 }
 
-func (c *cluster) forgetTask(id string) {
+func (c *cluster) unlinkTask(id string) {
 	t := c.tasks[id]
-	c.touch(t)
+	c.invalidate(t)
 	delete(c.tasks, id)
 	delete(c.service(t.service).tasks, id)
 	if t.node != "" {
@@ -101,11 +101,11 @@ func (c *cluster) forgetTask(id string) {
 	}
 }
 
-// setTasks replaces all tasks, or those of some services.
+// setTasks replaces the tasks of the given services, or all tasks if there are no services.
 func (c *cluster) setTasks(all []*taskState, services ...string) {
 	known := make(map[string]bool, len(all))
 	for _, t := range all {
-		known[t.plain.ID] = true
+		known[t.base.ID] = true
 		c.setTask(t)
 	}
 	if len(services) == 0 {
@@ -126,32 +126,32 @@ func (c *cluster) setTasks(all []*taskState, services ...string) {
 	}
 }
 
-// task returns a task as views show it.
+// task returns the Task for views, with its name, service and node.
 func (c *cluster) task(t *taskState) *Task {
 	if t.shown != nil {
 		return t.shown
 	}
-	out := t.plain
+	out := t.base
 	if s := c.services[t.service]; s != nil {
-		out.Service = s.plain
+		out.Service = s.base
 	}
 	if n := c.nodes[t.node]; n != nil {
-		out.Node = n.plain
+		out.Node = n.base
 	}
 	out.Name = t.name(out.Service, out.Node)
 	t.shown = &out
 	return &out
 }
 
-// name returns the service and the slot, or the node if the service is global.
+// name returns SERVICE.SLOT, or SERVICE.NODE for a global service.
 func (t *taskState) name(s *Service, n *Node) string {
 	switch {
 	case s == nil:
-		return cmp.Or(t.plain.Name, t.plain.ID)
+		return cmp.Or(t.base.Name, t.base.ID)
 	case t.slot > 0:
 		return s.Name + "." + strconv.Itoa(t.slot)
 	case n != nil:
 		return s.Name + "." + n.Name
 	}
-	return s.Name + "." + cmp.Or(t.node, t.plain.ID)
+	return s.Name + "." + cmp.Or(t.node, t.base.ID)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 )
 
-// nameSet has the names of the users of each object.
+// nameSet maps the name of an object to the names of the services or containers that use it.
 type nameSet map[string]map[string]bool
 
 func (s nameSet) add(object, user string) {
@@ -20,7 +20,7 @@ func (s nameSet) add(object, user string) {
 	s[object][user] = true
 }
 
-// usersOf returns the users of an object in any of the sets.
+// usersOf returns the sorted names that any of the sets has for an object.
 func usersOf(object string, sets ...nameSet) []string {
 	var all []string
 	for _, s := range sets {
@@ -30,29 +30,30 @@ func usersOf(object string, sets ...nameSet) []string {
 	return slices.Compact(all)
 }
 
-// users has the users of each object, by their names.
+// users records which services or containers use each network, volume, secret and config.
 type users struct{ networks, volumes, secrets, configs nameSet }
 
 func (c *cluster) serviceUsers() users {
 	u := users{networks: nameSet{}, secrets: nameSet{}, configs: nameSet{}}
 	for _, s := range c.services {
-		if s.plain == nil {
+		if s.base == nil {
 			continue
 		}
-		for _, n := range s.plain.Networks {
-			u.networks.add(n, s.plain.Name)
+		for _, n := range s.base.Networks {
+			u.networks.add(n, s.base.Name)
 		}
-		for _, n := range s.plain.Secrets {
-			u.secrets.add(n, s.plain.Name)
+		for _, n := range s.base.Secrets {
+			u.secrets.add(n, s.base.Name)
 		}
-		for _, n := range s.plain.Configs {
-			u.configs.add(n, s.plain.Name)
+		for _, n := range s.base.Configs {
+			u.configs.add(n, s.base.Name)
 		}
 	}
 	return u
 }
 
-// containerUsers is like serviceUsers. Its result is kept until a container changes.
+// containerUsers returns the networks and volumes that containers use. The result is cached until a container
+// changes.
 func (c *cluster) containerUsers() users {
 	if c.users != nil {
 		return *c.users
@@ -84,7 +85,7 @@ func (c *cluster) setNetworks(all []network.Summary) {
 		names[n.ID] = n.Name
 	}
 	slices.SortFunc(c.networks, func(a, b *Network) int { return compareNames(a.Name+" "+a.ID, b.Name+" "+b.ID) })
-	c.nameNetworks(names)
+	c.setNetworkNames(names)
 }
 
 func (c *cluster) viewNetworks(services, containers users) []*Network {
@@ -101,7 +102,7 @@ func (c *cluster) setVolumes(all []volume.Volume) {
 	c.volumes = make([]*Volume, 0, len(all))
 	for _, v := range all {
 		shown := &Volume{Name: v.Name, Driver: v.Driver}
-		if node, _, named := strings.Cut(v.Name, "/"); named { // of skep with --node-names
+		if node, _, named := strings.Cut(v.Name, "/"); named { // NODE/NAME, from skep with --node-names
 			shown.Node = node
 		}
 		c.volumes = append(c.volumes, shown)
@@ -119,11 +120,11 @@ func (c *cluster) viewVolumes(u users) []*Volume {
 	return out
 }
 
-func plainSecret(s *swarm.Secret) *Secret {
+func convertSecret(s *swarm.Secret) *Secret {
 	return &Secret{ID: s.ID, Name: s.Spec.Name, Created: s.CreatedAt}
 }
 
-func plainConfig(s *swarm.Config) *Secret {
+func convertConfig(s *swarm.Config) *Secret {
 	return &Secret{ID: s.ID, Name: s.Spec.Name, Created: s.CreatedAt}
 }
 

@@ -1,4 +1,4 @@
-// Package model follows a cluster through the Docker API, and keeps a [View] of it.
+// Package model watches a cluster through the Docker API, and publishes snapshots of it; see [View].
 package model
 
 import "time"
@@ -10,31 +10,32 @@ type Feed interface {
 	Changed() <-chan struct{}
 }
 
-// Kind says what answers at the Docker API.
+// Kind is the type of server behind the Docker API.
 type Kind string
 
+// The values of Kind.
 const (
 	Swarm   Kind = "swarm"   // a manager of a swarm: skep daemon or Docker Engine
 	Engines Kind = "engines" // skep manage
 	Engine  Kind = "engine"  // a single engine without a swarm
 )
 
-// View is a cluster at one moment. Everything in it is immutable, and what has not changed is shared
-// with the view before: equal pointers mean that nothing about the object has changed.
+// View is an immutable snapshot of a cluster. Unchanged objects are shared with the previous view, so equal
+// pointers mean that an object has not changed.
 type View struct {
 	Version uint64 // grows with each change
 	Kind    Kind
-	Name    string // of the API's host
+	Name    string // host name of the server
 	Server  string // name and version, such as "skep 1.2"
-	Problem string // why this view may be out of date; "" if it is current
+	Problem string // why this view may be incomplete or out of date; "" if it is current
 
-	Nodes      []*Node      // by name
-	Services   []*Service   // by name
-	Containers []*Container // by name
-	Networks   []*Network   // by name
-	Volumes    []*Volume    // by name
-	Secrets    []*Secret    // by name
-	Configs    []*Secret    // by name
+	Nodes      []*Node      // sorted by name
+	Services   []*Service   // sorted by name
+	Containers []*Container // sorted by name
+	Networks   []*Network   // sorted by name
+	Volumes    []*Volume    // sorted by name
+	Secrets    []*Secret    // sorted by name
+	Configs    []*Secret    // sorted by name
 	Events     []*Event     // newest first, at most MaxEvents
 }
 
@@ -49,8 +50,8 @@ type Node struct {
 	Availability   string // active, pause or drain
 	State          string // ready, down, ...
 	Message        string // why it is down
-	Engine         string // version
-	Skep           bool   // run by skep, and not by the engine's own swarm mode
+	Engine         string // engine version
+	Skep           bool   // runs skep instead of the engine's own swarm mode
 	Platform       string // such as linux/amd64
 	Labels         map[string]string
 	EngineLabels   map[string]string // set only in a swarm
@@ -58,15 +59,15 @@ type Node struct {
 	CPUs, ReservedCPUs     float64
 	Memory, ReservedMemory int64 // bytes
 
-	Tasks []*Task // on this node, those that run or shall run first, then the newest
+	Tasks []*Task // active tasks first, then newest first
 }
 
 // Service is a service of a swarm.
 type Service struct {
 	ID, Name, Stack, Image string
 	Mode                   string // replicated, global, replicated-job or global-job
-	Desired, Running       int    // tasks
-	Problem                string // the most frequent reason why tasks are pending or failed; "" if all is well
+	Desired, Running       int    // numbers of tasks
+	Problem                string // the most frequent error of pending or failed tasks; "" if there is none
 	Ports                  []string
 	Networks               []string // names
 	Secrets, Configs       []string // names
@@ -74,9 +75,9 @@ type Service struct {
 	Created, Updated       time.Time
 	Update                 *Update // the last one; nil if there was none
 
-	Tasks []*Task // by slot, the newest first
+	Tasks []*Task // sorted by slot, then newest first
 
-	Completed int // tasks of a job that have done their work
+	Completed int // number of completed tasks of a job
 }
 
 // Update is an update or rollback of a service.
@@ -84,28 +85,28 @@ type Update struct {
 	State              string // updating, paused, completed, rollback_started, ...
 	Message            string
 	Started, Completed time.Time
-	Done, All          int // tasks
+	Done, All          int // numbers of tasks
 }
 
 // Task is one run of a service's container.
 type Task struct {
 	ID, Name, Image string
-	Service         *Service // nil if it is gone; without its tasks, counts and problem, see [View.Service]
-	Node            *Node    // nil before it is scheduled; without its tasks and reservations, see [View.Node]
+	Service         *Service // nil if removed; only the spec, see [View.Service] for tasks and counts
+	Node            *Node    // nil until scheduled; see [View.Node] for tasks and reservations
 	Container       string   // ID
 	State, Desired  string   // as in docker service ps, in lower case
 	Message, Error  string
 	ExitCode        int
-	Created, Since  time.Time // Since is when it reached its state
+	Created, Since  time.Time // Since is the time of the last state change
 }
 
-// Container is a container outside of services, or that of a task if its engine reports it.
+// Container is a standalone container, or the container of a task if the API lists it.
 type Container struct {
 	ID, Name, Image string
 	Node            string // name; "" on a single engine
 	State, Status   string // such as running, "Up 3 minutes (healthy)"
 	Task            string // ID
-	Stack           string // or project of Compose
+	Stack           string // stack or Compose project
 	Created         time.Time
 }
 
@@ -129,7 +130,7 @@ type Secret struct {
 	UsedBy   []string // names of services
 }
 
-// Event is something that has happened.
+// Event is a Docker event, or the failure of a task.
 type Event struct {
 	Time                   time.Time
 	Kind, Action, ID, Name string // such as service, update

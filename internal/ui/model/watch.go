@@ -14,11 +14,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// watchPath is the path of a stream with the objects of a swarm. Managers of skep have it.
+// watchPath is the route at which skep's managers stream the objects of a swarm.
 const watchPath = "/skep/watch"
 
-// watchLine is one line of the stream; one of its fields is set. Tasks have only those fields that a view
-// needs.
+// watchLine is one line of the stream. Exactly one field is set. Tasks have only the fields that views need.
 type watchLine struct {
 	Node     *swarm.Node
 	Service  *swarm.Service
@@ -30,7 +29,8 @@ type watchLine struct {
 	Complete bool // all objects have been sent; changes follow
 }
 
-// watch returns the stream of a manager and the server that sends it, or nil if it has none.
+// watch opens the stream, and returns it with the server's name and version. The stream is nil if the manager
+// lacks the route.
 func (s *session) watch(ctx context.Context) (stream io.ReadCloser, server string, err error) {
 	resp, err := s.get(ctx, watchPath)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *session) watch(ctx context.Context) (stream io.ReadCloser, server strin
 // readWatch applies the lines of a stream until it ends.
 func (s *session) readWatch(stream io.Reader) error {
 	lines := json.NewDecoder(stream)
-	listed := map[string]bool{} // IDs of the objects before the changes; nil after them
+	listed := map[string]bool{} // IDs in the initial snapshot; nil once it is complete
 	for {
 		var l watchLine
 		if err := lines.Decode(&l); errors.Is(err, io.EOF) {
@@ -58,8 +58,8 @@ func (s *session) readWatch(stream io.Reader) error {
 			return fmt.Errorf("watch the swarm: %w", err)
 		}
 		if l.Complete {
-			s.update(func(c *cluster) { c.keep(listed) })
-			s.complete()
+			s.update(func(c *cluster) { c.removeUnlisted(listed) })
+			s.markLoaded()
 			listed = nil
 			continue
 		}
@@ -75,7 +75,7 @@ func (s *session) readWatch(stream io.Reader) error {
 func (c *cluster) apply(l *watchLine) (id string) {
 	switch {
 	case l.Node != nil:
-		c.setNode(l.Node.ID, plainNode(l.Node))
+		c.setNode(l.Node.ID, convertNode(l.Node))
 		return l.Node.ID
 	case l.Service != nil:
 		c.setService(l.Service.ID, l.Service)
@@ -84,19 +84,19 @@ func (c *cluster) apply(l *watchLine) (id string) {
 		c.setTask(newTaskState(l.Task))
 		return l.Task.ID
 	case l.Network != nil:
-		c.nameNetworks(map[string]string{l.Network.ID: l.Network.Name})
+		c.setNetworkNames(map[string]string{l.Network.ID: l.Network.Name})
 		return l.Network.ID
 	case l.Secret != nil:
-		c.secrets[l.Secret.ID] = plainSecret(l.Secret)
+		c.secrets[l.Secret.ID] = convertSecret(l.Secret)
 		return l.Secret.ID
 	case l.Config != nil:
-		c.configs[l.Config.ID] = plainConfig(l.Config)
+		c.configs[l.Config.ID] = convertConfig(l.Config)
 		return l.Config.ID
 	case l.Removed != nil:
 		c.remove(l.Removed.Type, l.Removed.ID)
 		return l.Removed.ID
 	}
-	return "" // of a newer manager
+	return "" // an unknown type of line, from a newer manager
 }
 
 func (c *cluster) remove(kind, id string) {
@@ -114,8 +114,8 @@ func (c *cluster) remove(kind, id string) {
 	}
 }
 
-// keep removes the swarm's objects that are not listed.
-func (c *cluster) keep(listed map[string]bool) {
+// removeUnlisted removes the swarm's objects with IDs that are not in listed.
+func (c *cluster) removeUnlisted(listed map[string]bool) {
 	for kind, ids := range map[string]iter.Seq[string]{
 		nodeKind: maps.Keys(c.nodes), serviceKind: maps.Keys(c.services), taskKind: maps.Keys(c.tasks),
 		secretKind: maps.Keys(c.secrets), configKind: maps.Keys(c.configs),
