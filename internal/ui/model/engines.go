@@ -39,7 +39,7 @@ func (s *session) readEngines(ctx context.Context) error {
 		return err
 	}
 	defer resp.Body.Close()
-	var engines []*info.EngineSummary
+	var engines []info.EngineSummary
 	var problem string
 	switch resp.StatusCode {
 	case http.StatusOK:
@@ -55,19 +55,15 @@ func (s *session) readEngines(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the engines: %w", err)
 	}
-	nodes := make([]*Node, len(engines))
-	for i, e := range engines {
-		nodes[i] = engineNode(e)
-	}
 	s.update(func(c *cluster) {
-		c.setNodes(nodes)
+		c.setNodes(convertAll(engines, convertEngine))
 		c.nodesProblem = problem
 	})
 	return nil
 }
 
-// engineNode converts an engine of skep manage. A pending engine has its address as ID and name.
-func engineNode(e *info.EngineSummary) *Node {
+// convertEngine converts an engine of skep manage. A pending engine has its address as ID and name.
+func convertEngine(e *info.EngineSummary) *Node {
 	n := &Node{
 		ID: cmp.Or(e.ID, e.Addr), Name: cmp.Or(e.Name, e.Addr), Addr: e.Addr,
 		State: strings.ToLower(e.Status), Message: e.Error, Availability: string(swarm.NodeAvailabilityActive),

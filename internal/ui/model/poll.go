@@ -48,10 +48,10 @@ func (s *session) pollSwarm(ctx context.Context) error {
 	return pollLists(ctx, s.swarm, lists...)
 }
 
-func convertNodes(all []swarm.Node) []*Node {
-	out := make([]*Node, len(all))
+func convertAll[T, U any](all []T, convert func(*T) U) []U {
+	out := make([]U, len(all))
 	for i := range all {
-		out[i] = convertNode(&all[i])
+		out[i] = convert(&all[i])
 	}
 	return out
 }
@@ -59,7 +59,7 @@ func convertNodes(all []swarm.Node) []*Node {
 func (p *poller) readNodes(ctx context.Context) error {
 	answer, err := p.api.NodeList(ctx, client.NodeListOptions{})
 	if err == nil {
-		p.update(func(c *cluster) { c.setNodes(convertNodes(answer.Items)) })
+		p.update(func(c *cluster) { c.setNodes(convertAll(answer.Items, convertNode)) })
 	}
 	return err
 }
@@ -98,7 +98,7 @@ func (p *poller) readChanging(ctx context.Context) error {
 	clear(p.changing)
 	answer, err := p.api.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("service", ids...)})
 	if err == nil {
-		p.update(func(c *cluster) { c.setTasks(taskStates(answer.Items), ids...) })
+		p.update(func(c *cluster) { c.setTasks(convertAll(answer.Items, newTaskState), ids...) })
 	}
 	return err
 }
@@ -107,17 +107,9 @@ func (p *poller) readTasks(ctx context.Context) error {
 	answer, err := p.api.TaskList(ctx, client.TaskListOptions{})
 	if err == nil {
 		clear(p.changing)
-		p.update(func(c *cluster) { c.setTasks(taskStates(answer.Items)) })
+		p.update(func(c *cluster) { c.setTasks(convertAll(answer.Items, newTaskState)) })
 	}
 	return err
-}
-
-func taskStates(all []swarm.Task) []*taskState {
-	out := make([]*taskState, len(all))
-	for i := range all {
-		out[i] = newTaskState(&all[i])
-	}
-	return out
 }
 
 func (p *poller) readSecrets(ctx context.Context) error {
@@ -136,10 +128,10 @@ func (p *poller) readConfigs(ctx context.Context) error {
 	return err
 }
 
-func byID[T any](all []T, base func(*T) *Secret) map[string]*Secret {
+func byID[T any](all []T, convert func(*T) *Secret) map[string]*Secret {
 	out := make(map[string]*Secret, len(all))
 	for i := range all {
-		s := base(&all[i])
+		s := convert(&all[i])
 		out[s.ID] = s
 	}
 	return out

@@ -92,7 +92,8 @@ func (c *cluster) fullService(s *serviceState) *Service {
 		if a.slot == 0 && b.slot == 0 && a.node != b.node {
 			return cmp.Or(compareNames(c.task(a).Name, c.task(b).Name), cmp.Compare(a.node, b.node))
 		}
-		return cmp.Or(cmp.Compare(a.slot, b.slot), b.base.Created.Compare(a.base.Created), cmp.Compare(a.base.ID, b.base.ID))
+		return cmp.Or(cmp.Compare(a.slot, b.slot), b.base.Created.Compare(a.base.Created),
+			cmp.Compare(a.base.ID, b.base.ID))
 	})
 	out.Tasks = make([]*Task, len(states))
 	for i, t := range states {

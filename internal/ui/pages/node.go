@@ -9,11 +9,10 @@ type node struct {
 	Swarm      bool                    // tasks run on it, and not just containers
 	Tasks      table[*model.Task]      // of a swarm
 	Containers table[*model.Container] // without a swarm
-	Labels     []label
 }
 
 func nodeOf(v *model.View, n *model.Node, q query) node {
-	out := node{Node: n, State: nodeState(n), Swarm: v.Kind == model.Swarm, Labels: labelsOf(n.Labels)}
+	out := node{Node: n, State: nodeState(n), Swarm: v.Kind == model.Swarm}
 	if out.Swarm {
 		out.Tasks = tableOf(n.Tasks, q, taskText)
 	} else {

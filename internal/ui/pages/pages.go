@@ -20,7 +20,6 @@ package pages
 
 import (
 	"html/template"
-	"io/fs"
 	"net/http"
 	"net/url"
 	"strings"
@@ -34,7 +33,6 @@ type Options struct {
 	Root     string
 	ReadOnly bool     // no links to actions and terminals
 	Stats    StatsAPI // for charts of what a container uses; nil for none
-	Static   fs.FS    // served below /static/ besides the assets of this package; may be nil
 }
 
 type handler struct {
@@ -53,7 +51,8 @@ func newHandler(feed model.Feed, o Options) *handler {
 func (h *handler) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /live", h.live)
-	mux.Handle("GET /static/", staticFiles(h.options.Static))
+	mux.HandleFunc("GET "+static("{file...}"), serveStatic)
+	mux.Handle("GET /static/", http.NotFoundHandler())                                // assets of another version
 	mux.HandleFunc("GET /favicon.ico", func(w http.ResponseWriter, r *http.Request) { // of pages without this package's layout
 		http.Redirect(w, r, h.options.Root+static("icon.svg"), http.StatusFound)
 	})

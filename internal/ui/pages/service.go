@@ -2,7 +2,6 @@ package pages
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,7 +15,6 @@ type service struct {
 	Troubles []trouble
 	Timeline *timeline
 	Tasks    table[*model.Task]
-	Labels   []label
 	Uses     []use
 }
 
@@ -35,10 +33,8 @@ type use struct {
 	Names []string
 }
 
-type label struct{ Name, Value string }
-
 func serviceOf(s *model.Service, q query, now time.Time) service {
-	out := service{Service: s, Troubles: troublesOf(s, now), Timeline: timelineOf(s, now), Labels: labelsOf(s.Labels)}
+	out := service{Service: s, Troubles: troublesOf(s, now), Timeline: timelineOf(s, now)}
 	out.Problem, _ = problemOf(s)
 	out.Tasks = tableOf(s.Tasks, q, taskText)
 	for _, u := range []use{{"Ports", s.Ports}, {"Networks", s.Networks}, {"Secrets", s.Secrets}, {"Configs", s.Configs}} {
@@ -82,11 +78,4 @@ func troublesOf(s *model.Service, now time.Time) []trouble {
 			cmp.Compare(b.Tasks, a.Tasks), cmp.Compare(a.Message, b.Message))
 	})
 	return all
-}
-
-func labelsOf(all map[string]string) (out []label) {
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		out = append(out, label{name, all[name]})
-	}
-	return out
 }

@@ -1,13 +1,12 @@
 package pages
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/skep/skep/internal/ui/model"
 )
 
-// timelineSteps is into how many steps a timeline divides its time.
+// timelineSteps is the number of intervals of a timeline.
 const timelineSteps = 120
 
 // spans are the lengths that a timeline may have.
@@ -123,6 +122,3 @@ func updateBars(u *model.Update, start, end time.Time, step time.Duration) []bar
 	x := int(from.Sub(start) / step)
 	return []bar{{X: x, Width: max(1, int(to.Sub(start)/step)-x), Y: 2, Height: 6}}
 }
-
-// Describe returns a lane in words.
-func (l lane) Describe() string { return fmt.Sprintf("%s: %d", l.Name, l.Total) }

@@ -3,11 +3,8 @@ package streams
 
 import (
 	"context"
-	"crypto/sha256"
 	"embed"
-	"encoding/hex"
 	"html/template"
-	"io/fs"
 	"net/http"
 	"strings"
 
@@ -15,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/ui/model"
+	"github.com/skep/skep/internal/ui/pages"
 )
 
 // Layout writes a page with this title and content.
@@ -24,7 +22,7 @@ type Layout func(w http.ResponseWriter, r *http.Request, title string, content t
 var assets embed.FS
 
 //go:embed logs.html terminal.html
-var pages embed.FS
+var templateFiles embed.FS
 
 type handler struct {
 	feed   model.Feed
@@ -39,8 +37,8 @@ func New(feed model.Feed, api *client.Client, root string, layout Layout) http.H
 	templates := template.New("").Funcs(template.FuncMap{"root": func() string { return root }})
 	h := &handler{
 		feed: feed, api: api, layout: layout,
-		pages:  template.Must(templates.ParseFS(pages, "*.html")),
-		assets: "/logs/assets/" + hashOf(assets) + "/",
+		pages:  template.Must(templates.ParseFS(templateFiles, "*.html")),
+		assets: "/logs/assets/" + pages.HashOf(assets) + "/",
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+h.assets+"{file...}", serveAsset)
@@ -52,19 +50,6 @@ func New(feed model.Feed, api *client.Client, root string, layout Layout) http.H
 	mux.HandleFunc("GET /terminal/{container}", h.showTerminal)
 	mux.HandleFunc("GET /terminal/{container}/connect", h.connectTerminal)
 	return mux
-}
-
-// hashOf identifies the contents of files, so that browsers can keep them forever.
-func hashOf(files fs.FS) string {
-	sum := sha256.New()
-	_ = fs.WalkDir(files, ".", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
-			text, _ := fs.ReadFile(files, path)
-			_, _ = sum.Write(text)
-		}
-		return err
-	})
-	return hex.EncodeToString(sum.Sum(nil)[:6])
 }
 
 func serveAsset(w http.ResponseWriter, r *http.Request) {
