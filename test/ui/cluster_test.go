@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// cluster is a swarm of two machines, with n1 as its manager.
+// cluster is two machines: a swarm with n1 as its manager, or the engines of skep manage.
 type cluster struct {
 	skep string
 	dir  string // its path is short enough for unix sockets
@@ -44,8 +44,8 @@ type cluster struct {
 	api  *client.Client
 }
 
-// newCluster starts a swarm of skep, or of Docker Engines alone.
-func newCluster(t *testing.T, ofSkep bool) *cluster {
+// newMachines starts two engines.
+func newMachines(t *testing.T) (*cluster, *lab.Lab) {
 	t.Helper()
 	chromium(t)
 	labtest.Skip(t)
@@ -56,11 +56,27 @@ func newCluster(t *testing.T, ofSkep bool) *cluster {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	c := &cluster{skep: labtest.Binary(t), dir: dir}
 	l := labtest.Up(t, lab.Config{Exe: programs.LabHelper(t), Images: []string{shellImage(t)}, DockerdFlags: labtest.NoFirewall()}, 2)
+	return c, l
+}
+
+// newManager starts skep manage in front of two engines.
+func newManager(t *testing.T) *cluster {
+	t.Helper()
+	c, l := newMachines(t)
+	c.host = c.start(t, l, lab.Hub, "manage", "nodes://"+l.Machines()[0].TCP()+","+l.Machines()[1].TCP())
+	c.api = connect(t, c.host)
+	return c
+}
+
+// newCluster starts a swarm of skep, or of Docker Engines alone.
+func newCluster(t *testing.T, ofSkep bool) *cluster {
+	t.Helper()
+	c, l := newMachines(t)
 	var hosts []string
 	for _, m := range l.Machines() {
 		host := m.Host()
 		if ofSkep {
-			host = c.startDaemon(t, l, m.Name)
+			host = c.start(t, l, m.Name, "daemon")
 		}
 		hosts = append(hosts, host)
 	}
@@ -82,12 +98,13 @@ func newCluster(t *testing.T, ofSkep bool) *cluster {
 	return c
 }
 
-func (c *cluster) startDaemon(t *testing.T, l *lab.Lab, machine string) (host string) {
+// start runs skep on a machine, and returns the address of its API.
+func (c *cluster) start(t *testing.T, l *lab.Lab, machine string, args ...string) (host string) {
 	t.Helper()
 	host = "unix://" + filepath.Join(c.dir, machine+".sock")
 	p := &labtest.Process{
 		Lab: l, In: machine, Exe: c.skep, Log: filepath.Join(c.dir, machine+".log"),
-		Args: []string{"daemon", "--state-dir", filepath.Join(c.dir, machine), "-H", host},
+		Args: append(args, "--state-dir", filepath.Join(c.dir, machine), "-H", host),
 	}
 	p.Start(t)
 	t.Cleanup(func() {

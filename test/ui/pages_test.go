@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/performance"
 	"github.com/chromedp/cdproto/systeminfo"
 	"github.com/chromedp/chromedp"
 
@@ -151,31 +152,53 @@ func TestPages_dialogs(t *testing.T) {
 // maxMemory is how much a page of a large cluster may need in the browser.
 const maxMemory = 200 << 20
 
-// TestPages_large measures pages of 1,000 nodes with 20,000 tasks. Times are only reported, since other
-// tests may run at the same time.
+// maxRenderTime is the most processor time that a page of a large cluster may need to apply one change. It
+// usually needs 50 ms. Unlike elapsed time, this barely grows when other tests run.
+const maxRenderTime = 150 * time.Millisecond
+
+// TestPages_large checks the cost of pages of 1,000 nodes with 20,000 tasks.
 func TestPages_large(t *testing.T) {
 	feed := &madeUp{}
 	feed.set(manyTasks(1000, 20000, 9, "running"))
 	address := servePages(t, feed)
 	b := newBrowser(t, address+"/services")
 	for _, path := range []string{"/", "/tasks", "/nodes"} {
-		start := time.Now()
 		b.do(t, chromedp.Navigate(address+path))
-		took, memory := time.Since(start), pageMemory(t, b)
-		t.Logf("%s: %v, %d MiB", path, took, memory>>20)
-		if memory > maxMemory {
+		if memory := pageMemory(t, b); memory > maxMemory {
 			t.Errorf("%s needs %d MiB", path, memory>>20)
 		}
 	}
 	b.do(t, chromedp.Navigate(address))
 	b.eventually(t, "a connection", "document.querySelector('.live.on')")
-	next := manyTasks(1000, 20000, 9, "failed")
-	start := time.Now()
-	feed.set(next)
-	if _, err := chromedp.Run(b.ctx, chromedp.Poll[bool]("document.querySelector('#n-node9').innerText === '19'")); err != nil {
+	if _, err := chromedp.Call(b.ctx, performance.Enable, performance.EnableParams{}); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("a change: %v", time.Since(start))
+	const changes = 5
+	before := renderTime(t, b)
+	for node := 10; node < 10+changes; node++ {
+		feed.set(manyTasks(1000, 20000, node, "failed"))
+		b.wantText(t, fmt.Sprint("#n-node", node), "19")
+	}
+	took := (renderTime(t, b) - before) / changes
+	t.Logf("a change takes %v", took)
+	if took <= 0 || took > maxRenderTime {
+		t.Errorf("a change takes %v of processor time, want at most %v", took, maxRenderTime)
+	}
+}
+
+// renderTime returns the processor time that the main thread of the page has used.
+func renderTime(t *testing.T, b *browser) time.Duration {
+	t.Helper()
+	answer, err := chromedp.Call(b.ctx, performance.GetMetrics, cdp.Empty{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range answer.Metrics {
+		if m.Name == "ThreadTime" {
+			return time.Duration(m.Value * float64(time.Second))
+		}
+	}
+	return 0
 }
 
 // pageMemory returns the memory of the largest process that renders pages, with its share of what it has

@@ -14,6 +14,8 @@ import (
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 )
 
 // chatter prints a line with HTML and a colour every 200 ms.
@@ -107,6 +109,27 @@ func TestUI_dockerSwarm(t *testing.T) {
 	b.press(t, "web")
 	followLogs(t, b)
 	b.wantText(t, "#log-lines", "on n2")
+}
+
+// TestUI_manage shows the engines of skep manage, and what their containers reserve.
+func TestUI_manage(t *testing.T) {
+	c := newManager(t)
+	b := newBrowser(t, c.startUI(t))
+	b.wantText(t, "#totals", "2 of 2")
+	_, err := c.api.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+		Name: "db", Config: &container.Config{Image: image, Cmd: []string{"/bin/sh"}},
+		HostConfig: &container.HostConfig{Resources: container.Resources{Memory: 100 << 20}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.wantText(t, "#totals", "100MiB")
+	b.picture(t, "manage overview")
+	b.press(t, "Nodes")
+	b.wantText(t, "#rows", "100MiB of")
+	b.picture(t, "manage nodes")
+	b.press(t, "n2")
+	b.wantText(t, "#details", "ostype=linux")
 }
 
 func visitOtherPort(t *testing.T, b *browser) {
