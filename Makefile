@@ -58,6 +58,7 @@ check:
 	  if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
+	GO=$(GO) scripts/lint.sh
 	$(GO) test ./internal/testing/arch
 	$(GO) mod tidy -diff
 	@$(GO) run ./cmd/skep-docs | diff docs/commands.md - || { echo "docs/commands.md is out of date: run make docs"; exit 1; }
