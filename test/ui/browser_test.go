@@ -33,7 +33,7 @@ const browserTimeout = 3 * waitTimeout
 
 // browser is a window of Chromium, which a test uses without a mouse.
 type browser struct {
-	ctx  context.Context //nolint:containedctx // it is the handle of chromedp
+	ctx  context.Context // it is the handle of chromedp
 	link string          // of the first page, with its token
 
 	mu       sync.Mutex

@@ -75,7 +75,7 @@ func fromContext(dir, name string) (*Endpoint, error) {
 // tlsConfig returns the configuration from ca.pem, cert.pem and key.pem in dir. Without ca.pem, the
 // system's authorities are trusted; without the others, the client has no certificate.
 func tlsConfig(dir string, skipVerify bool) (*tls.Config, error) {
-	config := &tls.Config{InsecureSkipVerify: skipVerify} //nolint:gosec // the user asks for it, as with docker
+	config := &tls.Config{InsecureSkipVerify: skipVerify} // the user asks for it, as with docker
 	authorities, err := readFile(filepath.Join(dir, "ca.pem"))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -72,7 +72,7 @@ func (r *remote) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	c := &sshConn{remote: r, cmd: exec.Command("ssh", r.arguments...)} //nolint:gosec // the user's own address
+	c := &sshConn{remote: r, cmd: exec.Command("ssh", r.arguments...)} // the user's own address
 	c.established = sync.OnceFunc(func() { <-r.handshakes })
 	c.wait = sync.OnceFunc(func() { _ = c.cmd.Wait() })
 	c.cmd.Stderr = &c.messages
