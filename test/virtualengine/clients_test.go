@@ -18,7 +18,7 @@ func TestClients(t *testing.T) {
 	}
 	u := newUser(t)
 	if len(u.testEnv.clis) == 1 {
-		t.Logf("there is no other docker CLI than %s %s", u.cli.Path, u.cli.Version)
+		t.Skipf("there is no other docker CLI than %s %s", u.cli.Path, u.cli.Version)
 	}
 	for _, c := range u.testEnv.clis[1:] {
 		u.sub(fmt.Sprintf("docker %s at %s", c.Version, c.Path), func(u *user) {
@@ -49,7 +49,7 @@ func testCore(u *user) {
 	})
 	u.sub("the life of a container", func(u *user) {
 		id := u.run("--name", "life", "-p", "8080:80", "-e", "constraint:node==n2", tiny, "tiny", "serve")
-		sameList(u.t, "docker ps", u.names(), []string{"n2/life"})
+		sameList(u.t, "docker ps", u.names(), []string{"life"})
 		u.docker("port", "life", "80").ok().wantStdout("10.99.0.12:8080\n")
 		for _, ref := range []string{id, id[:6], "life", "n2/life"} {
 			equal(u.t, "ID", u.inspect("{{.Id}}", ref), id)
@@ -95,13 +95,13 @@ func testCore(u *user) {
 	})
 	u.sub("networks and volumes", func(u *user) {
 		u.docker("network", "create", "n3/lan").ok()
-		u.docker("network", "ls").ok().wantOutput("n3/lan", "n1/bridge")
+		u.docker("network", "ls").ok().wantOutput(" lan ", " bridge ")
 		equal(u.t, "node", u.nodeOf(u.run("--name", "netted", "--network", "lan", tiny)), "n3")
 		u.docker("network", "inspect", "lan").ok().wantOutput("netted")
 		u.docker("rm", "-f", "netted").ok()
 		u.docker("network", "rm", "lan").ok()
 		u.docker("volume", "create", "data").ok()
-		u.docker("volume", "ls", "-q").ok().wantOutput("n1/data", "n3/data")
+		u.docker("volume", "ls", "-q").ok().wantStdout("data\n")
 		u.docker("run", "--rm", "-v", "data:/data", tiny, "tiny", "write", "/data/x", "y").ok()
 		u.docker("volume", "rm", "data").ok()
 	})

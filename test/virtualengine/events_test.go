@@ -123,7 +123,7 @@ func TestEvents(t *testing.T) {
 				u.t.Errorf("%s has the attributes %v", e, a)
 			}
 			if e.From != "" { // new command lines omit it
-				equal(u.t, "from", e.From, tiny+" node:n2")
+				equal(u.t, "from", e.From, tiny)
 			}
 		}
 		u.docker("events", "--since", began, "--until", now(), "--filter", "container=two").ok().wantOutput("container create ", "node.name=n2", "image=tiny:1")
@@ -249,15 +249,15 @@ func TestEvents_ofChangesMadeOnEngines(t *testing.T) {
 	u.sub("a container appears, changes and disappears", func(u *user) {
 		local := u.onEngine("n2")
 		local.run("--name", "local", tiny, "tiny", "sleep")
-		shows(u, "n2/local running")
+		shows(u, "local running")
 		u.docker("exec", "local", "tiny", "echo", "hello").ok().wantStdout("hello\n")
 		local.docker("pause", "local").ok()
-		shows(u, "n2/local paused")
+		shows(u, "local paused")
 		local.docker("unpause", "local").ok()
 		local.docker("rename", "local", "renamed").ok()
-		shows(u, "n2/renamed running")
+		shows(u, "renamed running")
 		local.docker("stop", "-t", "1", "renamed").ok()
-		shows(u, "n2/renamed exited")
+		shows(u, "renamed exited")
 		local.docker("rm", "renamed").ok()
 		shows(u)
 	})
@@ -288,7 +288,7 @@ func TestEvents_ofChangesMadeOnEngines(t *testing.T) {
 				})
 			}
 			u.onEngine("n1").docker(kind, "create", "local-"+kind).ok()
-			is("n1/local-" + kind)
+			is("local-" + kind)
 			u.onEngine("n1").docker(kind, "rm", "local-"+kind).ok()
 			is("")
 		}

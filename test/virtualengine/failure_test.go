@@ -66,7 +66,8 @@ func TestFailure(t *testing.T) {
 			caught := u.start("create", "--name", "caught", "-e", "constraint:node==n2", tiny)
 			u.sub("docker ps always answers at once, and soon shows which hosts are down", func(u *user) {
 				u.eventually(detectionTimeout, func() error {
-					r := u.docker("ps", "-a", "--format", "{{.Names}} {{.Status}}").ok().wantWithin(promptTimeout)
+					r := u.docker("ps", "-a", "--no-trunc", "--format", "{{.Names}} {{.Status}}")
+					r.ok().wantWithin(promptTimeout)
 					r.wantOutput("n1/on-n1 Up ", "n2/on-n2", "n3/on-n3")
 					u.docker("exec", "on-n1", "tiny", "echo", "here").ok().wantStdout("here\n").wantWithin(promptTimeout)
 					if !strings.Contains(r.stdout, "n2/on-n2 Host Down") || !strings.Contains(r.stdout, "n3/on-n3 Host Down") {
@@ -126,7 +127,9 @@ func TestFailure(t *testing.T) {
 							return fmt.Errorf("%s is %s", node, s)
 						}
 						theirs := u.onEngine(node).output("ps", "-a", "--filter", "name=on-", "--format", "{{.Names}} {{.State}}")
-						if ours := u.output("ps", "-a", "--filter", "name=on-", "--filter", "node="+node, "--format", "{{.Names}} {{.State}}"); ours != node+"/"+theirs {
+						ours := u.output("ps", "-a", "--filter", "name=on-", "--filter", "node="+node,
+							"--format", "{{.Names}} {{.State}}")
+						if ours != theirs {
 							return fmt.Errorf("docker ps says %s, the engine %s", ours, theirs)
 						}
 						if running := strings.HasSuffix(theirs, "running"); running != f.stillRunning {

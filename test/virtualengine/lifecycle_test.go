@@ -140,7 +140,7 @@ func TestContainerPrune(t *testing.T) {
 	})
 	u.sub("removes all stopped containers on every engine at once", func(u *user) {
 		u.docker("container", "prune", "-f").ok().wantOutput(ended[0], ended[2], ended[4])
-		sameList(u.t, "docker ps -a", u.names("-a"), []string{u.nodeOf("runs") + "/runs"})
+		sameList(u.t, "docker ps -a", u.names("-a"), []string{"runs"})
 	})
 	u.sub("reports that there is nothing to remove", func(u *user) {
 		u.docker("container", "prune", "-f").ok().wantStdout("Total reclaimed space: 0B\n")
@@ -239,23 +239,15 @@ func TestList(t *testing.T) {
 	u.run("--name", "inherited", "child:1", "tiny", "sleep")
 	all := []string{"inherited", "stored", "netted", "created", "exited0", "exited3", "paused", "running"}
 
-	// bare returns the names without the node prefix.
-	bare := func(names []string) []string {
-		var out []string
-		for _, n := range names {
-			out = append(out, n[strings.LastIndex(n, "/")+1:])
-		}
-		return out
-	}
 	u.sub("newest first, and only running ones without -a", func(u *user) {
-		sameList(u.t, "docker ps -a", bare(u.names("-a")), all)
-		sameList(u.t, "docker ps", bare(u.names()), []string{"inherited", "stored", "netted", "paused", "running"})
+		sameList(u.t, "docker ps -a", u.names("-a"), all)
+		sameList(u.t, "docker ps", u.names(), []string{"inherited", "stored", "netted", "paused", "running"})
 	})
 	u.sub("-n and -l include stopped containers", func(u *user) {
-		sameList(u.t, "docker ps -n 3", bare(u.names("-n", "3")), all[:3])
-		sameList(u.t, "docker ps -n 100", bare(u.names("-n", "100")), all)
-		sameList(u.t, "docker ps -l", bare(u.names("-l")), all[:1])
-		sameList(u.t, "docker ps -n 2 -f status=exited", bare(u.names("-n", "1", "-f", "status=exited")), []string{"exited0"})
+		sameList(u.t, "docker ps -n 3", u.names("-n", "3"), all[:3])
+		sameList(u.t, "docker ps -n 100", u.names("-n", "100"), all)
+		sameList(u.t, "docker ps -l", u.names("-l"), all[:1])
+		sameList(u.t, "docker ps -n 2 -f status=exited", u.names("-n", "1", "-f", "status=exited"), []string{"exited0"})
 	})
 	u.sub("-q and --no-trunc", func(u *user) {
 		equal(u.t, "docker ps -q", u.output("ps", "-q", "--filter", "name=running"), running[:12])
@@ -270,11 +262,12 @@ func TestList(t *testing.T) {
 			}
 		}
 		for node, name := range map[string]string{"n1": "running", "n2": "paused"} {
-			r.wantOutput(node + "/" + name + " " + u.onEngine(node).output("ps", "-s", "--format", "{{.Size}}", "--filter", "name=^/"+name+"$"))
+			size := u.onEngine(node).output("ps", "-s", "--format", "{{.Size}}", "--filter", "name=^/"+name+"$")
+			r.wantOutput(name + " " + size)
 		}
 	})
 	u.sub("as a table, as JSON, as a template", func(u *user) {
-		u.docker("ps").ok().wantOutput("CONTAINER ID   IMAGE", "STATUS", "NAMES", "n1/running")
+		u.docker("ps").ok().wantOutput("CONTAINER ID   IMAGE", "STATUS", "NAMES", " running\n")
 		var entry struct{ Names, State, Labels, Networks, Mounts, LocalVolumes string }
 		line := u.output("ps", "--format", "{{json .}}", "--filter", "name=stored")
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
@@ -339,13 +332,13 @@ func TestList(t *testing.T) {
 			for f := range strings.FieldsSeq(tc.filters) {
 				args = append(args, "--filter", f)
 			}
-			sameList(u.t, "containers", bare(u.names(args...)), tc.want)
+			sameList(u.t, "containers", u.names(args...), tc.want)
 		})
 	}
 	u.sub("all containers of a node are those of its engine", func(u *user) {
 		for _, node := range []string{"n1", "n2", "n3"} {
 			theirs := u.onEngine(node).names("-a")
-			ours := bare(u.names("-a", "--filter", "node="+node))
+			ours := u.names("-a", "--filter", "node="+node)
 			slices.Sort(theirs)
 			slices.Sort(ours)
 			sameList(u.t, "containers of "+node, ours, theirs)

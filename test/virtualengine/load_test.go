@@ -47,8 +47,10 @@ func TestLoad(t *testing.T) {
 		}
 		u.t.Logf("%d containers after %s", total, time.Since(began).Round(time.Millisecond))
 		nodes := map[string]int{}
-		for _, line := range u.docker("ps", "-a", "--format", "{{.Names}}").ok().wantWithin(promptTimeout).lines() {
-			node, _, _ := strings.Cut(line, "/")
+		list := u.docker("ps", "-a", "--no-trunc", "--format", "{{.Names}}").ok().wantWithin(promptTimeout)
+		for _, line := range list.lines() { // NAME,NODE/NAME
+			_, full, _ := strings.Cut(line, ",")
+			node, _, _ := strings.Cut(full, "/")
 			nodes[node]++
 		}
 		sum, least, most := 0, total, 0
@@ -75,10 +77,7 @@ func TestLoad(t *testing.T) {
 		equal(u.t, "containers that the engine has", len(u.onEngine("n3").names("-a")), maxContainersN3)
 	})
 	u.sub("no engine has more reserved memory than it has", func(u *user) {
-		var memory int64
-		if _, err := fmt.Sscan(u.onEngine("n1").output("info", "-f", "{{.MemTotal}}"), &memory); err != nil {
-			u.t.Fatal(err)
-		}
+		memory := u.engineMemory()
 		made := 0
 		// Three of these fit on an engine, four do not.
 		for _, r := range together(u, 12, 12, func(i int) []string {

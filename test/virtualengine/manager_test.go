@@ -32,15 +32,14 @@ type manager struct {
 }
 
 // startManager starts a manager and waits until it listens. It manages the lab's
-// engines, unless args contain another discovery. It shows names as NODE/name,
-// unless args contain --node-names=false.
+// engines, unless args contain another discovery.
 func (s *testEnv) startManager(name string, args ...string) (*manager, error) {
 	m := &manager{testEnv: s, args: args, socket: filepath.Join(s.Dir, name+".sock"), log: filepath.Join(s.Dir, name+".log")}
 	return m, m.start()
 }
 
 func (m *manager) start() error {
-	args := append([]string{"manage", "--node-names", "-H", "unix://" + m.socket, "--state-dir", m.socket + ".state"}, m.args...)
+	args := append([]string{"manage", "-H", "unix://" + m.socket, "--state-dir", m.socket + ".state"}, m.args...)
 	if len(m.args) == 0 || strings.HasPrefix(m.args[len(m.args)-1], "-") {
 		args = append(args, lab.Discovery(m.testEnv.lab.Machines()))
 	}

@@ -39,8 +39,11 @@ func TestNames_containersLikePathWords(t *testing.T) {
 				u.t.Fatalf("create %s: %d %s", name, status, answer)
 			}
 		}
-		full := u.names("-a")
-		equal(u.t, "containers", len(full), len(pathWords))
+		sameList(u.t, "containers", sorted(u.names("-a")...), sorted(pathWords...))
+		var full []string
+		for _, name := range pathWords {
+			full = append(full, u.nodeOf(name)+"/"+name)
+		}
 		for _, names := range [][]string{pathWords, full} {
 			printed := strings.Join(names, "\n") + "\n"
 			u.docker(append([]string{"stop", "-t", "1"}, names...)...).ok().wantStdout(printed)

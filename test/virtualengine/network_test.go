@@ -4,7 +4,6 @@ package virtualengine
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -15,11 +14,9 @@ func TestNetwork(t *testing.T) {
 		u.t.Helper()
 		return u.docker(append([]string{"network", "ls", "--format", "{{.Name}}"}, args...)...).ok().lines()
 	}
-	u.sub("networks of each engine are shown with its name", func(u *user) {
-		sameList(u.t, "docker network ls", list(u), []string{
-			"n1/bridge", "n1/host", "n1/none", "n2/bridge", "n2/host", "n2/none", "n3/bridge", "n3/host", "n3/none",
-		})
-		u.docker("network", "ls").ok().wantOutput("NETWORK ID", "NAME", "DRIVER", "SCOPE", "n2/bridge")
+	u.sub("the built-in networks of all engines are shown once", func(u *user) {
+		sameList(u.t, "docker network ls", list(u), []string{"bridge", "host", "none"})
+		u.docker("network", "ls").ok().wantOutput("NETWORK ID", "NAME", "DRIVER", "SCOPE", " bridge ")
 	})
 	var id string
 	u.sub("create creates it on the given node, or on any", func(u *user) {
@@ -28,10 +25,7 @@ func TestNetwork(t *testing.T) {
 			u.t.Errorf("network create prints %q", id)
 		}
 		u.docker("network", "create", "anywhere").ok()
-		found := list(u, "--filter", "type=custom")
-		if len(found) != 2 || !slices.Contains(found, "n2/lan") {
-			u.t.Errorf("docker network ls shows %q", found)
-		}
+		sameList(u.t, "docker network ls", list(u, "--filter", "type=custom"), []string{"anywhere", "lan"})
 		u.onEngine("n2").docker("network", "inspect", "lan").ok()
 		u.docker("network", "create", "n9/lan").wantStatus(1)
 		u.docker("network", "create", "n2/lan").wantStatus(1).wantStderr("network with name lan already exists")
@@ -51,14 +45,15 @@ func TestNetwork(t *testing.T) {
 		want    []string
 	}{
 		{"name=lan", []string{"lan"}},
-		{"name=la", []string{"n2/lan"}},
+		{"name=la", []string{"lan"}},
 		{"name=n2/lan", []string{"n2/lan"}},
-		{"id=" + id[:20], []string{"n2/lan"}},
-		{"label=tier=web", []string{"n2/lan"}},
+		{"id=" + id[:20], []string{"lan"}},
+		{"label=tier=web", []string{"lan"}},
 		{"label=tier=db", nil},
-		{"driver=host", []string{"n1/host", "n2/host", "n3/host"}},
-		{"type=custom node=n2 label=tier", []string{"n2/lan"}},
-		{"node=n1 type=builtin", []string{"n1/bridge", "n1/host", "n1/none"}},
+		{"driver=host", []string{"host"}},
+		{"type=custom node=n2 label=tier", []string{"lan"}},
+		{"node=n1 label=tier", nil},
+		{"node=n3 type=builtin", []string{"bridge", "host", "none"}},
 		{"scope=swarm", nil},
 	} {
 		u.sub("filter "+tc.filters, func(u *user) {
@@ -102,7 +97,7 @@ func TestNetwork(t *testing.T) {
 		u.run("--network", "n2/bridge", "--name", "visitor", tiny)
 		u.docker("network", "connect", "--alias", "guest", "--ip", "172.30.0.77", "lan", "visitor").ok()
 		equal(u.t, "address", u.inspect("{{.NetworkSettings.Networks.lan.IPAddress}}", "visitor"), "172.30.0.77")
-		sameList(u.t, "docker ps", u.names("--filter", "network=lan", "--filter", "name=visitor"), []string{"n2/visitor"})
+		sameList(u.t, "docker ps", u.names("--filter", "network=lan", "--filter", "name=visitor"), []string{"visitor"})
 		u.docker("network", "connect", "lan", "visitor").wantStatus(1).wantStderr("already exists in network lan")
 		u.docker("network", "disconnect", "n2/lan", "n2/visitor").ok()
 		sameList(u.t, "docker ps", u.names("--filter", "network=lan", "--filter", "name=visitor"), nil)
@@ -125,8 +120,9 @@ func TestNetwork(t *testing.T) {
 		u.docker("network", "create", "n3/idle").ok()
 		u.docker("network", "create", "n3/busy").ok()
 		u.run("--network", "busy", tiny)
-		u.docker("network", "prune", "-f").ok().wantOutput("Deleted Networks:", "n1/idle", "n3/idle", "anywhere")
-		sameList(u.t, "networks", list(u, "--filter", "type=custom"), []string{"n3/busy"})
+		pruned := u.docker("network", "prune", "-f").ok().lines()
+		sameList(u.t, "lines of docker network prune", sorted(pruned...), []string{"Deleted Networks:", "anywhere", "idle"})
+		sameList(u.t, "networks", list(u, "--filter", "type=custom"), []string{"busy"})
 		u.docker("network", "prune", "-f").ok().wantStdout("")
 	})
 	u.sub("two networks with the same name are told apart by their node", func(u *user) {

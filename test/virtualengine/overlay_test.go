@@ -116,11 +116,9 @@ func TestOverlay_isOneNetworkOfAllEngines(t *testing.T) {
 				return nil
 			}
 			for _, m := range u.testEnv.lab.Machines() {
-				// An engine that was killed while in the swarm may keep a
-				// network forever.
+				// An engine that was killed while in the swarm may keep a network forever.
 				if time.Since(began) > gossipTime/2 && u.onEngine(m.Name).output(list...) != "" {
-					u.t.Logf("the engine of %s itself still has it", m.Name)
-					return nil
+					u.t.Skipf("the engine of %s itself still has the network", m.Name)
 				}
 			}
 			return fmt.Errorf("docker network ls shows %q", shown)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/skep/skep/internal/lab/labtest"
 )
 
 const noNodeError = "Unable to find a node that satisfies the following conditions"
@@ -19,6 +21,16 @@ func (u *user) create(args ...string) string {
 		args = append(args, tiny)
 	}
 	return u.nodeOf(u.output(args...))
+}
+
+// engineMemory returns the bytes of memory that each engine has: those of this machine.
+func (u *user) engineMemory() int64 {
+	u.t.Helper()
+	var info struct{ MemTotal int64 }
+	if err := labtest.Get(u.onEngine("n1").host, "/info", &info); err != nil {
+		u.t.Fatal(err)
+	}
+	return info.MemTotal
 }
 
 func TestPlacement_constraints(t *testing.T) {
@@ -46,8 +58,9 @@ func TestPlacement_constraints(t *testing.T) {
 	} {
 		u.sub(tc.expression, func(u *user) {
 			for range 4 { // existing containers make the scheduler prefer other nodes
-				if node := u.create("-e", "constraint:"+tc.expression); !strings.Contains(tc.nodes, node) {
-					u.t.Errorf("chose %s, want one of %s", node, tc.nodes)
+				node := u.create("-e", "constraint:"+tc.expression)
+				if !slices.Contains(strings.Fields(tc.nodes), node) {
+					u.t.Errorf("chose %q, want one of %s", node, tc.nodes)
 				}
 			}
 		})
@@ -280,10 +293,12 @@ func TestPlacement_resources(t *testing.T) {
 	u.sub("containers reserve memory until none is left", func(u *user) {
 		u.docker("create", "--memory", "1000g", tiny).wantStatus(1).
 			wantStderr("no resources available to schedule container: asked for 1000 GiB of memory")
-		u.create("--name", "large", "--memory", "20g", "-e", "constraint:node==n1")
-		u.docker("info").ok().wantOutput("Reserved Memory: 20 GiB / ")
+		memory := u.engineMemory()
+		large := memory * 5 / 6 >> 30 // whole GiB, which docker info shows without rounding
+		u.create("--name", "large", "--memory", fmt.Sprint(large<<30), "-e", "constraint:node==n1")
+		u.docker("info").ok().wantOutput(fmt.Sprintf("Reserved Memory: %d GiB / ", large))
 		for range 3 {
-			if node := u.create("--memory", "8g"); node == "n1" {
+			if node := u.create("--memory", fmt.Sprint(memory/3)); node == "n1" {
 				u.t.Error("chose n1, which is the node with the least free resources")
 			}
 		}
@@ -291,11 +306,10 @@ func TestPlacement_resources(t *testing.T) {
 		u.docker("info").ok().wantOutput("Reserved Memory: 0 B / ")
 	})
 	u.sub("update changes the reservation", func(u *user) {
-		u.create("--name", "grows", "--memory", "1g", "-e", "constraint:node==n2")
-		u.docker("update", "--memory", "3g", "--memory-swap", "3g", "grows").ok()
-		if r := u.engine("n2").rows["Reserved Memory"]; !strings.Contains(r, "GiB / ") || strings.HasPrefix(r, "1 GiB") {
-			u.t.Errorf("reserved memory of n2 is %s", r)
-		}
+		u.create("--name", "grows", "--memory", "100m", "-e", "constraint:node==n1") // n1 has no other reservation
+		u.docker("update", "--memory", "300m", "--memory-swap", "300m", "grows").ok()
+		reserved, _, _ := strings.Cut(u.engine("n1").rows["Reserved Memory"], " / ")
+		equal(u.t, "reserved memory of n1", reserved, "300 MiB")
 	})
 }
 
@@ -317,8 +331,9 @@ func TestPlacement_strategies(t *testing.T) {
 		u = u.withManager(u.newManager("binpack", "--strategy=binpack"))
 		u.awaitEngines(machines)
 		u.docker("info").ok().wantOutput("Strategy: binpack")
-		u.create("--memory", "2g", "-e", "constraint:node==n2")
-		if nodes := count(u, "--memory", "1g"); nodes["n2"] != 6 {
+		tenth := u.engineMemory() / 10
+		u.create("--memory", fmt.Sprint(2*tenth), "-e", "constraint:node==n2")
+		if nodes := count(u, "--memory", fmt.Sprint(tenth)); nodes["n2"] != 6 {
 			u.t.Errorf("six containers are on %v", nodes)
 		}
 	})

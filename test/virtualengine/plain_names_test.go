@@ -8,13 +8,10 @@ import (
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
-// TestPlainNames tests a manager without --node-names, which the managers of all
-// other tests have: lists show the names that objects were created with. In the
-// long run, it uses every CLI on this machine.
+// TestPlainNames checks that lists show the names that objects were created with.
+// In the long run, it uses every CLI on this machine.
 func TestPlainNames(t *testing.T) {
 	u := newUser(t)
-	u = u.withManager(u.newManager("plain", "--node-names=false"))
-	u.awaitEngines(machines)
 	clis := u.testEnv.clis
 	if !longtest.Enabled() {
 		clis = clis[:1]

@@ -20,13 +20,13 @@ func (u *user) waitForNode(name string, nodes ...string) (node string) {
 	u.t.Helper()
 	u.eventually(rescheduleTimeout, func() error {
 		var shown []string
-		for _, line := range u.docker("ps", "-a", "--format", "{{.Names}} {{.Status}}").ok().lines() {
+		for _, line := range u.docker("ps", "-a", "--no-trunc", "--format", "{{.Names}} {{.Status}}").ok().lines() {
 			if strings.Contains(line, "/"+name+" ") {
 				shown = append(shown, line)
 			}
 		}
 		for _, n := range nodes {
-			if len(shown) == 1 && strings.HasPrefix(shown[0], n+"/"+name+" Up ") {
+			if len(shown) == 1 && strings.HasPrefix(shown[0], name+","+n+"/"+name+" Up ") {
 				node = n
 				return nil
 			}
@@ -103,7 +103,8 @@ func TestReschedule_aPartitionThatHealsLosesNoData(t *testing.T) {
 	u.onEngine(first).docker("volume", "inspect", volume).ok()
 	equal(t, "node of the one that runs", u.nodeOf("twin"), second)
 	u.eventually(eventTime, func() error {
-		if shown := u.output("ps", "-a", "--format", "{{.Names}}"); !strings.Contains(shown, first+"/"+kept) || !strings.Contains(shown, second+"/twin") {
+		shown := u.output("ps", "-a", "--no-trunc", "--format", "{{.Names}}")
+		if !strings.Contains(shown, first+"/"+kept) || !strings.Contains(shown, second+"/twin") {
 			return fmt.Errorf("docker ps -a shows %s", shown)
 		}
 		return nil

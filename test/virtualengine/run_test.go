@@ -143,7 +143,8 @@ func TestRun_inTheBackground(t *testing.T) {
 	}
 	u.sub("is listed by docker ps at once, with its node", func(u *user) {
 		node := u.nodeOf("bg")
-		sameList(u.t, "docker ps", u.names(), []string{node + "/bg"})
+		sameList(u.t, "docker ps", u.names(), []string{"bg"})
+		sameList(u.t, "docker ps --no-trunc", u.names("--no-trunc"), []string{"bg," + node + "/bg"})
 		row := u.output("ps", "--no-trunc", "--format", "{{.ID}}|{{.Image}}|{{.Command}}|{{.State}}|{{.Ports}}")
 		equal(u.t, "docker ps", row, id+`|`+tiny+`|"tiny sleep"|running|`)
 	})

@@ -71,7 +71,8 @@ func testSDK(t *testing.T, host string, opts ...client.Opt) {
 
 	list, err := c.ContainerList(ctx, client.ContainerListOptions{Filters: make(client.Filters).Add("name", "sdk")})
 	must(err)
-	if len(list.Items) != 1 || list.Items[0].ID != created.ID || !slices.Equal(list.Items[0].Names, []string{"/n2/sdk"}) {
+	names := []string{"/sdk", "/n2/sdk"}
+	if len(list.Items) != 1 || list.Items[0].ID != created.ID || !slices.Equal(list.Items[0].Names, names) {
 		t.Errorf("the list is %+v", list.Items)
 	}
 	inspected, err := c.ContainerInspect(ctx, "n2/sdk", client.ContainerInspectOptions{})

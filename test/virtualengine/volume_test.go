@@ -3,10 +3,12 @@
 package virtualengine
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/lab/labtest"
 )
 
 func TestVolume(t *testing.T) {
@@ -15,21 +17,32 @@ func TestVolume(t *testing.T) {
 		u.t.Helper()
 		return u.docker(append([]string{"volume", "ls", "-q"}, args...)...).ok().lines()
 	}
+	// nodes returns the nodes that have a volume.
+	nodes := func(u *user, name string) []string {
+		u.t.Helper()
+		return slices.DeleteFunc(u.testEnv.names(), func(node string) bool {
+			return labtest.Get(u.onEngine(node).host, "/volumes/"+name, nil) != nil
+		})
+	}
+	all := u.testEnv.names()
 	u.sub("create creates it on all nodes, or on the given one", func(u *user) {
 		u.docker("volume", "create", "--label", "tier=db", "data").ok().wantStdout("data\n")
 		u.docker("volume", "create", "n2/only").ok().wantStdout("n2/only\n")
-		sameList(u.t, "docker volume ls", list(u), []string{"n1/data", "n2/data", "n2/only", "n3/data"})
+		sameList(u.t, "docker volume ls", list(u), []string{"data", "only"})
+		sameList(u.t, "nodes with data", nodes(u, "data"), all)
+		sameList(u.t, "nodes with only", nodes(u, "only"), []string{"n2"})
 		u.docker("volume", "create", "data").ok().wantStdout("data\n")
 		u.docker("volume", "create", "n9/data").wantStatus(1).wantStderr("n9")
 		u.docker("volume", "create", "bad name").wantStatus(1).wantStderr("includes invalid characters for a local volume name")
-		u.docker("volume", "ls").ok().wantOutput("DRIVER", "VOLUME NAME", "n2/only")
+		u.docker("volume", "ls").ok().wantOutput("DRIVER", "VOLUME NAME", " only\n")
 	})
 	u.sub("an unnamed volume gets the same name on all nodes", func(u *user) {
 		name := u.output("volume", "create")
 		if !fullID.MatchString(name) {
 			u.t.Errorf("volume create prints %q", name)
 		}
-		sameList(u.t, "volumes", list(u, "--filter", "name="+name), []string{"n1/" + name, "n2/" + name, "n3/" + name})
+		sameList(u.t, "volumes", list(u, "--filter", "name="+name), []string{name})
+		sameList(u.t, "nodes", nodes(u, name), all)
 		u.docker("volume", "rm", name).ok()
 	})
 	u.sub("inspect shows one of them, or that of the given node", func(u *user) {
@@ -44,13 +57,15 @@ func TestVolume(t *testing.T) {
 		filters string
 		want    []string
 	}{
-		{"name=data", []string{"n1/data", "n2/data", "n3/data"}},
-		{"name=dat node=n2", []string{"n2/data"}},
-		{"label=tier", []string{"n1/data", "n2/data", "n3/data"}},
+		{"name=data", []string{"data"}},
+		{"name=dat node=n2", []string{"data"}},
+		{"name=n3/data", []string{"n3/data"}},
+		{"name=only node=n1", nil},
+		{"label=tier", []string{"data"}},
 		{"label=tier=web", nil},
-		{"driver=local node=n2", []string{"n2/data", "n2/only"}},
+		{"driver=local node=n2", []string{"data", "only"}},
 		{"driver=nosuch", nil},
-		{"dangling=true name=only", []string{"n2/only"}},
+		{"dangling=true name=only", []string{"only"}},
 		{"dangling=false", nil},
 	} {
 		u.sub("filter "+tc.filters, func(u *user) {
@@ -71,7 +86,8 @@ func TestVolume(t *testing.T) {
 			u.docker("run", "--rm", "--network", "none", "-e", at, "--mount", "source=data,target=/data", tiny, "tiny", "cat", "/data/node").ok().wantStdout(node + "\n")
 		}
 		u.run("--name", "holder", "-v", "data:/data", "-v", "/anonymous", tiny, "tiny", "sleep")
-		sameList(u.t, "volumes in use", list(u, "--filter", "dangling=false", "--filter", "name=data"), []string{u.nodeOf("holder") + "/data"})
+		sameList(u.t, "volumes in use", list(u, "--filter", "dangling=false", "--filter", "name=data"), []string{"data"})
+		sameList(u.t, "unused volumes", list(u, "--filter", "dangling=true"), []string{"only"})
 	})
 	u.sub("rm removes it on all nodes, or on the given one, unless it is in use", func(u *user) {
 		u.docker("volume", "rm", "data").wantStatus(1).wantStderr("volume is in use")
@@ -92,11 +108,12 @@ func TestVolume(t *testing.T) {
 			u.docker("rm", "-f", "leaves-"+node).ok()
 		}
 		before := list(u)
-		equal(u.t, "volumes", len(before), 5)
+		equal(u.t, "volumes", len(before), 3)
 		u.docker("volume", "prune", "-f").ok().wantOutput("Total reclaimed space: ")
 		// API versions before 1.42 prune named volumes, too.
 		if left := list(u); len(left) > 0 {
-			sameList(u.t, "volumes", left, []string{"n1/named", "n2/named", "n3/named"})
+			sameList(u.t, "volumes", left, []string{"named"})
+			sameList(u.t, "nodes", nodes(u, "named"), all)
 			u.docker("volume", "rm", "named").ok()
 		}
 	})
@@ -128,14 +145,15 @@ func TestSystem(t *testing.T) {
 	u.sub("df adds up the disk usage of all engines", func(u *user) {
 		u.docker("volume", "create", "data").ok()
 		u.docker("system", "df").ok().wantOutput("TYPE", "Images          3         ", "Containers      3         2", "Local Volumes   3         0", "Build Cache")
-		u.docker("system", "df", "-v").ok().wantOutput("Images space usage:", "tiny", "n1/data", "/runs")
+		u.docker("system", "df", "-v").ok().wantOutput("Images space usage:", "tiny", "\ndata ", " runs\n")
 	})
 	u.sub("prune removes unused objects on all nodes", func(u *user) {
 		for _, node := range []string{"n1", "n2", "n3"} {
 			u.docker("create", "--name", "idle-"+node, "-e", "constraint:node=="+node, tiny).ok()
 			u.docker("network", "create", node+"/idle-"+node).ok()
 		}
-		u.docker("system", "prune", "-f", "--volumes").ok().wantOutput("Deleted Containers:", "Deleted Networks:", "n1/idle-n1", "n2/idle-n2", "n3/idle-n3", "Total reclaimed space:")
+		u.docker("system", "prune", "-f", "--volumes").ok().wantOutput("Deleted Containers:", "Deleted Networks:",
+			"\nidle-n1\n", "\nidle-n2\n", "\nidle-n3\n", "Total reclaimed space:")
 		equal(u.t, "containers", len(u.names("-a")), 2)
 		equal(u.t, "networks", len(u.docker("network", "ls", "-q", "--filter", "type=custom").ok().lines()), 0)
 		u.docker("image", "inspect", tiny).ok()
