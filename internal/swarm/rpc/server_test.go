@@ -166,7 +166,8 @@ func TestServer_closesConnectionsWhenCertificatesExpire(t *testing.T) {
 	m := s.member("m1")
 	config := s.identity("w1", "ours", worker).ClientTLS(ca.ManagerName)
 	// On a busy machine the certificate may expire before it is used: retry with a longer validity.
-	for seconds := 1; ; seconds *= 2 {
+	var refused error
+	for _, seconds := range []int{1, 2, 4, 8} {
 		cert := s.shortLived("w1", seconds)
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
 		conn, err := rpc.Dial(m.addr, config)
@@ -175,10 +176,11 @@ func TestServer_closesConnectionsWhenCertificatesExpire(t *testing.T) {
 		}
 		defer func() { _ = conn.Close() }()
 		stream, err := swarmv1.NewDispatcherClient(conn).Session(within(t), &swarmv1.SessionRequest{})
-		if err != nil {
-			continue
+		if err == nil {
+			_, err = stream.Recv()
 		}
-		if _, err := stream.Recv(); err != nil {
+		if err != nil {
+			refused = err
 			continue
 		}
 		for err == nil {
@@ -187,6 +189,7 @@ func TestServer_closesConnectionsWhenCertificatesExpire(t *testing.T) {
 		check(t, "Session", err, codes.Unavailable)
 		return
 	}
+	t.Fatalf("no short-lived certificate was accepted: %v", refused)
 }
 
 func TestServer_acceptsEnginesWithoutALPN(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/netip"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"syscall"
@@ -11,13 +12,14 @@ import (
 	"time"
 )
 
-// Run this one alone for figures that mean something.
+// The limits are for the heap: the race detector multiplies resident memory. Most of the heap of a
+// Link is buffers that it never touches, so run this test alone, without -race, for resident figures.
 func TestLink_costsLittle(t *testing.T) {
 	hosts := connect(t, "10.96.1.1", "10.96.1.2")
 	h, other := hosts[0], hosts[1]
-	before := resident(t)
+	checkGrowth := watchMemory(t)
 	h.open(t)
-	t.Logf("memory of a Link without peers: %d KiB", resident(t)-before)
+	checkGrowth("a Link without peers", 32)
 
 	peers := []Peer{other.peer()}
 	for i := range byte(9) { // these do not exist, so handshakes fail
@@ -26,7 +28,7 @@ func TestLink_costsLittle(t *testing.T) {
 	}
 	must(t, h.wire.SetPeers(peers))
 	pass(2 * handshakeDelay)
-	t.Logf("with 10 peers: %d KiB", resident(t)-before)
+	checkGrowth("a Link with 10 peers", 34)
 
 	must(t, h.wire.SetPeers(peers[:1]))
 	used := processorTime(t)
@@ -39,11 +41,32 @@ func TestLink_costsLittle(t *testing.T) {
 
 	other.open(t)
 	must(t, other.wire.SetPeers([]Peer{h.peer()}))
-	two := resident(t)
+	checkGrowth("two Links", 66)
 	send(t, h, other, other.inner(), 4<<20)
-	busy := resident(t) // pools keep their buffers for one more collection
-	t.Logf("two Links in this process: %d KiB, after 4 MiB of TCP between them %d KiB, later %d KiB",
-		two-before, busy-before, resident(t)-before)
+	checkGrowth("two Links after 4 MiB of TCP", 100)
+}
+
+// watchMemory returns a function that fails the test if the live heap has grown by more than
+// maxMiB since now.
+func watchMemory(t *testing.T) (checkGrowth func(state string, maxMiB int)) {
+	heapBefore, residentBefore := liveHeap(), resident(t)
+	return func(state string, maxMiB int) {
+		t.Helper()
+		grown := liveHeap() - heapBefore
+		t.Logf("%s: %d KiB of heap, %d KiB resident", state, grown, resident(t)-residentBefore)
+		if grown > maxMiB<<10 {
+			t.Errorf("%s: more than %d MiB of heap", state, maxMiB)
+		}
+	}
+}
+
+// liveHeap returns the size of all reachable objects, in KiB.
+func liveHeap() int {
+	runtime.GC()
+	runtime.GC() // pools keep their buffers for one more collection
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc >> 10)
 }
 
 // resident is how much memory of this process is in use, in KiB.

@@ -42,11 +42,12 @@ func TestSetKey_interruptsTrafficWithoutAnAnnouncement(t *testing.T) {
 	must(t, b.wire.SetPeers([]Peer{a.peer()}))
 	b.reach(t, a, a.inner())
 	pass(propagation)
-	for name, gap := range map[string]time.Duration{"from": there(), "to": back()} {
-		t.Logf("longest interruption %s the node with the new key: %s", name, gap)
-		if gap > 2*propagation {
-			t.Errorf("traffic %s the node with the new key was interrupted for %s", name, gap)
-		}
+	if gap := there(); gap < propagation/2 || gap > 2*propagation {
+		t.Errorf("traffic from the node with the new key was interrupted for %s, want about %s", gap, propagation)
+	}
+	// The old session can still decrypt, so this direction may not be interrupted at all.
+	if gap := back(); gap > 2*propagation {
+		t.Errorf("traffic to the node with the new key was interrupted for %s", gap)
 	}
 }
 
