@@ -25,19 +25,19 @@ const (
 	// waitTimeout is how long a test waits for something that must happen. It detects hangs and does
 	// not measure speed.
 	waitTimeout = 2 * time.Minute
-	// releasedVar is an environment variable with a commit or tag to use instead of released.txt.
+	// releasedVar is an environment variable with commits or tags to use instead of released.txt.
 	releasedVar = "SKEP_TEST_RELEASED"
 )
 
 //go:embed released.txt
-var releasedCommit string
+var releases string
 
-// releasedProgram returns the path of the released skep. If this clone does not have its commit,
+// releasedProgram returns the path of a released skep. If this clone does not have its commit,
 // the test is skipped; with CI=true it fails.
-func releasedProgram(t *testing.T) string {
+func releasedProgram(t *testing.T, release string) string {
 	t.Helper()
 	var complaint strings.Builder
-	script := exec.Command("../../scripts/released.sh", cmp.Or(os.Getenv(releasedVar), strings.TrimSpace(releasedCommit)))
+	script := exec.Command("../../scripts/released.sh", release)
 	script.Stderr = &complaint
 	path, err := script.Output()
 	if err != nil && os.Getenv("CI") != "true" {
@@ -67,15 +67,19 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestUpgrade upgrades what runs on three engines, and downgrades it again. Its parts wait for
-// most of the time, so they run in parallel.
+// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again. Its
+// parts wait for most of the time, so they run in parallel.
 func TestUpgrade(t *testing.T) {
-	c := newCluster(t)
-	t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
-	t.Run("manage", func(t *testing.T) { testManage(t, c) })
+	for _, release := range strings.Fields(cmp.Or(os.Getenv(releasedVar), releases)) {
+		t.Run("from "+release, func(t *testing.T) {
+			c := newCluster(t, release)
+			t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
+			t.Run("manage", func(t *testing.T) { testManage(t, c) })
+		})
+	}
 }
 
-func newCluster(t *testing.T) *testCluster {
+func newCluster(t *testing.T, release string) *testCluster {
 	t.Helper()
 	labtest.Skip(t)
 	clis := labtest.CLIs()
@@ -87,11 +91,16 @@ func newCluster(t *testing.T) *testCluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	c := &testCluster{dir: dir, released: releasedProgram(t), new: labtest.Binary(t), tiny: programs.Tiny(t), cli: clis[0], key: filepath.Join(dir, "backup.key")}
+	c := &testCluster{
+		dir: dir, released: releasedProgram(t, release), new: labtest.Binary(t),
+		tiny: programs.Tiny(t), cli: clis[0], key: filepath.Join(dir, "backup.key"),
+	}
 	if err := os.WriteFile(c.key, []byte(backup.NewKey().Text()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.lab = labtest.Up(t, lab.Config{Exe: c.new, Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall()}, 3)
+	c.lab = labtest.Up(t, lab.Config{
+		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall(),
+	}, 3)
 	return c
 }
 

@@ -1,4 +1,4 @@
 // Package upgrade tests that a cluster of real Docker Engines goes on with its containers and data
-// when skep is upgraded from the released version, and when it is downgraded again. The commit or
-// tag in released.txt is that version.
+// when skep is upgraded from a released version, and when it is downgraded again. released.txt has
+// the commit or tag of each such version.
 package upgrade
