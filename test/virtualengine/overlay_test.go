@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -115,11 +116,13 @@ func TestOverlay_isOneNetworkOfAllEngines(t *testing.T) {
 			if shown == "" {
 				return nil
 			}
-			for _, m := range u.testEnv.lab.Machines() {
-				// An engine that was killed while in the swarm may keep a network forever.
-				if time.Since(began) > gossipTime/2 && u.onEngine(m.Name).output(list...) != "" {
-					u.t.Skipf("the engine of %s itself still has the network", m.Name)
-				}
+			// An engine that was killed while in the swarm may keep a network forever. If all
+			// engines have it, it was not removed.
+			keeping := slices.DeleteFunc(u.testEnv.names(), func(node string) bool {
+				return u.onEngine(node).output(list...) == ""
+			})
+			if time.Since(began) > gossipTime/2 && len(keeping) > 0 && len(keeping) < machines {
+				u.t.Skipf("the engines of %v themselves still have the network", keeping)
 			}
 			return fmt.Errorf("docker network ls shows %q", shown)
 		})
