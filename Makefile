@@ -14,7 +14,7 @@ export SKEP_BIN ?= $(CURDIR)/bin/skep
 GOTESTSUM = $(GO) tool gotestsum --format pkgname --format-hide-empty-pkg --jsonfile-timing-events bin/$@.json
 GOTEST = $(GOTESTSUM) -- -vet=off
 
-.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-integration test-oldest test-clients test-tools test-packages test-long coverage durations bench bench-check fuzz clean
+.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-randomized test-integration test-oldest test-clients test-tools test-packages test-long coverage durations bench bench-check fuzz clean
 
 # Go gives its output a new time each time, also if it is the same. bin/skep keeps its own: the
 # results of tests that use it are cached with it.
@@ -75,7 +75,16 @@ quick: check setup-tests build
 	$(WITH_ENGINE) $(GO) test -vet=off -count=1 -run '^TestSmoke$$' ./test/swarm
 
 # CI also runs test-clients, test-oldest and test-tools.
-test: test-unit test-integration
+test: test-unit test-randomized test-integration
+
+# These try hundreds of cases, and the race detector makes them several times slower. All but the
+# simulation have one goroutine; for that one, TestSwarm_hasNoDataRaces repeats some cases in test-unit.
+RANDOMIZED = TestSwarm_keepsInvariantsAndConverges|TestUpToDate_|TestReconcile_convergesAfterRandomEvents
+RANDOMIZED := $(RANDOMIZED)|TestUpdate_neverExceedsItsParallelism|TestLog_survivesAn?(PowerCut|Error)AtEveryOperation
+RANDOMIZED := $(RANDOMIZED)|TestRead_noticesEveryFlippedBit
+test-randomized:
+	$(GOTEST) -run '^($(RANDOMIZED))' \
+	  $$(grep -rlE '^func ($(RANDOMIZED))' ./api ./bench ./cmd ./demo ./internal | sed 's|/[^/]*$$||' | sort -u)
 
 # With -race, Go 1.26 crashes now and then when two timers of a test in virtual time are due at once.
 test-unit: export GOTOOLCHAIN = $(shell GOTOOLCHAIN=go1.27.4 $(GO) version >/dev/null 2>&1 && echo go1.27.4 || echo local)
@@ -83,7 +92,8 @@ test-unit: export GOTOOLCHAIN = $(shell GOTOOLCHAIN=go1.27.4 $(GO) version >/dev
 test-unit: export GORACE = atexit_sleep_ms=0
 # Two packages at a time would leave the processors idle for a third of the time.
 test-unit: setup-tests build
-	$(WITH_ENGINE) $(GOTEST) -race -p 3 -timeout 10m $$($(GO) list $(UNIT) | grep -v /internal/testing/arch$$) # that one is a check
+	$(WITH_ENGINE) $(GOTEST) -race -p 3 -timeout 10m -skip '^($(RANDOMIZED))' \
+	  $$($(GO) list $(UNIT) | grep -v /internal/testing/arch$$) # that one is a check
 
 # The longest packages start first, and with them those that mostly wait for timeouts: at the end they
 # would leave the processors idle. TestSmoke is part of TestServices.

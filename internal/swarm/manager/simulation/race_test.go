@@ -1,0 +1,14 @@
+package simulation
+
+import "testing"
+
+// TestSwarm_hasNoDataRaces simulates a few swarms for the race detector. make test runs
+// TestSwarm_keepsInvariantsAndConverges, which simulates many, without it.
+func TestSwarm_hasNoDataRaces(t *testing.T) {
+	for seed := uint64(1); seed <= 10; seed++ {
+		breaches, _ := simulate(t, seed)
+		for _, breach := range breaches {
+			t.Errorf("seed %d: %s", seed, breach)
+		}
+	}
+}
