@@ -8,12 +8,14 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/programs"
 )
 
 // TestImageCopies_betweenAllKindsOfEngines copies images in each direction between the three formats
 // of `docker save`: that of old engines, the OCI layout of the classic image store, and containerd's.
 func TestImageCopies_betweenAllKindsOfEngines(t *testing.T) {
+	longtest.Only(t) // the usual run has TestImage_ofDifferentStores in test/virtualengine
 	old, newest := labtest.Engine(t, "20.10"), labtest.Engine(t, "newest")
 	s := newClusterWith(t, 1, lab.Config{Dockerd: newest, DockerdFlags: []string{"--feature=containerd-snapshotter=false"}}, image)
 	for i, cfg := range []lab.Config{{Dockerd: old}, {Dockerd: newest, DockerdFlags: []string{"--feature=containerd-snapshotter"}}} {

@@ -13,9 +13,7 @@ import (
 // TestClients repeats the core of the other tests, which use the first CLI, with
 // every other CLI on this machine. It is part of `make test-long`.
 func TestClients(t *testing.T) {
-	if !longtest.Enabled() {
-		t.Skip("left out without SKEP_TEST_LONG=1")
-	}
+	longtest.Only(t)
 	u := newUser(t)
 	if len(u.testEnv.clis) == 1 {
 		t.Skipf("there is no other docker CLI than %s %s", u.cli.Path, u.cli.Version)

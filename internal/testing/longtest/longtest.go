@@ -25,6 +25,14 @@ const (
 // Enabled reports whether this is the long run.
 func Enabled() bool { return os.Getenv(longVar) == "1" }
 
+// Only skips the test unless this is the long run.
+func Only(t testing.TB) {
+	t.Helper()
+	if !Enabled() {
+		t.Skip("left out without " + longVar + "=1; make test-long runs it")
+	}
+}
+
 // Seed returns the seed to begin with: 1, or a new one in the long run.
 func Seed() uint64 {
 	if Enabled() {
