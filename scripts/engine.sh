@@ -47,9 +47,12 @@ case $installed in "$version".*)
 	;;
 esac
 
-mkdir -p "$cache"
-exec 9>"$cache/lock"
-flock 9 # several packages of tests may want the same engine
+# Several packages of tests may want the same engine. One that is there need not wait for another.
+if [ ! -x "$cache/$version/dockerd" ]; then
+	mkdir -p "$cache"
+	exec 9>"$cache/lock"
+	flock 9
+fi
 if [ -x "$cache/$version/dockerd" ]; then
 	echo "$cache/$version/dockerd"
 	exit
