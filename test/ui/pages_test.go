@@ -81,7 +81,8 @@ func servePages(t *testing.T, feed model.Feed) string {
 	})
 	mux.HandleFunc("POST /actions/", func(w http.ResponseWriter, r *http.Request) {
 		if confirmed++; r.FormValue("n") == "" {
-			pages.Layout("")(w, r, "Sure?", template.HTML(fmt.Sprintf("<h1>A number is missing</h1><p>Asked %d times.</p>", confirmed)))
+			content := fmt.Sprintf("<h1>A number is missing</h1><p>Asked %d times.</p>", confirmed)
+			pages.Layout("")(w, r, "Sure?", template.HTML(content))
 			return
 		}
 		http.Redirect(w, r, "/services/web", http.StatusSeeOther)

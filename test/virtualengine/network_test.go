@@ -121,7 +121,7 @@ func TestNetwork(t *testing.T) {
 		u.docker("network", "create", "n3/busy").ok()
 		u.run("--network", "busy", tiny)
 		pruned := u.docker("network", "prune", "-f").ok().lines()
-		sameList(u.t, "lines of docker network prune", sorted(pruned...), []string{"Deleted Networks:", "anywhere", "idle"})
+		sameList(u.t, "printed lines", sorted(pruned...), []string{"Deleted Networks:", "anywhere", "idle"})
 		sameList(u.t, "networks", list(u, "--filter", "type=custom"), []string{"busy"})
 		u.docker("network", "prune", "-f").ok().wantStdout("")
 	})
