@@ -34,6 +34,7 @@ func TestBeyondDocker(t *testing.T) {
 	w := serviceTest{testCluster: s, mgr: mgr, nodes: []*node{mgr, worker, stock}}
 	w.runSteps(t, 0, []step{
 		{"options of docker run", w.runOptions, false},
+		{"mistakes in labels", w.labelMistakes, false},
 		{"each task gets its own GPU", w.gpus, false},
 		{"configs and secrets with new content", w.contents, false},
 		{"start order", w.startOrder, false},
@@ -61,6 +62,26 @@ func (w serviceTest) runOptions(t *testing.T, cli labtest.CLI) {
 		}
 		return nil
 	})
+}
+
+func (w serviceTest) labelMistakes(t *testing.T, cli labtest.CLI) {
+	wantWarning := func(r result, text string) {
+		t.Helper()
+		if r.code != 0 || !strings.Contains(r.out+r.err, text) {
+			t.Errorf("no warning contains %q: %s", text, r)
+		}
+	}
+	create := []string{"service", "create", "--detach", "--no-resolve-image", "--name", "typo", "--replicas", "0"}
+	w.docker(cli, append(create, "--label", "skep.drain=soon", image)...).wantError(t, `1m30s, not "soon"`)
+	wantWarning(w.docker(cli, append(create, "--label", "skep.shedule=@daily", image)...), "name is skep.schedule")
+	wantWarning(w.docker(cli, "service", "update", "--detach", "--container-label-add", "skep.drain=5", "typo"),
+		"it belongs on a service")
+	w.docker(cli, "service", "rm", "typo").ok(t)
+
+	w.docker(cli, "node", "update", "--label-add", "skep.engine=n3", "n3").wantError(t, "tcp://HOST:PORT")
+	w.docker(cli, "node", "update", "--label-add", "skep.engin=n3:2375", "n3").ok(t)
+	wantWarning(w.docker(cli, "info"), `Node n3: label "skep.engin" is unknown`)
+	w.docker(cli, "node", "update", "--label-rm", "skep.engin", "n3").ok(t)
 }
 
 func (w serviceTest) gpus(t *testing.T, cli labtest.CLI) {

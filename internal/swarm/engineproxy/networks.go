@@ -15,12 +15,9 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
-
-// labelStandIn is the label of an engine's network that implements a swarm network. Its
-// value is the swarm network's ID. Managers list the swarm network instead.
-const labelStandIn = "skep.network"
 
 // swarmNetworkID returns the ID of the swarm network that an engine's network implements, or
 // "" if it is an ordinary network. An engine in swarm mode of its own has swarm networks
@@ -33,7 +30,7 @@ func swarmNetworkID(network *rawjson.Object) string {
 	if _, _ = network.Decode("Scope", &scope); scope == "swarm" {
 		_, _ = network.Decode("Id", &id)
 	}
-	return cmp.Or(labels[labelStandIn], id)
+	return cmp.Or(labels[skeplabel.Network], id)
 }
 
 // listNetworks lists the swarm's networks, followed by the engine's.
@@ -224,7 +221,7 @@ func (f *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 	if !filters.Contains("label!") { // engines exclude only what matches all label! values, so another would weaken the user's
 		r = r.Clone(r.Context())
 		query := r.URL.Query()
-		query.Set("filters", filters.With("label!", labelStandIn).String())
+		query.Set("filters", filters.With("label!", skeplabel.Network).String())
 		r.URL.RawQuery = query.Encode()
 	}
 	return f.edit(w, r, f.ask, func(body []byte) ([]byte, error) {

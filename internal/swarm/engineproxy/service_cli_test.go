@@ -303,7 +303,7 @@ func TestServices_returnErrorsToTheDockerCLI(t *testing.T) {
 			create + "a --secret nope busybox":                            "secret not found: nope",
 			create + "a -e X={{.Task.Slo}} busybox":                       "there is no .Task.Slo",
 			create + "a --constraint node.rule==manager busybox":          "node.rule",
-			create + "a --label skep.strategy=random busybox":             "label skep.strategy can be spread or binpack",
+			create + "a --label skep.strategy=random busybox":             "label skep.strategy: want spread or binpack",
 			create + "a --update-max-failure-ratio 2 busybox":             "update-maxfailureratio cannot be less than 0 or bigger than 1",
 			create + "a --mode global-job --update-parallelism 2 busybox": "update and rollback configuration is not supported for jobs",
 			"secret rm sec2":                                              "sec2",

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // Capabilities are what a node reports about skep on it. A node without skep has the zero value.
@@ -62,7 +63,7 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Skep, c.EngineAPI = true, name
 	case kind == pluginManager && name == "skep":
 		c.CanManage = true
-	case kind == pluginServiceLabel && name == swarmv1.LabelRun:
+	case kind == pluginServiceLabel && name == skeplabel.Run:
 		c.RunOptions = true
 	case kind == pluginNetwork && name == CarrierSkep:
 		c.Networks = true
@@ -85,7 +86,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	}
 	add(c.CanManage, pluginManager, "skep")
 	add(c.Skep, pluginEngineAPI, cmp.Or(c.EngineAPI, "none"))
-	add(c.RunOptions, pluginServiceLabel, swarmv1.LabelRun)
+	add(c.RunOptions, pluginServiceLabel, skeplabel.Run)
 	add(c.Networks, pluginNetwork, CarrierSkep)
 	add(c.Networks, pluginTunnelAddress, c.TunnelAddress)
 	add(c.Networks, pluginKey, c.Key)

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // dockerManager is the part of a manager of Docker's swarm mode that this test needs.
@@ -27,13 +27,13 @@ func TestCheckManagers_acceptsDockerOnlyDuringATakeover(t *testing.T) {
 	for _, c := range []struct {
 		takeover string
 		want     error
-	}{{"", ErrManagedByDocker}, {extension.TakeoverOpen, nil}} {
+	}{{"", ErrManagedByDocker}, {skeplabel.TakeoverOpen, nil}} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		manager := dockerManager{cluster: &swarmv1.Cluster{Spec: &swarmv1.ClusterSpec{
-			Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelTakeover: c.takeover}},
+			Annotations: &swarmv1.Annotations{Labels: map[string]string{skeplabel.Takeover: c.takeover}},
 		}}}
 		docker := grpc.NewServer()
 		swarmv1.RegisterControlServer(docker, manager)

@@ -4,7 +4,6 @@ package network
 
 import (
 	"context"
-	"strconv"
 	"sync"
 	"time"
 
@@ -12,15 +11,12 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
-	// labelDrain is the service label that sets how many seconds a task keeps running after it
-	// has been removed from load balancing.
-	labelDrain = "skep.drain"
 	// defaultDrain applies to tasks behind a virtual IP or a published port.
 	defaultDrain = 2 * time.Second
-	maxDrain     = time.Hour
 	// settleTimeout limits how long a stopping task waits until other nodes have removed it
 	// from load balancing. A node that is cut off does not receive the update at all.
 	settleTimeout = 2 * time.Second
@@ -54,12 +50,8 @@ func (p *DataPlane) isBackend(t *swarmv1.Task) bool {
 
 // drainTime returns how long a task keeps running after its removal from load balancing.
 func drainTime(t *swarmv1.Task) time.Duration {
-	given := t.GetServiceAnnotations().GetLabels()[labelDrain]
-	if seconds, err := strconv.ParseFloat(given, 64); err == nil && seconds >= 0 {
-		return time.Duration(min(seconds, maxDrain.Seconds()) * float64(time.Second))
-	}
-	if d, err := time.ParseDuration(given); err == nil && d >= 0 {
-		return min(d, maxDrain)
+	if given := skeplabel.DrainOf(t.GetServiceAnnotations()); given != nil {
+		return *given
 	}
 	if len(t.GetEndpoint().GetVirtualIps()) > 0 || len(t.GetEndpoint().GetPorts()) > 0 {
 		return defaultDrain

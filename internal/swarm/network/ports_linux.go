@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // joinIngress attaches this machine to the ingress network, by which published ports reach
@@ -49,7 +50,10 @@ func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
 		}
 		// Managers do not send the task's creation time. It is newer than the previous task
 		// with the port.
-		t := ingress.Task{ID: id, Service: s.GetId(), Created: time.Now(), Remote: true, Mode: s.GetWay(), Ports: map[ingress.Port]netip.AddrPort{}}
+		t := ingress.Task{
+			ID: id, Service: s.GetId(), Created: time.Now(), Remote: true,
+			Mode: skeplabel.IngressMode(s.GetWay()), Ports: map[ingress.Port]netip.AddrPort{},
+		}
 		for _, port := range s.GetPorts() {
 			number := uint16(port.GetPublished())
 			t.Ports[ingress.Port{Network: port.GetProtocol(), Number: number}] = netip.AddrPortFrom(at, number)

@@ -1,6 +1,7 @@
 package runoptions
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -18,25 +19,14 @@ func IsGPU(kind string) bool {
 	return strings.EqualFold(kind, GPUKind) || strings.EqualFold(kind, "NVIDIA-GPU")
 }
 
-// Of returns the options of a service or of its tasks; nil without the label, and also if it is
-// invalid: it has been checked when it was set.
-func Of(a *swarmv1.Annotations) *Options {
-	text := a.GetLabels()[swarmv1.LabelRun]
-	if text == "" {
-		return nil
-	}
-	o, _ := Parse(text)
-	return o
-}
-
 // CheckTask returns an error if an option contradicts the task's spec.
 func (o *Options) CheckTask(spec *swarmv1.TaskSpec) error {
 	c := spec.GetContainer()
 	if c == nil {
-		return fmt.Errorf("label %s: only services with containers can have it", swarmv1.LabelRun)
+		return errors.New("only services with containers can have it")
 	}
 	conflict := func(option, with string) error {
-		return fmt.Errorf("label %s: --%s conflicts with the service's own %s", swarmv1.LabelRun, option, with)
+		return fmt.Errorf("--%s conflicts with the service's own %s", option, with)
 	}
 	limit := spec.GetResources().GetLimits().GetMemoryBytes()
 	swap, hasSwap := o.given["memory-swap"]
@@ -45,9 +35,9 @@ func (o *Options) CheckTask(spec *swarmv1.TaskSpec) error {
 	case hasSwap && spec.GetResources().GetSwapBytes() != nil:
 		return conflict("memory-swap", "swap limit")
 	case hasSwap && limit == 0:
-		return fmt.Errorf("label %s: --memory-swap needs a memory limit: docker service create --limit-memory", swarmv1.LabelRun)
+		return errors.New("--memory-swap needs a memory limit: docker service create --limit-memory")
 	case hasSwap && size >= 0 && size < limit:
-		return fmt.Errorf("label %s: --memory-swap %s is smaller than the memory limit, which it includes", swarmv1.LabelRun, swap)
+		return fmt.Errorf("--memory-swap %s is smaller than the memory limit, which it includes", swap)
 	case o.given["uts"] == "host" && c.GetHostname() != "":
 		return conflict("uts host", "--hostname")
 	case o.given["oom-score-adj"] != "" && c.GetOomScoreAdj() != 0:
@@ -85,7 +75,7 @@ func (o *Options) Apply(h *container.HostConfig, assigned []*swarmv1.GenericReso
 		gpu := r.GetNamedResourceSpec()
 		switch name := gpu.GetValue(); {
 		case IsGPU(r.GetDiscreteResourceSpec().GetKind()):
-			return fmt.Errorf("--gpus: the engine of this node reports how many GPUs it has, but not which: name them in node-generic-resources of its daemon.json")
+			return errors.New("--gpus: the engine of this node reports how many GPUs it has, but not which: name them in node-generic-resources of its daemon.json")
 		case !IsGPU(gpu.GetKind()):
 		case strings.HasPrefix(name, "/dev/"):
 			h.Devices = append(h.Devices, container.DeviceMapping{PathOnHost: name, PathInContainer: name, CgroupPermissions: "rwm"})

@@ -9,8 +9,6 @@ import (
 	"github.com/google/shlex"
 	"github.com/moby/moby/api/types/container"
 	"github.com/spf13/pflag"
-
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 // Options are the options of a service.
@@ -32,10 +30,10 @@ type change func(*container.HostConfig)
 func Parse(text string) (*Options, error) {
 	words, err := shlex.Split(text)
 	if err != nil {
-		return nil, fmt.Errorf("label %s: %w in %q", swarmv1.LabelRun, err, text)
+		return nil, fmt.Errorf("%w in %q", err, text)
 	}
 	o := &Options{given: map[string]string{}}
-	flags := pflag.NewFlagSet(swarmv1.LabelRun, pflag.ContinueOnError)
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	flags.Usage = func() {}
 	for name, option := range options {
 		flags.Func(name, "", func(string) error { return nil })
@@ -52,13 +50,13 @@ func Parse(text string) (*Options, error) {
 		return nil, unknownOption(name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("label %s: %w", swarmv1.LabelRun, err)
+		return nil, err
 	}
 	if flags.NArg() > 0 {
-		return nil, fmt.Errorf("label %s: %q is not an option", swarmv1.LabelRun, flags.Arg(0))
+		return nil, fmt.Errorf("%q is not an option", flags.Arg(0))
 	}
 	if o.given["ipc"] == "host" && o.given["shm-size"] != "" {
-		return nil, fmt.Errorf("label %s: --shm-size has no effect with --ipc host", swarmv1.LabelRun)
+		return nil, errors.New("--shm-size has no effect with --ipc host")
 	}
 	return o, nil
 }
@@ -104,9 +102,9 @@ func unknownOption(name string) error {
 		own = dashes + name
 	}
 	if own != "" {
-		return fmt.Errorf("label %s: use the option %s of docker service create instead of %s%s", swarmv1.LabelRun, own, dashes, name)
+		return fmt.Errorf("use the option %s of docker service create instead of %s%s", own, dashes, name)
 	}
-	return fmt.Errorf("label %s: unknown option %s%s", swarmv1.LabelRun, dashes, name)
+	return fmt.Errorf("unknown option %s%s: they are --%s", dashes, name, strings.Join(Known(), ", --"))
 }
 
 // Names returns the names of the options that are set, sorted.
@@ -148,7 +146,7 @@ func ParsePolicy(text string) (Policy, error) {
 	for name := range strings.SplitSeq(text, ",") {
 		name = strings.TrimLeft(strings.TrimSpace(name), "-")
 		if _, known := options[name]; !known {
-			return p, fmt.Errorf("%q is not an option of the label %s: they are %s", name, swarmv1.LabelRun, strings.Join(Known(), ", "))
+			return p, fmt.Errorf("%q is not an option of the label skep.run: they are %s", name, strings.Join(Known(), ", "))
 		}
 		p.allowed = append(p.allowed, name)
 	}
@@ -162,7 +160,7 @@ func (p Policy) Check(o *Options) error {
 	}
 	for _, name := range o.Names() {
 		if p.none || p.allowed != nil && !slices.Contains(p.allowed, name) {
-			return fmt.Errorf("label %s: the managers of this swarm forbid --%s (--allow-run-options)", swarmv1.LabelRun, name)
+			return fmt.Errorf("the managers of this swarm forbid --%s (--allow-run-options)", name)
 		}
 	}
 	return nil

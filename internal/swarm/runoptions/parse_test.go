@@ -103,7 +103,7 @@ func TestParse_namesTheInvalidOption(t *testing.T) {
 		`--group-add ""`:                      "--group-add : a value must be provided",
 		`--runtime "kata`:                     `in "--runtime \"kata"`,
 	} {
-		if _, err := runoptions.Parse(text); err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "label skep.run: ") {
+		if _, err := runoptions.Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", text, err, want)
 		}
 	}

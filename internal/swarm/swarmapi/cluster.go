@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -26,6 +27,9 @@ func (s *Router) initSwarm(w http.ResponseWriter, r *http.Request, _ map[string]
 		return err
 	}
 	if err := validate.Size(nil, &swarmv1.Cluster{Spec: spec}); err != nil {
+		return err
+	}
+	if err := validate.Labels(skeplabel.OnSwarm, nil, spec.GetAnnotations()); err != nil {
 		return err
 	}
 	availability, err := convert.StoredAvailability(req.Availability)

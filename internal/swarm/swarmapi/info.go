@@ -3,12 +3,14 @@ package swarmapi
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -82,5 +84,28 @@ func (s *Router) addClusterInfo(ctx context.Context, info *api.Info) error {
 	if info.Managers == 2 {
 		info.Warnings = append(info.Warnings, twoManagersWarning)
 	}
+	info.Warnings = append(info.Warnings, labelWarnings(c, nodes.GetNodes())...)
 	return nil
+}
+
+// labelWarnings returns the first warnings about labels of the swarm, its nodes and their engines. They are
+// part of /info because the responses to updates of these objects have no field for warnings.
+func labelWarnings(c *swarmv1.Cluster, nodes []*swarmv1.Node) []string {
+	const limit = 10
+	var all []string
+	add := func(kind, name string, on skeplabel.Object, labels map[string]string) {
+		for _, warning := range skeplabel.Warnings(on, labels) {
+			all = append(all, fmt.Sprintf("WARNING: %s %s: %s", kind, name, warning))
+		}
+	}
+	add("Swarm", c.GetId(), skeplabel.OnSwarm, c.GetSpec().GetAnnotations().GetLabels())
+	for _, n := range nodes {
+		d := n.GetDescription()
+		add("Node", d.GetHostname(), skeplabel.OnNode, n.GetSpec().GetAnnotations().GetLabels())
+		add("Node", d.GetHostname(), skeplabel.OnEngine, d.GetEngine().GetLabels())
+		if len(all) >= limit {
+			return all[:limit]
+		}
+	}
+	return all
 }

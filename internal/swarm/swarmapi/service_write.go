@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -66,7 +67,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	auth := r.Header.Get(registryAuth)
 	setRegistryAuth(spec, auth)
-	warnings := c.pin(r, spec, auth)
+	warnings := append(c.pin(r, spec, auth), skeplabel.ServiceWarnings(spec)...)
 	made, err := createNamed(c, spec)
 	if err != nil {
 		return err
@@ -126,12 +127,13 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	warnings = append(warnings, skeplabel.ServiceWarnings(answer.GetService().GetSpec())...)
 	if hasLostRollback(service, answer.GetService()) {
 		warnings = append(warnings, "this update is paused instead of rolled back if it fails: "+
-			"the managers forbid options that the label "+swarmv1.LabelRun+" had before (--allow-run-options)")
+			"the managers forbid options that the label "+skeplabel.Run+" had before (--allow-run-options)")
 	}
 	if asked, got := request.Spec.GetReplicated().GetReplicas(), answer.GetService().GetSpec().GetReplicated().GetReplicas(); asked != got && request.Rollback == swarmv1.UpdateServiceRequest_NONE {
-		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, swarmv1.LabelAutoscale))
+		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, skeplabel.Autoscale))
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, api.ServiceUpdateResponse{Warnings: warnings})
 }
@@ -163,6 +165,6 @@ func setRegistryAuth(spec *swarmv1.ServiceSpec, auth string) {
 
 // hasLostRollback reports whether the manager has dropped the previous spec because of its options of docker run.
 func hasLostRollback(old, updated *swarmv1.Service) bool {
-	options := func(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelRun] }
+	options := func(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Run] }
 	return updated.GetPreviousSpec() == nil && options(old) != options(updated)
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -198,7 +199,7 @@ func (o *watchWriter) object(about object) {
 
 // isFormer reports whether a secret or config only keeps the former content of another one, which lists
 // omit, too.
-func isFormer(a *swarmv1.Annotations) bool { return a.GetLabels()[swarmv1.LabelFormerOf] != "" }
+func isFormer(a *swarmv1.Annotations) bool { return a.GetLabels()[skeplabel.FormerOf] != "" }
 
 // change writes what has become of an object.
 func (o *watchWriter) change(c *swarmv1.WatchMessage_Event) {

@@ -1,6 +1,10 @@
 package ingress
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
 
 // routing is where new connections to a port are sent.
 type routing struct {
@@ -33,12 +37,12 @@ func computeRouting(at Port, backends []*backend) (c routing) {
 			local = append(local, t)
 		case !m.Remote && !m.stopping:
 			drainingLocal = append(drainingLocal, t)
-		case !m.draining && owner.Mode != ModeLocal:
+		case !m.draining && owner.Mode != skeplabel.IngressLocal:
 			remote = append(remote, t)
 		}
 	}
 	switch {
-	case owner.Mode == ModeCluster:
+	case owner.Mode == skeplabel.IngressCluster:
 		c.outside = slices.Concat(local, remote)
 	case len(local) > 0:
 		c.outside = local
@@ -55,7 +59,7 @@ func computeRouting(at Port, backends []*backend) (c routing) {
 		c.inside = drainingLocal
 	}
 	// Only this process can send the PROXY protocol, not the kernel.
-	c.proxied = owner.Mode == ModeProxy && at.Network == "tcp"
+	c.proxied = owner.Mode == skeplabel.IngressProxy && at.Network == "tcp"
 	for _, m := range backends {
 		if m.Service != owner.Service && !m.draining {
 			continue

@@ -7,24 +7,29 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestComputeRouting_selectsTheTargetsOfNewConnections(t *testing.T) {
 	at := Port{Network: "tcp", Number: 80}
 	// Each word is a task: its name, in capitals if it is on another node, and a sign if it is
 	// draining.
-	for _, row := range []struct{ way, tasks, outside, inside string }{
+	for _, row := range []struct {
+		way                    skeplabel.IngressMode
+		tasks, outside, inside string
+	}{
 		{"", "a b C", "a b", "a b"},
 		{"", "a- b C", "b", "b"},
 		{"", "C D-", "C", ""},
 		{"", "a- C", "C", "a"},
 		{"", "a-", "a", "a"},
 		{"", "", "", ""},
-		{ModeLocal, "a C", "a", "a"},
-		{ModeLocal, "C", "", ""},
-		{ModeCluster, "a b- C", "a C", "a"},
-		{ModeProxy, "a C", "a", "a"},
-		{ModeProxy, "C", "C", ""},
+		{skeplabel.IngressLocal, "a C", "a", "a"},
+		{skeplabel.IngressLocal, "C", "", ""},
+		{skeplabel.IngressCluster, "a b- C", "a C", "a"},
+		{skeplabel.IngressProxy, "a C", "a", "a"},
+		{skeplabel.IngressProxy, "C", "C", ""},
 	} {
 		t.Run(fmt.Sprintf("%s %s", row.way, row.tasks), func(t *testing.T) {
 			var members []*backend
@@ -54,12 +59,12 @@ func TestComputeRouting_selectsTheTargetsOfNewConnections(t *testing.T) {
 			if outside, inside := names(got.outside), names(got.inside); outside != row.outside || inside != row.inside {
 				t.Errorf("got the targets %q for clients and %q for other nodes", outside, inside)
 			}
-			if (row.way == ModeProxy) != (got.proxied && got.targets.Outside == nil) {
+			if (row.way == skeplabel.IngressProxy) != (got.proxied && got.targets.Outside == nil) {
 				t.Errorf("targets for the kernel: %+v", got.targets)
 			}
 			for _, way := range [][]Target{got.targets.Outside, got.targets.Inside} {
 				open := slices.ContainsFunc(way, func(t Target) bool { return !t.Leaving })
-				if len(way) > 0 && !open && row.way != ModeLocal {
+				if len(way) > 0 && !open && row.way != skeplabel.IngressLocal {
 					t.Errorf("all targets are leaving, want at least one that accepts connections: %+v", way)
 				}
 			}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // Config configures an Ingress. The zero value is valid.
@@ -39,17 +40,6 @@ type Port struct {
 	Number  uint16
 }
 
-// The values of the service label skep.ingress.
-const (
-	// ModeLocal forwards only to tasks on the node that received the connection.
-	ModeLocal = "local"
-	// ModeCluster balances connections across the tasks of all nodes.
-	ModeCluster = "cluster"
-	// ModeProxy sends the client's address to the task at the start of each connection, by the
-	// PROXY protocol.
-	ModeProxy = "proxy"
-)
-
 // Task is a task of a service that publishes ports.
 type Task struct {
 	ID, Service string
@@ -57,7 +47,7 @@ type Task struct {
 	// Remote marks a task of another node. It is only used if this node has none, because it sees
 	// this node's address instead of the client's.
 	Remote bool
-	Mode   string
+	Mode   skeplabel.IngressMode
 	// Ports maps ports of this node to addresses of the task. An invalid address means that this
 	// node cannot reach the task.
 	Ports map[Port]netip.AddrPort

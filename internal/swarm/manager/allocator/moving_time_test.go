@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // stockNode returns a node that is a Docker Engine, and skepNode one of skep.
@@ -30,7 +31,7 @@ func (s *swarm) label(value string) {
 	s.Helper()
 	s.change(func(tx *store.Tx) error {
 		c := store.Copy(tx.Clusters.Get("c"))
-		c.Spec = &swarmv1.ClusterSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelTakeover: value}}}
+		c.Spec = &swarmv1.ClusterSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{skeplabel.Takeover: value}}}
 		return tx.Update(c)
 	})
 }
@@ -65,12 +66,12 @@ func TestRun_extendsNetworksOfEnginesWhileTasksMove(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.label(extension.TakeoverOpen)
+		s.label(skeplabel.TakeoverOpen)
 		if got := s.options("a")[extension.OptionCarrier]; got != extension.CarrierEngines {
 			t.Errorf("the carrier became %q before tasks move", got)
 		}
 
-		s.label(extension.TakeoverTasks)
+		s.label(skeplabel.TakeoverTasks)
 		if got := s.options("a"); got[extension.OptionCarrier] != extension.CarrierBoth || got[extension.OptionSubnet] != moved {
 			t.Errorf("got the options %v", got)
 		}
@@ -146,7 +147,7 @@ func TestAttachNetwork_allowsEnginesToAttachTasksThatHaveMoved(t *testing.T) {
 		if err := attach("engine"); status.Code(err) != codes.PermissionDenied {
 			t.Errorf("before tasks move: %v", err)
 		}
-		s.label(extension.TakeoverTasks)
+		s.label(skeplabel.TakeoverTasks)
 		if err := attach("engine"); err != nil {
 			t.Errorf("while tasks move: %v", err)
 		}

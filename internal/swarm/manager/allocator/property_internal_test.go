@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
@@ -283,10 +284,10 @@ func removeWithTasks(tx *store.Tx, n *swarmv1.Node) error {
 
 // moveTasks begins or ends to move tasks from engines to skep.
 func (w *randomSwarm) moveTasks(r *rapid.T) {
-	value := rapid.SampledFrom([]string{"", extension.TakeoverTasks}).Draw(r, "label")
+	value := rapid.SampledFrom([]string{"", skeplabel.TakeoverTasks}).Draw(r, "label")
 	w.change(r, func(tx *store.Tx) error {
 		c := store.Copy(tx.Clusters.Get("cluster"))
-		c.Spec = &swarmv1.ClusterSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelTakeover: value}}}
+		c.Spec = &swarmv1.ClusterSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{skeplabel.Takeover: value}}}
 		return tx.Update(c)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
@@ -88,7 +89,7 @@ func (a *Autoscaler) Run(ctx context.Context) error {
 func (a *Autoscaler) scaleAll(ctx context.Context) error {
 	histories, samples := map[string]*history{}, map[string]sample{}
 	for s := range a.cfg.Store.View().Services.All() {
-		p := Of(s.GetSpec())
+		p := skeplabel.AutoscaleOf(s.GetSpec())
 		if p == nil {
 			continue
 		}
@@ -106,9 +107,11 @@ func (a *Autoscaler) scaleAll(ctx context.Context) error {
 }
 
 // scale measures a service and changes its replicas if needed. It adds the measurements to samples.
-func (a *Autoscaler) scale(ctx context.Context, s *swarmv1.Service, p *Policy, h *history, samples map[string]sample) error {
+func (a *Autoscaler) scale(
+	ctx context.Context, s *swarmv1.Service, p *skeplabel.ScalingPolicy, h *history, samples map[string]sample,
+) error {
 	replicas := s.GetSpec().GetReplicated().GetReplicas()
-	to, why := p.Clamp(replicas), "outside of the range "+s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAutoscale]
+	to, why := p.Clamp(replicas), "outside of the range "+s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Autoscale]
 	if to == replicas {
 		warm := a.warmTasks(s)
 		if warm == nil {
@@ -118,7 +121,8 @@ func (a *Autoscaler) scale(ctx context.Context, s *swarmv1.Service, p *Policy, h
 		if !ok {
 			return nil
 		}
-		cpu, memory = cpu/cpusOf(s.GetSpec().GetTask()), memory/max(1, float64(memoryOf(s.GetSpec().GetTask())))
+		task := s.GetSpec().GetTask()
+		cpu, memory = cpu/cpusOf(task), memory/max(1, float64(skeplabel.MemoryBase(task)))
 		to = h.decide(p, time.Now(), replicas, max(ratio(cpu, p.CPU), ratio(memory, p.Memory)))
 		why = reason(p, cpu, memory)
 	}
@@ -134,7 +138,7 @@ func (a *Autoscaler) scale(ctx context.Context, s *swarmv1.Service, p *Policy, h
 		}
 		service, stamp := store.Copy(now), timestamppb.Now()
 		service.Spec = withReplicas(now.GetSpec(), to)
-		if Of(now.GetPreviousSpec()) != nil { // a rollback must not undo this
+		if skeplabel.AutoscaleOf(now.GetPreviousSpec()) != nil { // a rollback must not undo this
 			service.PreviousSpec = withReplicas(now.GetPreviousSpec(), to)
 		}
 		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_COMPLETED, StartedAt: stamp, CompletedAt: stamp, Message: message}
@@ -155,7 +159,7 @@ func ratio(use, wanted float64) float64 {
 	return use / wanted
 }
 
-func reason(p *Policy, cpu, memory float64) string {
+func reason(p *skeplabel.ScalingPolicy, cpu, memory float64) string {
 	var parts []string
 	for _, use := range []struct {
 		of          string

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // load is what each task uses, in processors.
@@ -73,7 +74,7 @@ func TestRun_scalesWithTheLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := storetest.New(t)
 		spec := &swarmv1.ServiceSpec{
-			Annotations: &swarmv1.Annotations{Name: "web", Labels: map[string]string{swarmv1.LabelAutoscale: "1-4 cpu=50%"}},
+			Annotations: &swarmv1.Annotations{Name: "web", Labels: map[string]string{skeplabel.Autoscale: "1-4 cpu=50%"}},
 			Task:        &swarmv1.TaskSpec{Resources: &swarmv1.ResourceRequirements{Limits: &swarmv1.Resources{NanoCpus: 2e9}}},
 			Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: 1}},
 		}

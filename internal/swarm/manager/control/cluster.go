@@ -10,6 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func (s *Server) GetCluster(ctx context.Context, req *swarmv1.GetClusterRequest) (*swarmv1.GetClusterResponse, error) {
@@ -50,6 +51,10 @@ func (s *Server) UpdateCluster(ctx context.Context, req *swarmv1.UpdateClusterRe
 		return nil, err
 	}
 	old, err := getCurrent(view.Clusters, "cluster", req.GetClusterId(), req.GetClusterVersion())
+	if err != nil {
+		return nil, err
+	}
+	err = validate.Labels(skeplabel.OnSwarm, old.GetSpec().GetAnnotations(), req.GetSpec().GetAnnotations())
 	if err != nil {
 		return nil, err
 	}

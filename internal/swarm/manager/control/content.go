@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // Configs and secrets can get new data. Tasks read it only when they start, so the services that use
@@ -57,7 +58,7 @@ func (c content) copy(view *store.View) (store.Object, []byte) {
 	id := randomid.New()
 	a := func(old *swarmv1.Annotations) *swarmv1.Annotations {
 		name := old.GetName()
-		return &swarmv1.Annotations{Name: name[:min(len(name), maxFormerName)] + "." + id, Labels: map[string]string{swarmv1.LabelFormerOf: c.id}}
+		return &swarmv1.Annotations{Name: name[:min(len(name), maxFormerName)] + "." + id, Labels: map[string]string{skeplabel.FormerOf: c.id}}
 	}
 	if c.kind == store.KindSecret {
 		spec := view.Secrets.Get(c.id).GetSpec()
@@ -86,7 +87,7 @@ func (c content) users(view *store.View) iter.Seq[*swarmv1.Service] {
 // can be asked for by name or ID.
 func isHidden[T store.Object](t interface{ Get(id string) T }, f filters, a *swarmv1.Annotations) bool {
 	var none T
-	of, ok := a.GetLabels()[swarmv1.LabelFormerOf]
+	of, ok := a.GetLabels()[skeplabel.FormerOf]
 	return ok && any(t.Get(of)) != any(none) && len(f.GetNames())+len(f.GetNamePrefixes())+len(f.GetIdPrefixes()) == 0
 }
 
@@ -167,7 +168,7 @@ func (c content) references(spec *swarmv1.ServiceSpec) iter.Seq2[*string, *strin
 func (c content) dropFormer(tx *store.Tx) error {
 	former := map[string]store.Object{}
 	add := func(o store.Object) {
-		if store.Annotations(o).GetLabels()[swarmv1.LabelFormerOf] == c.id {
+		if store.Annotations(o).GetLabels()[skeplabel.FormerOf] == c.id {
 			former[o.GetId()] = o
 		}
 	}

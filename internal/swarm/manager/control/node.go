@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func (s *Server) GetNode(ctx context.Context, req *swarmv1.GetNodeRequest) (*swarmv1.GetNodeResponse, error) {
@@ -87,6 +88,10 @@ func (s *Server) UpdateNode(ctx context.Context, req *swarmv1.UpdateNodeRequest)
 	var node *swarmv1.Node
 	err := s.update(ctx, func(tx *store.Tx) error {
 		old, err := getCurrent(tx.Nodes, "node", req.GetNodeId(), req.GetNodeVersion())
+		if err != nil {
+			return err
+		}
+		err = validate.Labels(skeplabel.OnNode, old.GetSpec().GetAnnotations(), req.GetSpec().GetAnnotations())
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/runoptions"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestRunOptions_thatTheManagersForbid(t *testing.T) {
@@ -78,6 +79,6 @@ func TestRunOptions_doNotReturnWithARollback(t *testing.T) {
 
 func withRunOptions(name, options string) *swarmv1.ServiceSpec {
 	spec := webSpec(name)
-	spec.Annotations.Labels = map[string]string{swarmv1.LabelRun: options}
+	spec.Annotations.Labels = map[string]string{skeplabel.Run: options}
 	return spec
 }

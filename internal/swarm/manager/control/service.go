@@ -11,12 +11,10 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
-	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
-	"github.com/skep/skep/internal/swarm/manager/schedule"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
-	"github.com/skep/skep/internal/swarm/runoptions"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func (s *Server) GetService(ctx context.Context, req *swarmv1.GetServiceRequest) (*swarmv1.GetServiceResponse, error) {
@@ -60,18 +58,19 @@ func runtime(spec *swarmv1.TaskSpec) string {
 }
 
 func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRequest) (*swarmv1.CreateServiceResponse, error) {
-	if err := cmp.Or(validate.Service(req.GetSpec()), s.allowRunOptions(nil, req.GetSpec())); err != nil {
+	spec := req.GetSpec()
+	if err := cmp.Or(validate.Service(spec), validate.ServiceLabels(nil, spec), s.allowRunOptions(nil, spec)); err != nil {
 		return nil, err
 	}
 	service := &swarmv1.Service{
 		Id:          randomid.New(),
-		Spec:        copySpec(req.GetSpec()),
+		Spec:        copySpec(spec),
 		SpecVersion: &swarmv1.Version{},
 	}
 	keepReplicas(service.GetSpec(), nil)
 	if tasks.IsJob(service) {
 		service.JobStatus = &swarmv1.JobStatus{JobIteration: &swarmv1.Version{}}
-		if schedule.Of(service.GetSpec()) == nil {
+		if skeplabel.ScheduleOf(service.GetSpec()) == nil {
 			service.JobStatus.LastExecution = timestamppb.Now()
 		}
 	}
@@ -83,6 +82,9 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 			return err
 		}
 		if err := cmp.Or(checkDependencies(tx.View, service), checkPublishedPorts(tx.View, service.GetSpec())); err != nil {
+			return err
+		}
+		if err := checkStartOrder(tx.View, nil, service); err != nil {
 			return err
 		}
 		return create(tx, service, "name conflicts with an existing object: service", service.GetSpec().GetAnnotations().GetName())
@@ -111,11 +113,11 @@ func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRe
 
 // allowRunOptions returns an error if the managers forbid an option of docker run that a spec adds.
 func (s *Server) allowRunOptions(old, spec *swarmv1.ServiceSpec) error {
-	if old.GetAnnotations().GetLabels()[swarmv1.LabelRun] == spec.GetAnnotations().GetLabels()[swarmv1.LabelRun] {
+	if old.GetAnnotations().GetLabels()[skeplabel.Run] == spec.GetAnnotations().GetLabels()[skeplabel.Run] {
 		return nil
 	}
-	if err := s.options.Check(runoptions.Of(spec.GetAnnotations())); err != nil {
-		return status.Error(codes.PermissionDenied, err.Error())
+	if err := s.options.Check(skeplabel.RunOf(spec.GetAnnotations())); err != nil {
+		return status.Errorf(codes.PermissionDenied, "label %s: %v", skeplabel.Run, err)
 	}
 	return nil
 }
@@ -123,12 +125,12 @@ func (s *Server) allowRunOptions(old, spec *swarmv1.ServiceSpec) error {
 // keepReplicas sets the replicas of a new spec if the swarm scales the service. A stack that is deployed
 // again must not undo that.
 func keepReplicas(spec, old *swarmv1.ServiceSpec) {
-	p := autoscaler.Of(spec)
+	p := skeplabel.AutoscaleOf(spec)
 	if p == nil {
 		return
 	}
 	n := spec.GetReplicated().GetReplicas()
-	if autoscaler.Of(old) != nil {
+	if skeplabel.AutoscaleOf(old) != nil {
 		n = old.GetReplicated().GetReplicas()
 	}
 	spec.GetReplicated().Replicas = p.Clamp(n)

@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -9,10 +10,10 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // resolveNetworks replaces the names of networks in a new spec by their IDs, so that it does not
@@ -41,16 +42,21 @@ func checkDependencies(view *store.View, service *swarmv1.Service) error {
 		secretsExist(view, container.GetSecrets()),
 		configsExist(view, container.GetConfigs()),
 		portsAreFree(view, service),
-		labels(view, service),
 	)
 }
 
-// labels checks labels of skep that need the store or belong to components of the leader.
-func labels(view *store.View, service *swarmv1.Service) error {
-	if err := cmp.Or(startorder.Check(view, service), autoscaler.Check(service.GetSpec())); err != nil {
-		return invalid("%s", err)
+// checkStartOrder returns an error if a service would wait for itself, unless it did so before the update and
+// keeps its label. old is nil for a new service.
+func checkStartOrder(view *store.View, old, service *swarmv1.Service) error {
+	err := startorder.Check(view, service)
+	if err == nil {
+		return nil
 	}
-	return nil
+	was, is := old.GetSpec().GetAnnotations(), service.GetSpec().GetAnnotations()
+	if slices.Equal(skeplabel.AfterOf(was), skeplabel.AfterOf(is)) && startorder.Check(view, old) != nil {
+		return nil
+	}
+	return invalid("%s", err)
 }
 
 // checkPublishedPorts returns an error for published ports that cannot work for tasks on the host

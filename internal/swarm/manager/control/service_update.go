@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/protobuf/proto"
@@ -8,9 +9,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
-	"github.com/skep/skep/internal/swarm/manager/schedule"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // UpdateService replaces the spec by the given one or, for a rollback, by the previous one. It also
@@ -44,7 +45,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 			return err
 		}
 		s.preventForbiddenRollback(service)
-		if err := checkDependencies(tx.View, service); err != nil {
+		if err := cmp.Or(checkDependencies(tx.View, service), checkStartOrder(tx.View, old, service)); err != nil {
 			return err
 		}
 		// A service that an earlier release has accepted with such ports can still be scaled.
@@ -83,7 +84,7 @@ func (s *Server) preventForbiddenRollback(service *swarmv1.Service) {
 // runsAgain reports whether an update with a new spec runs a job again. One with a schedule waits for its
 // time, unless it is forced.
 func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
-	if schedule.Of(spec) != nil {
+	if skeplabel.ScheduleOf(spec) != nil {
 		return spec.GetTask().GetForceUpdate() != job.GetSpec().GetTask().GetForceUpdate()
 	}
 	return job.GetJobStatus().GetLastExecution() == nil || !tasks.SameRun(job.GetSpec(), spec) || tasks.JobFailed(job, view.Tasks.ByService(job.GetId()))

@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestUpdateService_keepsThePreviousSpec(t *testing.T) {
@@ -141,7 +142,7 @@ func TestUpdateService_runsAJobAgainThatChangedOrFailed(t *testing.T) {
 	label := func(spec *swarmv1.ServiceSpec) { spec.Annotations.Labels = map[string]string{"a": "b"} }
 	force := func(spec *swarmv1.ServiceSpec) { spec.Task.ForceUpdate++ }
 	scheduled := func(spec *swarmv1.ServiceSpec) {
-		spec.Annotations.Labels = map[string]string{swarmv1.LabelSchedule: "0 3 * * *"}
+		spec.Annotations.Labels = map[string]string{skeplabel.Schedule: "0 3 * * *"}
 	}
 	fewer := func(spec *swarmv1.ServiceSpec) { spec.GetReplicatedJob().TotalCompletions = 1 }
 	defaults := func(spec *swarmv1.ServiceSpec) {

@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/template"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // endpoint is a task or a node in one network.
@@ -180,7 +181,7 @@ func balancedOf(s *swarmv1.Service, in *network, aliases []string) *skepv1.Balan
 	if !ingress {
 		return b
 	}
-	b.Way = s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelIngress]
+	b.Way = string(skeplabel.IngressOf(s.GetSpec().GetAnnotations()))
 	for _, p := range s.GetEndpoint().GetPorts() {
 		if p.GetPublishMode() == swarmv1.PortConfig_INGRESS {
 			b.Ports = append(b.Ports, &skepv1.Published{

@@ -8,6 +8,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // replica is what a node knows about its networks, as a simple reference implementation.
@@ -136,7 +137,7 @@ func service(id string, networks ...string) *swarmv1.Service {
 	s := &swarmv1.Service{
 		Id: id,
 		Spec: &swarmv1.ServiceSpec{
-			Annotations: &swarmv1.Annotations{Name: id + "-name", Labels: map[string]string{swarmv1.LabelIngress: "local"}},
+			Annotations: &swarmv1.Annotations{Name: id + "-name", Labels: map[string]string{skeplabel.Ingress: "local"}},
 			Task:        &swarmv1.TaskSpec{},
 		},
 		Endpoint: &swarmv1.Endpoint{Ports: []*swarmv1.PortConfig{

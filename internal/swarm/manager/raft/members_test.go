@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestRemove_stopsOnlyTheRemovedMember(t *testing.T) {
@@ -203,7 +203,7 @@ func TestJoin_acceptsManagersOfDockerDuringATakeover(t *testing.T) {
 	s := newSwarm(t)
 	s.add()
 	s.store(&swarmv1.Cluster{Id: "cluster", Spec: &swarmv1.ClusterSpec{Annotations: &swarmv1.Annotations{
-		Name: "default", Labels: map[string]string{swarmv1.LabelTakeover: extension.TakeoverOpen},
+		Name: "default", Labels: map[string]string{skeplabel.Takeover: skeplabel.TakeoverOpen},
 	}}})
 	resp, err := s.leader().node.Join(testContext(t), "engine", serveDocker(t))
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
@@ -62,7 +63,7 @@ func (w *simulatedSwarm) createWithConfig(ctx context.Context, m *manager) error
 		Target: &swarmv1.ConfigReference_File{File: &swarmv1.FileTarget{Name: "settings", Uid: "0", Gid: "0", Mode: 0o444}},
 	}}}
 	_, err = m.control.CreateService(ctx, &swarmv1.CreateServiceRequest{Spec: &swarmv1.ServiceSpec{
-		Annotations: &swarmv1.Annotations{Name: serviceName(0), Labels: map[string]string{swarmv1.LabelRun: "--gpus 1"}},
+		Annotations: &swarmv1.Annotations{Name: serviceName(0), Labels: map[string]string{skeplabel.Run: "--gpus 1"}},
 		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
 		Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: uint64(2 * len(w.nodes))}},
 	}})

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // until blocks until why returns "" or the limit is over, and returns the last result of why.
@@ -125,7 +126,7 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 	if len(places) != want && !(fails && tasks.IsJob(s)) {
 		return fmt.Sprintf("it has %d places of %d", len(places), want)
 	}
-	if _, scales := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAutoscale]; scales && !fails && !paused && want != fullReplicas {
+	if _, scales := s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Autoscale]; scales && !fails && !paused && want != fullReplicas {
 		return fmt.Sprintf("it has %d replicas, but work for %d", want, fullReplicas)
 	}
 	for p, last := range places {

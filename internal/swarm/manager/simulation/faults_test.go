@@ -11,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // injectFaults causes random events for about the given time: requests of users, failures of
@@ -167,16 +168,16 @@ func (w *simulatedSwarm) spec(name string) *swarmv1.ServiceSpec {
 func (w *simulatedSwarm) labels(s *swarmv1.ServiceSpec) {
 	of := s.Annotations.Labels
 	if s.GetReplicated() != nil && w.services%2 == 0 {
-		of[swarmv1.LabelRebalance] = "2"
+		of[skeplabel.Rebalance] = "2"
 	}
 	if s.GetReplicatedJob() != nil && w.services%2 == 0 {
-		of[swarmv1.LabelSchedule] = "* * * * *"
+		of[skeplabel.Schedule] = "* * * * *"
 	}
 	if scalesItself(s) && w.services%3 != 0 {
-		of[swarmv1.LabelAutoscale] = autoscale
+		of[skeplabel.Autoscale] = autoscale
 	}
 	if w.services%5 == 4 {
-		of[swarmv1.LabelAfter] = serviceName(w.services - 3)
+		of[skeplabel.After] = serviceName(w.services - 3)
 	}
 }
 

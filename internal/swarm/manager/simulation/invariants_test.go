@@ -9,9 +9,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/manager/schedule"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // invariants checks what must always hold. It is called for every transaction as it is committed,
@@ -80,7 +80,7 @@ func (r *invariants) onCommit(c *store.Commit) {
 				maps.DeleteFunc(r.restarts, func(p slotKey, _ uint64) bool { return p.service == o.GetId() })
 			}
 			if was, is := old.GetJobStatus(), o.GetJobStatus(); e.Action == store.Update && was.GetLastExecution() != nil && was.GetJobIteration().GetIndex() != is.GetJobIteration().GetIndex() &&
-				schedule.Of(o.GetSpec()) != nil && was.GetLastExecution().AsTime().Truncate(time.Minute).Equal(is.GetLastExecution().AsTime().Truncate(time.Minute)) {
+				skeplabel.ScheduleOf(o.GetSpec()) != nil && was.GetLastExecution().AsTime().Truncate(time.Minute).Equal(is.GetLastExecution().AsTime().Truncate(time.Minute)) {
 				broken = append(broken, fmt.Sprintf("%s runs twice in a minute", o.GetSpec().GetAnnotations().GetName()))
 			}
 		case *swarmv1.Task:

@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // engine simulates a container engine, which keeps running without an agent. The image's name
@@ -287,7 +288,7 @@ func describe(id string) *swarmv1.NodeDescription {
 		Resources: &swarmv1.Resources{NanoCpus: 8e9, MemoryBytes: nodeMemory, Generic: []*swarmv1.GenericResource{gpu(id + "-0"), gpu(id + "-1")}},
 		Engine: &swarmv1.EngineDescription{EngineVersion: "27.0.0", Plugins: []*swarmv1.PluginDescription{
 			{Type: "Engine API", Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
-			{Type: "Service label", Name: swarmv1.LabelRun},
+			{Type: "Service label", Name: skeplabel.Run},
 		}},
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
@@ -101,7 +101,7 @@ func address(id string) string {
 func (w *simulatedSwarm) bootstrap(m *manager, takeover bool) {
 	labels := map[string]string{}
 	if takeover {
-		labels[swarmv1.LabelTakeover] = extension.TakeoverOpen
+		labels[skeplabel.Takeover] = skeplabel.TakeoverOpen
 	}
 	first := []store.Object{
 		&swarmv1.Cluster{Id: clusterID, RootCa: &swarmv1.RootCA{CaCert: []byte("root")}, Spec: &swarmv1.ClusterSpec{

@@ -11,31 +11,13 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // stackLabel is the label by which docker stack deploy marks the services of a stack.
 const stackLabel = "com.docker.stack.namespace"
 
-// parse returns the names in the label.
-func parse(text string) ([]string, error) {
-	var names []string
-	for name := range strings.SplitSeq(text, ",") {
-		if name = strings.TrimSpace(name); name == "" {
-			return nil, fmt.Errorf("label %s: %q has an empty name: want services with commas between them, such as db,cache", swarmv1.LabelAfter, text)
-		}
-		names = append(names, name)
-	}
-	return names, nil
-}
-
-func namesOf(s *swarmv1.Service) []string {
-	text, ok := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAfter]
-	if !ok {
-		return nil
-	}
-	names, _ := parse(text) // it has been checked when it was set
-	return names
-}
+func namesOf(s *swarmv1.Service) []string { return skeplabel.AfterOf(s.GetSpec().GetAnnotations()) }
 
 // find returns the service that a name in the label of s stands for: one of the same stack before one
 // of the swarm. It is nil if there is none yet.
@@ -90,15 +72,11 @@ func isComplete(view *store.View, job *swarmv1.Service) bool {
 	return complete > 0 && complete >= job.GetSpec().GetReplicatedJob().GetTotalCompletions()
 }
 
-// Check returns an error if the label of a service that is about to be stored is invalid, or if the
-// service would wait for itself, directly or by way of others.
+// Check returns an error if a service that is about to be stored would wait for itself, directly or by way
+// of others.
 func Check(view *store.View, s *swarmv1.Service) error {
-	text, ok := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelAfter]
-	if !ok {
+	if namesOf(s) == nil {
 		return nil
-	}
-	if _, err := parse(text); err != nil {
-		return err
 	}
 	own := s.GetSpec().GetAnnotations().GetName()
 	seen := map[string]bool{}
@@ -108,7 +86,7 @@ func Check(view *store.View, s *swarmv1.Service) error {
 			next := find(view, from, name)
 			path := append(slices.Clip(path), name)
 			if next != nil && next.GetId() == s.GetId() || next == nil && standsFor(name, from, own) {
-				return fmt.Errorf("label %s: the services would wait for each other: %s", swarmv1.LabelAfter, strings.Join(path, " after "))
+				return fmt.Errorf("label %s: the services would wait for each other: %s", skeplabel.After, strings.Join(path, " after "))
 			}
 			if next == nil || seen[next.GetId()] {
 				continue

@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // service returns a service that starts after others; stack may be empty.
@@ -17,7 +18,7 @@ func service(stack, name, after string) *swarmv1.Service {
 		labels["com.docker.stack.namespace"], name = stack, stack+"_"+name
 	}
 	if after != "" {
-		labels[swarmv1.LabelAfter] = after
+		labels[skeplabel.After] = after
 	}
 	return &swarmv1.Service{Id: "id-" + name, Spec: &swarmv1.ServiceSpec{
 		Annotations: &swarmv1.Annotations{Name: name, Labels: labels},
@@ -95,15 +96,10 @@ func TestCheck(t *testing.T) {
 		"two":       {[]store.Object{service("", "db", "web")}, service("", "web", "db"), "web after db after web"},
 		"a stack":   {[]store.Object{service("s", "db", "cache"), service("s", "cache", "web")}, service("s", "web", "db"), "s_web after db after cache after web"},
 		"an update": {[]store.Object{service("", "web", ""), service("", "db", "web")}, service("", "web", "db"), "web after db after web"},
-		"no name":   {nil, service("", "web", "db,"), "!"},
 		"others":    {[]store.Object{service("", "a", "b"), service("", "b", "a")}, service("", "web", "a"), ""},
 	} {
 		want := ""
-		switch test.want {
-		case "":
-		case "!":
-			want = `label skep.after: "db," has an empty name: want services with commas between them, such as db,cache`
-		default:
+		if test.want != "" {
 			want = "label skep.after: the services would wait for each other: " + test.want
 		}
 		got := ""

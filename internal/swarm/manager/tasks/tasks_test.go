@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func web() *swarmv1.Service {
@@ -54,7 +55,7 @@ func TestUpToDate(t *testing.T) {
 		}, false, false},
 		{"a label that containers do not have", func(s *swarmv1.ServiceSpec) { s.Annotations.Labels = map[string]string{"a": "b"} }, true, true},
 		{"an option of docker run", func(s *swarmv1.ServiceSpec) {
-			s.Annotations.Labels = map[string]string{swarmv1.LabelRun: "--pid host"}
+			s.Annotations.Labels = map[string]string{skeplabel.Run: "--pid host"}
 		}, false, false},
 		{"more replicas", func(s *swarmv1.ServiceSpec) {
 			s.Mode = &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: 9}}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // UpToDate reports whether a task matches its service's current spec.
@@ -18,7 +19,7 @@ func UpToDate(s *swarmv1.Service, t *swarmv1.Task) bool {
 	if t.GetSpecVersion() != nil && t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex() {
 		return true
 	}
-	if s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelRun] != t.GetServiceAnnotations().GetLabels()[swarmv1.LabelRun] {
+	if s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Run] != t.GetServiceAnnotations().GetLabels()[skeplabel.Run] {
 		return false
 	}
 	wanted, has := canonicalTask(s.GetSpec().GetTask(), IsJob(s)), canonicalTask(t.GetSpec(), IsJob(s))
@@ -62,7 +63,7 @@ func SameSpec(a, b *swarmv1.ServiceSpec) bool {
 // SameRun reports whether a job that has run with one spec need not run again with the other: the
 // specs differ at most in annotations that tasks do not see.
 func SameRun(a, b *swarmv1.ServiceSpec) bool {
-	if a.GetAnnotations().GetLabels()[swarmv1.LabelRun] != b.GetAnnotations().GetLabels()[swarmv1.LabelRun] {
+	if a.GetAnnotations().GetLabels()[skeplabel.Run] != b.GetAnnotations().GetLabels()[skeplabel.Run] {
 		return false
 	}
 	a, b = swarmv1.Shallow(a), swarmv1.Shallow(b)

@@ -8,6 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func node(id string, changes ...func(n *swarmv1.Node)) *swarmv1.Node {
@@ -42,11 +43,11 @@ func published(protocol swarmv1.PortConfig_Protocol, mode swarmv1.PortConfig_Pub
 
 // running returns a task with options of docker run.
 func running(options string) *swarmv1.Task {
-	return &swarmv1.Task{ServiceAnnotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelRun: options}}}
+	return &swarmv1.Task{ServiceAnnotations: &swarmv1.Annotations{Labels: map[string]string{skeplabel.Run: options}}}
 }
 
 func supportsRun(n *swarmv1.Node) {
-	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, &swarmv1.PluginDescription{Type: "Service label", Name: swarmv1.LabelRun})
+	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, &swarmv1.PluginDescription{Type: "Service label", Name: skeplabel.Run})
 }
 
 func withGPUs(kind string, names ...string) func(*swarmv1.Node) {

@@ -1,13 +1,14 @@
 package nodeset
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
-	"github.com/skep/skep/internal/swarm/runoptions"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // Strategy determines which of the suitable nodes is preferred.
@@ -16,14 +17,11 @@ type Strategy string
 const (
 	// Spread prefers the node with the fewest tasks of the service, then the one with the fewest
 	// tasks in total, then the one with the lowest reserved load.
-	Spread Strategy = "spread"
+	Spread Strategy = skeplabel.Spread
 	// Binpack prefers the node with the highest reserved load, then the one with the most tasks,
 	// so that other nodes stay free for large tasks.
-	Binpack Strategy = "binpack"
+	Binpack Strategy = skeplabel.Binpack
 )
-
-// strategyLabel is the service label that overrides the default strategy.
-const strategyLabel = "skep.strategy"
 
 // Group contains the requirements of identical tasks: those of one version of a service. It
 // caches results by node class, so it must be used with only one Set.
@@ -63,18 +61,14 @@ func NewGroup(t *swarmv1.Task, networks []string, strategy Strategy) *Group {
 		attachment: spec.GetAttachment() != nil,
 		most:       int32(min(spec.GetPlacement().GetMaxReplicas(), 1<<30)),
 		platforms:  spec.GetPlacement().GetPlatforms(),
-		strategy:   strategy,
+		strategy:   cmp.Or(Strategy(skeplabel.StrategyOf(t.GetServiceAnnotations())), strategy),
 	}
 	g.claim.Generic, g.claim.Runs = nil, true
-	run := runoptions.Of(t.GetServiceAnnotations())
+	run := skeplabel.RunOf(t.GetServiceAnnotations())
 	g.generic, g.run = slices.Concat(spec.GetResources().GetReservations().GetGeneric(), run.Generic()), run != nil
 	// Invalid constraints match no node, so the user sees the problem in the task's status.
 	all, _ := constraint.Parse(spec.GetPlacement().GetConstraints())
 	g.constraints, g.own = all.Split()
-	switch own := Strategy(t.GetServiceAnnotations().GetLabels()[strategyLabel]); own {
-	case Spread, Binpack:
-		g.strategy = own
-	}
 	for _, p := range spec.GetPlacement().GetPreferences() {
 		if key := p.GetSpread().GetSpreadDescriptor(); constraint.Label(key) != nil {
 			g.levels = append(g.levels, key)

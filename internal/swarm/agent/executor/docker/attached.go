@@ -16,6 +16,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func (e *Executor) expect(t *swarmv1.Task) {
@@ -145,7 +146,7 @@ func (e *Executor) Provide(ctx context.Context, name string, find func(ctx conte
 	switch {
 	case err != nil && !errdefs.IsNotFound(err):
 		return release, nil // the engine returns the error itself
-	case err == nil && existing.Network.Labels[labelNetwork] == "":
+	case err == nil && existing.Network.Labels[skeplabel.Network] == "":
 		return release, nil // not a swarm network
 	case err == nil:
 		name = existing.Network.Name

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // removeTimeout limits the removal of one container, so that it does not block the others. Some
@@ -31,7 +32,7 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 	for _, t := range tasks {
 		keep[t.GetId()] = true
 	}
-	existing, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", labelSkepTask)})
+	existing, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", skeplabel.Task)})
 	if err != nil {
 		return engineError(ctx, err)
 	}
@@ -50,7 +51,7 @@ func (e *Executor) removeAll(ctx context.Context, all []container.Summary, but m
 	var mu sync.Mutex    // guards errs
 	var errs []error
 	for _, c := range all {
-		taskID := c.Labels[labelSkepTask]
+		taskID := c.Labels[skeplabel.Task]
 		if but[taskID] {
 			continue
 		}

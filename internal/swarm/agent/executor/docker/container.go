@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/runoptions"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
@@ -26,9 +26,6 @@ const (
 	labelNodeID      = "com.docker.swarm.node.id"
 	labelServiceID   = "com.docker.swarm.service.id"
 	labelServiceName = "com.docker.swarm.service.name"
-	// labelSkepTask distinguishes skep's containers from those of an engine in swarm mode. Its
-	// value is the task ID.
-	labelSkepTask = "skep.task"
 )
 
 // createOptions returns the engine's options for creating a task's container, without the swarm's
@@ -46,7 +43,7 @@ func createOptions(t *swarmv1.Task, mounted []fileMount) (client.ContainerCreate
 	for _, file := range mounted {
 		host.Mounts = append(host.Mounts, file.mount())
 	}
-	if run := runoptions.Of(t.GetServiceAnnotations()); run != nil {
+	if run := skeplabel.RunOf(t.GetServiceAnnotations()); run != nil {
 		if err := run.Apply(host, t.GetAssignedGenericResources()); err != nil {
 			return none, errdefs.ErrInvalidArgument.WithMessage(err.Error())
 		}
@@ -75,7 +72,7 @@ func labels(t *swarmv1.Task) map[string]string {
 	maps.Copy(all, t.GetAnnotations().GetLabels())
 	maps.Copy(all, map[string]string{
 		labelTask: "", labelTaskID: t.GetId(), labelTaskName: swarmv1.TaskName(t), labelNodeID: t.GetNodeId(),
-		labelServiceID: t.GetServiceId(), labelServiceName: t.GetServiceAnnotations().GetName(), labelSkepTask: t.GetId(),
+		labelServiceID: t.GetServiceId(), labelServiceName: t.GetServiceAnnotations().GetName(), skeplabel.Task: t.GetId(),
 	})
 	return all
 }

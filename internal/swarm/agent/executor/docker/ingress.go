@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // containerNetworks returns the networks that a task's container joins. This excludes the swarm's
@@ -41,7 +42,7 @@ func (e *Executor) updateIngress(t *swarmv1.Task, c *container.InspectResponse) 
 	}
 	e.ingress.AddTask(ingress.Task{
 		ID: t.GetId(), Service: t.GetServiceId(), Created: t.GetMeta().GetCreatedAt().AsTime(),
-		Mode: t.GetServiceAnnotations().GetLabels()[swarmv1.LabelIngress], Ports: ports,
+		Mode: skeplabel.IngressOf(t.GetServiceAnnotations()), Ports: ports,
 	})
 }
 

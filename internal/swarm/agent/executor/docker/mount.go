@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // mounts converts mounts to the engine's format. The engine creates volumes and checks paths.
@@ -41,14 +42,10 @@ func mounts(specs []*swarmv1.Mount) ([]mount.Mount, error) {
 	return all, nil
 }
 
-// labelSocket is a container label. With the value "engine", a mount of the engine's socket is
-// left as it is.
-const labelSocket = "skep.socket"
-
 // serveSwarm replaces mounts of the engine's socket by skep's socket, whose API includes the
 // swarm.
 func serveSwarm(all []mount.Mount, socket string, labels map[string]string) {
-	if socket == "" || labels[labelSocket] == "engine" {
+	if socket == "" || skeplabel.WantsEngineSocket(labels) {
 		return
 	}
 	for i, m := range all {

@@ -16,6 +16,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // While the tasks of a network move from Docker Engines to skep, this machine's engine is still in the
@@ -126,7 +127,7 @@ func hasHealthcheck(c *container.Config) bool {
 
 // nameInEngine returns the name that a network has in the engine.
 func (n *networks) nameInEngine(ctx context.Context, nw *swarmv1.Network) string {
-	existing, err := n.engine.api().NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("label", labelNetwork+"="+nw.GetId())})
+	existing, err := n.engine.api().NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("label", skeplabel.Network+"="+nw.GetId())})
 	if err != nil || len(existing.Items) == 0 {
 		return nw.GetSpec().GetAnnotations().GetName()
 	}
@@ -167,7 +168,7 @@ func (e *Executor) leaveEngineNetworks(ctx context.Context) error {
 	}
 	skeps := map[string]string{} // names of skep's parts, by ID of the network
 	for _, nw := range networks.Items {
-		if id := nw.Labels[labelNetwork]; id != "" {
+		if id := nw.Labels[skeplabel.Network]; id != "" {
 			skeps[id] = nw.Name
 		}
 	}
@@ -176,7 +177,7 @@ func (e *Executor) leaveEngineNetworks(ctx context.Context) error {
 			if nw.Scope != "swarm" || c.NetworkSettings == nil || c.NetworkSettings.Networks[nw.Name] == nil {
 				continue
 			}
-			if c.Labels[labelSkepTask] == "" && !e.joinSkep(ctx, c.ID, nw.Name, skeps[nw.ID]) {
+			if c.Labels[skeplabel.Task] == "" && !e.joinSkep(ctx, c.ID, nw.Name, skeps[nw.ID]) {
 				continue
 			}
 			_, err := e.engine.api().NetworkDisconnect(ctx, nw.ID, client.NetworkDisconnectOptions{Container: c.ID})

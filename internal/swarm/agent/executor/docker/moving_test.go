@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // movingNetwork returns a network whose tasks move from engines to skep.
@@ -99,7 +100,7 @@ func TestConfigure_hasTheEngineLeaveItsSwarm(t *testing.T) {
 			engine.replies("GET", "/containers/mine/json", `{"NetworkSettings":{"Networks":{"town":{"Aliases":["db"]}}}}`)
 			engine.replies("GET", "/networks", `[{"Name":"town","Id":"net1","Scope":"swarm"},{"Name":"town.skep","Id":"x","Scope":"local","Labels":{"skep.network":"net1"}}]`)
 			engine.replies("POST", "/{any:.*}", "")
-			node := &swarmv1.Node{Id: "n1", Spec: &swarmv1.NodeSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelEngineLeaves: c.label}}}}
+			node := &swarmv1.Node{Id: "n1", Spec: &swarmv1.NodeSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{skeplabel.EngineLeaves: c.label}}}}
 			if err := run(t, engine).Configure(t.Context(), node); err != nil {
 				t.Fatal(err)
 			}

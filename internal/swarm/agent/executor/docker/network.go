@@ -18,12 +18,11 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
-	// labelNetwork marks the engine's part of a swarm network. Its value is the swarm network's
-	// ID, like that of Docker's own label.
-	labelNetwork      = "skep.network"
+	// labelSwarmNetwork is Docker's equivalent of skeplabel.Network.
 	labelSwarmNetwork = "com.docker.network.swarm.id"
 
 	// The delay between attempts to replace a removed network whose containers are being stopped.
@@ -212,7 +211,7 @@ func (n *networks) create(ctx context.Context, nw *swarmv1.Network) (string, err
 		return "", engineError(ctx, err)
 	}
 	for _, other := range existing.Items { // the filter also matches parts of names
-		if other.Labels[labelNetwork] == nw.GetId() {
+		if other.Labels[skeplabel.Network] == nw.GetId() {
 			return other.Name, nil // also if it was created while its tasks moved
 		}
 	}
@@ -220,7 +219,7 @@ func (n *networks) create(ctx context.Context, nw *swarmv1.Network) (string, err
 	for _, other := range existing.Items {
 		switch {
 		case other.Name != name:
-		case other.Labels[labelNetwork] == "":
+		case other.Labels[skeplabel.Network] == "":
 			return "", errdefs.ErrConflict.WithMessage(fmt.Sprintf("this node has another network %s: remove it, or rename the swarm's network", name))
 		default:
 			if err := n.removeOld(ctx, other); err != nil {
@@ -254,7 +253,7 @@ func (*busyError) Conflict() {}
 
 // removeOld removes the engine's part of a network that the swarm has removed.
 func (n *networks) removeOld(ctx context.Context, old network.Summary) error {
-	if n.inUse(old.Labels[labelNetwork]) {
+	if n.inUse(old.Labels[skeplabel.Network]) {
 		return &busyError{old.Name}
 	}
 	_, removeErr := n.engine.api().NetworkRemove(ctx, old.ID, client.NetworkRemoveOptions{})
@@ -271,7 +270,7 @@ func (n *networks) removeOld(ctx context.Context, old network.Summary) error {
 		return engineError(ctx, err)
 	}
 	for _, c := range running.Items {
-		if c.Labels[labelSkepTask] == "" && len(c.Names) > 0 {
+		if c.Labels[skeplabel.Task] == "" && len(c.Names) > 0 {
 			return errdefs.ErrConflict.WithMessage(fmt.Sprintf("the container %s still uses the removed network %s: stop it first",
 				strings.TrimPrefix(c.Names[0], "/"), old.Name))
 		}
@@ -305,7 +304,7 @@ func networkOptions(nw *swarmv1.Network) (client.NetworkCreateOptions, error) {
 	if labels == nil {
 		labels = map[string]string{}
 	}
-	labels[labelNetwork], labels[labelSwarmNetwork] = nw.GetId(), nw.GetId()
+	labels[skeplabel.Network], labels[labelSwarmNetwork] = nw.GetId(), nw.GetId()
 	options := client.NetworkCreateOptions{
 		Driver: nw.GetDriverState().GetName(), Options: spec.GetDriverConfig().GetOptions(),
 		Internal: spec.GetInternal(), Labels: labels, ConfigFrom: spec.GetNetwork(),
@@ -349,12 +348,12 @@ func (n *networks) removeUnused(ctx context.Context) error {
 		return err
 	}
 	defer n.unlock()
-	existing, err := n.engine.api().NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("label", labelNetwork)})
+	existing, err := n.engine.api().NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("label", skeplabel.Network)})
 	if err != nil {
 		return engineError(ctx, err)
 	}
 	for _, nw := range existing.Items {
-		if n.inUse(nw.Labels[labelNetwork]) {
+		if n.inUse(nw.Labels[skeplabel.Network]) {
 			continue
 		}
 		if err := n.remove(ctx, nw); err != nil {

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/mount"
+
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestServeSwarm_replacesTheEnginesSocket(t *testing.T) {
 	const ours = "/run/skep/docker.sock"
-	plain := map[string]string{labelSocket: "engine"}
+	plain := map[string]string{skeplabel.Socket: "engine"}
 	for _, c := range []struct {
 		name   string
 		source string

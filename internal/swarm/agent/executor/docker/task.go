@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // unreachablePause is the delay before retrying when the engine did not respond. An event from
@@ -35,7 +36,7 @@ func (e *Executor) Configure(ctx context.Context, n *swarmv1.Node) error {
 	if c := e.networks.carrier; c != nil && n != nil {
 		c.SetPort(n.GetVXLANUDPPort())
 	}
-	return e.leaveEngineSwarm(ctx, n.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelEngineLeaves])
+	return e.leaveEngineSwarm(ctx, n.GetSpec().GetAnnotations().GetLabels()[skeplabel.EngineLeaves])
 }
 
 // Prepare creates the task's container and everything that it needs.
@@ -151,7 +152,7 @@ func (e *Executor) find(ctx context.Context, t *swarmv1.Task) (*container.Inspec
 		return nil, engineError(ctx, err)
 	}
 	c := &found.Container
-	if c.Config == nil || c.State == nil || c.NetworkSettings == nil || c.Config.Labels[labelSkepTask] != t.GetId() {
+	if c.Config == nil || c.State == nil || c.NetworkSettings == nil || c.Config.Labels[skeplabel.Task] != t.GetId() {
 		return nil, nil
 	}
 	return c, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
@@ -114,7 +115,7 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	}
 	stream := api.Events(ctx, client.EventsListOptions{
 		Since: fmt.Sprint(time.Now().Add(-overlap).Unix()),
-		Filters: client.Filters{}.Add("type", string(events.ContainerEventType)).Add("label", labelSkepTask).
+		Filters: client.Filters{}.Add("type", string(events.ContainerEventType)).Add("label", skeplabel.Task).
 			Add("event", string(events.ActionStart), string(events.ActionDie), string(events.ActionHealthStatus), string(events.ActionDestroy)),
 	})
 	// The client has received the engine's response or an error by now.
@@ -143,7 +144,7 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 func (e *Executor) checkAll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkInterval/4)
 	defer cancel()
-	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("label", labelSkepTask)})
+	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("label", skeplabel.Task)})
 	if err != nil {
 		return // the event stream will end too, or the next check will work
 	}

@@ -11,14 +11,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/schedule"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
-	"github.com/skep/skep/internal/swarm/runoptions"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
-	// StrategyLabel is a service label that sets the placement strategy of its tasks.
-	StrategyLabel = "skep.strategy"
 	// MaxTasks is the largest number of tasks of a service, so that a typing error does not fill
 	// the memory of all managers.
 	MaxTasks = 1_000_000
@@ -27,7 +23,7 @@ const (
 	maxSpecSize = 512 << 10
 )
 
-// Service validates the spec of a service.
+// Service validates the spec of a service, except for its labels.
 func Service(spec *swarmv1.ServiceSpec) error {
 	if spec == nil {
 		return invalid("a spec must be provided")
@@ -47,10 +43,6 @@ func Service(spec *swarmv1.ServiceSpec) error {
 		updateConfig("update", spec.GetUpdate()),
 		updateConfig("rollback", spec.GetRollback()),
 		endpoint(spec.GetEndpoint()),
-		strategy(spec.GetAnnotations().GetLabels()),
-		runOptions(spec),
-		asInvalid(schedule.Check(spec)),
-		rebalance(spec),
 	)
 }
 
@@ -62,7 +54,17 @@ func ServiceUpdate(old, spec *swarmv1.ServiceSpec) error {
 	if reflect.TypeOf(old.GetMode()) != reflect.TypeOf(spec.GetMode()) {
 		return status.Error(codes.Unimplemented, "service mode change is not allowed")
 	}
-	return nil
+	return ServiceLabels(old, spec)
+}
+
+// ServiceLabels validates the labels that spec adds or changes. old is nil for a new service.
+func ServiceLabels(old, spec *swarmv1.ServiceSpec) error {
+	return asInvalid(skeplabel.CheckService(old, spec))
+}
+
+// Labels validates the labels that an update adds to a node or the swarm, or changes.
+func Labels(on skeplabel.Object, old, updated *swarmv1.Annotations) error {
+	return asInvalid(skeplabel.Check(on, old.GetLabels(), updated.GetLabels()))
 }
 
 func mode(spec *swarmv1.ServiceSpec) error {
@@ -147,32 +149,6 @@ func endpoint(spec *swarmv1.EndpointSpec) error {
 		taken[key] = true
 	}
 	return nil
-}
-
-func strategy(labels map[string]string) error {
-	switch s, ok := labels[StrategyLabel]; {
-	case !ok, s == "spread", s == "binpack":
-		return nil
-	default:
-		return invalid("label %s can be spread or binpack, not %q", StrategyLabel, s)
-	}
-}
-
-func runOptions(spec *swarmv1.ServiceSpec) error {
-	text, ok := spec.GetAnnotations().GetLabels()[swarmv1.LabelRun]
-	if !ok {
-		return nil
-	}
-	options, err := runoptions.Parse(text)
-	if err == nil {
-		err = options.CheckTask(spec.GetTask())
-	}
-	return asInvalid(err)
-}
-
-func rebalance(spec *swarmv1.ServiceSpec) error {
-	_, err := tasks.MovesAtOnce(spec)
-	return asInvalid(err)
 }
 
 func asInvalid(err error) error {

@@ -1,6 +1,7 @@
 package validate_test
 
 import (
+	"cmp"
 	"math"
 	"strings"
 	"testing"
@@ -21,7 +22,7 @@ func web(change func(*swarmv1.ServiceSpec)) error {
 		Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: 1}},
 	}
 	change(spec)
-	return validate.Service(spec)
+	return cmp.Or(validate.Service(spec), validate.ServiceLabels(nil, spec))
 }
 
 func inContainer(change func(*swarmv1.ContainerSpec)) error {
@@ -42,9 +43,8 @@ func TestService(t *testing.T) {
 			want: "the spec of a service can have at most 512 KiB, but this one has 512: put files into configs"},
 		{name: "a strategy is one of two", err: labels("skep.strategy", "binpack")},
 		{name: "options of docker run", err: labels("skep.run", "--pid host")},
-		{name: "an option that docker run does not have", err: labels("skep.run", "--frob"), want: "label skep.run: unknown option --frob"},
 		{name: "an option that contradicts the service", err: labels("skep.run", "--memory-swap 1g"), want: "label skep.run: --memory-swap needs a memory limit: docker service create --limit-memory"},
-		{name: "other strategies are refused", err: labels("skep.strategy", "random"), want: `label skep.strategy can be spread or binpack, not "random"`},
+		{name: "other strategies are refused", err: labels("skep.strategy", "random"), want: `label skep.strategy: want spread or binpack, not "random"`},
 		{name: "unknown choices are refused", err: web(func(s *swarmv1.ServiceSpec) { s.Update = &swarmv1.UpdateConfig{Order: 7} }), want: "order of UpdateConfig: there is no choice 7"},
 		{name: "also within lists", err: inContainer(func(c *swarmv1.ContainerSpec) { c.Mounts = []*swarmv1.Mount{{Target: "/a", Type: 9}} }), want: "type of Mount: there is no choice 9"},
 		{name: "durations are durations", err: inContainer(func(c *swarmv1.ContainerSpec) { c.StopGracePeriod = &durationpb.Duration{Nanos: math.MaxInt32} }),

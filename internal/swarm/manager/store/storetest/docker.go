@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // Docker is the store of one of Docker's managers. Unlike skep's, it applies all entries, whatever
@@ -139,7 +139,7 @@ func (c Change) next(old *swarmv1.Service) *swarmv1.Service {
 func Cluster(open bool) *swarmv1.Cluster {
 	c := &swarmv1.Cluster{Id: "cluster", Spec: &swarmv1.ClusterSpec{Annotations: &swarmv1.Annotations{Name: "default"}}}
 	if open {
-		c.Spec.Annotations.Labels = map[string]string{swarmv1.LabelTakeover: extension.TakeoverOpen}
+		c.Spec.Annotations.Labels = map[string]string{skeplabel.Takeover: skeplabel.TakeoverOpen}
 	}
 	return c
 }

@@ -1,0 +1,140 @@
+package skeplabel
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// labelSet has the labels of one object.
+type labelSet struct {
+	on      Object
+	labels  map[string]string
+	service *swarmv1.ServiceSpec // set if on is OnService
+}
+
+func ofService(spec *swarmv1.ServiceSpec) labelSet {
+	return labelSet{OnService, spec.GetAnnotations().GetLabels(), spec}
+}
+
+func ofContainers(spec *swarmv1.ServiceSpec) labelSet {
+	return labelSet{on: OnContainer, labels: spec.GetTask().GetContainer().GetLabels()}
+}
+
+// CheckService is like Check, for the labels of a service and of its containers. old is nil for a new service.
+func CheckService(old, spec *swarmv1.ServiceSpec) error {
+	return cmp.Or(ofService(spec).checkChange(ofService(old)), ofContainers(spec).checkChange(ofContainers(old)))
+}
+
+// Check returns an error if a label has an invalid value, unless the object had this value before. Docker's
+// managers and earlier releases have stored invalid values, and such an object must still accept updates.
+func Check(on Object, old, labels map[string]string) error {
+	return labelSet{on: on, labels: labels}.checkChange(labelSet{on: on, labels: old})
+}
+
+func (s labelSet) checkChange(old labelSet) error {
+	for _, row := range table {
+		err := s.check(row)
+		if err == nil {
+			continue
+		}
+		// An unchanged value can become invalid by a change to the rest of the service's spec.
+		if s.labels[row.Name] != old.labels[row.Name] || old.check(row) == nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check returns an error if the set has the row's label with an invalid value.
+func (s labelSet) check(row Label) error {
+	text, ok := s.labels[row.Name]
+	if !ok || row.On != s.on || row.SetBySkep() {
+		return nil
+	}
+	if err := row.check(text, s.service); err != nil {
+		return fmt.Errorf("label %s: %w", row.Name, err)
+	}
+	return nil
+}
+
+// ServiceWarnings is like Warnings, for the labels of a service and of its containers.
+func ServiceWarnings(spec *swarmv1.ServiceSpec) []string {
+	return append(ofService(spec).warnings(), ofContainers(spec).warnings()...)
+}
+
+// Warnings returns a sentence for each label that starts with "skep." in any letter case and is unknown,
+// on the wrong kind of object, or invalid. The result is sorted.
+func Warnings(on Object, labels map[string]string) []string {
+	return labelSet{on: on, labels: labels}.warnings()
+}
+
+func (s labelSet) warnings() []string {
+	const prefix = "skep."
+	var all []string
+	for name := range s.labels {
+		if !strings.EqualFold(name[:min(len(name), len(prefix))], prefix) {
+			continue
+		}
+		if warning := s.warning(name); warning != "" {
+			all = append(all, warning)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+func (s labelSet) warning(name string) string {
+	var places []string
+	for _, row := range table {
+		switch {
+		case row.Name != name:
+		case row.On != s.on:
+			places = append(places, string(row.On))
+		case s.check(row) != nil:
+			return fmt.Sprintf("%v; correct or remove the label", s.check(row))
+		default:
+			return ""
+		}
+	}
+	if places != nil {
+		return fmt.Sprintf("label %s has no effect on %s: it belongs on %s", name, s.on, strings.Join(places, " or "))
+	}
+	return fmt.Sprintf("label %q is unknown and has no effect: the nearest known name is %s", name, nearest(name))
+}
+
+// nearest returns the label for users that has the smallest edit distance to name, ignoring letter case.
+func nearest(name string) string {
+	const maxLength = 64 // limits the work for very long names
+	name = strings.ToLower(name[:min(len(name), maxLength)])
+	best, least := "", math.MaxInt
+	for _, row := range table {
+		if d := editDistance(name, row.Name); d < least && !row.SetBySkep() {
+			best, least = row.Name, d
+		}
+	}
+	return best
+}
+
+// editDistance returns how many bytes must be inserted, deleted or replaced to turn a into b.
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1) // row[j] is the distance between the part of a read so far and b[:j]
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0]++
+		for j := range len(b) {
+			if a[i] != b[j] {
+				diagonal++
+			}
+			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}

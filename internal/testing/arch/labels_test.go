@@ -1,0 +1,28 @@
+package arch_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// notLabels are names that start with "skep." and are index entries of tasks, or options of networks.
+var notLabels = []string{
+	"skep.answered", "skep.moves", "skep.restarts", "skep.update", "skep.vain",
+	"skep.carrier", "skep.subnet", "skep.vni",
+}
+
+func TestLabels_areAllInTheTable(t *testing.T) {
+	known := slices.Clone(notLabels)
+	for _, row := range skeplabel.All() {
+		known = append(known, row.Name)
+	}
+	for _, line := range names(t) {
+		name := strings.TrimPrefix(line, "label ")
+		if strings.HasPrefix(name, "skep.") && !slices.Contains(known, name) {
+			t.Errorf("%s has no row in internal/swarm/skeplabel/table.go; if it is no label, add it to notLabels", name)
+		}
+	}
+}
