@@ -1,6 +1,8 @@
-// Command skep-docs writes the reference of skep's command line from the commands themselves.
+// Command skep-docs writes the reference of skep's command line from the commands themselves, and that of
+// its labels from their table.
 //
 //	skep-docs          writes docs/commands.md to the standard output
+//	skep-docs labels   writes docs/labels.md to the standard output
 //	skep-docs man DIR  writes manual pages into a directory
 package main
 
@@ -67,12 +69,14 @@ func run(args []string) error {
 		}
 		_, err := page.WriteTo(os.Stdout)
 		return err
+	case len(args) == 1 && args[0] == "labels":
+		return writeLabels(os.Stdout)
 	case len(args) == 2 && args[0] == "man":
 		root := cli.Command()
 		root.DisableAutoGenTag = true // its date would make each build different
 		return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "skep " + version.Version, Manual: "skep"}, args[1])
 	}
-	return errors.New("usage: skep-docs [man DIRECTORY]")
+	return errors.New("usage: skep-docs [labels | man DIRECTORY]")
 }
 
 func write(w io.Writer, root *cobra.Command) error {
