@@ -2,12 +2,12 @@ package lab
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
+
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 const (
@@ -98,38 +98,16 @@ func loadState(path string) (*state, error) {
 }
 
 // save writes the state to path atomically.
-func (s *state) save(path string) (err error) {
+func (s *state) save(path string) error {
 	s.Version, s.BootID = stateVersion, bootID()
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode lab state: %w", err)
 	}
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("write lab state: %w", err)
-		}
-	}()
-	tmp, err := os.CreateTemp(filepath.Dir(path), stateFile+".*")
-	if err != nil {
-		return err
+	if err := durable.WriteFile(path, append(data, '\n'), 0o644); err != nil {
+		return fmt.Errorf("write lab state: %w", err)
 	}
-	_, err = tmp.Write(append(data, '\n'))
-	err = errors.Join(err, tmp.Chmod(0o644), tmp.Sync(), tmp.Close())
-	if err == nil {
-		err = os.Rename(tmp.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(tmp.Name()))
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return nil
 }
 
 // bootID returns the ID of the host's current boot, or "" if unavailable.

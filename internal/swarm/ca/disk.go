@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 // temporary is the suffix of a file that is being written. It differs from the name of a pending
@@ -57,7 +59,7 @@ func (d *disk) write(name string, data []byte, mode os.FileMode) (err error) {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return d.sync()
+	return durable.SyncDir(d.dir)
 }
 
 func (d *disk) rename(from, to string) error {
@@ -67,7 +69,7 @@ func (d *disk) rename(from, to string) error {
 	if err := os.Rename(d.path(from), d.path(to)); err != nil {
 		return err
 	}
-	return d.sync()
+	return durable.SyncDir(d.dir)
 }
 
 func (d *disk) remove(name string) error {
@@ -79,16 +81,7 @@ func (d *disk) remove(name string) error {
 	} else if err != nil {
 		return err
 	}
-	return d.sync()
-}
-
-// sync makes renames in the directory durable.
-func (d *disk) sync() error {
-	f, err := os.Open(d.dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return durable.SyncDir(d.dir)
 }
 
 func (d *disk) step(step, name string) error {

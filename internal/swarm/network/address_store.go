@@ -21,6 +21,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/network/driver"
 )
@@ -276,10 +277,7 @@ func (s *addressStore) isAttached(attachmentID string) bool {
 func (s *addressStore) save() error {
 	text, err := json.Marshal(s.attachments)
 	if err == nil {
-		err = os.WriteFile(s.path+".new", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(s.path+".new", s.path)
+		err = durable.WriteFileNoSync(s.path, text)
 	}
 	return wrap("store the addresses of containers", err)
 }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 const (
@@ -60,30 +62,13 @@ func write(path string, from any, keep bool) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("store this node's networks: %w", err)
 	}
-	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return fmt.Errorf("store this node's networks: %w", err)
-	}
-	_, err = f.Write(text)
-	if err == nil && keep {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err == nil && keep {
-		err = syncDir(filepath.Dir(path))
+	if keep {
+		err = durable.WriteFile(path, text, 0o600)
+	} else {
+		err = durable.WriteFileNoSync(path, text)
 	}
 	if err != nil {
 		return fmt.Errorf("store this node's networks: %w", err)
 	}
 	return nil
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

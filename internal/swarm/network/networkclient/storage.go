@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 func (s State) ids() []string { return slices.Collect(maps.Keys(s)) }
@@ -37,10 +38,7 @@ func (c *Client) save() {
 	}
 	text, err := proto.Marshal(all)
 	if err == nil {
-		err = os.WriteFile(c.cfg.Path+".new", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(c.cfg.Path+".new", c.cfg.Path)
+		err = durable.WriteFileNoSync(c.cfg.Path, text)
 	}
 	if err != nil {
 		c.log.Warn("cannot store the state of this node's networks; managers send it again after a restart", "err", err)

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 // LoadKey reads the node's private key, and creates one if the file is missing. The file has
@@ -43,31 +44,8 @@ func makeKey(path string) (wgtypes.Key, error) {
 	if err != nil {
 		return wgtypes.Key{}, fmt.Errorf("create a key for the encrypted networks: %w", err)
 	}
-	if err := writeAtomically(path, key.String()+"\n"); err != nil {
+	if err := durable.WriteFile(path, []byte(key.String()+"\n"), 0o600); err != nil {
 		return wgtypes.Key{}, fmt.Errorf("store the key of the encrypted networks: %w", err)
 	}
 	return key, nil
-}
-
-// writeAtomically writes a file that exists with its whole content or not at all, also after a
-// power failure.
-func writeAtomically(path, text string) error {
-	folder := filepath.Dir(path)
-	file, err := os.CreateTemp(folder, "."+filepath.Base(path)+".*") // with mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(file.Name()) // fails after the rename, as intended
-	_, err = file.WriteString(text)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(file.Name(), path); err != nil {
-		return err
-	}
-	parent, err := os.Open(folder)
-	if err != nil {
-		return err
-	}
-	return errors.Join(parent.Sync(), parent.Close())
 }

@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 // image is the complete content of a log, as written to a new base.
@@ -85,11 +87,11 @@ func (b *baseWriter) commit(seq uint64, log image) error {
 	if err := b.records.flush(); err != nil {
 		return err
 	}
-	return commitFile(b.file, filepath.Join(filepath.Dir(b.file.Name()), segmentName(seq, log.start.GetIndex())))
+	return durable.Commit(b.file, filepath.Join(filepath.Dir(b.file.Name()), segmentName(seq, log.start.GetIndex())))
 }
 
 // close removes the base, unless it was committed.
-func (b *baseWriter) close() { discardFile(b.file) }
+func (b *baseWriter) close() { durable.Discard(b.file) }
 
 // recordWriter writes records in the framing of etcd's wal: a length, the record with a checksum of
 // all data so far, and padding to a multiple of eight bytes.

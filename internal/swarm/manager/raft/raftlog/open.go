@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
 )
 
@@ -50,7 +51,7 @@ func create(cfg Config, me *swarmv1.RaftMember, snapshot *raftpb.Snapshot) error
 	if Exists(cfg.Dir) {
 		return fmt.Errorf("%s: %w", cfg.Dir, ErrExist)
 	}
-	if err := errors.Join(syncDir(filepath.Dir(cfg.Dir)), syncDir(cfg.Dir)); err != nil {
+	if err := errors.Join(durable.SyncDir(filepath.Dir(cfg.Dir)), durable.SyncDir(cfg.Dir)); err != nil {
 		return fmt.Errorf("make the folder of the raft log: %w", err)
 	}
 	// An older key belonged to a log that no longer exists.

@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/skep/skep/internal/lib/durable"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -108,38 +110,14 @@ func replaceFile(path string, write func(*os.File) error) error {
 	if err != nil {
 		return err
 	}
-	defer discardFile(file)
+	defer durable.Discard(file)
 	if err := write(file); err != nil {
 		return err
 	}
-	return commitFile(file, path)
+	return durable.Commit(file, path)
 }
 
+// createFile creates a temporary file. Open removes those that a crash has left, by their suffix ".tmp".
 func createFile(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-}
-
-// commitFile syncs and closes a temporary file, and renames it to path.
-func commitFile(file *os.File, path string) error {
-	if err := errors.Join(file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(file.Name(), path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-// discardFile removes a temporary file, unless it was committed. If that fails, Open removes it.
-func discardFile(file *os.File) {
-	file.Close()
-	os.Remove(file.Name())
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
