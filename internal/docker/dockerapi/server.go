@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/rawstream"
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 const (
@@ -30,7 +31,7 @@ type Server struct {
 
 	handler atomic.Pointer[http.Handler]
 	logger  *slog.Logger
-	serving requestTracker
+	serving wake.Counter
 }
 
 // NewServer returns a server for h.
@@ -44,8 +45,8 @@ func NewServer(h http.Handler, logger *slog.Logger) *Server {
 func (s *Server) Swap(h http.Handler) { s.handler.Store(&h) }
 
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.serving.add()
-	defer s.serving.done()
+	s.serving.Add()
+	defer s.serving.Done()
 	if r.Method == http.MethodGet {
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
@@ -94,11 +95,11 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	}
 	wg.Wait()
 	// http.Server does not wait for hijacked connections.
-	if !s.serving.wait(grace) {
+	if !s.serving.Wait(grace) {
 		end()
 		last, stop := context.WithTimeout(context.WithoutCancel(ctx), streamGrace)
 		defer stop()
-		if !s.serving.wait(last) {
+		if !s.serving.Wait(last) {
 			s.logger.Warn("stopped with requests under way", "waited", s.Grace)
 		}
 	}
@@ -108,46 +109,3 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 // streamGrace is how long streams have to end after the grace period, when they are
 // canceled.
 const streamGrace = time.Second
-
-// requestTracker counts requests in progress, including those with hijacked connections.
-type requestTracker struct {
-	mu   sync.Mutex
-	n    int           // guarded by mu
-	idle chan struct{} // closed by done when n becomes 0; nil if no wait is in progress; guarded by mu
-}
-
-func (u *requestTracker) add() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.n++
-}
-
-func (u *requestTracker) done() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.n--; u.n == 0 && u.idle != nil {
-		close(u.idle)
-		u.idle = nil
-	}
-}
-
-// wait blocks until no requests are in progress, and reports whether that was before ctx
-// was done.
-func (u *requestTracker) wait(ctx context.Context) bool {
-	u.mu.Lock()
-	if u.n == 0 {
-		u.mu.Unlock()
-		return true
-	}
-	if u.idle == nil {
-		u.idle = make(chan struct{})
-	}
-	idle := u.idle
-	u.mu.Unlock()
-	select {
-	case <-idle:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"syscall"
+
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // spool is a temporary file with one writer and many concurrent readers. Each reader starts at
@@ -24,9 +26,9 @@ type spool struct {
 	unchecked int64 // bytes written since the last call of space; used by the writer only
 
 	mu    sync.Mutex
-	size  int64         // bytes available to readers; guarded by mu, as are all fields below
-	end   error         // error for readers after the last byte; nil while more data may follow
-	grown chan struct{} // closed on the next change; nil if no reader is waiting
+	size  int64          // bytes available to readers; guarded by mu, as are all fields below
+	end   error          // error for readers after the last byte; nil while more data may follow
+	grown wake.Broadcast // notified at each change
 }
 
 // errSpoolClosed is returned to readers of a closed spool.
@@ -74,7 +76,7 @@ func (s *spool) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.size += int64(n)
-	s.notifyReaders()
+	s.grown.Notify()
 	if err != nil {
 		return n, spoolError(err)
 	}
@@ -97,15 +99,7 @@ func (s *spool) finish(err error) {
 	defer s.mu.Unlock()
 	if s.end == nil {
 		s.end = err
-		s.notifyReaders()
-	}
-}
-
-// notifyReaders wakes up waiting readers. The caller must hold s.mu.
-func (s *spool) notifyReaders() {
-	if s.grown != nil {
-		close(s.grown)
-		s.grown = nil
+		s.grown.Notify()
 	}
 }
 
@@ -188,10 +182,7 @@ func (s *spool) available(at int64) (room int64, grown <-chan struct{}, end erro
 	if room = s.size - at; room > 0 || s.end != nil {
 		return room, nil, s.end
 	}
-	if s.grown == nil {
-		s.grown = make(chan struct{})
-	}
-	return 0, s.grown, nil
+	return 0, s.grown.Next(), nil
 }
 
 // Close ends the reader and unblocks a pending Read.

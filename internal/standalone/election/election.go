@@ -53,10 +53,11 @@ type Election struct {
 	// recheck makes follow read the store.
 	recheck wake.Signal
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at every change; guarded by mu, like all fields below
-	leader  string        // address last read from the store; "" if there is none
-	term    *term         // nil unless this manager is primary
+	changed wake.Broadcast // notified at every change of the fields below
+
+	mu     sync.Mutex // guards the fields below
+	leader string     // address last read from the store; "" if there is none
+	term   *term      // nil unless this manager is primary
 }
 
 // term is a period during which this manager holds the lock.
@@ -109,7 +110,7 @@ func New(cfg Config) (*Election, error) {
 	}
 	return &Election{
 		cfg: cfg, key: strings.TrimPrefix(path.Join(cfg.Prefix, keyBelowPrefix), "/"),
-		recheck: wake.New(), changed: make(chan struct{}),
+		recheck: wake.New(),
 	}, nil
 }
 
@@ -165,19 +166,14 @@ func (e *Election) Role() (role, primary string) {
 
 // Changed returns a channel that is closed when the results of IsPrimary or Primary may have
 // changed. Call it before them to miss no change.
-func (e *Election) Changed() <-chan struct{} {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.changed
-}
+func (e *Election) Changed() <-chan struct{} { return e.changed.Next() }
 
 // update calls change with mu held, and notifies waiters if it returns true.
 func (e *Election) update(change func() bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if change() {
-		close(e.changed)
-		e.changed = make(chan struct{})
+		e.changed.Notify()
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // Election reports which manager is the primary. Call Changed before the other methods; its channel
@@ -66,12 +68,11 @@ type Handler struct {
 	// started may not be connected to the engines yet and serves no reads.
 	primaryKnown atomic.Bool
 
-	mu         sync.Mutex
-	peers      map[string]*peer // with forwarded requests, by address; guarded by mu
-	stopped    bool             // no more requests are forwarded; guarded by mu
-	writes     int              // number of write requests in progress; guarded by mu
-	writesDone chan struct{}    // closed when writes becomes 0; nil without waiters; guarded by mu
-	streams    sync.WaitGroup   // forwarded requests; added to under mu
+	mu      sync.Mutex
+	peers   map[string]*peer // with forwarded requests, by address; guarded by mu
+	stopped bool             // no more requests are forwarded; guarded by mu
+	writes  wake.Counter     // write requests in progress
+	streams sync.WaitGroup   // forwarded requests; added to under mu
 }
 
 var errStopping = errors.New("this manager is stopping; use another one")
@@ -114,8 +115,8 @@ func (h *Handler) serveLocal(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		// Waiting for a container changes nothing, and may take arbitrarily long.
 		if r.Method != http.MethodPost || !strings.HasSuffix(r.URL.Path, "/wait") {
-			h.beginWrite()
-			defer h.endWrite()
+			h.writes.Add()
+			defer h.writes.Done()
 		}
 		if h.cfg.Writing != nil {
 			r = r.WithContext(h.cfg.Writing(r.Context()))
@@ -247,3 +248,7 @@ func (h *Handler) awaitFirstPrimary(ctx context.Context) {
 		}
 	}
 }
+
+// WaitForWrites blocks until no write request is in progress on this manager, or ctx is done. A
+// primary calls it before it steps down, so that accepted requests complete.
+func (h *Handler) WaitForWrites(ctx context.Context) { h.writes.Wait(ctx) }

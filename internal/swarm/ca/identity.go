@@ -10,6 +10,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // Identity is this node's certificate and trusted roots. Both can be replaced while connections are
@@ -18,7 +19,7 @@ import (
 type Identity struct {
 	mu      sync.RWMutex // guards the fields below
 	current *credential
-	changed chan struct{} // closed by the next Replace
+	changed wake.Broadcast // notified by the next Replace
 	// trusted reports whether to accept a certificate that the roots do not verify; may be nil.
 	trusted func(leaf *x509.Certificate) bool
 }
@@ -40,7 +41,7 @@ func NewIdentity(chain, key, roots []byte) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Identity{current: c, changed: make(chan struct{})}, nil
+	return &Identity{current: c}, nil
 }
 
 // Replace installs a renewed certificate and its roots. It fails without a change if the certificate
@@ -76,16 +77,11 @@ func (i *Identity) replace(c *credential) {
 	if c.subject.Role != swarmv1.NodeRole_MANAGER {
 		i.trusted = nil // a former manager's certificate list is large and becomes stale
 	}
-	close(i.changed)
-	i.changed = make(chan struct{})
+	i.changed.Notify()
 }
 
 // Changed returns a channel that is closed by the next Replace or ReplaceRoots.
-func (i *Identity) Changed() <-chan struct{} {
-	i.mu.RLock()
-	defer i.mu.RUnlock()
-	return i.changed
-}
+func (i *Identity) Changed() <-chan struct{} { return i.changed.Next() }
 
 // SetTrusted sets a callback that decides about peer certificates that the roots do not verify. After a
 // root rotation, managers accept the exact certificates that they have on record for nodes that were

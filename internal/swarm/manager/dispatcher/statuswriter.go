@@ -47,13 +47,13 @@ type statusWriter struct {
 	mu      sync.Mutex // guards the fields below
 	next    map[string]*swarmv1.TaskStatus
 	writing map[string]*swarmv1.TaskStatus
-	space   chan struct{} // closed when next was emptied
+	space   wake.Broadcast // notified when next was emptied
 }
 
 func newStatusWriter(cfg Config, over <-chan struct{}) *statusWriter {
 	return &statusWriter{
 		store: cfg.Store, nodeID: cfg.NodeID, log: cfg.Logger, started: cfg.Started, limit: maxPending, done: over, wake: wake.New(),
-		next: map[string]*swarmv1.TaskStatus{}, space: make(chan struct{}),
+		next: map[string]*swarmv1.TaskStatus{},
 	}
 }
 
@@ -92,7 +92,7 @@ func (r *statusWriter) tryEnqueue(taskID string, s *swarmv1.TaskStatus) (space <
 	case !isNewer(newest, s):
 		return nil
 	case !queued && len(r.next) >= r.limit:
-		return r.space
+		return r.space.Next()
 	}
 	r.next[taskID] = s
 	if s.GetState() == swarmv1.TaskState_RUNNING && newest.GetState() < swarmv1.TaskState_RUNNING {
@@ -123,8 +123,7 @@ func (r *statusWriter) run(ctx context.Context) error {
 		}
 		r.mu.Lock()
 		r.writing, r.next = r.next, make(map[string]*swarmv1.TaskStatus, min(len(r.next), maxPending))
-		close(r.space)
-		r.space = make(chan struct{})
+		r.space.Notify()
 		r.mu.Unlock()
 		err := retry(ctx, func() error { return r.write(ctx, r.writing) })
 		if ctx.Err() != nil {

@@ -8,6 +8,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // waitTimeout is how long callers wait for a new leader to set the value.
@@ -16,8 +18,8 @@ const waitTimeout = 3 * time.Second
 // Value holds a T while this manager leads. The zero value is ready to use and empty.
 type Value[T any] struct {
 	mu      sync.Mutex
-	value   *T            // nil while this manager does not lead; guarded by mu
-	changed chan struct{} // closed when value is set; nil if nothing waits; guarded by mu
+	value   *T             // nil while this manager does not lead; guarded by mu
+	changed wake.Broadcast // notified when value is set
 }
 
 // Set stores value, or clears it if value is nil.
@@ -25,9 +27,8 @@ func (o *Value[T]) Set(value *T) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.value = value
-	if value != nil && o.changed != nil {
-		close(o.changed)
-		o.changed = nil
+	if value != nil {
+		o.changed.Notify()
 	}
 }
 
@@ -53,8 +54,8 @@ func (o *Value[T]) Wait(ctx context.Context) *T {
 func (o *Value[T]) current() (held *T, began <-chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.value == nil && o.changed == nil {
-		o.changed = make(chan struct{})
+	if o.value != nil {
+		return o.value, nil
 	}
-	return o.value, o.changed
+	return nil, o.changed.Next()
 }

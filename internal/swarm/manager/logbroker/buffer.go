@@ -33,12 +33,12 @@ type buffer struct {
 	mu       sync.Mutex // guards the fields below
 	messages []*swarmv1.LogMessage
 	size     int
-	space    chan struct{} // closed when the buffer was emptied
-	err      error         // why it was closed
+	space    wake.Broadcast // notified when the buffer was emptied
+	err      error          // why it was closed
 }
 
 func newBuffer() *buffer {
-	return &buffer{changed: wake.New(), space: make(chan struct{})}
+	return &buffer{changed: wake.New()}
 }
 
 // put blocks until there is space. After readTimeout it closes the buffer.
@@ -73,7 +73,7 @@ func (b *buffer) tryPut(messages []*swarmv1.LogMessage, size int) (space <-chan 
 	case b.err != nil:
 		return nil, errClosed
 	case b.size >= maxBuffer:
-		return b.space, nil
+		return b.space.Next(), nil
 	}
 	b.messages = append(b.messages, messages...)
 	b.size += size
@@ -87,8 +87,7 @@ func (b *buffer) take() ([]*swarmv1.LogMessage, error) {
 	defer b.mu.Unlock()
 	taken := b.messages
 	b.messages, b.size = nil, 0
-	close(b.space)
-	b.space = make(chan struct{})
+	b.space.Notify()
 	return taken, b.err
 }
 
@@ -98,8 +97,7 @@ func (b *buffer) close(err error) {
 	defer b.mu.Unlock()
 	if b.err == nil {
 		b.err = err
-		close(b.space)
-		b.space = make(chan struct{})
+		b.space.Notify()
 		b.changed.Notify()
 	}
 }

@@ -37,7 +37,7 @@ type follower struct {
 	// Guarded by the server's mutex: the versions sent and acknowledged, by network, and a channel
 	// that is closed at the next acknowledgment or when the stream ends.
 	sent, acked map[string]uint64
-	ackReceived chan struct{}
+	ackReceived wake.Broadcast
 }
 
 // Follow streams the state of a node's networks, until the node disconnects or opens another
@@ -70,7 +70,7 @@ func (s *Server) Follow(stream grpc.BidiStreamingServer[skepv1.FollowRequest, sk
 func (s *Server) register(node string, first *skepv1.FollowRequest, end context.CancelCauseFunc) *follower {
 	f := &follower{
 		node: node, cancel: end, changed: wake.New(),
-		sent: map[string]uint64{}, acked: map[string]uint64{}, ackReceived: make(chan struct{}),
+		sent: map[string]uint64{}, acked: map[string]uint64{},
 	}
 	for id, version := range first.GetVersions() {
 		if first.GetEpoch() != s.epoch {
@@ -83,7 +83,7 @@ func (s *Server) register(node string, first *skepv1.FollowRequest, end context.
 	if old := s.followers[node]; old != nil {
 		s.log.Debug("a newer stream replaces the stream of a node", "node", node)
 		old.cancel(errReplaced)
-		close(old.ackReceived)
+		old.ackReceived.Notify()
 	}
 	s.followers[node] = f
 	return f
@@ -94,7 +94,7 @@ func (s *Server) unregister(f *follower) {
 	defer s.mu.Unlock()
 	if s.followers[f.node] == f {
 		delete(s.followers, f.node)
-		close(f.ackReceived)
+		f.ackReceived.Notify()
 	}
 }
 
@@ -117,8 +117,7 @@ func (s *Server) recordAck(f *follower, versions map[string]uint64) {
 	}
 	maps.Copy(f.acked, versions)
 	maps.DeleteFunc(f.acked, func(id string, _ uint64) bool { _, told := f.sent[id]; return !told })
-	close(f.ackReceived)
-	f.ackReceived = make(chan struct{})
+	f.ackReceived.Notify()
 }
 
 // sendUpdates sends changes as fast as the node receives them. Without changes, it sends empty

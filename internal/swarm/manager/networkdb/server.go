@@ -14,6 +14,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -49,7 +50,7 @@ type Server struct {
 	mu           sync.Mutex // guards the fields below and their contents
 	state        *networkState
 	followers    map[string]*follower // by node ID
-	stateChanged chan struct{}        // closed and replaced after each change of state
+	stateChanged wake.Broadcast       // notified after each change of state
 }
 
 var _ skepv1.NetworksServer = (*Server)(nil)
@@ -59,7 +60,7 @@ func New(cfg Config) *Server {
 	return &Server{
 		cfg: cfg, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), epoch: randomid.New(),
 		started: make(chan struct{}), done: make(chan struct{}),
-		followers: map[string]*follower{}, stateChanged: make(chan struct{}),
+		followers: map[string]*follower{},
 	}
 }
 
@@ -136,8 +137,7 @@ func (s *Server) wakeFollowers() {
 			f.changed.Notify()
 		}
 	}
-	close(s.stateChanged)
-	s.stateChanged = make(chan struct{})
+	s.stateChanged.Notify()
 }
 
 // ready waits until the store has been read, and returns an error if there is no leader.

@@ -82,7 +82,7 @@ func (s *Server) waitForWithdrawal(ctx context.Context, node, task string) []pen
 	for {
 		s.mu.Lock()
 		points, ready := s.state.itemVersions(node, task)
-		changed := s.stateChanged
+		changed := s.stateChanged.Next()
 		if !ready || ctx.Err() != nil {
 			defer s.mu.Unlock()
 			return s.pendingAcks(points, ready)
@@ -121,7 +121,7 @@ func (s *Server) pending(d pendingAck) <-chan struct{} {
 	if f == nil || f.acked[d.network] >= d.version || s.state.networksFor(d.node)[d.network] == nil {
 		return nil
 	}
-	return f.ackReceived
+	return f.ackReceived.Next()
 }
 
 func (s *Server) unacknowledged(debts []pendingAck) []string {

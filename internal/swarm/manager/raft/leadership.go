@@ -142,7 +142,7 @@ const removalGrace = 500 * time.Millisecond
 func (l *leaderConn) run(ctx context.Context, n *Node) {
 	defer l.closing.Wait()
 	for {
-		changed := n.changed.wait()
+		changed := n.changed.Next()
 		leader := n.status.Load().leader
 		l.mu.Lock()
 		if l.id != leader {

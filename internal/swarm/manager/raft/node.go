@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/manager/raft/transport"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -74,7 +75,7 @@ type Node struct {
 	ownAddr            string            // of this member, maybe without a host; used only by the core's goroutine
 	ids                atomic.Uint64     // of proposals
 	status             atomic.Pointer[coreStatus]
-	changed            broadcast // after each change of the leader, the leadership or the configuration
+	changed            wake.Broadcast // after each change of the leader, the leadership or the configuration
 	leadership         *leadership
 	leader             leaderConn
 	unverified         senders

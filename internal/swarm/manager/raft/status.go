@@ -3,7 +3,6 @@ package raft
 import (
 	"context"
 	"maps"
-	"sync"
 )
 
 // Status is a member's view of the raft cluster.
@@ -64,7 +63,7 @@ func (n *Node) publish(stopped bool) {
 	old := n.status.Swap(next)
 	if old == nil || old.leader != next.leader || old.leading != next.leading || old.config != next.config ||
 		old.leaderless != next.leaderless || old.newLeader != next.newLeader || !maps.Equal(old.active, next.active) || stopped {
-		n.changed.notify()
+		n.changed.Notify()
 	}
 }
 
@@ -91,12 +90,12 @@ func (n *Node) Status() Status {
 
 // Changed returns a channel that is closed at the next change of the leader, this member's
 // leadership, or the members.
-func (n *Node) Changed() <-chan struct{} { return n.changed.wait() }
+func (n *Node) Changed() <-chan struct{} { return n.changed.Next() }
 
 // await blocks until ok returns true for the current status.
 func (n *Node) await(ctx context.Context, ok func(*coreStatus) bool) error {
 	for {
-		changed := n.changed.wait()
+		changed := n.changed.Next()
 		s := n.status.Load()
 		switch {
 		case ok(s):
@@ -109,30 +108,5 @@ func (n *Node) await(ctx context.Context, ok func(*coreStatus) bool) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-	}
-}
-
-// broadcast notifies any number of waiters.
-type broadcast struct {
-	mu sync.Mutex // guards next
-	// next is closed by notify, and nil while nothing waits.
-	next chan struct{}
-}
-
-func (b *broadcast) wait() <-chan struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.next == nil {
-		b.next = make(chan struct{})
-	}
-	return b.next
-}
-
-func (b *broadcast) notify() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.next != nil {
-		close(b.next)
-		b.next = nil
 	}
 }

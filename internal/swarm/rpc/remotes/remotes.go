@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // ErrNone is returned if no manager is known or all are excluded.
@@ -25,7 +26,7 @@ const (
 type Remotes struct {
 	mu      sync.Mutex // guards the fields below
 	known   map[string]*remote
-	changed chan struct{} // closed when the set changes
+	changed wake.Broadcast // notified when the set changes
 }
 
 type remote struct {
@@ -36,7 +37,7 @@ type remote struct {
 // New returns a set with the given managers. Peers that a user has configured have an address but no
 // node ID.
 func New(peers ...*swarmv1.Peer) *Remotes {
-	r := &Remotes{known: map[string]*remote{}, changed: make(chan struct{})}
+	r := &Remotes{known: map[string]*remote{}}
 	r.Set(peers)
 	return r
 }
@@ -61,7 +62,7 @@ func (r *Remotes) Set(peers []*swarmv1.Peer) {
 		return
 	}
 	r.known = known
-	r.notify()
+	r.changed.Notify()
 }
 
 // Observe adjusts a manager's weight after a call. Unknown managers are ignored.
@@ -84,7 +85,7 @@ func (r *Remotes) Remove(peer *swarmv1.Peer) {
 	defer r.mu.Unlock()
 	if _, ok := r.known[key(peer)]; ok {
 		delete(r.known, key(peer))
-		r.notify()
+		r.changed.Notify()
 	}
 }
 
@@ -126,16 +127,7 @@ func (r *Remotes) List() []*swarmv1.Peer {
 }
 
 // Changed returns a channel that is closed when the result of List changes.
-func (r *Remotes) Changed() <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.changed
-}
-
-func (r *Remotes) notify() {
-	close(r.changed)
-	r.changed = make(chan struct{})
-}
+func (r *Remotes) Changed() <-chan struct{} { return r.changed.Next() }
 
 func key(p *swarmv1.Peer) string {
 	return cmp.Or(p.GetNodeId(), p.GetAddr())

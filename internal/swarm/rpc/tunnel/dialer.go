@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 const (
@@ -45,7 +47,7 @@ type Dialer struct {
 	pendingHello int                     // connections without a first line; guarded by mu, like all fields below
 	controls     map[string]*controlConn // control connections by node ID
 	requests     map[string]*connRequest // by token
-	changed      chan struct{}           // closed when a node gets a control connection
+	changed      wake.Broadcast          // notified when a node gets a control connection
 }
 
 // connRequest is a connection that a node was asked to open.
@@ -64,7 +66,7 @@ func NewDialer(blocked func(nodeID string) bool) *Dialer {
 	if blocked == nil {
 		blocked = func(string) bool { return false }
 	}
-	h := &Dialer{blocked: blocked, controls: map[string]*controlConn{}, requests: map[string]*connRequest{}, changed: make(chan struct{})}
+	h := &Dialer{blocked: blocked, controls: map[string]*controlConn{}, requests: map[string]*connRequest{}}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	return h
 }
@@ -132,8 +134,7 @@ func (h *Dialer) serveControl(l *controlConn, nodeID string) {
 		old.conn.Close() // the node has reconnected, so the old connection is broken
 	}
 	h.controls[nodeID] = l
-	close(h.changed)
-	h.changed = make(chan struct{})
+	h.changed.Notify()
 	h.mu.Unlock()
 	_ = l.run(h.ctx, func() bool { return !h.blocked(nodeID) }, func(token string) {
 		if w := h.takeRequest(token, nodeID); w != nil {
@@ -217,7 +218,7 @@ func (h *Dialer) awaitControl(ctx context.Context, nodeID string) (*controlConn,
 	var late <-chan time.Time
 	for {
 		h.mu.Lock()
-		l, changed := h.controls[nodeID], h.changed
+		l, changed := h.controls[nodeID], h.changed.Next()
 		h.mu.Unlock()
 		if l != nil {
 			return l, nil

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -55,7 +56,7 @@ type Node struct {
 
 	mu      sync.Mutex
 	local   swarmapi.LocalState
-	changed chan struct{}
+	changed wake.Broadcast
 	refusal error // returned by Control, Watch, Logs and CA, and by Join and Unlock
 	members map[string]*swarmv1.ManagerStatus
 	output  Output
@@ -70,7 +71,7 @@ var _ swarmapi.Node = (*Node)(nil)
 // New starts a node, which stops when the test ends.
 func New(t testing.TB) *Node {
 	t.Helper()
-	n := &Node{Store: storetest.New(t), Watched: make(chan struct{}), changed: make(chan struct{}), members: map[string]*swarmv1.ManagerStatus{}}
+	n := &Node{Store: storetest.New(t), Watched: make(chan struct{}), members: map[string]*swarmv1.ManagerStatus{}}
 	server, pipe := rpc.NewLocalServer(rpc.ServerConfig{Identity: identity(t)}), rpc.NewPipe()
 	swarmv1.RegisterControlServer(server, control.New(control.Config{
 		Store: n.Store, Raft: raft{n}, NewToken: ca.NewToken,
@@ -146,8 +147,7 @@ func (n *Node) Set(local swarmapi.LocalState, refusal error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.local, n.refusal = local, refusal
-	close(n.changed)
-	n.changed = make(chan struct{})
+	n.changed.Notify()
 }
 
 // SetManagers sets the status of the managers, by node ID.
@@ -175,7 +175,7 @@ func (n *Node) Local() swarmapi.LocalState {
 func (n *Node) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.changed
+	return n.changed.Next()
 }
 
 // Init implements swarm.Node. It creates a swarm with this node as its only manager.

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // Options configures the server.
@@ -47,8 +49,8 @@ type Server struct {
 	tombstones map[string]uint64
 	// delayed keys cannot be acquired before this time.
 	delayed map[string]time.Time
-	// changed is closed and replaced at each change.
-	changed chan struct{}
+	// changed is notified at each change.
+	changed wake.Broadcast
 	made    int
 	fail    func(*http.Request) (int, string)
 	seen    []string
@@ -74,7 +76,6 @@ func New(o Options) *Server {
 		options: o, index: 10,
 		keys: map[string]*entry{}, sessions: map[string]*session{},
 		tombstones: map[string]uint64{}, delayed: map[string]time.Time{},
-		changed: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
@@ -244,7 +245,7 @@ func (s *Server) find(key string, recurse bool) ([]entry, uint64, <-chan struct{
 	if index == 0 {
 		index = s.index
 	}
-	return found, index, s.changed
+	return found, index, s.changed.Next()
 }
 
 // put writes a key, optionally with cas, acquire or release.
@@ -331,8 +332,7 @@ func (s *Server) deleteKey(key string) {
 // change increments the index and wakes blocking queries; mu must be held.
 func (s *Server) change() {
 	s.index++
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Notify()
 }
 
 func writeJSON(w http.ResponseWriter, body any) {
