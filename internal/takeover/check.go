@@ -26,24 +26,25 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 	if v.through == nil {
 		return t.checkOutside(v)
 	}
-	own := v.node(v.swarm.skep)
+	own := v.node(v.skep)
 	problems := []error{
 		unreachable(v.filter(isManager)),
-		checkEngines(v.managers(false)),
+		checkEngines(v.engineManagers()),
 		checkToken(v.cluster.JoinTokens.Manager),
 		checkVolumes(ctx, v),
 	}
 	switch {
-	case v.swarm.skep != "" && own == nil:
+	case v.skep != "" && own == nil:
 		problems = append(problems, errors.New("this machine's skep is in another swarm: let it leave that one first (docker swarm leave)"))
-	case t.Back && len(v.formerManagers())+len(v.managers(false)) == 0:
+	case t.Back && len(v.formerManagers())+len(v.engineManagers()) == 0:
 		problems = append(problems, fmt.Errorf("no engine has managed this swarm before: choose engines with docker node update --label-add %s=%s NODE", swarmv1.LabelTakeover, extension.TakeoverManager))
 	case t.Back:
 		problems = append(problems, checkNetworks(ctx, v))
-	case !isManager(own) && len(v.managers(false)) > 0:
+	case !isManager(own) && len(v.engineManagers()) > 0:
 		problems = append(problems, t.checkPort())
 	}
-	return t.plan(v), errors.Join(problems...)
+	steps, err := preview(ctx, v.swarm, t.Options)
+	return describe(v, steps), errors.Join(append(problems, err)...)
 }
 
 // joinTime is how long a manager may be unreachable because it has only just joined.
@@ -57,7 +58,7 @@ func (t *Takeover) lookOnceReachable(ctx context.Context) (*view, error) {
 		if err != nil || unreachable(v.filter(isManager)) == nil || time.Since(began) >= joinTime {
 			return v, err
 		}
-		if err := backoff.Sleep(ctx, pause); err != nil {
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
 			return nil, err
 		}
 	}
@@ -68,7 +69,7 @@ func (t *Takeover) checkOutside(v *view) (string, error) {
 	switch {
 	case t.Back:
 		return "This machine has no manager: there is nothing to do.", nil
-	case v.swarm.skep != "":
+	case v.skep != "":
 		return "", errors.New("this machine's skep is a worker: promote it on a manager (docker node promote)")
 	case len(t.Remotes) == 0:
 		return "", errors.New("this machine's engine is not a manager of a swarm: run skep takeover on one that is, or use --join and --token-file")

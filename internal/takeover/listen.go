@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 
 	"github.com/skep/skep/internal/docker/dockerhost"
@@ -14,10 +15,10 @@ import (
 
 const maxMessage = 64 << 10 // bytes of an error message
 
-// listen moves the manager of this machine's skep to another address while it runs. Docker's client
+// listen moves the manager of this machine's skep to another port while it runs. Docker's client
 // does not have this request.
-func (t *Takeover) listen(ctx context.Context, addr string) error {
-	body, err := json.Marshal(map[string]string{"ListenAddr": addr})
+func (v *view) listen(ctx context.Context, port string) error {
+	body, err := json.Marshal(map[string]string{"ListenAddr": net.JoinHostPort("0.0.0.0", port)})
 	if err != nil {
 		return err
 	}
@@ -26,7 +27,7 @@ func (t *Takeover) listen(ctx context.Context, addr string) error {
 		return err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	resp, err := dockerhost.RawClient(t.skep).Do(r)
+	resp, err := dockerhost.RawClient(v.takeover.skep).Do(r)
 	if err != nil {
 		return err
 	}

@@ -1,8 +1,12 @@
 package takeover
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
 	"testing"
 
 	api "github.com/moby/moby/api/types/swarm"
@@ -58,51 +62,55 @@ func (s *simulation) view(i int) *swarm {
 	return v
 }
 
-// do performs a step of machine i.
-func (s *simulation) do(i int, next step) {
-	s.log = append(s.log, fmt.Sprintf("machine %d: %s", i, (&Takeover{}).describe(next)))
-	switch next.action {
-	case open, closed:
-		s.open = next.action == open
-	case join:
-		s.nodes = append(s.nodes, api.Node{
-			ID: skepID(i), Status: api.NodeStatus{Addr: hostID(i)}, Spec: api.NodeSpec{Role: api.NodeRoleManager},
-			Description:   api.NodeDescription{Engine: api.EngineDescription{Plugins: []api.PluginDescription{{Type: "Engine API"}}}},
-			ManagerStatus: &api.ManagerStatus{Reachability: api.ReachabilityReachable, Addr: hostID(i) + ":2378"},
-		})
-	case promote, demote:
-		s.changeRole(next)
-	case setMark:
-		s.node(next.node.ID).Spec.Labels = map[string]string{swarmv1.LabelTakeover: next.value}
-	case listen:
-		s.node(skepID(i)).ManagerStatus.Addr = hostID(i) + ":" + next.value
-	case leave:
-		for j := range s.nodes {
-			if s.nodes[j].ID == skepID(i) {
-				s.nodes = append(s.nodes[:j:j], s.nodes[j+1:]...)
-				break
-			}
-		}
-	}
-	s.check()
+// simulatedMachine is the changer of one machine.
+type simulatedMachine struct {
+	*simulation
+	i int
 }
 
-func (s *simulation) changeRole(next step) {
-	id, n := next.node.ID, s.node(next.node.ID)
-	if n.Spec.Role == api.NodeRoleWorker != (next.action == promote) {
-		return // another machine was faster: the API refuses the old version
+func (s simulatedMachine) setOpen(_ context.Context, open bool) error {
+	s.open = open
+	return nil
+}
+
+func (s simulatedMachine) join(context.Context) error {
+	n := api.Node{ID: skepID(s.i), Status: api.NodeStatus{Addr: hostID(s.i)}}
+	n.Spec.Role, n.ManagerStatus = api.NodeRoleManager, reachableAt(&n, "2378")
+	n.Description.Engine.Plugins = []api.PluginDescription{{Type: "Engine API"}}
+	s.nodes = append(s.nodes, n)
+	return nil
+}
+
+func (s simulatedMachine) updateNode(_ context.Context, n *api.Node, spec api.NodeSpec) error {
+	if spec.Role != n.Spec.Role {
+		s.changeRole(n.ID, spec.Role)
 	}
-	if next.action == promote {
-		n.Spec.Role = api.NodeRoleManager
+	s.node(n.ID).Spec = spec
+	return nil
+}
+
+func (s simulatedMachine) listen(_ context.Context, port string) error {
+	s.node(skepID(s.i)).ManagerStatus.Addr = hostID(s.i) + ":" + port
+	return nil
+}
+
+func (s simulatedMachine) leave(context.Context) error {
+	s.nodes = slices.DeleteFunc(s.nodes, func(n api.Node) bool { return n.ID == skepID(s.i) })
+	return nil
+}
+
+func (s *simulation) changeRole(id string, role api.NodeRole) {
+	if role == api.NodeRoleManager {
 		s.later = append(s.later, func() {
 			s.node(id).ManagerStatus = &api.ManagerStatus{Reachability: api.ReachabilityReachable, Addr: s.node(id).Status.Addr + ":2377"}
 		})
 		return
 	}
-	if isLeader(n) && len((&swarm{nodes: s.nodes}).managers(isSkep(n))) > 1 {
+	n := s.node(id)
+	sameKind := func(other *api.Node) bool { return isManager(other) && isSkep(other) == isSkep(n) }
+	if isLeader(n) && len((&swarm{nodes: s.nodes}).filter(sameKind)) > 1 {
 		s.t.Errorf("the leader %s is demoted before others of its kind", id)
 	}
-	n.Spec.Role, n.Spec.Labels = api.NodeRoleWorker, map[string]string{swarmv1.LabelTakeover: next.value}
 	s.later = append(s.later, func() {
 		led := isLeader(s.node(id))
 		s.node(id).ManagerStatus = nil
@@ -140,8 +148,8 @@ func (s *simulation) check() {
 }
 
 // run lets all machines do their steps, in random order, until all are done.
-func (s *simulation) run(next func(*swarm, Options) step) {
-	o := Options{Port: "2377", OtherPort: "2378"}
+func (s *simulation) run(back bool) {
+	o := Options{Port: "2377", OtherPort: "2378", Back: back}
 	finished := map[int]bool{}
 	for range 10_000 {
 		if len(s.later) > 0 && s.dice.IntN(3) == 0 {
@@ -151,37 +159,88 @@ func (s *simulation) run(next func(*swarm, Options) step) {
 			s.check()
 		}
 		i := s.dice.IntN(machines)
-		switch st := next(s.view(i), o); st.action {
-		case done:
+		steps := planner{swarm: s.view(i), Options: o, change: simulatedMachine{s, i}}.next()
+		if len(steps) == 0 {
 			finished[i] = true
-		case wait:
-		default:
+		} else if steps[0].Do != nil {
 			clear(finished)
-			s.do(i, st)
+			s.checkPreview(i, o)
+			s.log = append(s.log, fmt.Sprintf("machine %d: %s", i, steps[0].Before))
+			if err := steps[0].Do(s.t.Context()); err != nil {
+				s.t.Fatal(err)
+			}
+			s.check()
 		}
 		if len(finished) == machines && len(s.later) == 0 {
 			return
 		}
 	}
-	s.t.Errorf("the takeover does not end: %+v", next(s.view(0), o))
+	s.t.Error("the takeover does not end")
+}
+
+// checkPreview checks that a dry run on machine i leaves its input unchanged, and names every manager
+// that has to go.
+func (s *simulation) checkPreview(i int, o Options) {
+	v := s.view(i)
+	lines, err := preview(s.t.Context(), *v, o)
+	if err != nil || !reflect.DeepEqual(v, s.view(i)) {
+		s.t.Errorf("the dry run failed with %v, or changed the swarm", err)
+	}
+	for _, n := range v.filter(isManager) {
+		demotes := func(line string) bool { return strings.HasPrefix(line, "demote") && strings.Contains(line, n.ID) }
+		if slices.ContainsFunc(lines, demotes) != (isSkep(n) == o.Back) {
+			s.t.Errorf("the dry run is wrong about manager %s: %q", n.ID, lines)
+		}
+	}
+}
+
+func TestPreview_listsTheStepsThatAreLeft(t *testing.T) {
+	s := newSimulation(t, 0)
+	want := func(o Options, lines ...string) {
+		t.Helper()
+		o.Port, o.OtherPort = "2377", "2378"
+		got, err := preview(t.Context(), *s.view(0), o)
+		if err != nil || !slices.Equal(got, lines) {
+			t.Errorf("got %q, %v\nwant %q", got, err, lines)
+		}
+	}
+	const (
+		join   = "let this machine's skep join as a manager that runs no tasks"
+		demote = "demote  (engine1),  (engine2),  (engine0), the leader last; they remain workers, and their tasks go on"
+		port   = "let this machine's skep take port 2377"
+	)
+	want(Options{Back: true})
+	want(Options{Managers: 1}, join, demote, port)
+	s.nodes[1].ManagerStatus.Reachability = api.ReachabilityUnreachable
+	want(Options{}, join, "wait for skep on 2 more machines: run skep takeover there, too", demote, port)
+	s.nodes[1].ManagerStatus.Reachability = api.ReachabilityReachable
+
+	s.run(false)
+	slices.SortFunc(s.nodes, func(a, b api.Node) int { return strings.Compare(a.ID, b.ID) })
+	for _, n := range s.nodes[machines:] {
+		n.ManagerStatus.Leader = n.ID == skepID(1)
+	}
+	want(Options{})
+	want(Options{Back: true}, "promote  (engine0),  (engine1),  (engine2)",
+		"demote  (skep0),  (skep2),  (skep1), the leader last", "leave the swarm with this machine's skep")
 }
 
 func TestTakeover_thereAndBack(t *testing.T) {
 	for seed := range longtest.Seeds(t, 50, 10_000) {
 		s := newSimulation(t, seed)
 		for range 2 {
-			s.run(forth)
+			s.run(false)
 			v := s.view(0)
-			if len(v.managers(true)) != machines || len(v.managers(false)) != 0 || s.open {
+			if len(v.skepManagers()) != machines || len(v.engineManagers()) != 0 || s.open {
 				t.Errorf("after the takeover, the managers are %s", names(v.filter(isManager)))
 			}
-			for _, n := range v.managers(true) {
+			for _, n := range v.skepManagers() {
 				if portOf(n) != "2377" || mark(n) != "" {
 					t.Errorf("manager %s has port %s and mark %q", n.ID, portOf(n), mark(n))
 				}
 			}
-			s.run(back)
-			if v := s.view(0); len(v.managers(false)) != machines || len(v.nodes) != machines || s.open {
+			s.run(true)
+			if v := s.view(0); len(v.engineManagers()) != machines || len(v.nodes) != machines || s.open {
 				t.Errorf("after the way back, the nodes are %s", names(v.filter(func(*api.Node) bool { return true })))
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/takeover/loop"
 )
 
 // Values of swarmv1.LabelTakeover on a node of skep.
@@ -39,6 +40,12 @@ func isSkep(n *api.Node) bool {
 
 func mark(n *api.Node) string { return n.Spec.Labels[swarmv1.LabelTakeover] }
 
+// withMark returns a copy of spec with the mark set to value, or without a mark if value is "".
+func withMark(spec api.NodeSpec, value string) api.NodeSpec {
+	spec.Labels = loop.WithLabel(spec.Labels, swarmv1.LabelTakeover, value)
+	return spec
+}
+
 // isManager also reports managers that are being demoted.
 func isManager(n *api.Node) bool { return n != nil && n.ManagerStatus != nil }
 
@@ -48,9 +55,12 @@ func isReachable(n *api.Node) bool {
 	return isManager(n) && n.ManagerStatus.Reachability == api.ReachabilityReachable
 }
 
-// managers returns the managers that are run by skep, or by engines.
-func (s *swarm) managers(ofSkep bool) []*api.Node {
-	return s.filter(func(n *api.Node) bool { return isManager(n) && isSkep(n) == ofSkep })
+func (s *swarm) skepManagers() []*api.Node {
+	return s.filter(func(n *api.Node) bool { return isManager(n) && isSkep(n) })
+}
+
+func (s *swarm) engineManagers() []*api.Node {
+	return s.filter(func(n *api.Node) bool { return isManager(n) && !isSkep(n) })
 }
 
 // formerManagers returns the engines that managed the swarm before skep did.

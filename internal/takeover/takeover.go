@@ -5,20 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	api "github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerhost"
-	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/takeover/loop"
 )
 
 // Takeover moves the managers of a swarm, as seen from one machine.
@@ -29,17 +27,13 @@ type Takeover struct {
 	// Remotes and Token are needed to join if this machine's engine is not a manager.
 	Remotes []string
 	Token   string
-	// Back moves the managers from skep to the engines.
-	Back bool
-	Out  io.Writer // progress
+	Out     io.Writer // progress
 
 	engine, skep *client.Client
 }
 
 const (
-	pause = 300 * time.Millisecond // between two looks at the swarm
-	// patience is how long the swarm may be without a leader, or refuse a step, before this is an error.
-	patience = time.Minute
+	pollInterval = 300 * time.Millisecond
 	// A request may wait for a new leader, and joining for the leader's probe.
 	requestTimeout = 30 * time.Second
 )
@@ -59,12 +53,13 @@ func (t *Takeover) Connect() error {
 // Close ends all connections.
 func (t *Takeover) Close() error { return errors.Join(t.engine.Close(), t.skep.Close()) }
 
-// view is a look at the swarm through one of this machine's two managers.
+// view is the swarm as read through one of this machine's two managers. It implements changer.
 type view struct {
 	swarm
-	through *client.Client
-	cluster api.Swarm // with join tokens
-	engine  api.Info
+	takeover *Takeover
+	through  *client.Client
+	cluster  api.Swarm // with join tokens
+	engine   api.Info
 	// locked is the engine or the skep of this machine if it needs the unlock key.
 	locked *client.Client
 }
@@ -78,8 +73,8 @@ func (t *Takeover) look(ctx context.Context) (*view, error) {
 		return nil, fmt.Errorf("skep does not answer at %s: start skep daemon on this machine first: %w", t.Skep, err)
 	}
 	engine, engineErr := t.engine.Info(ctx, client.InfoOptions{})
-	v := &view{engine: engine.Info.Swarm}
-	v.swarm.skep = skep.Info.Swarm.NodeID
+	v := &view{takeover: t, engine: engine.Info.Swarm}
+	v.skep = skep.Info.Swarm.NodeID
 	switch {
 	case skep.Info.Swarm.ControlAvailable:
 		v.through = t.skep
@@ -101,10 +96,10 @@ func (t *Takeover) look(ctx context.Context) (*view, error) {
 		return nil, err
 	}
 	v.cluster, v.nodes = cluster.Swarm, nodes.Items
-	switch api.LocalNodeStateLocked {
-	case skep.Info.Swarm.LocalNodeState:
+	switch {
+	case skep.Info.Swarm.LocalNodeState == api.LocalNodeStateLocked:
 		v.locked = t.skep
-	case v.engine.LocalNodeState:
+	case v.engine.LocalNodeState == api.LocalNodeStateLocked:
 		v.locked = t.engine
 	}
 	v.open = v.cluster.Spec.Labels[swarmv1.LabelTakeover] == extension.TakeoverOpen
@@ -114,158 +109,68 @@ func (t *Takeover) look(ctx context.Context) (*view, error) {
 
 // Run does one step after the other until the managers are as wanted.
 func (t *Takeover) Run(ctx context.Context) error {
-	last, worked := "", time.Now()
-	for {
-		v, err := t.look(ctx)
-		var next step
-		if err == nil {
-			next = t.next(v)
-			if next.action == done {
-				t.finish(v)
-				return nil
-			}
-			if text := t.describe(next); text != last {
-				last = text
-				fmt.Fprintln(t.Out, text)
-			}
-			err = t.do(ctx, v, next)
-		}
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case err == nil:
-			worked = time.Now()
-		case isFinal(err) || time.Since(worked) > patience:
-			return err
-		}
-		if err != nil || next.action == wait {
-			_ = backoff.Sleep(ctx, pause)
-		}
+	l := loop.Loop[*view]{
+		Read:     t.look,
+		Plan:     func(v *view) ([]loop.Step, error) { return t.next(v), nil },
+		Report:   func(sentence string) { _, _ = fmt.Fprintln(t.Out, sentence) },
+		Interval: pollInterval,
 	}
+	v, err := l.Run(ctx)
+	if err == nil && t.Back && v.skep != "" {
+		// A worker cannot remove its own node from the swarm, and may have been one before.
+		l.Report("This machine's skep is a worker. If it is not needed: docker -H " + t.Skep + " swarm leave")
+	}
+	return err
 }
 
-func (t *Takeover) next(v *view) step {
+// next adds the steps that concern this machine alone to those of the planner.
+func (t *Takeover) next(v *view) []loop.Step {
+	p := planner{swarm: &v.swarm, Options: t.Options, change: v}
 	switch {
 	case v.through == nil && t.Back:
-		return step{action: done}
-	case v.through == nil && v.swarm.skep == "":
-		return step{action: join}
+		return nil
+	case v.through == nil && v.skep == "":
+		return p.joinSwarm()
 	case v.through == nil:
 		return waitFor("this machine's skep to become a manager")
 	case v.locked != nil:
-		return step{action: unlock}
-	case t.Back:
-		return back(&v.swarm, t.Options)
+		return step("Unlocking this machine's manager, which has restarted.", v.unlock)
 	}
-	next := forth(&v.swarm, t.Options)
-	if next.action == done && v.engine.ControlAvailable {
+	next := p.next()
+	if next == nil && !t.Back && v.engine.ControlAvailable {
 		return waitFor("this machine's engine to end its manager")
 	}
 	return next
 }
 
-// finish says what is left to the user. A worker cannot remove its own node from the swarm, and may have
-// been one before.
-func (t *Takeover) finish(v *view) {
-	if t.Back && v.swarm.skep != "" {
-		fmt.Fprintf(t.Out, "This machine's skep is a worker. If it is not needed: docker -H %s swarm leave\n", t.Skep)
-	}
-}
-
-// isFinal reports whether trying again would not help.
-func isFinal(err error) bool {
-	return errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsUnauthorized(err)
-}
-
-func (t *Takeover) describe(s step) string {
-	switch s.action {
-	case wait:
-		return "Waiting for " + s.reason + "."
-	case open:
-		return "Allowing Docker Engines and skep to manage the swarm together."
-	case join:
-		return "Joining this machine's skep as a manager that runs no tasks."
-	case promote:
-		return "Promoting " + name(s.node) + "."
-	case demote:
-		return "Demoting " + name(s.node) + ". Its tasks go on."
-	case setMark:
-		switch s.value {
-		case stateReady:
-			return "This machine's skep has the whole state of the swarm."
-		case stateReturns:
-			return "This machine's skep is ready to be replaced."
-		}
-		return "Cleaning up."
-	case listen:
-		return "Moving this machine's skep to port " + s.value + "."
-	case unlock:
-		return "Unlocking this machine's manager, which has restarted."
-	case leave:
-		return "Leaving the swarm with this machine's skep."
-	default:
-		return "Closing the takeover."
-	}
-}
-
-// do executes a step. All steps can be repeated.
-func (t *Takeover) do(ctx context.Context, v *view, s step) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	switch s.action {
-	case open:
-		return setOpen(ctx, v, extension.TakeoverOpen)
-	case closed:
-		return setOpen(ctx, v, "closed")
-	case join:
-		return t.join(ctx, v)
-	case promote:
-		return updateNode(ctx, v.through, s.node, api.NodeRoleManager, mark(s.node))
-	case demote:
-		return updateNode(ctx, v.through, s.node, api.NodeRoleWorker, s.value)
-	case setMark:
-		return updateNode(ctx, v.through, s.node, s.node.Spec.Role, s.value)
-	case listen:
-		return t.listen(ctx, net.JoinHostPort("0.0.0.0", s.value))
-	case leave:
-		return t.leave(ctx, v, s.node)
-	case unlock:
-		key, err := v.through.SwarmGetUnlockKey(ctx)
-		if err != nil {
-			return err
-		}
-		_, err = v.locked.SwarmUnlock(ctx, client.SwarmUnlockOptions(key))
+func (v *view) unlock(ctx context.Context) error {
+	key, err := v.through.SwarmGetUnlockKey(ctx)
+	if err != nil {
 		return err
 	}
-	return nil
+	_, err = v.locked.SwarmUnlock(ctx, client.SwarmUnlockOptions(key))
+	return err
 }
 
-func setOpen(ctx context.Context, v *view, value string) error {
-	spec := v.cluster.Spec
-	spec.Labels = maps.Clone(spec.Labels)
-	if spec.Labels == nil {
-		spec.Labels = map[string]string{}
+func (v *view) setOpen(ctx context.Context, open bool) error {
+	value := "closed" // Docker's managers cannot remove the last label
+	if open {
+		value = extension.TakeoverOpen
 	}
-	spec.Labels[swarmv1.LabelTakeover] = value // Docker's managers cannot remove the last label
+	spec := v.cluster.Spec
+	spec.Labels = loop.WithLabel(spec.Labels, swarmv1.LabelTakeover, value)
 	_, err := v.through.SwarmUpdate(ctx, client.SwarmUpdateOptions{Version: v.cluster.Version, Spec: spec})
 	return err
 }
 
-func updateNode(ctx context.Context, through *client.Client, n *api.Node, role api.NodeRole, mark string) error {
-	spec := n.Spec
-	spec.Role, spec.Labels = role, maps.Clone(spec.Labels)
-	if spec.Labels == nil {
-		spec.Labels = map[string]string{}
-	}
-	if spec.Labels[swarmv1.LabelTakeover] = mark; mark == "" {
-		delete(spec.Labels, swarmv1.LabelTakeover)
-	}
-	_, err := through.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: spec})
+func (v *view) updateNode(ctx context.Context, n *api.Node, spec api.NodeSpec) error {
+	_, err := v.through.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: spec})
 	return err
 }
 
 // join lets this machine's skep join as a manager. It gets the port that the engine does not have.
-func (t *Takeover) join(ctx context.Context, v *view) error {
+func (v *view) join(ctx context.Context) error {
+	t := v.takeover
 	o := client.SwarmJoinOptions{
 		RemoteAddrs: t.Remotes, JoinToken: t.Token, Availability: api.NodeAvailabilityDrain,
 		ListenAddr: net.JoinHostPort("0.0.0.0", t.Port),
@@ -275,7 +180,7 @@ func (t *Takeover) join(ctx context.Context, v *view) error {
 		o.AdvertiseAddr = net.JoinHostPort(v.engine.NodeAddr, t.OtherPort)
 		o.JoinToken = v.cluster.JoinTokens.Manager
 		o.RemoteAddrs = nil
-		for _, m := range v.managers(false) {
+		for _, m := range v.engineManagers() {
 			if isReachable(m) {
 				o.RemoteAddrs = append(o.RemoteAddrs, m.ManagerStatus.Addr)
 			}
@@ -286,13 +191,13 @@ func (t *Takeover) join(ctx context.Context, v *view) error {
 }
 
 // leave removes the node of this machine's skep, which is a worker by now, and ends its membership. After
-// an interruption, n is nil.
-func (t *Takeover) leave(ctx context.Context, v *view, n *api.Node) error {
-	if n != nil {
+// an interruption, the node may be gone already.
+func (v *view) leave(ctx context.Context) error {
+	if n := v.node(v.skep); n != nil {
 		if _, err := v.through.NodeRemove(ctx, n.ID, client.NodeRemoveOptions{Force: true}); err != nil {
 			return err
 		}
 	}
-	_, err := t.skep.SwarmLeave(ctx, client.SwarmLeaveOptions{Force: true})
+	_, err := v.takeover.skep.SwarmLeave(ctx, client.SwarmLeaveOptions{Force: true})
 	return err
 }

@@ -7,14 +7,13 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 )
 
-// plan describes the steps that are left.
-func (t *Takeover) plan(v *view) string {
+// describe returns the managers and the steps that are left, as text.
+func describe(v *view, steps []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Managers of the swarm:\n")
 	for _, n := range v.filter(isManager) {
 		fmt.Fprintf(&b, "  %-40s %s\n", name(n), kindOf(n))
 	}
-	steps := t.steps(v)
 	if len(steps) == 0 {
 		b.WriteString("Nothing is left to do.\n")
 		return b.String()
@@ -42,36 +41,4 @@ func kindOf(n *api.Node) string {
 		kind += ", leader"
 	}
 	return kind
-}
-
-func (t *Takeover) steps(v *view) []string {
-	engines, skeps, own := v.managers(false), v.managers(true), v.node(v.swarm.skep)
-	var steps []string
-	add := func(when bool, format string, args ...any) {
-		if when {
-			steps = append(steps, fmt.Sprintf(format, args...))
-		}
-	}
-	if t.Back {
-		var promoted []*api.Node
-		for _, n := range v.formerManagers() {
-			if !isManager(n) {
-				promoted = append(promoted, n)
-			}
-		}
-		add(len(promoted) > 0, "promote %s", names(promoted))
-		add(len(skeps) > 0, "demote %s, the leader last", names(skeps))
-		add(own != nil, "leave the swarm with this machine's skep")
-		return steps
-	}
-	add(len(engines) > 0 && !isManager(own), "let this machine's skep join as a manager that runs no tasks")
-	missing := t.wanted(&v.swarm) - len(skeps)
-	if !isManager(own) {
-		missing--
-	}
-	add(len(engines) > 0 && missing > 0, "wait for skep on %d more machines: run skep takeover there, too", missing)
-	add(len(engines) > 0, "demote %s, the leader last; they remain workers, and their tasks go on", names(engines))
-	add(len(engines) > 0 && !isManager(own) && v.engine.ControlAvailable || isManager(own) && portOf(own) != t.Port,
-		"let this machine's skep take port %s", t.Port)
-	return steps
 }

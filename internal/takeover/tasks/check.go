@@ -11,8 +11,6 @@ func Check(ctx context.Context, api API) (left int, err error) {
 	for _, all := range s.onEngines() {
 		left += len(all)
 	}
-	if _, err := next(s, Options{}); err != nil {
-		return left, err
-	}
-	return left, nil
+	_, err = next(s, Options{})
+	return left, err
 }

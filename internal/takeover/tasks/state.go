@@ -12,6 +12,7 @@ import (
 
 // state is the swarm as its managers describe it.
 type state struct {
+	api      API // for the steps that are planned from this state
 	cluster  swarm.Swarm
 	engines  []swarm.Node // Docker Engines without skep
 	skep     []swarm.Node
@@ -42,7 +43,8 @@ func read(ctx context.Context, api API) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &state{cluster: cluster.Swarm, services: services.Items, networks: networks.Items, waiting: map[string]string{}}
+	s := &state{api: api, cluster: cluster.Swarm, services: services.Items, networks: networks.Items}
+	s.waiting = map[string]string{}
 	for _, n := range nodes.Items {
 		if isEngine(n) {
 			s.engines = append(s.engines, n)
