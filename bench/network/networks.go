@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
 )
 
 const (
@@ -72,7 +72,7 @@ func (t *testSwarm) idleUsages(ctx context.Context) ([]idleUsage, error) {
 	all, pids := make([]idleUsage, len(t.machines)), make([]int, len(t.machines))
 	for i, m := range t.machines {
 		var err error
-		if pids[i], err = lab.ServerOf(m.socket); err != nil {
+		if pids[i], err = labtest.ServerOf(m.socket); err != nil {
 			return nil, err
 		}
 		if all[i].processor, err = processorTime(pids[i]); err != nil {

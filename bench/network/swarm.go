@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
 )
 
 // image has a program that only waits: containers are needed for their network namespaces, in which
@@ -89,7 +90,7 @@ func (b *bench) saveImage(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return tar, lab.SaveImage(tar, map[string][]byte{program[1:]: text}, image)
+	return tar, labtest.SaveImage(tar, map[string][]byte{program[1:]: text}, image)
 }
 
 // start starts a program in a machine that runs until the cluster is closed, and returns the

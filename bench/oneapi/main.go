@@ -28,6 +28,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
 )
 
 // Images and containers on the worker.
@@ -126,7 +127,7 @@ func (b *bench) saveImage(ctx context.Context) (tar string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return tar, lab.SaveImage(tar, map[string][]byte{"bin/tiny": text}, image)
+	return tar, labtest.SaveImage(tar, map[string][]byte{"bin/tiny": text}, image)
 }
 
 // startDaemon starts a program on a machine. It runs until the end of the benchmark: a context would end

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
 )
 
 // The image of the tasks: its program exits on SIGTERM.
@@ -29,5 +29,5 @@ func saveImages(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return tar, lab.SaveImage(tar, map[string][]byte{program[1:]: text}, image, another)
+	return tar, labtest.SaveImage(tar, map[string][]byte{program[1:]: text}, image, another)
 }

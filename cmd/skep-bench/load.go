@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -151,7 +151,7 @@ func (l *load) connect(ctx context.Context) error {
 		if l.pids != "" {
 			m.pid, err = strconv.Atoi(pids[i])
 		} else if path, ok := strings.CutPrefix(host, "unix://"); ok {
-			if m.pid, err = lab.ServerOf(path); err == nil && m.pid == 1 {
+			if m.pid, err = labtest.ServerOf(path); err == nil && m.pid == 1 {
 				err = errors.New("systemd has opened the socket: name the manager's process with -pids")
 			}
 		} else {

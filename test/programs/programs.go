@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
 )
 
 const (
@@ -73,7 +73,7 @@ func TinyImage(tb testing.TB, refs ...string) string {
 	files, err := build()
 	path := filepath.Join(tb.TempDir(), "image.tar")
 	if err == nil {
-		err = lab.SaveImage(path, map[string][]byte{"bin/tiny": files["tiny"]}, refs...)
+		err = labtest.SaveImage(path, map[string][]byte{"bin/tiny": files["tiny"]}, refs...)
 	}
 	if err != nil {
 		tb.Fatal(err)

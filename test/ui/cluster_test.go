@@ -152,7 +152,7 @@ func shellImage(t *testing.T) string {
 		read(library, library)
 	}
 	path := filepath.Join(t.TempDir(), "shell.tar")
-	if err := lab.SaveImage(path, files, image); err != nil {
+	if err := labtest.SaveImage(path, files, image); err != nil {
 		t.Fatal(err)
 	}
 	return path

@@ -115,11 +115,11 @@ func Up(tb testing.TB, cfg lab.Config, n int) *lab.Lab {
 	return l
 }
 
-// ImageTar calls [lab.SaveImage] for a file in the test's directory, and returns its path.
+// ImageTar calls [SaveImage] for a file in the test's directory, and returns its path.
 func ImageTar(tb testing.TB, ref string, files map[string][]byte) string {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), "image.tar")
-	if err := lab.SaveImage(path, files, ref); err != nil {
+	if err := SaveImage(path, files, ref); err != nil {
 		tb.Fatal(err)
 	}
 	return path

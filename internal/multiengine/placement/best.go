@@ -1,10 +1,10 @@
 package placement
 
-// Best returns the index of the node that [Policy.Place] would rank first, and returns the same
-// errors. The random strategy makes a new choice for each call.
+// Best returns the index of the best node on which the request may go. If no node will do, the error
+// is an [*UnplaceableError]; if an expression made by hand does not compile, an [*ExpressionError].
 //
-// It is faster than Place for callers that need only one node: it iterates over the nodes once,
-// and its allocations do not grow with their number.
+// The order of nodes does not matter, and neither nodes nor req are changed. The random strategy makes
+// a new choice for each call. Allocations do not grow with the number of nodes.
 func (p *Policy) Best(nodes []*Node, req *Request) (int, error) {
 	q, err := p.ask(nodes, req)
 	if err != nil {

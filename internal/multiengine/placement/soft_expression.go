@@ -25,26 +25,3 @@ func (p *Policy) softExpressions(q *query) []softExpression {
 	}
 	return all
 }
-
-// applySoftExpressions narrows down the candidates by one soft expression after the other, ignoring
-// those that no candidate satisfies. It reuses the given slice.
-func applySoftExpressions(candidates []candidate, soft []softExpression) []candidate {
-	for _, e := range soft {
-		if kept := satisfying(candidates, e); len(kept) > 0 {
-			candidates = kept
-		}
-	}
-	return candidates
-}
-
-// satisfying moves the candidates that satisfy e to the front and returns them. If there are none,
-// the slice is unchanged.
-func satisfying(candidates []candidate, e softExpression) []candidate {
-	kept := candidates[:0]
-	for _, c := range candidates {
-		if e.satisfiedBy(c.node) {
-			kept = append(kept, c)
-		}
-	}
-	return kept
-}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/ca/catest"
 )
 
 func newIdentity(t testing.TB, root *ca.Root, s ca.Subject) *ca.Identity {
@@ -75,7 +76,7 @@ func TestTLS_acceptsJoiningNodesWithoutACertificate(t *testing.T) {
 	root := newRoot(t)
 	server := newIdentity(t, root, manager)
 	for _, roots := range [][]byte{nil, root.Bundle()} {
-		atServer, _, serverErr, clientErr := handshake(t, server.ServerTLS(), must(ca.JoiningTLS(roots))(t))
+		atServer, _, serverErr, clientErr := handshake(t, server.ServerTLS(), must(catest.JoiningTLS(roots))(t))
 		if _, known := ca.PeerSubject(atServer); serverErr != nil || clientErr != nil || known {
 			t.Errorf("server error %v, client error %v, peer has a certificate: %t; want no errors and no certificate", serverErr, clientErr, known)
 		}
@@ -114,11 +115,11 @@ func TestTLS_rejectsOtherSwarmsAndRoles(t *testing.T) {
 	if _, _, _, err := handshake(t, client.ServerTLS(), client.ClientTLS(ca.ManagerName)); err == nil {
 		t.Error("a client that expects a manager accepted a worker")
 	}
-	if _, _, _, err := handshake(t, server.ServerTLS(), must(ca.JoiningTLS(other.Bundle()))(t)); err == nil {
+	if _, _, _, err := handshake(t, server.ServerTLS(), must(catest.JoiningTLS(other.Bundle()))(t)); err == nil {
 		t.Error("a joining node accepted the manager of another swarm")
 	}
 	chain, key := issue(t, other, worker, 0)
-	stranger := must(ca.JoiningTLS(root.Bundle()))(t)
+	stranger := must(catest.JoiningTLS(root.Bundle()))(t)
 	stranger.Certificates = []tls.Certificate{must(tls.X509KeyPair(chain, key))(t)}
 	if _, _, err, _ := handshake(t, server.ServerTLS(), stranger); err == nil {
 		t.Error("the server accepted a node of another swarm")

@@ -62,18 +62,6 @@ type Joining struct {
 	seen [][]*x509.Certificate
 }
 
-// JoiningTLS returns a configuration for connections without a client certificate to managers that
-// roots verify. Without roots, no server is verified.
-func JoiningTLS(roots []byte) (*tls.Config, error) {
-	j := &Joining{}
-	if len(roots) > 0 {
-		if err := j.Trust(roots); err != nil {
-			return nil, err
-		}
-	}
-	return j.TLS(), nil
-}
-
 // TLS returns the configuration for connections to managers.
 func (j *Joining) TLS() *tls.Config {
 	config := baseTLS()

@@ -10,13 +10,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/ca/catest"
 	"github.com/skep/skep/internal/swarm/rpc"
 )
 
 func (s *swarm) dialAnonymously(m *member) *grpc.ClientConn {
 	s.t.Helper()
-	config, err := ca.JoiningTLS(s.root.Bundle())
+	config, err := catest.JoiningTLS(s.root.Bundle())
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/ca/catest"
 	"github.com/skep/skep/internal/swarm/rpc"
 )
 
@@ -23,7 +23,7 @@ func TestForward_sendsTheCallersIdentity(t *testing.T) {
 	s := newSwarm(t)
 	leader, follower := s.member("leader"), s.member("follower")
 	s.setLeaderTo(follower, leader)
-	anonymous, err := ca.JoiningTLS(s.root.Bundle())
+	anonymous, err := catest.JoiningTLS(s.root.Bundle())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,13 +15,14 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/ca/catest"
 	"github.com/skep/skep/internal/swarm/rpc"
 )
 
 func TestServer_authorizesByCertificate(t *testing.T) {
 	s := newSwarm(t)
 	m := s.member("m1")
-	anonymous, err := ca.JoiningTLS(s.root.Bundle())
+	anonymous, err := catest.JoiningTLS(s.root.Bundle())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +73,7 @@ func check(t *testing.T, what string, err error, want codes.Code) {
 func TestServer_acceptsForwardedCallsOnlyFromManagers(t *testing.T) {
 	s := newSwarm(t)
 	m := s.member("m1")
-	anonymous, err := ca.JoiningTLS(s.root.Bundle())
+	anonymous, err := catest.JoiningTLS(s.root.Bundle())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@
 package catest
 
 import (
+	"crypto/tls"
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -34,4 +35,16 @@ func Identity(tb testing.TB, root *ca.Root, id, cluster string, role swarmv1.Nod
 		tb.Fatal(err)
 	}
 	return identity
+}
+
+// JoiningTLS returns a configuration for connections without a client certificate to managers that
+// roots verify. Without roots, no server is verified.
+func JoiningTLS(roots []byte) (*tls.Config, error) {
+	j := &ca.Joining{}
+	if len(roots) > 0 {
+		if err := j.Trust(roots); err != nil {
+			return nil, err
+		}
+	}
+	return j.TLS(), nil
 }

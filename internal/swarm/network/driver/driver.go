@@ -287,18 +287,6 @@ func (d *Driver) build(n *Network) error {
 	return d.kernel.setNeighbours(n, d.neighbours[n.ID])
 }
 
-// Networks returns the swarm's networks that the engine has, by VXLAN ID.
-func (d *Driver) Networks() []Network {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	all := make([]Network, 0, len(d.networks))
-	for _, n := range d.networks {
-		all = append(all, *n)
-	}
-	slices.SortFunc(all, func(a, b Network) int { return int(a.VNI) - int(b.VNI) })
-	return all
-}
-
 // Containers returns the containers that have joined a network.
 func (d *Driver) Containers() []Container {
 	d.mu.Lock()

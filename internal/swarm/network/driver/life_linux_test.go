@@ -282,3 +282,15 @@ func TestNew_rejectsADamagedFile(t *testing.T) {
 		t.Error("New created a network namespace before it rejected the file")
 	}
 }
+
+// Networks returns the swarm's networks that the engine has, by VXLAN ID.
+func (d *Driver) Networks() []Network {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := make([]Network, 0, len(d.networks))
+	for _, n := range d.networks {
+		all = append(all, *n)
+	}
+	slices.SortFunc(all, func(a, b Network) int { return int(a.VNI) - int(b.VNI) })
+	return all
+}

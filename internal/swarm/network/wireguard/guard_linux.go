@@ -60,11 +60,6 @@ func Guard(ns netns.NsHandle, name string, vxlanPort uint16) error {
 	})
 }
 
-// Unguard removes the rules of Guard, if there are any.
-func Unguard(ns netns.NsHandle) error {
-	return changeGuard(ns, func(*nftables.Conn, *nftables.Table) {})
-}
-
 // changeGuard replaces the table in one transaction, so that no packet passes in between.
 // Deleting a missing table is an error, so it is added first.
 func changeGuard(ns netns.NsHandle, fill func(*nftables.Conn, *nftables.Table)) error {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 )
 
@@ -35,9 +36,9 @@ func TestGuard_dropsPlaintextForEncryptedNetworks(t *testing.T) {
 				}
 			}
 			for range 2 {
-				must(t, Unguard(b.ns))
+				must(t, changeGuard(b.ns, func(*nftables.Conn, *nftables.Table) {}))
 				if !a.ask(t, plain, secret, soon) {
-					t.Error("no response after Unguard")
+					t.Error("no response without the rules")
 				}
 			}
 		})

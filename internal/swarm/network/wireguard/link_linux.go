@@ -171,13 +171,6 @@ func (l *Link) SetKey(private wgtypes.Key) error {
 	return l.removeOldAddresses(AddressOf(before), AddressOf(public))
 }
 
-// Kernel reports whether WireGuard runs in the kernel. Otherwise it runs in this process, and
-// the interface ends with it.
-func (l *Link) Kernel() bool {
-	_, is := l.tunnel.(*kernelTunnel)
-	return is
-}
-
 // Close releases the interface. In the kernel it stays, so that traffic continues until the
 // next Open; in userspace it ends, and packets to inner addresses are rejected.
 func (l *Link) Close() error {

@@ -17,9 +17,7 @@ type Link struct{}
 func Open(netns.NsHandle, Config) (*Link, error) { return nil, errOnlyLinux }
 func (*Link) SetPeers([]Peer) error              { return errOnlyLinux }
 func (*Link) SetKey(wgtypes.Key) error           { return errOnlyLinux }
-func (*Link) Kernel() bool                       { return false }
 func (*Link) Close() error                       { return errOnlyLinux }
 func (*Link) Remove() error                      { return errOnlyLinux }
 func Guard(netns.NsHandle, string, uint16) error { return errOnlyLinux }
-func Unguard(netns.NsHandle) error               { return errOnlyLinux }
 func LoadKey(string) (wgtypes.Key, error)        { return wgtypes.Key{}, errOnlyLinux }

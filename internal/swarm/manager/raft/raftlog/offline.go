@@ -51,19 +51,6 @@ type Report struct {
 	Unconfirmed uint64 // number of entries at the end that may not have reached a majority
 }
 
-// Inspect returns a summary of a log. Like Read, it changes nothing.
-func Inspect(cfg Config) (*Report, error) {
-	state, err := Read(cfg)
-	if err != nil {
-		return nil, err
-	}
-	known, err := membersOf(state.Snapshot, state.Entries)
-	if err != nil {
-		return nil, fmt.Errorf("read the members in the raft log: %w", err)
-	}
-	return reportOf(state, known), nil
-}
-
 func reportOf(state *State, known *members) *Report {
 	start := state.Snapshot.GetMetadata().GetIndex()
 	r := &Report{

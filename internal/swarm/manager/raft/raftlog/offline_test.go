@@ -61,9 +61,11 @@ func aCluster(t *testing.T) raftlog.Config {
 	return cfg
 }
 
-func TestInspect_summarizesALog(t *testing.T) {
-	report, err := raftlog.Inspect(aCluster(t))
+func TestRecovery_summarizesTheLog(t *testing.T) {
+	r, err := raftlog.NewRecovery(aCluster(t), "")
 	must(t, err)
+	must(t, r.Close())
+	report := r.Report
 	equal(t, report, &raftlog.Report{
 		Me: me, Members: []*swarmv1.RaftMember{member(1, "a"), member(3, "c"), me},
 		Term: 2, Snapshot: 10, Last: 15, Unconfirmed: 3,

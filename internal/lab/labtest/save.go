@@ -1,4 +1,4 @@
-package lab
+package labtest
 
 import (
 	"archive/tar"
