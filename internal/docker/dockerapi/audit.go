@@ -62,7 +62,7 @@ func (a Audit) responses(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		record := recordOf(r.Context())
-		record.response = &auditedResponse{ResponseWriter: w, record: record}
+		record.response = newAuditedResponse(w, record)
 		next.ServeHTTP(record.response, r)
 		record.response.end(r.Context())
 	})

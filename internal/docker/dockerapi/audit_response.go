@@ -21,10 +21,9 @@ const maxAuditedLine = 1 << 20
 // auditedResponse is a response writer that finds the outcome of a request. It reads the JSON lines of successful
 // changes, because a stream with status 200 reports failures there.
 type auditedResponse struct {
-	http.ResponseWriter
+	statusRecorder
 	record *auditRecord
 
-	status   int
 	line     []byte // the incomplete last line
 	found    findings
 	hijacked bool
@@ -32,21 +31,13 @@ type auditedResponse struct {
 	complete bool // the handler has returned, and the client has not left a stream before
 }
 
-func (a *auditedResponse) WriteHeader(status int) {
-	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
-		a.setStatus(status)
+func newAuditedResponse(w http.ResponseWriter, record *auditRecord) *auditedResponse {
+	onStart := func(status int) {
+		record.mu.Lock()
+		defer record.mu.Unlock()
+		record.status = status
 	}
-	a.ResponseWriter.WriteHeader(status)
-}
-
-func (a *auditedResponse) setStatus(status int) {
-	if a.status != 0 {
-		return
-	}
-	a.status = status
-	a.record.mu.Lock()
-	defer a.record.mu.Unlock()
-	a.record.status = status
+	return &auditedResponse{statusRecorder: statusRecorder{ResponseWriter: w, onStart: onStart}, record: record}
 }
 
 func (a *auditedResponse) Write(p []byte) (int, error) {
@@ -69,24 +60,19 @@ func (a *auditedResponse) endLine() {
 
 // FlushError flushes the response; this starts it if nothing has been written yet.
 func (a *auditedResponse) FlushError() error {
-	a.setStatus(http.StatusOK)
 	a.flushed = true
-	return http.NewResponseController(a.ResponseWriter).Flush()
+	return a.statusRecorder.FlushError()
 }
 
 // Hijack takes over the connection. It is logged with status 101, before the client can use the stream.
 func (a *auditedResponse) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, rw, err := http.NewResponseController(a.ResponseWriter).Hijack()
+	conn, rw, err := a.statusRecorder.Hijack()
 	if err == nil {
 		a.hijacked = true
-		a.setStatus(http.StatusSwitchingProtocols)
 		a.record.start()
 	}
 	return conn, rw, err
 }
-
-// Unwrap gives http.ResponseController access to the underlying writer, for deadlines.
-func (a *auditedResponse) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // end is called when the handler has returned, but not if it has aborted the response.
 func (a *auditedResponse) end(request context.Context) {

@@ -203,16 +203,5 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		streamResponse(w, h.Response, ForwardOptions{})
 		return nil
 	}
-	conn, buffered, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	// The HTTP server's deadlines do not apply to raw streams.
-	_ = conn.SetDeadline(time.Time{})
-	if err := rawstream.WriteHead(conn, h.Response); err != nil {
-		return nil
-	}
-	rawstream.Splice(rawstream.StopOf(r), conn, buffered.Reader, h.Conn, h.Reader)
-	return nil
+	return rawstream.Serve(rawstream.StopOf(r), w, h.Response, h.Conn, h.Reader)
 }

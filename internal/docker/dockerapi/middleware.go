@@ -53,7 +53,7 @@ func Guard(o Options, h http.Handler) http.Handler {
 // recover turns a panic into an error response, so that it ends only its own request.
 func (o Options) recover(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer := &startRecorder{ResponseWriter: w}
+		answer := &statusRecorder{ResponseWriter: w}
 		w = answer
 		defer func() {
 			fault := recover()
@@ -64,7 +64,7 @@ func (o Options) recover(next http.Handler) http.Handler {
 				panic(fault)
 			}
 			o.Logger.Error("fault in a request", "method", r.Method, "path", r.URL.Path, "fault", fault, "stack", string(debug.Stack()))
-			if answer.begun {
+			if answer.status != 0 {
 				// Only an aborted connection shows the client that the response is
 				// incomplete.
 				panic(http.ErrAbortHandler)
@@ -74,25 +74,6 @@ func (o Options) recover(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r)
 	})
 }
-
-// startRecorder is a response writer that records whether the response has started.
-type startRecorder struct {
-	http.ResponseWriter
-	begun bool
-}
-
-func (w *startRecorder) WriteHeader(status int) {
-	w.begun = w.begun || status >= http.StatusOK || status == http.StatusSwitchingProtocols
-	w.ResponseWriter.WriteHeader(status)
-}
-
-func (w *startRecorder) Write(p []byte) (int, error) {
-	w.begun = true
-	return w.ResponseWriter.Write(p)
-}
-
-// Unwrap gives http.ResponseController access to the underlying writer.
-func (w *startRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // log logs each request without its query and body, which may have secrets.
 func (o Options) log(next http.Handler) http.Handler {

@@ -23,16 +23,20 @@ type Observation struct {
 // observed returns a handler that calls tell once for each request.
 func observed(tell func(Observation), next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		o := &observer{ResponseWriter: w, tell: tell, began: time.Now(), seen: Observation{Method: r.Method}}
+		began, seen := time.Now(), Observation{Method: r.Method}
+		answer := &statusRecorder{ResponseWriter: w, onStart: func(status int) {
+			seen.Status, seen.Took = status, time.Since(began)
+			tell(seen)
+		}}
 		whole := false
 		defer func() {
 			if !whole {
-				o.answered(http.StatusInternalServerError) // next has panicked
+				answer.setStatus(http.StatusInternalServerError) // next has panicked
 				return
 			}
-			o.answered(http.StatusOK) // the handler wrote nothing, which is an empty 200
+			answer.setStatus(http.StatusOK) // the handler wrote nothing, which is an empty 200
 		}()
-		next.ServeHTTP(o, r.WithContext(context.WithValue(r.Context(), classKey{}, &o.seen.Class)))
+		next.ServeHTTP(answer, r.WithContext(context.WithValue(r.Context(), classKey{}, &seen.Class)))
 		whole = true
 	})
 }
@@ -62,50 +66,49 @@ func routeClass(path string) string {
 	}
 }
 
-// observer is a response writer that reports the request when its response starts.
-type observer struct {
+// statusRecorder is a response writer that records the status with which the response starts.
+type statusRecorder struct {
 	http.ResponseWriter
-	tell  func(Observation)
-	began time.Time
-	seen  Observation
-	told  bool
+	onStart func(status int) // called once, before the response starts; may be nil
+	status  int              // 0 until then
 }
 
-func (o *observer) answered(status int) {
-	if o.told {
+func (s *statusRecorder) setStatus(status int) {
+	if s.status != 0 {
 		return
 	}
-	o.told = true
-	o.seen.Status, o.seen.Took = status, time.Since(o.began)
-	o.tell(o.seen)
-}
-
-func (o *observer) WriteHeader(status int) {
-	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
-		o.answered(status)
+	s.status = status
+	if s.onStart != nil {
+		s.onStart(status)
 	}
-	o.ResponseWriter.WriteHeader(status)
 }
 
-func (o *observer) Write(p []byte) (int, error) {
-	o.answered(http.StatusOK)
-	return o.ResponseWriter.Write(p)
+func (s *statusRecorder) WriteHeader(status int) {
+	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
+		s.setStatus(status)
+	}
+	s.ResponseWriter.WriteHeader(status)
+}
+
+func (s *statusRecorder) Write(p []byte) (int, error) {
+	s.setStatus(http.StatusOK)
+	return s.ResponseWriter.Write(p)
 }
 
 // FlushError flushes the response; this starts it if nothing has been written yet.
-func (o *observer) FlushError() error {
-	o.answered(http.StatusOK)
-	return http.NewResponseController(o.ResponseWriter).Flush()
+func (s *statusRecorder) FlushError() error {
+	s.setStatus(http.StatusOK)
+	return http.NewResponseController(s.ResponseWriter).Flush()
 }
 
-// Hijack takes over the connection. It is reported as status 101.
-func (o *observer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, rw, err := http.NewResponseController(o.ResponseWriter).Hijack()
+// Hijack takes over the connection. It is recorded as status 101.
+func (s *statusRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, rw, err := http.NewResponseController(s.ResponseWriter).Hijack()
 	if err == nil {
-		o.answered(http.StatusSwitchingProtocols)
+		s.setStatus(http.StatusSwitchingProtocols)
 	}
 	return conn, rw, err
 }
 
 // Unwrap gives http.ResponseController access to the underlying writer, for deadlines.
-func (o *observer) Unwrap() http.ResponseWriter { return o.ResponseWriter }
+func (s *statusRecorder) Unwrap() http.ResponseWriter { return s.ResponseWriter }

@@ -2,6 +2,7 @@ package rawstream
 
 import (
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 )
@@ -56,4 +57,14 @@ func (w *flushWriter) Write(p []byte) (int, error) {
 
 func (w *flushWriter) flush() {
 	_ = http.NewResponseController(w.to).Flush() // the next Write returns the error
+}
+
+// Relay is CopyResponse for a response that a proxy passes on unchanged, with its headers and trailers.
+func Relay(w http.ResponseWriter, resp *http.Response) {
+	header := w.Header()
+	maps.Copy(header, EndToEnd(resp.Header))
+	CopyResponse(w, resp, resp.Body)
+	for name, values := range resp.Trailer {
+		header[http.TrailerPrefix+name] = values
+	}
 }

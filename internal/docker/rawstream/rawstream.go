@@ -29,6 +29,35 @@ func Begins(resp *http.Response) bool {
 		strings.HasPrefix(resp.Header.Get("Content-Type"), "application/vnd.docker.")
 }
 
+// Requested reports whether a request asks for a raw stream: with an upgrade header, or by attaching
+// to a container, which old clients do without one. path is that of r without the API version.
+func Requested(r *http.Request, path string) bool {
+	for _, list := range r.Header.Values("Connection") {
+		for name := range strings.SplitSeq(list, ",") {
+			if strings.EqualFold(strings.TrimSpace(name), "upgrade") {
+				return true
+			}
+		}
+	}
+	return r.Method == http.MethodPost && strings.HasPrefix(path, "/containers/") && strings.HasSuffix(path, "/attach")
+}
+
+// Serve hijacks the client's connection, sends it the head of resp, and calls Splice. It returns an
+// error only if nothing was written to w.
+func Serve(ctx context.Context, w http.ResponseWriter, resp *http.Response, server net.Conn, from io.Reader) error {
+	user, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = user.Close() }()
+	// The HTTP server's deadlines do not apply to raw streams.
+	_ = user.SetDeadline(time.Time{})
+	if WriteHead(user, resp) == nil {
+		Splice(ctx, user, buffered.Reader, server, from)
+	}
+	return nil
+}
+
 // WriteHead writes the status line and headers of a response.
 func WriteHead(w io.Writer, resp *http.Response) error {
 	buf := bufio.NewWriter(w)

@@ -3,7 +3,6 @@ package leaderproxy
 import (
 	"context"
 	"errors"
-	"maps"
 	"net"
 	"net/http"
 	"sync"
@@ -96,7 +95,7 @@ func (h *Handler) forward(w http.ResponseWriter, j *request, p *peer) error {
 	if err := responseError(resp); err != nil {
 		return err
 	}
-	copyResponse(w, resp)
+	rawstream.Relay(w, resp)
 	return nil
 }
 
@@ -141,14 +140,4 @@ func responseError(resp *http.Response) error {
 		return errors.New("it answered " + resp.Status + " to a request without an upgrade")
 	}
 	return nil
-}
-
-// copyResponse copies a response to w as it arrives.
-func copyResponse(w http.ResponseWriter, resp *http.Response) {
-	header := w.Header()
-	maps.Copy(header, rawstream.EndToEnd(resp.Header))
-	rawstream.CopyResponse(w, resp, resp.Body)
-	for name, values := range resp.Trailer {
-		header[http.TrailerPrefix+name] = values
-	}
 }

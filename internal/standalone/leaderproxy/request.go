@@ -48,15 +48,7 @@ func newRequest(r *http.Request) *request {
 
 // isUpgrade also recognizes old clients, which attach without an upgrade header.
 func isUpgrade(r *http.Request) bool {
-	for _, list := range r.Header.Values("Connection") {
-		for name := range strings.SplitSeq(list, ",") {
-			if strings.EqualFold(strings.TrimSpace(name), "upgrade") {
-				return true
-			}
-		}
-	}
-	path := withoutVersion(r.URL.Path)
-	return r.Method == http.MethodPost && strings.HasPrefix(path, "/containers/") && strings.HasSuffix(path, "/attach")
+	return rawstream.Requested(r, withoutVersion(r.URL.Path))
 }
 
 // ended returns a context that is done when the client has disconnected or this manager stops. For

@@ -51,20 +51,10 @@ func (h *Handler) forwardStream(w http.ResponseWriter, j *request, p *peer) erro
 		if err := responseError(resp); err != nil {
 			return err
 		}
-		copyResponse(w, resp)
+		rawstream.Relay(w, resp)
 		return nil
 	}
-	user, buffered, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		return err
-	}
-	defer user.Close()
-	// Deadlines of the HTTP server do not apply to a stream.
-	_ = user.SetDeadline(time.Time{})
-	if rawstream.WriteHead(user, resp) == nil {
-		rawstream.Splice(ctx, user, buffered.Reader, conn, reader)
-	}
-	return nil
+	return rawstream.Serve(ctx, w, resp, conn, reader)
 }
 
 // sendRequest sends the request and reads the response header.

@@ -105,22 +105,6 @@ func (q *engineRequest) end() {
 	<-q.done
 }
 
-// splice hijacks the client's connection and copies bytes in both directions, after the
-// engine has accepted the upgrade.
-func splice(w http.ResponseWriter, r *http.Request, resp *http.Response, conn net.Conn, reader *bufio.Reader) error {
-	user, buffered, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		return err
-	}
-	defer user.Close()
-	// The HTTP server's deadlines do not apply to raw streams.
-	_ = user.SetDeadline(time.Time{})
-	if rawstream.WriteHead(user, resp) == nil {
-		rawstream.Splice(rawstream.StopOf(r), user, buffered.Reader, conn, reader)
-	}
-	return nil
-}
-
 // shortContext returns the context for a request that has a short response. It has a timeout,
 // but is not canceled when the client closes its write side, because such a client may
 // still wait for the response.

@@ -94,7 +94,7 @@ func (m *eventStream) ask(query url.Values) (*http.Response, error) {
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		if !m.begun {
-			copyResponse(m.w, resp)
+			rawstream.Relay(m.w, resp)
 		}
 		return nil, nil
 	}

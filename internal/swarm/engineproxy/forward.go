@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"strings"
 
@@ -66,13 +65,13 @@ func (f *Proxy) exchange(w http.ResponseWriter, r *http.Request) error {
 	}
 	if rawstream.Begins(resp) {
 		<-q.sent
-		return splice(w, r, resp, conn, reader)
+		return rawstream.Serve(stop, w, resp, conn, reader)
 	}
 	defer resp.Body.Close()
 	if stream {
 		close(q.ordinary)
 	}
-	copyResponse(w, resp)
+	rawstream.Relay(w, resp)
 	return nil
 }
 
@@ -80,25 +79,7 @@ func (f *Proxy) exchange(w http.ResponseWriter, r *http.Request) error {
 // stream. Clients request that with a header; old clients use attach and exec without
 // one.
 func mayBecomeStream(r *http.Request) bool {
-	for _, list := range r.Header.Values("Connection") {
-		for name := range strings.SplitSeq(list, ",") {
-			if strings.EqualFold(strings.TrimSpace(name), "upgrade") {
-				return true
-			}
-		}
-	}
 	_, path, _ := apiversion.CutPath(r.URL.Path)
-	return r.Method == http.MethodPost &&
-		(strings.HasPrefix(path, "/containers/") && strings.HasSuffix(path, "/attach") ||
-			strings.HasPrefix(path, "/exec/") && strings.HasSuffix(path, "/start"))
-}
-
-// copyResponse streams the engine's response to the client.
-func copyResponse(w http.ResponseWriter, resp *http.Response) {
-	header := w.Header()
-	maps.Copy(header, rawstream.EndToEnd(resp.Header))
-	rawstream.CopyResponse(w, resp, resp.Body)
-	for name, values := range resp.Trailer {
-		header[http.TrailerPrefix+name] = values
-	}
+	startsExec := r.Method == http.MethodPost && strings.HasPrefix(path, "/exec/") && strings.HasSuffix(path, "/start")
+	return startsExec || rawstream.Requested(r, path)
 }

@@ -28,7 +28,7 @@ func (f *Proxy) ping(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer resp.Body.Close()
 	resp.Header.Set("Swarm", f.swarm.Status())
-	copyResponse(w, resp)
+	rawstream.Relay(w, resp)
 	return nil
 }
 
@@ -106,7 +106,7 @@ func (f *Proxy) edit(w http.ResponseWriter, r *http.Request, ask func(*http.Requ
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		copyResponse(w, resp)
+		rawstream.Relay(w, resp)
 		return nil
 	}
 	body, err := engine.ReadBody(resp.Body)

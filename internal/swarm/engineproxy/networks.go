@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/docker/rawstream"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
@@ -205,7 +206,7 @@ func (f *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string
 			return err
 		}
 	}
-	copyResponse(w, resp)
+	rawstream.Relay(w, resp)
 	return nil
 }
 
