@@ -37,10 +37,6 @@ func createConfig(c call, w http.ResponseWriter, r *http.Request) error {
 }
 
 func findConfig(c call) (*swarmv1.Config, error) {
-	choose := func(f *swarmv1.ListConfigsRequest_Filters) ([]*swarmv1.Config, error) {
-		all, err := c.control.ListConfigs(c.ctx, &swarmv1.ListConfigsRequest{Filters: f})
-		return all.GetConfigs(), err
-	}
 	return lookup[*swarmv1.Config]{
 		kind: "config",
 		name: func(o *swarmv1.Config) string { return o.GetSpec().GetAnnotations().GetName() },
@@ -48,21 +44,12 @@ func findConfig(c call) (*swarmv1.Config, error) {
 			found, err := c.control.GetConfig(c.ctx, &swarmv1.GetConfigRequest{ConfigId: id})
 			return found.GetConfig(), err
 		},
-		byName: func(name string) ([]*swarmv1.Config, error) {
-			return choose(&swarmv1.ListConfigsRequest_Filters{Names: []string{name}})
-		},
-		byPrefix: func(prefix string) ([]*swarmv1.Config, error) {
-			return choose(&swarmv1.ListConfigsRequest_Filters{IdPrefixes: []string{prefix}})
+		list: func(names, prefixes []string) ([]*swarmv1.Config, error) {
+			f := &swarmv1.ListConfigsRequest_Filters{Names: names, IdPrefixes: prefixes}
+			all, err := c.control.ListConfigs(c.ctx, &swarmv1.ListConfigsRequest{Filters: f})
+			return all.GetConfigs(), err
 		},
 	}.find(c)
-}
-
-func inspectConfig(c call, w http.ResponseWriter, _ *http.Request) error {
-	config, err := findConfig(c)
-	if err != nil {
-		return err
-	}
-	return dockerapi.WriteJSON(w, http.StatusOK, convert.Config(config))
 }
 
 func updateConfig(c call, _ http.ResponseWriter, r *http.Request) error {

@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"fmt"
+	"net/http"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/codes"
@@ -19,10 +20,10 @@ func (notFound) Unwrap() error   { return errdefs.ErrNotFound }
 // lookup finds one object as engines do: by full ID, then by exact name, then by ID
 // prefix.
 type lookup[T interface{ GetId() string }] struct {
-	kind             string
-	name             func(T) string // for the audit log; nil if the objects cannot be changed
-	get              func(id string) (T, error)
-	byName, byPrefix func(string) ([]T, error)
+	kind string
+	name func(T) string // for the audit log; nil if the objects cannot be changed
+	get  func(id string) (T, error)
+	list func(names, idPrefixes []string) ([]T, error)
 }
 
 // find returns the object that a call refers to.
@@ -40,16 +41,31 @@ func (l lookup[T]) resolve(ref string) (T, error) {
 		return found, err
 	}
 	var none T
-	for _, by := range []func(string) ([]T, error){l.byName, l.byPrefix} {
-		all, err := by(ref)
-		switch {
-		case err != nil:
-			return none, err
-		case len(all) == 1:
-			return all[0], nil
-		case len(all) > 1:
-			return none, dockerapi.Invalid("%s %s is ambiguous (%d matches found)", l.kind, ref, len(all))
-		}
+	all, err := l.list([]string{ref}, nil)
+	if err == nil && len(all) == 0 {
+		all, err = l.list(nil, []string{ref})
+	}
+	switch {
+	case err != nil:
+		return none, err
+	case len(all) == 1:
+		return all[0], nil
+	case len(all) > 1:
+		return none, dockerapi.Invalid("%s %s is ambiguous (%d matches found)", l.kind, ref, len(all))
 	}
 	return none, notFound{l.kind, ref}
+}
+
+// managerHandler handles a request with a manager's API.
+type managerHandler = func(call, http.ResponseWriter, *http.Request) error
+
+// inspect returns the handler that responds with the object that a call refers to.
+func inspect[T, A any](find func(call) (T, error), toAPI func(T) A) managerHandler {
+	return func(c call, w http.ResponseWriter, _ *http.Request) error {
+		found, err := find(c)
+		if err != nil {
+			return err
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, toAPI(found))
+	}
 }

@@ -49,10 +49,6 @@ func nodeFilters(f apifilter.Args) (*swarmv1.ListNodesRequest_Filters, error) {
 }
 
 func findNode(c call) (*swarmv1.Node, error) {
-	choose := func(f *swarmv1.ListNodesRequest_Filters) ([]*swarmv1.Node, error) {
-		all, err := c.control.ListNodes(c.ctx, &swarmv1.ListNodesRequest{Filters: f})
-		return all.GetNodes(), err
-	}
 	return lookup[*swarmv1.Node]{
 		kind: "node",
 		name: func(o *swarmv1.Node) string { return o.GetDescription().GetHostname() },
@@ -60,21 +56,12 @@ func findNode(c call) (*swarmv1.Node, error) {
 			n, err := c.control.GetNode(c.ctx, &swarmv1.GetNodeRequest{NodeId: id})
 			return n.GetNode(), err
 		},
-		byName: func(name string) ([]*swarmv1.Node, error) {
-			return choose(&swarmv1.ListNodesRequest_Filters{Names: []string{name}})
-		},
-		byPrefix: func(prefix string) ([]*swarmv1.Node, error) {
-			return choose(&swarmv1.ListNodesRequest_Filters{IdPrefixes: []string{prefix}})
+		list: func(names, prefixes []string) ([]*swarmv1.Node, error) {
+			f := &swarmv1.ListNodesRequest_Filters{Names: names, IdPrefixes: prefixes}
+			all, err := c.control.ListNodes(c.ctx, &swarmv1.ListNodesRequest{Filters: f})
+			return all.GetNodes(), err
 		},
 	}.find(c)
-}
-
-func inspectNode(c call, w http.ResponseWriter, _ *http.Request) error {
-	node, err := findNode(c)
-	if err != nil {
-		return err
-	}
-	return dockerapi.WriteJSON(w, http.StatusOK, convert.Node(node))
 }
 
 func updateNode(c call, _ http.ResponseWriter, r *http.Request) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
 // controlTimeout limits how long a request waits for the manager. Without a quorum, the
@@ -57,19 +58,19 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: "/swarm/listen", Handler: s.listen},
 
 		{Method: get, Path: "/nodes", Handler: s.withManager(listNodes)},
-		{Method: get, Path: "/nodes/{id}", Handler: s.withManager(inspectNode)},
+		{Method: get, Path: "/nodes/{id}", Handler: s.withManager(inspect(findNode, convert.Node))},
 		{Method: post, Path: "/nodes/{id}/update", Handler: s.withManager(updateNode)},
 		{Method: remove, Path: "/nodes/{id}", Handler: s.withManager(removeNode)},
 
 		{Method: get, Path: "/secrets", Handler: secrets(s.withManager(listSecrets))},
 		{Method: post, Path: "/secrets/create", Handler: secrets(s.withManager(createSecret))},
-		{Method: get, Path: "/secrets/{id}", Handler: secrets(s.withManager(inspectSecret))},
+		{Method: get, Path: "/secrets/{id}", Handler: secrets(s.withManager(inspect(findSecret, convert.Secret)))},
 		{Method: post, Path: "/secrets/{id}/update", Handler: secrets(s.withManager(updateSecret))},
 		{Method: remove, Path: "/secrets/{id}", Handler: secrets(s.withManager(removeSecret))},
 
 		{Method: get, Path: "/configs", Handler: configs(s.withManager(listConfigs))},
 		{Method: post, Path: "/configs/create", Handler: configs(s.withManager(createConfig))},
-		{Method: get, Path: "/configs/{id}", Handler: configs(s.withManager(inspectConfig))},
+		{Method: get, Path: "/configs/{id}", Handler: configs(s.withManager(inspect(findConfig, convert.Config)))},
 		{Method: post, Path: "/configs/{id}/update", Handler: configs(s.withManager(updateConfig))},
 		{Method: remove, Path: "/configs/{id}", Handler: configs(s.withManager(removeConfig))},
 
@@ -80,7 +81,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: get, Path: "/services/{id}/logs", Handler: s.logs(serviceOutput)},
 		{Method: remove, Path: "/services/{id}", Handler: s.withManager(removeService)},
 		{Method: get, Path: "/tasks", Handler: s.withManager(listTasks)},
-		{Method: get, Path: "/tasks/{id}", Handler: s.withManager(inspectTask)},
+		{Method: get, Path: "/tasks/{id}", Handler: s.withManager(inspect(findTask, convert.Task))},
 		{Method: get, Path: "/tasks/{id}/logs", Handler: s.logs(taskOutput)},
 
 		{Method: get, Path: WatchPath, Handler: s.watch},

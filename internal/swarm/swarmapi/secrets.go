@@ -37,10 +37,6 @@ func createSecret(c call, w http.ResponseWriter, r *http.Request) error {
 }
 
 func findSecret(c call) (*swarmv1.Secret, error) {
-	choose := func(f *swarmv1.ListSecretsRequest_Filters) ([]*swarmv1.Secret, error) {
-		all, err := c.control.ListSecrets(c.ctx, &swarmv1.ListSecretsRequest{Filters: f})
-		return all.GetSecrets(), err
-	}
 	return lookup[*swarmv1.Secret]{
 		kind: "secret",
 		name: func(o *swarmv1.Secret) string { return o.GetSpec().GetAnnotations().GetName() },
@@ -48,21 +44,12 @@ func findSecret(c call) (*swarmv1.Secret, error) {
 			found, err := c.control.GetSecret(c.ctx, &swarmv1.GetSecretRequest{SecretId: id})
 			return found.GetSecret(), err
 		},
-		byName: func(name string) ([]*swarmv1.Secret, error) {
-			return choose(&swarmv1.ListSecretsRequest_Filters{Names: []string{name}})
-		},
-		byPrefix: func(prefix string) ([]*swarmv1.Secret, error) {
-			return choose(&swarmv1.ListSecretsRequest_Filters{IdPrefixes: []string{prefix}})
+		list: func(names, prefixes []string) ([]*swarmv1.Secret, error) {
+			f := &swarmv1.ListSecretsRequest_Filters{Names: names, IdPrefixes: prefixes}
+			all, err := c.control.ListSecrets(c.ctx, &swarmv1.ListSecretsRequest{Filters: f})
+			return all.GetSecrets(), err
 		},
 	}.find(c)
-}
-
-func inspectSecret(c call, w http.ResponseWriter, _ *http.Request) error {
-	secret, err := findSecret(c)
-	if err != nil {
-		return err
-	}
-	return dockerapi.WriteJSON(w, http.StatusOK, convert.Secret(secret))
 }
 
 func updateSecret(c call, _ http.ResponseWriter, r *http.Request) error {

@@ -100,10 +100,6 @@ func strictBool(r *http.Request, key string) (bool, error) {
 }
 
 func findService(c call) (*swarmv1.Service, error) {
-	choose := func(f *swarmv1.ListServicesRequest_Filters) ([]*swarmv1.Service, error) {
-		all, err := c.control.ListServices(c.ctx, &swarmv1.ListServicesRequest{Filters: f})
-		return all.GetServices(), err
-	}
 	return lookup[*swarmv1.Service]{
 		kind: "service",
 		name: func(o *swarmv1.Service) string { return o.GetSpec().GetAnnotations().GetName() },
@@ -111,11 +107,10 @@ func findService(c call) (*swarmv1.Service, error) {
 			found, err := c.control.GetService(c.ctx, &swarmv1.GetServiceRequest{ServiceId: id})
 			return found.GetService(), err
 		},
-		byName: func(name string) ([]*swarmv1.Service, error) {
-			return choose(&swarmv1.ListServicesRequest_Filters{Names: []string{name}})
-		},
-		byPrefix: func(prefix string) ([]*swarmv1.Service, error) {
-			return choose(&swarmv1.ListServicesRequest_Filters{IdPrefixes: []string{prefix}})
+		list: func(names, prefixes []string) ([]*swarmv1.Service, error) {
+			f := &swarmv1.ListServicesRequest_Filters{Names: names, IdPrefixes: prefixes}
+			all, err := c.control.ListServices(c.ctx, &swarmv1.ListServicesRequest{Filters: f})
+			return all.GetServices(), err
 		},
 	}.find(c)
 }

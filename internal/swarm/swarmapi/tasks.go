@@ -63,29 +63,16 @@ func idsOf[T object](c call, refs []string, find func(call) (T, error)) ([]strin
 }
 
 func findTask(c call) (*swarmv1.Task, error) {
-	choose := func(f *swarmv1.ListTasksRequest_Filters) ([]*swarmv1.Task, error) {
-		all, err := c.control.ListTasks(c.ctx, &swarmv1.ListTasksRequest{Filters: f})
-		return all.GetTasks(), err
-	}
 	return lookup[*swarmv1.Task]{
 		kind: "task",
 		get: func(id string) (*swarmv1.Task, error) {
 			found, err := c.control.GetTask(c.ctx, &swarmv1.GetTaskRequest{TaskId: id})
 			return found.GetTask(), err
 		},
-		byName: func(name string) ([]*swarmv1.Task, error) {
-			return choose(&swarmv1.ListTasksRequest_Filters{Names: []string{name}})
-		},
-		byPrefix: func(prefix string) ([]*swarmv1.Task, error) {
-			return choose(&swarmv1.ListTasksRequest_Filters{IdPrefixes: []string{prefix}})
+		list: func(names, prefixes []string) ([]*swarmv1.Task, error) {
+			f := &swarmv1.ListTasksRequest_Filters{Names: names, IdPrefixes: prefixes}
+			all, err := c.control.ListTasks(c.ctx, &swarmv1.ListTasksRequest{Filters: f})
+			return all.GetTasks(), err
 		},
 	}.find(c)
-}
-
-func inspectTask(c call, w http.ResponseWriter, _ *http.Request) error {
-	task, err := findTask(c)
-	if err != nil {
-		return err
-	}
-	return dockerapi.WriteJSON(w, http.StatusOK, convert.Task(task))
 }

@@ -59,10 +59,10 @@ func (c *Router) Routes() []dockerapi.Route {
 		{Method: http.MethodGet, Path: name + "/attach/ws", Handler: c.upgrade("/attach/ws")},
 		{Method: http.MethodPost, Path: name + "/attach", Handler: c.upgrade("/attach")},
 		{Method: http.MethodPost, Path: name + "/exec", Handler: c.createExec},
-		{Method: http.MethodPost, Path: name + "/start", Handler: c.start},
+		{Method: http.MethodPost, Path: name + "/start", Handler: c.withContainer(c.start)},
 		{Method: http.MethodPost, Path: name + "/rename", Handler: c.rename},
 		{Method: http.MethodPost, Path: name + "/update", Handler: c.update},
-		{Method: http.MethodPost, Path: name + "/wait", Handler: c.wait},
+		{Method: http.MethodPost, Path: name + "/wait", Handler: c.withContainer(c.wait)},
 		{Method: http.MethodDelete, Path: name + "/checkpoints/{checkpoint}", Handler: c.deleteCheckpoint},
 	}
 	for _, suffix := range []string{"top", "logs", "changes", "export", "archive", "checkpoints"} {
@@ -83,15 +83,25 @@ func (c *Router) Routes() []dockerapi.Route {
 
 func path(found *state.Container, suffix string) string { return "/containers/" + found.ID + suffix }
 
-// forward returns a handler that forwards requests to the container's engine.
-func (c *Router) forward(suffix string) dockerapi.Handler {
+// containerHandler handles a request for a container whose engine is reachable.
+type containerHandler func(w http.ResponseWriter, r *http.Request, found *state.Container) error
+
+// withContainer returns a handler that looks up the container in the path and calls next.
+func (c *Router) withContainer(next containerHandler) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
 		found, err := c.cluster.Reachable(vars["name"])
 		if err != nil {
 			return err
 		}
-		return dockerapi.Forward(w, r, found.Engine, path(found, suffix), dockerapi.ForwardOptions{})
+		return next(w, r, found)
 	}
+}
+
+// forward returns a handler that forwards requests to the container's engine.
+func (c *Router) forward(suffix string) dockerapi.Handler {
+	return c.withContainer(func(w http.ResponseWriter, r *http.Request, found *state.Container) error {
+		return dockerapi.Forward(w, r, found.Engine, path(found, suffix), dockerapi.ForwardOptions{})
+	})
 }
 
 // unowned returns the container ref. It returns an error for a task's container, unless
@@ -102,32 +112,20 @@ func (c *Router) unowned(r *http.Request, ref string) (*state.Container, error) 
 
 // operate is forward for requests that change the container.
 func (c *Router) operate(suffix string) dockerapi.Handler {
-	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		found, err := c.cluster.Reachable(vars["name"])
-		if err != nil {
-			return err
-		}
+	return c.withContainer(func(w http.ResponseWriter, r *http.Request, found *state.Container) error {
 		return dockerapi.Forward(w, r, found.Engine, path(found, suffix), dockerapi.ForwardOptions{
 			Answered: func(*http.Response) { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
 		})
-	}
+	})
 }
 
 func (c *Router) upgrade(suffix string) dockerapi.Handler {
-	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		found, err := c.cluster.Reachable(vars["name"])
-		if err != nil {
-			return err
-		}
+	return c.withContainer(func(w http.ResponseWriter, r *http.Request, found *state.Container) error {
 		return dockerapi.Upgrade(w, r, found.Engine, path(found, suffix), dockerapi.ForwardOptions{})
-	}
+	})
 }
 
-func (c *Router) start(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	found, err := c.cluster.Reachable(vars["name"])
-	if err != nil {
-		return err
-	}
+func (c *Router) start(w http.ResponseWriter, r *http.Request, found *state.Container) error {
 	return dockerapi.Forward(w, r, found.Engine, path(found, "/start"), dockerapi.ForwardOptions{
 		// Old clients send the host configuration again; newer engines reject it.
 		NoBody:   true,
@@ -137,11 +135,7 @@ func (c *Router) start(w http.ResponseWriter, r *http.Request, vars map[string]s
 
 // wait forwards status and headers at once, and the body when the container has exited. A
 // client that has read the body expects the container list to show the exit.
-func (c *Router) wait(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	found, err := c.cluster.Reachable(vars["name"])
-	if err != nil {
-		return err
-	}
+func (c *Router) wait(w http.ResponseWriter, r *http.Request, found *state.Container) error {
 	return dockerapi.Forward(w, r, found.Engine, path(found, "/wait"), dockerapi.ForwardOptions{
 		HoldBody: true,
 		BodyRead: func() { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
@@ -149,11 +143,7 @@ func (c *Router) wait(w http.ResponseWriter, r *http.Request, vars map[string]st
 }
 
 func (c *Router) deleteCheckpoint(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	found, err := c.cluster.Reachable(vars["name"])
-	if err != nil {
-		return err
-	}
-	return dockerapi.Forward(w, r, found.Engine, path(found, "/checkpoints/"+vars["checkpoint"]), dockerapi.ForwardOptions{})
+	return c.forward("/checkpoints/"+vars["checkpoint"])(w, r, vars)
 }
 
 func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
