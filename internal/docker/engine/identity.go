@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -158,9 +159,7 @@ func engineLabels(info infoAnswer) (map[string]string, error) {
 			labels[key] = value
 		}
 	}
-	for k, v := range builtin {
-		labels[k] = v
-	}
+	maps.Copy(labels, builtin)
 	return labels, nil
 }
 

@@ -3,6 +3,7 @@ package builds
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -47,9 +48,7 @@ func (b *Builds) PlaceBuild(query url.Values) (*Placement, error) {
 // readBuild returns the placement request of a build and the query to send to the engine.
 func (b *Builds) readBuild(query url.Values) (*state.Request, url.Values, error) {
 	sent := url.Values{}
-	for key, values := range query {
-		sent[key] = values
-	}
+	maps.Copy(sent, query)
 	r := &state.Request{}
 	env, err := extractPlacementArgs(sent)
 	if err != nil {

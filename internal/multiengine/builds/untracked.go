@@ -2,6 +2,8 @@ package builds
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/skep/skep/internal/docker/engine"
@@ -41,10 +43,7 @@ func (b *Builds) BeginUntrackedBuild(e *engine.Engine) (done func()) {
 func (b *Builds) RefreshUntrackedBuilds(ctx context.Context) {
 	u := &b.untracked
 	u.mu.Lock()
-	var engines []*engine.Engine
-	for e := range u.open {
-		engines = append(engines, e)
-	}
+	engines := slices.Collect(maps.Keys(u.open))
 	u.mu.Unlock()
 	var refreshes sync.WaitGroup
 	for _, e := range engines {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -139,11 +140,7 @@ func mergeImages(sets []engine.ImageSet) []*mergedImage {
 			m.leaf = m.leaf || !parents[img.ID]
 		}
 	}
-	merged := make([]*mergedImage, 0, len(byID))
-	for _, m := range byID {
-		merged = append(merged, m)
-	}
-	slices.SortFunc(merged, func(a, b *mergedImage) int {
+	merged := slices.SortedFunc(maps.Values(byID), func(a, b *mergedImage) int {
 		return cmp.Or(cmp.Compare(b.Created, a.Created), strings.Compare(a.ID, b.ID))
 	})
 	return joinSameImages(merged)

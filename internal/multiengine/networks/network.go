@@ -195,12 +195,7 @@ func (n *Network) named(ref string) bool {
 	if !ok || n.Name != name {
 		return false
 	}
-	for _, e := range n.engines {
-		if state.IsEngine(e, node) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(n.engines, func(e *engine.Engine) bool { return state.IsEngine(e, node) })
 }
 
 // joinBuiltin merges the networks into one if clients see them as one, and returns found

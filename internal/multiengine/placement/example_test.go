@@ -32,21 +32,21 @@ func Example() {
 		machine("node-1", "r1", "hdd"), machine("node-2", "r2", "ssd"), machine("node-3", "r2", "ssd"),
 	}
 
-	ranked, err := policy.Place(nodes, request)
-	fmt.Println(len(ranked), ranked[0].Name, err)
+	best, err := policy.Best(nodes, request)
+	fmt.Println(nodes[best].Name, err)
 
 	nodes[1] = machine("node-2", "r2", "ssd", web)
 	nodes[2] = machine("node-3", "r2", "ssd", web)
-	_, err = policy.Place(nodes, request)
+	_, err = policy.Best(nodes, request)
 	fmt.Println(err)
 
 	nodes[2] = machine("node-3", "r2", "ssd")
 	nodes[2].UsedCPU, nodes[2].UsedMemory = 3e9, 6<<30
-	_, err = policy.Place(nodes, request)
+	_, err = policy.Best(nodes, request)
 	fmt.Println(err)
 
 	// Output:
-	// 2 node-2 <nil>
+	// node-2 <nil>
 	// Unable to find a node that satisfies the following conditions
 	// [port 80 (Bridge mode)]
 	// [available container slots]

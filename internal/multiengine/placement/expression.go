@@ -25,7 +25,7 @@ func (o Operator) String() string {
 // glob in which * matches any text, or plain text.
 //
 // Create expressions with [ParseExpression]. A struct literal works, too, but each call of
-// [Policy.Place] then compiles its value again, and fails if the value is invalid.
+// [Policy.Best] then compiles its value again, and fails if the value is invalid.
 type Expression struct {
 	Key      string
 	Operator Operator

@@ -4,6 +4,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/docker/go-units"
 )
 
 // resourceFilter selects nodes with enough free CPU and memory. It is always the last filter,
@@ -129,13 +131,7 @@ func cpus(nano int64) string {
 
 // size formats n bytes in the largest unit in which the value is at least 1.
 func size(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
-	value, unit := float64(n), 0
-	for value >= 1024 && unit < len(units)-1 {
-		value /= 1024
-		unit++
-	}
-	return strconv.FormatFloat(math.Round(value*100)/100, 'f', -1, 64) + " " + units[unit]
+	return units.CustomSize("%.4g %s", float64(n), 1024, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"})
 }
 
 func exactSize(n int64) string { return strconv.FormatInt(n, 10) + " B" }

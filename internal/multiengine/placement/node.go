@@ -7,7 +7,7 @@ import "strings"
 const shortID = 12
 
 // Node is a snapshot of an engine. It is immutable: neither the caller nor this package modifies
-// it, or anything it refers to, after the first call of [Policy.Place].
+// it, or anything it refers to, after the first call of [Policy.Best].
 type Node struct {
 	ID, Name string
 	Health   int               // from 0 (must not be used) to 100

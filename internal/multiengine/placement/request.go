@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Request describes a container to be placed. [Policy.Place] does not modify it.
+// Request describes a container to be placed. [Policy.Best] does not modify it.
 type Request struct {
 	Name, SwarmID string // for identification; filters ignore them
 
@@ -47,7 +47,7 @@ func (d Dependency) Target() string {
 	}
 }
 
-// query is a preprocessed request. It belongs to a single call of Place or Best.
+// query is a preprocessed request. It belongs to a single call of Best.
 type query struct {
 	*Request
 

@@ -3,6 +3,7 @@ package prune
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -78,9 +79,7 @@ func Send(ctx context.Context, c *state.Cluster, p Request) ([]byte, error) {
 
 func (p *Request) send(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
 	query := url.Values{}
-	for key, values := range p.Query {
-		query[key] = values
-	}
+	maps.Copy(query, p.Query)
 	query.Del("filters")
 	filters := p.Filters.Without("node")
 	if p.Adapt != nil {

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -140,9 +141,7 @@ func (r *volumeRequest) generateName(labels map[string]string) error {
 	}
 	r.requestedName += hex.EncodeToString(id)
 	marked := map[string]string{labelAnonymous: ""}
-	for k, v := range labels {
-		marked[k] = v
-	}
+	maps.Copy(marked, labels)
 	return r.body.Set("Labels", marked)
 }
 

@@ -72,3 +72,11 @@ func (o Options) WithDefaults() Options {
 	}
 	return o
 }
+
+// Send blocks until u is sent on updates, or ctx is done.
+func Send(ctx context.Context, updates chan<- Update, u Update) {
+	select {
+	case updates <- u:
+	case <-ctx.Done():
+	}
+}

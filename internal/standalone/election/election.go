@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,15 +100,11 @@ func New(cfg Config) (*Election, error) {
 	if cfg.TTL < 0 {
 		return nil, fmt.Errorf("the time to live of the primary's lock must be positive, and is %s", cfg.TTL)
 	}
-	if cfg.TTL == 0 {
-		cfg.TTL = DefaultTTL
-	}
+	cfg.TTL = cmp.Or(cfg.TTL, DefaultTTL)
 	if cfg.Settle == 0 {
 		cfg.Settle = min(max(cfg.TTL/settlesPerTTL, settleMin), settleMax)
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Election{
 		cfg: cfg, key: strings.TrimPrefix(path.Join(cfg.Prefix, keyBelowPrefix), "/"),
 		recheck: wake.New(),

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // saveInterval is the minimum time between two writes to the task database. All changes in
@@ -37,9 +38,7 @@ func (w *worker) runSaver(ctx context.Context) {
 			w.log.Error("cannot write the task database; retrying. If skep restarts before that, it may not know which tasks have ended", "err", err)
 		}
 		failing = err != nil
-		select {
-		case <-time.After(saveInterval):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, saveInterval) != nil {
 			return
 		}
 	}

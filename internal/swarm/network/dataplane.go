@@ -18,6 +18,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 	"google.golang.org/grpc"
 
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/network/dns"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
@@ -81,9 +82,7 @@ func New(cfg Config) (_ *DataPlane, err error) {
 		cfg: cfg, log: cfg.Logger, remoteTasks: map[string]bool{}, portKnown: make(chan struct{}), firstSync: make(chan struct{}), networks: map[string]*networkView{}, containers: map[string]*container{},
 		portRules: portRules{needed: make(chan struct{})},
 	}
-	if p.log == nil {
-		p.log = slog.New(slog.DiscardHandler)
-	}
+	p.log = cmp.Or(p.log, slog.New(slog.DiscardHandler))
 	p.cfg.Plugins = cmp.Or(cfg.Plugins, "/run/docker/plugins")
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	// An engine whose first name server does not respond takes 4 s to try the next one.
@@ -134,7 +133,7 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	p.background.Go(func() { p.addresses.run(p.ctx) })
 	p.background.Go(p.watchFirewall)
 	p.background.Go(func() {
-		for sleep(p.ctx, repairInterval) {
+		for backoff.Sleep(p.ctx, repairInterval) == nil {
 			if err := p.encryption.repair(); err != nil {
 				p.log.Error("cannot repair the encrypted tunnels to other nodes", "err", err)
 			}

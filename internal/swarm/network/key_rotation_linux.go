@@ -9,6 +9,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/network/wireguard"
 )
 
@@ -38,7 +39,8 @@ func (s *encryption) rotate(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, err := os.Stat(s.nextPath()); err != nil && !sleep(ctx, time.Until(file.ModTime().Add(keyLifetime))) {
+		due := file.ModTime().Add(keyLifetime)
+		if _, err := os.Stat(s.nextPath()); err != nil && backoff.Sleep(ctx, time.Until(due)) != nil {
 			return nil
 		}
 		next, err := wireguard.LoadKey(s.nextPath())
@@ -46,13 +48,13 @@ func (s *encryption) rotate(ctx context.Context) error {
 			return err
 		}
 		s.announce(next)
-		if !sleep(ctx, keyPropagation) {
+		if backoff.Sleep(ctx, keyPropagation) != nil {
 			return nil
 		}
 		if err := s.replaceKey(next); err != nil {
 			return fmt.Errorf("change the key: %w", err)
 		}
-		if !sleep(ctx, keyPropagation) {
+		if backoff.Sleep(ctx, keyPropagation) != nil {
 			return nil
 		}
 		s.announce(wgtypes.Key{})
@@ -98,13 +100,4 @@ func (s *encryption) renewKey() error {
 		return nil
 	}
 	return s.link.SetKey(key)
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -5,8 +5,10 @@ package network
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // Leave removes the state of the swarm that this node has left. Running containers still reach
@@ -16,10 +18,7 @@ func (p *DataPlane) Leave() {
 	p.mu.Lock()
 	networks := p.networks
 	p.networks, p.node, p.connect, p.eachManager, p.synced = map[string]*networkView{}, "", nil, nil, false
-	var all []*container
-	for _, c := range p.containers {
-		all = append(all, c)
-	}
+	all := slices.Collect(maps.Values(p.containers))
 	p.mu.Unlock()
 	p.addresses.setConnect(nil)
 	p.encryption.close()

@@ -98,12 +98,8 @@ func NewServer(cfg ServerConfig) *Server { return newServer(cfg, false) }
 func NewLocalServer(cfg ServerConfig) *Server { return newServer(cfg, true) }
 
 func newServer(cfg ServerConfig, local bool) *Server {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	if cfg.LeaderWait == 0 {
-		cfg.LeaderWait = 5 * time.Second
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	cfg.LeaderWait = cmp.Or(cfg.LeaderWait, 5*time.Second)
 	if cfg.Blocked == nil {
 		cfg.Blocked = func(string) bool { return false }
 	}

@@ -3,6 +3,7 @@ package runoptions
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -109,22 +110,12 @@ func unknownOption(name string) error {
 
 // Names returns the names of the options that are set, sorted.
 func (o *Options) Names() []string {
-	names := make([]string, 0, len(o.given))
-	for name := range o.given {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
+	return slices.Sorted(maps.Keys(o.given))
 }
 
 // Known returns the names of all options, sorted.
 func Known() []string {
-	names := make([]string, 0, len(options))
-	for name := range options {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
+	return slices.Sorted(maps.Keys(options))
 }
 
 // Policy says which options services may use.

@@ -110,7 +110,7 @@ type call struct {
 }
 
 // withManager returns a handler for requests that need a manager.
-func (s *Router) withManager(h func(call, http.ResponseWriter, *http.Request) error) dockerapi.Handler {
+func (s *Router) withManager(h managerHandler) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
 		ctx, cancel := context.WithTimeout(r.Context(), controlTimeout)
 		defer cancel()

@@ -92,17 +92,18 @@ func (w *watch) reread(ctx context.Context) {
 		err = errEmptied
 	}
 	if err != nil {
-		w.send(ctx, discovery.Update{Err: fmt.Errorf("failed to read '%s': %w", w.path, err)})
+		discovery.Send(ctx, w.updates, discovery.Update{Err: fmt.Errorf("failed to read '%s': %w", w.path, err)})
 		return
 	}
 	entries := list.entries
 	if bad != nil {
-		w.send(ctx, discovery.Update{Err: fmt.Errorf("failed to read all of '%s': %w; no engine is removed until this is corrected", w.path, bad)})
+		err := fmt.Errorf("failed to read all of '%s': %w; no engine is removed until this is corrected", w.path, bad)
+		discovery.Send(ctx, w.updates, discovery.Update{Err: err})
 		entries = withRetained(entries, w.known)
 	}
 	if !w.sent || !slices.Equal(entries, w.known) {
 		w.known, w.sent = entries, true
-		w.send(ctx, discovery.Update{Entries: entries})
+		discovery.Send(ctx, w.updates, discovery.Update{Entries: entries})
 	}
 }
 
@@ -115,11 +116,4 @@ func withRetained(entries, known discovery.Entries) discovery.Entries {
 	_, missing := entries.Diff(known)
 	room := max(0, discovery.MaxEntries-len(entries))
 	return slices.Concat(entries, missing[:min(len(missing), room)])
-}
-
-func (w *watch) send(ctx context.Context, u discovery.Update) {
-	select {
-	case w.updates <- u:
-	case <-ctx.Done():
-	}
 }

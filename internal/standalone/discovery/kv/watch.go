@@ -72,7 +72,7 @@ func (w *watch) fail(ctx context.Context, err error) {
 	w.failed = true
 	w.grace.Stop()
 	w.inGrace = false
-	w.send(ctx, discovery.Update{Err: err})
+	discovery.Send(ctx, w.updates, discovery.Update{Err: err})
 }
 
 // apply handles a list from the store, and reports invalid addresses.
@@ -91,7 +91,7 @@ func (w *watch) apply(ctx context.Context, pairs []kvstore.Pair) {
 	}
 	if report := strings.Join(bad, "\n"); report != w.bad {
 		if w.bad = report; report != "" {
-			w.send(ctx, discovery.Update{Err: badEntries(bad)})
+			discovery.Send(ctx, w.updates, discovery.Update{Err: badEntries(bad)})
 		}
 	}
 	w.sendList(ctx)
@@ -118,12 +118,5 @@ func (w *watch) sendList(ctx context.Context) {
 		return
 	}
 	w.known, w.sent = entries, true
-	w.send(ctx, discovery.Update{Entries: slices.Clone(entries)})
-}
-
-func (w *watch) send(ctx context.Context, u discovery.Update) {
-	select {
-	case w.updates <- u:
-	case <-ctx.Done():
-	}
+	discovery.Send(ctx, w.updates, discovery.Update{Entries: slices.Clone(entries)})
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -77,9 +78,7 @@ func (h *hub) call(ctx context.Context, method string, at *url.URL, body string,
 	if err != nil {
 		return 0, nil, nil, h.wrapError(err)
 	}
-	for key, values := range header {
-		req.Header[key] = values
-	}
+	maps.Copy(req.Header, header)
 	resp, err := h.client.Do(req)
 	if err != nil {
 		return 0, nil, nil, h.wrapError(err)

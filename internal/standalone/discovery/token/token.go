@@ -141,24 +141,17 @@ func (w *watch) poll(ctx context.Context) {
 		return // cancellation is not an error of the hub
 	}
 	if err != nil {
-		w.send(ctx, discovery.Update{Err: err})
+		discovery.Send(ctx, w.updates, discovery.Update{Err: err})
 		return
 	}
 	w.last = last
 	entries, err := readEntries(last.list)
 	if err != nil {
-		w.send(ctx, discovery.Update{Err: w.hub.wrapError(err)})
+		discovery.Send(ctx, w.updates, discovery.Update{Err: w.hub.wrapError(err)})
 	}
 	if !w.sent || !slices.Equal(entries, w.known) {
 		w.known, w.sent = entries, true
-		w.send(ctx, discovery.Update{Entries: entries})
-	}
-}
-
-func (w *watch) send(ctx context.Context, u discovery.Update) {
-	select {
-	case w.updates <- u:
-	case <-ctx.Done():
+		discovery.Send(ctx, w.updates, discovery.Update{Entries: entries})
 	}
 }
 

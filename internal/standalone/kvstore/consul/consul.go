@@ -19,6 +19,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -144,10 +145,7 @@ func (s *Store) Close() error {
 		return nil
 	}
 	s.closed = true
-	held := make([]*lock, 0, len(s.locks))
-	for l := range s.locks {
-		held = append(held, l)
-	}
+	held := slices.Collect(maps.Keys(s.locks))
 	s.mu.Unlock()
 
 	s.cancel()

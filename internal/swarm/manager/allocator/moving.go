@@ -52,7 +52,7 @@ func (p part) has(v *swarmv1.Endpoint_VirtualIP) bool {
 
 // nextCarrier returns the carrier that a network is to change to, or "" if it keeps its own.
 func nextCarrier(view *store.View, n *swarmv1.Network) string {
-	byEngines := extension.CarrierOf(n) == extension.CarrierEngines && movesTasks(view)
+	byEngines := extension.CarrierOf(n) == extension.CarrierEngines && extension.MovesTasks(view.Cluster())
 	switch {
 	case !allocated(n) || !byEngines && !extension.Moving(n):
 		return ""
@@ -63,15 +63,6 @@ func nextCarrier(view *store.View, n *swarmv1.Network) string {
 		return extension.CarrierBoth
 	}
 	return ""
-}
-
-func movesTasks(view *store.View) bool {
-	for c := range view.Clusters.All() {
-		if extension.MovesTasks(c) {
-			return true
-		}
-	}
-	return false
 }
 
 // hasEngines reports whether some nodes are Docker Engines without skep.

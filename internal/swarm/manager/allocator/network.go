@@ -46,7 +46,7 @@ func (b *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*sw
 // carrier returns which software connects a new network between nodes: the engines, if there are
 // nodes without skep.
 func carrier(view *store.View) string {
-	if hasEngines(view) && !movesTasks(view) {
+	if hasEngines(view) && !extension.MovesTasks(view.Cluster()) {
 		return extension.CarrierEngines
 	}
 	return extension.CarrierSkep

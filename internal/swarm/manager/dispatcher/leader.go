@@ -81,15 +81,7 @@ func (r *leaderState) takeOver(grace time.Duration) {
 
 func (r *leaderState) period() time.Duration {
 	view := r.cfg.Store.View()
-	return period(cluster(view), view.Nodes.Len())
-}
-
-// cluster returns the store's only cluster object, or nil.
-func cluster(v *store.View) *swarmv1.Cluster {
-	for c := range v.Clusters.All() {
-		return c
-	}
-	return nil
+	return period(view.Cluster(), view.Nodes.Len())
 }
 
 // refresh updates the shared part of the session messages, and wakes all sessions if it has
@@ -103,7 +95,7 @@ func (r *leaderState) refresh() {
 			managers = append(managers, m)
 		}
 	}
-	c := cluster(r.cfg.Store.View())
+	c := r.cfg.Store.View().Cluster()
 	old := r.shared.Load()
 	// Nodes drop managers that are missing from a list, so never send an empty one: keep the last
 	// known managers.

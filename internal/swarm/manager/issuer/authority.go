@@ -3,6 +3,7 @@ package issuer
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -84,15 +85,7 @@ func sameCertificates(a, b []byte) bool {
 	}
 	as, aerr := ca.ParseCertificates(a)
 	bs, berr := ca.ParseCertificates(b)
-	if aerr != nil || berr != nil || len(as) != len(bs) {
-		return false
-	}
-	for i := range as {
-		if !as[i].Equal(bs[i]) {
-			return false
-		}
-	}
-	return true
+	return aerr == nil && berr == nil && slices.EqualFunc(as, bs, (*x509.Certificate).Equal)
 }
 
 // isLocal reports whether this manager has the key, so that signing is fast.

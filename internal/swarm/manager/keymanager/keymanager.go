@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -67,13 +66,13 @@ func (m *Manager) renew(ctx context.Context, known time.Time) (made time.Time, e
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
 	now := time.Now()
-	if c := cluster(m.store.View()); c != nil {
+	if c := m.store.View().Cluster(); c != nil {
 		if made := createdAt(c, known, now); made.Add(period).After(now) {
 			return made, nil
 		}
 	}
 	return now, m.store.Update(ctx, func(tx *store.Tx) error {
-		c := cluster(tx.View)
+		c := tx.View.Cluster()
 		if c == nil {
 			return errNoCluster
 		}
@@ -81,12 +80,4 @@ func (m *Manager) renew(ctx context.Context, known time.Time) (made time.Time, e
 		c.NetworkBootstrapKeys, c.EncryptionKeyLamportClock = rotate(c.GetNetworkBootstrapKeys(), c.GetEncryptionKeyLamportClock(), now)
 		return tx.Update(c)
 	})
-}
-
-// cluster returns the store's only cluster object, or nil.
-func cluster(view *store.View) *swarmv1.Cluster {
-	for c := range view.Clusters.All() {
-		return c
-	}
-	return nil
 }

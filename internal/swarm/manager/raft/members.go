@@ -16,6 +16,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // probeTimeout is how long a joining manager may take to respond at its advertised address.
@@ -194,11 +195,7 @@ func (n *Node) leave(ctx context.Context) error {
 			return err
 		}
 		// A new leader first applies all committed entries, and rejects requests until then.
-		timer := time.NewTimer(n.cfg.Tick)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if backoff.Sleep(ctx, n.cfg.Tick) != nil {
 			return fmt.Errorf("ask the new leader to remove this manager: %w", err)
 		}
 	}

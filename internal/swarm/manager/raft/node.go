@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,15 +113,9 @@ func newNode(cfg Config, m stateMachine) (*Node, error) {
 	if cfg.Me.GetRaftId() == 0 || cfg.Me.GetNodeId() == "" {
 		return nil, errors.New("raft: a member needs a raft ID and a node ID")
 	}
-	if cfg.Tick == 0 {
-		cfg.Tick = 100 * time.Millisecond
-	}
-	if cfg.ElectionTicks == 0 {
-		cfg.ElectionTicks = defaultElection
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Tick = cmp.Or(cfg.Tick, 100*time.Millisecond)
+	cfg.ElectionTicks = cmp.Or(cfg.ElectionTicks, defaultElection)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	n := &Node{
 		cfg: cfg, logger: cfg.Logger, machine: m,
 		events: newQueue[func(*core)](), writes: newQueue[*raftpb.Message](), work: newQueue[applierTask](),
@@ -468,8 +463,5 @@ func (s storeMachine) InTakeover() bool { return s.View().InTakeover() }
 
 // Settings returns the cluster's raft settings, or nil if there is no cluster object yet.
 func (s storeMachine) Settings() *swarmv1.RaftConfig {
-	for c := range s.View().Clusters.All() {
-		return c.GetSpec().GetRaft()
-	}
-	return nil
+	return s.View().Cluster().GetSpec().GetRaft()
 }

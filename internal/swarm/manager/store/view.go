@@ -38,6 +38,14 @@ func (v *View) Version() uint64 { return v.version }
 // InTakeover reports whether Docker Engines and skep may manage the swarm together.
 func (v *View) InTakeover() bool { return v.takeover }
 
+// Cluster returns the only cluster object, or nil if there is none yet.
+func (v *View) Cluster() *swarmv1.Cluster {
+	for c := range v.Clusters.All() {
+		return c
+	}
+	return nil
+}
+
 func (v *View) updateTakeover() {
 	v.takeover = false
 	for c := range v.Clusters.All() {

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 const (
@@ -137,12 +139,7 @@ func (r *resolver) runQuery(ctx context.Context, i *forwardedQuery, query []byte
 
 // removeExpiredUntilEmpty removes expired responses until the cache is empty, so that idle clients cost nothing.
 func (r *resolver) removeExpiredUntilEmpty(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(maxCacheTime):
-		}
+	for backoff.Sleep(ctx, maxCacheTime) == nil {
 		if r.removeExpired(time.Now()) {
 			return
 		}

@@ -113,9 +113,7 @@ func (b *Balancer) Change(vips map[netip.Addr]Backends, gone []netip.Addr) error
 	if err := b.tables.send(edits); err != nil {
 		return err
 	}
-	for vip, now := range vips {
-		b.current[vip] = now
-	}
+	maps.Copy(b.current, vips)
 	for _, vip := range gone {
 		delete(b.current, vip)
 	}

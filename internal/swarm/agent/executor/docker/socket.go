@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
@@ -41,12 +42,7 @@ func (e *Executor) renewSockets(ctx context.Context) {
 }
 
 func (e *Executor) mountsSocket(c container.Summary) bool {
-	for _, m := range c.Mounts {
-		if m.Source == e.socket {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.Source == e.socket })
 }
 
 func (e *Executor) renewSocket(ctx context.Context, id string) error {

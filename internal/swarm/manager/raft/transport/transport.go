@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -61,18 +62,10 @@ type Transport struct {
 
 // New returns a transport without peers. Close ends all goroutines that it starts.
 func New(cfg Config) *Transport {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
-	if cfg.SilenceLimit == 0 {
-		cfg.SilenceLimit = 4 * time.Second
-	}
-	if cfg.Retry == 0 {
-		cfg.Retry = 50 * time.Millisecond
-	}
-	if cfg.Farewell == 0 {
-		cfg.Farewell = 3 * time.Second
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
+	cfg.SilenceLimit = cmp.Or(cfg.SilenceLimit, 4*time.Second)
+	cfg.Retry = cmp.Or(cfg.Retry, 50*time.Millisecond)
+	cfg.Farewell = cmp.Or(cfg.Farewell, 3*time.Second)
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Transport{cfg: cfg, ctx: ctx, cancel: cancel, peers: map[uint64]*peer{}}
 }
