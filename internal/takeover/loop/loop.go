@@ -13,9 +13,6 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
-// retryTimeout is how long reads or steps may keep failing before Run gives up.
-const retryTimeout = time.Minute
-
 // Step is a change to the swarm, or a reason to wait.
 type Step struct {
 	// Before and After are reported before Do and after its success; either may be empty.
@@ -43,7 +40,7 @@ type Loop[S any] struct {
 }
 
 // Run returns the state for which Plan has no steps. It retries failed reads and steps with a new
-// plan, unless the request was refused or they have failed for a minute.
+// plan, for the time that retryTimeout allows.
 func (l *Loop[S]) Run(ctx context.Context) (S, error) {
 	var failingSince time.Time // zero if the last round succeeded
 	for {
@@ -57,16 +54,15 @@ func (l *Loop[S]) Run(ctx context.Context) (S, error) {
 			}
 			err = l.carryOut(ctx, steps)
 		}
-		switch {
-		case ctx.Err() != nil:
+		if ctx.Err() != nil {
 			return state, ctx.Err()
-		case err == nil:
+		}
+		if err == nil {
 			failingSince = time.Time{}
-		case isRefusal(err):
-			return state, err
-		case failingSince.IsZero():
+		} else if failingSince.IsZero() {
 			failingSince = began
-		case time.Since(failingSince) > retryTimeout:
+		}
+		if err != nil && time.Since(failingSince) >= retryTimeout(err) {
 			return state, err
 		}
 		if err := backoff.Sleep(ctx, pause); err != nil {
@@ -75,9 +71,16 @@ func (l *Loop[S]) Run(ctx context.Context) (S, error) {
 	}
 }
 
-// isRefusal reports whether trying again would not help.
-func isRefusal(err error) bool {
-	return errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsUnauthorized(err)
+// retryTimeout returns how long rounds may keep failing if the last one ended with err.
+func retryTimeout(err error) time.Duration {
+	switch {
+	case errdefs.IsInvalidArgument(err), errdefs.IsUnauthorized(err):
+		return 0
+	case errdefs.IsPermissionDenied(err):
+		// A manager that another machine has just demoted still reports for a moment that it is one.
+		return 20 * time.Second
+	}
+	return time.Minute
 }
 
 // carryOut stops at the first error.

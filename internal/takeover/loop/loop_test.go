@@ -31,11 +31,15 @@ func counting(last int, step loop.Step) *loop.Loop[int] {
 	}
 }
 
-func TestRun_retriesForAMinuteUnlessRefused(t *testing.T) {
+func TestRun_retriesAsLongAsTheErrorMayPass(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want time.Duration
-	}{{errdefs.ErrUnavailable, 61 * time.Second}, {errdefs.ErrInvalidArgument, 0}, {errdefs.ErrPermissionDenied, 0}} {
+	}{
+		{errdefs.ErrUnavailable, time.Minute},
+		{errdefs.ErrPermissionDenied, 20 * time.Second},
+		{errdefs.ErrInvalidArgument, 0},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			_, err := counting(1000, loop.Step{Do: func(context.Context) error { return c.err }}).Run(t.Context())
