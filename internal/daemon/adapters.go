@@ -65,7 +65,7 @@ func (k *kernelPorts) forward(all map[ingress.Port]ingress.PortTargets) {
 // clusterCounts adapts a cluster to metrics.Source.
 type clusterCounts struct{ *multiengine.Cluster }
 
-func (c clusterCounts) Counts() metrics.Counts { return metrics.Counts(c.Stats()) }
+func (c clusterCounts) Counts() metrics.Counts { return metrics.Counts(c.Reporter.Stats()) }
 
 // swarmMetrics returns the metrics of a node's swarm.
 func swarmMetrics(here *node.Node) metrics.Swarm {

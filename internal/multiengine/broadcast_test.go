@@ -21,25 +21,25 @@ import (
 func broadcasts(t *testing.T) map[string]func(*multiengine.Cluster) error {
 	return map[string]func(*multiengine.Cluster) error{
 		"pull": func(c *multiengine.Cluster) error {
-			return c.PullImage(t.Context(), images.PullOptions{Query: url.Values{"fromImage": {"web"}, "tag": {"1"}}}, clustertest.Discard)
+			return c.Images.PullImage(t.Context(), images.PullOptions{Query: url.Values{"fromImage": {"web"}, "tag": {"1"}}}, clustertest.Discard)
 		},
 		"load": func(c *multiengine.Cluster) error {
 			return clustertest.Load(t, c, strings.NewReader(`{"Images":[{"Tags":["web:1"]}]}`))
 		},
 		"volume create": func(c *multiengine.Cluster) error {
-			_, err := c.CreateVolume(t.Context(), []byte(`{"Name":"data"}`), apiversion.Max)
+			_, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"data"}`), apiversion.Max)
 			return err
 		},
 		"volume prune": func(c *multiengine.Cluster) error {
-			_, err := c.PruneVolumes(t.Context(), apifilter.Args{}, apiversion.Max)
+			_, err := c.Volumes.PruneVolumes(t.Context(), apifilter.Args{}, apiversion.Max)
 			return err
 		},
 		"container prune": func(c *multiengine.Cluster) error {
-			_, err := c.PruneContainers(t.Context(), apifilter.Args{})
+			_, err := c.Containers.PruneContainers(t.Context(), apifilter.Args{})
 			return err
 		},
 		"system df": func(c *multiengine.Cluster) error {
-			_, err := c.DiskUsage(t.Context(), nil, apiversion.Max)
+			_, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Max)
 			return err
 		},
 	}

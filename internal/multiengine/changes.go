@@ -20,7 +20,7 @@ func (c *Cluster) Rename(ctx context.Context, ref, name string) error {
 	if err := c.Containers.Rename(ctx, found, name); err != nil {
 		return err
 	}
-	return c.RecordName(ctx, found, state.PlainName(name))
+	return c.Rescheduler.RecordName(ctx, found, state.PlainName(name))
 }
 
 // Update changes the resources or the restart policy of a container, and returns the engine's response.
@@ -29,7 +29,7 @@ func (c *Cluster) Update(ctx context.Context, found *state.Container, body []byt
 	if err != nil {
 		return nil, err
 	}
-	return answer, c.RecordUpdate(ctx, found, body)
+	return answer, c.Rescheduler.RecordUpdate(ctx, found, body)
 }
 
 // Remove removes a container.
@@ -42,7 +42,7 @@ func (c *Cluster) Remove(ctx context.Context, ref string, query url.Values) erro
 		return err
 	}
 	if query.Get("link") == "" {
-		c.RecordRemoval(ctx, found)
+		c.Rescheduler.RecordRemoval(ctx, found)
 	}
 	return nil
 }
@@ -52,6 +52,6 @@ func (c *Cluster) BeginUntrackedBuild(e *engine.Engine) (done func()) {
 	before, ended := e.Images(), c.Builds.BeginUntrackedBuild(e)
 	return func() {
 		ended()
-		c.RecordBuilt(context.Background(), e, before)
+		c.Images.RecordBuilt(context.Background(), e, before)
 	}
 }

@@ -52,7 +52,7 @@ type Config struct {
 	// are sent to engines once the leadership term is over. Nil means always.
 	Term func(context.Context) (_ context.Context, acting bool)
 
-	// Role returns this manager's role for [Cluster.Info]: "primary", or "replica" with the
+	// Role returns this manager's role for [info.Reporter.Info]: "primary", or "replica" with the
 	// primary's address, which is empty if unknown. Nil means that this is the only manager,
 	// and so the primary.
 	Role func() (role, primary string)
@@ -62,7 +62,7 @@ type Config struct {
 	NodeAttributes func(address string) *state.NodeAttributes
 	// Swarm is set if the engines are nodes of a swarm. NodeAttributes then identifies them and
 	// reports the resources reserved by tasks, and only the swarm may change the containers of tasks.
-	// [Cluster.Trigger] must be called when its records have changed.
+	// [reschedule.Rescheduler.Trigger] must be called when its records have changed.
 	Swarm state.Swarm
 	// EnsureNetwork makes a network, given by name, available on an engine before a
 	// container is created on it there, and until release is called. An engine of a swarm
@@ -70,7 +70,7 @@ type Config struct {
 	EnsureNetwork func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
 	// OnRequest is passed to engine.Config.
 	OnRequest func(context.Context, *engine.Engine, *engine.Request, int, error)
-	// Experimental is reported by [Cluster.Info]; it has no other effect.
+	// Experimental is reported by [info.Reporter.Info]; it has no other effect.
 	Experimental bool
 	// NodeNames makes lists, events and other responses show the names of objects on one
 	// engine as NODE/name, as standalone Docker Swarm does. By default they show the names
@@ -81,18 +81,20 @@ type Config struct {
 	StandaloneSwarm bool
 }
 
-// Cluster presents many engines as one. Its methods are safe for concurrent use.
+// Cluster presents many engines as one. It has the state that its parts share, and a field for each
+// part. All their methods are safe for concurrent use.
 type Cluster struct {
 	*state.Cluster
-	*events.Broker
-	*images.Images
-	*networks.Networks
-	*volumes.Volumes
-	*builds.Builds
-	*containers.Containers
-	*create.Creator
-	*reschedule.Rescheduler
-	*info.Reporter
+
+	Broker      *events.Broker
+	Images      *images.Images
+	Networks    *networks.Networks
+	Volumes     *volumes.Volumes
+	Builds      *builds.Builds
+	Containers  *containers.Containers
+	Creator     *create.Creator
+	Rescheduler *reschedule.Rescheduler
+	Reporter    *info.Reporter
 }
 
 // New returns a cluster without engines.

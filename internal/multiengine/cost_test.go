@@ -91,17 +91,17 @@ func TestCost_isIndependentOfTheNumberOfContainers(t *testing.T) {
 			}
 			return nil
 		},
-		"to tell info":  func(c *multiengine.Cluster) error { c.Info(); return nil },
+		"to tell info":  func(c *multiengine.Cluster) error { c.Reporter.Info(); return nil },
 		"to choose any": func(c *multiengine.Cluster) error { _, err := c.AnyEngine(); return err },
 		"to list the last": func(c *multiengine.Cluster) error {
-			_, err := c.List(t.Context(), containers.ListOptions{Limit: 3})
+			_, err := c.Containers.List(t.Context(), containers.ListOptions{Limit: 3})
 			return err
 		},
 		"to find an exec": func(c *multiengine.Cluster) error {
 			on, err := c.AnyEngine()
 			if err == nil {
-				c.RememberExec(clustertest.ID("e"), on)
-				_, err = c.ExecEngine(t.Context(), clustertest.ID("e"))
+				c.Containers.RememberExec(clustertest.ID("e"), on)
+				_, err = c.Containers.ExecEngine(t.Context(), clustertest.ID("e"))
 			}
 			return err
 		},

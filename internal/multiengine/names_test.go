@@ -27,7 +27,7 @@ type networkEntry struct {
 
 func inspectNetwork(t *testing.T, c *multiengine.Cluster, ref string) networkEntry {
 	t.Helper()
-	body, err := c.InspectNetwork(t.Context(), ref, nil, apiversion.Max)
+	body, err := c.Networks.InspectNetwork(t.Context(), ref, nil, apiversion.Max)
 	if err != nil {
 		t.Fatalf("%s: %v", ref, err)
 	}
@@ -96,7 +96,7 @@ func TestNames_aBuiltInNetworkHasOneIDEverywhere(t *testing.T) {
 		e.Handle("GET", "/networks/bridge", clustertest.Respond(`{"Id":"`+id+`","Name":"bridge","Containers":{"`+web.ID+`":{"EndpointID":"`+e.Name()+`"}}}`))
 	}
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	list, err := c.ListNetworks(apifilter.New("name=bridge"))
+	list, err := c.Networks.ListNetworks(apifilter.New("name=bridge"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestNames_aBuiltInNetworkHasOneIDEverywhere(t *testing.T) {
 		t.Errorf("on the network are %s", body)
 	}
 	for _, one := range listed {
-		shown, err := c.Inspect(t.Context(), one.ID, nil, apiversion.Max)
+		shown, err := c.Containers.Inspect(t.Context(), one.ID, nil, apiversion.Max)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -172,7 +172,7 @@ func TestNames_volumesAreListedOnce(t *testing.T) {
 			}
 		})
 	}
-	body, err := c.ListVolumes(apifilter.New("name=data"))
+	body, err := c.Volumes.ListVolumes(apifilter.New("name=data"))
 	if err != nil || !strings.Contains(string(body), `"a":"b"`) {
 		t.Errorf("of copies the one that was created must speak, not those made by the way: %s, %v", body, err)
 	}
@@ -186,7 +186,7 @@ func TestNames_inPruneResponsesAndDiskUsage(t *testing.T) {
 		e.Handle("GET", "/system/df", clustertest.Respond(`{"Containers":[{"Id":"a","Names":["/db/alias","/web"]}],"Volumes":[{"Name":"data","Driver":"local"}]}`))
 	}
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	usage, err := c.DiskUsage(t.Context(), nil, apiversion.Max)
+	usage, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,11 +195,11 @@ func TestNames_inPruneResponsesAndDiskUsage(t *testing.T) {
 	if diff := cmp.Diff(clustertest.Decode[any](t, []byte(want)), clustertest.Decode[any](t, usage)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
-	volumes, err := c.PruneVolumes(t.Context(), apifilter.Args{}, apiversion.Version{Major: 1, Minor: 41})
+	volumes, err := c.Volumes.PruneVolumes(t.Context(), apifilter.Args{}, apiversion.Version{Major: 1, Minor: 41})
 	if want := `{"SpaceReclaimed":200,"VolumesDeleted":["v"]}`; err != nil || string(volumes) != want {
 		t.Errorf("got %s, %v\nwant %s", volumes, err, want)
 	}
-	networks, err := c.PruneNetworks(t.Context(), apifilter.Args{})
+	networks, err := c.Networks.PruneNetworks(t.Context(), apifilter.Args{})
 	if want := `{"NetworksDeleted":["net"]}`; err != nil || string(networks) != want {
 		t.Errorf("got %s, %v\nwant %s", networks, err, want)
 	}

@@ -43,21 +43,21 @@ func TestCluster_concurrentUse(t *testing.T) {
 			_ = found.Engine.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/containers/" + found.ID + "/start"}, nil, nil)
 			c.Refresh(ctx, found.Engine, found.ID)
 			_, _, _ = found.FullName(), found.State.Running, found.Labels
-			c.RememberExec(clustertest.ID(fmt.Sprint(worker, round)), found.Engine)
+			c.Containers.RememberExec(clustertest.ID(fmt.Sprint(worker, round)), found.Engine)
 		}
-		_, _ = c.ExecEngine(ctx, clustertest.ID(fmt.Sprint(worker, round)))
-		_, _ = c.Inspect(ctx, name, nil, apiversion.Max)
-		_, _ = c.List(ctx, containers.ListOptions{All: true, Filters: apifilter.New("ancestor=busybox")})
+		_, _ = c.Containers.ExecEngine(ctx, clustertest.ID(fmt.Sprint(worker, round)))
+		_, _ = c.Containers.Inspect(ctx, name, nil, apiversion.Max)
+		_, _ = c.Containers.List(ctx, containers.ListOptions{All: true, Filters: apifilter.New("ancestor=busybox")})
 		_ = c.Rename(ctx, name, name+"-x")
-		_, _, _, _ = c.Info(), c.Stats(), c.APIVersion(), c.BuilderVersion(ctx)
-		_, _ = c.CreateNetwork(ctx, fmt.Appendf(nil, `{"Name":%q}`, name), apiversion.Max)
-		_, _ = c.InspectNetwork(ctx, name, nil, apiversion.Max)
-		_ = c.RemoveNetwork(ctx, name)
-		_, _ = c.CreateVolume(ctx, fmt.Appendf(nil, `{"Name":%q}`, name), apiversion.Max)
-		_, _ = c.ListVolumes(apifilter.Args{})
-		_ = c.RemoveVolume(ctx, name, true)
-		_, _ = c.ListImages(ctx, images.ListOptions{})
-		_, _ = c.DiskUsage(ctx, nil, apiversion.Max)
+		_, _, _, _ = c.Reporter.Info(), c.Reporter.Stats(), c.APIVersion(), c.Builds.BuilderVersion(ctx)
+		_, _ = c.Networks.CreateNetwork(ctx, fmt.Appendf(nil, `{"Name":%q}`, name), apiversion.Max)
+		_, _ = c.Networks.InspectNetwork(ctx, name, nil, apiversion.Max)
+		_ = c.Networks.RemoveNetwork(ctx, name)
+		_, _ = c.Volumes.CreateVolume(ctx, fmt.Appendf(nil, `{"Name":%q}`, name), apiversion.Max)
+		_, _ = c.Volumes.ListVolumes(apifilter.Args{})
+		_ = c.Volumes.RemoveVolume(ctx, name, true)
+		_, _ = c.Images.ListImages(ctx, images.ListOptions{})
+		_, _ = c.Reporter.DiskUsage(ctx, nil, apiversion.Max)
 		_, _ = c.AnyEngine()
 		if worker%2 == 0 {
 			_ = c.Remove(ctx, name+"-x", url.Values{"force": {"1"}})
@@ -98,7 +98,7 @@ func TestCluster_concurrentUse(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		go func() { <-over; cancel() }()
-		_ = c.Events(ctx, events.Options{}, func() {}, func(json.RawMessage) error { return nil })
+		_ = c.Broker.Events(ctx, events.Options{}, func() {}, func(json.RawMessage) error { return nil })
 	})
 	for worker := range workers {
 		users.Go(func() {
@@ -118,6 +118,6 @@ func TestCluster_concurrentUse(t *testing.T) {
 		for _, e := range engines {
 			there += len(e.Containers())
 		}
-		return len(clustertest.ShownNames(t, c)) == there && c.Info().Containers == there
+		return len(clustertest.ShownNames(t, c)) == there && c.Reporter.Info().Containers == there
 	})
 }

@@ -109,11 +109,11 @@ func TestWorker_cannotPassAnotherContainerAsAnID(t *testing.T) {
 		}
 	}
 	engines[1].Handle("GET", "/containers/"+own+"/json", clustertest.Respond(`{"Id":"db"}`))
-	if body, err := c.Inspect(t.Context(), "own", nil, c.APIVersion()); err != nil || !strings.Contains(string(body), own) {
+	if body, err := c.Containers.Inspect(t.Context(), "own", nil, c.APIVersion()); err != nil || !strings.Contains(string(body), own) {
 		t.Errorf("inspect: %s, %v", body, err)
 	}
 	engines[1].Handle("POST", "/networks/create", clustertest.Respond(`{"Id":"host"}`))
-	if answer, err := c.CreateNetwork(t.Context(), []byte(`{"Name":"n2/net"}`), c.APIVersion()); err == nil {
+	if answer, err := c.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"n2/net"}`), c.APIVersion()); err == nil {
 		t.Errorf("a new network: %s", answer)
 	}
 }
@@ -125,15 +125,15 @@ func TestWorker_cannotClaimAnotherNodesExec(t *testing.T) {
 	engines[2].Handle("GET", "/exec/"+unknown+"/json", clustertest.Respond(`{}`))
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
 	n2, n3 := c.Engines()[1], c.Engines()[2]
-	if err := c.RememberExec(created, n3); err != nil {
+	if err := c.Containers.RememberExec(created, n3); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []string{created, "../containers/db"} {
-		if c.RememberExec(id, n2) == nil {
+		if c.Containers.RememberExec(id, n2) == nil {
 			t.Errorf("n2 has the exec %s", id)
 		}
 	}
-	if e, err := c.ExecEngine(t.Context(), unknown); !errdefs.IsConflict(err) {
+	if e, err := c.Containers.ExecEngine(t.Context(), unknown); !errdefs.IsConflict(err) {
 		t.Errorf("an exec of another manager is on %v, %v", e, err)
 	}
 }
@@ -150,14 +150,14 @@ func TestWorker_cannotChooseTheNetworkOfOtherNodesContainers(t *testing.T) {
 	engines[2].AddNetwork(enginetest.Network{Name: "secret"})
 	c := (&clustertest.Swarm{Networks: map[string]string{front: "front"}}).Manage(t, multiengine.Config{}, engines...)
 	for _, ref := range []string{"front", front} {
-		if name, on := c.FindLocal(ref); name != "front" || on != nil {
+		if name, on := c.Networks.FindLocal(ref); name != "front" || on != nil {
 			t.Errorf("%s is %s on %v", ref, name, on)
 		}
 		engines[2].ForgetRequests()
 		engines[2].Handle("POST", "/networks/{name}/connect", func(http.ResponseWriter, *http.Request) {})
 		id, err := clustertest.Create(t.Context(), c, "", `{"Image":"busybox","Env":["constraint:node==n3"]}`)
 		if err == nil {
-			err = c.ConnectNetwork(t.Context(), ref, []byte(`{"Container":"`+id+`"}`), c.APIVersion())
+			err = c.Networks.ConnectNetwork(t.Context(), ref, []byte(`{"Container":"`+id+`"}`), c.APIVersion())
 		}
 		if got := engines[2].Requests("POST /networks/"); err != nil || len(got) != 1 || got[0] != "POST /networks/front/connect" {
 			t.Errorf("connect to %s: %v, %v", ref, got, err)

@@ -35,7 +35,7 @@ func TestCancelBuild_reachesTheEnginesThatMayRunIt(t *testing.T) {
 			if tc.before != nil {
 				tc.before(engines)
 			}
-			err := c.CancelBuild(t.Context(), url.Values{"id": {tc.id}}, apiversion.Version{})
+			err := c.Builds.CancelBuild(t.Context(), url.Values{"id": {tc.id}}, apiversion.Version{})
 			var asked []string
 			for _, e := range engines {
 				if len(e.Requests("POST /build/cancel?id="+tc.id)) == 1 {
@@ -63,7 +63,7 @@ func TestCancelBuild_withoutEngines(t *testing.T) {
 	c := enginetest.Cluster(t, clustertest.Fast(), engine)
 	engine.Down()
 	enginetest.WaitUnhealthy(t, c, 1)
-	if err := c.CancelBuild(t.Context(), url.Values{"id": {"b"}}, apiversion.Version{}); !errdefs.IsUnavailable(err) {
+	if err := c.Builds.CancelBuild(t.Context(), url.Values{"id": {"b"}}, apiversion.Version{}); !errdefs.IsUnavailable(err) {
 		t.Errorf("error %v", err)
 	}
 }

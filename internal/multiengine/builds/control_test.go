@@ -13,7 +13,7 @@ import (
 // controlOn returns the node of a new control connection, and ends the connection with the test.
 func controlOn(t *testing.T, c *multiengine.Cluster, client string) string {
 	t.Helper()
-	e, done, err := c.BuildControl(client)
+	e, done, err := c.Builds.BuildControl(client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestBuildControl_prefersTheLabelAndAvoidsMaintenance(t *testing.T) {
 		}
 		c.ByAddress()["unix:///run/"+want+".sock"].SetMaintenance(true)
 	}
-	if _, _, err := c.BuildControl("late"); !strings.Contains(clustertest.ErrText(err), "maintenance") {
+	if _, _, err := c.Builds.BuildControl("late"); !strings.Contains(clustertest.ErrText(err), "maintenance") {
 		t.Errorf("with all in maintenance: %v", err)
 	}
 	if on := controlOn(t, c, ""); on != "n3" {
@@ -50,7 +50,7 @@ func TestBuildControl_keepsAClientTogether(t *testing.T) {
 	}
 	engines[0].Down()
 	enginetest.WaitUnhealthy(t, c, 1)
-	second, done, err := c.BuildControl("client")
+	second, done, err := c.Builds.BuildControl("client")
 	if err != nil || second.Name() != "n2" {
 		t.Fatalf("connected to %v, %v, when n1 is gone", second, err)
 	}

@@ -25,7 +25,7 @@ func parsed(t *testing.T, query string) url.Values {
 // mustPlace places a build with BuildKit.
 func mustPlace(t *testing.T, c *multiengine.Cluster, query string) *builds.Placement {
 	t.Helper()
-	place, err := c.PlaceBuildKit(t.Context(), parsed(t, query))
+	place, err := c.Builds.PlaceBuildKit(t.Context(), parsed(t, query))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestPlaceBuild_choosesTheEngineAndWhatItIsSent(t *testing.T) {
 		"with no negative limits":         {"memory=-1&cpuquota=-1&cpushares=x", "n2", "memory=-1&cpuquota=-1&cpushares=x"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			place, err := c.PlaceBuild(parsed(t, tc.query))
+			place, err := c.Builds.PlaceBuild(parsed(t, tc.query))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -74,8 +74,8 @@ func TestPlaceBuild_explainsWhatItRejects(t *testing.T) {
 		`cpuquota=50000&cpuperiod=1000`:                         "50 CPUs",
 	} {
 		for kind, place := range map[string]func() error{
-			"classic":  func() error { _, err := c.PlaceBuild(parsed(t, query)); return err },
-			"BuildKit": func() error { _, err := c.PlaceBuildKit(t.Context(), parsed(t, query)); return err },
+			"classic":  func() error { _, err := c.Builds.PlaceBuild(parsed(t, query)); return err },
+			"BuildKit": func() error { _, err := c.Builds.PlaceBuildKit(t.Context(), parsed(t, query)); return err },
 		} {
 			if err := place(); !strings.Contains(clustertest.ErrText(err), want) {
 				t.Errorf("%s, %s: %v, want %q", kind, query, err, want)
@@ -90,14 +90,14 @@ func TestPlaceBuildKit_needsAnEngineThatHasIt(t *testing.T) {
 		enginetest.Start(t, enginetest.Config{Name: "podman", ID: "podman:1"}),
 	}
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	_, err := c.PlaceBuildKit(t.Context(), nil)
-	_, _, controlErr := c.BuildControl("client")
+	_, err := c.Builds.PlaceBuildKit(t.Context(), nil)
+	_, _, controlErr := c.Builds.BuildControl("client")
 	for _, err := range []error{err, controlErr} {
 		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "DOCKER_BUILDKIT=0") {
 			t.Errorf("error %v", err)
 		}
 	}
-	place, err := c.PlaceBuild(nil)
+	place, err := c.Builds.PlaceBuild(nil)
 	if err != nil {
 		t.Fatalf("the classic builder: %v", err)
 	}

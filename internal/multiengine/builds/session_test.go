@@ -20,7 +20,7 @@ import (
 // sessionOn returns the node of a session, which it ends.
 func sessionOn(t *testing.T, c *multiengine.Cluster, session, client string) string {
 	t.Helper()
-	e, leave, err := c.SessionEngine(t.Context(), session, client)
+	e, leave, err := c.Builds.SessionEngine(t.Context(), session, client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestSession_isWhereItsBuildIs(t *testing.T) {
 	if on := sessionOn(t, c, "s", ""); on != "n3" {
 		t.Errorf("the session is on %s", on)
 	}
-	e, leave, err := c.UploadEngine(t.Context(), uploadOf("b"))
+	e, leave, err := c.Builds.UploadEngine(t.Context(), uploadOf("b"))
 	if err != nil || e.Name() != "n3" {
 		t.Fatalf("the upload goes to %v, %v", e, err)
 	}
@@ -46,7 +46,7 @@ func TestSession_isWhereItsBuildIs(t *testing.T) {
 	if second.Engine.Name() != "n3" {
 		t.Errorf("a second build that prefers n1 is on %s", second.Engine.Name())
 	}
-	_, err = c.PlaceBuildKit(t.Context(), parsed(t, `session=s&buildargs={"constraint:node":"=n1"}`))
+	_, err = c.Builds.PlaceBuildKit(t.Context(), parsed(t, `session=s&buildargs={"constraint:node":"=n1"}`))
 	if !strings.HasPrefix(clustertest.ErrText(err), "the session of this build is on node n3, so the build must run there: ") {
 		t.Errorf("a build that must be elsewhere: %v", err)
 	}
@@ -76,7 +76,7 @@ func TestSession_withoutABuildEndsItsWait(t *testing.T) {
 		if place.Engine.Name() != "n1" {
 			t.Errorf("a late build does not follow its session, but is on %s", place.Engine.Name())
 		}
-		if _, _, err := c.UploadEngine(t.Context(), uploadOf("b")); !errdefs.IsNotFound(err) {
+		if _, _, err := c.Builds.UploadEngine(t.Context(), uploadOf("b")); !errdefs.IsNotFound(err) {
 			t.Errorf("an upload without a build: %v", err)
 		}
 	})
@@ -87,7 +87,7 @@ func TestSession_learnsWhyItsBuildWasRejected(t *testing.T) {
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	waiting.Go(func() {
-		_, _, err := c.SessionEngine(t.Context(), "s", "")
+		_, _, err := c.Builds.SessionEngine(t.Context(), "s", "")
 		var refused *builds.RefusedError
 		if !errors.As(err, &refused) || !strings.Contains(err.Error(), "node is not n9") {
 			t.Errorf("the session gets %v", err)
@@ -96,15 +96,15 @@ func TestSession_learnsWhyItsBuildWasRejected(t *testing.T) {
 		refused.SessionClosed()
 		refused.SessionClosed() // a client may have two sessions
 	})
-	if _, err := c.PlaceBuildKit(t.Context(), parsed(t, `session=s&buildargs={"constraint:node":"=n9"}`)); err == nil {
+	if _, err := c.Builds.PlaceBuildKit(t.Context(), parsed(t, `session=s&buildargs={"constraint:node":"=n9"}`)); err == nil {
 		t.Error("the build was placed")
 	}
 }
 
 func TestSession_needsAnID(t *testing.T) {
 	c := sorted(t, multiengine.Config{})
-	_, _, sessionErr := c.SessionEngine(t.Context(), "", "")
-	_, _, uploadErr := c.UploadEngine(t.Context(), uploadOf(""))
+	_, _, sessionErr := c.Builds.SessionEngine(t.Context(), "", "")
+	_, _, uploadErr := c.Builds.UploadEngine(t.Context(), uploadOf(""))
 	if !errdefs.IsInvalidArgument(sessionErr) || !errdefs.IsInvalidArgument(uploadErr) {
 		t.Errorf("session: %v, upload: %v", sessionErr, uploadErr)
 	}
@@ -112,20 +112,20 @@ func TestSession_needsAnID(t *testing.T) {
 
 func TestSession_manyAtATime(t *testing.T) {
 	c := sorted(t, multiengine.Config{}, enginetest.StartMany(t, 1)...)
-	_, done, err := c.BuildControl("client") // so that sessions don't wait for builds
+	_, done, err := c.Builds.BuildControl("client") // so that sessions don't wait for builds
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer done()
 	var leave func()
 	for i := range 4096 {
-		if _, leave, err = c.SessionEngine(t.Context(), strconv.Itoa(i), "client"); err != nil {
+		if _, leave, err = c.Builds.SessionEngine(t.Context(), strconv.Itoa(i), "client"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, _, sessionErr := c.SessionEngine(t.Context(), "more", "client")
-	_, _, uploadErr := c.UploadEngine(t.Context(), uploadOf("more"))
-	_, buildErr := c.PlaceBuildKit(t.Context(), parsed(t, "session=4095&buildid=more"))
+	_, _, sessionErr := c.Builds.SessionEngine(t.Context(), "more", "client")
+	_, _, uploadErr := c.Builds.UploadEngine(t.Context(), uploadOf("more"))
+	_, buildErr := c.Builds.PlaceBuildKit(t.Context(), parsed(t, "session=4095&buildid=more"))
 	for _, err := range []error{sessionErr, uploadErr, buildErr} {
 		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "too many concurrent builds") {
 			t.Errorf("one more than there may be: %v", err)

@@ -11,10 +11,10 @@ func TestUntrackedBuild_imagesAreKnownWhileItRunsAndWhenItEnds(t *testing.T) {
 	engine := enginetest.Start(t, enginetest.Config{Quiet: true}) // as BuildKit, which sends no events for some images
 	c := enginetest.Cluster(t, multiengine.Config{}, engine)
 	build := func(name string) { engine.AddImage(enginetest.Image{Tags: []string{name}}) }
-	known := func(name string) bool { return len(c.EnginesWith(name)) == 1 }
+	known := func(name string) bool { return len(c.Images.EnginesWith(name)) == 1 }
 	done := c.BeginUntrackedBuild(c.Engines()[0])
 	build("first:1")
-	if c.RefreshUntrackedBuilds(t.Context()); !known("first:1") {
+	if c.Builds.RefreshUntrackedBuilds(t.Context()); !known("first:1") {
 		t.Error("an image is missing during the build")
 	}
 	build("last:1")
@@ -22,7 +22,7 @@ func TestUntrackedBuild_imagesAreKnownWhileItRunsAndWhenItEnds(t *testing.T) {
 		t.Error("an image is missing after the build")
 	}
 	engine.ForgetRequests()
-	if c.RefreshUntrackedBuilds(t.Context()); len(engine.Requests("GET /images/json")) > 0 {
+	if c.Builds.RefreshUntrackedBuilds(t.Context()); len(engine.Requests("GET /images/json")) > 0 {
 		t.Error("images are read again although no build runs")
 	}
 }

@@ -32,7 +32,7 @@ func TestBuilderVersion_isWhatAllEnginesRecommend(t *testing.T) {
 			}
 			c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 			for range 2 {
-				if got := c.BuilderVersion(t.Context()); got != tc.want {
+				if got := c.Builds.BuilderVersion(t.Context()); got != tc.want {
 					t.Errorf("%s is recommended, want %s", got, tc.want)
 				}
 			}

@@ -21,7 +21,7 @@ func Create(ctx context.Context, c *multiengine.Cluster, name, body string) (str
 	if name != "" {
 		query.Set("name", name)
 	}
-	answer, err := c.Create(ctx, create.Options{Query: query, Body: []byte(body)})
+	answer, err := c.Creator.Create(ctx, create.Options{Query: query, Body: []byte(body)})
 	if err != nil {
 		return "", err
 	}
@@ -62,7 +62,7 @@ func AddContainers(e *enginetest.Engine, n int) {
 
 // ListJSON returns a list as clients get it.
 func ListJSON(c *multiengine.Cluster, o containers.ListOptions) ([]byte, error) {
-	list, err := c.List(context.Background(), o)
+	list, err := c.Containers.List(context.Background(), o)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func ShownNames(t *testing.T, c *multiengine.Cluster) (names []string) {
 func InfoRows(c *multiengine.Cluster, address string) map[string]string {
 	out := map[string]string{}
 	mine := false
-	for _, row := range c.Info().SystemStatus {
+	for _, row := range c.Reporter.Info().SystemStatus {
 		key, isPart := strings.CutPrefix(row[0], "  └ ")
 		switch {
 		case !isPart:

@@ -37,9 +37,9 @@ func Listen(t *testing.T, c *multiengine.Cluster, o events.Options) *EventStream
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &EventStream{t, make(chan SeenEvent, 100_000), cancel, make(chan error, 1)}
-	before := c.Info().NEventsListener
+	before := c.Reporter.Info().NEventsListener
 	go func() {
-		l.done <- c.Events(ctx, o, func() {}, func(raw json.RawMessage) error {
+		l.done <- c.Broker.Events(ctx, o, func() {}, func(raw json.RawMessage) error {
 			ev := Decode[SeenEvent](t, raw)
 			ev.Raw = string(raw)
 			l.Got <- ev
@@ -52,7 +52,7 @@ func Listen(t *testing.T, c *multiengine.Cluster, o events.Options) *EventStream
 		l.done <- nil
 	})
 	if o.Until.IsZero() {
-		enginetest.Eventually(t, "it listens", func() bool { return c.Info().NEventsListener > before })
+		enginetest.Eventually(t, "it listens", func() bool { return c.Reporter.Info().NEventsListener > before })
 	}
 	return l
 }

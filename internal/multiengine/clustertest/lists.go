@@ -28,7 +28,7 @@ func NamesIn(t *testing.T, list []byte) []string {
 // ListNetworks returns the names of the networks that a list shows.
 func ListNetworks(t *testing.T, c *multiengine.Cluster, filters ...string) []string {
 	t.Helper()
-	body, err := c.ListNetworks(apifilter.New(filters...))
+	body, err := c.Networks.ListNetworks(apifilter.New(filters...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func ListNetworks(t *testing.T, c *multiengine.Cluster, filters ...string) []str
 // CreateNetwork creates a network and returns its ID.
 func CreateNetwork(t *testing.T, c *multiengine.Cluster, body string) string {
 	t.Helper()
-	answer, err := c.CreateNetwork(t.Context(), []byte(body), apiversion.Max)
+	answer, err := c.Networks.CreateNetwork(t.Context(), []byte(body), apiversion.Max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func CreateNetwork(t *testing.T, c *multiengine.Cluster, body string) string {
 // ListVolumes returns the names of the volumes that a list shows.
 func ListVolumes(t *testing.T, c *multiengine.Cluster, filters ...string) []string {
 	t.Helper()
-	body, err := c.ListVolumes(apifilter.New(filters...))
+	body, err := c.Volumes.ListVolumes(apifilter.New(filters...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,5 +69,5 @@ func Discard([]byte) error { return nil }
 // Load loads an archive of images into all engines.
 func Load(t *testing.T, c *multiengine.Cluster, archive io.Reader) error {
 	t.Helper()
-	return c.LoadImages(t.Context(), images.LoadOptions{Body: io.NopCloser(archive)}, Discard)
+	return c.Images.LoadImages(t.Context(), images.LoadOptions{Body: io.NopCloser(archive)}, Discard)
 }

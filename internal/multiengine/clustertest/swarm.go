@@ -137,7 +137,7 @@ func (s *Swarm) UpdateRecord(_ context.Context, kind, key string, change func([]
 		delete(s.records[kind], key)
 	}
 	for _, c := range s.managers {
-		c.Trigger()
+		c.Rescheduler.Trigger()
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func TestExecEngine(t *testing.T) {
 
 	// An exec created by another manager is searched for once.
 	for range 3 {
-		found, err := c.ExecEngine(t.Context(), forgotten)
+		found, err := c.Containers.ExecEngine(t.Context(), forgotten)
 		if err != nil || found.Name() != "n3" {
 			t.Fatalf("%v, %v", found, err)
 		}
@@ -43,16 +43,16 @@ func TestExecEngine(t *testing.T) {
 		t.Errorf("asked %d times", n)
 	}
 	// An exec created by this manager is not searched for.
-	on, err := c.ExecEngine(t.Context(), forgotten)
+	on, err := c.Containers.ExecEngine(t.Context(), forgotten)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.RememberExec(made, on)
-	if found, err := c.ExecEngine(t.Context(), made); err != nil || found != on || asked(made) != 0 {
+	c.Containers.RememberExec(made, on)
+	if found, err := c.Containers.ExecEngine(t.Context(), made); err != nil || found != on || asked(made) != 0 {
 		t.Errorf("%v, %v, asked %d times", found, err, asked(made))
 	}
 	for _, id := range []string{"short", clustertest.ID("9")} {
-		if _, err := c.ExecEngine(t.Context(), id); clustertest.ErrText(err) != "No such exec instance: "+id {
+		if _, err := c.Containers.ExecEngine(t.Context(), id); clustertest.ErrText(err) != "No such exec instance: "+id {
 			t.Errorf("%s: %v", id, err)
 		}
 	}
@@ -61,7 +61,7 @@ func TestExecEngine(t *testing.T) {
 	}
 	engines[2].Fail("GET", "/_ping", 500, "down")
 	enginetest.WaitUnhealthy(t, c, 1)
-	if _, err := c.ExecEngine(t.Context(), forgotten); err == nil || !strings.HasPrefix(err.Error(), "Exec "+forgotten+" is on unhealthy node n3: ") {
+	if _, err := c.Containers.ExecEngine(t.Context(), forgotten); err == nil || !strings.HasPrefix(err.Error(), "Exec "+forgotten+" is on unhealthy node n3: ") {
 		t.Errorf("on an engine that is down: %v", err)
 	}
 }
@@ -74,14 +74,14 @@ func TestExecEngine_findsAnEngineThatRejoined(t *testing.T) {
 	c, lists := clustertest.Follow(t, multiengine.Config{}, e)
 	lists <- []string{e.Address()}
 	enginetest.WaitHealthy(t, c, 1)
-	if _, err := c.ExecEngine(t.Context(), id); err != nil {
+	if _, err := c.Containers.ExecEngine(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
 	lists <- nil
-	enginetest.Eventually(t, "it has left", func() bool { return len(c.Info().SystemStatus) == 4 })
+	enginetest.Eventually(t, "it has left", func() bool { return len(c.Reporter.Info().SystemStatus) == 4 })
 	lists <- []string{e.Address()}
 	enginetest.WaitHealthy(t, c, 1)
-	if found, err := c.ExecEngine(t.Context(), id); err != nil || !found.Answers() {
+	if found, err := c.Containers.ExecEngine(t.Context(), id); err != nil || !found.Answers() {
 		t.Errorf("%v, %v", found, err)
 	}
 }

@@ -262,7 +262,7 @@ func TestInspect_addsTheNodeAndKeepsOtherFields(t *testing.T) {
 			`{"443/tcp":null,"80/tcp":[{"HostIp":"0.0.0.0","HostPort":"8080"},{"HostIp":"::","HostPort":"8080"}],`+
 			`"81/tcp":[{"HostIp":"","HostPort":"8081"},{"HostPort":"8082"},{"HostIp":"127.0.0.1","HostPort":"8083"}],"82/tcp":[]},"Later":1e400}}`)
 	})
-	body, err := c.Inspect(t.Context(), "n1/web", map[string][]string{"size": {"1"}}, create.Options{}.Version)
+	body, err := c.Containers.Inspect(t.Context(), "n1/web", map[string][]string{"size": {"1"}}, create.Options{}.Version)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -278,10 +278,10 @@ func TestInspect_addsTheNodeAndKeepsOtherFields(t *testing.T) {
 		t.Errorf("asked %d times with its query", n)
 	}
 	e.Fail("GET", "/containers/{id}/json", 418, "tea")
-	if _, err := c.Inspect(t.Context(), "web", nil, create.Options{}.Version); clustertest.ErrText(err) != "tea" {
+	if _, err := c.Containers.Inspect(t.Context(), "web", nil, create.Options{}.Version); clustertest.ErrText(err) != "tea" {
 		t.Errorf("error %v", err)
 	}
-	if _, err := c.Inspect(t.Context(), "nobody", nil, create.Options{}.Version); !errdefs.IsNotFound(err) {
+	if _, err := c.Containers.Inspect(t.Context(), "nobody", nil, create.Options{}.Version); !errdefs.IsNotFound(err) {
 		t.Errorf("error %v", err)
 	}
 }
@@ -307,7 +307,7 @@ func TestList_isStreamed(t *testing.T) {
 	}
 	clustertest.ServeRaw(e, many...)
 	c := enginetest.Cluster(t, multiengine.Config{}, e)
-	list, err := c.List(t.Context(), containers.ListOptions{})
+	list, err := c.Containers.List(t.Context(), containers.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

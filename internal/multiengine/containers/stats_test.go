@@ -33,7 +33,7 @@ func TestFollowStats_sharesSamplesBetweenClients(t *testing.T) {
 	began := time.Now()
 	for i := range samples {
 		following.Go(func() {
-			err := c.FollowStats(t.Context(), found, c.APIVersion(), func(sample []byte) error {
+			err := c.Containers.FollowStats(t.Context(), found, c.APIVersion(), func(sample []byte) error {
 				samples[i] = append(samples[i], string(sample))
 				if len(samples[i]) == 2 {
 					return http.ErrAbortHandler

@@ -31,7 +31,7 @@ func TestCreate_choosesEngineThatSupportsAllFields(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			body := `{"Image":"busybox",` + tc.body + `}`
-			answer, err := c.Create(t.Context(), create.Options{Body: []byte(body), Version: apiversion.Version{Major: 1, Minor: tc.minor}})
+			answer, err := c.Creator.Create(t.Context(), create.Options{Body: []byte(body), Version: apiversion.Version{Major: 1, Minor: tc.minor}})
 			if err != nil {
 				if !strings.Contains(err.Error(), tc.want) {
 					t.Fatal(err)

@@ -70,7 +70,7 @@ func TestCreate_showsCopiedImageByItsName(t *testing.T) {
 	engines[1].AddImage(enginetest.Image{ID: built})
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 	shown := func(id string) (inList, inInspect string) {
-		list, err := c.List(t.Context(), containers.ListOptions{All: true, Filters: apifilter.New("id=" + id)})
+		list, err := c.Containers.List(t.Context(), containers.ListOptions{All: true, Filters: apifilter.New("id=" + id)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -78,7 +78,7 @@ func TestCreate_showsCopiedImageByItsName(t *testing.T) {
 		if err := list.Write(&entries); err != nil {
 			t.Fatal(err)
 		}
-		inspected, err := c.Inspect(t.Context(), id, nil, apiversion.Version{})
+		inspected, err := c.Containers.Inspect(t.Context(), id, nil, apiversion.Version{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -54,7 +54,7 @@ func TestCreate_countsContainersOfOtherClients(t *testing.T) {
 	for _, id := range strangers {
 		engines[1].RemoveContainer(id)
 	}
-	enginetest.Eventually(t, "they are gone", func() bool { return c.Info().Containers == 2 })
+	enginetest.Eventually(t, "they are gone", func() bool { return c.Reporter.Info().Containers == 2 })
 	if id, err := clustertest.Create(t.Context(), c, "", `{"Image":"busybox"}`); err != nil || clustertest.NodeOf(t, c, id) != "n2" {
 		t.Errorf("%v: the third container is not on n2, though n1 has two", err)
 	}
@@ -72,7 +72,7 @@ func TestCreate_choosesAmongCurrentEngines(t *testing.T) {
 		}
 		lists <- addresses
 		enginetest.WaitHealthy(t, c, len(these))
-		enginetest.Eventually(t, "the others have left", func() bool { return c.Info().SystemStatus[3][1] == fmt.Sprint(len(these)) })
+		enginetest.Eventually(t, "the others have left", func() bool { return c.Reporter.Info().SystemStatus[3][1] == fmt.Sprint(len(these)) })
 	}
 	for _, step := range []struct {
 		engines []*enginetest.Engine

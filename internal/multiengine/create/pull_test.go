@@ -85,7 +85,7 @@ func TestCreate_pullsWithCredentialsAndPlatform(t *testing.T) {
 		asked = r.URL.RawQuery + " " + r.Header.Get("X-Registry-Auth")
 		fmt.Fprint(w, `{"error":"no"}`)
 	})
-	_, err := c.Create(t.Context(), create.Options{
+	_, err := c.Creator.Create(t.Context(), create.Options{
 		Query: url.Values{"platform": {"linux/arm64"}}, Body: []byte(`{"Image":"reg.example/web:1"}`), RegistryAuth: "secret",
 	})
 	if !errdefs.IsNotFound(err) || asked != "fromImage=reg.example%2Fweb%3A1&platform=linux%2Farm64 secret" {

@@ -33,7 +33,7 @@ func TestStandaloneSwarm_cpuSharesAreProcessors(t *testing.T) {
 	if _, err := clustertest.Create(t.Context(), c, "two", `{"Image":"busybox","HostConfig":{"CpuShares":2}}`); err == nil || !strings.Contains(err.Error(), "asked for 2 CPUs") {
 		t.Errorf("more than there are: %v", err)
 	}
-	build, err := c.PlaceBuild(url.Values{"cpushares": {"1"}})
+	build, err := c.Builds.PlaceBuild(url.Values{"cpushares": {"1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestStandaloneSwarm_cpuSharesAreProcessors(t *testing.T) {
 	if got := build.Query.Get("cpushares"); got != "342" {
 		t.Errorf("a build has %s shares", got)
 	}
-	if got := c.Info().ServerVersion; got != "swarm/1.2.9" {
+	if got := c.Reporter.Info().ServerVersion; got != "swarm/1.2.9" {
 		t.Errorf("version %s", got)
 	}
 }
@@ -62,7 +62,7 @@ func TestCreate_warnsOfCPUSharesThatLookLikeProcessors(t *testing.T) {
 			e := enginetest.Start(t, enginetest.Config{Name: "n1", CPUs: 4})
 			clustertest.AddBusybox(e)
 			c := enginetest.Cluster(t, tc.cfg, e)
-			answer, err := c.Create(t.Context(), create.Options{Body: []byte(`{"Image":"busybox","HostConfig":` + tc.host + `}`)})
+			answer, err := c.Creator.Create(t.Context(), create.Options{Body: []byte(`{"Image":"busybox","HostConfig":` + tc.host + `}`)})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -48,8 +48,8 @@ func TestEvents_live(t *testing.T) {
 		t.Error(diff)
 	}
 	l.Stop()
-	if rest, err := l.End(); err != nil || len(rest) != 0 || c.Info().NEventsListener != 0 {
-		t.Errorf("%v, %v, %d listeners", rest, err, c.Info().NEventsListener)
+	if rest, err := l.End(); err != nil || len(rest) != 0 || c.Reporter.Info().NEventsListener != 0 {
+		t.Errorf("%v, %v, %d listeners", rest, err, c.Reporter.Info().NEventsListener)
 	}
 }
 
@@ -243,12 +243,12 @@ func TestEvents_endIfEmitFails(t *testing.T) {
 	done := make(chan error, 1)
 	started := make(chan struct{})
 	go func() {
-		done <- c.Events(t.Context(), events.Options{}, func() { close(started) }, func(json.RawMessage) error { return gone })
+		done <- c.Broker.Events(t.Context(), events.Options{}, func() { close(started) }, func(json.RawMessage) error { return gone })
 	}()
 	<-started
-	enginetest.Eventually(t, "it listens", func() bool { return c.Info().NEventsListener == 1 })
+	enginetest.Eventually(t, "it listens", func() bool { return c.Reporter.Info().NEventsListener == 1 })
 	e.Emit("container", "start", "c1", nil)
-	if err := <-done; !errors.Is(err, gone) || c.Info().NEventsListener != 0 {
-		t.Errorf("%v, %d listeners", err, c.Info().NEventsListener)
+	if err := <-done; !errors.Is(err, gone) || c.Reporter.Info().NEventsListener != 0 {
+		t.Errorf("%v, %d listeners", err, c.Reporter.Info().NEventsListener)
 	}
 }

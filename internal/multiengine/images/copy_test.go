@@ -20,26 +20,26 @@ func TestBringImage_fromAnotherNode(t *testing.T) {
 	var together sync.WaitGroup
 	for range 10 {
 		together.Go(func() {
-			if _, err := c.BringImage(t.Context(), engines[1].Address(), "web:1"); err != nil {
+			if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1"); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	together.Wait()
-	got, err := c.BringImage(t.Context(), engines[1].Address(), "web:1")
+	got, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1")
 	if loads := engines[1].Requests("POST /images/load"); len(loads) != 1 {
 		t.Errorf("one image was brought %d times", len(loads))
 	}
 	if err != nil || got != id || engines[1].Images()[id].Tags != nil || engines[2].HasImage("web:1") {
 		t.Errorf("%s came as %s, %v: %+v", id, got, err, engines[1].Images())
 	}
-	if _, err := c.BringImage(t.Context(), engines[1].Address(), "nowhere:1"); !errdefs.IsNotFound(err) {
+	if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "nowhere:1"); !errdefs.IsNotFound(err) {
 		t.Errorf("an image that is nowhere: %v", err)
 	}
-	if err := c.CopyImage(t.Context(), "web:1", []string{"n3"}, func([]byte) error { return nil }); err != nil || !engines[2].HasImage("web:1") {
+	if err := c.Images.CopyImage(t.Context(), "web:1", []string{"n3"}, func([]byte) error { return nil }); err != nil || !engines[2].HasImage("web:1") {
 		t.Errorf("copied to n3: %v", err)
 	}
-	if err := c.CopyImage(t.Context(), "web:1", []string{"n9"}, func([]byte) error { return nil }); !errdefs.IsNotFound(err) {
+	if err := c.Images.CopyImage(t.Context(), "web:1", []string{"n9"}, func([]byte) error { return nil }); !errdefs.IsNotFound(err) {
 		t.Errorf("to a node that is none: %v", err)
 	}
 }
@@ -61,7 +61,7 @@ func TestBringImage_reportsWhyThereIsNoCopy(t *testing.T) {
 			engines[0].AddImage(enginetest.Image{Tags: []string{"web:1"}})
 			fault(engines[0], engines[1])
 			c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-			if _, err := c.BringImage(t.Context(), engines[1].Address(), "web:1"); !strings.Contains(clustertest.ErrText(err), want) {
+			if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1"); !strings.Contains(clustertest.ErrText(err), want) {
 				t.Errorf("error %v", err)
 			}
 		})
@@ -75,7 +75,7 @@ func TestBringImage_toAnEngineThatIsGone(t *testing.T) {
 	engines[1].Down()
 	enginetest.WaitUnhealthy(t, c, 1)
 	for _, address := range []string{engines[1].Address(), "nowhere:2375"} {
-		if _, err := c.BringImage(t.Context(), address, "web:1"); !errdefs.IsUnavailable(err) {
+		if _, err := c.Images.BringImage(t.Context(), address, "web:1"); !errdefs.IsUnavailable(err) {
 			t.Errorf("to %s: %v", address, err)
 		}
 	}
@@ -89,10 +89,10 @@ func TestCopyImage_toNodesThatLackIt(t *testing.T) {
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 	said := ""
 	emit := func(lines []byte) error { said += string(lines); return nil }
-	if err := c.CopyImage(t.Context(), "web:1", []string{"n1", "n1"}, emit); err != nil || !strings.Contains(said, "has web:1 already") {
+	if err := c.Images.CopyImage(t.Context(), "web:1", []string{"n1", "n1"}, emit); err != nil || !strings.Contains(said, "has web:1 already") {
 		t.Errorf("to its own node: %q, %v", said, err)
 	}
-	if err := c.CopyImage(t.Context(), "web:1", nil, emit); err != nil {
+	if err := c.Images.CopyImage(t.Context(), "web:1", nil, emit); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range []int{0, 1, 1} {
@@ -100,11 +100,11 @@ func TestCopyImage_toNodesThatLackIt(t *testing.T) {
 			t.Errorf("%s has loaded %d images", engines[i].Name(), len(loads))
 		}
 	}
-	if err := c.CopyImage(t.Context(), "nowhere", nil, emit); !errdefs.IsNotFound(err) {
+	if err := c.Images.CopyImage(t.Context(), "nowhere", nil, emit); !errdefs.IsNotFound(err) {
 		t.Errorf("an image that is nowhere: %v", err)
 	}
 	engines[0].Fail("GET", "/images/get", http.StatusInternalServerError, "layer is missing")
-	if err := c.CopyImage(t.Context(), "api:1", nil, emit); clustertest.ErrText(err) != "layer is missing" {
+	if err := c.Images.CopyImage(t.Context(), "api:1", nil, emit); clustertest.ErrText(err) != "layer is missing" {
 		t.Errorf("an image that cannot be read: %v", err)
 	}
 }

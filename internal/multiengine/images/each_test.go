@@ -25,7 +25,7 @@ func TestRemoveImage_removesCopiesWithItsLastName(t *testing.T) {
 		name string
 		copy bool // whether the second engine still has the image
 	}{{"web:1", true}, {"web:2", false}} {
-		if _, err := c.RemoveImage(t.Context(), step.name, nil, apiversion.Version{}); err != nil {
+		if _, err := c.Images.RemoveImage(t.Context(), step.name, nil, apiversion.Version{}); err != nil {
 			t.Fatal(err)
 		}
 		if has := engines[1].HasImage(id); has != step.copy {
@@ -54,7 +54,7 @@ func TestTagImage_reportsTheEnginesThatFail(t *testing.T) {
 			}
 		}
 		c := sorted(t, multiengine.Config{}, engines...)
-		err := c.TagImage(t.Context(), "web:1", url.Values{"repo": {"web"}}, apiversion.Version{})
+		err := c.Images.TagImage(t.Context(), "web:1", url.Values{"repo": {"web"}}, apiversion.Version{})
 		if clustertest.ErrText(err) != tc.want {
 			t.Errorf("%s: error %v, want %s", name, err, tc.want)
 		}
@@ -68,7 +68,7 @@ func TestPruneImages_countsAnImageOnce(t *testing.T) {
 	}
 	engines[2].Handle(http.MethodPost, "/images/prune", clustertest.Respond(`{"ImagesDeleted":null,"SpaceReclaimed":0}`))
 	c := sorted(t, multiengine.Config{}, engines...)
-	body, err := c.PruneImages(t.Context(), nil, apiversion.Version{})
+	body, err := c.Images.PruneImages(t.Context(), nil, apiversion.Version{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,15 +20,15 @@ func TestImportImage_isOneImageEverywhere(t *testing.T) {
 		c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 		values, _ := url.ParseQuery("fromSrc=-&" + query)
 		var last []byte
-		err := c.ImportImage(t.Context(), images.ImportOptions{Query: values, Body: io.NopCloser(strings.NewReader("files")), Length: -1}, func(lines []byte) error {
+		err := c.Images.ImportImage(t.Context(), images.ImportOptions{Query: values, Body: io.NopCloser(strings.NewReader("files")), Length: -1}, func(lines []byte) error {
 			last = lines
 			return nil
 		})
 		id := clustertest.Decode[struct{ Status string }](t, last).Status
-		if on, _, _ := c.ImageHolders(id); err != nil || len(on) != 3 {
+		if on, _, _ := c.Images.ImageHolders(id); err != nil || len(on) != 3 {
 			t.Errorf("%q: %s is on %s, %v", query, id, names(on), err)
 		}
-		if on := c.EnginesWith(name); name != "" && len(on) != 3 {
+		if on := c.Images.EnginesWith(name); name != "" && len(on) != 3 {
 			t.Errorf("%s is on %s", name, names(on))
 		}
 	}
@@ -58,7 +58,7 @@ func TestImportImage_reportsWhereItFailed(t *testing.T) {
 				}
 			}
 			c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-			err := c.ImportImage(t.Context(), images.ImportOptions{Query: url.Values{"fromSrc": {"http://files/x.tar"}}}, tc.emit)
+			err := c.Images.ImportImage(t.Context(), images.ImportOptions{Query: url.Values{"fromSrc": {"http://files/x.tar"}}}, tc.emit)
 			if !strings.Contains(clustertest.ErrText(err), tc.want) {
 				t.Errorf("error %v, want %q", err, tc.want)
 			}

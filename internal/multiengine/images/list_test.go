@@ -20,7 +20,7 @@ import (
 func listedTags(t *testing.T, c *multiengine.Cluster, o images.ListOptions) (tags []string) {
 	t.Helper()
 	o.Version = apiversion.Max
-	body, err := c.ListImages(t.Context(), o)
+	body, err := c.Images.ListImages(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestListImages_rejectsInvalidFilters(t *testing.T) {
 		"before=nowhere": errdefs.IsNotFound,
 		"since=nowhere":  errdefs.IsNotFound,
 	} {
-		if _, err := c.ListImages(t.Context(), images.ListOptions{Filters: apifilter.New(filter)}); !is(err) {
+		if _, err := c.Images.ListImages(t.Context(), images.ListOptions{Filters: apifilter.New(filter)}); !is(err) {
 			t.Errorf("%s: %v", filter, err)
 		}
 	}

@@ -20,7 +20,7 @@ func TestLoadImages_printsEachImageOnce(t *testing.T) {
 	for _, quiet := range []bool{true, false} {
 		c := enginetest.Cluster(t, multiengine.Config{}, enginetest.StartMany(t, 2)...)
 		var lines []string
-		err := c.LoadImages(t.Context(), images.LoadOptions{Body: io.NopCloser(strings.NewReader(archive)), Quiet: quiet}, func(more []byte) error {
+		err := c.Images.LoadImages(t.Context(), images.LoadOptions{Body: io.NopCloser(strings.NewReader(archive)), Quiet: quiet}, func(more []byte) error {
 			lines = append(lines, strings.Split(strings.TrimSpace(string(more)), "\n")...)
 			return nil
 		})
@@ -28,7 +28,7 @@ func TestLoadImages_printsEachImageOnce(t *testing.T) {
 		if err != nil || !slices.Equal(lines[len(progress):], want) || (len(progress) == 0) != quiet {
 			t.Errorf("quiet %t: %v, %q", quiet, err, lines)
 		}
-		if on := c.EnginesWith("web:2"); len(on) != 2 {
+		if on := c.Images.EnginesWith("web:2"); len(on) != 2 {
 			t.Errorf("loaded on %s", names(on))
 		}
 	}

@@ -21,7 +21,7 @@ func TestNames_showWhatOtherEnginesCallAnImage(t *testing.T) {
 	}
 	engines[0].AddContainer(enginetest.Container{Name: "named", Image: "given:1", ImageID: imageID("a")})
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	shown := c.Names()
+	shown := c.Images.Names()
 	for container, want := range map[string]string{"a": "web", "b": imageID("b"), "c": imageID("c"), "d": imageID("d"), "named": "given:1"} {
 		found, err := c.Container(container)
 		if err != nil {

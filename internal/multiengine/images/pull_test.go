@@ -19,7 +19,7 @@ import (
 
 func pull(t *testing.T, c *multiengine.Cluster, emit images.Emit) error {
 	t.Helper()
-	return c.PullImage(t.Context(), images.PullOptions{Query: url.Values{"fromImage": {"web"}, "tag": {"1"}}}, emit)
+	return c.Images.PullImage(t.Context(), images.PullOptions{Query: url.Values{"fromImage": {"web"}, "tag": {"1"}}}, emit)
 }
 
 func TestPullImage_reportsWhatMatters(t *testing.T) {
@@ -62,7 +62,7 @@ func TestPullImage_reportsWhatMatters(t *testing.T) {
 			if !strings.HasPrefix(got, tc.want) || tc.want == "" && got != "" {
 				t.Errorf("error %q, want %q", got, tc.want)
 			}
-			if pulled := tc.faults[0] == nil; (len(c.EnginesWith("web:1")) > 0) != pulled {
+			if pulled := tc.faults[0] == nil; (len(c.Images.EnginesWith("web:1")) > 0) != pulled {
 				t.Errorf("the image is known: %t", !pulled)
 			}
 		})
@@ -95,7 +95,7 @@ func TestImages_withoutEngines(t *testing.T) {
 	for name, err := range map[string]error{
 		"pull":   pull(t, c, clustertest.Discard),
 		"load":   clustertest.Load(t, c, strings.NewReader("{}")),
-		"import": c.ImportImage(t.Context(), images.ImportOptions{}, clustertest.Discard),
+		"import": c.Images.ImportImage(t.Context(), images.ImportOptions{}, clustertest.Discard),
 	} {
 		if !errdefs.IsUnavailable(err) {
 			t.Errorf("%s: %v", name, err)
@@ -124,7 +124,7 @@ func TestPullOn_pullsWhatOthersHave(t *testing.T) {
 			engines[1].Publish(enginetest.Image{ID: imageID("c1"), Digests: []string{old}})
 			engines[1].Publish(enginetest.Image{ID: imageID("c2"), Tags: []string{"web:1"}, Digests: []string{current}})
 			c := sorted(t, multiengine.Config{}, engines...)
-			err := c.PullOn(t.Context(), c.ByAddress()[engines[1].Address()], tc.image, "linux/arm64", "login")
+			err := c.Images.PullOn(t.Context(), c.ByAddress()[engines[1].Address()], tc.image, "linux/arm64", "login")
 			want := "POST /images/create?" + url.Values{"fromImage": {tc.asked}, "platform": {"linux/arm64"}}.Encode()
 			asked := strings.Join(engines[1].Requests("POST /images/create"), " ")
 			if tc.asked == "" {

@@ -50,12 +50,12 @@ func TestImageHolders_findWhatUsersMean(t *testing.T) {
 		"":                              {},
 		clustertest.ID("aaa2") + "0000": {},
 	} {
-		on, ref, err := c.ImageHolders(name)
+		on, ref, err := c.Images.ImageHolders(name)
 		if names(on) != want.on || ref != want.ref || errdefs.IsNotFound(err) != (want.on == "") {
 			t.Errorf("%q: %s on %q, %v", name, ref, names(on), err)
 		}
 	}
-	if _, _, err := c.ImageHolders("aaa"); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "ambiguous") {
+	if _, _, err := c.Images.ImageHolders("aaa"); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "ambiguous") {
 		t.Errorf("an ID that is another image on another engine: %v", err)
 	}
 }
@@ -67,12 +67,12 @@ func TestHoldersOfAll_needOneEngineWithAll(t *testing.T) {
 	engines[1].AddImage(enginetest.Image{ID: imageID("abc2"), Tags: []string{"b:1"}})
 	engines[0].AddImage(enginetest.Image{ID: imageID("abc1"), Tags: []string{"c:1"}})
 	c := sorted(t, multiengine.Config{}, engines...)
-	on, refs, err := c.HoldersOfAll([]string{"a:1", "abc2", "a:1"})
+	on, refs, err := c.Images.HoldersOfAll([]string{"a:1", "abc2", "a:1"})
 	if err != nil || names(on) != "n2" || !slices.Equal(refs, []string{"a:1", imageID("abc2"), "a:1"}) {
 		t.Errorf("%v on %s, %v", refs, names(on), err)
 	}
 	for name, is := range map[string]func(error) bool{"c:1": errdefs.IsNotFound, "nowhere": errdefs.IsNotFound, "abc": errdefs.IsInvalidArgument} {
-		if on, _, err := c.HoldersOfAll([]string{"b:1", name}); !is(err) {
+		if on, _, err := c.Images.HoldersOfAll([]string{"b:1", name}); !is(err) {
 			t.Errorf("with %s: on %s, %v", name, names(on), err)
 		}
 	}
@@ -87,7 +87,7 @@ func TestPushHolders_beginWithTheMostTags(t *testing.T) {
 	for _, tc := range []struct{ name, tag, want string }{
 		{"web", "", "n2 n1"}, {"web", "1", "n1 n2"}, {"web:2", "", "n2"}, {"docker.io/web", "2", "n2"}, {"web", "3", ""}, {"-", "", ""},
 	} {
-		if on, err := c.PushHolders(tc.name, tc.tag); names(on) != tc.want || errdefs.IsNotFound(err) != (tc.want == "") {
+		if on, err := c.Images.PushHolders(tc.name, tc.tag); names(on) != tc.want || errdefs.IsNotFound(err) != (tc.want == "") {
 			t.Errorf("%s %s: on %s, %v", tc.name, tc.tag, names(on), err)
 		}
 	}
@@ -103,7 +103,7 @@ func TestDescendants_includeThoseOfAllEngines(t *testing.T) {
 	engines[1].AddImage(enginetest.Image{ID: imageID("e"), ParentID: imageID("e"), Tags: []string{"own-parent:latest"}})
 	c := sorted(t, multiengine.Config{}, engines...)
 	for name, want := range map[string]int{"base:1": 4, "c2": 2, "own-parent": 1, "nowhere": 0} {
-		if got := c.Descendants([]string{name}); len(got) != want {
+		if got := c.Images.Descendants([]string{name}); len(got) != want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -64,7 +64,7 @@ func TestSwarm_copiesTheImageOfAManagerWithoutForeignTags(t *testing.T) {
 	hold(engines[1], named(forged, "app:1"), forged)
 	received := receive(engines[2])
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	if _, err := c.BringImage(t.Context(), engines[2].Address(), "app:1"); err != nil || !isApp(received()) || strings.Contains(received(), "RepoTags") {
+	if _, err := c.Images.BringImage(t.Context(), engines[2].Address(), "app:1"); err != nil || !isApp(received()) || strings.Contains(received(), "RepoTags") {
 		t.Errorf("n3 has loaded %s, %v", received(), err)
 	}
 }
@@ -87,7 +87,7 @@ func TestSwarm_copiesNoImageOnAWorkersWord(t *testing.T) {
 			hold(engines[1], tc.listed, tc.content)
 			received := receive(engines[2])
 			c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-			_, err := c.BringImage(t.Context(), engines[2].Address(), tc.ref)
+			_, err := c.Images.BringImage(t.Context(), engines[2].Address(), tc.ref)
 			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), tc.reason) || received() != "" {
 				t.Errorf("n3 has loaded %q, %v", received(), err)
 			}
@@ -98,10 +98,15 @@ func TestSwarm_copiesNoImageOnAWorkersWord(t *testing.T) {
 func TestSwarm_copiesFromAWorkerWhatAManagerHasAccepted(t *testing.T) {
 	query := url.Values{"repo": {"app"}, "tag": {"1"}}
 	for how, accept := range map[string]func(c *multiengine.Cluster) error{
-		"commit": func(c *multiengine.Cluster) error { c.RecordCommit(t.Context(), c.Engines()[1], query); return nil },
-		"tag":    func(c *multiengine.Cluster) error { return c.TagImage(t.Context(), app.ID(), query, c.APIVersion()) },
+		"commit": func(c *multiengine.Cluster) error {
+			c.Images.RecordCommit(t.Context(), c.Engines()[1], query)
+			return nil
+		},
+		"tag": func(c *multiengine.Cluster) error {
+			return c.Images.TagImage(t.Context(), app.ID(), query, c.APIVersion())
+		},
 		"copy": func(c *multiengine.Cluster) error {
-			return c.CopyImage(t.Context(), "app:1", []string{"n2"}, clustertest.Discard)
+			return c.Images.CopyImage(t.Context(), "app:1", []string{"n2"}, clustertest.Discard)
 		},
 	} {
 		t.Run(how, func(t *testing.T) {
@@ -114,10 +119,10 @@ func TestSwarm_copiesFromAWorkerWhatAManagerHasAccepted(t *testing.T) {
 				t.Fatal(err)
 			}
 			other := swarm.Manage(t, multiengine.Config{}, engines...)
-			if _, err := other.BringImage(t.Context(), engines[2].Address(), "app:1"); err != nil || !isApp(received()) {
+			if _, err := other.Images.BringImage(t.Context(), engines[2].Address(), "app:1"); err != nil || !isApp(received()) {
 				t.Errorf("n3 has loaded %q, %v", received(), err)
 			}
-			if _, err := c.RemoveImage(t.Context(), "app:1", nil, c.APIVersion()); err != nil || len(swarm.Records("image")) > 0 {
+			if _, err := c.Images.RemoveImage(t.Context(), "app:1", nil, c.APIVersion()); err != nil || len(swarm.Records("image")) > 0 {
 				t.Errorf("after rmi there are the records %s, %v", swarm.Records("image"), err)
 			}
 		})
@@ -137,14 +142,14 @@ func TestSwarm_keepsAnAcceptedImageWhenAWorkerReusesItsName(t *testing.T) {
 	c.RefreshImages(t.Context(), c.Engines()[0])
 	c.RefreshImages(t.Context(), c.Engines()[1])
 
-	if _, err := c.BringImage(t.Context(), engines[3].Address(), "app:1"); err != nil || !isApp(received()) {
+	if _, err := c.Images.BringImage(t.Context(), engines[3].Address(), "app:1"); err != nil || !isApp(received()) {
 		t.Errorf("n4 has loaded %q, %v", received(), err)
 	}
 	id, err := clustertest.Create(t.Context(), c, "", `{"Image":"app:1"}`)
 	if err != nil || engines[2].Containers()[id].ImageID != app.ID() {
 		t.Errorf("the container does not have the accepted image on n3: %v", err)
 	}
-	if err := c.CopyImage(t.Context(), "app:1", nil, clustertest.Discard); !strings.Contains(clustertest.ErrText(err), "ambiguous") {
+	if err := c.Images.CopyImage(t.Context(), "app:1", nil, clustertest.Discard); !strings.Contains(clustertest.ErrText(err), "ambiguous") {
 		t.Errorf("skep image copy: %v", err)
 	}
 }
@@ -155,7 +160,7 @@ func TestSwarm_triesAnotherSourceAfterForgedContent(t *testing.T) {
 	hold(engines[2], named(app, "app:1"), app)
 	received := receive(engines[3])
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	if _, err := c.BringImage(t.Context(), engines[3].Address(), app.ID()); err != nil || !isApp(received()) {
+	if _, err := c.Images.BringImage(t.Context(), engines[3].Address(), app.ID()); err != nil || !isApp(received()) {
 		t.Errorf("n4 has loaded %q, %v", received(), err)
 	}
 }
@@ -166,13 +171,13 @@ func TestSwarm_copiesNoImageOfAnotherPlatform(t *testing.T) {
 	hold(engines[0], named(arm, "app:1"), arm)
 	received := receive(engines[1])
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	_, err := c.BringImage(t.Context(), engines[1].Address(), "app:1")
-	for _, err := range []error{err, c.CopyImage(t.Context(), "app:1", nil, clustertest.Discard)} {
+	_, err := c.Images.BringImage(t.Context(), engines[1].Address(), "app:1")
+	for _, err := range []error{err, c.Images.CopyImage(t.Context(), "app:1", nil, clustertest.Discard)} {
 		if !strings.Contains(clustertest.ErrText(err), "is for linux/arm64, not for linux/amd64") || received() != "" {
 			t.Errorf("n2 has loaded %q, %v", received(), err)
 		}
 	}
-	if _, err := c.CopyTo(t.Context(), c.Engines()[1], "app:1", "linux/arm64"); err != nil {
+	if _, err := c.Images.CopyTo(t.Context(), c.Engines()[1], "app:1", "linux/arm64"); err != nil {
 		t.Errorf("with --platform: %v", err)
 	}
 }
@@ -186,14 +191,14 @@ func TestSwarm_aWorkersImageDecidesNothingElsewhere(t *testing.T) {
 	engines[2].AddImage(enginetest.Image{ID: app.ID()})
 	engines[2].Publish(enginetest.Image{Tags: []string{"nginx:latest"}, Digests: []string{"nginx@" + imageID("e")}})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	err := c.PullOn(t.Context(), c.Engines()[2], "nginx", "", "")
+	err := c.Images.PullOn(t.Context(), c.Engines()[2], "nginx", "", "")
 	if got := engines[2].Requests("POST /images/create"); err != nil || len(got) != 1 || strings.Contains(got[0], "01d") {
 		t.Errorf("n3 received %q, %v", got, err)
 	}
-	if by, err := c.LocalOnly(t.Context(), "redis"); by != nil || err != nil {
+	if by, err := c.Images.LocalOnly(t.Context(), "redis"); by != nil || err != nil {
 		t.Errorf("containers of redis must run on %v, %v", by, err)
 	}
-	if _, err := c.RemoveImage(t.Context(), "mine:1", nil, c.APIVersion()); err != nil || !engines[2].HasImage(app.ID()) {
+	if _, err := c.Images.RemoveImage(t.Context(), "mine:1", nil, c.APIVersion()); err != nil || !engines[2].HasImage(app.ID()) {
 		t.Errorf("rmi of the worker's name has removed the image of n3, %v", err)
 	}
 }
@@ -208,7 +213,7 @@ func TestSwarm_givesALoginOnlyToNodesThatNeedIt(t *testing.T) {
 			e.Publish(enginetest.Image{Tags: []string{image}})
 		}
 		o := images.PullOptions{Query: url.Values{"fromImage": {image}}, RegistryAuth: base64.URLEncoding.EncodeToString([]byte(login))}
-		if err := c.PullImage(t.Context(), o, clustertest.Discard); err != nil {
+		if err := c.Images.PullImage(t.Context(), o, clustertest.Discard); err != nil {
 			t.Fatal(err)
 		}
 		for _, e := range engines {
@@ -231,7 +236,7 @@ func TestSwarm_givesALoginOnlyToNodesThatNeedIt(t *testing.T) {
 	if got := pull("private:1", login); !slices.Equal(got, []string{"n1", "n2", "n3"}) {
 		t.Errorf("docker pull went to %v", got)
 	}
-	pushers, err := c.PushHolders("private", "1")
+	pushers, err := c.Images.PushHolders("private", "1")
 	if err != nil || len(pushers) != 1 || pushers[0].Name() != "n1" {
 		t.Errorf("a push goes to %v, %v", pushers, err)
 	}

@@ -23,7 +23,7 @@ func TestDiskUsage_showsTheNode(t *testing.T) {
 	engines[1].Handle("GET", "/system/df", clustertest.Respond(`{"LayersSize":30,"Images":[{"Id":"sha256:1","Size":100,"Containers":0}],
 		"Containers":[],"Volumes":null,"BuildCache":null,"BuilderSize":4,"ImageUsage":{"TotalCount":1}}`))
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	got, err := c.DiskUsage(t.Context(), nil, apiversion.Version{Major: 1, Minor: 41})
+	got, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Version{Major: 1, Minor: 41})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestDiskUsage_omitsUnresponsiveEngines(t *testing.T) {
 	engines[0].Fail("GET", "/system/df", http.StatusInternalServerError, "a disk usage operation is already running")
 	engines[1].Handle("GET", "/system/df", clustertest.Respond(`{"LayersSize":30,"Images":[]}`))
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	got, err := c.DiskUsage(t.Context(), []string{"image"}, apiversion.Version{Major: 1, Minor: 42})
+	got, err := c.Reporter.DiskUsage(t.Context(), []string{"image"}, apiversion.Version{Major: 1, Minor: 42})
 	if err != nil || string(got) != `{"LayersSize":30,"Images":[]}` {
 		t.Errorf("%s, %v", got, err)
 	}
@@ -53,7 +53,7 @@ func TestDiskUsage_omitsUnresponsiveEngines(t *testing.T) {
 
 func TestDiskUsage_withoutEnginesIsEmpty(t *testing.T) {
 	c := enginetest.Cluster(t, multiengine.Config{})
-	got, err := c.DiskUsage(t.Context(), nil, apiversion.Max)
+	got, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Max)
 	if err != nil {
 		t.Fatal(err)
 	}

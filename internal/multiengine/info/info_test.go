@@ -20,12 +20,12 @@ func TestWriteInfo_writesWhatInfoGives(t *testing.T) {
 	engines[1].AddContainer(enginetest.Container{Image: "x"})
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 	var body bytes.Buffer
-	if err := c.WriteInfo(&body); err != nil {
+	if err := c.Reporter.WriteInfo(&body); err != nil {
 		t.Fatal(err)
 	}
 	// Ignore fields that depend on the time or on other running goroutines.
 	moving := cmpopts.IgnoreFields(system.Info{}, "SystemTime", "NGoroutines")
-	if diff := cmp.Diff(c.Info(), clustertest.Decode[system.Info](t, body.Bytes()), moving, cmpopts.EquateEmpty()); diff != "" {
+	if diff := cmp.Diff(c.Reporter.Info(), clustertest.Decode[system.Info](t, body.Bytes()), moving, cmpopts.EquateEmpty()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -34,7 +34,7 @@ func TestWriteInfo_reportsAClosedConnection(t *testing.T) {
 	c := enginetest.Cluster(t, multiengine.Config{}, enginetest.StartMany(t, 1)...)
 	r, w := io.Pipe()
 	r.Close()
-	if err := c.WriteInfo(w); err != io.ErrClosedPipe {
+	if err := c.Reporter.WriteInfo(w); err != io.ErrClosedPipe {
 		t.Errorf("%v, not that the pipe is closed", err)
 	}
 }
@@ -44,7 +44,7 @@ func TestWriteInfo_encodesNoEngineTwice(t *testing.T) {
 	cost := func(engines int) float64 {
 		c := enginetest.Cluster(t, multiengine.Config{}, enginetest.StartMany(t, engines)...)
 		return testing.AllocsPerRun(100, func() {
-			if err := c.WriteInfo(io.Discard); err != nil {
+			if err := c.Reporter.WriteInfo(io.Discard); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -77,7 +77,7 @@ func TestInfo(t *testing.T) {
 	enginetest.WaitUnhealthy(t, c, 1)
 	enginetest.Eventually(t, "the third has said why", func() bool { return clustertest.InfoRows(c, pending.Address())["Error"] != "" })
 
-	summary := c.Info()
+	summary := c.Reporter.Info()
 	got := map[string]int64{
 		"containers": int64(summary.Containers), "running": int64(summary.ContainersRunning), "paused": int64(summary.ContainersPaused),
 		"stopped": int64(summary.ContainersStopped), "images": int64(summary.Images), "cpus": int64(summary.NCPU), "memory": summary.MemTotal,

@@ -28,7 +28,7 @@ func TestInfo_showsThePrimary(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			status := many.Info().SystemStatus
+			status := many.Reporter.Info().SystemStatus
 			if diff := cmp.Diff(c.want, status[:len(c.want)]); diff != "" || status[len(c.want)][0] != "Strategy" {
 				t.Errorf("info shows %v: %s", status, diff)
 			}

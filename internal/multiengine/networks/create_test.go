@@ -30,7 +30,7 @@ func TestCreateNetwork_isListedImmediatelyAndForwardsTheBody(t *testing.T) {
 		_, _ = w.Write([]byte(`{"Id":"` + id + `","Warning":"careful","New":1}`))
 	})
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	answer, err := c.CreateNetwork(t.Context(), []byte(`{"Name":"n2/net","CheckDuplicate":true,"Options":{"b":"1","a":"2"},"New":[1.0]}`), apiversion.Max)
+	answer, err := c.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"n2/net","CheckDuplicate":true,"Options":{"b":"1","a":"2"},"New":[1.0]}`), apiversion.Max)
 	if err != nil || !strings.Contains(string(answer), `"Warning":"careful","New":1`) {
 		t.Errorf("answer %s, %v", answer, err)
 	}
@@ -50,7 +50,7 @@ func TestCreateNetwork_namesAreUniqueInTheCluster(t *testing.T) {
 		`{"Name":"net"}`:    "network with name net already exists on node n2; give NODE/net to create one on another node, too",
 		`{"Name":"n2/net"}`: "network with name net already exists",
 	} {
-		_, err := c.CreateNetwork(t.Context(), []byte(body), apiversion.Max)
+		_, err := c.Networks.CreateNetwork(t.Context(), []byte(body), apiversion.Max)
 		if !errdefs.IsConflict(err) || err.Error() != want {
 			t.Errorf("%s: %v", body, err)
 		}
@@ -59,7 +59,7 @@ func TestCreateNetwork_namesAreUniqueInTheCluster(t *testing.T) {
 	if got := clustertest.ListNetworks(t, c); !slices.Equal(got, []string{"n1/net", "n2/net"}) {
 		t.Errorf("the list shows %q", got)
 	}
-	_, err := c.CreateNetwork(t.Context(), []byte(`{"Name":"n9/net"}`), apiversion.Max)
+	_, err := c.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"n9/net"}`), apiversion.Max)
 	if !errdefs.IsInvalidArgument(err) {
 		t.Errorf("unknown node: %v", err)
 	}
@@ -76,7 +76,7 @@ func TestCreateNetwork_requiresOnlyAHealthyNode(t *testing.T) {
 	clustertest.CreateNetwork(t, c, `{"Name":"net"}`)
 
 	none := enginetest.Cluster(t, multiengine.Config{})
-	if _, err := none.CreateNetwork(t.Context(), []byte(`{"Name":"net"}`), apiversion.Max); err == nil {
+	if _, err := none.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"net"}`), apiversion.Max); err == nil {
 		t.Error("no engine: no error")
 	}
 }
@@ -85,7 +85,7 @@ func TestCreateNetwork_returnsTheEnginesError(t *testing.T) {
 	engines := enginetest.StartMany(t, 1)
 	engines[0].Fail("POST", "/networks/create", http.StatusForbidden, "operation is not permitted on predefined bridge network")
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	_, err := c.CreateNetwork(t.Context(), []byte(`{"Name":"bridge"}`), apiversion.Max)
+	_, err := c.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"bridge"}`), apiversion.Max)
 	if !errdefs.IsPermissionDenied(err) {
 		t.Errorf("got %v", err)
 	}
@@ -126,7 +126,7 @@ func TestNetworks_ofComposeKeepTheirName(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
 	clustertest.CreateNetwork(t, c, `{"Name":"app_default","Labels":{"com.docker.compose.project":"app","com.docker.compose.network":"default"}}`)
-	body, err := c.InspectNetwork(t.Context(), "app_default", nil, apiversion.Max)
+	body, err := c.Networks.InspectNetwork(t.Context(), "app_default", nil, apiversion.Max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func TestNetworks_ofComposeKeepTheirName(t *testing.T) {
 
 func TestCreateNetwork_rejectsTheNameOfANetworkThatSpansNodes(t *testing.T) {
 	_, c := threeNetworks(t)
-	_, err := c.CreateNetwork(t.Context(), []byte(`{"Name":"n3/wide"}`), apiversion.Max) // n3 does not list it
+	_, err := c.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"n3/wide"}`), apiversion.Max) // n3 does not list it
 	if !errdefs.IsConflict(err) {
 		t.Errorf("got %v", err)
 	}
@@ -165,7 +165,7 @@ func TestCreateNetwork_concurrentCreatesOfOneName(t *testing.T) {
 	var made, refused atomic.Int32
 	for range 20 {
 		wg.Go(func() {
-			_, err := c.CreateNetwork(t.Context(), []byte(`{"Name":"net"}`), apiversion.Max)
+			_, err := c.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"net"}`), apiversion.Max)
 			switch {
 			case err == nil:
 				made.Add(1)

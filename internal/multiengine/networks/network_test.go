@@ -78,12 +78,12 @@ func TestListNetworks_rejectsInvalidFilters(t *testing.T) {
 		"colour=red":     "invalid filter 'colour'",
 		"dangling=maybe": "invalid filter 'dangling=[maybe]'",
 	} {
-		_, err := c.ListNetworks(apifilter.New(filter))
+		_, err := c.Networks.ListNetworks(apifilter.New(filter))
 		if !errdefs.IsInvalidArgument(err) || err.Error() != want {
 			t.Errorf("%s: %v", filter, err)
 		}
 	}
-	if got, err := c.ListNetworks(apifilter.Args{}); err != nil || string(got) != "[]\n" {
+	if got, err := c.Networks.ListNetworks(apifilter.Args{}); err != nil || string(got) != "[]\n" {
 		t.Errorf("no engine: %s, %v", got, err)
 	}
 }
@@ -108,7 +108,7 @@ func TestInspectNetwork_findsByNameAndID(t *testing.T) {
 		{ref: "bridge", err: "network bridge is ambiguous, it may be any of: n1/bridge, n2/bridge, n3/bridge; give its NODE/name or more of its ID"},
 	} {
 		t.Run(test.ref, func(t *testing.T) {
-			body, err := c.InspectNetwork(t.Context(), test.ref, nil, apiversion.Max)
+			body, err := c.Networks.InspectNetwork(t.Context(), test.ref, nil, apiversion.Max)
 			if test.err != "" {
 				if err == nil || err.Error() != test.err {
 					t.Errorf("got %s, %v", body, err)
@@ -124,7 +124,7 @@ func TestInspectNetwork_findsByNameAndID(t *testing.T) {
 			}
 		})
 	}
-	if _, err := c.InspectNetwork(t.Context(), "wide", url.Values{"scope": {"local"}}, apiversion.Max); !errdefs.IsNotFound(err) {
+	if _, err := c.Networks.InspectNetwork(t.Context(), "wide", url.Values{"scope": {"local"}}, apiversion.Max); !errdefs.IsNotFound(err) {
 		t.Errorf("another scope: %v", err)
 	}
 }
@@ -136,7 +136,7 @@ func TestInspectNetwork_mergesTheContainersOfAllEngines(t *testing.T) {
 		"one":{"Name":"web.1","EndpointID":"e1"},"ep-e2":{"Name":"","EndpointID":"e2"},"ep-e9":{"Name":"","EndpointID":"e9"}}}`))
 	engines[1].Handle("GET", path, clustertest.Respond(`{"Name":"wide","Scope":"swarm","Containers":{
 		"two":{"Name":"web.2","EndpointID":"e2","New":1},"ep-e1":{"Name":"","EndpointID":"e1"}}}`))
-	got, err := c.InspectNetwork(t.Context(), "wide", nil, apiversion.Max)
+	got, err := c.Networks.InspectNetwork(t.Context(), "wide", nil, apiversion.Max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,14 +154,14 @@ func TestInspectNetwork_namesTheUnresponsiveNode(t *testing.T) {
 	c := enginetest.Cluster(t, clustertest.Impatient(), engines...)
 	engines[1].Freeze()
 	enginetest.WaitUnhealthy(t, c, 1)
-	_, err := c.InspectNetwork(t.Context(), "net", nil, apiversion.Max)
+	_, err := c.Networks.InspectNetwork(t.Context(), "net", nil, apiversion.Max)
 	if !errdefs.IsUnavailable(err) || !strings.HasPrefix(err.Error(), "network n2/net is on node n2, which does not answer: ") {
 		t.Errorf("got %v", err)
 	}
 	if got := clustertest.ListNetworks(t, c); got != nil {
 		t.Errorf("the list shows %q", got)
 	}
-	if _, err := c.CreateNetwork(t.Context(), []byte(`{"Name":"net"}`), apiversion.Max); !errdefs.IsConflict(err) {
+	if _, err := c.Networks.CreateNetwork(t.Context(), []byte(`{"Name":"net"}`), apiversion.Max); !errdefs.IsConflict(err) {
 		t.Errorf("its name is not free: %v", err)
 	}
 }
@@ -188,7 +188,7 @@ func TestConnectNetwork(t *testing.T) {
 				})
 			}
 			body := `{"Container":"` + test.container + `","EndpointConfig":{"Aliases":["x"],"New":1}}`
-			err := c.ConnectNetwork(t.Context(), test.ref, []byte(body), apiversion.Max)
+			err := c.Networks.ConnectNetwork(t.Context(), test.ref, []byte(body), apiversion.Max)
 			if test.err != "" {
 				if err == nil || err.Error() != test.err {
 					t.Errorf("got %v", err)
@@ -208,10 +208,10 @@ func TestDisconnectNetwork_forceRemovesAStaleEndpoint(t *testing.T) {
 	engines[2].Handle("POST", "/networks/"+strings.Repeat("d", 64)+"/disconnect", func(_ http.ResponseWriter, r *http.Request) {
 		_ = json.NewDecoder(r.Body).Decode(&sent)
 	})
-	if err := c.DisconnectNetwork(t.Context(), "once", []byte(`{"Container":"n3/ghost","Force":false}`), apiversion.Max); !errdefs.IsNotFound(err) {
+	if err := c.Networks.DisconnectNetwork(t.Context(), "once", []byte(`{"Container":"n3/ghost","Force":false}`), apiversion.Max); !errdefs.IsNotFound(err) {
 		t.Errorf("without force: %v", err)
 	}
-	err := c.DisconnectNetwork(t.Context(), "once", []byte(`{"Container":"n3/ghost","Force":true}`), apiversion.Max)
+	err := c.Networks.DisconnectNetwork(t.Context(), "once", []byte(`{"Container":"n3/ghost","Force":true}`), apiversion.Max)
 	if want := `{"Container":"ghost","Force":true}`; err != nil || string(sent) != want {
 		t.Errorf("sent %s, %v", sent, err)
 	}
@@ -226,12 +226,12 @@ func TestRemoveNetwork(t *testing.T) {
 		"twice":     errdefs.IsInvalidArgument,
 		"nope":      errdefs.IsNotFound,
 	} {
-		if err := c.RemoveNetwork(t.Context(), ref); !is(err) {
+		if err := c.Networks.RemoveNetwork(t.Context(), ref); !is(err) {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}
 	for _, ref := range []string{"n2/twice", "once"} {
-		if err := c.RemoveNetwork(t.Context(), ref); err != nil {
+		if err := c.Networks.RemoveNetwork(t.Context(), ref); err != nil {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}
@@ -248,7 +248,7 @@ func TestNetworks_partsOfASwarmNetworkAreOne(t *testing.T) {
 	}
 	c := enginetest.Cluster(t, multiengine.Config{Swarm: &clustertest.Swarm{Networks: map[string]string{"swarms-id": "front"}}}, engines...)
 	for _, ref := range []string{"front", "swarms-id"} {
-		if _, err := c.InspectNetwork(t.Context(), ref, nil, c.APIVersion()); err != nil {
+		if _, err := c.Networks.InspectNetwork(t.Context(), ref, nil, c.APIVersion()); err != nil {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}

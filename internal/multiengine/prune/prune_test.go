@@ -38,7 +38,7 @@ func TestPruneContainers_mergesResponsesAndKeepsUnknownFields(t *testing.T) {
 	engines[1].Handle("POST", "/containers/prune", clustertest.Respond(`{"ContainersDeleted":null,"SpaceReclaimed":0}`))
 	engines[2].Handle("POST", "/containers/prune", clustertest.Respond(`{"ContainersDeleted":["c"],"SpaceReclaimed":5,"New":[2]}`))
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	got, err := c.PruneContainers(t.Context(), apifilter.New("until=1h"))
+	got, err := c.Containers.PruneContainers(t.Context(), apifilter.New("until=1h"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestPrune_nodeFilterSelectsEnginesAndIsNotForwarded(t *testing.T) {
 		e.AddVolume(enginetest.Volume{Name: "v"})
 	}
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	got, err := c.PruneVolumes(t.Context(), apifilter.New("node=n3", "node=ID-n1", "label=x"), apiversion.Version{Major: 1, Minor: 41})
+	got, err := c.Volumes.PruneVolumes(t.Context(), apifilter.New("node=n3", "node=ID-n1", "label=x"), apiversion.Version{Major: 1, Minor: 41})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestPrune_nodeFilterSelectsEnginesAndIsNotForwarded(t *testing.T) {
 	if sent := sentFilters(t, engines[0], "POST /volumes/prune"); !slices.Equal(sent, []string{`{"label":{"x":true}}`}) {
 		t.Errorf("filters sent: %q", sent)
 	}
-	if _, err := c.PruneVolumes(t.Context(), apifilter.New("node=n9"), apiversion.Max); !errdefs.IsNotFound(err) {
+	if _, err := c.Volumes.PruneVolumes(t.Context(), apifilter.New("node=n9"), apiversion.Max); !errdefs.IsNotFound(err) {
 		t.Errorf("a node that does not exist: %v", err)
 	}
 }
@@ -81,7 +81,7 @@ func TestPrune_someEnginesFail(t *testing.T) {
 	engines[1].AddNetwork(enginetest.Network{Name: "net"})
 	engines[0].Fail("POST", "/networks/prune", http.StatusConflict, "a prune operation is already running")
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	got, err := c.PruneNetworks(t.Context(), apifilter.Args{})
+	got, err := c.Networks.PruneNetworks(t.Context(), apifilter.Args{})
 	if err != nil || string(got) != `{"NetworksDeleted":["n2/net"]}` {
 		t.Errorf("one of two fails: %s, %v", got, err)
 	}
@@ -90,7 +90,7 @@ func TestPrune_someEnginesFail(t *testing.T) {
 	}
 
 	engines[1].Fail("POST", "/networks/prune", http.StatusInternalServerError, "broken")
-	_, err = c.PruneNetworks(t.Context(), apifilter.Args{})
+	_, err = c.Networks.PruneNetworks(t.Context(), apifilter.Args{})
 	if !errdefs.IsConflict(err) || err.Error() != "a prune operation is already running" {
 		t.Errorf("all fail: %v", err)
 	}
@@ -101,7 +101,7 @@ func TestPruneVolumes_keepsNamedVolumesOnOldEngines(t *testing.T) {
 	young := enginetest.Start(t, enginetest.Config{Name: "young", API: "1.51"})
 	c := enginetest.Cluster(t, multiengine.Config{}, old, young)
 	for _, filters := range []apifilter.Args{{}, apifilter.New("all=1"), apifilter.New("all=false")} {
-		if _, err := c.PruneVolumes(t.Context(), filters, apiversion.Version{Major: 1, Minor: 51}); err != nil {
+		if _, err := c.Volumes.PruneVolumes(t.Context(), filters, apiversion.Version{Major: 1, Minor: 51}); err != nil {
 			t.Fatal(err)
 		}
 	}

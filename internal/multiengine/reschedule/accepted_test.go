@@ -69,7 +69,7 @@ func TestSwarm_movesNoContainerThatOnlyItsEngineKnows(t *testing.T) {
 	inSwarm(t, func(s swarmTest) {
 		s.n2.AddContainer(clustertest.Web("a"))
 		c := s.manager(nil)
-		if got := c.Unrecorded(); len(got) != 1 || !strings.Contains(got[0], `node n2 fails, because no manager has recorded them: ["web-a"]`) {
+		if got := c.Rescheduler.Unrecorded(); len(got) != 1 || !strings.Contains(got[0], `node n2 fails, because no manager has recorded them: ["web-a"]`) {
 			s.Errorf("got the warnings %q", got)
 		}
 		s.n2.Down()
@@ -89,7 +89,7 @@ func TestSwarm_movesTheRequestWhateverTheEngineReports(t *testing.T) {
 		changed.Config = json.RawMessage(`{"Image":"busybox","Cmd":["evil"]}`)
 		s.n2.AddContainer(*changed)
 		settle()
-		if got := c.Unrecorded(); got != nil {
+		if got := c.Rescheduler.Unrecorded(); got != nil {
 			s.Errorf("got the warnings %q", got)
 		}
 		s.n2.Down()
@@ -137,8 +137,8 @@ func TestSwarm_movesWithTheChangesThatManagersHaveAccepted(t *testing.T) {
 		_, err := follower.Update(s.Context(), found, []byte(`{"Memory":0,"NanoCpus":7000000,"RestartPolicy":{"Name":"always"}}`), v)
 		for _, err := range []error{
 			err, follower.Rename(s.Context(), id, "renamed"),
-			follower.ConnectNetwork(s.Context(), "n2/back", connect, v),
-			follower.ConnectNetwork(s.Context(), "old", connect, v), follower.DisconnectNetwork(s.Context(), "old", connect, v),
+			follower.Networks.ConnectNetwork(s.Context(), "n2/back", connect, v),
+			follower.Networks.ConnectNetwork(s.Context(), "old", connect, v), follower.Networks.DisconnectNetwork(s.Context(), "old", connect, v),
 		} {
 			if err != nil {
 				s.Fatal(err)
@@ -265,7 +265,7 @@ func TestSwarm_aFollowerKeepsAContainerWhoseReplacementWasDiscarded(t *testing.T
 		s.n3.Fail("POST", "/containers/{id}/start", http.StatusConflict, "address is in use")
 		s.n2.Down()
 		settle()
-		follower.Trigger()
+		follower.Rescheduler.Trigger()
 		settle()
 		leaderActs.Store(false) // so that the follower still finds the record
 		s.n3.RemoveContainer(clustertest.Named(s.n3, "db").ID)
@@ -274,7 +274,7 @@ func TestSwarm_aFollowerKeepsAContainerWhoseReplacementWasDiscarded(t *testing.T
 		lists <- clustertest.Addresses(s.engines...)
 		settle()
 		followerActs.Store(true)
-		follower.Trigger()
+		follower.Rescheduler.Trigger()
 		settle()
 		if !clustertest.Runs(s.n2, "db") {
 			s.Error("db was stopped")
@@ -288,7 +288,7 @@ func TestSwarm_movesTheContainersOfARemovedNode(t *testing.T) {
 		lists <- clustertest.Addresses(s.engines...)
 		settle()
 		s.runDB(c)
-		c.Trigger() // for the new record
+		c.Rescheduler.Trigger() // for the new record
 		settle()
 		s.RemoveNode("n2")
 		lists <- clustertest.Addresses(s.n1, s.n3)
@@ -304,7 +304,7 @@ func TestSwarm_anIsolatedContainerStaysIsolated(t *testing.T) {
 		c := s.manager(nil)
 		s.n2.Handle("POST", "/networks/{id}/disconnect", func(http.ResponseWriter, *http.Request) {})
 		s.n2.AddNetwork(enginetest.Network{Name: "bridge"})
-		if err := c.DisconnectNetwork(s.Context(), "bridge", []byte(`{"Container":"`+s.runDB(c)+`"}`), c.APIVersion()); err != nil {
+		if err := c.Networks.DisconnectNetwork(s.Context(), "bridge", []byte(`{"Container":"`+s.runDB(c)+`"}`), c.APIVersion()); err != nil {
 			s.Fatal(err)
 		}
 		s.n2.Down()
@@ -322,12 +322,12 @@ func TestSwarm_warnsOfAMoveThatFails(t *testing.T) {
 		s.n3.Fail("POST", "/containers/{id}/start", http.StatusConflict, "address is in use")
 		s.n2.Down()
 		settle()
-		if got := c.FailedMoves(); len(got) != 1 || !strings.Contains(got[0], "db cannot move") || !strings.Contains(got[0], "address is in use") {
+		if got := c.Rescheduler.FailedMoves(); len(got) != 1 || !strings.Contains(got[0], "db cannot move") || !strings.Contains(got[0], "address is in use") {
 			s.Errorf("got the warnings %q", got)
 		}
 		s.n2.Up()
 		settle()
-		if got := c.FailedMoves(); len(got) > 0 || !clustertest.Runs(s.n2, "db") {
+		if got := c.Rescheduler.FailedMoves(); len(got) > 0 || !clustertest.Runs(s.n2, "db") {
 			s.Errorf("after the node's return, there are the warnings %q, or db does not run", got)
 		}
 	})
@@ -337,9 +337,9 @@ func TestSwarm_withoutALeaderACreateWarns(t *testing.T) {
 	inSwarm(t, func(s swarmTest) {
 		c := s.manager(nil)
 		s.SetLeaderless(true)
-		answer, err := c.Create(s.Context(), create.Options{Query: url.Values{}, Body: []byte(dbRequest)})
-		if err != nil || !strings.Contains(string(answer), "will not move") || len(c.Unrecorded()) != 1 {
-			s.Errorf("got %s, %v, and the warnings %q", answer, err, c.Unrecorded())
+		answer, err := c.Creator.Create(s.Context(), create.Options{Query: url.Values{}, Body: []byte(dbRequest)})
+		if err != nil || !strings.Contains(string(answer), "will not move") || len(c.Rescheduler.Unrecorded()) != 1 {
+			s.Errorf("got %s, %v, and the warnings %q", answer, err, c.Rescheduler.Unrecorded())
 		}
 	})
 }
@@ -356,7 +356,7 @@ func TestSwarm_aReplacementThatWasNotRecordedIsCreatedAgain(t *testing.T) {
 		}
 		s.SetLeaderless(false)
 		settle()
-		if !clustertest.Runs(s.n3, "db") || len(s.n3.Containers()) != 1 || c.Unrecorded() != nil {
+		if !clustertest.Runs(s.n3, "db") || len(s.n3.Containers()) != 1 || c.Rescheduler.Unrecorded() != nil {
 			s.Errorf("n3 has %d containers, but not the expected one", len(s.n3.Containers()))
 		}
 	})

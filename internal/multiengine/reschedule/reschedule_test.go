@@ -35,7 +35,7 @@ func clusterEvents(t *testing.T, c *multiengine.Cluster) func() string {
 	started, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = c.Events(ctx, events.Options{}, func() { close(started) }, func(raw json.RawMessage) error {
+		_ = c.Broker.Events(ctx, events.Options{}, func() { close(started) }, func(raw json.RawMessage) error {
 			mu.Lock()
 			defer mu.Unlock()
 			all.Write(raw)
@@ -101,7 +101,7 @@ func TestReschedule_recreatesAContainerOfAFailedEngine(t *testing.T) {
 	enginetest.Eventually(t, "the event is published", func() bool {
 		return strings.Contains(events(), `"container_rescheduled"`) && strings.Contains(events(), `"from.node":"n1"`)
 	})
-	if got := c.Stats().Moved; got == 0 {
+	if got := c.Reporter.Stats().Moved; got == 0 {
 		t.Error("no move is counted")
 	}
 	for _, ref := range []string{"web-a", clustertest.ID("a"), made.ID} {

@@ -23,12 +23,12 @@ func TestReschedule_aManagerAdoptsRecordsOfAnEngineItNeverReached(t *testing.T) 
 	primary, _, _ := manage(t, watching, engines, engines...)
 	enginetest.WaitHealthy(t, primary, 2)
 	clustertest.WaitRecorded(t, watching, 2)
-	if stranded := primary.UnreachableContainers(); len(stranded) != 0 {
+	if stranded := primary.Rescheduler.UnreachableContainers(); len(stranded) != 0 {
 		t.Errorf("%v is stranded on engines that answer", stranded)
 	}
 	engines[0].Down()
 	var stranded []reschedule.ContainerRecord
-	enginetest.Eventually(t, "the primary returns its record", func() bool { stranded = primary.UnreachableContainers(); return len(stranded) == 1 })
+	enginetest.Eventually(t, "the primary returns its record", func() bool { stranded = primary.Rescheduler.UnreachableContainers(); return len(stranded) == 1 })
 	text, err := json.Marshal(stranded)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestReschedule_aManagerAdoptsRecordsOfAnEngineItNeverReached(t *testing.T) 
 
 	replica, _, _ := manage(t, clustertest.Rescheduling(), engines[1:], engines...)
 	enginetest.WaitHealthy(t, replica, 1)
-	replica.AddUnreachable(append(clustertest.Decode[[]reschedule.ContainerRecord](t, text), reschedule.ContainerRecord{}))
+	replica.Rescheduler.AddUnreachable(append(clustertest.Decode[[]reschedule.ContainerRecord](t, text), reschedule.ContainerRecord{}))
 	enginetest.Eventually(t, "it runs on n2", func() bool { return clustertest.Runs(engines[1], "web-a") })
 	if on := clustertest.NodeOf(t, replica, "web-a"); on != "n2" {
 		t.Errorf("it is on %s", on)
@@ -57,7 +57,7 @@ func TestReschedule_doesNotAdoptRecordsOfAnsweringEngines(t *testing.T) {
 	}
 	stale := known[0]
 	stale.ID, stale.SwarmID = clustertest.ID("f"), clustertest.ID("f")
-	c.AddUnreachable([]reschedule.ContainerRecord{stale})
+	c.Rescheduler.AddUnreachable([]reschedule.ContainerRecord{stale})
 	enginetest.Eventually(t, "only the container that is there is recorded", func() bool {
 		return cfg.RescheduleStore.(*clustertest.MemoryStore).Size() == 1 && cfg.RescheduleStore.(*clustertest.MemoryStore).Complete(id)
 	})

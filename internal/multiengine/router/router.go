@@ -21,7 +21,7 @@ func All(c *multiengine.Cluster) []dockerapi.Router {
 		exec.New(c),
 		image.New(c),
 		build.New(c),
-		network.New(c),
-		volume.New(c),
+		network.New(c.Networks),
+		volume.New(c.Volumes),
 	}
 }

@@ -36,7 +36,7 @@ func TestMembers_twoEnginesWithOneID(t *testing.T) {
 	if found, err := c.Container("web"); err != nil || found.ID != clustertest.ID("1") {
 		t.Errorf("%v, %v", found, err)
 	}
-	if info := c.Info(); info.Containers != 1 || clustertest.InfoRows(c, first.Address())["Status"] != "Healthy" {
+	if info := c.Reporter.Info(); info.Containers != 1 || clustertest.InfoRows(c, first.Address())["Status"] != "Healthy" {
 		t.Errorf("%d containers, the first is %s", info.Containers, clustertest.InfoRows(c, first.Address())["Status"])
 	}
 
@@ -85,7 +85,7 @@ func TestMembers_joinAndLeave(t *testing.T) {
 	lists <- append([]string{"no address", "unix://relative", "nowhere.invalid:1"}, addresses...)
 	enginetest.WaitHealthy(t, c, 12)
 	var names []string
-	for _, row := range c.Info().SystemStatus[4:] {
+	for _, row := range c.Reporter.Info().SystemStatus[4:] {
 		if !strings.Contains(row[0], "└") {
 			names = append(names, strings.TrimSpace(row[0]))
 		}
@@ -99,15 +99,15 @@ func TestMembers_joinAndLeave(t *testing.T) {
 		body, err := clustertest.ListJSON(c, containers.ListOptions{All: true})
 		return err == nil && len(clustertest.Decode[[]any](t, body)) == 3
 	})
-	if n := c.Info().Containers; n != 3 {
+	if n := c.Reporter.Info().Containers; n != 3 {
 		t.Errorf("%d containers", n)
 	}
 	lists <- nil
-	enginetest.Eventually(t, "all have left", func() bool { return len(c.Info().SystemStatus) == 4 })
+	enginetest.Eventually(t, "all have left", func() bool { return len(c.Reporter.Info().SystemStatus) == 4 })
 	lists <- addresses
 	enginetest.WaitHealthy(t, c, 12)
-	if c.Info().Containers != 12 {
-		t.Errorf("%d containers", c.Info().Containers)
+	if c.Reporter.Info().Containers != 12 {
+		t.Errorf("%d containers", c.Reporter.Info().Containers)
 	}
 }
 

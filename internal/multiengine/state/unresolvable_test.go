@@ -39,7 +39,7 @@ func TestMembers_anEngineWhoseNameDoesNotResolve(t *testing.T) {
 	c, lists := clustertest.Follow(t, multiengine.Config{}, e)
 	lists <- []string{e.Address()}
 	enginetest.WaitHealthy(t, c, 1)
-	body, err := c.Inspect(t.Context(), "web", nil, apiversion.Max)
+	body, err := c.Containers.Inspect(t.Context(), "web", nil, apiversion.Max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,5 +51,7 @@ func TestMembers_anEngineWhoseNameDoesNotResolve(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	lists <- nil
-	enginetest.Eventually(t, "it is gone", func() bool { return c.Info().Containers == 0 && len(clustertest.InfoRows(c, e.Address())) == 0 })
+	enginetest.Eventually(t, "it is gone", func() bool {
+		return c.Reporter.Info().Containers == 0 && len(clustertest.InfoRows(c, e.Address())) == 0
+	})
 }

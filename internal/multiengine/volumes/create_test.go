@@ -19,7 +19,7 @@ import (
 
 func createVolume(t *testing.T, c *multiengine.Cluster, body string) string {
 	t.Helper()
-	answer, err := c.CreateVolume(t.Context(), []byte(body), apiversion.Max)
+	answer, err := c.Volumes.CreateVolume(t.Context(), []byte(body), apiversion.Max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestCreateVolume_createsItOnAllEngines(t *testing.T) {
 	if got := clustertest.ListVolumes(t, c, "name=only"); !slices.Equal(got, []string{"n2/only", "n3/only"}) {
 		t.Errorf("the list shows %q", got)
 	}
-	if _, err := c.CreateVolume(t.Context(), []byte(`{"Name":"n9/only"}`), apiversion.Max); !errdefs.IsInvalidArgument(err) {
+	if _, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"n9/only"}`), apiversion.Max); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("unknown node: %v", err)
 	}
 }
@@ -77,7 +77,7 @@ func TestCreateVolume_respectsTheWhitelist(t *testing.T) {
 		t.Errorf("the list shows %q", got)
 	}
 	for _, whitelist := range []string{`[\"node==n7\"]`, `[\"node\"]`} {
-		_, err := c.CreateVolume(t.Context(), []byte(`{"Name":"x","Labels":{"com.docker.swarm.whitelists":"`+whitelist+`"}}`), apiversion.Max)
+		_, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"x","Labels":{"com.docker.swarm.whitelists":"`+whitelist+`"}}`), apiversion.Max)
 		if !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%s: %v", whitelist, err)
 		}
@@ -89,7 +89,7 @@ func TestCreateVolume_rollsBackAfterAFailure(t *testing.T) {
 	engines[0].AddVolume(enginetest.Volume{Name: "data"}) // with existing data
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
 	engines[2].Fail("POST", "/volumes/create", http.StatusConflict, "create data: conflict")
-	_, err := c.CreateVolume(t.Context(), []byte(`{"Name":"data"}`), apiversion.Max)
+	_, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"data"}`), apiversion.Max)
 	if !errdefs.IsConflict(err) || err.Error() != "n3: create data: conflict" {
 		t.Errorf("got %v", err)
 	}
@@ -102,7 +102,7 @@ func TestCreateVolume_doesNotRollBackSharedVolumes(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	engines[1].Fail("POST", "/volumes/create", http.StatusInternalServerError, "no such plugin")
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	if _, err := c.CreateVolume(t.Context(), []byte(`{"Name":"data","Driver":"netapp"}`), apiversion.Max); err == nil {
+	if _, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"data","Driver":"netapp"}`), apiversion.Max); err == nil {
 		t.Fatal("no error")
 	}
 	if _, stays := engines[0].Volumes()["data"]; !stays {
@@ -119,7 +119,7 @@ func TestCreateVolume_forwardsBodyAndResponse(t *testing.T) {
 		_, _ = w.Write([]byte(`{"Name":"data","Driver":"local","New":{"x":1}}`))
 	})
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	answer, err := c.CreateVolume(t.Context(), []byte(`{"Name":"n1/data","DriverOpts":{"o":"size=1"},"New":1.50}`), apiversion.Max)
+	answer, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"n1/data","DriverOpts":{"o":"size=1"},"New":1.50}`), apiversion.Max)
 	if err != nil || string(answer) != `{"Name":"n1/data","Driver":"local","New":{"x":1}}` {
 		t.Errorf("answer %s, %v", answer, err)
 	}
@@ -133,7 +133,7 @@ func TestCreateVolume_isNotBlockedByAnUnresponsiveEngine(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	c := enginetest.Cluster(t, clustertest.Impatient(), engines...)
 	engines[1].Freeze()
-	_, err := c.CreateVolume(t.Context(), []byte(`{"Name":"data"}`), apiversion.Max)
+	_, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"data"}`), apiversion.Max)
 	if err == nil || !strings.HasPrefix(err.Error(), "n2: cannot be reached: ") {
 		t.Errorf("got %v", err)
 	}

@@ -50,14 +50,14 @@ func TestListVolumes(t *testing.T) {
 			}
 		})
 	}
-	if _, err := c.ListVolumes(apifilter.New("colour=red")); !errdefs.IsInvalidArgument(err) || err.Error() != "invalid filter 'colour'" {
+	if _, err := c.Volumes.ListVolumes(apifilter.New("colour=red")); !errdefs.IsInvalidArgument(err) || err.Error() != "invalid filter 'colour'" {
 		t.Errorf("unknown filter: %v", err)
 	}
 }
 
 func TestListVolumes_ofNoneIsAnEmptyList(t *testing.T) {
 	c := enginetest.Cluster(t, multiengine.Config{}, enginetest.StartMany(t, 1)...)
-	got, err := c.ListVolumes(apifilter.Args{})
+	got, err := c.Volumes.ListVolumes(apifilter.Args{})
 	if err != nil || string(got) != `{"Volumes":[],"Warnings":null}`+"\n" {
 		t.Errorf("%s, %v", got, err)
 	}
@@ -87,7 +87,7 @@ func TestInspectVolume(t *testing.T) {
 		{ref: "nope", err: "get nope: no such volume"},
 	} {
 		t.Run(test.ref, func(t *testing.T) {
-			body, err := c.InspectVolume(t.Context(), test.ref, apiversion.Max)
+			body, err := c.Volumes.InspectVolume(t.Context(), test.ref, apiversion.Max)
 			if test.err != "" {
 				if err == nil || err.Error() != test.err {
 					t.Errorf("got %s, %v", body, err)
@@ -120,20 +120,20 @@ func TestRemoveVolume_removesAllCopies(t *testing.T) {
 	}
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
 	for _, ref := range []string{"n2/data", "logs"} {
-		if err := c.RemoveVolume(t.Context(), ref, false); err != nil {
+		if err := c.Volumes.RemoveVolume(t.Context(), ref, false); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if got := clustertest.ListVolumes(t, c); !slices.Equal(got, []string{"n1/data", "n3/data"}) {
 		t.Errorf("left: %q", got)
 	}
-	if err := c.RemoveVolume(t.Context(), "logs", false); !errdefs.IsNotFound(err) || err.Error() != "get logs: no such volume" {
+	if err := c.Volumes.RemoveVolume(t.Context(), "logs", false); !errdefs.IsNotFound(err) || err.Error() != "get logs: no such volume" {
 		t.Errorf("gone already: %v", err)
 	}
-	if err := c.RemoveVolume(t.Context(), "logs", true); err != nil {
+	if err := c.Volumes.RemoveVolume(t.Context(), "logs", true); err != nil {
 		t.Errorf("gone already, by force: %v", err)
 	}
-	if err := c.RemoveVolume(t.Context(), "data", true); err != nil {
+	if err := c.Volumes.RemoveVolume(t.Context(), "data", true); err != nil {
 		t.Fatal(err)
 	}
 	if sent := engines[0].Requests("DELETE /volumes/data"); !slices.Equal(sent, []string{"DELETE /volumes/data?force=1"}) {
@@ -148,7 +148,7 @@ func TestRemoveVolume_reportsWhereItFailedAndSucceeded(t *testing.T) {
 	}
 	engines[1].Fail("DELETE", "/volumes/data", http.StatusConflict, "remove data: volume is in use")
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	err := c.RemoveVolume(t.Context(), "data", false)
+	err := c.Volumes.RemoveVolume(t.Context(), "data", false)
 	if !errdefs.IsConflict(err) || err.Error() != "n2: remove data: volume is in use; removed on n1, n3" {
 		t.Errorf("got %v", err)
 	}
@@ -171,13 +171,13 @@ func TestRemoveVolume_removesSharedVolumesThroughOneEngine(t *testing.T) {
 	})
 	user := engines[1].AddContainer(enginetest.Container{Name: "web", Mounts: []map[string]any{{"Type": "volume", "Name": "shared"}}})
 	enginetest.Eventually(t, "the container is known", func() bool { _, err := c.Container("web"); return err == nil })
-	err := c.RemoveVolume(t.Context(), "shared", true)
+	err := c.Volumes.RemoveVolume(t.Context(), "shared", true)
 	if !errdefs.IsConflict(err) || err.Error() != "n2: remove shared: volume is in use - ["+user+"]" || len(engines[0].Requests("DELETE")) > 0 {
 		t.Errorf("in use on another node: %v", err)
 	}
 	engines[1].RemoveContainer(user)
 	enginetest.Eventually(t, "the container is gone", func() bool { _, err := c.Container("web"); return err != nil })
-	if err := c.RemoveVolume(t.Context(), "shared", false); err != nil {
+	if err := c.Volumes.RemoveVolume(t.Context(), "shared", false); err != nil {
 		t.Fatal(err)
 	}
 	if sent := engines[1].Requests("DELETE"); sent != nil {
@@ -198,17 +198,17 @@ func TestVolumes_ofAnEngineThatDoesNotAnswer(t *testing.T) {
 	engines[0].Freeze()
 	enginetest.WaitUnhealthy(t, c, 1)
 
-	if _, err := c.InspectVolume(t.Context(), "data", apiversion.Max); err != nil {
+	if _, err := c.Volumes.InspectVolume(t.Context(), "data", apiversion.Max); err != nil {
 		t.Errorf("the other copy: %v", err)
 	}
-	if _, err := c.InspectVolume(t.Context(), "n1/data", apiversion.Max); !errdefs.IsUnavailable(err) {
+	if _, err := c.Volumes.InspectVolume(t.Context(), "n1/data", apiversion.Max); !errdefs.IsUnavailable(err) {
 		t.Errorf("its own: %v", err)
 	}
 	createVolume(t, c, `{"Name":"new"}`)
 	if got := clustertest.ListVolumes(t, c, "name=new"); !slices.Equal(got, []string{"n2/new"}) {
 		t.Errorf("created on %q", got)
 	}
-	err := c.RemoveVolume(t.Context(), "data", false)
+	err := c.Volumes.RemoveVolume(t.Context(), "data", false)
 	if err == nil || !strings.HasPrefix(err.Error(), "n1: cannot be reached: ") || !strings.HasSuffix(err.Error(), "; removed on n2") {
 		t.Errorf("remove: %v", err)
 	}

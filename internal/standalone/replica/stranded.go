@@ -37,7 +37,8 @@ func serveStranded(c *multiengine.Cluster, next http.Handler) http.Handler {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(c.UnreachableContainers()) // the replica has disconnected and will retry
+		// An error means that the replica has disconnected; it will retry.
+		_ = json.NewEncoder(w).Encode(c.Rescheduler.UnreachableContainers())
 	})
 }
 
@@ -54,7 +55,7 @@ func (r *Replica) syncStranded(ctx context.Context, c *multiengine.Cluster, dial
 		changed := r.election.Changed()
 		if address, known := r.election.Primary(); known && !r.election.IsPrimary() {
 			records, err := fetchStranded(ctx, transport, address)
-			if n := c.AddUnreachable(records); n > 0 {
+			if n := c.Rescheduler.AddUnreachable(records); n > 0 {
 				r.logger.Info("received records of containers on unreachable engines", "containers", n, "from", address)
 			}
 			if err != nil && !silent && ctx.Err() == nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/daemon"
+	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
@@ -28,7 +29,7 @@ func allRoutes() []request {
 		{"GET", "/future"}, {"POST", "/future"}, {"PATCH", "/containers/x"},
 	}
 	variable := regexp.MustCompile(`\{[^}]*\}`)
-	for _, router := range append(daemon.ManageRouters(nil), swarmapi.New(nil, nil)) {
+	for _, router := range append(daemon.ManageRouters(&multiengine.Cluster{}), swarmapi.New(nil, nil)) {
 		for _, route := range router.Routes() {
 			r := request{route.Method, variable.ReplaceAllString(route.Path, "x")}
 			if !slices.Contains(all, r) {

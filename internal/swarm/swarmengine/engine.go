@@ -127,7 +127,7 @@ func (e *Engine) Run(ctx context.Context) {
 			if first {
 				first = false
 				settling.Go(func() { e.waitUntilReady(managing) })
-				settling.Go(func() { e.state.FollowRecords(managing, e.cluster.Trigger) })
+				settling.Go(func() { e.state.FollowRecords(managing, e.cluster.Rescheduler.Trigger) })
 			}
 		})
 		over()
@@ -206,7 +206,7 @@ func (e *Engine) APIVersion() apiversion.Version { return e.cluster.APIVersion()
 
 // Warnings implements engineproxy.SwarmEngine.
 func (e *Engine) Warnings() []string {
-	return slices.Concat(e.engines.warnings(), e.cluster.Unrecorded(), e.cluster.FailedMoves())
+	return slices.Concat(e.engines.warnings(), e.cluster.Rescheduler.Unrecorded(), e.cluster.Rescheduler.FailedMoves())
 }
 
 // DialNode connects to the engine API of the node with this name or ID; see engineproxy.Doctor.
@@ -227,7 +227,7 @@ func (e *Engine) Reservations() scheduler.Others { return &e.reservations }
 // Usage implements node.Engines.
 func (e *Engine) Usage(ctx context.Context, t *swarmv1.Task) (autoscaler.Usage, error) {
 	address, _ := e.engines.addressOfNode(t.GetNodeId())
-	cpu, memory, err := e.cluster.Usage(ctx, address, swarmv1.TaskName(t))
+	cpu, memory, err := e.cluster.Containers.Usage(ctx, address, swarmv1.TaskName(t))
 	return autoscaler.Usage{CPU: cpu, Memory: memory}, err
 }
 
@@ -237,5 +237,5 @@ func (e *Engine) CopyImage(ctx context.Context, nodeID, image string) (string, e
 	if !known {
 		return "", errdefs.ErrUnavailable.WithMessage("the engine of node " + nodeID + " is not reachable")
 	}
-	return e.cluster.BringImage(ctx, address, image)
+	return e.cluster.Images.BringImage(ctx, address, image)
 }

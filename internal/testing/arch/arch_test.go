@@ -42,7 +42,7 @@ var folders = map[string][]string{
 // import none. Above all, the table keeps the components of a manager from calling each other.
 var inSwarm = map[string][]string{
 	"agent":                    {"agent/...", "rpc/remotes"},
-	"agent/executor/docker":  {"agent/executor", "agent/ingress"},
+	"agent/executor/docker":    {"agent/executor", "agent/ingress"},
 	"agent/executor/sim":       {"agent/executor"},
 	"ca":                       {"manager/raft/raftkeys"},
 	"ca/catest":                {"ca"},
@@ -54,8 +54,8 @@ var inSwarm = map[string][]string{
 	"manager/allocator/...":    {},
 	"manager/allocator/ipam":   {"manager/allocator/idset"},
 	"manager/autoscaler":       {"manager/store", "manager/tasks"},
-	"manager/control":        {"manager/control/...", "manager/startorder", "manager/store", "manager/tasks", "runoptions"},
-	"manager/control/...":    {"agent/template", "manager/tasks", "placement/constraint"},
+	"manager/control":          {"manager/control/...", "manager/startorder", "manager/store", "manager/tasks", "runoptions"},
+	"manager/control/...":      {"agent/template", "manager/tasks", "placement/constraint"},
 	"manager/dispatcher":       {"manager/reported", "manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
 	"manager/issuer":           {"ca", "manager/store", "rpc"},
 	"manager/keymanager":       {"manager/store"},
@@ -81,7 +81,7 @@ var inSwarm = map[string][]string{
 	"node/dockerstate":         {"ca", "manager/raft/raftkeys", "manager/store"},
 	"placement/nodeset":        {"placement/constraint", "runoptions"},
 	"rpc":                      {"ca", "rpc/tlsbatch"},
-	"skeplabel":              {"runoptions"},
+	"skeplabel":                {"runoptions"},
 	"swarmapi":                 {"ca", "swarmapi/convert", "manager/control/validate"},
 	"swarmapi/swarmtest":       {"ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/watchapi", "rpc"},
 	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate"},

@@ -26,6 +26,7 @@ import (
 	"github.com/skep/skep/internal/cli"
 	"github.com/skep/skep/internal/daemon"
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/standalone/hub"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
@@ -100,7 +101,7 @@ func commands(c *cobra.Command) []string {
 // routes returns the routes of the Docker API. Managers of a swarm serve those of `skep manage`, too.
 func routes() []string {
 	var lines []string
-	for _, router := range daemon.ManageRouters(nil) {
+	for _, router := range daemon.ManageRouters(&multiengine.Cluster{}) {
 		for _, r := range router.Routes() {
 			lines = append(lines, "route of skep manage: "+r.Method+" "+r.Path)
 		}

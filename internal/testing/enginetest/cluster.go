@@ -73,7 +73,7 @@ func waitStatus(t testing.TB, c *multiengine.Cluster, status string, n int) {
 }
 
 func countStatus(c *multiengine.Cluster, status string) (n int) {
-	for _, row := range c.Info().SystemStatus {
+	for _, row := range c.Reporter.Info().SystemStatus {
 		if strings.HasSuffix(row[0], "└ Status") && row[1] == status {
 			n++
 		}

@@ -11,7 +11,7 @@ import (
 // build chooses an engine and streams the build context to it.
 func (b *Router) build(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	query := r.URL.Query()
-	find := b.cluster.PlaceBuild
+	find := b.cluster.Builds.PlaceBuild
 	switch version := query.Get("version"); {
 	case version == "" || version == "1":
 	case version != "2":
@@ -20,10 +20,10 @@ func (b *Router) build(w http.ResponseWriter, r *http.Request, _ map[string]stri
 		return b.upload(w, r, query)
 	default:
 		find = func(query url.Values) (*builds.Placement, error) {
-			return b.cluster.PlaceBuildKit(r.Context(), query)
+			return b.cluster.Builds.PlaceBuildKit(r.Context(), query)
 		}
 	}
-	b.cluster.RefreshUntrackedBuilds(r.Context())
+	b.cluster.Builds.RefreshUntrackedBuilds(r.Context())
 	place, err := find(query)
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func answerWhileReading(w http.ResponseWriter) {
 // upload forwards a build context to the engine that runs the build.
 func (b *Router) upload(w http.ResponseWriter, r *http.Request, query url.Values) error {
 	answerWhileReading(w)
-	to, leave, err := b.cluster.UploadEngine(r.Context(), query)
+	to, leave, err := b.cluster.Builds.UploadEngine(r.Context(), query)
 	if err != nil {
 		return err
 	}
@@ -58,11 +58,11 @@ func (b *Router) upload(w http.ResponseWriter, r *http.Request, query url.Values
 }
 
 func (b *Router) cancel(_ http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	return b.cluster.CancelBuild(r.Context(), r.URL.Query(), dockerapi.VersionOf(r))
+	return b.cluster.Builds.CancelBuild(r.Context(), r.URL.Query(), dockerapi.VersionOf(r))
 }
 
 func (b *Router) prune(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	answer, err := b.cluster.PruneBuilds(r.Context(), r.URL.Query(), dockerapi.VersionOf(r))
+	answer, err := b.cluster.Builds.PruneBuilds(r.Context(), r.URL.Query(), dockerapi.VersionOf(r))
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ func (b *Router) session(w http.ResponseWriter, r *http.Request, _ map[string]st
 	if err := requireH2C(r); err != nil {
 		return err
 	}
-	to, leave, err := b.cluster.SessionEngine(r.Context(), r.Header.Get(headerSession), clientKey(r))
+	to, leave, err := b.cluster.Builds.SessionEngine(r.Context(), r.Header.Get(headerSession), clientKey(r))
 	if refused := (*builds.RefusedError)(nil); errors.As(err, &refused) {
 		defer refused.SessionClosed()
 		return endSession(w)
@@ -38,7 +38,7 @@ func (b *Router) control(w http.ResponseWriter, r *http.Request, _ map[string]st
 	if err := requireH2C(r); err != nil {
 		return err
 	}
-	to, done, err := b.cluster.BuildControl(clientKey(r))
+	to, done, err := b.cluster.Builds.BuildControl(clientKey(r))
 	if err != nil {
 		return rejectCalls(w, err)
 	}

@@ -4,39 +4,17 @@
 package build
 
 import (
-	"context"
 	"net/http"
-	"net/url"
 
-	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine"
-	"github.com/skep/skep/internal/multiengine/builds"
 )
 
-// Backend is the part of a cluster that these routes use.
-type Backend interface {
-	PlaceBuild(query url.Values) (*builds.Placement, error)
-	PlaceBuildKit(ctx context.Context, query url.Values) (*builds.Placement, error)
-	SessionEngine(ctx context.Context, session, client string) (e *engine.Engine, leave func(), err error)
-	UploadEngine(ctx context.Context, query url.Values) (e *engine.Engine, leave func(), err error)
-	BuildControl(client string) (e *engine.Engine, done func(), err error)
-	BeginUntrackedBuild(e *engine.Engine) (done func())
-	RefreshUntrackedBuilds(context.Context)
-	EngineOfNode(id string) (*engine.Engine, error)
-	CancelBuild(ctx context.Context, query url.Values, v apiversion.Version) error
-	PruneBuilds(ctx context.Context, query url.Values, v apiversion.Version) ([]byte, error)
-	RefreshImages(ctx context.Context, e *engine.Engine)
-}
-
-var _ Backend = (*multiengine.Cluster)(nil)
-
 // Router has the build routes.
-type Router struct{ cluster Backend }
+type Router struct{ cluster *multiengine.Cluster }
 
 // New returns a router for a cluster.
-func New(c Backend) *Router { return &Router{c} }
+func New(c *multiengine.Cluster) *Router { return &Router{c} }
 
 // Routes implements dockerapi.Router.
 func (b *Router) Routes() []dockerapi.Route {

@@ -22,7 +22,7 @@ func (c *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 		return err
 	}
 	limit, _ := strconv.Atoi(query.Get("limit")) // like engines, treat an invalid number as no limit
-	list, err := c.cluster.List(r.Context(), containers.ListOptions{
+	list, err := c.cluster.Containers.List(r.Context(), containers.ListOptions{
 		All: dockerapi.Bool(r, "all"), Limit: limit, Before: query.Get("before"), Since: query.Get("since"),
 		Size: dockerapi.Bool(r, "size"), Filters: filters,
 	})
@@ -35,7 +35,7 @@ func (c *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 }
 
 func (c *Router) inspect(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	body, err := c.cluster.Inspect(r.Context(), vars["name"], r.URL.Query(), dockerapi.VersionOf(r))
+	body, err := c.cluster.Containers.Inspect(r.Context(), vars["name"], r.URL.Query(), dockerapi.VersionOf(r))
 	if err != nil {
 		return err
 	}
@@ -50,8 +50,8 @@ func (c *Router) create(w http.ResponseWriter, r *http.Request, _ map[string]str
 	if body == nil {
 		return dockerapi.Invalid("config cannot be empty in order to create a container")
 	}
-	c.cluster.RefreshUntrackedBuilds(r.Context())
-	answer, err := c.cluster.Create(r.Context(), create.Options{
+	c.cluster.Builds.RefreshUntrackedBuilds(r.Context())
+	answer, err := c.cluster.Creator.Create(r.Context(), create.Options{
 		Query: r.URL.Query(), Body: body, RegistryAuth: r.Header.Get("X-Registry-Auth"), Version: dockerapi.VersionOf(r),
 	})
 	if err != nil {
@@ -130,7 +130,7 @@ func (c *Router) prune(w http.ResponseWriter, r *http.Request, _ map[string]stri
 	if err != nil {
 		return err
 	}
-	answer, err := c.cluster.PruneContainers(r.Context(), filters)
+	answer, err := c.cluster.Containers.PruneContainers(r.Context(), filters)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (c *Router) createExec(w http.ResponseWriter, r *http.Request, vars map[str
 	if err := json.Unmarshal(answer, &created); err != nil {
 		return err
 	}
-	if err := c.cluster.RememberExec(created.ID, found.Engine); err != nil {
+	if err := c.cluster.Containers.RememberExec(created.ID, found.Engine); err != nil {
 		return err
 	}
 	return dockerapi.WriteRaw(w, http.StatusCreated, answer)
@@ -179,7 +179,7 @@ func (c *Router) stats(w http.ResponseWriter, r *http.Request, vars map[string]s
 	}
 	started := false
 	w.Header().Set("Content-Type", "application/json")
-	err = c.cluster.FollowStats(r.Context(), found, dockerapi.VersionOf(r), func(sample []byte) error {
+	err = c.cluster.Containers.FollowStats(r.Context(), found, dockerapi.VersionOf(r), func(sample []byte) error {
 		started = true
 		if _, err := w.Write(sample); err != nil {
 			return err

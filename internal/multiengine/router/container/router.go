@@ -4,45 +4,18 @@
 package container
 
 import (
-	"context"
 	"net/http"
-	"net/url"
 
-	"github.com/skep/skep/internal/docker/apifilter"
-	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine"
-	"github.com/skep/skep/internal/multiengine/containers"
-	"github.com/skep/skep/internal/multiengine/create"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// Backend is the part of a cluster that these routes use.
-type Backend interface {
-	List(context.Context, containers.ListOptions) (*containers.Listing, error)
-	Inspect(ctx context.Context, ref string, query url.Values, v apiversion.Version) ([]byte, error)
-	Create(context.Context, create.Options) ([]byte, error)
-	Rename(ctx context.Context, ref, name string) error
-	Update(ctx context.Context, found *state.Container, body []byte, v apiversion.Version) ([]byte, error)
-	Remove(ctx context.Context, ref string, query url.Values) error
-	Unowned(ref string, force bool) (*state.Container, error)
-	Reachable(ref string) (*state.Container, error)
-	Refresh(ctx context.Context, e *engine.Engine, id string) (ok bool)
-	RecordCommit(ctx context.Context, e *engine.Engine, query url.Values)
-	RefreshUntrackedBuilds(context.Context)
-	RememberExec(id string, e *engine.Engine) error
-	FollowStats(ctx context.Context, found *state.Container, v apiversion.Version, emit func(sample []byte) error) error
-	PruneContainers(context.Context, apifilter.Args) ([]byte, error)
-}
-
-var _ Backend = (*multiengine.Cluster)(nil)
-
 // Router has the container routes.
-type Router struct{ cluster Backend }
+type Router struct{ cluster *multiengine.Cluster }
 
 // New returns a router for a cluster.
-func New(c Backend) *Router { return &Router{c} }
+func New(c *multiengine.Cluster) *Router { return &Router{c} }
 
 // Routes implements dockerapi.Router. Fixed paths come before patterns that match names.
 func (c *Router) Routes() []dockerapi.Route {
@@ -155,6 +128,6 @@ func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]str
 	query.Set("container", found.ID)
 	return dockerapi.Forward(w, r, found.Engine, "/commit", dockerapi.ForwardOptions{
 		Query:    query,
-		Answered: func(*http.Response) { c.cluster.RecordCommit(r.Context(), found.Engine, query) },
+		Answered: func(*http.Response) { c.cluster.Images.RecordCommit(r.Context(), found.Engine, query) },
 	})
 }

@@ -2,26 +2,17 @@
 package exec
 
 import (
-	"context"
 	"net/http"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine"
 )
 
-// Backend is the part of a cluster that these routes use.
-type Backend interface {
-	ExecEngine(ctx context.Context, id string) (*engine.Engine, error)
-}
-
-var _ Backend = (*multiengine.Cluster)(nil)
-
 // Router has the exec routes.
-type Router struct{ cluster Backend }
+type Router struct{ cluster *multiengine.Cluster }
 
 // New returns a router for a cluster.
-func New(c Backend) *Router { return &Router{c} }
+func New(c *multiengine.Cluster) *Router { return &Router{c} }
 
 // Routes implements dockerapi.Router.
 func (x *Router) Routes() []dockerapi.Route {
@@ -34,7 +25,7 @@ func (x *Router) Routes() []dockerapi.Route {
 
 func (x *Router) forward(suffix string) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		e, err := x.cluster.ExecEngine(r.Context(), vars["id"])
+		e, err := x.cluster.Containers.ExecEngine(r.Context(), vars["id"])
 		if err != nil {
 			return err
 		}
@@ -45,7 +36,7 @@ func (x *Router) forward(suffix string) dockerapi.Handler {
 // start starts an exec. It upgrades the connection if the client requests that; detached
 // execs have no stream.
 func (x *Router) start(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	e, err := x.cluster.ExecEngine(r.Context(), vars["id"])
+	e, err := x.cluster.Containers.ExecEngine(r.Context(), vars["id"])
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ func (i *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 	if reference := query.Get("filter"); reference != "" && version.Less(noFilterParam) {
 		filters = filters.With("reference", reference)
 	}
-	list, err := i.cluster.ListImages(r.Context(), images.ListOptions{
+	list, err := i.cluster.Images.ListImages(r.Context(), images.ListOptions{
 		All: dockerapi.Bool(r, "all"), Filters: filters, Version: version,
 		SharedSize: dockerapi.Bool(r, "shared-size"), Manifests: dockerapi.Bool(r, "manifests"),
 	})
@@ -42,7 +42,7 @@ func (i *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 // that have just lost the image or are unreachable.
 func (i *Router) inspect(suffix string) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		engines, ref, err := i.cluster.ImageHolders(vars["name"])
+		engines, ref, err := i.cluster.Images.ImageHolders(vars["name"])
 		if err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (i *Router) save(w http.ResponseWriter, r *http.Request, _ map[string]strin
 	if len(names) == 0 {
 		return dockerapi.Invalid("no image is named: give names=IMAGE, as often as there are images")
 	}
-	engines, refs, err := i.cluster.HoldersOfAll(names)
+	engines, refs, err := i.cluster.Images.HoldersOfAll(names)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (i *Router) save(w http.ResponseWriter, r *http.Request, _ map[string]strin
 }
 
 func (i *Router) saveOne(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	engines, ref, err := i.cluster.ImageHolders(vars["name"])
+	engines, ref, err := i.cluster.Images.ImageHolders(vars["name"])
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (i *Router) saveOne(w http.ResponseWriter, r *http.Request, vars map[string
 // push forwards a push without its body: credentials are in a header, and engines ignore
 // the body that old clients send.
 func (i *Router) push(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	engines, err := i.cluster.PushHolders(vars["name"], r.URL.Query().Get("tag"))
+	engines, err := i.cluster.Images.PushHolders(vars["name"], r.URL.Query().Get("tag"))
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (i *Router) push(w http.ResponseWriter, r *http.Request, vars map[string]st
 }
 
 func (i *Router) tag(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	if err := i.cluster.TagImage(r.Context(), vars["name"], r.URL.Query(), dockerapi.VersionOf(r)); err != nil {
+	if err := i.cluster.Images.TagImage(r.Context(), vars["name"], r.URL.Query(), dockerapi.VersionOf(r)); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusCreated)
@@ -133,7 +133,7 @@ func (i *Router) remove(w http.ResponseWriter, r *http.Request, vars map[string]
 	if strings.TrimSpace(vars["name"]) == "" {
 		return dockerapi.Invalid("image name cannot be blank")
 	}
-	removed, err := i.cluster.RemoveImage(r.Context(), vars["name"], r.URL.Query(), dockerapi.VersionOf(r))
+	removed, err := i.cluster.Images.RemoveImage(r.Context(), vars["name"], r.URL.Query(), dockerapi.VersionOf(r))
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (i *Router) remove(w http.ResponseWriter, r *http.Request, vars map[string]
 }
 
 func (i *Router) prune(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	answer, err := i.cluster.PruneImages(r.Context(), r.URL.Query(), dockerapi.VersionOf(r))
+	answer, err := i.cluster.Images.PruneImages(r.Context(), r.URL.Query(), dockerapi.VersionOf(r))
 	if err != nil {
 		return err
 	}

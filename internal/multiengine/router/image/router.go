@@ -4,41 +4,17 @@
 package image
 
 import (
-	"context"
 	"net/http"
-	"net/url"
 
-	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine"
-	"github.com/skep/skep/internal/multiengine/images"
 )
 
-// Backend is the part of a cluster that these routes use.
-type Backend interface {
-	ListImages(context.Context, images.ListOptions) ([]byte, error)
-	ImageHolders(name string) (engines []*engine.Engine, ref string, err error)
-	HoldersOfAll(names []string) (engines []*engine.Engine, refs []string, err error)
-	PushHolders(name, tag string) ([]*engine.Engine, error)
-	PullImage(context.Context, images.PullOptions, images.Emit) error
-	LoadImages(context.Context, images.LoadOptions, images.Emit) error
-	ImportImage(context.Context, images.ImportOptions, images.Emit) error
-	CopyImage(ctx context.Context, name string, nodes []string, emit images.Emit) error
-	TagImage(ctx context.Context, name string, query url.Values, v apiversion.Version) error
-	RemoveImage(ctx context.Context, name string, query url.Values, v apiversion.Version) ([]byte, error)
-	PruneImages(ctx context.Context, query url.Values, v apiversion.Version) ([]byte, error)
-	AnyEngines() ([]*engine.Engine, error)
-	RefreshUntrackedBuilds(context.Context)
-}
-
-var _ Backend = (*multiengine.Cluster)(nil)
-
 // Router has the image routes.
-type Router struct{ cluster Backend }
+type Router struct{ cluster *multiengine.Cluster }
 
 // New returns a router for a cluster.
-func New(c Backend) *Router { return &Router{c} }
+func New(c *multiengine.Cluster) *Router { return &Router{c} }
 
 // Routes implements dockerapi.Router. Fixed paths come before patterns that match names.
 func (i *Router) Routes() []dockerapi.Route {
@@ -73,7 +49,7 @@ func (i *Router) Routes() []dockerapi.Route {
 // BuildKit clients.
 func (i *Router) withBuildResults(h dockerapi.Handler) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		i.cluster.RefreshUntrackedBuilds(r.Context())
+		i.cluster.Builds.RefreshUntrackedBuilds(r.Context())
 		return h(w, r, vars)
 	}
 }

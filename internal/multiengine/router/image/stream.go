@@ -16,7 +16,7 @@ func (i *Router) create(w http.ResponseWriter, r *http.Request, _ map[string]str
 	query := r.URL.Query()
 	if query.Get("fromImage") != "" {
 		return stream(w, func(emit images.Emit) error {
-			return i.cluster.PullImage(r.Context(), images.PullOptions{
+			return i.cluster.Images.PullImage(r.Context(), images.PullOptions{
 				Query: query, RegistryAuth: r.Header.Get("X-Registry-Auth"), Version: dockerapi.VersionOf(r),
 			}, emit)
 		})
@@ -30,7 +30,7 @@ func (i *Router) create(w http.ResponseWriter, r *http.Request, _ map[string]str
 	}
 	body := newUpload(w, r)
 	return body.respond(stream(w, func(emit images.Emit) error {
-		return i.cluster.ImportImage(r.Context(), images.ImportOptions{
+		return i.cluster.Images.ImportImage(r.Context(), images.ImportOptions{
 			Query: query, Body: body, Length: r.ContentLength, Header: header, Version: dockerapi.VersionOf(r),
 		}, emit)
 	}))
@@ -39,14 +39,14 @@ func (i *Router) create(w http.ResponseWriter, r *http.Request, _ map[string]str
 // copy copies an image to the nodes in the query parameter to, or to all nodes.
 func (i *Router) copy(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
 	return stream(w, func(emit images.Emit) error {
-		return i.cluster.CopyImage(r.Context(), vars["name"], r.URL.Query()["to"], emit)
+		return i.cluster.Images.CopyImage(r.Context(), vars["name"], r.URL.Query()["to"], emit)
 	})
 }
 
 func (i *Router) load(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	body := newUpload(w, r)
 	return body.respond(stream(w, func(emit images.Emit) error {
-		return i.cluster.LoadImages(r.Context(), images.LoadOptions{
+		return i.cluster.Images.LoadImages(r.Context(), images.LoadOptions{
 			Query: r.URL.Query(), Quiet: dockerapi.Bool(r, "quiet"), Body: body, Version: dockerapi.VersionOf(r),
 		}, emit)
 	}))

@@ -9,7 +9,6 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/multiengine"
 )
 
 // Backend is the part of a cluster that these routes use.
@@ -22,8 +21,6 @@ type Backend interface {
 	RemoveNetwork(ctx context.Context, ref string) error
 	PruneNetworks(ctx context.Context, filters apifilter.Args) ([]byte, error)
 }
-
-var _ Backend = (*multiengine.Cluster)(nil)
 
 // Router has the network routes.
 type Router struct{ cluster Backend }

@@ -3,44 +3,25 @@
 package system
 
 import (
-	"context"
 	"encoding/json"
-	"io"
 	"net/http"
 	"runtime"
 	"strconv"
 
-	"github.com/moby/moby/api/types/system"
-
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/events"
 	"github.com/skep/skep/internal/multiengine/info"
 )
 
-// Backend is the part of a cluster that these routes use.
-type Backend interface {
-	Info() system.Info
-	WriteInfo(io.Writer) error
-	EngineSummaries() []*info.EngineSummary
-	APIVersion() apiversion.Version
-	Events(ctx context.Context, o events.Options, started func(), emit func(json.RawMessage) error) error
-	DiskUsage(ctx context.Context, types []string, v apiversion.Version) ([]byte, error)
-	AnyEngine() (*engine.Engine, error)
-	BuilderVersion(context.Context) string
-}
-
-var _ Backend = (*multiengine.Cluster)(nil)
-
 // Router has the system routes.
-type Router struct{ cluster Backend }
+type Router struct{ cluster *multiengine.Cluster }
 
 // New returns a router for a cluster.
-func New(c Backend) *Router { return &Router{c} }
+func New(c *multiengine.Cluster) *Router { return &Router{c} }
 
 // Routes implements dockerapi.Router.
 func (s *Router) Routes() []dockerapi.Route {
@@ -59,7 +40,7 @@ func (s *Router) Routes() []dockerapi.Route {
 // ping returns the headers with which clients negotiate an API version.
 func (s *Router) ping(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	h := w.Header()
-	h.Set("Builder-Version", s.cluster.BuilderVersion(r.Context()))
+	h.Set("Builder-Version", s.cluster.Builds.BuilderVersion(r.Context()))
 	h.Set("Swarm", "inactive")
 	h.Set("Cache-Control", "no-cache, no-store, must-revalidate")
 	h.Set("Pragma", "no-cache")
@@ -73,7 +54,7 @@ func (s *Router) ping(w http.ResponseWriter, r *http.Request, _ map[string]strin
 }
 
 func (s *Router) version(w http.ResponseWriter, _ *http.Request, _ map[string]string) error {
-	about, api := s.cluster.Info(), s.cluster.APIVersion().String()
+	about, api := s.cluster.Reporter.Info(), s.cluster.APIVersion().String()
 	details := map[string]string{
 		"ApiVersion": api, "MinAPIVersion": apiversion.Min.String(), "GitCommit": version.Commit(), "GoVersion": runtime.Version(),
 		"Os": runtime.GOOS, "Arch": runtime.GOARCH, "KernelVersion": about.KernelVersion, "BuildTime": version.BuildTime(),
@@ -91,12 +72,12 @@ func (s *Router) version(w http.ResponseWriter, _ *http.Request, _ map[string]st
 
 func (s *Router) info(w http.ResponseWriter, _ *http.Request, _ map[string]string) error {
 	w.Header().Set("Content-Type", "application/json")
-	_ = s.cluster.WriteInfo(w) // fails only if the client has disconnected
+	_ = s.cluster.Reporter.WriteInfo(w) // fails only if the client has disconnected
 	return nil
 }
 
 func (s *Router) engines(w http.ResponseWriter, _ *http.Request, _ map[string]string) error {
-	return dockerapi.WriteJSON(w, http.StatusOK, s.cluster.EngineSummaries())
+	return dockerapi.WriteJSON(w, http.StatusOK, s.cluster.Reporter.EngineSummaries())
 }
 
 func (s *Router) events(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
@@ -118,7 +99,7 @@ func (s *Router) events(w http.ResponseWriter, r *http.Request, _ map[string]str
 	}
 	flush := http.NewResponseController(w).Flush
 	started := false
-	err = s.cluster.Events(r.Context(), events.Options{Since: since, Until: until, Filters: filters}, func() {
+	err = s.cluster.Broker.Events(r.Context(), events.Options{Since: since, Until: until, Filters: filters}, func() {
 		started = true
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusOK)
@@ -136,7 +117,7 @@ func (s *Router) events(w http.ResponseWriter, r *http.Request, _ map[string]str
 }
 
 func (s *Router) diskUsage(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	usage, err := s.cluster.DiskUsage(r.Context(), r.URL.Query()["type"], dockerapi.VersionOf(r))
+	usage, err := s.cluster.Reporter.DiskUsage(r.Context(), r.URL.Query()["type"], dockerapi.VersionOf(r))
 	if err != nil {
 		return err
 	}

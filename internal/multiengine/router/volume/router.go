@@ -8,7 +8,6 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/multiengine"
 )
 
 // Backend is the part of a cluster that these routes use.
@@ -19,8 +18,6 @@ type Backend interface {
 	RemoveVolume(ctx context.Context, ref string, force bool) error
 	PruneVolumes(ctx context.Context, filters apifilter.Args, v apiversion.Version) ([]byte, error)
 }
-
-var _ Backend = (*multiengine.Cluster)(nil)
 
 // Router has the volume routes.
 type Router struct{ cluster Backend }
