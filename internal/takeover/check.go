@@ -11,10 +11,10 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // Check returns an error if the takeover must not begin, and otherwise says what it will do.
@@ -37,7 +37,7 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 	case v.skep != "" && own == nil:
 		problems = append(problems, errors.New("this machine's skep is in another swarm: let it leave that one first (docker swarm leave)"))
 	case t.Back && len(v.formerManagers())+len(v.engineManagers()) == 0:
-		problems = append(problems, fmt.Errorf("no engine has managed this swarm before: choose engines with docker node update --label-add %s=%s NODE", swarmv1.LabelTakeover, extension.TakeoverManager))
+		problems = append(problems, fmt.Errorf("no engine has managed this swarm before: choose engines with docker node update --label-add %s=%s NODE", skeplabel.Takeover, skeplabel.TakeoverManager))
 	case t.Back:
 		problems = append(problems, checkNetworks(ctx, v))
 	case !isManager(own) && len(v.engineManagers()) > 0:

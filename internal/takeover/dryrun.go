@@ -9,6 +9,7 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // maxDryRunSteps ends a dry run with options that allow no progress, such as two equal ports.
@@ -55,9 +56,9 @@ func preview(ctx context.Context, s swarm, o Options) ([]string, error) {
 
 // assumeOtherMachines makes the changes for which this machine waits.
 func (d *dryRun) assumeOtherMachines() {
-	managers, state := d.skepManagers(), stateReturns
+	managers, state := d.skepManagers(), skeplabel.TakeoverReturns
 	if !d.Back {
-		d.missing, state = d.wanted()-len(managers), stateReady
+		d.missing, state = d.wanted()-len(managers), skeplabel.TakeoverReady
 		d.Managers = len(managers)
 	}
 	for _, n := range managers {

@@ -5,7 +5,7 @@ import (
 
 	api "github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/takeover/loop"
 )
 
@@ -63,7 +63,7 @@ func (p planner) forth() []loop.Step {
 			return waitFor("skep on %d more of the machines that are to manage the swarm: "+
 				"run skep takeover there, too", missing)
 		}
-		return p.retire(engines, p.skepManagers(), extension.TakeoverManager)
+		return p.retire(engines, p.skepManagers(), skeplabel.TakeoverManager)
 	}
 	switch {
 	case !isManager(own):
@@ -87,15 +87,15 @@ func (p planner) getReady(own *api.Node) []loop.Step {
 		return p.promote(own)
 	case !isReachable(own):
 		return waitFor("this machine's skep to become a manager")
-	case mark(own) != stateReady:
-		return p.setMark(own, stateReady, "This machine's skep has the whole state of the swarm.")
+	case mark(own) != skeplabel.TakeoverReady:
+		return p.setMark(own, skeplabel.TakeoverReady, "This machine's skep has the whole state of the swarm.")
 	}
 	return nil
 }
 
 // ready returns the managers run by skep that have the whole state.
 func (p planner) ready() []*api.Node {
-	return p.filter(func(n *api.Node) bool { return isSkep(n) && isManager(n) && mark(n) == stateReady })
+	return p.filter(func(n *api.Node) bool { return isSkep(n) && isManager(n) && mark(n) == skeplabel.TakeoverReady })
 }
 
 // wanted returns how many managers skep shall provide.
@@ -104,7 +104,7 @@ func (p planner) wanted() int {
 		return p.Managers
 	}
 	return len(p.filter(func(n *api.Node) bool {
-		return !isSkep(n) && (isManager(n) || mark(n) == extension.TakeoverManager)
+		return !isSkep(n) && (isManager(n) || mark(n) == skeplabel.TakeoverManager)
 	}))
 }
 
@@ -135,14 +135,14 @@ func (p planner) back() []loop.Step {
 		if !p.open {
 			return p.openTakeover()
 		}
-		if isManager(own) && mark(own) != stateReturns {
-			return p.setMark(own, stateReturns, "This machine's skep is ready to be replaced.")
+		if isManager(own) && mark(own) != skeplabel.TakeoverReturns {
+			return p.setMark(own, skeplabel.TakeoverReturns, "This machine's skep is ready to be replaced.")
 		}
 		// While only one engine is a manager, the failure of its machine could cost the majority. So none
 		// begins before all can go on.
 		others := p.filter(func(n *api.Node) bool {
 			stays := isManager(n) && n.Spec.Role == api.NodeRoleManager
-			return stays && isSkep(n) && mark(n) != stateReturns
+			return stays && isSkep(n) && mark(n) != skeplabel.TakeoverReturns
 		})
 		if len(others) > 0 {
 			return waitFor("%s: run skep takeover --back there, too", names(others))

@@ -11,7 +11,7 @@ import (
 
 	api "github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
@@ -56,7 +56,7 @@ func (s *simulation) view(i int) *swarm {
 		if n.ManagerStatus != nil {
 			n.ManagerStatus = new(*n.ManagerStatus)
 		}
-		n.Spec.Labels = map[string]string{swarmv1.LabelTakeover: mark(&n)}
+		n.Spec.Labels = map[string]string{skeplabel.Takeover: mark(&n)}
 		v.nodes = append(v.nodes, n)
 	}
 	return v

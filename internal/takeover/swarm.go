@@ -6,15 +6,9 @@ import (
 
 	api "github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/takeover/loop"
-)
-
-// Values of swarmv1.LabelTakeover on a node of skep.
-const (
-	stateReady   = "ready"   // it has received the whole state of the swarm
-	stateReturns = "returns" // it shall be replaced by engines
 )
 
 // swarm is the swarm as this machine sees it.
@@ -38,11 +32,11 @@ func isSkep(n *api.Node) bool {
 	return extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).Skep
 }
 
-func mark(n *api.Node) string { return n.Spec.Labels[swarmv1.LabelTakeover] }
+func mark(n *api.Node) string { return n.Spec.Labels[skeplabel.Takeover] }
 
 // withMark returns a copy of spec with the mark set to value, or without a mark if value is "".
 func withMark(spec api.NodeSpec, value string) api.NodeSpec {
-	spec.Labels = loop.WithLabel(spec.Labels, swarmv1.LabelTakeover, value)
+	spec.Labels = loop.WithLabel(spec.Labels, skeplabel.Takeover, value)
 	return spec
 }
 
@@ -65,7 +59,7 @@ func (s *swarm) engineManagers() []*api.Node {
 
 // formerManagers returns the engines that managed the swarm before skep did.
 func (s *swarm) formerManagers() []*api.Node {
-	return s.filter(func(n *api.Node) bool { return !isSkep(n) && mark(n) == extension.TakeoverManager })
+	return s.filter(func(n *api.Node) bool { return !isSkep(n) && mark(n) == skeplabel.TakeoverManager })
 }
 
 func (s *swarm) filter(match func(*api.Node) bool) []*api.Node {

@@ -13,9 +13,8 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerhost"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/takeover/loop"
 )
 
@@ -102,7 +101,7 @@ func (t *Takeover) look(ctx context.Context) (*view, error) {
 	case v.engine.LocalNodeState == api.LocalNodeStateLocked:
 		v.locked = t.engine
 	}
-	v.open = v.cluster.Spec.Labels[swarmv1.LabelTakeover] == extension.TakeoverOpen
+	v.open = v.cluster.Spec.Labels[skeplabel.Takeover] == skeplabel.TakeoverOpen
 	slices.SortFunc(v.nodes, func(a, b api.Node) int { return strings.Compare(a.ID, b.ID) })
 	return v, nil
 }
@@ -155,10 +154,10 @@ func (v *view) unlock(ctx context.Context) error {
 func (v *view) setOpen(ctx context.Context, open bool) error {
 	value := "closed" // Docker's managers cannot remove the last label
 	if open {
-		value = extension.TakeoverOpen
+		value = skeplabel.TakeoverOpen
 	}
 	spec := v.cluster.Spec
-	spec.Labels = loop.WithLabel(spec.Labels, swarmv1.LabelTakeover, value)
+	spec.Labels = loop.WithLabel(spec.Labels, skeplabel.Takeover, value)
 	_, err := v.through.SwarmUpdate(ctx, client.SwarmUpdateOptions{Version: v.cluster.Version, Spec: spec})
 	return err
 }

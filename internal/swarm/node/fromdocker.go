@@ -15,9 +15,9 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/node/dockerstate"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // RestoredFromDocker describes a swarm whose managers were Docker Engines.
@@ -86,7 +86,7 @@ func readDocker(dir, unlockKey string) (*dockerstate.Manager, error) {
 func (f folder) replaceManagers(from *dockerstate.Manager, to *swarmv1.Peer) ([]FormerManager, error) {
 	objects := from.State.GetStore()
 	cluster := objects.GetClusters()[0]
-	delete(cluster.GetSpec().GetAnnotations().GetLabels(), swarmv1.LabelTakeover) // no Docker Engine manages it any more
+	delete(cluster.GetSpec().GetAnnotations().GetLabels(), skeplabel.Takeover) // no Docker Engine manages it any more
 	var engines []FormerManager
 	for _, node := range objects.GetNodes() {
 		if node.GetRole() != swarmv1.NodeRole_MANAGER && node.GetSpec().GetDesiredRole() != swarmv1.NodeRole_MANAGER {
@@ -122,7 +122,7 @@ func makeWorker(node *swarmv1.Node) {
 	if node.Spec.Annotations.Labels == nil {
 		node.Spec.Annotations.Labels = map[string]string{}
 	}
-	node.Spec.Annotations.Labels[swarmv1.LabelTakeover] = extension.TakeoverManager
+	node.Spec.Annotations.Labels[skeplabel.Takeover] = skeplabel.TakeoverManager
 }
 
 // addressesOf returns the addresses that a former manager has used.

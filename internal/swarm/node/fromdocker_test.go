@@ -10,8 +10,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const dockerDirs = "dockerstate/testdata/"
@@ -56,7 +56,7 @@ func TestRestoreFromDocker_continuesTheSwarmWithoutItsManagers(t *testing.T) {
 			}
 		case n.GetRole() != swarmv1.NodeRole_WORKER || n.GetSpec().GetDesiredRole() != swarmv1.NodeRole_WORKER || n.GetCertificate().GetRole() != swarmv1.NodeRole_WORKER:
 			t.Errorf("former manager %v", n)
-		case n.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelTakeover] != extension.TakeoverManager:
+		case n.GetSpec().GetAnnotations().GetLabels()[skeplabel.Takeover] != skeplabel.TakeoverManager:
 			t.Errorf("node %s has lost the mark of a former manager", n.GetId())
 		}
 	}

@@ -13,10 +13,8 @@ import (
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
-
-// labelEngine is the node label that holds the address of an engine that runs without skep.
-const labelEngine = "skep.engine"
 
 // directory maps the nodes of the swarm to their engines, as far as a manager can reach
 // them.
@@ -74,20 +72,17 @@ func isNodeID(all []node.Machine, id string) bool {
 // addressOf returns the address of a node's engine, or an error that says why managers cannot
 // reach it.
 func addressOf(m *node.Machine) (string, error) {
-	switch label := m.Labels[labelEngine]; {
+	switch label := m.Labels[skeplabel.Engine]; {
 	case m.Skep && m.EngineAPI == string(engineproxy.None):
 		return "", fmt.Errorf("it does not allow managers to use its engine; start its skep daemon with --engine-api full")
 	case m.Skep:
 		return engine.Address{Network: engine.NodeNetwork, Target: m.ID}.String(), nil
 	case label == "":
-		return "", fmt.Errorf("its engine runs without skep; if the engine listens on a port, set its address with docker node update --label-add %s=tcp://HOST:PORT %s", labelEngine, m.Name)
+		return "", fmt.Errorf("its engine runs without skep; if the engine listens on a port, set its address with docker node update --label-add %s=tcp://HOST:PORT %s", skeplabel.Engine, m.Name)
 	default:
-		address, err := engine.ParseAddress(label)
-		if err == nil && address.Network != "tcp" {
-			err = fmt.Errorf("only tcp://HOST:PORT is supported")
-		}
+		address, err := skeplabel.ParseEngine(label)
 		if err != nil {
-			return "", fmt.Errorf("its label %s: %w", labelEngine, err)
+			return "", fmt.Errorf("its label %s: %w", skeplabel.Engine, err)
 		}
 		return address.String(), nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestDirectory_containsReachableEngines(t *testing.T) {
@@ -18,9 +19,9 @@ func TestDirectory_containsReachableEngines(t *testing.T) {
 		{ID: "a", Name: "n1", Addr: "10.0.0.1", Skep: true, EngineAPI: "full", Active: true, Reserved: web},
 		{ID: "b", Name: "n2", Skep: true, EngineAPI: "none"},
 		{ID: "c", Name: "n3"},
-		{ID: "d", Name: "n4", Labels: map[string]string{labelEngine: "tcp://10.0.0.4:2376"}},
-		{ID: "e", Name: "n5", Labels: map[string]string{labelEngine: "unix:///run/docker.sock"}},
-		{ID: "f", Name: "n6", Labels: map[string]string{labelEngine: "10.0.0.4:2376"}},
+		{ID: "d", Name: "n4", Labels: map[string]string{skeplabel.Engine: "tcp://10.0.0.4:2376"}},
+		{ID: "e", Name: "n5", Labels: map[string]string{skeplabel.Engine: "unix:///run/docker.sock"}},
+		{ID: "f", Name: "n6", Labels: map[string]string{skeplabel.Engine: "10.0.0.4:2376"}},
 	}
 	var p directory
 	addresses, others, _ := p.update(all)

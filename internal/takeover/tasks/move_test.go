@@ -9,8 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/takeover/tasks"
 )
 
@@ -54,11 +53,11 @@ func wantMoved(t *testing.T, f *fakeSwarm) {
 		t.Errorf("the nodes are %+v", f.nodes)
 	}
 	for _, n := range f.nodes {
-		if _, ok := n.Spec.Labels[swarmv1.LabelEngineLeaves]; ok || n.Spec.Availability != swarm.NodeAvailabilityActive {
+		if _, ok := n.Spec.Labels[skeplabel.EngineLeaves]; ok || n.Spec.Availability != swarm.NodeAvailabilityActive {
 			t.Errorf("%s: %+v", n.ID, n.Spec)
 		}
 	}
-	if _, ok := f.cluster.Spec.Labels[swarmv1.LabelTakeover]; ok {
+	if _, ok := f.cluster.Spec.Labels[skeplabel.Takeover]; ok {
 		t.Error("the label of the takeover is still there")
 	}
 	for _, task := range f.tasks {
@@ -103,7 +102,7 @@ func TestMove_changesNothingIfTasksCannotMove(t *testing.T) {
 		}, "remove node engine1"},
 		{"an engine that manages", func(f *fakeSwarm) { f.nodes[0].ManagerStatus = &swarm.ManagerStatus{} }, "demote node engine0 first"},
 		{"an open takeover", func(f *fakeSwarm) {
-			f.cluster.Spec.Labels = map[string]string{swarmv1.LabelTakeover: extension.TakeoverOpen}
+			f.cluster.Spec.Labels = map[string]string{skeplabel.Takeover: skeplabel.TakeoverOpen}
 		}, "complete the takeover of its managers first"},
 		{"a machine without its engine", func(f *fakeSwarm) { f.nodes = append(f.nodes, node("skep", 2, swarm.NodeAvailabilityActive)) }, "drain node skep2 until all tasks have moved"},
 		{"a network with IPv6", func(f *fakeSwarm) { f.networks[0].EnableIPv6 = true }, "network app has IPv6 addresses"},

@@ -11,14 +11,13 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/takeover/loop"
 )
 
 // next returns the steps for a state, and none if all tasks have moved. It makes no requests.
 func next(s *state, o Options) ([]loop.Step, error) {
-	moving := s.cluster.Spec.Labels[swarmv1.LabelTakeover] == extension.TakeoverTasks
+	moving := s.cluster.Spec.Labels[skeplabel.Takeover] == skeplabel.TakeoverTasks
 	if len(s.engines) == 0 {
 		return finish(s, moving), nil
 	}
@@ -26,7 +25,7 @@ func next(s *state, o Options) ([]loop.Step, error) {
 		if all := problems(s); len(all) > 0 {
 			return nil, &ProblemsError{all}
 		}
-		return []loop.Step{s.setTakeover(extension.TakeoverTasks, "tasks may move from engines to skep")}, nil
+		return []loop.Step{s.setTakeover(skeplabel.TakeoverTasks, "tasks may move from engines to skep")}, nil
 	}
 	for _, n := range s.networks {
 		if carriedByEngines(n) {
@@ -46,7 +45,7 @@ func next(s *state, o Options) ([]loop.Step, error) {
 // finish removes the labels of the takeover.
 func finish(s *state, moving bool) (steps []loop.Step) {
 	for _, n := range s.skep {
-		if _, ok := n.Spec.Labels[swarmv1.LabelEngineLeaves]; ok {
+		if _, ok := n.Spec.Labels[skeplabel.EngineLeaves]; ok {
 			steps = append(steps, s.setEngineLeaves(n, "", "skep runs the tasks of "+n.Description.Hostname))
 		}
 	}
@@ -56,10 +55,10 @@ func finish(s *state, moving bool) (steps []loop.Step) {
 	return steps
 }
 
-// setTakeover sets the cluster's label LabelTakeover, or removes it if the value is "".
+// setTakeover sets the cluster's label skep.takeover, or removes it if the value is "".
 func (s *state) setTakeover(value, result string) loop.Step {
 	spec := s.cluster.Spec
-	spec.Labels = loop.WithLabel(spec.Labels, swarmv1.LabelTakeover, value)
+	spec.Labels = loop.WithLabel(spec.Labels, skeplabel.Takeover, value)
 	return loop.Step{After: result, Do: func(ctx context.Context) error {
 		_, err := s.api.SwarmUpdate(ctx, client.SwarmUpdateOptions{Version: s.cluster.Version, Spec: spec})
 		return err
@@ -88,7 +87,7 @@ func engineName(e swarm.Node) string { return "the engine of " + e.Description.H
 
 // mergedLabels returns the labels of skep's node, and those of the engine that it lacks.
 func mergedLabels(n, engine swarm.Node) map[string]string {
-	all := loop.WithLabel(engine.Spec.Labels, swarmv1.LabelTakeover, "")
+	all := loop.WithLabel(engine.Spec.Labels, skeplabel.Takeover, "")
 	maps.Copy(all, n.Spec.Labels)
 	return all
 }
@@ -102,7 +101,7 @@ func (s *state) updateNode(n swarm.Node, spec swarm.NodeSpec, result string) loo
 
 // setEngineLeaves sets the label LabelEngineLeaves of skep's node, or removes it if engineID is "".
 func (s *state) setEngineLeaves(n swarm.Node, engineID, result string) loop.Step {
-	n.Spec.Labels = loop.WithLabel(n.Spec.Labels, swarmv1.LabelEngineLeaves, engineID)
+	n.Spec.Labels = loop.WithLabel(n.Spec.Labels, skeplabel.EngineLeaves, engineID)
 	return s.updateNode(n, n.Spec, result)
 }
 
@@ -201,7 +200,7 @@ func removeEngines(s *state) (steps []loop.Step) {
 				return err
 			}
 			steps = append(steps, loop.Step{After: engineName(e) + " has left the swarm", Do: remove})
-		case n != nil && n.Spec.Labels[swarmv1.LabelEngineLeaves] != e.ID:
+		case n != nil && n.Spec.Labels[skeplabel.EngineLeaves] != e.ID:
 			steps = append(steps, s.setEngineLeaves(*n, e.ID, engineName(e)+" leaves the swarm"))
 		}
 	}

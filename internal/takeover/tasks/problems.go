@@ -11,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // ProblemsError lists the reasons why tasks cannot move yet, as sentences.
@@ -23,7 +24,7 @@ func (e *ProblemsError) Error() string {
 // problems returns what would stop the move halfway.
 func problems(s *state) (all []string) {
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	if s.cluster.Spec.Labels[swarmv1.LabelTakeover] == extension.TakeoverOpen {
+	if s.cluster.Spec.Labels[skeplabel.Takeover] == skeplabel.TakeoverOpen {
 		say("engines may still manage the swarm: complete the takeover of its managers first")
 	}
 	withEngine := map[string]bool{}

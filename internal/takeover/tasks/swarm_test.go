@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 var errInterrupted = errors.New("interrupted")
@@ -93,7 +93,7 @@ func (f *fakeSwarm) SwarmInspect(context.Context, client.SwarmInspectOptions) (c
 }
 
 func (f *fakeSwarm) SwarmUpdate(_ context.Context, o client.SwarmUpdateOptions) (client.SwarmUpdateResult, error) {
-	err := f.change("label %q", o.Spec.Labels[swarmv1.LabelTakeover])
+	err := f.change("label %q", o.Spec.Labels[skeplabel.Takeover])
 	if err == nil {
 		f.cluster.Spec = o.Spec
 		f.networks = []network.Summary{overlay("app", extension.CarrierBoth)}
@@ -106,7 +106,7 @@ func (f *fakeSwarm) NodeList(context.Context, client.NodeListOptions) (client.No
 }
 
 func (f *fakeSwarm) NodeUpdate(_ context.Context, id string, o client.NodeUpdateOptions) (client.NodeUpdateResult, error) {
-	leaves := o.Spec.Labels[swarmv1.LabelEngineLeaves]
+	leaves := o.Spec.Labels[skeplabel.EngineLeaves]
 	if err := f.change("%s %s %s", id, o.Spec.Availability, leaves); err != nil {
 		return client.NodeUpdateResult{}, err
 	}

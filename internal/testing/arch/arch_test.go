@@ -63,7 +63,7 @@ var inSwarm = map[string][]string{
 	"manager/networkdb":        {"agent/template", "manager/store", "manager/tasks", "rpc"},
 	"manager/nodeinfo":         {"manager/store", "manager/tasks", "placement/nodeset"},
 	"manager/orchestrator":     {"manager/orchestrator/...", "manager/store", "manager/tasks", "placement/nodeset"},
-	"manager/orchestrator/...": {"manager/schedule", "manager/tasks", "placement/constraint"},
+	"manager/orchestrator/...": {"manager/tasks", "placement/constraint"},
 	"manager/raft":             {"manager/raft/raftlog", "manager/raft/transport", "manager/store", "rpc"},
 	"manager/raft/raftlog":     {"manager/raft/raftkeys"},
 	"manager/roles":            {"manager/store"},

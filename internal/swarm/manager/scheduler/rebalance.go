@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
@@ -45,7 +46,7 @@ func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	}
 	busy := false
 	for s := range view.Services.All() {
-		if n, _ := tasks.MovesAtOnce(s.GetSpec()); n > 0 {
+		if n := skeplabel.RebalanceOf(s.GetSpec()); n > 0 {
 			moves, changing := cs.movesOf(view, s, n, now)
 			r.moves = append(r.moves, moves...)
 			busy = busy || changing || len(moves) > 0

@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // running returns a service with a running task on each of the nodes, in slots from 1 on.
@@ -40,7 +41,7 @@ func openNode(id string) *swarmv1.Node {
 
 func movable(atOnce string, change ...func(*swarmv1.ServiceSpec)) *swarmv1.ServiceSpec {
 	s := &swarmv1.ServiceSpec{
-		Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelRebalance: atOnce}},
+		Annotations: &swarmv1.Annotations{Labels: map[string]string{skeplabel.Rebalance: atOnce}},
 		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{}}},
 	}
 	for _, f := range change {

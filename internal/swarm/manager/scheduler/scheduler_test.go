@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestRun_assignsTasksToNodes(t *testing.T) {
@@ -42,7 +43,7 @@ func TestRun_continuesAfterALeaderChange(t *testing.T) {
 
 func TestRun_startsServicesInTheirOrder(t *testing.T) {
 	web := service("web", 1, reserving(1))
-	web[0].(*swarmv1.Service).Spec.Annotations.Labels = map[string]string{swarmv1.LabelAfter: "db"}
+	web[0].(*swarmv1.Service).Spec.Annotations.Labels = map[string]string{skeplabel.After: "db"}
 	s := newSwarm(t, append(web, ready("a"))...)
 	waits := func(reason string) {
 		t.Helper()

@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // clusterState is the scheduler's in-memory view of the cluster: the free resources of nodes, and the
@@ -146,8 +147,8 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 				cs.nodes.ForgetFailures(o.GetId())
 			}
 			old, _ := e.Old.(*swarmv1.Service)
-			was, _ := tasks.MovesAtOnce(old.GetSpec())
-			if is, _ := tasks.MovesAtOnce(o.GetSpec()); is > was && cs.rebalanceAt.IsZero() {
+			was := skeplabel.RebalanceOf(old.GetSpec())
+			if is := skeplabel.RebalanceOf(o.GetSpec()); is > was && cs.rebalanceAt.IsZero() {
 				cs.rebalanceAt = now
 			}
 			cs.networkChanged = true

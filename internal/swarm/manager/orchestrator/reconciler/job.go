@@ -7,13 +7,13 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/schedule"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // reconcileJob plans the slots of a job, unless it begins the job's next scheduled run.
 func (p *planner) reconcileJob(slots []taskSlot) (newRun bool) {
-	times := schedule.Of(p.Service.GetSpec())
+	times := skeplabel.ScheduleOf(p.Service.GetSpec())
 	if times != nil && p.isRunDue(times, slots) {
 		p.beginRun()
 		return true
@@ -51,7 +51,7 @@ func (p *planner) continueRun(slots []taskSlot) {
 }
 
 // isRunDue reports whether the next scheduled run of a job should begin now.
-func (p *planner) isRunDue(times *schedule.Schedule, slots []taskSlot) bool {
+func (p *planner) isRunDue(times *skeplabel.JobSchedule, slots []taskSlot) bool {
 	after := p.Service.GetMeta().GetCreatedAt().AsTime()
 	if last := p.Service.GetJobStatus().GetLastExecution(); last != nil {
 		after = last.AsTime()

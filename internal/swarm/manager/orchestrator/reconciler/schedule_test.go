@@ -7,12 +7,13 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // newScheduled returns a swarm at midnight with a job of one task.
 func newScheduled(t *testing.T, schedule string) *swarm {
 	spec := job(1, 1)
-	spec.Annotations = &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelSchedule: schedule}}
+	spec.Annotations = &swarmv1.Annotations{Labels: map[string]string{skeplabel.Schedule: schedule}}
 	w := newSwarm(t, spec, "a")
 	w.service.Meta = &swarmv1.Meta{CreatedAt: timestamppb.New(w.now)}
 	return w
