@@ -226,26 +226,27 @@ func (v *View) equal(w *View) bool {
 		slices.Equal(v.Secrets, w.Secrets) && slices.Equal(v.Configs, w.Configs) && slices.Equal(v.Events, w.Events)
 }
 
-// reuse returns old if both lists have the same elements, and now otherwise.
-func reuse[T comparable](old, now []T) []T {
-	if slices.Equal(old, now) {
-		return old
+// reuse returns prev if it equals next. Otherwise it returns next.
+func reuse[T comparable](prev, next []T) []T {
+	if slices.Equal(prev, next) {
+		return prev
 	}
-	return now
+	return next
 }
 
-// share returns now, but reuses the pointers of old for objects that have not changed.
-func share[T any](old, now []*T, key func(*T) string) []*T {
-	before := make(map[string]*T, len(old))
-	for _, o := range old {
+// share replaces each unchanged object in next with its pointer from prev. It returns prev if nothing has
+// changed, and next otherwise.
+func share[T any](prev, next []*T, key func(*T) string) []*T {
+	before := make(map[string]*T, len(prev))
+	for _, o := range prev {
 		before[key(o)] = o
 	}
-	for i, n := range now {
+	for i, n := range next {
 		if o := before[key(n)]; o != nil && reflect.DeepEqual(o, n) {
-			now[i] = o
+			next[i] = o
 		}
 	}
-	return reuse(old, now)
+	return reuse(prev, next)
 }
 
 func (c *cluster) viewNodes() []*Node {

@@ -66,8 +66,8 @@ func (c *cluster) setContainer(s *container.Summary) {
 	}
 }
 
-// containerName returns a container's name and node. A name with a slash is either NODE/NAME or a legacy link.
-// Servers with many engines list NODE/NAME first; a single engine has only links.
+// containerName returns a container's name and node. With manyEngines, the first name with an inner slash is
+// NODE/NAME. Any other name with an inner slash is a legacy link, and is ignored.
 func containerName(names []string, manyEngines bool) (name, node string) {
 	for _, full := range names {
 		full = strings.TrimPrefix(full, "/")

@@ -72,8 +72,8 @@ func (s *session) handleEvent(ev events.Message) {
 	})
 }
 
-// isNoise reports whether an event is irrelevant for views. Such events are frequent: every health check
-// causes three.
+// isNoise reports whether an event is ignored because it is too frequent: every health check causes three. The
+// effect of a connect or disconnect shows at the next periodic read of the containers.
 func isNoise(ev events.Message) bool {
 	action, _, _ := strings.Cut(string(ev.Action), ":")
 	switch events.Action(action) {

@@ -10,7 +10,7 @@ const (
 	Healthy  Health = iota // running or ready
 	Waiting                // not running yet, or paused
 	Failed                 // failed or unreachable
-	Inactive               // completed, or stopped on purpose
+	Inactive               // completed or stopped; for containers, exited with any code
 )
 
 // Health returns the group of the task's state.

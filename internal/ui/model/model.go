@@ -70,8 +70,8 @@ func (m *Model) Run(ctx context.Context) error {
 		if s.isLoaded() {
 			retry.Reset()
 		}
-		// A loaded session can end normally, so its error is not shown: if the API is down, the next attempt
-		// fails at once. A timeout is shown now, because the next attempt would be slow too.
+		// Do not show the error of a session that had loaded, because the reconnect will soon succeed or show
+		// its own error. The exception is a timeout: the reconnect would be slow to fail too.
 		if !s.isLoaded() || errors.Is(err, context.DeadlineExceeded) {
 			m.update(func(c *cluster) { c.problem = "cannot read from the Docker API: " + reasonOf(err) })
 		}

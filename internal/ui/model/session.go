@@ -105,7 +105,8 @@ func (s *session) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// markLoaded is called after the initial lists have been read. Until then, views show no new objects.
+// markLoaded is called after the initial lists have been read. It clears the problem. Views include a
+// cluster's objects only after the first call for that cluster.
 func (s *session) markLoaded() {
 	s.update(func(c *cluster) { c.loaded, c.problem = true, "" })
 	close(s.loaded)
@@ -152,7 +153,7 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 			return api, err
 		}
 		if manyEngines = api.watch != nil; manyEngines {
-			api.server = server // pings are answered by the manager's own engine
+			api.server = server // the ping's Server header names the manager's local engine, so use that of the watch
 		}
 	case len(api.info.SystemStatus) > 0: // only skep manage sets this field
 		api.kind, manyEngines = Engines, true

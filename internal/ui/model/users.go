@@ -20,7 +20,8 @@ func (s nameSet) add(object, user string) {
 	s[object][user] = true
 }
 
-// usersOf returns the sorted names that any of the sets has for an object.
+// usersOf returns the names of the services and containers that use an object. It merges them from sets,
+// sorted and without duplicates.
 func usersOf(object string, sets ...nameSet) []string {
 	var all []string
 	for _, s := range sets {

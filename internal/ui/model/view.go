@@ -123,7 +123,7 @@ type Volume struct {
 	UsedBy             []string
 }
 
-// Secret is a secret or config. Its content is never read.
+// Secret is a secret or config, without its content.
 type Secret struct {
 	ID, Name string
 	Created  time.Time
@@ -132,8 +132,9 @@ type Secret struct {
 
 // Event is a Docker event, or the failure of a task.
 type Event struct {
-	Time                   time.Time
-	Kind, Action, ID, Name string // such as service, update
-	Node                   string // name
-	Detail                 string
+	Time         time.Time
+	Kind, Action string // such as "service" and "update"
+	ID, Name     string // of the object
+	Node         string // name
+	Detail       string
 }

@@ -75,10 +75,10 @@ func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[s
 	return stale, nil
 }
 
-// metaOverhead is about the bytes that the store adds to each object.
+// metaOverhead is the approximate size of the metadata that the store adds to each object.
 const metaOverhead = 64
 
-// size returns about the bytes that an action adds to a transaction.
+// size estimates how many bytes an action adds to a transaction.
 func (a *action) size() int {
 	if a.service != nil {
 		return a.service.SizeVT()

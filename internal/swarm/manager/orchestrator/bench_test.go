@@ -73,7 +73,7 @@ func BenchmarkReconcile_overManyTasks(b *testing.B) {
 	if got := s.View().Tasks.Len(); got != n {
 		b.Fatalf("%d tasks", got)
 	}
-	var planner planner
+	var planner incrementalPlanner
 	a.enqueue("web", time.Now())
 	planner.planNow(o, a, "web", time.Now())
 	began := processorTime(b)
@@ -98,7 +98,7 @@ func BenchmarkReconcile_oneTaskOfMany(b *testing.B) {
 	task := wantedTasks(s.View(), "web")[0]
 	for b.Loop() {
 		q.enqueueSlot(task, time.Now())
-		new(planner).planNow(o, q, "web", time.Now()) // its size shows how much is read
+		new(incrementalPlanner).planNow(o, q, "web", time.Now()) // its size shows how much is read
 	}
 }
 

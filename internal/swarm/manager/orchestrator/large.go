@@ -13,14 +13,14 @@ import (
 // This file is tuning for services with many tasks. Without it the orchestrator would make the same
 // changes, but would read all tasks of a service whenever one of them changes.
 
-// planner computes plans, and reuses its memory.
-type planner struct {
+// incrementalPlanner plans as few slots as possible, and reuses its memory.
+type incrementalPlanner struct {
 	reconciler reconciler.Reconciler
 	tasks      []*swarmv1.Task // the input of the last plan
 }
 
-// dirtySlots has the slots of a service that need a plan while its slots are independent; see
-// reconciler.Hints. Replacing a failed task then costs the same in a service of any size.
+// dirtySlots lists the slots of a service that need a new plan. It exists only for services with independent
+// slots; see reconciler.Hints. With it, replacing a task costs the same in a service of any size.
 type dirtySlots struct {
 	service  *swarmv1.Service // as it was at the last plan of all slots
 	allTasks int              // its number of tasks at that time
@@ -28,7 +28,7 @@ type dirtySlots struct {
 }
 
 // plan returns the plan of a service. It fills in.Tasks with only the dirty slots if that is enough.
-func (p *planner) plan(view *store.View, q *workqueue, id string, in reconciler.Input) reconciler.Plan {
+func (p *incrementalPlanner) plan(view *store.View, q *workqueue, id string, in reconciler.Input) reconciler.Plan {
 	dirty := q.dirty[id]
 	delete(q.dirty, id)
 	plan, ok := p.planSlots(view, in, dirty)
@@ -36,7 +36,7 @@ func (p *planner) plan(view *store.View, q *workqueue, id string, in reconciler.
 		p.tasks = slices.AppendSeq(p.tasks[:0], view.Tasks.ByService(id))
 		in.Tasks = p.tasks
 		plan = p.reconciler.Reconcile(in)
-		// The plan may be about to create the tasks.
+		// Count at least one task per replica, because in.Tasks lacks the tasks that this plan creates.
 		dirty = &dirtySlots{service: in.Service, allTasks: max(len(in.Tasks), int(replicas(in.Service)))}
 	}
 	q.delayLarge(id, len(p.tasks), time.Now())
@@ -56,7 +56,7 @@ func (p *planner) plan(view *store.View, q *workqueue, id string, in reconciler.
 }
 
 // planSlots returns the plan of the dirty slots, and false if the service needs a plan of all slots.
-func (p *planner) planSlots(view *store.View, in reconciler.Input, dirty *dirtySlots) (reconciler.Plan, bool) {
+func (p *incrementalPlanner) planSlots(view *store.View, in reconciler.Input, dirty *dirtySlots) (reconciler.Plan, bool) {
 	if dirty == nil || dirty.service != in.Service || uint64(len(dirty.numbers)) > replicas(in.Service) {
 		return reconciler.Plan{}, false
 	}

@@ -21,7 +21,7 @@ func TestPlan_readsOnlyTheSlotOfAFailedTask(t *testing.T) {
 	if err := o.collectChanges(t.Context(), watch, q, time.Time{}); err != nil {
 		t.Fatal(err)
 	}
-	var planner planner
+	var planner incrementalPlanner
 	p := planner.planNow(o, q, "web", time.Now().Add(time.Minute))
 	if len(planner.tasks) != 1 || len(p.Changes) != 1 || p.Changes[0].Place == nil {
 		t.Errorf("read %d tasks for the changes %v, want 1 for its replacement", len(planner.tasks), p.Changes)
@@ -35,7 +35,7 @@ func TestPlan_readsOnlyTheSlotOfAFailedTask(t *testing.T) {
 	}
 }
 
-func (p *planner) planNow(o *Orchestrator, q *workqueue, id string, now time.Time) reconciler.Plan {
+func (p *incrementalPlanner) planNow(o *Orchestrator, q *workqueue, id string, now time.Time) reconciler.Plan {
 	view := o.store.View()
 	in := o.commonInput(view, q)
 	in.Now, in.Service = now, view.Services.Get(id)

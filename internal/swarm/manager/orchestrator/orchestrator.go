@@ -17,7 +17,7 @@ type Orchestrator struct {
 	store    *store.Store
 	others   Others
 	log      *slog.Logger
-	planners sync.Pool // of *planner; a pool, so that an idle leader releases their memory
+	planners sync.Pool // of *incrementalPlanner; a pool, so that an idle leader releases their memory
 }
 
 // Others reports the resources that containers outside the swarm use, by node ID.
@@ -35,7 +35,7 @@ type Config struct {
 // New returns an Orchestrator. It does nothing until Run is called.
 func New(cfg Config) *Orchestrator {
 	o := &Orchestrator{store: cfg.Store, others: cfg.Others, log: cfg.Logger}
-	o.planners.New = func() any { return &planner{} }
+	o.planners.New = func() any { return &incrementalPlanner{} }
 	if o.log == nil {
 		o.log = slog.New(slog.DiscardHandler)
 	}
@@ -86,7 +86,7 @@ func (o *Orchestrator) collectChanges(ctx context.Context, watch *store.Watch, q
 	commit, err := watch.Next(waiting)
 	for ; err == nil; commit, err = watch.Next(waiting) {
 		q.onCommit(o.store.View(), commit, time.Now())
-		cancel() // the watch still returns changes that have already arrived
+		cancel() // stop blocking: Next now returns the queued commits and then fails
 	}
 	if errors.Is(err, store.ErrLagged) {
 		return err
@@ -101,7 +101,7 @@ const maxActions = 20_000
 func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, services []string) error {
 	view := o.store.View()
 	in := o.commonInput(view, q)
-	planner := o.planners.Get().(*planner)
+	planner := o.planners.Get().(*incrementalPlanner)
 	defer o.planners.Put(planner)
 	var actions []action
 	for i, id := range services {
@@ -111,8 +111,8 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 		}
 		in.Now, in.Service = time.Now(), view.Services.Get(id)
 		plan := planner.plan(view, q, id, in)
-		if plan.Service != nil {
-			o.log.Info("service update status changed", "service", id, "state", plan.Service.GetUpdateStatus().GetMessage())
+		if status := plan.Service.GetUpdateStatus(); status != nil {
+			o.log.Info("service update status changed", "service", id, "state", status.GetMessage())
 		}
 		if !plan.RequeueAt.IsZero() {
 			q.setDue(id, plan.RequeueAt)

@@ -13,10 +13,10 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// workqueue holds the services to reconcile. All of its maps but runningSince are by service ID.
+// workqueue holds the services to reconcile. Its maps are keyed by service ID, except runningSince.
 type workqueue struct {
 	due map[string]time.Time
-	// runningSince is reconciler.Input.RunningSince. It is the only input that is not in the store.
+	// runningSince is passed to the reconciler. It is only in memory, so a new leader starts without it.
 	runningSince map[string]time.Time
 
 	// See large.go.
@@ -93,7 +93,7 @@ func (q *workqueue) dequeue(now time.Time) (services []string, next time.Time) {
 // the same order.
 func (q *workqueue) requeue(services []string) {
 	for i, id := range services {
-		q.due[id] = time.Time{}.Add(time.Duration(i))
+		q.due[id] = time.Time{}.Add(time.Duration(i)) // earlier than any real due time
 	}
 }
 

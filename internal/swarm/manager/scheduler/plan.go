@@ -108,7 +108,7 @@ func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, chan
 		g.retry.Reset()
 	}
 	if g.key.volumeNode != "" && changed.has(g.key.volumeNode) {
-		g.noNodeFits = false // the volume's node may be down or drained now, which allows all other nodes
+		g.noNodeFits = false // if the volume's node is now down or drained, the tasks may go anywhere
 	}
 	if now.Before(g.retryAt) {
 		r.recheckAt(g.retryAt)
@@ -167,9 +167,9 @@ func (cs *clusterState) nodesWithRoom(g *group, changed *changedSet) (ids []stri
 	return ids
 }
 
-// reasonMayDiffer reports whether g.refusal should be recomputed, which requires checking every node.
-// It counts node changes, and returns true once they exceed a ninth of the nodes. That is a heuristic:
-// there are nine reasons, so the most frequent one applies to at least that many nodes.
+// reasonMayDiffer reports whether g.refusal should be recomputed, which requires checking every node. The most
+// frequent of the nine reasons applies to at least a ninth of the nodes, so fewer node changes cannot remove
+// it. It returns true after more changes than that, or if g's preassigned node has changed.
 func (cs *clusterState) reasonMayDiffer(g *group, changed *changedSet) bool {
 	if g.key.node != "" {
 		return changed.has(g.key.node)

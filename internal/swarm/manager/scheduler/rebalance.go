@@ -21,9 +21,9 @@ const (
 	movePause = 5 * time.Second
 )
 
-// move is a running task and the ID of a less used node. The scheduler starts a second task in the same
-// slot on that node. The orchestrator stops the old task when the new one is ready, or the new one if
-// it does not fit.
+// move is a plan to move a running task to a less used node. The scheduler creates a second task in the same
+// slot on that node. When the new task is ready, the orchestrator stops the old one. If the new task does not
+// fit, the orchestrator deletes it.
 type move struct {
 	from *swarmv1.Task
 	to   string
@@ -34,8 +34,9 @@ func isOpen(n *swarmv1.Node) bool {
 	return n.GetStatus().GetState() == swarmv1.NodeStatus_READY && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
 }
 
-// rebalance chooses tasks to move. It runs from settleTime after a node has become available, until no
-// service has anything left to move.
+// rebalance chooses tasks to move once cs.rebalanceAt has passed. That time is set when the scheduler starts,
+// a node becomes available, or a service enables rebalancing. It repeats every movePause while a service has
+// moves or is changing.
 func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	if cs.rebalanceAt.IsZero() {
 		return

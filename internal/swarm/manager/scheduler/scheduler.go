@@ -55,15 +55,15 @@ func New(c Config) *Scheduler {
 	return s
 }
 
-// The delay between retries starts at firstRetry and doubles up to lastRetry.
+// The delay between retries starts at minRetryDelay and doubles up to maxRetryDelay.
 const (
-	firstRetry = 50 * time.Millisecond
-	lastRetry  = 5 * time.Second
+	minRetryDelay = 50 * time.Millisecond
+	maxRetryDelay  = 5 * time.Second
 )
 
 // Run schedules tasks until ctx is done, and then returns nil. It may be called again.
 func (s *Scheduler) Run(ctx context.Context) error {
-	retry := backoff.Backoff{Min: firstRetry, Max: lastRetry}
+	retry := backoff.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := s.watchAndSchedule(ctx)
@@ -71,7 +71,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			continue
 		}
 		s.log.Warn("scheduling failed; retrying", "err", err)
-		if time.Since(began) > lastRetry {
+		if time.Since(began) > maxRetryDelay {
 			retry.Reset()
 		}
 		_ = retry.Wait(ctx)
@@ -107,19 +107,19 @@ func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
 	}
 }
 
-// wait blocks until a commit arrives, others is closed, or the time until is reached. A zero until means
-// no deadline. It applies the commit to cs.
-func (cs *clusterState) wait(ctx context.Context, watch *store.Watch, until time.Time, others <-chan struct{}) error {
-	waiting, stop := untilChange(ctx, others)
+// wait blocks until a commit arrives, othersChanged is closed, or deadline passes. A zero deadline means none.
+// If a commit arrives, wait applies it to cs.
+func (cs *clusterState) wait(ctx context.Context, watch *store.Watch, deadline time.Time, othersChanged <-chan struct{}) error {
+	waiting, stop := untilChange(ctx, othersChanged)
 	defer stop()
 	cancel := context.CancelFunc(func() {})
-	if !until.IsZero() {
-		waiting, cancel = context.WithDeadline(waiting, until)
+	if !deadline.IsZero() {
+		waiting, cancel = context.WithDeadline(waiting, deadline)
 	}
 	defer cancel()
 	commit, err := watch.Next(waiting)
 	if err != nil && ctx.Err() == nil && waiting.Err() != nil {
-		return nil // the deadline passed, or others was closed
+		return nil // the deadline passed, or othersChanged was closed
 	}
 	if err != nil {
 		return err

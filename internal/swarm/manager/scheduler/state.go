@@ -234,7 +234,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 	}
 	g := cs.groups[key]
 	if g == nil {
-		g = &group{key: key, retry: backoff.Backoff{Min: firstRetry, Max: lastRetry}}
+		g = &group{key: key, retry: backoff.Backoff{Min: minRetryDelay, Max: maxRetryDelay}}
 		cs.groups[key] = g
 		cs.groupOrder = append(cs.groupOrder, g)
 	}

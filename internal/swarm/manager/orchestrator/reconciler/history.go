@@ -31,10 +31,10 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 	if limit < 0 || excess <= 0 {
 		return
 	}
-	newest := slot.tasks[len(slot.tasks)-1]
-	if newest == slot.current && !tasks.Running(newest) {
-		// Keep its predecessor instead: startTime and isInFlight depend on it.
-		newest = slot.tasks[len(slot.tasks)-2]
+	// The newest task is kept. While it is starting, its predecessor is kept too, for startTime and isInFlight.
+	keep := slot.tasks[len(slot.tasks)-1]
+	if keep == slot.current && !tasks.Running(keep) {
+		keep = slot.tasks[len(slot.tasks)-2]
 	}
 	failures := p.countedFailures(slot)
 	for _, t := range slot.tasks {
@@ -43,8 +43,8 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 			return
 		case len(failures) > 0 && t == failures[0]:
 			failures = failures[1:]
-		case tasks.Wanted(t), !p.isFinished(t), t == newest:
-		case t == slot.updated && p.update.active, p.completesSlot(t):
+		case tasks.Wanted(t), !p.isFinished(t), t == keep:
+		case t == slot.updated && p.update.active, p.completesSlot(t): // it records the slot's result
 		default:
 			p.add(&Change{Delete: []*swarmv1.Task{t}})
 			excess--

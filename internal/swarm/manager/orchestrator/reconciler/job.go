@@ -66,7 +66,7 @@ func (p *planner) isRunDue(times *skeplabel.JobSchedule, slots []taskSlot) bool 
 	if after.After(p.Now.Add(maxClockSkew)) {
 		return true // stored by a leader with a wrong clock; waiting for it could take years
 	}
-	return !p.waitUntil(times.Next(after, p.Now))
+	return !p.mustWaitUntil(times.Next(after, p.Now))
 }
 
 // runEnd returns when the last task of the current run ended, and false if the run is not over.

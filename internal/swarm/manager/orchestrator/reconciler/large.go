@@ -22,8 +22,8 @@ type Hints struct {
 	Waiting []uint64
 }
 
-// Omitted counts the slots and tasks of a replicated service that are not in Input.Tasks. Each of the
-// other slots must have a task that is not discarded. The plan is valid only if it is Independent.
+// Omitted counts the slots and tasks of a replicated service that were left out of Input.Tasks. Every slot in
+// Input.Tasks must have a task that is not discarded. The plan is valid only if Hints.Independent is set.
 type Omitted struct {
 	Slots uint64
 	Tasks int
@@ -32,7 +32,7 @@ type Omitted struct {
 // hints derives the hints from the planned slots. A new rule that compares slots with each other must
 // clear Independent; checkHints in the tests finds a rule that does not.
 func (p *planner) hints(slots []taskSlot) Hints {
-	h := Hints{Updating: p.update.active || p.update.remaining > 0}
+	h := Hints{Updating: p.update.active || p.update.waiting > 0}
 	replicated := !p.job && !p.global
 	h.Independent = replicated && !h.Updating && !p.update.paused && !p.needsMoreSlots
 	if !h.Independent || p.plan.RequeueAt.IsZero() {

@@ -30,7 +30,8 @@ type Nodes interface {
 	// Get returns nil if the node does not exist.
 	Get(id string) *swarmv1.Node
 	All() iter.Seq[*swarmv1.Node]
-	// Blocks reports whether stopping old would make room for next on the node of old.
+	// Blocks reports whether next conflicts with old over a host port or the limit of tasks per node, and
+	// would fit on the same node once old has stopped.
 	Blocks(old, next *swarmv1.Task) bool
 }
 
@@ -105,8 +106,8 @@ type planner struct {
 	// previousRuns has the tasks of a job's previous runs.
 	previousRuns []*swarmv1.Task
 
-	template *swarmv1.Task    // the fields that all new tasks share
-	upToDate map[specKey]bool // caches isCurrent
+	template    *swarmv1.Task    // the fields that all new tasks share
+	matchesSpec map[specKey]bool // caches isCurrent
 }
 
 // Reconcile returns the changes that move a service toward its spec.
@@ -156,8 +157,8 @@ func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
 	return false
 }
 
-// discardAll discards the tasks of a removed service. It also receives the tasks without a service,
-// which attach containers to networks: those are discarded only when released or orphaned.
+// discardAll discards the tasks of a removed service. It also handles network attachments, which are tasks
+// without a service. Those are discarded only in the desired state REMOVE or the state ORPHANED.
 func (p *planner) discardAll() {
 	for _, t := range p.Tasks {
 		if t.GetServiceId() != "" || isDiscarded(t) || t.GetStatus().GetState() == swarmv1.TaskState_ORPHANED {
@@ -182,8 +183,8 @@ func (p *planner) add(c *Change) {
 	}
 }
 
-// waitUntil reports whether a time is in the future. If so, it requests another plan at that time.
-func (p *planner) waitUntil(at time.Time) bool {
+// mustWaitUntil reports whether a time is in the future. If so, it requests another plan at that time.
+func (p *planner) mustWaitUntil(at time.Time) bool {
 	if !at.After(p.Now) {
 		return false
 	}

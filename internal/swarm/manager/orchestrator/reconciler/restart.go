@@ -27,7 +27,7 @@ const (
 // tasks are also created at least one restart delay apart.
 func (p *planner) restart(slot *taskSlot) {
 	last := slot.last
-	if p.needsRestartDelay(last) && p.waitUntil(p.deadline(created(last), p.restartDelay(last))) {
+	if p.needsRestartDelay(last) && p.mustWaitUntil(p.deadline(created(last), p.restartDelay(last))) {
 		return
 	}
 	p.place(slot)
@@ -54,8 +54,8 @@ func (p *planner) mayRestart(slot *taskSlot, t *swarmv1.Task) bool {
 	return p.restartCount(slot) < policy.GetMaxAttempts()
 }
 
-// restartCount returns the restarts of a slot since it got the current spec. If the policy has a window,
-// only the restarts in the window before the newest task's end count.
+// restartCount returns the number of restarts since the slot got the current spec. If the policy has a window,
+// it counts only the restarts in that window, measured back from the end of the newest task.
 func (p *planner) restartCount(slot *taskSlot) uint64 {
 	newest := slot.tasks[len(slot.tasks)-1]
 	if !p.isCurrent(newest) {
@@ -98,8 +98,8 @@ func (p *planner) restartNotes(slot *taskSlot) (notes extension.TaskNotes) {
 	return notes
 }
 
-// needsRestartDelay reports whether the replacement of t has to wait for the restart delay. It need not
-// if it gets another spec or another node, because then it may not fail in the same way.
+// needsRestartDelay reports whether the replacement of t must wait for the restart delay. There is no delay if
+// t was stopped or evicted, is outdated, or has lost its node.
 func (p *planner) needsRestartDelay(t *swarmv1.Task) bool {
 	return tasks.EndedItself(t) && p.isCurrent(t) && !p.mustMove(t)
 }

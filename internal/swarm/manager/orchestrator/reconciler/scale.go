@@ -85,7 +85,8 @@ func (p *planner) numberedSlots(kept []*swarmv1.Task) []taskSlot {
 	return p.scaleUp(slots, first, want)
 }
 
-// scaleUp appends empty slots with the lowest free numbers from next on. slots is sorted by number.
+// scaleUp appends empty slots until there are want, but at most maxNewSlots. It uses the lowest free numbers
+// that are >= next. slots must be sorted by number.
 func (p *planner) scaleUp(slots []taskSlot, next, want uint64) []taskSlot {
 	limit := min(want, uint64(len(slots))+maxNewSlots)
 	p.needsMoreSlots = limit < want

@@ -89,7 +89,7 @@ func (p *planner) classify(slot *taskSlot) {
 	for _, t := range slot.tasks {
 		switch {
 		case !tasks.Wanted(t):
-			// A task that has ended but was not stopped yet takes precedence: it is the one to replace.
+			// If the next case has set slot.last, keep it: that task is the one to replace.
 			if slot.last == nil || !tasks.Wanted(slot.last) {
 				slot.last = t
 			}
@@ -180,9 +180,9 @@ func (p *planner) place(slot *taskSlot) {
 	}
 	t := tasks.Like(p.template, slot.number, slot.node.GetId())
 	notes := p.restartNotes(slot)
-	notes.MustAnswer = p.mustAnswer(slot, t)
+	notes.MustAnswer = p.requiresConnections(slot, t)
 	extension.SetNotes(t, notes)
-	if p.waitUntil(p.startTime(slot, nil)) {
+	if p.mustWaitUntil(p.startTime(slot, nil)) {
 		t.DesiredState = swarmv1.TaskState_READY
 	}
 	slot.edit().Place = t
@@ -191,7 +191,7 @@ func (p *planner) place(slot *taskSlot) {
 // startIfDue starts a prepared task if its start time has come.
 func (p *planner) startIfDue(slot *taskSlot, t *swarmv1.Task) {
 	prepared := t.GetDesiredState() < swarmv1.TaskState_RUNNING
-	if prepared && !p.waitUntil(p.startTime(slot, t)) {
+	if prepared && !p.mustWaitUntil(p.startTime(slot, t)) {
 		slot.edit().Start = t
 	}
 }

@@ -20,14 +20,15 @@ func (p *planner) isReady(t *swarmv1.Task) bool {
 		return false
 	}
 	readiness := extension.ReadinessOf(t.GetStatus())
-	if readiness == extension.Ready || (readiness == extension.Started && p.update.startedIsReady) {
+	if readiness == extension.Ready || (readiness == extension.Started && p.update.skipMonitor) {
 		return true
 	}
-	return !p.waitUntil(p.monitorEnd(t))
+	return !p.mustWaitUntil(p.monitorEnd(t))
 }
 
-// mustAnswer reports whether a new task fails unless it accepts connections; see extension.TaskNotes.
-func (p *planner) mustAnswer(slot *taskSlot, next *swarmv1.Task) bool {
+// requiresConnections reports whether next is required to accept connections on its published ports. That is
+// the case with start-first if a running task of the slot accepts them.
+func (p *planner) requiresConnections(slot *taskSlot, next *swarmv1.Task) bool {
 	return p.update.startFirst && slices.ContainsFunc(slot.tasks, func(old *swarmv1.Task) bool {
 		return tasks.ShouldAnswer(next, old)
 	})

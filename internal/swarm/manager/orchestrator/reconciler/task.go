@@ -26,13 +26,13 @@ func (p *planner) isCurrent(t *swarmv1.Task) bool {
 		return true
 	}
 	key := specKey{t.GetSpec(), t.GetEndpoint(), t.GetServiceAnnotations(), tasks.Prepared(t)}
-	current, known := p.upToDate[key]
+	current, known := p.matchesSpec[key]
 	if !known {
-		if p.upToDate == nil {
-			p.upToDate = make(map[specKey]bool)
+		if p.matchesSpec == nil {
+			p.matchesSpec = make(map[specKey]bool)
 		}
 		current = tasks.UpToDate(p.Service, t)
-		p.upToDate[key] = current
+		p.matchesSpec[key] = current
 	}
 	if !current || p.global {
 		return current

@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -25,7 +24,7 @@ type update struct {
 	startFirst bool
 	active     bool // the update is in progress
 	paused     bool // the update has failed, and waits for the user
-	// tracked is set if slots have an updated task; see findUpdatedTask.
+	// tracked enables findUpdatedTask. It is false for jobs, paused updates, and services without an update.
 	tracked bool
 	started time.Time
 
@@ -33,11 +32,11 @@ type update struct {
 	newFailures map[*swarmv1.Task]bool
 	// monitoredUntil is when the monitor period of the latest new task ends.
 	monitoredUntil time.Time
-	// startedIsReady is set once a new task of unknown readiness has survived the monitor period. Further
-	// such tasks count as ready at once. Otherwise each batch would take a whole monitor period.
-	startedIsReady bool
-	// remaining counts the outdated slots at the start of this plan, unless the update is paused.
-	remaining int
+	// skipMonitor makes tasks of unknown readiness count as ready as soon as they run. It is set when the
+	// first of them has survived the monitor period, so that later batches need not wait that long.
+	skipMonitor bool
+	// waiting is the number of outdated slots that continueUpdate has found.
+	waiting int
 }
 
 // loadUpdate reads the service's update status, and selects the update or rollback configuration.
@@ -67,8 +66,8 @@ func (p *planner) loadUpdate() {
 	}
 }
 
-// findUpdatedTask returns the first task that the update created in a slot. Its success or failure is
-// that of the update in this slot. Tasks that were stopped to move them to another node are skipped.
+// findUpdatedTask returns the first task that the update created in a slot, or nil. This task decides whether
+// the update succeeds in the slot. Tasks that were stopped or evicted, as by a drain, are skipped.
 func (p *planner) findUpdatedTask(slot *taskSlot) *swarmv1.Task {
 	if !p.update.tracked || (p.global && tasks.NodeDown(slot.node)) {
 		return nil
@@ -102,7 +101,7 @@ func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
 		case t.GetStatus().GetState() < swarmv1.TaskState_RUNNING:
 		case !tasks.EndedItself(t):
 			p.monitor(t)
-		case p.failedUpdate(t):
+		case p.countsAsFailure(t):
 			failed++
 			lastFailed = t
 		}
@@ -123,13 +122,13 @@ func (p *planner) monitor(t *swarmv1.Task) {
 	p.update.monitoredUntil = later(p.update.monitoredUntil, end)
 	survived := tasks.Running(t) && !end.After(p.Now)
 	if survived && extension.ReadinessOf(t.GetStatus()) == extension.Started {
-		p.update.startedIsReady = true
+		p.update.skipMonitor = true
 	}
 }
 
-// failedUpdate reports whether an ended task ended within the monitor period. The plan that stops the
-// task stores the answer with it.
-func (p *planner) failedUpdate(t *swarmv1.Task) bool {
+// countsAsFailure reports whether t ended within the monitor period. It adds a new failure to newFailures, and
+// stop saves that in the task's notes for later plans.
+func (p *planner) countsAsFailure(t *swarmv1.Task) bool {
 	if !tasks.Wanted(t) {
 		return extension.NotesOf(t).UpdateFailed
 	}
@@ -170,7 +169,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		return
 	}
 	since, newContent := extension.ContentUpdate(p.Service)
-	if newContent && p.waitUntil(p.deadline(since, contentDelay)) {
+	if newContent && p.mustWaitUntil(p.deadline(since, contentDelay)) {
 		return
 	}
 	var waiting []*taskSlot
@@ -183,7 +182,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 			waiting = append(waiting, slot)
 		}
 	}
-	p.update.remaining = len(waiting)
+	p.update.waiting = len(waiting)
 	switch {
 	case len(waiting) > 0 && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
@@ -192,9 +191,13 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 
 	// Slots without a running task come first: replacing them interrupts nothing.
-	slices.SortStableFunc(waiting, func(a, b *taskSlot) int {
-		return cmp.Compare(min(b.idleness(), 1), min(a.idleness(), 1))
-	})
+	cost := func(slot *taskSlot) int {
+		if slot.hasRunningTask() {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(waiting, func(a, b *taskSlot) int { return cost(a) - cost(b) })
 	batch := p.batchSize(len(waiting), inFlight)
 	for _, slot := range waiting[:batch] {
 		p.replace(slot)
@@ -210,7 +213,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 func (p *planner) isInFlight(slot *taskSlot) bool {
 	if t := slot.updated; t != nil {
 		starting := t.GetStatus().GetState() < swarmv1.TaskState_RUNNING
-		if starting || p.waitUntil(p.deadline(stateSince(t), p.update.config.GetDelay().AsDuration())) {
+		if starting || p.mustWaitUntil(p.deadline(stateSince(t), p.update.config.GetDelay().AsDuration())) {
 			return true
 		}
 	}
@@ -222,7 +225,8 @@ func (p *planner) isInFlight(slot *taskSlot) bool {
 	case tasks.Running(slot.current):
 		return slot.phase == startingFirst && p.keepsOldTask(slot)
 	}
-	// A replacement from an earlier update may still be starting, for example if the service was scaled.
+	// The current task is still starting. If it has a predecessor, it may belong to an earlier update that the
+	// user has superseded, so it counts too.
 	return slot.updated == nil && len(slot.tasks) > 1 && slot.acceptsTasks()
 }
 
@@ -250,7 +254,7 @@ func (p *planner) replace(slot *taskSlot) {
 // completeUpdate ends the update when the monitor period of its last task is over.
 func (p *planner) completeUpdate() {
 	switch {
-	case p.waitUntil(p.update.monitoredUntil):
+	case p.mustWaitUntil(p.update.monitoredUntil):
 	case p.isRollingBack():
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_COMPLETED, "rollback completed")
 	default:
