@@ -58,7 +58,7 @@ func New(c Config) *Scheduler {
 // The delay between retries starts at minRetryDelay and doubles up to maxRetryDelay.
 const (
 	minRetryDelay = 50 * time.Millisecond
-	maxRetryDelay  = 5 * time.Second
+	maxRetryDelay = 5 * time.Second
 )
 
 // Run schedules tasks until ctx is done, and then returns nil. It may be called again.

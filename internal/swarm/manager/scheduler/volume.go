@@ -27,8 +27,8 @@ type volumeLocation struct {
 	active bool
 }
 
-// trackVolume updates cs.volumeLocations for a task that changed from old to t. Either may be nil.
-// Locations derive only from stored tasks, so a new leader computes the same ones.
+// trackVolume updates cs.volumeLocations for a task that changed from old to t. Either may be nil. A new
+// leader rebuilds the locations from the stored tasks, without the rejected ones.
 func (cs *clusterState) trackVolume(old, t *swarmv1.Task) {
 	if t == nil {
 		if key := slotOf(old); cs.volumeLocations[key].task == old.GetId() {
@@ -36,11 +36,15 @@ func (cs *clusterState) trackVolume(old, t *swarmv1.Task) {
 		}
 		return
 	}
-	if !hasStarted(t) || !hasLocalVolume(t) {
+	if !hasLocalVolume(t) {
+		return
+	}
+	known, ok := cs.volumeLocations[slotOf(t)]
+	if !hasStarted(t) && known.task != t.GetId() { // the known task may have been evicted
 		return
 	}
 	created := t.GetMeta().GetCreatedAt().AsTime()
-	if known, ok := cs.volumeLocations[slotOf(t)]; !ok || !created.Before(known.created) {
+	if !ok || !created.Before(known.created) {
 		active := tasks.Occupies(t) && tasks.Wanted(t)
 		cs.volumeLocations[slotOf(t)] = volumeLocation{t.GetId(), t.GetNodeId(), created, active}
 	}

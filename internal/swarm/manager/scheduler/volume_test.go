@@ -127,3 +127,24 @@ func copies(all []store.Object) (copied []store.Object) {
 	}
 	return copied
 }
+
+func TestRun_anEvictedReplicaWaitsForRoomOnTheNodeWithItsData(t *testing.T) {
+	spec := mounting("data", "")
+	spec.Resources = reserving(6).GetResources()
+	all := service("db", 1, spec)
+	svc := all[0].(*swarmv1.Service)
+	old := tasks.New(nil, svc, 1, "b", time.Now())
+	old.Id, old.Status = "old", &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}
+	first := service("first", 1, reserving(4))
+	other := first[1].(*swarmv1.Task)
+	other.NodeId, other.Status = "b", &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}
+	s := newSwarm(t, append(first, svc, old, ready("a"), ready("b", memory(16)))...)
+	s.create(service("marker", 1, &swarmv1.TaskSpec{})...)
+	s.settled() // the scheduler has seen the old task running
+	s.task("old", func(t *swarmv1.Task) { t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_REJECTED} })
+	s.node("b", memory(8))
+	s.create(all[1])
+	if task := s.settled().Tasks.Get("db.1"); task.GetNodeId() != "" {
+		t.Errorf("the replacement is on %s, without its data", task.GetNodeId())
+	}
+}
