@@ -32,10 +32,11 @@ type watchedTask struct {
 	ID           string
 	Version      api.Version
 	CreatedAt    time.Time
-	Name         string `json:",omitempty"`
-	ServiceID    string `json:",omitempty"`
-	Slot         uint64 `json:",omitempty"`
-	NodeID       string `json:",omitempty"`
+	Name         string       `json:",omitempty"`
+	ServiceID    string       `json:",omitempty"`
+	Slot         uint64       `json:",omitempty"`
+	NodeID       string       `json:",omitempty"`
+	JobIteration *api.Version `json:",omitempty"`
 	DesiredState string
 	Status       watchedStatus
 	Spec         watchedSpec
@@ -70,6 +71,9 @@ func compactTask(t *swarmv1.Task) *watchedTask {
 		Status: watchedStatus{
 			Timestamp: convert.Time(status.GetTimestamp()), State: convert.EnumName(status.GetState()), Message: status.GetMessage(), Err: status.GetErr(),
 		},
+	}
+	if run := t.GetJobIteration(); run != nil {
+		out.JobIteration = &api.Version{Index: run.GetIndex()}
 	}
 	if c := status.GetContainer(); c != nil {
 		out.Status.ContainerStatus = &watchedContainer{c.GetContainerId(), c.GetExitCode()}

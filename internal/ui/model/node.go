@@ -26,7 +26,7 @@ func convertNode(n *swarm.Node) *Node {
 	if m := n.ManagerStatus; m != nil {
 		out.Leader = m.Leader
 		if m.Reachability == swarm.ReachabilityUnreachable && out.Message == "" {
-			out.Message = "the other managers do not reach its manager"
+			out.Message = "the other managers cannot reach this manager"
 		}
 	}
 	return out

@@ -36,6 +36,9 @@ func convertService(s *swarm.Service, networkNames map[string]string) *Service {
 	if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
 		out.Desired = int(*r.Replicas)
 	}
+	if s.JobStatus != nil {
+		out.run = s.JobStatus.JobIteration.Index
+	}
 	if u := s.UpdateStatus; u != nil && u.State != "" {
 		out.Update = &Update{State: string(u.State), Message: u.Message, Started: timeOf(u.StartedAt), Completed: timeOf(u.CompletedAt)}
 	}
@@ -89,7 +92,7 @@ func (c *cluster) fullService(s *serviceState) *Service {
 		states = append(states, t)
 	}
 	slices.SortFunc(states, func(a, b *taskState) int {
-		if a.slot == 0 && b.slot == 0 && a.node != b.node {
+		if out.isGlobal() && a.node != b.node {
 			return cmp.Or(compareNames(c.task(a).Name, c.task(b).Name), cmp.Compare(a.node, b.node))
 		}
 		return cmp.Or(cmp.Compare(a.slot, b.slot), b.base.Created.Compare(a.base.Created),
@@ -119,7 +122,8 @@ func (s *Service) count() {
 		if t.Wanted() && t.Running() {
 			s.Running++
 		}
-		if t.Wanted() && t.State == string(swarm.TaskStateComplete) {
+		ofEarlierRun := t.run != nil && t.run.Index != s.run
+		if t.Wanted() && t.State == string(swarm.TaskStateComplete) && !ofEarlierRun {
 			s.Completed++
 		}
 	}
@@ -128,17 +132,11 @@ func (s *Service) count() {
 	}
 }
 
-// slotKey identifies a slot of a replicated service, or a node of a global service.
-type slotKey struct {
-	slot int
-	node string
-}
+func (s *Service) isGlobal() bool { return s.Mode == "global" || s.Mode == "global-job" }
 
-func (t *taskState) slotKey() slotKey {
-	if t.slot > 0 {
-		return slotKey{slot: t.slot}
-	}
-	return slotKey{node: t.node}
+// sameSlot reports whether two tasks have the same slot number or, in a global service, the same node.
+func (s *Service) sameSlot(a, b *taskState) bool {
+	return a.slot == b.slot && (a.node == b.node || !s.isGlobal())
 }
 
 // settleTime is how long a replacement must run before the failure of the previous task stops being a problem.
@@ -151,7 +149,7 @@ func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, e
 	reasons := map[string]int{}
 	for i := 0; i < len(tasks); {
 		end := i + 1
-		for end < len(tasks) && tasks[end].slotKey() == tasks[i].slotKey() {
+		for end < len(tasks) && s.sameSlot(tasks[end], tasks[i]) {
 			end++
 		}
 		t := &tasks[i].base

@@ -94,3 +94,25 @@ func TestCompareNames(t *testing.T) {
 		}
 	}
 }
+
+func TestService_ofAJobShowsItsCurrentRunAndSlotZero(t *testing.T) {
+	c := newCluster(&View{})
+	job := swarm.Service{ID: "s", JobStatus: &swarm.JobStatus{JobIteration: swarm.Version{Index: 2}}}
+	job.Spec.Name, job.Spec.Mode.ReplicatedJob = "backup", &swarm.ReplicatedJob{}
+	c.setService("s", &job)
+	for i, x := range []struct {
+		run            uint64
+		node           string
+		state, desired swarm.TaskState
+	}{{1, "a", "complete", "complete"}, {2, "b", "failed", "shutdown"}, {2, "a", "complete", "complete"}} {
+		task := swarm.Task{ID: string(rune('a' + i)), ServiceID: "s", NodeID: x.node, DesiredState: x.desired}
+		task.JobIteration, task.CreatedAt = &swarm.Version{Index: x.run}, time.Unix(int64(i), 0)
+		task.Status.State = x.state
+		c.setTask(newTaskState(&task))
+	}
+	got := c.viewServices()[0]
+	if got.Completed != 1 || got.Problem != "" || got.Tasks[0].Name != "backup.0" {
+		t.Errorf("got %d completed tasks, the problem %q and the name %s; want 1, none and backup.0",
+			got.Completed, got.Problem, got.Tasks[0].Name)
+	}
+}

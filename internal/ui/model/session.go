@@ -238,7 +238,7 @@ func (s *session) watchdog(ctx context.Context, at identity) error {
 			return err
 		}
 		if now.pinged != at.pinged || now.swarm != at.swarm {
-			return fmt.Errorf("the API was that of %s (%s), and is that of %s (%s)", at.pinged, at.swarm, now.pinged, now.swarm)
+			return fmt.Errorf("the server has changed from %s (%s) to %s (%s)", at.pinged, at.swarm, now.pinged, now.swarm)
 		}
 	}
 }

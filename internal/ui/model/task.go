@@ -22,7 +22,8 @@ func newTaskState(t *swarm.Task) *taskState {
 	out := &taskState{
 		version: t.Version.Index, service: t.ServiceID, node: t.NodeID, slot: t.Slot,
 		base: Task{
-			ID: t.ID, Name: t.Name, State: string(t.Status.State), Desired: string(t.DesiredState),
+			ID: t.ID, Name: t.Name, run: t.JobIteration,
+			State: string(t.Status.State), Desired: string(t.DesiredState),
 			Message: t.Status.Message, Error: t.Status.Err, Created: t.CreatedAt, Since: t.Status.Timestamp,
 		},
 	}
@@ -148,7 +149,7 @@ func (t *taskState) name(s *Service, n *Node) string {
 	switch {
 	case s == nil:
 		return cmp.Or(t.base.Name, t.base.ID)
-	case t.slot > 0:
+	case !s.isGlobal():
 		return s.Name + "." + strconv.Itoa(t.slot)
 	case n != nil:
 		return s.Name + "." + n.Name

@@ -1,7 +1,11 @@
 // Package model watches a cluster through the Docker API, and publishes snapshots of it; see [View].
 package model
 
-import "time"
+import (
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+)
 
 // Feed provides views of a cluster.
 type Feed interface {
@@ -77,7 +81,8 @@ type Service struct {
 
 	Tasks []*Task // sorted by slot, then newest first
 
-	Completed int // number of completed tasks of a job
+	Completed int    // number of completed tasks of a job's current run
+	run       uint64 // the iteration of that run
 }
 
 // Update is an update or rollback of a service.
@@ -98,6 +103,8 @@ type Task struct {
 	Message, Error  string
 	ExitCode        int
 	Created, Since  time.Time // Since is the time of the last state change
+
+	run *swarm.Version // the iteration of its job; nil if unknown
 }
 
 // Container is a standalone container, or the container of a task if the API lists it.

@@ -57,7 +57,7 @@ func (s *session) readWatch(stream io.Reader) error {
 		} else if err != nil {
 			return fmt.Errorf("watch the swarm: %w", err)
 		}
-		if l.Complete {
+		if l.Complete && listed != nil {
 			s.update(func(c *cluster) { c.removeUnlisted(listed) })
 			s.markLoaded()
 			listed = nil
