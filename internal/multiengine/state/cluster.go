@@ -4,6 +4,7 @@
 package state
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -121,9 +122,7 @@ func New(cfg Config) (*Cluster, error) {
 	if cfg.Policy == nil {
 		return nil, fmt.Errorf("cluster needs a placement policy")
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Cluster{
 		Config:      cfg,
 		inspects:    engine.NewLimiter(maxInspects),

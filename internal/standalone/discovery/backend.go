@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -67,9 +68,7 @@ func (o Options) WithDefaults() Options {
 	if o.TTL <= 0 {
 		o.TTL = DefaultTTL
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }
 

@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -60,9 +61,7 @@ type Hub struct {
 
 // New opens the file and the listeners. The caller must call Run, which closes them.
 func New(cfg Config) (*Hub, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Rate <= 0 {
 		cfg.Rate = DefaultRate
 	}

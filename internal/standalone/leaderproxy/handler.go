@@ -1,6 +1,7 @@
 package leaderproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -85,9 +86,7 @@ func New(cfg Config) *Handler {
 	if cfg.Ping <= 0 {
 		cfg.Ping = DefaultPing
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -78,9 +79,7 @@ type Agent struct {
 
 // New returns an agent. It does nothing until Run is called.
 func New(cfg Config) *Agent {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	a := &Agent{cfg: cfg, refresh: wake.New(), sessionTimeout: initialSessionTimeout, heartbeatTimeout: minHeartbeatTimeout}
 	if cfg.Executor != nil {
 		a.worker = newWorker(cfg)

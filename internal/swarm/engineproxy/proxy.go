@@ -1,6 +1,7 @@
 package engineproxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log/slog"
@@ -55,9 +56,7 @@ func New(cfg Config) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	upstream := newUpstream(address, cfg.TLS)
 	f := &Proxy{
 		engine: upstream, node: cfg.Node,

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -89,9 +90,7 @@ type Manager struct {
 
 // New returns a manager. It opens no files or ports before Run.
 func New(cfg Config) *Manager {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	m := &Manager{cfg: cfg, log: cfg.Logger, store: store.New(), pipe: rpc.NewPipe(), ready: make(chan struct{})}
 	m.hub = tunnel.NewDialer(m.blocked)
 	return m

@@ -97,9 +97,7 @@ type Node struct {
 
 // New returns a node. It accesses no file before Run.
 func New(cfg Config) *Node {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	cfg.JoinTimeout = cmp.Or(cfg.JoinTimeout, defaultJoinTimeout)
 	return &Node{
 		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,

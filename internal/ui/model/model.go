@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -37,9 +38,7 @@ var _ Feed = (*Model)(nil)
 
 // New returns a Model. The caller closes api after Run has returned. A nil logger discards all logs.
 func New(api *client.Client, logger *slog.Logger) *Model {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 	c := newCluster(&View{Problem: "not connected yet"})
 	return &Model{api: api, logger: logger, changed: wake.New(), cluster: c}
 }

@@ -1,6 +1,7 @@
 package allocator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -38,9 +39,7 @@ var _ swarmv1.ResourceAllocatorServer = (*Allocator)(nil)
 // New returns an allocator. Call Run to start it.
 func New(cfg Config) *Allocator {
 	a := &Allocator{store: cfg.Store, log: cfg.Logger, now: time.Now}
-	if a.log == nil {
-		a.log = slog.New(slog.DiscardHandler)
-	}
+	a.log = cmp.Or(a.log, slog.New(slog.DiscardHandler))
 	return a
 }
 

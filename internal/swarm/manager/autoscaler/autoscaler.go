@@ -3,6 +3,7 @@
 package autoscaler
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -63,9 +64,7 @@ type sample struct {
 
 // New returns an Autoscaler. It does nothing until Run is called.
 func New(cfg Config) *Autoscaler {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Autoscaler{cfg: cfg}
 }
 

@@ -51,12 +51,8 @@ func (s *Server) CreateConfig(ctx context.Context, req *swarmv1.CreateConfigRequ
 // UpdateConfig can change the labels and the data.
 func (s *Server) UpdateConfig(ctx context.Context, req *swarmv1.UpdateConfigRequest) (*swarmv1.UpdateConfigResponse, error) {
 	this := content{store.KindConfig, req.GetConfigId(), req.GetSpec().GetAnnotations().GetName()}
-	former, err := s.keepFormer(ctx, this, req.GetSpec().GetData())
-	if err != nil {
-		return nil, err
-	}
 	var config *swarmv1.Config
-	err = s.update(ctx, func(tx *store.Tx) error {
+	err := s.updateContent(ctx, this, req.GetSpec().GetData(), func(tx *store.Tx) error {
 		old, err := getCurrent(tx.Configs, "config", req.GetConfigId(), req.GetConfigVersion())
 		if err != nil {
 			return err
@@ -70,14 +66,8 @@ func (s *Server) UpdateConfig(ctx context.Context, req *swarmv1.UpdateConfigRequ
 		if data := req.GetSpec().GetData(); len(data) > 0 {
 			config.Spec.Data = bytes.Clone(data)
 		}
-		if former.id != "" {
-			err = this.updateUsers(tx, former)
-		}
-		return cmp.Or(err, replace(tx, old, config), this.dropFormer(tx))
+		return replace(tx, old, config)
 	})
-	if err != nil && former.id != "" {
-		_ = s.update(ctx, this.dropFormer) // if this fails, the next change does it
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -30,6 +31,26 @@ type content struct {
 
 // maxFormerName leaves room for a dot and an ID in a name of 64 characters.
 const maxFormerName = 64 - 26
+
+// updateContent runs a transaction that may give a config or secret new data. If it does, updateContent also
+// keeps the former content, and updates the services that use it.
+func (s *Server) updateContent(ctx context.Context, c content, data []byte, write func(*store.Tx) error) error {
+	former, err := s.keepFormer(ctx, c, data)
+	if err != nil {
+		return err
+	}
+	err = s.update(ctx, func(tx *store.Tx) error {
+		err := write(tx)
+		if err == nil && former.id != "" {
+			err = c.updateUsers(tx, former)
+		}
+		return cmp.Or(err, c.dropFormer(tx))
+	})
+	if err != nil && former.id != "" {
+		_ = s.update(ctx, c.dropFormer) // if this fails, the next change does it
+	}
+	return err
+}
 
 // keepFormer stores a copy of a config or secret if services use it and its data is to change. The copy has a
 // transaction of its own: together, old and new data may be too large for one.

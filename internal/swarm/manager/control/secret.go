@@ -55,12 +55,8 @@ func (s *Server) CreateSecret(ctx context.Context, req *swarmv1.CreateSecretRequ
 // UpdateSecret can change the labels and the data.
 func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequest) (*swarmv1.UpdateSecretResponse, error) {
 	this := content{store.KindSecret, req.GetSecretId(), req.GetSpec().GetAnnotations().GetName()}
-	former, err := s.keepFormer(ctx, this, req.GetSpec().GetData())
-	if err != nil {
-		return nil, err
-	}
 	var secret *swarmv1.Secret
-	err = s.update(ctx, func(tx *store.Tx) error {
+	err := s.updateContent(ctx, this, req.GetSpec().GetData(), func(tx *store.Tx) error {
 		old, err := getCurrent(tx.Secrets, "secret", req.GetSecretId(), req.GetSecretVersion())
 		if err != nil {
 			return err
@@ -74,14 +70,8 @@ func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequ
 		if data := req.GetSpec().GetData(); len(data) > 0 {
 			secret.Spec.Data = bytes.Clone(data)
 		}
-		if former.id != "" {
-			err = this.updateUsers(tx, former)
-		}
-		return cmp.Or(err, replace(tx, old, secret), this.dropFormer(tx))
+		return replace(tx, old, secret)
 	})
-	if err != nil && former.id != "" {
-		_ = s.update(ctx, this.dropFormer) // if this fails, the next change does it
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -74,9 +75,7 @@ func New(cfg Config) *Server {
 	if s.patience == 0 {
 		s.patience = 10 * time.Second
 	}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
+	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	return s
 }
 

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -49,9 +50,7 @@ var _ swarmv1.DispatcherServer = (*Dispatcher)(nil)
 
 // New returns a dispatcher that rejects calls until Run is called.
 func New(cfg Config) *Dispatcher {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Started == nil {
 		cfg.Started = func(time.Duration) {}
 	}

@@ -1,6 +1,7 @@
 package keymanager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -34,9 +35,7 @@ type Config struct {
 // New returns a manager. Call Run to start it.
 func New(cfg Config) *Manager {
 	m := &Manager{store: cfg.Store, log: cfg.Logger}
-	if m.log == nil {
-		m.log = slog.New(slog.DiscardHandler)
-	}
+	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
 	return m
 }
 

@@ -8,6 +8,7 @@
 package logbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -43,9 +44,7 @@ var (
 
 // New returns a broker that rejects calls until Run is called.
 func New(cfg Config) *Broker {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Broker{cfg: cfg}
 }
 

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -36,9 +37,7 @@ type Config struct {
 func New(cfg Config) *Orchestrator {
 	o := &Orchestrator{store: cfg.Store, others: cfg.Others, log: cfg.Logger}
 	o.planners.New = func() any { return &incrementalPlanner{} }
-	if o.log == nil {
-		o.log = slog.New(slog.DiscardHandler)
-	}
+	o.log = cmp.Or(o.log, slog.New(slog.DiscardHandler))
 	return o
 }
 
@@ -136,9 +135,5 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 	if o.others != nil {
 		nodes.held, _ = o.others.Held()
 	}
-	in := reconciler.Input{Nodes: nodes, RunningSince: q.runningSince}
-	for c := range view.Clusters.All() {
-		in.Cluster = c
-	}
-	return in
+	return reconciler.Input{Cluster: view.Cluster(), Nodes: nodes, RunningSince: q.runningSince}
 }

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -44,9 +45,7 @@ type Raft interface {
 // New returns a Roles. Call Run to start it.
 func New(cfg Config) *Roles {
 	r := &Roles{store: cfg.Store, raft: cfg.Raft, nodeID: cfg.NodeID, log: cfg.Logger}
-	if r.log == nil {
-		r.log = slog.New(slog.DiscardHandler)
-	}
+	r.log = cmp.Or(r.log, slog.New(slog.DiscardHandler))
 	return r
 }
 

@@ -138,16 +138,12 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 		return nil
 	}
 	return s.store.Update(ctx, func(tx *store.Tx) error {
-		var cluster *swarmv1.Cluster
-		for c := range tx.Clusters.All() {
-			cluster = c
-		}
 		for _, m := range moves {
 			service, from := tx.Services.Get(m.from.GetServiceId()), tx.Tasks.Get(m.from.GetId())
 			if service == nil || from == nil || !tasks.Wanted(from) || !tasks.Occupies(from) || !tasks.UpToDate(service, from) {
 				continue
 			}
-			t := tasks.New(cluster, service, from.GetSlot(), m.to, time.Now())
+			t := tasks.New(tx.Cluster(), service, from.GetSlot(), m.to, time.Now())
 			notes := extension.NotesOf(from) // the slot keeps its restart counts
 			notes.Replaces, notes.MustAnswer = from.GetId(), tasks.ShouldAnswer(t, from)
 			extension.SetNotes(t, notes)

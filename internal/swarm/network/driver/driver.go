@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,9 +90,7 @@ type Driver struct {
 // New restores the networks and endpoints from their files. Missing links are created by
 // SetTunnels, or when a container needs them.
 func New(cfg Config) (*Driver, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	d := &Driver{
 		cfg: cfg, log: cfg.Logger, networks: map[string]*Network{}, endpoints: map[string]*Endpoint{},
 		neighbours: map[string]map[netip.Addr]Neighbour{}, pairs: map[string]*pair{},

@@ -1,6 +1,7 @@
 package networkclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,9 +71,7 @@ type Client struct {
 // New returns a client. Run restores the state that an earlier client stored.
 func New(cfg Config) *Client {
 	c := &Client{cfg: cfg, log: cfg.Logger, state: State{}, firstTimeout: answerLimit}
-	if c.log == nil {
-		c.log = slog.New(slog.DiscardHandler)
-	}
+	c.log = cmp.Or(c.log, slog.New(slog.DiscardHandler))
 	return c
 }
 

@@ -1,6 +1,7 @@
 package wireguard
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -42,9 +43,7 @@ type tunnel interface {
 // process left in the kernel, with its peers and their sessions. The caller may close ns
 // afterwards.
 func Open(ns netns.NsHandle, cfg Config) (*Link, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	l := &Link{public: cfg.Key.PublicKey(), closing: make(chan struct{})}
 	if err := inside(ns, func() error { return l.open(cfg) }); err != nil {
 		if l.tunnel != nil {

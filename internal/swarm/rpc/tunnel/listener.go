@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -46,9 +47,7 @@ var _ net.Listener = (*Listener)(nil)
 
 // NewListener returns a listener. Managers can connect while Run runs.
 func NewListener(cfg ListenerConfig) *Listener {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Listener{cfg: cfg, accepted: make(chan net.Conn), closed: make(chan struct{})}
 }
 
