@@ -159,7 +159,7 @@ func assemble(
 	}
 	doctor.Dial = d.engines.DialNode
 	forUsers := engineproxy.Config{
-		Engine: cfg.Engine, TLS: credentials.Client(), Node: swarmNode{d.node}, SwarmEngine: d.engines,
+		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
 		Networks: provide, Doctor: doctor, Options: options, Logger: cfg.Logger,
 	}
 	forTasks := forUsers

@@ -5,19 +5,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/skep/skep/internal/swarm/manager"
 )
-
-// Service is the state of a service.
-type Service struct {
-	Name             string
-	Desired, Running int            // tasks
-	Pending, Failed  map[string]int // tasks by reason
-	UpdateState      string         // of the last update; "" if there was none
-	UpdateSince      time.Time
-}
-
-// Node is the state of a node.
-type Node struct{ ID, Hostname, State, Availability string }
 
 // gauges sends gauges with the same name and labels.
 type gauges struct {
@@ -35,7 +25,7 @@ func (g gauges) send(value float64, labels ...string) {
 
 // collectServices sends the metrics of each service. Reasons and updates that a service does not
 // have are left out, since large swarms would otherwise have a hundred thousand series.
-func collectServices(out chan<- prometheus.Metric, services []Service) {
+func collectServices(out chan<- prometheus.Metric, services []manager.ServiceCounts) {
 	desired := newGauges(out, "swarm_service_tasks_desired", "Tasks of a service that should run now.", "service")
 	byState := newGauges(out, "swarm_service_tasks", "Tasks of a service by their state.", "service", "state")
 	byReason := newGauges(out, "swarm_service_tasks_by_reason", "Tasks of a service that do not run, by the reason.", "service", "state", "reason")
@@ -60,7 +50,7 @@ func collectServices(out chan<- prometheus.Metric, services []Service) {
 	}
 }
 
-func collectNodes(out chan<- prometheus.Metric, nodes []Node) {
+func collectNodes(out chan<- prometheus.Metric, nodes []manager.NodeState) {
 	state := newGauges(out, "swarm_manager_node_state", "1 for the state of a node.", "node_id", "hostname", "state", "availability")
 	for _, n := range nodes {
 		// Nodes choose their names, and Prometheus accepts only valid UTF-8.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/swarm/manager"
 )
 
 func TestWatch_exposesEachServiceAndNode(t *testing.T) {
@@ -47,14 +48,14 @@ func BenchmarkScrape(b *testing.B) {
 	swarm, leader := leading, *leading.Leader
 	swarm.Leader = &leader
 	for i := range 500 {
-		s := metrics.Service{Name: fmt.Sprintf("service%d", i), Desired: 40, Running: 40, UpdateState: "completed", UpdateSince: time.Now()}
+		s := manager.ServiceCounts{Name: fmt.Sprintf("service%d", i), Desired: 40, Running: 40, UpdateState: "completed", UpdateSince: time.Now()}
 		if i%10 == 0 {
 			s.Pending, s.Failed = map[string]int{"no_node": 1}, map[string]int{"exit": 3, "health": 1}
 		}
 		leader.EachService = append(leader.EachService, s)
 	}
 	for i := range 1000 {
-		leader.EachNode = append(leader.EachNode, metrics.Node{ID: fmt.Sprintf("id%d", i), Hostname: fmt.Sprintf("node%d", i), State: "ready", Availability: "active"})
+		leader.EachNode = append(leader.EachNode, manager.NodeState{ID: fmt.Sprintf("id%d", i), Hostname: fmt.Sprintf("node%d", i), State: "ready", Availability: "active"})
 	}
 	m := metrics.New("1", nil)
 	m.Watch(func() metrics.Swarm { return swarm })

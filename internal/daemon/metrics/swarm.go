@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/skep/skep/internal/swarm/manager"
 )
 
 // Swarm is a snapshot of a node's state in its swarm. Metrics that Docker Engine has, too, have the
@@ -14,22 +16,7 @@ type Swarm struct {
 	// Validity of the node's certificate; zero without one.
 	CertificateFrom, CertificateTo time.Time
 
-	Leader *Leader // nil on other nodes
-}
-
-// Leader is the counts that only the leader has.
-type Leader struct {
-	Nodes, Tasks                         map[string]int // by state
-	Services, Networks, Secrets, Configs int
-	EachService                          []Service
-	EachNode                             []Node
-	Managers                             map[string]int // by state
-	SpareManagers                        int            // how many more can fail until there is no leader
-	// Histogram of the time between a task's creation and RUNNING: number of tasks, total seconds,
-	// and the number of tasks by upper bound in seconds.
-	Starts       uint64
-	StartSeconds float64
-	StartsWithin map[float64]uint64
+	Leader *manager.Counts // nil on other nodes
 }
 
 // Watch adds metrics of the swarm. now is called for each scrape and must not block.
@@ -74,8 +61,9 @@ func (now swarm) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	byState("swarm_manager_nodes", "Nodes by their state.", l.Nodes)
-	byState("swarm_manager_members", "Managers by their state.", l.Managers)
-	gauge("swarm_manager_spare_members", "How many more managers can fail until the swarm has no leader.", l.SpareManagers)
+	byState("swarm_manager_members", "Managers by their state.",
+		map[string]int{"reachable": l.Managers.Reachable, "unreachable": l.Managers.Unreachable})
+	gauge("swarm_manager_spare_members", "How many more managers can fail until the swarm has no leader.", l.Managers.Spare())
 	collectNodes(out, l.EachNode)
 	collectServices(out, l.EachService)
 	byState("swarm_manager_tasks_total", "Tasks by their state.", l.Tasks)
@@ -84,7 +72,7 @@ func (now swarm) Collect(out chan<- prometheus.Metric) {
 	gauge("swarm_manager_secrets_total", "Secrets.", l.Secrets)
 	gauge("swarm_manager_configs_total", "Configs.", l.Configs)
 	out <- prometheus.MustNewConstHistogram(prometheus.NewDesc("swarm_dispatcher_scheduling_delay_seconds",
-		"Time from the creation of a task until it ran.", nil, nil), l.Starts, l.StartSeconds, l.StartsWithin)
+		"Time from the creation of a task until it ran.", nil, nil), l.Starts.Count, l.Starts.Seconds, l.Starts.Within)
 }
 
 func number(yes bool) int {

@@ -6,21 +6,22 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/swarm/manager"
 )
 
 // leading is the state of a leader, with a different value for each count.
-var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom: time.Unix(1000, 0), CertificateTo: time.Unix(2000, 0), Leader: &metrics.Leader{
+var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom: time.Unix(1000, 0), CertificateTo: time.Unix(2000, 0), Leader: &manager.Counts{
 	Nodes: map[string]int{"ready": 3, "down": 0}, Tasks: map[string]int{"running": 7}, Services: 4, Networks: 5, Secrets: 6, Configs: 8,
-	EachService: []metrics.Service{
+	EachService: []manager.ServiceCounts{
 		{
 			Name: "web", Desired: 9, Running: 2, Pending: map[string]int{"no_node": 4, "waiting": 3}, Failed: map[string]int{"port": 1},
 			UpdateState: "paused", UpdateSince: time.UnixMilli(1700000000500),
 		},
 		{Name: "db"},
 	},
-	EachNode: []metrics.Node{{ID: "n1", Hostname: "a", State: "ready", Availability: "active"}, {ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain"}},
-	Managers: map[string]int{"reachable": 5, "unreachable": 1}, SpareManagers: 2,
-	Starts: 9, StartSeconds: 12.5, StartsWithin: map[float64]uint64{1: 6, 10: 9},
+	EachNode: []manager.NodeState{{ID: "n1", Hostname: "a", State: "ready", Availability: "active"}, {ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain"}},
+	Managers: manager.ManagerCounts{Reachable: 5, Unreachable: 1},
+	Starts:   manager.Durations{Count: 9, Seconds: 12.5, Within: map[float64]uint64{1: 6, 10: 9}},
 }}
 
 func TestWatch_exposesTheMetricsOfTheNodesRole(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/docker/rawstream"
-	"github.com/skep/skep/internal/swarm/swarmapi"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // ping returns the engine's response with the state of skep's swarm in place of the
@@ -59,7 +59,7 @@ func (f *Proxy) info(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ours := f.swarm.Info(r.Context())
-	if swarmapi.State(ours.LocalNodeState) == swarmapi.Inactive {
+	if node.State(ours.LocalNodeState) == node.Inactive {
 		return err
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, map[string]any{
@@ -71,10 +71,10 @@ func (f *Proxy) info(w http.ResponseWriter, r *http.Request) error {
 // a worker of the same one until its tasks have moved to skep.
 func (f *Proxy) engineSwarmWarning(info *rawjson.Object, managers []api.Peer) []string {
 	var theirs struct {
-		LocalNodeState swarmapi.State
+		LocalNodeState node.State
 		RemoteManagers []api.Peer
 	}
-	if _, err := info.Decode("Swarm", &theirs); err != nil || theirs.LocalNodeState == "" || theirs.LocalNodeState == swarmapi.Inactive {
+	if _, err := info.Decode("Swarm", &theirs); err != nil || theirs.LocalNodeState == "" || theirs.LocalNodeState == node.Inactive {
 		return nil
 	}
 	if slices.ContainsFunc(theirs.RemoteManagers, func(m api.Peer) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/docker/rawstream"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
@@ -81,7 +82,7 @@ func (f *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
 	var want struct{ Name, Driver, Scope string }
 	// If the body cannot be decoded, the engine returns the error.
 	readable := json.Unmarshal(body, &want) == nil
-	if readable && (want.Driver == "overlay" || want.Scope == "swarm") && f.swarm.Status() != string(swarmapi.Inactive) {
+	if readable && (want.Driver == "overlay" || want.Scope == "swarm") && f.swarm.Status() != string(node.Inactive) {
 		made, err := f.swarm.CreateNetwork(r.Context(), body)
 		if err != nil {
 			return err

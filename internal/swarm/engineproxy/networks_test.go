@@ -15,7 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/swarmapi"
+	"github.com/skep/skep/internal/swarm/node"
 )
 
 // networkEngine is a fake engine with networks. If ov1 is not empty, one of them implements
@@ -215,7 +215,7 @@ func TestNetworks_createsLocalNetworksInEngine(t *testing.T) {
 	s.wants("POST", "/networks/create", overlay, 201, overlay) // the engine knows the reason
 	s.initSwarm()
 	s.wants("POST", "/networks/create", bridge, 201, bridge)
-	s.node.Set(swarmapi.LocalState{State: swarmapi.Active}, nil)
+	s.node.Set(node.Local{State: node.Active}, nil)
 	s.wants("POST", "/networks/create", overlay, 503, "This node is not a swarm manager.")
 	s.wants("GET", "/networks/bridge", "", 200, `"Unknown":1`)
 }

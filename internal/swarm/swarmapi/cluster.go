@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
@@ -42,7 +43,7 @@ func (s *Router) initSwarm(w http.ResponseWriter, r *http.Request, _ map[string]
 	if p := req.DataPathPort; p != 0 && (p < 1024 || p > 49151) {
 		return dockerapi.Invalid("Datapath port number is not in valid range (1024-49151) : %d", p)
 	}
-	id, err := s.node.Init(r.Context(), InitRequest{
+	id, err := s.node.Init(r.Context(), node.InitRequest{
 		ListenAddr: req.ListenAddr, AdvertiseAddr: req.AdvertiseAddr, DataPathAddr: req.DataPathAddr,
 		DataPathPort: req.DataPathPort, ForceNewCluster: req.ForceNewCluster,
 		Spec: spec, Availability: availability, AddressPools: convert.CIDRs(req.DefaultAddrPool), SubnetSize: req.SubnetSize,
@@ -65,7 +66,7 @@ func (s *Router) joinSwarm(_ http.ResponseWriter, r *http.Request, _ map[string]
 	if len(req.RemoteAddrs) == 0 {
 		return dockerapi.Invalid("at least 1 RemoteAddr is required to join")
 	}
-	return s.node.Join(r.Context(), JoinRequest{
+	return s.node.Join(r.Context(), node.JoinRequest{
 		ListenAddr: req.ListenAddr, AdvertiseAddr: req.AdvertiseAddr, DataPathAddr: req.DataPathAddr,
 		RemoteAddrs: req.RemoteAddrs, Token: req.JoinToken, Availability: availability,
 	})

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
 
@@ -32,8 +33,8 @@ func newFakeManager() *fakeManager {
 	return &fakeManager{changed: make(chan struct{}), requests: make(chan *swarmv1.WatchRequest, 9), messages: make(chan *swarmv1.WatchMessage)}
 }
 
-func (w *fakeManager) Local() swarmapi.LocalState {
-	l := swarmapi.LocalState{State: swarmapi.Active, Manager: true}
+func (w *fakeManager) Local() node.Local {
+	l := node.Local{State: node.Active, Manager: true}
 	if id := w.id.Load(); id != nil {
 		l.NodeID = *id
 	}

@@ -18,7 +18,7 @@ const (
 	removed = swarmv1.WatchActionKind_WATCH_ACTION_REMOVE
 )
 
-func node(change func(*swarmv1.Node)) *swarmv1.Object {
+func testNode(change func(*swarmv1.Node)) *swarmv1.Object {
 	n := &swarmv1.Node{
 		Id: "n", Meta: &swarmv1.Meta{CreatedAt: timestamppb.New(time.Unix(1, 0)), UpdatedAt: timestamppb.New(time.Unix(2, 5))},
 		Spec: &swarmv1.NodeSpec{}, Description: &swarmv1.NodeDescription{Hostname: "host"}, Status: &swarmv1.NodeStatus{},
@@ -48,18 +48,18 @@ func TestEventOf_hasChangedFields(t *testing.T) {
 		now, old *swarmv1.Object
 		want     string
 	}{
-		{"a new node", created, node(nil), nil,
+		{"a new node", created, testNode(nil), nil,
 			`{"Type":"node","Action":"create","Actor":{"ID":"n","Attributes":{"name":"host"}},"scope":"swarm","time":1,"timeNano":1000000000}`},
-		{"a node without changed fields", updated, node(nil), node(nil),
+		{"a node without changed fields", updated, testNode(nil), testNode(nil),
 			`{"Type":"node","Action":"update","Actor":{"ID":"n","Attributes":{"name":"host"}},"scope":"swarm","time":2,"timeNano":2000000005}`},
-		{"a node that has changed in every way", updated, node(func(n *swarmv1.Node) {
+		{"a node that has changed in every way", updated, testNode(func(n *swarmv1.Node) {
 			n.Spec = &swarmv1.NodeSpec{Annotations: named, Availability: swarmv1.NodeSpec_DRAIN, DesiredRole: swarmv1.NodeRole_MANAGER}
 			n.Status.State = swarmv1.NodeStatus_READY
 			n.ManagerStatus = &swarmv1.ManagerStatus{Leader: true, Reachability: swarmv1.RaftMemberStatus_UNREACHABLE}
-		}), node(nil),
+		}), testNode(nil),
 			`{"Type":"node","Action":"update","Actor":{"ID":"n","Attributes":{"availability.new":"drain","availability.old":"active","leader.new":"true","leader.old":"false","name":"x",` +
 				`"reachability.new":"unreachable","reachability.old":"reachable","role.new":"manager","role.old":"worker","state.new":"ready","state.old":"unknown"}},"scope":"swarm","time":2,"timeNano":2000000005}`},
-		{"a removed node", removed, node(nil), nil,
+		{"a removed node", removed, testNode(nil), nil,
 			`{"Type":"node","Action":"remove","Actor":{"ID":"n","Attributes":{"name":"host"}},"scope":"swarm","time":9,"timeNano":9000000000}`},
 		{"a service that has changed", updated, service("b", 2, nil), service("a", 1, nil),
 			`{"Type":"service","Action":"update","Actor":{"ID":"s","Attributes":{"image.new":"b","image.old":"a","name":"web","replicas.new":"2","replicas.old":"1"}},"scope":"swarm","time":2,"timeNano":2000000000}`},
@@ -94,8 +94,8 @@ func TestEventOf_hasChangedFields(t *testing.T) {
 func TestManagerEvents_reportNewLeader(t *testing.T) {
 	leader := func(is bool) map[string]*swarmv1.Node {
 		return map[string]*swarmv1.Node{
-			"n": node(func(n *swarmv1.Node) { n.ManagerStatus.Leader = is }).GetNode(),
-			"m": node(func(n *swarmv1.Node) { n.Id, n.ManagerStatus.Leader = "m", !is }).GetNode(),
+			"n": testNode(func(n *swarmv1.Node) { n.ManagerStatus.Leader = is }).GetNode(),
+			"m": testNode(func(n *swarmv1.Node) { n.Id, n.ManagerStatus.Leader = "m", !is }).GetNode(),
 		}
 	}
 	if got := managerEvents(nil, leader(true), time.Now()); len(got) != 0 {

@@ -10,6 +10,7 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
@@ -26,8 +27,8 @@ func (s *Router) Status() string {
 	local := s.node.Local()
 	switch {
 	case local.State == "":
-		return string(Inactive)
-	case local.State != Active:
+		return string(node.Inactive)
+	case local.State != node.Active:
 		return string(local.State)
 	case local.Manager:
 		return "active/manager"
@@ -42,7 +43,7 @@ func (s *Router) Info(ctx context.Context) api.Info {
 	local := s.node.Local()
 	info := api.Info{
 		NodeID: local.NodeID, NodeAddr: local.NodeAddr, Error: local.Error,
-		LocalNodeState: api.LocalNodeState(cmp.Or(local.State, Inactive)), ControlAvailable: local.Manager,
+		LocalNodeState: api.LocalNodeState(cmp.Or(local.State, node.Inactive)), ControlAvailable: local.Manager,
 	}
 	for _, p := range local.Remotes {
 		info.RemoteManagers = append(info.RemoteManagers, api.Peer{NodeID: p.GetNodeId(), Addr: p.GetAddr()})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 )
@@ -13,13 +14,13 @@ import (
 func escape(s string) string { return url.QueryEscape(s) }
 
 func TestStatus_isShownByPing(t *testing.T) {
-	node := swarmtest.New(t)
-	for want, local := range map[string]swarmapi.LocalState{
-		"inactive": {}, "pending": {State: swarmapi.Pending}, "error": {State: swarmapi.Failed}, "locked": {State: swarmapi.Locked},
-		"active/worker": {State: swarmapi.Active}, "active/manager": {State: swarmapi.Active, Manager: true},
+	here := swarmtest.New(t)
+	for want, local := range map[string]node.Local{
+		"inactive": {}, "pending": {State: node.Pending}, "error": {State: node.Failed}, "locked": {State: node.Locked},
+		"active/worker": {State: node.Active}, "active/manager": {State: node.Active, Manager: true},
 	} {
-		node.Set(local, nil)
-		if got := swarmapi.New(node, nil).Status(); got != want {
+		here.Set(local, nil)
+		if got := swarmapi.New(here, nil).Status(); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -40,12 +41,12 @@ func TestInfo_showsSwarmState(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 
-	d.node.Set(swarmapi.LocalState{State: swarmapi.Active, Manager: true}, swarmtest.ErrNoManager)
+	d.node.Set(node.Local{State: node.Active, Manager: true}, swarmtest.ErrNoManager)
 	if got := router.Info(t.Context()); got.Error != swarmtest.ErrNoManager.Error() || got.LocalNodeState != "active" {
 		t.Errorf("info without a quorum: got %+v", got)
 	}
 
-	d.node.Set(swarmapi.LocalState{State: swarmapi.Failed, Error: "no way", Remotes: []*swarmv1.Peer{{NodeId: "b"}, {NodeId: "a", Addr: "n1:2377"}}}, nil)
+	d.node.Set(node.Local{State: node.Failed, Error: "no way", Remotes: []*swarmv1.Peer{{NodeId: "b"}, {NodeId: "a", Addr: "n1:2377"}}}, nil)
 	if got := router.Info(t.Context()); got.Error != "no way" || got.LocalNodeState != "error" || got.ControlAvailable || got.RemoteManagers[0].Addr != "n1:2377" {
 		t.Errorf("in trouble: %+v", got)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 )
@@ -23,12 +24,12 @@ import (
 // times a second while it waits for a service.
 func BenchmarkLists(b *testing.B) {
 	const tasks, nodes = 10_000, 100
-	node := swarmtest.New(b)
-	if _, err := node.Init(b.Context(), swarmapi.InitRequest{Spec: &swarmv1.ClusterSpec{}}); err != nil {
+	manager := swarmtest.New(b)
+	if _, err := manager.Init(b.Context(), node.InitRequest{Spec: &swarmv1.ClusterSpec{}}); err != nil {
 		b.Fatal(err)
 	}
-	fill(b, node, tasks, nodes)
-	handler := dockerapi.Routes(dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarmapi.New(node, nil))
+	fill(b, manager, tasks, nodes)
+	handler := dockerapi.Routes(dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarmapi.New(manager, nil))
 	for name, path := range map[string]string{
 		"service_ps": "/tasks?filters=" + escape(`{"service":{"web":true}}`),
 		"node_ps":    "/tasks?filters=" + escape(`{"node":{"node0001":true}}`),

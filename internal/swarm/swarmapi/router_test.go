@@ -3,6 +3,7 @@ package swarmapi_test
 import (
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/testing/leaktest"
@@ -76,7 +78,7 @@ func TestRoutes_reportMissingManager(t *testing.T) {
 		"locked":      errdefs.ErrUnavailable.WithMessage("Swarm is encrypted and needs to be unlocked before it can be used."),
 	} {
 		t.Run(name, func(t *testing.T) {
-			d.node.Set(swarmapi.LocalState{}, why)
+			d.node.Set(node.Local{}, why)
 			for _, route := range []string{
 				"GET /swarm", "POST /swarm/update?version=1", "GET /swarm/unlockkey", "GET /nodes", "GET /nodes/x", "POST /nodes/x/update?version=1",
 				"DELETE /nodes/x", "GET /secrets", "POST /secrets/create", "GET /configs", "DELETE /configs/x",
@@ -170,7 +172,7 @@ func TestJoinLeaveUnlock_callNode(t *testing.T) {
 	if got := d.node.Joined; got.Token != "SWMTKN-1-x" || got.RemoteAddrs[0] != "n1:2377" || got.Availability != swarmv1.NodeSpec_PAUSE {
 		t.Errorf("got %+v", got)
 	}
-	d.node.Set(swarmapi.LocalState{State: swarmapi.Locked}, errdefs.ErrUnauthenticated.WithMessage("swarm could not be unlocked: invalid key provided"))
+	d.node.Set(node.Local{State: node.Locked}, errdefs.ErrUnauthenticated.WithMessage("swarm could not be unlocked: invalid key provided"))
 	d.Want("POST", "/swarm/unlock", strings.NewReader(`{"UnlockKey":"SWMKEY-1-x"}`), 401, message("swarm could not be unlocked: invalid key provided"))
 	d.Want("POST", "/swarm/leave?force=1", nil, 200, "")
 	if d.node.Unlocked != "SWMKEY-1-x" || !d.node.Left {
@@ -187,7 +189,7 @@ func TestListen_movesTheManager(t *testing.T) {
 	if want := [2]string{"0.0.0.0:2377", "10.210.0.11"}; d.node.Moved != want {
 		t.Errorf("the node received the addresses %q, want %q", d.node.Moved, want)
 	}
-	d.node.Set(swarmapi.LocalState{}, errdefs.ErrConflict.WithMessage("another program uses the address"))
+	d.node.Set(node.Local{}, errdefs.ErrConflict.WithMessage("another program uses the address"))
 	d.Want("POST", "/swarm/listen", strings.NewReader(body), 409, message("another program uses the address"))
 }
 

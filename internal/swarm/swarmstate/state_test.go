@@ -10,7 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/swarmapi"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/swarmstate"
 )
@@ -23,7 +23,7 @@ func (m manager) Store() *store.Store { return m.Node.Store }
 func open(t *testing.T, objects ...store.Object) *swarmstate.State {
 	t.Helper()
 	n := swarmtest.New(t)
-	n.Set(swarmapi.LocalState{State: swarmapi.Active, Manager: true}, nil)
+	n.Set(node.Local{State: node.Active, Manager: true}, nil)
 	for _, o := range objects {
 		if err := n.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Create(o) }); err != nil {
 			t.Fatal(err)

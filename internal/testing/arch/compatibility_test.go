@@ -28,6 +28,7 @@ import (
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/standalone/hub"
+	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
 
@@ -157,8 +158,9 @@ func metricNames(t *testing.T) []string {
 	m := metrics.New("", counts{})
 	m.Watch(func() metrics.Swarm {
 		some := map[string]int{"": 1}
-		return metrics.Swarm{ID: "id", Manager: true, CertificateTo: time.Now(), Leader: &metrics.Leader{
-			Nodes: some, Tasks: some, Managers: some, EachNode: make([]metrics.Node, 1), EachService: []metrics.Service{{Pending: some, UpdateState: "paused"}},
+		return metrics.Swarm{ID: "id", Manager: true, CertificateTo: time.Now(), Leader: &manager.Counts{
+			Nodes: some, Tasks: some,
+			EachNode: make([]manager.NodeState, 1), EachService: []manager.ServiceCounts{{Pending: some, UpdateState: "paused"}},
 		}}
 	})
 	m.Request(http.MethodGet, "/info", http.StatusOK, 0)

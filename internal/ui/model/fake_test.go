@@ -121,7 +121,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests[path]++
 	w.Header().Set("Server", f.header)
 	w.Header().Set("Api-Version", "1.51")
-	watch, real, engines := f.watch, f.swarm, f.engines
+	watch, routes, engines := f.watch, f.swarm, f.engines
 	answers := map[string]func() any{
 		"/_ping": func() any { return "OK" }, "/info": func() any { return f.info }, "/nodes": func() any { return f.nodes },
 		"/services": func() any { return f.services }, "/tasks": func() any { return f.chosenTasks(r) },
@@ -140,8 +140,8 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.t.Error(err)
 	case path == "/events":
 		stream(w, r, f.events)
-	case path == "/skep/watch" && real != nil:
-		real.ServeHTTP(w, r)
+	case path == "/skep/watch" && routes != nil:
+		routes.ServeHTTP(w, r)
 	case path == "/skep/watch" && watch != nil:
 		stream(w, r, watch)
 	case path == "/skep/engines" && engines != nil:

@@ -19,7 +19,7 @@ import (
 
 var start = time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 
-func node(id, name string) swarm.Node {
+func testNode(id, name string) swarm.Node {
 	n := swarm.Node{ID: id}
 	n.Spec.Role, n.Spec.Availability = swarm.NodeRoleWorker, swarm.NodeAvailabilityActive
 	n.Status.State = swarm.NodeStateReady
@@ -59,7 +59,7 @@ func shop(t *testing.T) *fakeAPI {
 	web.Endpoint.Ports = []swarm.PortConfig{{Protocol: network.TCP, TargetPort: 80, PublishedPort: 8080}}
 	secret := swarm.Secret{ID: "sec"}
 	secret.Spec.Name = "password"
-	f.nodes = []swarm.Node{node("node10", "n10"), node("node2", "n2")}
+	f.nodes = []swarm.Node{testNode("node10", "n10"), testNode("node2", "n2")}
 	f.services = []swarm.Service{web, service("db", "db", 1)}
 	f.tasks = []swarm.Task{
 		task("w1", "web", "node2", 1, "running", "running", ""),

@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/ui/model"
@@ -33,16 +34,16 @@ const (
 // manager of skep, and how long a change takes until there is a view with it. The manager's routes and
 // store run in the same process.
 func BenchmarkModel(b *testing.B) {
-	node := swarmtest.New(b)
-	if _, err := node.Init(b.Context(), swarmapi.InitRequest{Spec: &swarmv1.ClusterSpec{}}); err != nil {
+	manager := swarmtest.New(b)
+	if _, err := manager.Init(b.Context(), node.InitRequest{Spec: &swarmv1.ClusterSpec{}}); err != nil {
 		b.Fatal(err)
 	}
-	fillSwarm(b, node)
+	fillSwarm(b, manager)
 	f := newFakeAPI(b)
 	f.manage()
 	f.set(func() {
 		f.header, f.info.Swarm.Nodes = "skep/0.1.0 (linux)", manyNodes
-		f.swarm = dockerapi.Routes(dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarmapi.New(node, nil))
+		f.swarm = dockerapi.Routes(dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarmapi.New(manager, nil))
 	})
 	for i := range manyTasks {
 		f.containers = append(f.containers, container.Summary{
@@ -81,7 +82,7 @@ func BenchmarkModel(b *testing.B) {
 		for b.Loop() {
 			n++
 			message := fmt.Sprint("change ", n)
-			change(b, node, func(tx *store.Tx) error {
+			change(b, manager, func(tx *store.Tx) error {
 				t := store.Copy(tx.Tasks.Get("task00042"))
 				t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Message: message}
 				return tx.Update(t)

@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
@@ -42,8 +43,8 @@ func (s *kindError) Unwrap() error { return s.kind }
 // Node is a fake node. It is not in a swarm until Init is called.
 type Node struct {
 	Store    *store.Store
-	Inited   swarmapi.InitRequest // the last request
-	Joined   swarmapi.JoinRequest
+	Inited   node.InitRequest // the last request
+	Joined   node.JoinRequest
 	Unlocked string    // the last key
 	Left     bool      // Leave was called with force
 	Moved    [2]string // the last addresses of Listen
@@ -55,7 +56,7 @@ type Node struct {
 	conn *grpc.ClientConn
 
 	mu      sync.Mutex
-	local   swarmapi.LocalState
+	local   node.Local
 	changed wake.Broadcast
 	refusal error // returned by Control, Watch, Logs and CA, and by Join and Unlock
 	members map[string]*swarmv1.ManagerStatus
@@ -143,7 +144,7 @@ func (b notifyingStream) RecvMsg(m any) error {
 }
 
 // Set replaces the node's state, and the error that its methods return.
-func (n *Node) Set(local swarmapi.LocalState, refusal error) {
+func (n *Node) Set(local node.Local, refusal error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.local, n.refusal = local, refusal
@@ -165,7 +166,7 @@ func (n *Node) SetOutput(output Output) {
 }
 
 // Local implements swarm.Node.
-func (n *Node) Local() swarmapi.LocalState {
+func (n *Node) Local() node.Local {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.local
@@ -179,7 +180,7 @@ func (n *Node) Changed() <-chan struct{} {
 }
 
 // Init implements swarm.Node. It creates a swarm with this node as its only manager.
-func (n *Node) Init(ctx context.Context, r swarmapi.InitRequest) (string, error) {
+func (n *Node) Init(ctx context.Context, r node.InitRequest) (string, error) {
 	n.Inited = r
 	if n.Local().State != "" {
 		return "", &kindError{errdefs.ErrUnavailable, `This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`}
@@ -211,15 +212,15 @@ func (n *Node) Init(ctx context.Context, r swarmapi.InitRequest) (string, error)
 		return "", err
 	}
 	n.SetManagers(map[string]*swarmv1.ManagerStatus{NodeID: {Leader: true, Reachability: swarmv1.RaftMemberStatus_REACHABLE, Addr: "10.210.0.11:2377", RaftId: 1}})
-	n.Set(swarmapi.LocalState{
-		State: swarmapi.Active, NodeID: NodeID, NodeAddr: "10.210.0.11", Manager: true,
+	n.Set(node.Local{
+		State: node.Active, NodeID: NodeID, NodeAddr: "10.210.0.11", Manager: true,
 		Remotes: []*swarmv1.Peer{{NodeId: NodeID, Addr: "10.210.0.11:2377"}},
 	}, nil)
 	return NodeID, nil
 }
 
 // Join implements swarm.Node.
-func (n *Node) Join(_ context.Context, r swarmapi.JoinRequest) error {
+func (n *Node) Join(_ context.Context, r node.JoinRequest) error {
 	n.Joined = r
 	return n.managerError()
 }
@@ -230,7 +231,7 @@ func (n *Node) Leave(_ context.Context, force bool) error {
 	if n.Local().State == "" {
 		return &kindError{errdefs.ErrUnavailable, "This node is not part of a swarm"}
 	}
-	n.Set(swarmapi.LocalState{}, nil)
+	n.Set(node.Local{}, nil)
 	return nil
 }
 
