@@ -100,7 +100,9 @@ func TestCost_isIndependentOfTheNumberOfContainers(t *testing.T) {
 		"to find an exec": func(c *multiengine.Cluster) error {
 			on, err := c.AnyEngine()
 			if err == nil {
-				c.Containers.RememberExec(clustertest.ID("e"), on)
+				if err := c.Containers.RememberExec(clustertest.ID("e"), on); err != nil {
+					b.Fatal(err)
+				}
 				_, err = c.Containers.ExecEngine(t.Context(), clustertest.ID("e"))
 			}
 			return err

@@ -43,7 +43,9 @@ func TestCluster_concurrentUse(t *testing.T) {
 			_ = found.Engine.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/containers/" + found.ID + "/start"}, nil, nil)
 			c.Refresh(ctx, found.Engine, found.ID)
 			_, _, _ = found.FullName(), found.State.Running, found.Labels
-			c.Containers.RememberExec(clustertest.ID(fmt.Sprint(worker, round)), found.Engine)
+			if err := c.Containers.RememberExec(clustertest.ID(fmt.Sprint(worker, round)), found.Engine); err != nil {
+				t.Error(err)
+			}
 		}
 		_, _ = c.Containers.ExecEngine(ctx, clustertest.ID(fmt.Sprint(worker, round)))
 		_, _ = c.Containers.Inspect(ctx, name, nil, apiversion.Max)

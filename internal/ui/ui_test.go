@@ -53,7 +53,7 @@ func TestRun_servesWhileTheClusterIsAway(t *testing.T) {
 		go func() { ended <- s.Run(ctx) }()
 
 		jar, _ := cookiejar.New(nil)
-		transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // a test
+		transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 		browser := http.Client{Jar: jar, Transport: transport}
 		page, _, _ := strings.Cut(first, "?")
 		root := page + s.guard.Root()[1:] + "/"

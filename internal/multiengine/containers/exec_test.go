@@ -47,7 +47,9 @@ func TestExecEngine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Containers.RememberExec(made, on)
+	if err := c.Containers.RememberExec(made, on); err != nil {
+		t.Fatal(err)
+	}
 	if found, err := c.Containers.ExecEngine(t.Context(), made); err != nil || found != on || asked(made) != 0 {
 		t.Errorf("%v, %v, asked %d times", found, err, asked(made))
 	}

@@ -33,7 +33,7 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, d di
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	h.layout(&statusWriter{ResponseWriter: w, status: status}, r, d.Title, template.HTML(text.String())) //nolint:gosec // of a template
+	h.layout(&statusWriter{ResponseWriter: w, status: status}, r, d.Title, template.HTML(text.String())) // the output of a template
 }
 
 // fail writes why there is no plan.

@@ -80,7 +80,7 @@ func moreOn(n *model.Node, service string, spec *swarm.ServiceSpec) (more int, l
 	}
 	here := tasksOn(n, service)
 	if p := spec.TaskTemplate.Placement; p != nil && p.MaxReplicas > 0 {
-		limit(int(p.MaxReplicas) - here) //nolint:gosec // a small number
+		limit(int(p.MaxReplicas) - here)
 	}
 	if publishesOnHost(spec) {
 		limit(1 - here)

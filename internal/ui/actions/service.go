@@ -172,7 +172,7 @@ func tasksOf(view *model.View, s *swarm.Service) int {
 		return view.Services[i].Desired
 	}
 	if n := replicasOf(&s.Spec); n != nil {
-		return int(*n) //nolint:gosec // a number of tasks
+		return int(*n)
 	}
 	return 0
 }

@@ -25,5 +25,5 @@ func TestServe(t *testing.T) {
 		w.Header().Set("Content-Security-Policy", "default-src 'self'")
 		mux.ServeHTTP(w, r)
 	})
-	t.Fatal(http.ListenAndServe(*serveAt, policy)) //nolint:gosec // for people
+	t.Fatal(http.ListenAndServe(*serveAt, policy))
 }

@@ -64,7 +64,7 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, name, title stri
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	h.layout(w, r, title, template.HTML(text.String())) //nolint:gosec // of a template
+	h.layout(w, r, title, template.HTML(text.String())) // the output of a template
 }
 
 // explain returns a sentence for why Docker does not find a container. A Docker Engine knows only those
