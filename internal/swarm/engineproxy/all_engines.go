@@ -28,7 +28,7 @@ type SwarmEngine interface {
 }
 
 // servesAllEngines reports whether requests apply to all engines, because this node is a manager.
-func (f *Proxy) servesAllEngines() bool { return f.allEngines != nil && f.swarm.Manages() }
+func (p *Proxy) servesAllEngines() bool { return p.allEngines != nil && p.swarm.Manages() }
 
 // isAboutAllEngines reports whether a path can refer to objects on any node. Builds and logins use
 // this node's engine; images that it builds can be used from all nodes.
@@ -43,29 +43,29 @@ func isAboutAllEngines(path string) bool {
 
 // forward handles requests in which the swarm's own objects have no part. On managers they
 // go to all engines, on workers to this node's.
-func (f *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
+func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	_, asked, _ := apiversion.CutPath(r.URL.Path)
 	switch {
-	case !f.servesAllEngines():
-		return f.forwardToEngine(w, r)
+	case !p.servesAllEngines():
+		return p.forwardToEngine(w, r)
 	case !isAboutAllEngines(asked):
 		if mayCreateImages(r.Method, asked) {
-			defer f.trackBuild(r.Context())()
+			defer p.trackBuild(r.Context())()
 		}
-		return f.forwardToEngine(w, r)
+		return p.forwardToEngine(w, r)
 	}
-	f.allEngines.Ready(r.Context())
-	f.allEngines.ServeHTTP(w, r)
+	p.allEngines.Ready(r.Context())
+	p.allEngines.ServeHTTP(w, r)
 	return nil
 }
 
 // ask sends a request to this node's engine or, on a manager, to all engines.
-func (f *Proxy) ask(out *http.Request) (*http.Response, error) {
-	if !f.servesAllEngines() {
-		return f.engine.ask(out)
+func (p *Proxy) ask(out *http.Request) (*http.Response, error) {
+	if !p.servesAllEngines() {
+		return p.engine.ask(out)
 	}
-	f.allEngines.Ready(out.Context())
-	return handlerTransport{f.allEngines}.RoundTrip(out)
+	p.allEngines.Ready(out.Context())
+	return handlerTransport{p.allEngines}.RoundTrip(out)
 }
 
 // handlerTransport is an http.RoundTripper that sends requests to a handler in this process.
@@ -131,11 +131,11 @@ func (a *pipeResponse) Flush() { a.WriteHeader(http.StatusOK) }
 var totalFields = []string{"Containers", "ContainersRunning", "ContainersPaused", "ContainersStopped", "Images", "NCPU", "MemTotal", "SystemStatus"}
 
 // setTotals replaces the fields in totalFields by the totals of all engines.
-func (f *Proxy) setTotals(r *http.Request, info *rawjson.Object) error {
-	if !f.servesAllEngines() {
+func (p *Proxy) setTotals(r *http.Request, info *rawjson.Object) error {
+	if !p.servesAllEngines() {
 		return nil
 	}
-	resp, err := f.ask(f.engine.outgoing(r))
+	resp, err := p.ask(p.engine.outgoing(r))
 	if err != nil {
 		return err
 	}
@@ -158,17 +158,17 @@ func (f *Proxy) setTotals(r *http.Request, info *rawjson.Object) error {
 
 // warnings returns warnings about networks and about engines that are not included in the
 // totals.
-func (f *Proxy) warnings() []string {
+func (p *Proxy) warnings() []string {
 	var all []string
-	if f.examiner.Warnings != nil {
-		for _, why := range f.examiner.Warnings() {
+	if p.examiner.Warnings != nil {
+		for _, why := range p.examiner.Warnings() {
 			all = append(all, "WARNING: "+why)
 		}
 	}
-	if !f.servesAllEngines() {
+	if !p.servesAllEngines() {
 		return all
 	}
-	for _, why := range f.allEngines.Warnings() {
+	for _, why := range p.allEngines.Warnings() {
 		all = append(all, "WARNING: "+why)
 	}
 	return all

@@ -20,9 +20,9 @@ func mayCreateImages(method, path string) bool {
 
 // trackBuild makes the handler of all engines read this engine's images again before each
 // response that depends on images, until done is called.
-func (f *Proxy) trackBuild(ctx context.Context) (done func()) {
+func (p *Proxy) trackBuild(ctx context.Context) (done func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	resp, err := f.askAll(ctx, http.MethodPost, dockerapi.UntrackedBuildPath+"?node="+url.QueryEscape(f.node.Local().NodeID))
+	resp, err := p.askAll(ctx, http.MethodPost, dockerapi.UntrackedBuildPath+"?node="+url.QueryEscape(p.node.Local().NodeID))
 	if err != nil {
 		cancel()
 		return func() {}
@@ -34,10 +34,10 @@ func (f *Proxy) trackBuild(ctx context.Context) (done func()) {
 	}
 }
 
-func (f *Proxy) askAll(ctx context.Context, method, path string) (*http.Response, error) {
+func (p *Proxy) askAll(ctx context.Context, method, path string) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, method, "http://engines"+path, http.NoBody)
 	if err != nil {
 		return nil, err
 	}
-	return handlerTransport{f.allEngines}.RoundTrip(r)
+	return handlerTransport{p.allEngines}.RoundTrip(r)
 }

@@ -45,24 +45,24 @@ func mendAsPost(next http.Handler) http.Handler {
 
 // doctor handles requests for the report of this node or, on a manager, of another node. A POST
 // also mends.
-func (f *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
+func (p *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 	mend := r.Method == http.MethodPost
 	node := r.URL.Query().Get("node")
 	var conn net.Conn
 	if node != "" {
-		if !f.servesAllEngines() {
+		if !p.servesAllEngines() {
 			return errdefs.ErrFailedPrecondition.WithMessage("only managers can examine other nodes: run this on a manager, or without a node name")
 		}
 		var err error
-		if conn, err = f.examiner.Dial(r.Context(), node); err != nil {
+		if conn, err = p.examiner.Dial(r.Context(), node); err != nil {
 			return err
 		}
 	}
 	if conn == nil {
-		if f.examiner.Examine == nil {
+		if p.examiner.Examine == nil {
 			return errdefs.ErrFailedPrecondition.WithMessage("this node carries no networks between nodes: the log of its skep says why")
 		}
-		return dockerapi.WriteJSON(w, http.StatusOK, f.examiner.Examine(r.Context(), mend))
+		return dockerapi.WriteJSON(w, http.StatusOK, p.examiner.Examine(r.Context(), mend))
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(r.Context(), func() { conn.Close() })

@@ -15,14 +15,14 @@ import (
 
 // ensureNetworks ensures that the engine has the swarm networks that a request names: the engine
 // has only those in use on this node. They stay until release is called.
-func (f *Proxy) ensureNetworks(r *http.Request) (release func(), err error) {
+func (p *Proxy) ensureNetworks(r *http.Request) (release func(), err error) {
 	var all []func()
 	release = func() {
 		for _, done := range all {
 			done()
 		}
 	}
-	if f.networks == nil || r.Method != http.MethodPost || f.swarm.Status() == "inactive" {
+	if p.networks == nil || r.Method != http.MethodPost || p.swarm.Status() == "inactive" {
 		return release, nil
 	}
 	_, path, _ := apiversion.CutPath(r.URL.Path)
@@ -40,7 +40,7 @@ func (f *Proxy) ensureNetworks(r *http.Request) (release func(), err error) {
 		}
 	}
 	for _, name := range names {
-		done, err := f.networks(r.Context(), name)
+		done, err := p.networks(r.Context(), name)
 		if err != nil {
 			return release, err
 		}

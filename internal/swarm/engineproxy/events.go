@@ -25,7 +25,7 @@ const maxEvent = 4 << 20
 
 // events streams the events of the engine and of the swarm: past events sorted by time,
 // then new ones as they happen. The engine's events are forwarded unchanged.
-func (f *Proxy) events(w http.ResponseWriter, r *http.Request) error {
+func (p *Proxy) events(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	filters, err := apifilter.Parse(query.Get("filters"))
 	if err != nil {
@@ -39,10 +39,10 @@ func (f *Proxy) events(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	past, next, end := f.feed.Listen()
+	past, next, end := p.feed.Listen()
 	defer end()
 	now := time.Now()
-	m := &eventStream{proxy: f, w: w, r: r, filters: filters}
+	m := &eventStream{proxy: p, w: w, r: r, filters: filters}
 	if !since.Before(now) || since.IsZero() && until.IsZero() {
 		return m.follow(query, next)
 	}

@@ -13,17 +13,17 @@ import (
 )
 
 // forwardToEngine forwards a request to the engine.
-func (f *Proxy) forwardToEngine(w http.ResponseWriter, r *http.Request) error {
+func (p *Proxy) forwardToEngine(w http.ResponseWriter, r *http.Request) error {
 	if r.ContentLength != 0 {
 		// Engines respond to some requests, such as image loads, while they still read
 		// them. An error is ignored: writers without full duplex, such as those of
 		// HTTP/2, do not need it.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 	}
-	release, err := f.ensureNetworks(r)
+	release, err := p.ensureNetworks(r)
 	defer release()
 	if err == nil {
-		err = f.exchange(w, r)
+		err = p.exchange(w, r)
 	}
 	if err != nil {
 		// The context without cancellation is used because a client that has closed its
@@ -35,16 +35,16 @@ func (f *Proxy) forwardToEngine(w http.ResponseWriter, r *http.Request) error {
 
 // exchange sends a request to the engine on a new connection and streams the response to
 // the client. It returns an error only if nothing has been written to w.
-func (f *Proxy) exchange(w http.ResponseWriter, r *http.Request) error {
+func (p *Proxy) exchange(w http.ResponseWriter, r *http.Request) error {
 	stop := rawstream.StopOf(r)
-	conn, err := f.engine.dial(stop)
+	conn, err := p.engine.dial(stop)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	q := newEngineRequest(w, r, conn)
-	out := f.engine.outgoing(r)
-	f.convertVersion(out)
+	out := p.engine.outgoing(r)
+	p.convertVersion(out)
 	go q.send(out)
 	defer q.end()
 	stream := mayBecomeStream(r)
@@ -56,12 +56,12 @@ func (f *Proxy) exchange(w http.ResponseWriter, r *http.Request) error {
 	reader := bufio.NewReader(q)
 	resp, err := http.ReadResponse(reader, r)
 	if err != nil {
-		return f.engine.explain(stop, err)
+		return p.engine.explain(stop, err)
 	}
-	f.engine.recordVersion(resp)
-	f.setVersion(resp)
+	p.engine.recordVersion(resp)
+	p.setVersion(resp)
 	if resp.StatusCode == http.StatusSwitchingProtocols && !stream {
-		return fmt.Errorf("the engine at %s responded with %s to a request that is not an upgrade", f.engine.address, resp.Status)
+		return fmt.Errorf("the engine at %s responded with %s to a request that is not an upgrade", p.engine.address, resp.Status)
 	}
 	if rawstream.Begins(resp) {
 		<-q.sent

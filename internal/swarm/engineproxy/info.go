@@ -18,16 +18,16 @@ import (
 
 // ping returns the engine's response with the state of skep's swarm in place of the
 // engine's own.
-func (f *Proxy) ping(w http.ResponseWriter, r *http.Request) error {
-	if f.servesAllEngines() {
-		f.awaitEngines(r)
+func (p *Proxy) ping(w http.ResponseWriter, r *http.Request) error {
+	if p.servesAllEngines() {
+		p.awaitEngines(r)
 	}
-	resp, err := f.askOwn(f.engine.outgoing(r))
+	resp, err := p.askOwn(p.engine.outgoing(r))
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	resp.Header.Set("Swarm", f.swarm.Status())
+	resp.Header.Set("Swarm", p.swarm.Status())
 	rawstream.Relay(w, resp)
 	return nil
 }
@@ -35,18 +35,18 @@ func (f *Proxy) ping(w http.ResponseWriter, r *http.Request) error {
 // info returns the engine's response with skep's swarm in place of the engine's own. On a
 // node of a swarm whose engine is unavailable, it returns the swarm's part only: clients
 // need it to list nodes or to unlock a manager.
-func (f *Proxy) info(w http.ResponseWriter, r *http.Request) error {
-	err := f.edit(w, r, f.askOwn, func(body []byte) ([]byte, error) {
+func (p *Proxy) info(w http.ResponseWriter, r *http.Request) error {
+	err := p.edit(w, r, p.askOwn, func(body []byte) ([]byte, error) {
 		info, err := rawjson.ParseObject(body)
 		if err != nil {
 			return nil, err
 		}
-		ours := f.swarm.Info(r.Context())
+		ours := p.swarm.Info(r.Context())
 		// Clients show only top-level warnings, not those in the field Swarm.
-		if err := warn(info, slices.Concat(f.engineSwarmWarning(info, ours.RemoteManagers), ours.Warnings, f.warnings())); err != nil {
+		if err := warn(info, slices.Concat(p.engineSwarmWarning(info, ours.RemoteManagers), ours.Warnings, p.warnings())); err != nil {
 			return nil, err
 		}
-		if err := f.setTotals(r, info); err != nil {
+		if err := p.setTotals(r, info); err != nil {
 			return nil, err
 		}
 		if err := info.Set("Swarm", ours); err != nil {
@@ -58,7 +58,7 @@ func (f *Proxy) info(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return err
 	}
-	ours := f.swarm.Info(r.Context())
+	ours := p.swarm.Info(r.Context())
 	if node.State(ours.LocalNodeState) == node.Inactive {
 		return err
 	}
@@ -69,7 +69,7 @@ func (f *Proxy) info(w http.ResponseWriter, r *http.Request) error {
 
 // engineSwarmWarning returns a warning if the engine itself is in another swarm. After a takeover, it is
 // a worker of the same one until its tasks have moved to skep.
-func (f *Proxy) engineSwarmWarning(info *rawjson.Object, managers []api.Peer) []string {
+func (p *Proxy) engineSwarmWarning(info *rawjson.Object, managers []api.Peer) []string {
 	var theirs struct {
 		LocalNodeState node.State
 		RemoteManagers []api.Peer
@@ -83,7 +83,7 @@ func (f *Proxy) engineSwarmWarning(info *rawjson.Object, managers []api.Peer) []
 		return nil
 	}
 	return []string{fmt.Sprintf("WARNING: The engine at %s is in a swarm of its own, which skep hides. "+
-		"Two swarms on one machine conflict: run docker swarm leave at the engine's own address.", f.engine.address)}
+		"Two swarms on one machine conflict: run docker swarm leave at the engine's own address.", p.engine.address)}
 }
 
 func warn(info *rawjson.Object, warnings []string) error {
@@ -99,8 +99,8 @@ func warn(info *rawjson.Object, warnings []string) error {
 
 // edit sends a request with ask, applies change to the body of a successful response, and
 // writes the result. Other responses are forwarded unchanged.
-func (f *Proxy) edit(w http.ResponseWriter, r *http.Request, ask func(*http.Request) (*http.Response, error), change func(body []byte) ([]byte, error)) error {
-	resp, err := ask(f.engine.outgoing(r))
+func (p *Proxy) edit(w http.ResponseWriter, r *http.Request, ask func(*http.Request) (*http.Response, error), change func(body []byte) ([]byte, error)) error {
+	resp, err := ask(p.engine.outgoing(r))
 	if err != nil {
 		return err
 	}

@@ -28,20 +28,20 @@ const (
 
 // ManagerHandler returns a handler that gives the swarm's managers access to this node's engine.
 // The remote address of a request is the manager's node ID.
-func (f *Proxy) ManagerHandler(access Access) http.Handler {
-	audited := dockerapi.Audit{Log: f.auditLog, Via: audit.ViaManagers}
+func (p *Proxy) ManagerHandler(access Access) http.Handler {
+	audited := dockerapi.Audit{Log: p.auditLog, Via: audit.ViaManagers}
 	return mendAsPost(audited.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := f.serveManager(w, r, access); err != nil {
+		if err := p.serveManager(w, r, access); err != nil {
 			dockerapi.WriteError(w, r, err)
 		}
 	})))
 }
 
-func (f *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {
+func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {
 	_, asked, _ := apiversion.CutPath(r.URL.Path)
 	allowed := access.permits(r, asked)
-	if f.logger.Enabled(r.Context(), slog.LevelDebug) {
-		f.logger.Debug("engine request from a manager",
+	if p.logger.Enabled(r.Context(), slog.LevelDebug) {
+		p.logger.Debug("engine request from a manager",
 			"manager", r.RemoteAddr, "method", r.Method, "path", asked, "allowed", allowed)
 	}
 	switch {
@@ -51,9 +51,9 @@ func (f *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Acce
 				"see --engine-api of its skep daemon", access, r.Method, asked))
 	case asked == doctorPath:
 		r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
-		return f.doctor(w, r)
+		return p.doctor(w, r)
 	}
-	return f.forwardToEngine(w, r)
+	return p.forwardToEngine(w, r)
 }
 
 // permits reports whether managers may send a request to this node's engine; asked is its path without the API

@@ -36,21 +36,21 @@ func swarmNetworkID(network *rawjson.Object) string {
 }
 
 // listNetworks lists the swarm's networks, followed by the engine's.
-func (f *Proxy) listNetworks(w http.ResponseWriter, r *http.Request) error {
-	if !f.swarm.Manages() {
-		return f.forward(w, r)
+func (p *Proxy) listNetworks(w http.ResponseWriter, r *http.Request) error {
+	if !p.swarm.Manages() {
+		return p.forward(w, r)
 	}
 	filters, err := apifilter.Parse(r.URL.Query().Get("filters"))
 	if err != nil {
 		return err
 	}
-	networks, err := f.swarm.Networks(r.Context(), filters)
+	networks, err := p.swarm.Networks(r.Context(), filters)
 	if err != nil {
 		// The engine's networks stay usable without the swarm's.
-		f.logger.Warn("cannot list the swarm's networks; listing only the engine's", "err", err)
-		return f.forward(w, r)
+		p.logger.Warn("cannot list the swarm's networks; listing only the engine's", "err", err)
+		return p.forward(w, r)
 	}
-	return f.edit(w, r, f.ask, func(body []byte) ([]byte, error) {
+	return p.edit(w, r, p.ask, func(body []byte) ([]byte, error) {
 		local, err := rawjson.ParseObjects(body)
 		if err != nil {
 			return nil, err
@@ -74,7 +74,7 @@ func (f *Proxy) listNetworks(w http.ResponseWriter, r *http.Request) error {
 
 // createNetwork creates overlay networks in the swarm. All others are created by the
 // engine.
-func (f *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
+func (p *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
 	body, err := dockerapi.ReadJSON(r)
 	if err != nil {
 		return err
@@ -82,17 +82,17 @@ func (f *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
 	var want struct{ Name, Driver, Scope string }
 	// If the body cannot be decoded, the engine returns the error.
 	readable := json.Unmarshal(body, &want) == nil
-	if readable && (want.Driver == "overlay" || want.Scope == "swarm") && f.swarm.Status() != string(node.Inactive) {
-		made, err := f.swarm.CreateNetwork(r.Context(), body)
+	if readable && (want.Driver == "overlay" || want.Scope == "swarm") && p.swarm.Status() != string(node.Inactive) {
+		made, err := p.swarm.CreateNetwork(r.Context(), body)
 		if err != nil {
 			return err
 		}
 		return dockerapi.WriteJSON(w, http.StatusCreated, made)
 	}
-	if readable && f.swarm.Manages() {
+	if readable && p.swarm.Manages() {
 		// The error is ignored: local networks can be created while the swarm is
 		// unavailable.
-		similar, _ := f.swarm.Networks(r.Context(), apifilter.New("name="+want.Name))
+		similar, _ := p.swarm.Networks(r.Context(), apifilter.New("name="+want.Name))
 		for _, n := range similar {
 			if n.Name == want.Name {
 				return swarmapi.NameTaken(want.Name)
@@ -100,24 +100,24 @@ func (f *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	return f.forward(w, r)
+	return p.forward(w, r)
 }
 
 // inspectNetwork prefers an engine's network to a swarm network of the same name, unless
 // the request has scope=swarm.
-func (f *Proxy) inspectNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
+func (p *Proxy) inspectNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
 	if r.URL.Query().Get("scope") == "swarm" {
-		return f.showNetwork(w, r, ref)
+		return p.showNetwork(w, r, ref)
 	}
-	if !f.swarm.Manages() {
-		return f.forward(w, r)
+	if !p.swarm.Manages() {
+		return p.forward(w, r)
 	}
-	return f.engineOrSwarm(w, r, ref, func(ref string) error { return f.showNetwork(w, r, ref) })
+	return p.engineOrSwarm(w, r, ref, func(ref string) error { return p.showNetwork(w, r, ref) })
 }
 
 // showNetwork writes a swarm network, with the containers that it has on this node.
-func (f *Proxy) showNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
-	found, err := f.swarm.Network(r.Context(), ref, dockerapi.Bool(r, "verbose"))
+func (p *Proxy) showNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
+	found, err := p.swarm.Network(r.Context(), ref, dockerapi.Bool(r, "verbose"))
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (f *Proxy) showNetwork(w http.ResponseWriter, r *http.Request, ref string) 
 		return err
 	}
 	// An error is ignored: the swarm network exists even while the engine is unavailable.
-	if standIn, err := f.standIn(r, found.Name); err == nil && standIn != nil && swarmNetworkID(standIn) == found.ID {
+	if standIn, err := p.standIn(r, found.Name); err == nil && standIn != nil && swarmNetworkID(standIn) == found.ID {
 		if containers, ok := standIn.Get("Containers"); ok {
 			object, err := rawjson.ParseObject(shown)
 			if err != nil {
@@ -141,13 +141,13 @@ func (f *Proxy) showNetwork(w http.ResponseWriter, r *http.Request, ref string) 
 
 // standIn returns the engine's network ref if it implements a swarm network, and nil
 // otherwise.
-func (f *Proxy) standIn(r *http.Request, ref string) (*rawjson.Object, error) {
+func (p *Proxy) standIn(r *http.Request, ref string) (*rawjson.Object, error) {
 	_, path, _ := apiversion.CutPath(r.URL.Path)
-	question := f.engine.outgoing(r)
+	question := p.engine.outgoing(r)
 	question.Method, question.Body, question.ContentLength = http.MethodGet, http.NoBody, 0
 	question.URL.Path = strings.TrimSuffix(r.URL.Path, path) + "/networks/" + ref
 	question.URL.RawPath, question.URL.RawQuery = "", ""
-	resp, err := f.ask(question)
+	resp, err := p.ask(question)
 	if err != nil {
 		return nil, err
 	}
@@ -166,12 +166,12 @@ func (f *Proxy) standIn(r *http.Request, ref string) (*rawjson.Object, error) {
 	return network, nil
 }
 
-func (f *Proxy) removeNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
-	if !f.swarm.Manages() {
-		return f.forward(w, r)
+func (p *Proxy) removeNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
+	if !p.swarm.Manages() {
+		return p.forward(w, r)
 	}
-	return f.engineOrSwarm(w, r, ref, func(ref string) error {
-		if err := f.swarm.RemoveNetwork(r.Context(), ref); err != nil {
+	return p.engineOrSwarm(w, r, ref, func(ref string) error {
+		if err := p.swarm.RemoveNetwork(r.Context(), ref); err != nil {
 			return err
 		}
 		w.WriteHeader(http.StatusNoContent)
@@ -182,8 +182,8 @@ func (f *Proxy) removeNetwork(w http.ResponseWriter, r *http.Request, ref string
 // engineOrSwarm calls answer, which uses the swarm's networks, if the engine does not have the
 // network ref, or has it only as the local part of a swarm network. If the swarm does not
 // have it either, the client gets the engine's response.
-func (f *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string, answer func(ref string) error) error {
-	standIn, err := f.standIn(r, ref)
+func (p *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string, answer func(ref string) error) error {
+	standIn, err := p.standIn(r, ref)
 	switch {
 	case err != nil: // the engine is unavailable
 		if found := answer(ref); !errdefs.IsNotFound(found) {
@@ -195,9 +195,9 @@ func (f *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string
 		if err := answer(ref); !errdefs.IsNotFound(err) {
 			return err
 		}
-		return f.forward(w, r) // left over from a deleted swarm network
+		return p.forward(w, r) // left over from a deleted swarm network
 	}
-	resp, err := f.ask(f.engine.outgoing(r))
+	resp, err := p.ask(p.engine.outgoing(r))
 	if err != nil {
 		return err
 	}
@@ -212,13 +212,13 @@ func (f *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string
 }
 
 // pruneNetworks removes unused networks of the swarm and of the engine.
-func (f *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
+func (p *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 	filters, err := apifilter.Parse(r.URL.Query().Get("filters"))
 	if err != nil {
 		return err
 	}
-	if !f.swarm.Manages() {
-		return f.forward(w, r)
+	if !p.swarm.Manages() {
+		return p.forward(w, r)
 	}
 	if !filters.Contains("label!") { // engines exclude only what matches all label! values, so another would weaken the user's
 		r = r.Clone(r.Context())
@@ -226,7 +226,7 @@ func (f *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 		query.Set("filters", filters.With("label!", skeplabel.Network).String())
 		r.URL.RawQuery = query.Encode()
 	}
-	return f.edit(w, r, f.ask, func(body []byte) ([]byte, error) {
+	return p.edit(w, r, p.ask, func(body []byte) ([]byte, error) {
 		answer, err := rawjson.ParseObject(body)
 		if err != nil {
 			return nil, err
@@ -235,9 +235,9 @@ func (f *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 		if _, err := answer.Decode("NetworksDeleted", &removed); err != nil {
 			return nil, err
 		}
-		ours, err := f.swarm.PruneNetworks(r.Context(), filters)
+		ours, err := p.swarm.PruneNetworks(r.Context(), filters)
 		if err != nil {
-			f.logger.Warn("could not remove all unused networks of the swarm", "err", err)
+			p.logger.Warn("could not remove all unused networks of the swarm", "err", err)
 		}
 		if len(ours) > 0 {
 			err = answer.Set("NetworksDeleted", append(ours, removed...))

@@ -58,39 +58,39 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	upstream := newUpstream(address, cfg.TLS)
-	f := &Proxy{
+	p := &Proxy{
 		engine: upstream, node: cfg.Node,
 		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
 	}
-	f.swarm = swarmapi.New(cfg.Node, upstream)
+	p.swarm = swarmapi.New(cfg.Node, upstream)
 	options := cfg.Options
-	options.APIVersion = f.apiVersion
+	options.APIVersion = p.apiVersion
 	options.Audit.TaskOf = upstream.taskOf
-	f.auditLog = options.Audit.Log
+	p.auditLog = options.Audit.Log
 	// On workers, clients use the engine's API versions, which may be newer than any that
 	// skep knows. They may keep using those when the node becomes a manager.
 	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}
 	if options.Logger == nil {
 		options.Logger = cfg.Logger
 	}
-	f.routes = dockerapi.Routes(options, f.swarm)
-	f.handler = mendAsPost(dockerapi.Guard(options, http.HandlerFunc(f.route)))
-	return f, nil
+	p.routes = dockerapi.Routes(options, p.swarm)
+	p.handler = mendAsPost(dockerapi.Guard(options, http.HandlerFunc(p.route)))
+	return p, nil
 }
 
-func (f *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) { f.handler.ServeHTTP(w, r) }
+func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.handler.ServeHTTP(w, r) }
 
 // Run receives the swarm's events until ctx is done, and then closes idle connections to
 // the engine. Requests may be served before and after.
-func (f *Proxy) Run(ctx context.Context) error {
-	defer f.engine.transport.CloseIdleConnections()
-	return f.feed.Run(ctx)
+func (p *Proxy) Run(ctx context.Context) error {
+	defer p.engine.transport.CloseIdleConnections()
+	return p.feed.Run(ctx)
 }
 
 // route passes a request to its handler and writes the error that the handler returns.
-func (f *Proxy) route(w http.ResponseWriter, r *http.Request) {
+func (p *Proxy) route(w http.ResponseWriter, r *http.Request) {
 	_, path, _ := apiversion.CutPath(r.URL.Path)
-	answer, lasting := f.handlerOf(r.Method, path)
+	answer, lasting := p.handlerOf(r.Method, path)
 	// A closed write side does not mean that the client has disconnected, and neither
 	// does an expired timeout: the error must be written in both cases.
 	user := r.WithContext(context.WithoutCancel(r.Context()))
@@ -108,35 +108,35 @@ type answerer func(http.ResponseWriter, *http.Request) error
 
 // handlerOf returns the handler for a path. It also reports whether responses may last as
 // long as the client wants; all others have a timeout.
-func (f *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
+func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 	network, isNetwork := strings.CutPrefix(path, "/networks/")
 	switch {
 	case swarmapi.Owns(path):
 		return func(w http.ResponseWriter, r *http.Request) error {
-			f.routes.ServeHTTP(w, r)
+			p.routes.ServeHTTP(w, r)
 			return nil
 		}, strings.HasSuffix(path, "/logs") || path == swarmapi.WatchPath
 	case path == "/_ping" && (method == http.MethodGet || method == http.MethodHead):
-		return f.ping, false
+		return p.ping, false
 	case method == http.MethodGet && path == "/version":
-		return f.version, false
+		return p.version, false
 	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
-		return f.doctor, false
+		return p.doctor, false
 	case method == http.MethodGet && path == "/info":
-		return f.info, false
+		return p.info, false
 	case method == http.MethodGet && path == "/events":
-		return f.events, true
+		return p.events, true
 	case method == http.MethodGet && (path == "/networks" || path == "/networks/"):
-		return f.listNetworks, false
+		return p.listNetworks, false
 	case method == http.MethodPost && path == "/networks/create":
-		return f.createNetwork, false
+		return p.createNetwork, false
 	case method == http.MethodPost && path == "/networks/prune":
-		return f.pruneNetworks, false
+		return p.pruneNetworks, false
 	case method == http.MethodGet && isNetwork:
-		return func(w http.ResponseWriter, r *http.Request) error { return f.inspectNetwork(w, r, network) }, false
+		return func(w http.ResponseWriter, r *http.Request) error { return p.inspectNetwork(w, r, network) }, false
 	case method == http.MethodDelete && isNetwork:
-		return func(w http.ResponseWriter, r *http.Request) error { return f.removeNetwork(w, r, network) }, false
+		return func(w http.ResponseWriter, r *http.Request) error { return p.removeNetwork(w, r, network) }, false
 	default:
-		return f.forward, true
+		return p.forward, true
 	}
 }

@@ -22,19 +22,19 @@ import (
 const pingWait = time.Second
 
 // apiVersion returns the API version to advertise.
-func (f *Proxy) apiVersion() apiversion.Version {
-	if f.servesAllEngines() {
-		return f.allEngines.APIVersion()
+func (p *Proxy) apiVersion() apiversion.Version {
+	if p.servesAllEngines() {
+		return p.allEngines.APIVersion()
 	}
-	return f.engine.apiVersion()
+	return p.engine.apiVersion()
 }
 
 // askOwn sends a request to this node's own engine.
-func (f *Proxy) askOwn(out *http.Request) (*http.Response, error) {
-	f.convertVersion(out)
-	resp, err := f.engine.ask(out)
+func (p *Proxy) askOwn(out *http.Request) (*http.Response, error) {
+	p.convertVersion(out)
+	resp, err := p.engine.ask(out)
 	if err == nil {
-		f.setVersion(resp)
+		p.setVersion(resp)
 	}
 	return resp, err
 }
@@ -42,8 +42,8 @@ func (f *Proxy) askOwn(out *http.Request) (*http.Response, error) {
 // convertVersion changes the API version in a request's path to the nearest that this
 // node's own engine supports. On workers the path stays unchanged, since clients already
 // use that engine's versions.
-func (f *Proxy) convertVersion(out *http.Request) {
-	if !f.servesAllEngines() {
+func (p *Proxy) convertVersion(out *http.Request) {
+	if !p.servesAllEngines() {
 		return
 	}
 	given, _, versioned := apiversion.CutPath(out.URL.Path)
@@ -51,7 +51,7 @@ func (f *Proxy) convertVersion(out *http.Request) {
 	if !versioned || err != nil {
 		return
 	}
-	oldest, newest := f.engine.versions(out.Context())
+	oldest, newest := p.engine.versions(out.Context())
 	got := want.Clamp(oldest, newest)
 	if got == want {
 		return
@@ -64,24 +64,24 @@ func (f *Proxy) convertVersion(out *http.Request) {
 }
 
 // setVersion replaces the API version in the header of an engine's response.
-func (f *Proxy) setVersion(resp *http.Response) {
-	if f.servesAllEngines() {
-		resp.Header.Set("Api-Version", f.allEngines.APIVersion().String())
+func (p *Proxy) setVersion(resp *http.Response) {
+	if p.servesAllEngines() {
+		resp.Header.Set("Api-Version", p.allEngines.APIVersion().String())
 	}
 }
 
 // version handles GET /version, from which some clients read the API version.
-func (f *Proxy) version(w http.ResponseWriter, r *http.Request) error {
-	if !f.servesAllEngines() {
-		return f.forwardToEngine(w, r)
+func (p *Proxy) version(w http.ResponseWriter, r *http.Request) error {
+	if !p.servesAllEngines() {
+		return p.forwardToEngine(w, r)
 	}
-	f.awaitEngines(r)
-	return f.edit(w, r, f.askOwn, func(body []byte) ([]byte, error) {
+	p.awaitEngines(r)
+	return p.edit(w, r, p.askOwn, func(body []byte) ([]byte, error) {
 		answer, err := rawjson.ParseObject(body)
 		if err != nil {
 			return nil, err
 		}
-		newest := f.allEngines.APIVersion()
+		newest := p.allEngines.APIVersion()
 		replaceVersions(answer, newest)
 		if raw, ok := answer.Get("Components"); ok {
 			components, err := rawjson.ParseObjects(raw)
@@ -115,8 +115,8 @@ func replaceVersions(o *rawjson.Object, newest apiversion.Version) bool {
 }
 
 // awaitEngines waits up to pingWait for the API versions of a new manager's engines.
-func (f *Proxy) awaitEngines(r *http.Request) {
+func (p *Proxy) awaitEngines(r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), pingWait)
 	defer cancel()
-	f.allEngines.Ready(ctx)
+	p.allEngines.Ready(ctx)
 }

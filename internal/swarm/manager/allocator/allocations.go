@@ -95,7 +95,7 @@ type lease struct {
 }
 
 func newAllocations(pools []netip.Prefix, bits int) *allocations {
-	b := &allocations{
+	al := &allocations{
 		space:    ipam.NewSpace(pools, bits),
 		vnis:     idset.New(firstVNI, lastVNI),
 		ports:    map[swarmv1.PortConfig_Protocol]*idset.Set{},
@@ -103,15 +103,17 @@ func newAllocations(pools []netip.Prefix, bits int) *allocations {
 		nodes: map[string]map[string]*nodeAttachment{}, leases: map[string]*lease{}, failures: map[string]error{},
 	}
 	for protocol := range swarmv1.PortConfig_Protocol_name {
-		b.ports[swarmv1.PortConfig_Protocol(protocol)] = idset.New(firstPort, lastPort)
+		al.ports[swarmv1.PortConfig_Protocol(protocol)] = idset.New(firstPort, lastPort)
 	}
-	return b
+	return al
 }
 
 // invalidateOnDiscard must be called before resources are released in tx whose owner is stored. If
 // tx is discarded, the owner still has them, and the allocations must be loaded again. Allocating
 // needs no such care: the resources are released when their owner is checked next.
-func (b *allocations) invalidateOnDiscard(tx *store.Tx) { tx.OnDiscard(func() { b.stale.Store(true) }) }
+func (al *allocations) invalidateOnDiscard(tx *store.Tx) {
+	tx.OnDiscard(func() { al.stale.Store(true) })
+}
 
 // exhaustedError reports that a kind of resource is used up.
 type exhaustedError string

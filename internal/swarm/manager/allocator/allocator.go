@@ -79,11 +79,11 @@ func (a *Allocator) begin(ctx context.Context) (*workQueue, error) {
 
 // load reads the allocations from the store. The caller must hold a.mu.
 func (a *Allocator) load(view *store.View) {
-	b, err := load(view, a.now())
+	al, err := load(view, a.now())
 	if err != nil {
 		a.log.Error("networks of the swarm overlap, and some cannot run tasks: remove and recreate them", "err", err)
 	}
-	a.allocations = b
+	a.allocations = al
 }
 
 func (a *Allocator) reset() {

@@ -11,21 +11,21 @@ import (
 )
 
 // attach allocates everything that a task needs on its node, or nothing.
-func (b *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) error {
+func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) error {
 	// It may have a lease from a transaction that was lost.
-	b.release(t.GetId(), now)
+	al.release(t.GetId(), now)
 	s := tx.Services.Get(t.GetServiceId())
 	if s == nil && t.GetServiceId() != "" {
 		return fmt.Errorf("its service has been removed")
 	}
-	s, err := b.ensureService(tx, t, s)
+	s, err := al.ensureService(tx, t, s)
 	if err != nil {
 		return err
 	}
 	l := &lease{node: t.GetNodeId()}
-	networks, err := b.attachNetworks(tx, t, s, l)
+	networks, err := al.attachNetworks(tx, t, s, l)
 	if err == nil && len(l.own) > 0 {
-		err = b.attachNode(tx, l)
+		err = al.attachNode(tx, l)
 	}
 	if err != nil {
 		for _, a := range l.own {
@@ -38,11 +38,11 @@ func (b *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) error
 		t.Endpoint = s.GetEndpoint()
 	}
 	if len(l.own) > 0 {
-		l.virtual = b.serviceOf(s).virtual
+		l.virtual = al.serviceOf(s).virtual
 		for _, a := range l.virtual {
 			a.retain()
 		}
-		b.leases[t.GetId()] = l
+		al.leases[t.GetId()] = l
 	}
 	return nil
 }
@@ -54,23 +54,23 @@ const inlineSize = 64 << 10
 // ensureService returns the service of a task, or an error if the task has to wait: its networks
 // need subnets, and the service needs an endpoint. Each version of a service is checked once, not
 // for each of its tasks.
-func (b *allocations) ensureService(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service) (*swarmv1.Service, error) {
+func (al *allocations) ensureService(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service) (*swarmv1.Service, error) {
 	for _, a := range attachments(t.GetSpec(), s) {
-		if err := b.ensureNetwork(tx, tx.Networks.Find(a.GetTarget())); err != nil {
+		if err := al.ensureNetwork(tx, tx.Networks.Find(a.GetTarget())); err != nil {
 			return nil, err
 		}
 	}
-	if s == nil || b.serviceOf(s).checked == s {
+	if s == nil || al.serviceOf(s).checked == s {
 		return s, nil
 	}
 	if !complete(tx.View, s) {
-		if err := b.ensureNetwork(tx, ingress(tx.View)); err != nil {
+		if err := al.ensureNetwork(tx, ingress(tx.View)); err != nil {
 			return nil, err
 		}
 		if s.SizeVT() > inlineSize {
-			return nil, b.notReady("service %s has no addresses yet", s)
+			return nil, al.notReady("service %s has no addresses yet", s)
 		}
-		with, err := b.allocateService(tx, s)
+		with, err := al.allocateService(tx, s)
 		if err != nil {
 			return nil, fmt.Errorf("service %s has no addresses yet: %w", s.GetSpec().GetAnnotations().GetName(), err)
 		}
@@ -79,17 +79,17 @@ func (b *allocations) ensureService(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Se
 		}
 		s = with
 	}
-	b.serviceOf(s).checked = s
+	al.serviceOf(s).checked = s
 	return s, nil
 }
 
 // ensureNetwork allocates a network's subnets if it has none. Missing or large networks are
 // skipped, and reported when they are used.
-func (b *allocations) ensureNetwork(tx *store.Tx, n *swarmv1.Network) error {
+func (al *allocations) ensureNetwork(tx *store.Tx, n *swarmv1.Network) error {
 	if n == nil || allocated(n) || n.SizeVT() > inlineSize {
 		return nil
 	}
-	with, err := b.allocateNetwork(tx.View, n)
+	with, err := al.allocateNetwork(tx.View, n)
 	if err != nil {
 		return fmt.Errorf("network %s has no subnet: %w", n.GetSpec().GetAnnotations().GetName(), err)
 	}
@@ -98,33 +98,33 @@ func (b *allocations) ensureNetwork(tx *store.Tx, n *swarmv1.Network) error {
 
 // notReady returns an error for an object that is not allocated yet, with the reason if it is
 // known.
-func (b *allocations) notReady(format string, o store.Object) error {
+func (al *allocations) notReady(format string, o store.Object) error {
 	err := fmt.Errorf(format, store.Annotations(o).GetName())
-	if why := b.failures[o.GetId()]; why != nil {
+	if why := al.failures[o.GetId()]; why != nil {
 		err = fmt.Errorf("%w: %w", err, why)
 	}
 	return err
 }
 
-func (b *allocations) serviceOf(s *swarmv1.Service) *service {
-	has := b.services[s.GetId()]
+func (al *allocations) serviceOf(s *swarmv1.Service) *service {
+	has := al.services[s.GetId()]
 	if has == nil {
 		has = &service{}
 		if s != nil {
-			b.services[s.GetId()] = has
+			al.services[s.GetId()] = has
 		}
 	}
 	return has
 }
 
 // attachNetworks allocates a task's own addresses, and adds them to l.
-func (b *allocations) attachNetworks(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service, l *lease) ([]*swarmv1.NetworkAttachment, error) {
+func (al *allocations) attachNetworks(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service, l *lease) ([]*swarmv1.NetworkAttachment, error) {
 	var joined []*swarmv1.NetworkAttachment
 	if slices.ContainsFunc(s.GetEndpoint().GetPorts(), viaIngress) {
-		if b.ingress == nil {
+		if al.ingress == nil {
 			return nil, fmt.Errorf("the ingress network is not there any more")
 		}
-		a, err := b.allocateAddresses(tx, tx.Networks.Get(b.ingress.id), nil, l)
+		a, err := al.allocateAddresses(tx, tx.Networks.Get(al.ingress.id), nil, l)
 		if err != nil {
 			return nil, err
 		}
@@ -138,7 +138,7 @@ func (b *allocations) attachNetworks(tx *store.Tx, t *swarmv1.Task, s *swarmv1.S
 		if slices.ContainsFunc(joined, func(a *swarmv1.NetworkAttachment) bool { return a.GetNetwork() == n }) {
 			continue
 		}
-		a, err := b.allocateAddresses(tx, n, c.GetAddresses(), l)
+		a, err := al.allocateAddresses(tx, n, c.GetAddresses(), l)
 		if err != nil {
 			return nil, err
 		}
@@ -150,16 +150,16 @@ func (b *allocations) attachNetworks(tx *store.Tx, t *swarmv1.Task, s *swarmv1.S
 
 // allocateAddresses allocates one address for each address family of the network: the requested
 // ones, else any.
-func (b *allocations) allocateAddresses(tx *store.Tx, n *swarmv1.Network, requested []string, l *lease) (*swarmv1.NetworkAttachment, error) {
+func (al *allocations) allocateAddresses(tx *store.Tx, n *swarmv1.Network, requested []string, l *lease) (*swarmv1.NetworkAttachment, error) {
 	joined := &swarmv1.NetworkAttachment{Network: n}
 	node := tx.Nodes.Get(l.node)
 	if !swarmv1.SpansNodes(n.GetSpec()) {
 		if !allocated(n) {
-			return nil, b.notReady("network %s is not ready yet", n)
+			return nil, al.notReady("network %s is not ready yet", n)
 		}
 		return joined, nil
 	}
-	in, err := b.network(n)
+	in, err := al.network(n)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (b *allocations) allocateAddresses(tx *store.Tx, n *swarmv1.Network, reques
 	}
 	v4, v6 := in.poolsFor(node)
 	if !has4 {
-		a, err := b.take(tx, in, v4)
+		a, err := al.take(tx, in, v4)
 		if err != nil {
 			return nil, err
 		}
@@ -207,13 +207,13 @@ func parseAddress(s string) (netip.Addr, error) {
 }
 
 // release releases everything that a task has, if anything.
-func (b *allocations) release(task string, now time.Time) {
-	l := b.leases[task]
+func (al *allocations) release(task string, now time.Time) {
+	l := al.leases[task]
 	if l == nil {
 		return
 	}
-	delete(b.leases, task)
-	b.releaseNetworks(l, now)
+	delete(al.leases, task)
+	al.releaseNetworks(l, now)
 	for _, a := range l.own {
 		a.free()
 	}

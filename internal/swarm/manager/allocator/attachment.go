@@ -79,11 +79,11 @@ func (a *Allocator) attachContainer(ctx context.Context, config *swarmv1.Network
 func (a *Allocator) attachWithinShare(tx *store.Tx, t *swarmv1.Task) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	b := a.allocationsFor(tx)
-	if err := b.attach(tx, t, a.now()); err != nil {
+	al := a.allocationsFor(tx)
+	if err := al.attach(tx, t, a.now()); err != nil {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}
-	return b.checkShare(tx.View, t)
+	return al.checkShare(tx.View, t)
 }
 
 // admit returns an error if writing the attachment t would exceed a limit of its node.

@@ -87,13 +87,13 @@ func checkRequested(addresses []string) error {
 
 // checkShare returns an error if the new attachment t, which has its addresses but is not stored yet,
 // leaves too few for other nodes.
-func (b *allocations) checkShare(view *store.View, t *swarmv1.Task) error {
+func (al *allocations) checkShare(view *store.View, t *swarmv1.Task) error {
 	node, attached := view.Nodes.Get(t.GetNodeId()), t.GetNetworks()[0]
 	// Managers may use everything. While tasks move, engines attach the containers of skep's tasks.
 	if node.GetRole() == swarmv1.NodeRole_MANAGER || extension.Moving(attached.GetNetwork()) {
 		return nil
 	}
-	for _, a := range b.parse(attached) {
+	for _, a := range al.parse(attached) {
 		pools, v6 := a.in.poolsFor(node)
 		if a.Is6() {
 			pools = v6
@@ -105,7 +105,7 @@ func (b *allocations) checkShare(view *store.View, t *swarmv1.Task) error {
 		for _, p := range pools {
 			free += p.Available()
 		}
-		held := b.heldBy(view, t.GetNodeId(), pools)
+		held := al.heldBy(view, t.GetNodeId(), pools)
 		if held >= heldPerFree*(free+1) {
 			return status.Errorf(codes.ResourceExhausted,
 				"containers of this node have %d addresses of network %s, and the last %d are kept for tasks "+
@@ -117,9 +117,9 @@ func (b *allocations) checkShare(view *store.View, t *swarmv1.Task) error {
 }
 
 // heldBy returns how many addresses in the ranges of pools the attachments of a node have.
-func (b *allocations) heldBy(view *store.View, nodeID string, pools []*ipam.Pool) (held uint64) {
+func (al *allocations) heldBy(view *store.View, nodeID string, pools []*ipam.Pool) (held uint64) {
 	for t := range view.Tasks.ByNode(nodeID) {
-		l := b.leases[t.GetId()]
+		l := al.leases[t.GetId()]
 		if l == nil || t.GetSpec().GetAttachment() == nil {
 			continue
 		}

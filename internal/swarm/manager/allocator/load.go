@@ -24,31 +24,31 @@ const defaultPool, defaultSubnet = "10.0.0.0/8", 24
 // load derives the allocations from the store. The error lists resources with two owners; the older
 // owner keeps them.
 func load(view *store.View, now time.Time) (*allocations, error) {
-	b := newAllocations(poolsOf(view))
+	al := newAllocations(poolsOf(view))
 	var wrong []error
 	for _, n := range eldest(view.Networks.All()) {
-		if err := b.readNetwork(n); err != nil {
+		if err := al.readNetwork(n); err != nil {
 			wrong = append(wrong, err)
 		}
 	}
 	last := lastAddresses{}
 	for s := range view.Services.All() {
-		b.readService(s, last)
+		al.readService(s, last)
 	}
 	for n := range view.Nodes.All() {
 		for _, a := range n.GetAttachments() {
-			if own := b.own(a); len(own) > 0 {
-				b.markIdle(n.GetId(), b.addAttachment(n.GetId(), own[0]), now)
+			if own := al.own(a); len(own) > 0 {
+				al.markIdle(n.GetId(), al.addAttachment(n.GetId(), own[0]), now)
 			}
 		}
 	}
 	for t := range view.Tasks.Unordered() {
-		b.readTask(t, last)
+		al.readTask(t, last)
 	}
 	for in, given := range last {
 		in.pool(given.Addr).Resume(given.Addr)
 	}
-	return b, errors.Join(wrong...)
+	return al, errors.Join(wrong...)
 }
 
 func poolsOf(view *store.View) ([]netip.Prefix, int) {
@@ -77,19 +77,19 @@ func older(a, b *timestamppb.Timestamp) int {
 	return cmp.Or(cmp.Compare(a.GetSeconds(), b.GetSeconds()), cmp.Compare(a.GetNanos(), b.GetNanos()))
 }
 
-func (b *allocations) readNetwork(n *swarmv1.Network) error {
+func (al *allocations) readNetwork(n *swarmv1.Network) error {
 	if !allocated(n) || !swarmv1.SpansNodes(n.GetSpec()) {
 		return nil
 	}
 	vnis, err := parseVNIs(n.GetDriverState().GetOptions()[swarmv1.OptionVNIs])
 	if err == nil {
 		var entry *network
-		entry, err = b.register(n, proto.CloneOf(n.GetIpam()).GetConfigs(), vnis)
+		entry, err = al.register(n, proto.CloneOf(n.GetIpam()).GetConfigs(), vnis)
 		if err == nil {
-			b.space.Resume(entry.subnets[0])
-			b.vnis.Resume(entry.vnis[0])
+			al.space.Resume(entry.subnets[0])
+			al.vnis.Resume(entry.vnis[0])
 			if subnet := extension.SkepSubnet(n); subnet != "" {
-				err = b.addSkepSubnet(entry, subnet)
+				err = al.addSkepSubnet(entry, subnet)
 			}
 		}
 		if err == nil {
@@ -99,23 +99,23 @@ func (b *allocations) readNetwork(n *swarmv1.Network) error {
 	return fmt.Errorf("network %s: %w", n.GetSpec().GetAnnotations().GetName(), err)
 }
 
-func (b *allocations) readService(s *swarmv1.Service, last lastAddresses) {
-	has := &service{virtual: b.shareVirtual(s.GetEndpoint())}
+func (al *allocations) readService(s *swarmv1.Service, last lastAddresses) {
+	has := &service{virtual: al.shareVirtual(s.GetEndpoint())}
 	for _, c := range s.GetEndpoint().GetPorts() {
-		if p := (port{c.GetProtocol(), c.GetPublishedPort()}); viaIngress(c) && b.ports[p.protocol].Reserve(uint64(p.number)) {
+		if p := (port{c.GetProtocol(), c.GetPublishedPort()}); viaIngress(c) && al.ports[p.protocol].Reserve(uint64(p.number)) {
 			has.ports = append(has.ports, p)
-			b.ports[p.protocol].Resume(uint64(p.number))
+			al.ports[p.protocol].Resume(uint64(p.number))
 		}
 	}
 	for _, a := range has.virtual {
 		last.record(a, s.GetMeta().GetCreatedAt())
 	}
-	b.services[s.GetId()] = has
+	al.services[s.GetId()] = has
 }
 
 // shareVirtual adds a user of an endpoint's virtual addresses.
-func (b *allocations) shareVirtual(e *swarmv1.Endpoint) []address {
-	all := b.virtualOf(e)
+func (al *allocations) shareVirtual(e *swarmv1.Endpoint) []address {
+	all := al.virtualOf(e)
 	for _, a := range all {
 		if a.in.virtual[a.Addr] == 0 {
 			a.in.hold(a.Addr)
@@ -125,13 +125,13 @@ func (b *allocations) shareVirtual(e *swarmv1.Endpoint) []address {
 	return all
 }
 
-func (b *allocations) readTask(t *swarmv1.Task, last lastAddresses) {
+func (al *allocations) readTask(t *swarmv1.Task, last lastAddresses) {
 	if len(t.GetNetworks()) == 0 {
 		return
 	}
 	if tasks.Ended(t) {
 		for _, n := range t.GetNetworks() {
-			for _, a := range b.parse(n) {
+			for _, a := range al.parse(n) {
 				last.record(a, t.GetMeta().GetCreatedAt())
 			}
 		}
@@ -139,7 +139,7 @@ func (b *allocations) readTask(t *swarmv1.Task, last lastAddresses) {
 	}
 	l := &lease{node: t.GetNodeId()}
 	for _, n := range t.GetNetworks() {
-		l.own = append(l.own, b.own(n)...)
+		l.own = append(l.own, al.own(n)...)
 	}
 	if len(l.own) == 0 {
 		return
@@ -148,23 +148,23 @@ func (b *allocations) readTask(t *swarmv1.Task, last lastAddresses) {
 		last.record(a, t.GetMeta().GetCreatedAt())
 	}
 	for in := range l.networks {
-		if s := b.nodes[l.node][in.id]; s != nil {
+		if s := al.nodes[l.node][in.id]; s != nil {
 			s.tasks++
 		}
 	}
-	l.virtual = b.shareVirtual(t.GetEndpoint())
-	b.leases[t.GetId()] = l
+	l.virtual = al.shareVirtual(t.GetEndpoint())
+	al.leases[t.GetId()] = l
 }
 
 // own allocates the addresses of an attachment, and returns those that were free.
-func (b *allocations) own(a *swarmv1.NetworkAttachment) []address {
-	return slices.DeleteFunc(b.parse(a), func(a address) bool { return !a.in.hold(a.Addr) })
+func (al *allocations) own(a *swarmv1.NetworkAttachment) []address {
+	return slices.DeleteFunc(al.parse(a), func(a address) bool { return !a.in.hold(a.Addr) })
 }
 
 // parse returns the addresses of an attachment, or none if its network was deleted.
-func (b *allocations) parse(a *swarmv1.NetworkAttachment) []address {
+func (al *allocations) parse(a *swarmv1.NetworkAttachment) []address {
 	var all []address
-	n := b.networks[a.GetNetwork().GetId()]
+	n := al.networks[a.GetNetwork().GetId()]
 	for _, text := range a.GetAddresses() {
 		if addr, err := parseAddress(text); n != nil && err == nil && n.pool(addr) != nil {
 			all = append(all, address{n, addr})

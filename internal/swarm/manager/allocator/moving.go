@@ -93,7 +93,7 @@ func hasMoved(view *store.View, n *swarmv1.Network) bool {
 
 // changeCarrier takes a network's next step from engines to skep. It returns nil if there is none. If the
 // network has lost its old part, the allocations must be loaded again.
-func (b *allocations) changeCarrier(view *store.View, n *swarmv1.Network) (*swarmv1.Network, error) {
+func (al *allocations) changeCarrier(view *store.View, n *swarmv1.Network) (*swarmv1.Network, error) {
 	next, moved := nextCarrier(view, n), hasMoved(view, n)
 	if next == "" && !moved {
 		return nil, nil
@@ -102,10 +102,10 @@ func (b *allocations) changeCarrier(view *store.View, n *swarmv1.Network) (*swar
 	n.DriverState = proto.CloneOf(n.GetDriverState())
 	if moved {
 		keepSkepSubnet(n)
-		b.stale.Store(true)
+		al.stale.Store(true)
 		return n, nil
 	}
-	entry, err := b.network(n)
+	entry, err := al.network(n)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (b *allocations) changeCarrier(view *store.View, n *swarmv1.Network) (*swar
 	n.DriverState.Options[extension.OptionCarrier] = next
 	if next == extension.CarrierBoth {
 		if len(entry.skep) == 0 { // otherwise an earlier transaction was lost
-			if err := b.allocateSkepSubnet(entry); err != nil {
+			if err := al.allocateSkepSubnet(entry); err != nil {
 				return nil, err
 			}
 		}
@@ -138,27 +138,27 @@ func keepSkepSubnet(n *swarmv1.Network) {
 }
 
 // allocateSkepSubnet allocates a subnet that is about as large as the network's own.
-func (b *allocations) allocateSkepSubnet(n *network) error {
-	take := b.space.Allocate
-	if n.v4[0].Subnet().Bits() < b.space.Bits() {
-		take = b.space.AllocateLarge
+func (al *allocations) allocateSkepSubnet(n *network) error {
+	take := al.space.Allocate
+	if n.v4[0].Subnet().Bits() < al.space.Bits() {
+		take = al.space.AllocateLarge
 	}
 	subnet, ok := take()
 	if !ok {
 		return exhaustedError("all subnets of the swarm's address pools are in use, and its tasks on skep's nodes need one: remove networks")
 	}
-	b.space.Free(subnet) // addSkepSubnet allocates it again
-	return b.addSkepSubnet(n, subnet.String())
+	al.space.Free(subnet) // addSkepSubnet allocates it again
+	return al.addSkepSubnet(n, subnet.String())
 }
 
 // addSkepSubnet records the subnet of a network's tasks on skep's nodes.
-func (b *allocations) addSkepSubnet(n *network, text string) error {
+func (al *allocations) addSkepSubnet(n *network, text string) error {
 	subnet, err := netip.ParsePrefix(text)
 	if err != nil {
 		return fmt.Errorf("option %s: %w", extension.OptionSubnet, err)
 	}
-	if other, ok := b.space.Reserve(subnet); !ok {
-		return fmt.Errorf("subnet %s overlaps %s of network %s", subnet, other, b.ownerOf(other))
+	if other, ok := al.space.Reserve(subnet); !ok {
+		return fmt.Errorf("subnet %s overlaps %s of network %s", subnet, other, al.ownerOf(other))
 	}
 	pool := ipam.NewPool(subnet, netip.Prefix{})
 	pool.Reserve(subnet.Masked().Addr().Next()) // the gateway

@@ -22,17 +22,17 @@ const overlay = "overlay"
 func allocated(n *swarmv1.Network) bool { return n.GetDriverState().GetName() != "" }
 
 // allocateNetwork returns a new network with its subnets and driver state.
-func (b *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*swarmv1.Network, error) {
+func (al *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*swarmv1.Network, error) {
 	n = store.Copy(n)
 	if driver := n.GetSpec().GetDriverConfig(); !swarmv1.SpansNodes(n.GetSpec()) {
 		n.DriverState = &swarmv1.Driver{Name: driver.GetName(), Options: driver.GetOptions()}
 		n.Ipam = &swarmv1.IPAMOptions{Driver: &swarmv1.Driver{}} // required by old engines
 		return n, nil
 	}
-	entry := b.networks[n.GetId()] // set if an earlier transaction was lost
+	entry := al.networks[n.GetId()] // set if an earlier transaction was lost
 	if entry == nil {
 		var err error
-		if entry, err = b.newNetwork(n); err != nil {
+		if entry, err = al.newNetwork(n); err != nil {
 			return nil, err
 		}
 		if entry.driver.Options[extension.OptionCarrier] == "" {
@@ -53,7 +53,7 @@ func carrier(view *store.View) string {
 }
 
 // newNetwork allocates subnets and VXLAN IDs: those in the network's spec, else any.
-func (b *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
+func (al *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
 	options := map[string]string{}
 	maps.Copy(options, n.GetSpec().GetDriverConfig().GetOptions())
 	delete(options, extension.OptionSubnet) // only changeCarrier sets these two
@@ -72,7 +72,7 @@ func (b *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
 	if !slices.ContainsFunc(configs, func(c *swarmv1.IPAMConfig) bool { return !strings.Contains(c.GetSubnet(), ":") }) {
 		configs = append([]*swarmv1.IPAMConfig{{}}, configs...)
 	}
-	entry, err := b.register(n, configs, vnis)
+	entry, err := al.register(n, configs, vnis)
 	if err != nil {
 		return nil, err
 	}
@@ -87,50 +87,50 @@ func (b *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
 
 // register records the resources that a network has, and allocates missing ones: subnets and
 // gateways, which it sets in configs, and VXLAN IDs.
-func (b *allocations) register(n *swarmv1.Network, configs []*swarmv1.IPAMConfig, vnis []uint64) (*network, error) {
+func (al *allocations) register(n *swarmv1.Network, configs []*swarmv1.IPAMConfig, vnis []uint64) (*network, error) {
 	entry := &network{
 		id: n.GetId(), name: n.GetSpec().GetAnnotations().GetName(), ingress: n.GetSpec().GetIngress(),
 		driver: n.GetDriverState(), ipam: n.GetIpam(),
 		virtual: map[netip.Addr]int{},
 	}
 	for _, c := range configs {
-		if err := b.addSubnet(entry, c); err != nil {
-			b.releaseNetwork(entry)
+		if err := al.addSubnet(entry, c); err != nil {
+			al.releaseNetwork(entry)
 			return nil, err
 		}
 	}
 	for i := range entry.v4 {
-		if err := b.addVNI(entry, vnis, i); err != nil {
-			b.releaseNetwork(entry)
+		if err := al.addVNI(entry, vnis, i); err != nil {
+			al.releaseNetwork(entry)
 			return nil, err
 		}
 	}
-	b.networks[entry.id] = entry
+	al.networks[entry.id] = entry
 	if entry.ingress {
-		b.ingress = entry
+		al.ingress = entry
 	}
 	return entry, nil
 }
 
-func (b *allocations) addSubnet(n *network, c *swarmv1.IPAMConfig) error {
+func (al *allocations) addSubnet(n *network, c *swarmv1.IPAMConfig) error {
 	if c.GetSubnet() == "" {
-		take := b.space.Allocate
+		take := al.space.Allocate
 		if n.ingress { // every node has an address there, and every task with a published port
-			take = b.space.AllocateLarge
+			take = al.space.AllocateLarge
 		}
 		subnet, ok := take()
 		if !ok {
 			return exhaustedError("all subnets of the swarm's address pools are in use: give the network one with --subnet, or remove networks")
 		}
-		b.space.Free(subnet) // Reserve allocates it again below
+		al.space.Free(subnet) // Reserve allocates it again below
 		c.Subnet = subnet.String()
 	}
 	subnet, err := netip.ParsePrefix(c.GetSubnet())
 	if err != nil {
 		return fmt.Errorf("subnet: %w", err)
 	}
-	if other, ok := b.space.Reserve(subnet); !ok {
-		return fmt.Errorf("subnet %s overlaps %s of network %s: create the network anew with another one", subnet, other, b.ownerOf(other))
+	if other, ok := al.space.Reserve(subnet); !ok {
+		return fmt.Errorf("subnet %s overlaps %s of network %s: create the network anew with another one", subnet, other, al.ownerOf(other))
 	}
 	n.subnets = append(n.subnets, subnet.Masked())
 	c.Subnet = subnet.Masked().String()
@@ -158,8 +158,8 @@ func (b *allocations) addSubnet(n *network, c *swarmv1.IPAMConfig) error {
 	return nil
 }
 
-func (b *allocations) ownerOf(subnet netip.Prefix) string {
-	for _, n := range b.networks {
+func (al *allocations) ownerOf(subnet netip.Prefix) string {
+	for _, n := range al.networks {
 		if slices.Contains(n.subnets, subnet) {
 			return n.name
 		}
@@ -168,16 +168,16 @@ func (b *allocations) ownerOf(subnet netip.Prefix) string {
 }
 
 // addVNI allocates the requested ID for the network's subnet i, or any.
-func (b *allocations) addVNI(n *network, requested []uint64, i int) error {
+func (al *allocations) addVNI(n *network, requested []uint64, i int) error {
 	if i >= len(requested) {
-		vni, ok := b.vnis.Allocate()
+		vni, ok := al.vnis.Allocate()
 		if !ok {
 			return exhaustedError("all VXLAN IDs are in use: remove networks")
 		}
 		n.vnis = append(n.vnis, vni)
 		return nil
 	}
-	if !b.vnis.Reserve(requested[i]) {
+	if !al.vnis.Reserve(requested[i]) {
 		return fmt.Errorf("VXLAN ID %d is in use by another network: create the network anew with another one", requested[i])
 	}
 	n.vnis = append(n.vnis, requested[i])
@@ -185,16 +185,16 @@ func (b *allocations) addVNI(n *network, requested []uint64, i int) error {
 }
 
 // releaseNetwork releases everything that a network has, including its addresses.
-func (b *allocations) releaseNetwork(n *network) {
+func (al *allocations) releaseNetwork(n *network) {
 	for _, subnet := range n.subnets {
-		b.space.Free(subnet)
+		al.space.Free(subnet)
 	}
 	for _, vni := range n.vnis {
-		b.vnis.Free(vni)
+		al.vnis.Free(vni)
 	}
-	delete(b.networks, n.id)
-	if b.ingress == n {
-		b.ingress = nil
+	delete(al.networks, n.id)
+	if al.ingress == n {
+		al.ingress = nil
 	}
 }
 

@@ -16,7 +16,7 @@ const idleTimeout = 15 * time.Second
 
 // attachNode allocates an address for the node of a lease in each of its networks, unless it has
 // one. Engines need that to start a task.
-func (b *allocations) attachNode(tx *store.Tx, l *lease) error {
+func (al *allocations) attachNode(tx *store.Tx, l *lease) error {
 	node := tx.Nodes.Get(l.node)
 	if node == nil {
 		return fmt.Errorf("node %s is not there any more", l.node)
@@ -24,15 +24,15 @@ func (b *allocations) attachNode(tx *store.Tx, l *lease) error {
 	var fresh []*nodeAttachment
 	attachments := node.GetAttachments()
 	for in := range l.networks {
-		s := b.nodes[l.node][in.id]
+		s := al.nodes[l.node][in.id]
 		if s == nil {
 			v4, _ := in.poolsFor(node)
-			a, err := b.take(tx, in, v4)
+			a, err := al.take(tx, in, v4)
 			if err != nil {
-				b.detach(l.node, fresh)
+				al.detach(l.node, fresh)
 				return err
 			}
-			s = b.addAttachment(l.node, a)
+			s = al.addAttachment(l.node, a)
 			fresh = append(fresh, s)
 		}
 		if !slices.ContainsFunc(attachments, in.isOf) {
@@ -43,12 +43,12 @@ func (b *allocations) attachNode(tx *store.Tx, l *lease) error {
 		node = store.Copy(node)
 		node.Attachments = attachments
 		if err := tx.Update(node); err != nil {
-			b.detach(l.node, fresh)
+			al.detach(l.node, fresh)
 			return err
 		}
 	}
 	for in := range l.networks {
-		b.nodes[l.node][in.id].tasks++
+		al.nodes[l.node][in.id].tasks++
 	}
 	return nil
 }
@@ -65,12 +65,12 @@ func (l *lease) networks(yield func(*network) bool) {
 func (n *network) isOf(a *swarmv1.NetworkAttachment) bool { return a.GetNetwork().GetId() == n.id }
 
 // addAttachment records the address of a node.
-func (b *allocations) addAttachment(node string, a address) *nodeAttachment {
+func (al *allocations) addAttachment(node string, a address) *nodeAttachment {
 	s := &nodeAttachment{address: a}
-	if b.nodes[node] == nil {
-		b.nodes[node] = map[string]*nodeAttachment{}
+	if al.nodes[node] == nil {
+		al.nodes[node] = map[string]*nodeAttachment{}
 	}
-	b.nodes[node][a.in.id] = s
+	al.nodes[node][a.in.id] = s
 	return s
 }
 
@@ -79,50 +79,50 @@ func (s *nodeAttachment) attachment(n *swarmv1.Network) *swarmv1.NetworkAttachme
 }
 
 // detach releases attachments of a node.
-func (b *allocations) detach(node string, seats []*nodeAttachment) {
+func (al *allocations) detach(node string, seats []*nodeAttachment) {
 	for _, s := range seats {
 		s.free()
-		delete(b.nodes[node], s.in.id)
+		delete(al.nodes[node], s.in.id)
 	}
-	if len(b.nodes[node]) == 0 {
-		delete(b.nodes, node)
+	if len(al.nodes[node]) == 0 {
+		delete(al.nodes, node)
 	}
 }
 
 // releaseNetworks removes one task from the node attachments of a lease.
-func (b *allocations) releaseNetworks(l *lease, now time.Time) {
+func (al *allocations) releaseNetworks(l *lease, now time.Time) {
 	for in := range l.networks {
-		s := b.nodes[l.node][in.id]
+		s := al.nodes[l.node][in.id]
 		if s == nil {
 			continue // the node or the network was deleted
 		}
 		if s.tasks--; s.tasks == 0 {
-			b.markIdle(l.node, s, now)
+			al.markIdle(l.node, s, now)
 		}
 	}
 }
 
 // markIdle makes an unused attachment expire later.
-func (b *allocations) markIdle(node string, s *nodeAttachment, now time.Time) {
+func (al *allocations) markIdle(node string, s *nodeAttachment, now time.Time) {
 	if !s.in.ingress {
 		s.since = now
-		b.idle = append(b.idle, idleAttachment{node, s.in.id, now})
+		al.idle = append(al.idle, idleAttachment{node, s.in.id, now})
 	}
 }
 
 // take allocates an IPv4 address from the pools. If all are in use, it takes that of a node without
 // tasks in the network.
-func (b *allocations) take(tx *store.Tx, in *network, from []*ipam.Pool) (address, error) {
+func (al *allocations) take(tx *store.Tx, in *network, from []*ipam.Pool) (address, error) {
 	a, shortage := in.take(from)
 	if shortage == nil {
 		return a, nil
 	}
-	for _, i := range b.idle {
-		s := b.nodes[i.node][in.id]
+	for _, i := range al.idle {
+		s := al.nodes[i.node][in.id]
 		if i.network != in.id || s == nil || s.tasks > 0 || !slices.Contains(from, in.pool(s.Addr)) {
 			continue
 		}
-		b.invalidateOnDiscard(tx)
+		al.invalidateOnDiscard(tx)
 		if node := tx.Nodes.Get(i.node); node != nil {
 			node = store.Copy(node)
 			node.Attachments = slices.DeleteFunc(slices.Clone(node.Attachments), in.isOf)
@@ -130,7 +130,7 @@ func (b *allocations) take(tx *store.Tx, in *network, from []*ipam.Pool) (addres
 				return address{}, err
 			}
 		}
-		b.detach(i.node, []*nodeAttachment{s})
+		al.detach(i.node, []*nodeAttachment{s})
 		return in.take(from)
 	}
 	return address{}, shortage
@@ -138,9 +138,9 @@ func (b *allocations) take(tx *store.Tx, in *network, from []*ipam.Pool) (addres
 
 // allocateNode returns the node with an address in the ingress network, and without expired
 // attachments or deleted networks. It returns nil if nothing has to change.
-func (b *allocations) allocateNode(view *store.View, node *swarmv1.Node, now time.Time) (*swarmv1.Node, error) {
+func (al *allocations) allocateNode(view *store.View, node *swarmv1.Node, now time.Time) (*swarmv1.Node, error) {
 	var kept []*swarmv1.NetworkAttachment
-	seats := b.nodes[node.GetId()]
+	seats := al.nodes[node.GetId()]
 	for _, a := range node.GetAttachments() {
 		if s := seats[a.GetNetwork().GetId()]; s != nil && !s.expired(now) {
 			kept = append(kept, a)
@@ -148,16 +148,16 @@ func (b *allocations) allocateNode(view *store.View, node *swarmv1.Node, now tim
 	}
 	for _, s := range seats {
 		if s.expired(now) {
-			b.detach(node.GetId(), []*nodeAttachment{s})
+			al.detach(node.GetId(), []*nodeAttachment{s})
 		}
 	}
 	var err error
-	if in := b.ingress; in != nil && !slices.ContainsFunc(kept, in.isOf) {
+	if in := al.ingress; in != nil && !slices.ContainsFunc(kept, in.isOf) {
 		s := seats[in.id]
 		if s == nil {
 			var a address
 			if a, err = in.take(in.v4); err == nil {
-				s = b.addAttachment(node.GetId(), a)
+				s = al.addAttachment(node.GetId(), a)
 			}
 		}
 		if s != nil {

@@ -145,11 +145,11 @@ func (w *randomSwarm) workAndCompare(r *rapid.T) {
 	}
 }
 
-func dump(b *allocations) string {
+func dump(al *allocations) string {
 	var out strings.Builder
-	fmt.Fprintln(&out, "subnets", b.space.Allocated())
-	for _, id := range slices.Sorted(maps.Keys(b.networks)) {
-		n := b.networks[id]
+	fmt.Fprintln(&out, "subnets", al.space.Allocated())
+	for _, id := range slices.Sorted(maps.Keys(al.networks)) {
+		n := al.networks[id]
 		fmt.Fprint(&out, id, " ", n.vnis, ":")
 		for _, p := range slices.Concat(n.v4, n.v6, n.skep) {
 			for a, i := p.Subnet().Addr(), 0; p.Subnet().Contains(a) && i < 300; a, i = a.Next(), i+1 {
@@ -162,15 +162,15 @@ func dump(b *allocations) string {
 	}
 	for _, protocol := range []swarmv1.PortConfig_Protocol{0, 1, 2} {
 		for p := range uint64(1 << 16) {
-			if b.ports[protocol].InUse(p) {
+			if al.ports[protocol].InUse(p) {
 				fmt.Fprintln(&out, "port", protocol, p)
 			}
 		}
 	}
-	fmt.Fprintln(&out, "tasks", slices.Sorted(maps.Keys(b.leases)))
-	for _, id := range slices.Sorted(maps.Keys(b.nodes)) {
-		for _, in := range slices.Sorted(maps.Keys(b.nodes[id])) {
-			s := b.nodes[id][in]
+	fmt.Fprintln(&out, "tasks", slices.Sorted(maps.Keys(al.leases)))
+	for _, id := range slices.Sorted(maps.Keys(al.nodes)) {
+		for _, in := range slices.Sorted(maps.Keys(al.nodes[id])) {
+			s := al.nodes[id][in]
 			fmt.Fprintln(&out, "node", id, s.String(), s.tasks)
 		}
 	}

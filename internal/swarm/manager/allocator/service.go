@@ -85,30 +85,30 @@ func sameTarget(a, b *swarmv1.PortConfig) bool {
 
 // allocateService returns a service with the endpoint that its spec requests. It keeps resources
 // that the service has and still needs. If the allocation fails, the service keeps all.
-func (b *allocations) allocateService(tx *store.Tx, s *swarmv1.Service) (*swarmv1.Service, error) {
-	had := b.committed(s)
+func (al *allocations) allocateService(tx *store.Tx, s *swarmv1.Service) (*swarmv1.Service, error) {
+	had := al.committed(s)
 	parts, err := virtualIn(tx.View, s)
 	if err != nil {
 		return nil, err
 	}
 	has := &service{}
 	endpoint := &swarmv1.Endpoint{Spec: s.GetSpec().GetEndpoint()}
-	if endpoint.Ports, err = b.publish(tx.View, s, had, has); err != nil {
+	if endpoint.Ports, err = al.publish(tx.View, s, had, has); err != nil {
 		return nil, err
 	}
 	for _, p := range parts {
-		a, err := b.virtual(tx, p, had)
+		a, err := al.virtual(tx, p, had)
 		if err != nil {
-			b.releaseService(has, had)
+			al.releaseService(has, had)
 			return nil, err
 		}
 		a.retain()
 		has.virtual = append(has.virtual, a)
 		endpoint.VirtualIps = append(endpoint.VirtualIps, &swarmv1.Endpoint_VirtualIP{NetworkId: p.network, Addr: a.String()})
 	}
-	b.invalidateOnDiscard(tx)
-	b.releaseService(had, has)
-	b.services[s.GetId()] = has
+	al.invalidateOnDiscard(tx)
+	al.releaseService(had, has)
+	al.services[s.GetId()] = has
 	s = store.Copy(s)
 	s.Endpoint = endpoint
 	return s, nil
@@ -116,8 +116,8 @@ func (b *allocations) allocateService(tx *store.Tx, s *swarmv1.Service) (*swarmv
 
 // committed returns the resources that the stored service has. Others are from a lost transaction,
 // and are released.
-func (b *allocations) committed(s *swarmv1.Service) *service {
-	had, has := b.serviceOf(s), &service{}
+func (al *allocations) committed(s *swarmv1.Service) *service {
+	had, has := al.serviceOf(s), &service{}
 	for _, p := range had.ports {
 		if slices.ContainsFunc(s.GetEndpoint().GetPorts(), p.matches) {
 			has.ports = append(has.ports, p)
@@ -129,8 +129,8 @@ func (b *allocations) committed(s *swarmv1.Service) *service {
 			has.virtual = append(has.virtual, a)
 		}
 	}
-	b.releaseService(had, has)
-	b.services[s.GetId()] = has
+	al.releaseService(had, has)
+	al.services[s.GetId()] = has
 	return has
 }
 
@@ -143,10 +143,10 @@ func (a address) matches(v *swarmv1.Endpoint_VirtualIP) bool {
 }
 
 // releaseService releases the resources in had, except for ports that are also in has.
-func (b *allocations) releaseService(had, has *service) {
+func (al *allocations) releaseService(had, has *service) {
 	for _, p := range had.ports {
 		if !slices.Contains(has.ports, p) {
-			b.ports[p.protocol].Free(uint64(p.number))
+			al.ports[p.protocol].Free(uint64(p.number))
 		}
 	}
 	for _, a := range had.virtual {
@@ -155,8 +155,8 @@ func (b *allocations) releaseService(had, has *service) {
 }
 
 // virtual returns the service's address in a part of a network: the one in had, or a new one.
-func (b *allocations) virtual(tx *store.Tx, p part, had *service) (address, error) {
-	n, err := b.network(tx.Networks.Get(p.network))
+func (al *allocations) virtual(tx *store.Tx, p part, had *service) (address, error) {
+	n, err := al.network(tx.Networks.Get(p.network))
 	if err != nil {
 		return address{}, err
 	}
@@ -169,24 +169,24 @@ func (b *allocations) virtual(tx *store.Tx, p part, had *service) (address, erro
 			return a, nil
 		}
 	}
-	return b.take(tx, n, pools)
+	return al.take(tx, n, pools)
 }
 
 // network returns the allocations of a network, or an error if it has none.
-func (b *allocations) network(n *swarmv1.Network) (*network, error) {
-	if entry := b.networks[n.GetId()]; entry != nil {
+func (al *allocations) network(n *swarmv1.Network) (*network, error) {
+	if entry := al.networks[n.GetId()]; entry != nil {
 		return entry, nil
 	}
-	return nil, b.notReady("network %s has no subnet yet", n)
+	return nil, al.notReady("network %s has no subnet yet", n)
 }
 
 // publish allocates the ports of a service: first the requested ones, then any for the rest, if
 // possible the previous ones. It adds them to has.
-func (b *allocations) publish(view *store.View, s *swarmv1.Service, had, has *service) ([]*swarmv1.PortConfig, error) {
+func (al *allocations) publish(view *store.View, s *swarmv1.Service, had, has *service) ([]*swarmv1.PortConfig, error) {
 	asked := s.GetSpec().GetEndpoint().GetPorts()
 	ports := slices.Clone(asked)
 	hold := func(p port) bool {
-		if !slices.Contains(had.ports, p) && !b.ports[p.protocol].Reserve(uint64(p.number)) {
+		if !slices.Contains(had.ports, p) && !al.ports[p.protocol].Reserve(uint64(p.number)) {
 			return false
 		}
 		has.ports = append(has.ports, p)
@@ -194,7 +194,7 @@ func (b *allocations) publish(view *store.View, s *swarmv1.Service, had, has *se
 	}
 	for _, c := range asked {
 		if p := (port{c.GetProtocol(), c.GetPublishedPort()}); viaIngress(c) && p.number != 0 && !slices.Contains(has.ports, p) && !hold(p) {
-			b.releaseService(has, had)
+			al.releaseService(has, had)
 			port := fmt.Sprintf("%d/%s", p.number, strings.ToLower(p.protocol.String()))
 			return nil, extension.PortPublishedError(port, publisher(view, s, p))
 		}
@@ -205,9 +205,9 @@ func (b *allocations) publish(view *store.View, s *swarmv1.Service, had, has *se
 		}
 		p := port{c.GetProtocol(), previous(s.GetEndpoint(), c)}
 		if p.number == 0 || slices.Contains(has.ports, p) || !hold(p) {
-			number, ok := b.ports[p.protocol].Allocate()
+			number, ok := al.ports[p.protocol].Allocate()
 			if !ok {
-				b.releaseService(has, had)
+				al.releaseService(has, had)
 				return nil, exhaustedError(fmt.Sprintf("all ports from %d to %d are published: name one outside of them", firstPort, lastPort))
 			}
 			p.number = uint32(number)
@@ -243,11 +243,11 @@ func publisher(view *store.View, but *swarmv1.Service, p port) string {
 }
 
 // virtualOf returns the virtual addresses of an endpoint in networks that still exist.
-func (b *allocations) virtualOf(e *swarmv1.Endpoint) []address {
+func (al *allocations) virtualOf(e *swarmv1.Endpoint) []address {
 	var all []address
 	for _, v := range e.GetVirtualIps() {
 		p, err := netip.ParsePrefix(v.GetAddr())
-		if n := b.networks[v.GetNetworkId()]; n != nil && err == nil && n.pool(p.Addr()) != nil {
+		if n := al.networks[v.GetNetworkId()]; n != nil && err == nil && n.pool(p.Addr()) != nil {
 			all = append(all, address{n, p.Addr()})
 		}
 	}

@@ -69,11 +69,11 @@ func (c *workQueue) retry() {
 }
 
 // addIdle adds the nodes with an attachment that has expired.
-func (c *workQueue) addIdle(b *allocations, now time.Time) {
-	for len(b.idle) > 0 && now.Sub(b.idle[0].since) >= idleTimeout {
-		i := b.idle[0]
-		b.idle = b.idle[1:]
-		if s := b.nodes[i.node][i.network]; s != nil && s.expired(now) {
+func (c *workQueue) addIdle(al *allocations, now time.Time) {
+	for len(al.idle) > 0 && now.Sub(al.idle[0].since) >= idleTimeout {
+		i := al.idle[0]
+		al.idle = al.idle[1:]
+		if s := al.nodes[i.node][i.network]; s != nil && s.expired(now) {
 			c.nodes[i.node] = true
 		}
 	}
@@ -83,16 +83,16 @@ func (c *workQueue) addIdle(b *allocations, now time.Time) {
 func (a *Allocator) onCommit(commit *store.Commit, todo *workQueue) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	b := a.allocations
+	al := a.allocations
 	for _, e := range commit.Events {
 		gone := e.Action == store.Remove
 		if gone {
-			delete(b.failures, e.Object.GetId())
+			delete(al.failures, e.Object.GetId())
 		}
 		switch o := e.Object.(type) {
 		case *swarmv1.Task:
-			if (gone || tasks.Ended(o)) && b.leases[o.GetId()] != nil {
-				b.release(o.GetId(), a.now())
+			if (gone || tasks.Ended(o)) && al.leases[o.GetId()] != nil {
+				al.release(o.GetId(), a.now())
 				todo.retry()
 			}
 			if !gone && endedAttachment(o) {
@@ -100,7 +100,7 @@ func (a *Allocator) onCommit(commit *store.Commit, todo *workQueue) {
 			}
 		case *swarmv1.Service:
 			for _, v := range o.GetEndpoint().GetVirtualIps() {
-				if n := b.networks[v.GetNetworkId()]; n != nil && len(n.skep) > 0 {
+				if n := al.networks[v.GetNetworkId()]; n != nil && len(n.skep) > 0 {
 					todo.networks[n.id] = true // this may have been the last virtual address in its old part
 				}
 			}
@@ -108,24 +108,24 @@ func (a *Allocator) onCommit(commit *store.Commit, todo *workQueue) {
 				todo.services[o.GetId()] = true
 				continue
 			}
-			b.releaseService(b.serviceOf(o), &service{})
-			delete(b.services, o.GetId())
+			al.releaseService(al.serviceOf(o), &service{})
+			delete(al.services, o.GetId())
 			todo.retry()
 		case *swarmv1.Network:
 			if !gone {
 				todo.networks[o.GetId()] = true
 				continue
 			}
-			if n := b.networks[o.GetId()]; n != nil {
-				b.detachNodes(n, todo)
-				b.releaseNetwork(n)
+			if n := al.networks[o.GetId()]; n != nil {
+				al.detachNodes(n, todo)
+				al.releaseNetwork(n)
 			}
 			todo.retry()
 		case *swarmv1.Node:
 			if e.Action == store.Create {
 				todo.nodes[o.GetId()] = true
 			} else if gone {
-				b.releaseNode(o.GetId())
+				al.releaseNode(o.GetId())
 				todo.retry()
 				todo.everyNetwork(a.store.View()) // it may have been the last engine
 			}
@@ -136,19 +136,19 @@ func (a *Allocator) onCommit(commit *store.Commit, todo *workQueue) {
 }
 
 // detachNodes releases the nodes' attachments to a network.
-func (b *allocations) detachNodes(n *network, todo *workQueue) {
-	for node, seats := range b.nodes {
+func (al *allocations) detachNodes(n *network, todo *workQueue) {
+	for node, seats := range al.nodes {
 		if s := seats[n.id]; s != nil {
-			b.detach(node, []*nodeAttachment{s})
+			al.detach(node, []*nodeAttachment{s})
 			todo.nodes[node] = true
 		}
 	}
 }
 
 // releaseNode releases everything of a deleted node.
-func (b *allocations) releaseNode(node string) {
-	for _, s := range b.nodes[node] {
-		b.detach(node, []*nodeAttachment{s})
+func (al *allocations) releaseNode(node string) {
+	for _, s := range al.nodes[node] {
+		al.detach(node, []*nodeAttachment{s})
 	}
 }
 

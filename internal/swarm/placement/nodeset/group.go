@@ -99,7 +99,7 @@ func (g *Group) need(kind, name string) {
 
 // check returns the reason why a node cannot run another task of the group now, or fits if it
 // can.
-func (f *Set) check(g *Group, n *node) reason {
+func (s *Set) check(g *Group, n *node) reason {
 	available := n.open || (g.attachment && n.ready)
 	if n.object == nil || !available {
 		return unavailable
@@ -107,14 +107,14 @@ func (f *Set) check(g *Group, n *node) reason {
 	if !g.hasRoom(n) {
 		return resources
 	}
-	answer := f.answer(g, n)
+	answer := s.answer(g, n)
 	if answer != plugins && !g.own.Empty() && !g.own.Match(n.object) {
 		return constraints
 	}
 	if answer != fits {
 		return answer
 	}
-	if why := f.conflict(g, n); why != fits {
+	if why := s.conflict(g, n); why != fits {
 		return why
 	}
 	if g.volumes {
@@ -125,13 +125,13 @@ func (f *Set) check(g *Group, n *node) reason {
 
 // conflict returns ports if a host port of g is in use on n, replicas if n has reached the service's
 // limit of tasks per node, and fits otherwise.
-func (f *Set) conflict(g *Group, n *node) reason {
+func (s *Set) conflict(g *Group, n *node) reason {
 	for _, p := range g.claim.Ports {
 		if key, ok := hostPort(p); ok && n.ports[key] > 0 {
 			return ports
 		}
 	}
-	if g.most > 0 && f.tasksOf(g.service, n) >= g.most {
+	if g.most > 0 && s.tasksOf(g.service, n) >= g.most {
 		return replicas
 	}
 	return fits
@@ -139,9 +139,9 @@ func (f *Set) conflict(g *Group, n *node) reason {
 
 // Conflicts reports whether a host port of the group is in use on a node, or the node has reached
 // the service's limit of tasks per node.
-func (f *Set) Conflicts(g *Group, nodeID string) bool {
-	n := f.nodes[nodeID]
-	return n != nil && f.conflict(g, n) != fits
+func (s *Set) Conflicts(g *Group, nodeID string) bool {
+	n := s.nodes[nodeID]
+	return n != nil && s.conflict(g, n) != fits
 }
 
 // MayConflict reports whether the group's tasks publish a host port or have a limit of tasks per node.
@@ -177,26 +177,26 @@ func (g *Group) isSmallerThan(n *node) bool {
 }
 
 // Tasks returns the number of tasks of a service on a node.
-func (f *Set) Tasks(service, nodeID string) int {
-	if n := f.nodes[nodeID]; n != nil {
-		return int(f.tasksOf(service, n))
+func (s *Set) Tasks(service, nodeID string) int {
+	if n := s.nodes[nodeID]; n != nil {
+		return int(s.tasksOf(service, n))
 	}
 	return 0
 }
 
-func (f *Set) tasksOf(service string, n *node) int32 {
-	if svc := f.services[service]; svc != nil && svc.nodes[n] != nil {
+func (s *Set) tasksOf(service string, n *node) int32 {
+	if svc := s.services[service]; svc != nil && svc.nodes[n] != nil {
 		return svc.nodes[n].tasks
 	}
 	return 0
 }
 
 // answer returns the result of g.check for n, cached by the node's class.
-func (f *Set) answer(g *Group, n *node) reason {
-	if g.generation != f.classes.generation {
-		g.answers, g.generation = nil, f.classes.generation
+func (s *Set) answer(g *Group, n *node) reason {
+	if g.generation != s.classes.generation {
+		g.answers, g.generation = nil, s.classes.generation
 	}
-	if missing := len(f.classes.examples) - len(g.answers); missing > 0 {
+	if missing := len(s.classes.examples) - len(g.answers); missing > 0 {
 		g.answers = append(g.answers, make([]reason, missing)...)
 	}
 	answer := &g.answers[n.class]

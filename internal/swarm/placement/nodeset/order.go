@@ -35,30 +35,30 @@ type branch struct {
 }
 
 // order returns the up-to-date order for a group.
-func (f *Set) order(g *Group) *order {
-	f.updateOrders()
-	f.passes++
-	at := slices.IndexFunc(f.orders, func(o *order) bool { return o.strategy == g.strategy && slices.Equal(o.levels, g.levels) })
+func (s *Set) order(g *Group) *order {
+	s.updateOrders()
+	s.passes++
+	at := slices.IndexFunc(s.orders, func(o *order) bool { return o.strategy == g.strategy && slices.Equal(o.levels, g.levels) })
 	if at < 0 {
-		if len(f.orders) == maxOrders {
-			oldest := slices.MinFunc(f.orders, func(a, b *order) int { return cmp.Compare(a.used, b.used) })
-			f.orders = slices.DeleteFunc(f.orders, func(o *order) bool { return o == oldest })
+		if len(s.orders) == maxOrders {
+			oldest := slices.MinFunc(s.orders, func(a, b *order) int { return cmp.Compare(a.used, b.used) })
+			s.orders = slices.DeleteFunc(s.orders, func(o *order) bool { return o == oldest })
 		}
-		at = len(f.orders)
-		f.orders = append(f.orders, f.newOrder(g))
+		at = len(s.orders)
+		s.orders = append(s.orders, s.newOrder(g))
 	}
-	f.orders[at].used = f.passes
-	return f.orders[at]
+	s.orders[at].used = s.passes
+	return s.orders[at]
 }
 
-func (f *Set) newOrder(g *Group) *order {
+func (s *Set) newOrder(g *Group) *order {
 	o := &order{strategy: g.strategy, levels: g.levels}
 	for _, key := range g.levels {
 		o.labels = append(o.labels, constraint.Label(key))
 	}
 	o.grow(nil)
-	nodes := make([]*node, 0, len(f.nodes))
-	for _, n := range f.nodes {
+	nodes := make([]*node, 0, len(s.nodes))
+	for _, n := range s.nodes {
 		if n.position.in {
 			nodes = append(nodes, n)
 		}
@@ -67,7 +67,7 @@ func (f *Set) newOrder(g *Group) *order {
 		return o.strategy.compare(a, b, a.position.weight, b.position.weight)
 	})
 	for _, n := range nodes {
-		f.sortedNodes(o, n.position.class).Load(n)
+		s.sortedNodes(o, n.position.class).Load(n)
 	}
 	return o
 }
@@ -79,39 +79,39 @@ func (o *order) grow(parent *branch) *branch {
 }
 
 // updateOrders updates the positions of changed nodes in all orders.
-func (f *Set) updateOrders() {
-	for _, n := range f.outdated {
+func (s *Set) updateOrders() {
+	for _, n := range s.outdated {
 		n.outdated = false
 		if n.position.in == n.open && n.position.class == n.class && n.position.weight == n.weight {
 			continue
 		}
 		if n.position.in {
-			for _, o := range f.orders {
-				f.sortedNodes(o, n.position.class).Delete(n)
+			for _, o := range s.orders {
+				s.sortedNodes(o, n.position.class).Delete(n)
 			}
 		}
 		n.position.in, n.position.class, n.position.weight = n.open, n.class, n.weight
 		if n.position.in {
-			for _, o := range f.orders {
-				f.sortedNodes(o, n.position.class).Set(n)
+			for _, o := range s.orders {
+				s.sortedNodes(o, n.position.class).Set(n)
 			}
 		}
 	}
-	clear(f.outdated)
-	f.outdated = f.outdated[:0]
+	clear(s.outdated)
+	s.outdated = s.outdated[:0]
 }
 
-func (f *Set) sortedNodes(o *order, class int32) *btree.BTreeG[*node] { return f.leaf(o, class).sorted }
+func (s *Set) sortedNodes(o *order, class int32) *btree.BTreeG[*node] { return s.leaf(o, class).sorted }
 
 // leaf returns the leaf that contains the nodes of a class.
-func (f *Set) leaf(o *order, class int32) *branch {
-	if missing := len(f.classes.examples) - len(o.byClass); missing > 0 {
+func (s *Set) leaf(o *order, class int32) *branch {
+	if missing := len(s.classes.examples) - len(o.byClass); missing > 0 {
 		o.byClass = append(o.byClass, make([]*branch, missing)...)
 	}
 	if o.byClass[class] == nil {
 		b := o.branches[0]
 		for _, label := range o.labels {
-			value := label(f.classes.examples[class])
+			value := label(s.classes.examples[class])
 			next := b.children[value]
 			if next == nil {
 				next = o.grow(b)

@@ -43,8 +43,8 @@ type candidate struct {
 }
 
 // begin starts a pass over the nodes in among, or over all nodes if among is empty.
-func (f *Set) begin(g *Group, now time.Time, among []string) *pass {
-	p := &pass{Set: f, group: g, order: f.order(g)}
+func (s *Set) begin(g *Group, now time.Time, among []string) *pass {
+	p := &pass{Set: s, group: g, order: s.order(g)}
 	if len(g.levels) > 0 {
 		p.growBranches()
 	}

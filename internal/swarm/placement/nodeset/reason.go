@@ -45,11 +45,11 @@ type Refusal struct {
 }
 
 // Explain checks all nodes and returns the reasons why they cannot run a task of the group.
-func (f *Set) Explain(g *Group) Refusal {
+func (s *Set) Explain(g *Group) Refusal {
 	var r Refusal
-	for _, n := range f.nodes {
+	for _, n := range s.nodes {
 		if n.object != nil {
-			r.counts[f.check(g, n)]++
+			r.counts[s.check(g, n)]++
 		}
 	}
 	return r

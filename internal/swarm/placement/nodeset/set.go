@@ -31,23 +31,23 @@ type serviceNode struct {
 
 // New returns an empty Set.
 func New() *Set {
-	f := &Set{nodes: map[string]*node{}, services: map[string]*service{}}
-	f.classes.renew()
-	return f
+	s := &Set{nodes: map[string]*node{}, services: map[string]*service{}}
+	s.classes.renew()
+	return s
 }
 
 // Update adds or updates a node.
-func (f *Set) Update(object *swarmv1.Node) {
-	n := f.node(object.GetId())
+func (s *Set) Update(object *swarmv1.Node) {
+	n := s.node(object.GetId())
 	if n.object == nil {
-		f.nodeCount++
+		s.nodeCount++
 	}
 	if n.object == nil || !Same(n.object, object) {
-		f.markChanged(n)
-		if len(f.classes.examples) > 2*f.nodeCount+64 {
-			f.reclassify()
+		s.markChanged(n)
+		if len(s.classes.examples) > 2*s.nodeCount+64 {
+			s.reclassify()
 		}
-		n.class = f.classes.of(object)
+		n.class = s.classes.of(object)
 	}
 	n.object = object
 	n.ready = object.GetStatus().GetState() == swarmv1.NodeStatus_READY
@@ -58,72 +58,72 @@ func (f *Set) Update(object *swarmv1.Node) {
 }
 
 // reclassify rebuilds the classes and discards the orders, which frees unused classes.
-func (f *Set) reclassify() {
-	f.classes.renew()
-	f.orders = nil
-	for _, n := range f.nodes {
+func (s *Set) reclassify() {
+	s.classes.renew()
+	s.orders = nil
+	for _, n := range s.nodes {
 		n.position.in = false
-		f.markChanged(n)
+		s.markChanged(n)
 		if n.object != nil {
-			n.class = f.classes.of(n.object)
+			n.class = s.classes.of(n.object)
 		}
 	}
 }
 
 // Remove removes a node. Its allocations are kept until they are released.
-func (f *Set) Remove(id string) {
-	n := f.nodes[id]
+func (s *Set) Remove(id string) {
+	n := s.nodes[id]
 	if n == nil || n.object == nil {
 		return
 	}
-	f.nodeCount--
+	s.nodeCount--
 	n.object, n.open, n.ready, n.cpu, n.memory = nil, false, false, 0, 0
-	f.markChanged(n)
-	f.forget(n)
+	s.markChanged(n)
+	s.forget(n)
 }
 
-func (f *Set) node(id string) *node {
-	n := f.nodes[id]
+func (s *Set) node(id string) *node {
+	n := s.nodes[id]
 	if n == nil {
 		n = &node{id: id}
-		f.nodes[id] = n
+		s.nodes[id] = n
 	}
 	return n
 }
 
 // forget deletes n if it has left the swarm and has no allocations.
-func (f *Set) forget(n *node) {
+func (s *Set) forget(n *node) {
 	if n.object == nil && n.claims == 0 {
-		delete(f.nodes, n.id)
+		delete(s.nodes, n.id)
 	}
 }
 
 // Allocate records an allocation on a node.
-func (f *Set) Allocate(nodeID string, c Allocation) { f.allocate(f.node(nodeID), &c, 1) }
+func (s *Set) Allocate(nodeID string, c Allocation) { s.allocate(s.node(nodeID), &c, 1) }
 
 // Release removes an allocation recorded by Allocate.
-func (f *Set) Release(nodeID string, c Allocation) {
-	if n := f.nodes[nodeID]; n != nil {
-		f.allocate(n, &c, -1)
-		f.forget(n)
+func (s *Set) Release(nodeID string, c Allocation) {
+	if n := s.nodes[nodeID]; n != nil {
+		s.allocate(n, &c, -1)
+		s.forget(n)
 	}
 }
 
-func (f *Set) allocate(n *node, c *Allocation, sign int32) {
-	f.markChanged(n)
+func (s *Set) allocate(n *node, c *Allocation, sign int32) {
+	s.markChanged(n)
 	n.allocate(c, sign)
 	if c.Service != "" && c.Runs {
-		at := f.serviceNode(c.Service, n)
+		at := s.serviceNode(c.Service, n)
 		at.tasks += sign
-		f.removeIfEmpty(c.Service, at)
+		s.removeIfEmpty(c.Service, at)
 	}
 }
 
-func (f *Set) serviceNode(id string, n *node) *serviceNode {
-	svc := f.services[id]
+func (s *Set) serviceNode(id string, n *node) *serviceNode {
+	svc := s.services[id]
 	if svc == nil {
 		svc = &service{nodes: map[*node]*serviceNode{}}
-		f.services[id] = svc
+		s.services[id] = svc
 	}
 	at := svc.nodes[n]
 	if at == nil {
@@ -134,44 +134,44 @@ func (f *Set) serviceNode(id string, n *node) *serviceNode {
 }
 
 // removeIfEmpty deletes the state of service id on a node if it records no tasks and no failures.
-func (f *Set) removeIfEmpty(id string, at *serviceNode) {
+func (s *Set) removeIfEmpty(id string, at *serviceNode) {
 	if at.tasks > 0 || len(at.failures) > 0 {
 		return
 	}
-	svc := f.services[id]
+	svc := s.services[id]
 	delete(svc.nodes, at.node)
 	if len(svc.nodes) == 0 {
-		delete(f.services, id)
+		delete(s.services, id)
 	}
 }
 
 // markChanged queues n for updateOrders and for Changed.
-func (f *Set) markChanged(n *node) {
+func (s *Set) markChanged(n *node) {
 	if !n.outdated {
 		n.outdated = true
-		f.outdated = append(f.outdated, n)
+		s.outdated = append(s.outdated, n)
 	}
 	if !n.changed {
 		n.changed = true
-		f.changed = append(f.changed, n)
+		s.changed = append(s.changed, n)
 	}
 }
 
 // Changed returns the IDs of the nodes that have changed since the last call. If no node was
 // found for a group, a retry needs to check only these nodes.
-func (f *Set) Changed() []string {
-	ids := make([]string, len(f.changed))
-	for i, n := range f.changed {
+func (s *Set) Changed() []string {
+	ids := make([]string, len(s.changed))
+	for i, n := range s.changed {
 		ids[i] = n.id
 		n.changed = false
 	}
-	clear(f.changed)
-	f.changed = f.changed[:0]
+	clear(s.changed)
+	s.changed = s.changed[:0]
 	return ids
 }
 
 // Len returns the number of nodes.
-func (f *Set) Len() int { return f.nodeCount }
+func (s *Set) Len() int { return s.nodeCount }
 
 const (
 	// After failureLimit failures of one service version within FailureWindow, a node becomes the
@@ -192,12 +192,12 @@ type failure struct {
 }
 
 // Failed records the failure of a task of a service version on a node.
-func (f *Set) Failed(nodeID, service string, version uint64, at time.Time) {
-	n := f.nodes[nodeID]
+func (s *Set) Failed(nodeID, service string, version uint64, at time.Time) {
+	n := s.nodes[nodeID]
 	if n == nil || n.object == nil || service == "" {
 		return
 	}
-	state := f.serviceNode(service, n)
+	state := s.serviceNode(service, n)
 	if len(state.failures) == maxFailures {
 		state.failures = slices.Delete(state.failures, 0, 1)
 	}
@@ -205,11 +205,11 @@ func (f *Set) Failed(nodeID, service string, version uint64, at time.Time) {
 }
 
 // ForgetFailures discards the recorded failures of a removed service.
-func (f *Set) ForgetFailures(service string) {
-	if svc := f.services[service]; svc != nil {
+func (s *Set) ForgetFailures(service string) {
+	if svc := s.services[service]; svc != nil {
 		for _, at := range svc.nodes {
 			at.failures = nil
-			f.removeIfEmpty(service, at)
+			s.removeIfEmpty(service, at)
 		}
 	}
 }
