@@ -34,9 +34,9 @@ func isOpen(n *swarmv1.Node) bool {
 	return n.GetStatus().GetState() == swarmv1.NodeStatus_READY && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
 }
 
-// rebalance chooses tasks to move once cs.rebalanceAt has passed. That time is set when the scheduler starts,
-// a node becomes available, or a service enables rebalancing. It repeats every movePause while a service has
-// moves or is changing.
+// rebalance chooses tasks to move once cs.rebalanceAt has passed. Rebalancing is planned when the scheduler
+// starts, a node becomes available, or a service enables it. It is repeated every movePause while a service
+// has moves or is changing.
 func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	if cs.rebalanceAt.IsZero() {
 		return
@@ -70,7 +70,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 	var running []*swarmv1.Task
 	for t := range view.Tasks.ByService(s.GetId()) {
 		switch {
-		case !tasks.Wanted(t) && !tasks.Occupies(t):
+		case !tasks.Wanted(t) && (!tasks.Occupies(t) || tasks.NodeDown(view.Nodes.Get(t.GetNodeId()))):
 		case !tasks.Serves(t):
 			return nil, true
 		case hasData(t):
@@ -132,13 +132,15 @@ func hasData(t *swarmv1.Task) bool {
 	})
 }
 
-// startMoves creates the tasks on the new nodes.
+// startMoves creates the tasks on the new nodes, as many as fit in one batch. The next round of rebalancing
+// finds the others again.
 func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
-	if len(moves) == 0 {
-		return nil
-	}
 	return s.store.Update(ctx, func(tx *store.Tx) error {
+		size := 0
 		for _, m := range moves {
+			if size > store.BatchSize {
+				break
+			}
 			service, from := tx.Services.Get(m.from.GetServiceId()), tx.Tasks.Get(m.from.GetId())
 			if service == nil || from == nil || !tasks.Wanted(from) || !tasks.Occupies(from) || !tasks.UpToDate(service, from) {
 				continue
@@ -147,10 +149,12 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 			notes := extension.NotesOf(from) // the slot keeps its restart counts
 			notes.Replaces, notes.MustAnswer = from.GetId(), tasks.ShouldAnswer(t, from)
 			extension.SetNotes(t, notes)
+			size += t.SizeVT()
 			if err := tx.Create(t); err != nil {
 				return err
 			}
-			s.log.Info("task moves to a node that is less used", "service", service.GetSpec().GetAnnotations().GetName(), "slot", t.GetSlot(), "from", from.GetNodeId(), "to", m.to)
+			s.log.Info("task moves to a node that is less used", "service", service.GetSpec().GetAnnotations().GetName(),
+				"slot", t.GetSlot(), "from", from.GetNodeId(), "to", m.to)
 		}
 		return nil
 	})

@@ -73,18 +73,8 @@ func TestRebalance(t *testing.T) {
 			s.Task.Placement = &swarmv1.Placement{Constraints: []string{"node.id!=c"}}
 		}), "a a a b b b", ""},
 	} {
-		s := storetest.New(t)
 		objects := append(running(test.service, strings.Fields(test.on)...), openNode("a"), openNode("b"), openNode("c"))
-		if err := s.Update(t.Context(), func(tx *store.Tx) error {
-			for _, o := range objects {
-				if err := tx.Create(o); err != nil {
-					return err
-				}
-			}
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
+		s := storeWith(t, objects...)
 		now := time.Now()
 		cs := newClusterState(s.View(), nodeset.Spread, now)
 		if r := cs.plan(s.View(), now); len(r.moves) > 0 || !r.requeueAt.Equal(now.Add(settleTime)) {
@@ -105,5 +95,46 @@ func TestRebalance(t *testing.T) {
 			}
 			cs.rebalanceAt = now
 		}
+	}
+}
+
+func storeWith(t *testing.T, objects ...store.Object) *store.Store {
+	t.Helper()
+	s := storetest.New(t)
+	for _, o := range objects {
+		if err := s.Update(t.Context(), func(tx *store.Tx) error { return tx.Create(o) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+func TestRebalance_doesNotWaitForATaskOnANodeThatIsDown(t *testing.T) {
+	dead := openNode("dead")
+	dead.Status.State = swarmv1.NodeStatus_DOWN
+	lost := &swarmv1.Task{
+		Id: "lost", ServiceId: "web", Slot: 1, NodeId: "dead",
+		DesiredState: swarmv1.TaskState_SHUTDOWN, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING},
+	}
+	view := storeWith(t, append(running(movable("1"), "a", "a"), lost, dead, openNode("a"), openNode("new"))...).View()
+	now := time.Now()
+	if moves := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(settleTime)).moves; len(moves) != 1 {
+		t.Errorf("got %d moves, want 1", len(moves))
+	}
+}
+
+func TestStartMoves_staysWithinTheSizeOfATransaction(t *testing.T) {
+	const replicas = 100
+	large := movable("1000", func(s *swarmv1.ServiceSpec) {
+		s.GetTask().GetContainer().Env = []string{"A=" + strings.Repeat("a", 50<<10)}
+	})
+	s := storeWith(t, running(large, slices.Repeat([]string{"a"}, replicas)...)...)
+	var moves []move
+	for task := range s.View().Tasks.All() {
+		moves = append(moves, move{task, "b"})
+	}
+	err := New(Config{Store: s}).startMoves(t.Context(), moves)
+	if started := s.View().Tasks.Len() - replicas; err != nil || started == 0 {
+		t.Errorf("started %d moves: %v", started, err)
 	}
 }
