@@ -101,7 +101,7 @@ func TestCost_isIndependentOfTheNumberOfContainers(t *testing.T) {
 			on, err := c.AnyEngine()
 			if err == nil {
 				if err := c.Containers.RememberExec(clustertest.ID("e"), on); err != nil {
-					b.Fatal(err)
+					t.Fatal(err)
 				}
 				_, err = c.Containers.ExecEngine(t.Context(), clustertest.ID("e"))
 			}

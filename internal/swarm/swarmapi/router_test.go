@@ -3,7 +3,6 @@ package swarmapi_test
 import (
 	"encoding/json"
 	"net/http"
-	"strconv"
 	"strings"
 	"testing"
 
