@@ -24,7 +24,8 @@ type containerState struct {
 	networks, volumes []string
 }
 
-// setContainers replaces the containers with the given IDs, or all containers if there are no IDs.
+// setContainers stores the containers in all, and removes those that are missing from it. If ids is not empty,
+// only containers with these IDs can be removed.
 func (c *cluster) setContainers(all []container.Summary, ids ...string) {
 	known := make(map[string]bool, len(all))
 	for i := range all {

@@ -72,8 +72,9 @@ func (s *session) handleEvent(ev events.Message) {
 	})
 }
 
-// isNoise reports whether an event is ignored because it is too frequent: every health check causes three. The
-// effect of a connect or disconnect shows at the next periodic read of the containers.
+// isNoise reports whether an event is too frequent to show. For example, each health check causes three exec
+// events. Network connects and disconnects are ignored too; the next periodic read of the containers shows
+// their effect.
 func isNoise(ev events.Message) bool {
 	action, _, _ := strings.Cut(string(ev.Action), ":")
 	switch events.Action(action) {

@@ -69,8 +69,8 @@ func (m *Model) Run(ctx context.Context) error {
 		if s.isLoaded() {
 			retry.Reset()
 		}
-		// Do not show the error of a session that had loaded, because the reconnect will soon succeed or show
-		// its own error. The exception is a timeout: the reconnect would be slow to fail too.
+		// Show the error if the session never loaded, or if it timed out, because the reconnect may hang too.
+		// Otherwise the reconnect soon succeeds or shows its own error.
 		if !s.isLoaded() || errors.Is(err, context.DeadlineExceeded) {
 			m.update(func(c *cluster) { c.problem = "cannot read from the Docker API: " + reasonOf(err) })
 		}

@@ -32,7 +32,7 @@ func convertNode(n *swarm.Node) *Node {
 	return out
 }
 
-// platform returns OS/ARCH with the architecture names of images, such as linux/amd64.
+// platform returns OS/ARCH as image manifests spell it: linux/amd64, not linux/x86_64.
 func platform(os, architecture string) string {
 	if os == "" || architecture == "" {
 		return os

@@ -177,8 +177,9 @@ func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, e
 // reason returns why the task has failed.
 func (t *Task) reason() string { return cmp.Or(t.Error, t.Message, t.State) }
 
-// slotProblem returns why a slot has no running task, or "" if it has one or needs none. The reason is the
-// error of the newest task, or else the error of the failed task that it replaces.
+// slotProblem returns why the newest task of a slot does not run: its own error, or else that of the failed
+// task it replaces. It returns "" if there is no such error, or if the newest task has failed but a replicated
+// service has all its replicas running.
 func slotProblem(s *Service, tasks []*taskState) string {
 	for i, state := range tasks {
 		t := &state.base

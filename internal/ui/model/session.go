@@ -105,8 +105,8 @@ func (s *session) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// markLoaded is called after the initial lists have been read. It clears the problem. Views include a
-// cluster's objects only after the first call for that cluster.
+// markLoaded is called after the initial lists have been read. It clears the problem. After connecting to a
+// different cluster, views keep the old objects until markLoaded is called.
 func (s *session) markLoaded() {
 	s.update(func(c *cluster) { c.loaded, c.problem = true, "" })
 	close(s.loaded)
@@ -155,7 +155,7 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 		if manyEngines = api.watch != nil; manyEngines {
 			api.server = server // the ping's Server header names the manager's local engine, so use that of the watch
 		}
-	case len(api.info.SystemStatus) > 0: // only skep manage sets this field
+	case len(api.info.SystemStatus) > 0: // not a swarm manager, so this field means skep manage
 		api.kind, manyEngines = Engines, true
 	default:
 		api.kind = Engine

@@ -14,7 +14,7 @@ type taskState struct {
 	slot          int
 	cpus          float64 // reserved
 	memory        int64
-	base          Task  // without its service, node and name
+	base          Task  // without Service and Node; Name is the API's, not the displayed one
 	shown         *Task // cache of cluster.task; nil after a change
 }
 

@@ -96,8 +96,8 @@ type Update struct {
 // Task is one run of a service's container.
 type Task struct {
 	ID, Name, Image string
-	Service         *Service // nil if removed; only the spec, see [View.Service] for tasks and counts
-	Node            *Node    // nil until scheduled; see [View.Node] for tasks and reservations
+	Service         *Service // nil if removed; without tasks and counts, unlike [View.Service]
+	Node            *Node    // nil if unscheduled or removed; without tasks, unlike [View.Node]
 	Container       string   // ID
 	State, Desired  string   // as in docker service ps, in lower case
 	Message, Error  string

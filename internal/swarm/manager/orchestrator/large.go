@@ -27,7 +27,7 @@ type dirtySlots struct {
 	numbers  map[uint64]bool
 }
 
-// plan returns the plan of a service. It fills in.Tasks with only the dirty slots if that is enough.
+// plan returns the plan of a service. It plans only the dirty slots if possible, and otherwise all slots.
 func (p *incrementalPlanner) plan(view *store.View, q *workqueue, id string, in reconciler.Input) reconciler.Plan {
 	dirty := q.dirty[id]
 	delete(q.dirty, id)
@@ -79,9 +79,8 @@ func replicas(s *swarmv1.Service) uint64 { return s.GetSpec().GetReplicated().Ge
 
 func isKept(t *swarmv1.Task) bool { return t.GetDesiredState() != swarmv1.TaskState_REMOVE }
 
-// startNeedsPlan reports whether a service needs a plan because a task has started, has become ready, or
-// fits on no node. A new task in an empty slot needs none, which saves a plan for each task of a new
-// service.
+// startNeedsPlan reports whether a task's start, readiness or failure to fit requires a plan. It does only
+// during an update, or if the slot has other tasks. This saves a plan for each task of a new service.
 func (q *workqueue) startNeedsPlan(v *store.View, t *swarmv1.Task) bool {
 	if q.updating[t.GetServiceId()] {
 		return true

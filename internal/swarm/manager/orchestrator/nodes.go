@@ -12,15 +12,14 @@ import (
 // nodeSnapshot implements reconciler.Nodes.
 type nodeSnapshot struct {
 	view *store.View
-	held map[string]*nodeset.Allocation // by containers that are not tasks
+	held map[string]*nodeset.Allocation // resources of containers that are not tasks, by node ID
 }
 
 func (s *nodeSnapshot) Get(id string) *swarmv1.Node { return s.view.Nodes.Get(id) }
 
 func (s *nodeSnapshot) All() iter.Seq[*swarmv1.Node] { return s.view.Nodes.All() }
 
-// Blocks reports whether old keeps next off its node, by a host port or by the service's limit of tasks
-// per node, and next would fit there once old has stopped.
+// Blocks implements reconciler.Nodes.
 func (s *nodeSnapshot) Blocks(old, next *swarmv1.Task) bool {
 	node := s.view.Nodes.Get(old.GetNodeId())
 	if node == nil || !tasks.Occupies(old) {

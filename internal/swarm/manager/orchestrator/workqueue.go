@@ -155,7 +155,8 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 	}
 }
 
-// recordRunningSince keeps the start time of a task that ends during an update, until a plan stops it.
+// recordRunningSince records when a task began to run, if the task ends by itself during an update. The entry
+// is deleted once the task's desired state is SHUTDOWN or REMOVE.
 func (q *workqueue) recordRunningSince(old, t *swarmv1.Task) {
 	switch {
 	case !tasks.Wanted(t):
@@ -181,7 +182,7 @@ func (q *workqueue) statusNeedsPlan(v *store.View, old, t *swarmv1.Task) bool {
 	return advanced
 }
 
-// stage groups the states of a task that plans do not distinguish.
+// stage is a coarse task state. A change of state within one stage does not trigger a new plan.
 type stage uint8
 
 const (

@@ -35,8 +35,8 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 			if before != nil {
 				return current.Match(before)
 			}
-			// A new leader doesn't know the node's previous version. The node met the task's own
-			// constraints when the task was assigned, so a mismatch with those means that it changed.
+			// A new leader does not know the node's previous version. But the node met the task's own
+			// constraints at assignment, so if it fails them now, the node has changed.
 			return !constraints.of(t.GetSpec()).Match(n)
 		}
 		for _, t := range tasksToEvict(n, slices.Collect(view.Tasks.ByNode(id)), violatesConstraints) {

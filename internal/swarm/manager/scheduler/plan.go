@@ -167,9 +167,9 @@ func (cs *clusterState) nodesWithRoom(g *group, changed *changedSet) (ids []stri
 	return ids
 }
 
-// reasonMayDiffer reports whether g.refusal should be recomputed, which requires checking every node. The most
-// frequent of the nine reasons applies to at least a ninth of the nodes, so fewer node changes cannot remove
-// it. It returns true after more changes than that, or if g's preassigned node has changed.
+// reasonMayDiffer reports whether to recompute g.refusal, which means checking every node. It returns true if
+// g's preassigned node has changed or, without one, once the node changes exceed a ninth of the nodes. There
+// are nine reasons, so the most frequent one holds for at least that many nodes.
 func (cs *clusterState) reasonMayDiffer(g *group, changed *changedSet) bool {
 	if g.key.node != "" {
 		return changed.has(g.key.node)
@@ -190,9 +190,10 @@ func (cs *clusterState) explain(g *group) {
 	}
 }
 
-// reserve places up to count waiting tasks of g and adds their assignments to r. It considers the nodes
-// in among, or all nodes if among is empty. It returns the number of placed tasks, and the index in
-// g.tasks at which the unplaced ones begin.
+// reserve places up to count waiting tasks of g and adds their assignments to r. It tries g's preassigned node
+// or volume node first. If the tasks may run elsewhere, it then tries the nodes in among, or all nodes if
+// among is empty. It returns the number of placed tasks, and the index in g.tasks at which the unplaced ones
+// begin.
 func (cs *clusterState) reserve(r *round, g *group, count int, now time.Time, among []string) (placed, rest int) {
 	var places []nodeset.Placement
 	status := r.assigned

@@ -40,7 +40,7 @@ func (cs *clusterState) trackVolume(old, t *swarmv1.Task) {
 		return
 	}
 	known, ok := cs.volumeLocations[slotOf(t)]
-	if !hasStarted(t) && known.task != t.GetId() { // the known task may have been evicted
+	if !hasStarted(t) && known.task != t.GetId() { // an evicted task is REJECTED, and must become inactive
 		return
 	}
 	created := t.GetMeta().GetCreatedAt().AsTime()

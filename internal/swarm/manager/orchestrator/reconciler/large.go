@@ -12,8 +12,8 @@ import (
 
 // Hints let the caller skip plans, or plan only some slots.
 type Hints struct {
-	// Updating is set if an update is in progress or about to begin. Otherwise the start of a task needs
-	// no new plan, unless its slot has other tasks.
+	// Updating is set if an update is in progress or about to begin. If it is set, every start of a task needs
+	// a new plan. If not, only a start in a slot with other tasks does.
 	Updating bool
 	// Independent is set if the slots do not affect each other. Until the service changes, a plan then
 	// needs only the slots with changed tasks and the Waiting slots; see Omitted.

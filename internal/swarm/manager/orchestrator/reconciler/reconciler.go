@@ -37,8 +37,8 @@ type Nodes interface {
 
 // Plan has the changes that move a service toward its spec.
 type Plan struct {
-	// Service is the service with a new update status or job status; nil if it does not change. It
-	// must be stored before the Changes.
+	// Service is the service with a new update status or job status and, for a rollback, its previous spec. It
+	// is nil if the service does not change. It must be stored before the Changes.
 	Service *swarmv1.Service
 	// Changes are independent of each other. If a leader fails after some of them, the next plan has
 	// the rest.
@@ -59,7 +59,7 @@ type Change struct {
 	Stop []Stop
 	// Discard is a task to shut down, and to delete as soon as it has ended.
 	Discard *swarmv1.Task
-	// Delete has tasks to delete now: they have ended, or never had a node.
+	// Delete has tasks to delete now: they have ended, were never assigned, or their node was removed.
 	Delete []*swarmv1.Task
 }
 
@@ -100,8 +100,8 @@ type planner struct {
 	update      update
 	// needsMoreSlots is set if the service lacks more slots than one plan may add.
 	needsMoreSlots bool
-	// stopping has the slots in which a discarded task, or one of a job's previous run, may still be
-	// running. The value is how long a new task waits for it to stop.
+	// stopping maps a slot to how long its next task waits for an earlier task to stop. It covers discarded
+	// tasks and tasks from previous runs of a job.
 	stopping map[slotKey]time.Duration
 	// previousRuns has the tasks of a job's previous runs.
 	previousRuns []*swarmv1.Task

@@ -125,7 +125,8 @@ func (p *planner) backoff(earlyEnds uint64) time.Duration {
 	return max(delay, min(minBackoff<<min(earlyEnds-1, 16), limit))
 }
 
-// endedEarly reports whether t ran for less than minUptime after its own restart delay.
+// endedEarly reports whether t ran for less than minUptime. The running time is estimated: the time from t's
+// creation to its end, minus the restart delay before its start.
 func (p *planner) endedEarly(t *swarmv1.Task) bool {
 	return stateSince(t).Sub(created(t)) < minUptime+p.backoff(extension.NotesOf(t).EarlyEnds)
 }

@@ -147,9 +147,9 @@ func (slot *taskSlot) idleness() int {
 	return 2
 }
 
-// interleave orders slots round-robin over groups of nodes: the first slot of each group, then the second
-// of each, and so on. The sort is stable, so interleaving by node and then by larger groups keeps every
-// level balanced.
+// interleave orders slots of equal idleness round-robin over groups of nodes: the first slot of each group,
+// then the second, and so on. The sort is stable, so a call by node followed by a call by zone balances both
+// zones and the nodes in each zone.
 func interleave(order []rankedSlot, groupOf func(*swarmv1.Node) string) {
 	count := make(map[string]int)
 	for i := range order {

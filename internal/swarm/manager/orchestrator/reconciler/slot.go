@@ -19,7 +19,7 @@ type taskSlot struct {
 
 	current *swarmv1.Task // the active task with the service's current spec
 	old     *swarmv1.Task // the active task with an earlier spec
-	last    *swarmv1.Task // the latest task that is not active
+	last    *swarmv1.Task // the latest inactive task; one that is still wanted takes precedence
 	updated *swarmv1.Task // the first task that the latest update created here
 
 	change *Change // nil if the plan leaves the slot as it is
@@ -84,12 +84,13 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 	}
 }
 
-// classify sets the phase of a slot, and the tasks that it depends on.
+// classify sets slot.current, old, last and updated, and derives slot.phase from them.
 func (p *planner) classify(slot *taskSlot) {
 	for _, t := range slot.tasks {
 		switch {
 		case !tasks.Wanted(t):
-			// If the next case has set slot.last, keep it: that task is the one to replace.
+			// A task that is still wanted but has ended or lost its node is the one to replace, so it stays
+			// slot.last.
 			if slot.last == nil || !tasks.Wanted(slot.last) {
 				slot.last = t
 			}

@@ -26,8 +26,8 @@ func (p *planner) isReady(t *swarmv1.Task) bool {
 	return !p.mustWaitUntil(p.monitorEnd(t))
 }
 
-// requiresConnections reports whether next is required to accept connections on its published ports. That is
-// the case with start-first if a running task of the slot accepts them.
+// requiresConnections reports whether next must accept connections on its published ports. With start-first it
+// must, if the slot has a ready task with ports and the same health check.
 func (p *planner) requiresConnections(slot *taskSlot, next *swarmv1.Task) bool {
 	return p.update.startFirst && slices.ContainsFunc(slot.tasks, func(old *swarmv1.Task) bool {
 		return tasks.ShouldAnswer(next, old)

@@ -37,7 +37,8 @@ func (p *planner) isCurrent(t *swarmv1.Task) bool {
 	if !current || p.global {
 		return current
 	}
-	// An update of only the constraints keeps the tasks on nodes that meet them.
+	// The specs may still differ in their constraints. The task is current if its node meets the new ones, or
+	// if it has no node.
 	n := p.Nodes.Get(t.GetNodeId())
 	return n == nil || p.constraints.Match(n)
 }

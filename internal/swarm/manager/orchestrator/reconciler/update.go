@@ -67,7 +67,8 @@ func (p *planner) loadUpdate() {
 }
 
 // findUpdatedTask returns the first task that the update created in a slot, or nil. This task decides whether
-// the update succeeds in the slot. Tasks that were stopped or evicted, as by a drain, are skipped.
+// the update succeeds in the slot. It skips tasks that are no longer wanted, as after a drain, unless they
+// ended by themselves.
 func (p *planner) findUpdatedTask(slot *taskSlot) *swarmv1.Task {
 	if !p.update.tracked || (p.global && tasks.NodeDown(slot.node)) {
 		return nil
@@ -126,8 +127,8 @@ func (p *planner) monitor(t *swarmv1.Task) {
 	}
 }
 
-// countsAsFailure reports whether t ended within the monitor period. It adds a new failure to newFailures, and
-// stop saves that in the task's notes for later plans.
+// countsAsFailure reports whether t ended within the monitor period. New failures are added to newFailures;
+// planner.stop persists them in the task's notes for later plans.
 func (p *planner) countsAsFailure(t *swarmv1.Task) bool {
 	if !tasks.Wanted(t) {
 		return extension.NotesOf(t).UpdateFailed
@@ -225,8 +226,8 @@ func (p *planner) isInFlight(slot *taskSlot) bool {
 	case tasks.Running(slot.current):
 		return slot.phase == startingFirst && p.keepsOldTask(slot)
 	}
-	// The current task is still starting. If it has a predecessor, it may belong to an earlier update that the
-	// user has superseded, so it counts too.
+	// The current task is still starting, but this update did not create it. If it replaces another task, a
+	// superseded update may have created it, so the slot counts as in flight.
 	return slot.updated == nil && len(slot.tasks) > 1 && slot.acceptsTasks()
 }
 
