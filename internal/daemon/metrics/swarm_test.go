@@ -20,7 +20,7 @@ var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom
 		{Name: "db"},
 	},
 	EachNode: []manager.NodeState{{ID: "n1", Hostname: "a", State: "ready", Availability: "active"}, {ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain"}},
-	Managers: manager.ManagerCounts{Reachable: 5, Unreachable: 1},
+	Managers: manager.ManagerCounts{Reachable: 7, Unreachable: 1},
 	Starts:   manager.Durations{Count: 9, Seconds: 12.5, Within: map[float64]uint64{1: 6, 10: 9}},
 }}
 

@@ -83,7 +83,8 @@ func (p *Proxy) engineSwarmWarning(info *rawjson.Object, managers []api.Peer) []
 		return nil
 	}
 	return []string{fmt.Sprintf("WARNING: The engine at %s is in a swarm of its own, which skep hides. "+
-		"Two swarms on one machine conflict: run docker swarm leave at the engine's own address.", p.engine.address)}
+		"Move that swarm to skep with skep takeover. If it is not needed, run docker swarm leave "+
+		"at the engine's own address: two swarms on one machine conflict.", p.engine.address)}
 }
 
 func warn(info *rawjson.Object, warnings []string) error {

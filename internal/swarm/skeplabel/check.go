@@ -93,6 +93,8 @@ func (s labelSet) warning(name string) string {
 	for _, row := range table {
 		switch {
 		case row.Name != name:
+		case row.On != s.on && row.SetBySkep():
+			return fmt.Sprintf("label %s has no effect on %s, and only skep should set it", name, s.on)
 		case row.On != s.on:
 			places = append(places, string(row.On))
 		case s.check(row) != nil:

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -54,8 +55,10 @@ func Network(spec *swarmv1.NetworkSpec) error {
 }
 
 func driver(spec *swarmv1.NetworkSpec) error {
-	name := spec.GetDriverConfig().GetName()
+	name, carrier := spec.GetDriverConfig().GetName(), spec.GetDriverConfig().GetOptions()[extension.OptionCarrier]
 	switch {
+	case !slices.Contains([]string{"", extension.CarrierSkep, extension.CarrierEngines, extension.CarrierBoth}, carrier):
+		return invalid("option %s: want skep or engines, not %q", extension.OptionCarrier, carrier)
 	case swarmv1.SpansNodes(spec):
 		return nil
 	case spec.GetIngress():

@@ -164,6 +164,9 @@ func TestNetwork(t *testing.T) {
 		{name: "an attachable ingress is refused", err: validate.Network(&swarmv1.NetworkSpec{Annotations: called("n"), Ingress: true, Attachable: true}), want: "ingress network cannot be attachable"},
 		{name: "an ingress that is no overlay is refused", err: validate.Network(&swarmv1.NetworkSpec{Annotations: called("n"), Ingress: true, DriverConfig: &swarmv1.Driver{Name: "bridge"}}),
 			want: "ingress network must have the overlay driver, not bridge", code: codes.Unimplemented},
+		{name: "an unknown carrier is refused", err: validate.Network(&swarmv1.NetworkSpec{
+			Annotations: called("n"), DriverConfig: &swarmv1.Driver{Options: map[string]string{"skep.carrier": "engine"}},
+		}), want: `option skep.carrier: want skep or engines, not "engine"`},
 		{name: "a network of each node is fine", err: validate.Network(&swarmv1.NetworkSpec{Annotations: called("n"), DriverConfig: &swarmv1.Driver{Name: "macvlan"}})},
 		{name: "a driver that the swarm cannot help is refused", err: validate.Network(&swarmv1.NetworkSpec{Annotations: called("n"), DriverConfig: &swarmv1.Driver{Name: "weave"}}),
 			want: "network driver weave is not for networks of a swarm: use overlay, or bridge, host, ipvlan or macvlan for one on each node", code: codes.Unimplemented},
