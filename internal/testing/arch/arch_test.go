@@ -27,7 +27,7 @@ var folders = map[string][]string{
 	"cli":         {"daemon", "ui", "takeover", "lab", "swarm", "standalone", "multiengine", "docker"},
 	"daemon":      {"swarm", "standalone", "multiengine", "docker"},
 	"ui":          {"swarm", "multiengine", "docker"},
-	"takeover":    {"swarm", "docker"},
+	"takeover":    {"swarm", "multiengine", "docker"},
 	"lab":         {"docker"},
 	"swarm":       {"multiengine", "docker"},
 	"standalone":  {"multiengine", "docker"},

@@ -17,8 +17,8 @@ const (
 )
 
 const (
-	// refreshInterval is the minimum time between reads of a list without events; slow lists wait longer. A
-	// container's status includes its age, which changes without events.
+	// refreshInterval is the minimum time between reads of a list that no event has marked as stale. These
+	// reads are needed because some fields, such as the age in a container's status, change without an event.
 	refreshInterval = 30 * time.Second
 	// maxChanged is the most containers that are requested by ID. Above it, all containers are listed.
 	maxChanged = 100

@@ -155,7 +155,7 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 		if manyEngines = api.watch != nil; manyEngines {
 			api.server = server // the ping's Server header names the manager's local engine, so use that of the watch
 		}
-	case len(api.info.SystemStatus) > 0: // not a swarm manager, so this field means skep manage
+	case len(api.info.SystemStatus) > 0: // `skep manage` lists its engines in SystemStatus
 		api.kind, manyEngines = Engines, true
 	default:
 		api.kind = Engine

@@ -53,7 +53,7 @@ type Node struct {
 	Leader         bool
 	Availability   string // active, pause or drain
 	State          string // ready, down, ...
-	Message        string // why it is down
+	Message        string // details of State, such as why the node is down, or that other managers cannot reach it
 	Engine         string // engine version
 	Skep           bool   // runs skep instead of the engine's own swarm mode
 	Platform       string // such as linux/amd64

@@ -79,8 +79,9 @@ func replicas(s *swarmv1.Service) uint64 { return s.GetSpec().GetReplicated().Ge
 
 func isKept(t *swarmv1.Task) bool { return t.GetDesiredState() != swarmv1.TaskState_REMOVE }
 
-// startNeedsPlan reports whether a task's start, readiness or failure to fit requires a plan. It does only
-// during an update, or if the slot has other tasks. This saves a plan for each task of a new service.
+// startNeedsPlan reports whether to reconcile after t has started, changed its readiness or become
+// unschedulable. That is needed only during an update, or if t's slot has other tasks. This saves one plan per
+// task of a new service.
 func (q *workqueue) startNeedsPlan(v *store.View, t *swarmv1.Task) bool {
 	if q.updating[t.GetServiceId()] {
 		return true

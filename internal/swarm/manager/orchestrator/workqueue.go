@@ -140,7 +140,8 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 	var needsPlan bool
 	switch action {
 	case store.Create:
-		// The scheduler creates tasks to rebalance a service. All others are the orchestrator's own.
+		// Only tasks that the scheduler creates for rebalancing need a plan. The others come from a plan, or
+		// are network attachments.
 		needsPlan = extension.NotesOf(t).Replaces != ""
 	case store.Remove:
 		delete(q.runningSince, t.GetId())

@@ -167,9 +167,10 @@ func (cs *clusterState) nodesWithRoom(g *group, changed *changedSet) (ids []stri
 	return ids
 }
 
-// reasonMayDiffer reports whether to recompute g.refusal, which means checking every node. It returns true if
-// g's preassigned node has changed or, without one, once the node changes exceed a ninth of the nodes. There
-// are nine reasons, so the most frequent one holds for at least that many nodes.
+// reasonMayDiffer reports whether g.refusal should be recomputed. With a preassigned node, that is when the
+// node has changed. Otherwise recomputing checks every node, so it waits for more than N/9 changes among N
+// nodes: the most frequent of the nine reasons applies to at least N/9 nodes, so fewer changes cannot make it
+// untrue.
 func (cs *clusterState) reasonMayDiffer(g *group, changed *changedSet) bool {
 	if g.key.node != "" {
 		return changed.has(g.key.node)

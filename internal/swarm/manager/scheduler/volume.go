@@ -40,7 +40,8 @@ func (cs *clusterState) trackVolume(old, t *swarmv1.Task) {
 		return
 	}
 	known, ok := cs.volumeLocations[slotOf(t)]
-	if !hasStarted(t) && known.task != t.GetId() { // an evicted task is REJECTED, and must become inactive
+	// The recorded task is followed even after an eviction, which makes hasStarted false.
+	if !hasStarted(t) && known.task != t.GetId() {
 		return
 	}
 	created := t.GetMeta().GetCreatedAt().AsTime()

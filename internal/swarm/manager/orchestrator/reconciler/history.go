@@ -44,7 +44,8 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 		case len(failures) > 0 && t == failures[0]:
 			failures = failures[1:]
 		case tasks.Wanted(t), !p.isFinished(t), t == keep:
-		case t == slot.updated && p.update.active, p.completesSlot(t): // it records the slot's result
+		case t == slot.updated && p.update.active, p.completesSlot(t):
+			// Later plans read from t whether the update or the job has succeeded in this slot.
 		default:
 			p.add(&Change{Delete: []*swarmv1.Task{t}})
 			excess--

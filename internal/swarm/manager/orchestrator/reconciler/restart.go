@@ -22,9 +22,9 @@ const (
 	stopTimeoutMargin = time.Minute
 )
 
-// restart replaces the last task of a slot. Usually the replacement is created at once, and is prepared
-// during the restart delay. But preparing can fail too, for example if the image does not exist. So
-// tasks are also created at least one restart delay apart.
+// restart replaces the last task of a slot. The restart delay normally holds back only the start of the
+// replacement. A task that fails before its start, for example on a missing image, would then be replaced in a
+// tight loop, so restart also waits until the last task is one restart delay old.
 func (p *planner) restart(slot *taskSlot) {
 	last := slot.last
 	if p.needsRestartDelay(last) && p.mustWaitUntil(p.deadline(created(last), p.restartDelay(last))) {

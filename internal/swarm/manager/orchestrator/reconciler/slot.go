@@ -19,7 +19,7 @@ type taskSlot struct {
 
 	current *swarmv1.Task // the active task with the service's current spec
 	old     *swarmv1.Task // the active task with an earlier spec
-	last    *swarmv1.Task // the latest inactive task; one that is still wanted takes precedence
+	last    *swarmv1.Task // the newest inactive task, preferring those not yet marked for shutdown
 	updated *swarmv1.Task // the first task that the latest update created here
 
 	change *Change // nil if the plan leaves the slot as it is

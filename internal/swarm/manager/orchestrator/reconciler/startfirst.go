@@ -26,8 +26,9 @@ func (p *planner) isReady(t *swarmv1.Task) bool {
 	return !p.mustWaitUntil(p.monitorEnd(t))
 }
 
-// requiresConnections reports whether next must accept connections on its published ports. With start-first it
-// must, if the slot has a ready task with ports and the same health check.
+// requiresConnections reports whether next fails unless it accepts connections on its published ports. This
+// applies only to start-first services, when the slot has a ready task that publishes ports and has the same
+// health check as next.
 func (p *planner) requiresConnections(slot *taskSlot, next *swarmv1.Task) bool {
 	return p.update.startFirst && slices.ContainsFunc(slot.tasks, func(old *swarmv1.Task) bool {
 		return tasks.ShouldAnswer(next, old)

@@ -66,9 +66,9 @@ func (p *planner) loadUpdate() {
 	}
 }
 
-// findUpdatedTask returns the first task that the update created in a slot, or nil. This task decides whether
-// the update succeeds in the slot. It skips tasks that are no longer wanted, as after a drain, unless they
-// ended by themselves.
+// findUpdatedTask returns the first task that the update created in a slot, or nil. That task decides whether
+// the update succeeds there. Tasks that the managers stopped, for example in a drain, are ignored; tasks that
+// failed or completed on their own count.
 func (p *planner) findUpdatedTask(slot *taskSlot) *swarmv1.Task {
 	if !p.update.tracked || (p.global && tasks.NodeDown(slot.node)) {
 		return nil
@@ -226,8 +226,9 @@ func (p *planner) isInFlight(slot *taskSlot) bool {
 	case tasks.Running(slot.current):
 		return slot.phase == startingFirst && p.keepsOldTask(slot)
 	}
-	// The current task is still starting, but this update did not create it. If it replaces another task, a
-	// superseded update may have created it, so the slot counts as in flight.
+	// slot.current is still starting. If this update has no task here and the slot has earlier tasks,
+	// slot.current may be from an update that this one superseded. Count the slot, so that both updates
+	// together stay within the parallelism.
 	return slot.updated == nil && len(slot.tasks) > 1 && slot.acceptsTasks()
 }
 
