@@ -22,7 +22,8 @@ func mayCreateImages(method, path string) bool {
 // response that depends on images, until done is called.
 func (p *Proxy) trackBuild(ctx context.Context) (done func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	resp, err := p.askAll(ctx, http.MethodPost, dockerapi.UntrackedBuildPath+"?node="+url.QueryEscape(p.node.Local().NodeID))
+	path := dockerapi.UntrackedBuildPath + "?node=" + url.QueryEscape(p.node.Local().NodeID)
+	resp, err := p.askAll(ctx, http.MethodPost, path) //nolint:bodyclose // done closes it
 	if err != nil {
 		cancel()
 		return func() {}
