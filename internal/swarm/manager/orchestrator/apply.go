@@ -107,6 +107,9 @@ func (a *action) apply(tx *store.Tx) (bool, error) {
 		s.PreviousSpec, s.PreviousSpecVersion = a.service.GetPreviousSpec(), a.service.GetPreviousSpecVersion()
 		return true, tx.Update(s)
 	}
+	if a.change.Discard != nil {
+		return true, discard(tx, tx.Tasks.Get(a.change.Discard.GetId()))
+	}
 	for t := range a.change.Existing {
 		if !sameTask(tx.Tasks.Get(t.GetId()), t) {
 			return false, nil
@@ -135,10 +138,19 @@ func applyChange(tx *store.Tx, service *swarmv1.Service, c *reconciler.Change) e
 		return tx.Create(c.Place)
 	case c.Start != nil:
 		return tx.Update(withDesiredState(tx, c.Start, tasks.RunState(service)))
-	case c.Discard != nil:
-		return tx.Update(withDesiredState(tx, c.Discard, swarmv1.TaskState_REMOVE))
 	}
 	return nil
+}
+
+// discard discards t even if its state has changed since the plan. The plan's other changes assume that.
+func discard(tx *store.Tx, t *swarmv1.Task) error {
+	switch {
+	case t == nil:
+		return nil
+	case !tasks.WasAssigned(t):
+		return tx.Delete(t)
+	}
+	return tx.Update(withDesiredState(tx, t, swarmv1.TaskState_REMOVE))
 }
 
 // withDesiredState returns a copy of the stored version of a task, with another desired state.

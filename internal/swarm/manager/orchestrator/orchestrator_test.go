@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -170,5 +171,26 @@ func TestRun_endsWithAnErrorWhenItCannotWrite(t *testing.T) {
 	s.Follow()
 	if err := New(Config{Store: s}).Run(t.Context()); !errors.Is(err, store.ErrNotLeader) {
 		t.Errorf("Run returned %v", err)
+	}
+}
+
+// A slot that survived a scale-down would not count towards the parallelism of the update in the same plan.
+func TestApply_discardsATaskThatWasAssignedAfterThePlan(t *testing.T) {
+	s := storetest.New(t)
+	create(t, s, readyNode("a"), service("web", replicated(2)))
+	o, q := New(Config{Store: s}), newWorkqueue(s.View(), time.Now())
+	if err := o.reconcileServices(t.Context(), q, []string{"web"}); err != nil {
+		t.Fatal(err)
+	}
+	updateSpec(t, s, "web", scale(0))
+	plan := new(incrementalPlanner).planNow(o, q, "web", time.Now())
+	assigned := wantedTasks(s.View(), "web")[0].GetId()
+	reportState(t, s, assigned, "a", stateAssigned)
+	if _, err := o.apply(t.Context(), appendActions(nil, "web", s.View().Services.Get("web"), plan)); err != nil {
+		t.Fatal(err)
+	}
+	left := s.View().Tasks
+	if state := left.Get(assigned).GetDesiredState(); left.Len() != 1 || state != swarmv1.TaskState_REMOVE {
+		t.Errorf("%d tasks are left, and the assigned one is to be %v; want only that one, to be REMOVE", left.Len(), state)
 	}
 }

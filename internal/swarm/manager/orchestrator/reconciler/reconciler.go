@@ -57,7 +57,7 @@ type Change struct {
 	Start *swarmv1.Task
 	// Stop has tasks to shut down. They stay in the history.
 	Stop []Stop
-	// Discard is a task to shut down, and to delete as soon as it has ended.
+	// Discard is a task to shut down and then delete. If it has no node yet, it is deleted at once.
 	Discard *swarmv1.Task
 	// Delete has tasks to delete now: they have ended, were never assigned, or their node was removed.
 	Delete []*swarmv1.Task
@@ -170,9 +170,9 @@ func (p *planner) discardAll() {
 // discard stops a task and deletes it, without keeping it in the history.
 func (p *planner) discard(t *swarmv1.Task) {
 	switch {
-	case !tasks.WasAssigned(t) || p.isFinished(t):
+	case p.isFinished(t):
 		p.add(&Change{Delete: []*swarmv1.Task{t}})
-	case !isDiscarded(t):
+	case !isDiscarded(t) || !tasks.WasAssigned(t):
 		p.add(&Change{Discard: t})
 	}
 }

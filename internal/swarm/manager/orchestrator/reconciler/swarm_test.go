@@ -138,8 +138,10 @@ func (w *swarm) applyStep(s *Change) {
 	if s.Start != nil {
 		setDesiredState(s.Start, tasks.RunState(w.service))
 	}
-	if s.Discard != nil {
+	if tasks.WasAssigned(s.Discard) {
 		setDesiredState(s.Discard, stateRemove)
+	} else if s.Discard != nil {
+		s.Delete = append(s.Delete, s.Discard)
 	}
 	if s.Place != nil && (s.Start != nil || s.Discard != nil) {
 		w.t.Fatalf("a change has more than one of Place, Start and Discard: %+v", s)
