@@ -206,6 +206,8 @@ func TestOneAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, func() error { return n1.docker("start", "on-"+before).asError() }) // it stopped with its engine
+		// The returned engine still has its copy until the leader has removed it. The name is ambiguous meanwhile.
+		eventually(t, func() error { return n1.docker("inspect", "mover").asError() })
 		n1.docker("rm", "-f", "mover").ok(t)
 	})
 	step("the audit logs name users and requests, and contain no secrets", func(t *testing.T) {
