@@ -21,7 +21,7 @@ type dryRun struct {
 	planner
 
 	joins, takesPort, leaves bool // what this machine's skep does
-	missing                  int  // machines whose skep has yet to join
+	missing                  int  // machines on which skep has not joined yet
 	promoted, demoted        []*api.Node
 }
 

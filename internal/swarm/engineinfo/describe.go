@@ -38,7 +38,7 @@ func New(address string, dial engine.DialFunc) (*Describer, error) {
 	return &Describer{engine: e}, err
 }
 
-// Describe returns the description of this machine. It never fails: a node whose engine is down
+// Describe returns the description of this machine. It never fails: a node with a stopped engine
 // is still a node.
 func (d *Describer) Describe(ctx context.Context) (*swarmv1.NodeDescription, error) {
 	var info engineInfo

@@ -1,4 +1,4 @@
-// Package skeplabel has the table of all labels whose names start with "skep.", and their parsers. Managers
+// Package skeplabel has the table of all labels with the prefix "skep.", and their parsers. Managers
 // check labels against the table, and `make docs` generates docs/labels.md from it. The package is PURE.
 //
 // To add a label, add its name, a row of the table, a parser, and a function that returns the typed value.

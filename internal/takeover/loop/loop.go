@@ -24,7 +24,7 @@ type Step struct {
 // Wait returns a plan that changes nothing and reports why.
 func Wait(format string, args ...any) []Step { return []Step{{Before: fmt.Sprintf(format, args...)}} }
 
-// Loop changes a swarm, whose state is an S, until no step is left.
+// Loop changes a swarm until no step is left. S is the type of the swarm's state.
 type Loop[S any] struct {
 	Read func(context.Context) (S, error)
 	// Plan returns the next steps, and none if the work is complete. An error ends Run.

@@ -13,7 +13,7 @@ import (
 	"github.com/skep/skep/internal/takeover/loop"
 )
 
-// counting returns a loop whose state is the number of the round. It plans step until round last.
+// counting returns a loop with the number of the round as its state. It plans step until round last.
 func counting(last int, step loop.Step) *loop.Loop[int] {
 	round := 0
 	return &loop.Loop[int]{

@@ -12,7 +12,7 @@ import (
 
 func TestWords(t *testing.T) {
 	for i, tc := range []struct{ got, want string }{
-		{age(-time.Hour), "<1 min"}, // of a machine whose clock is ahead
+		{age(-time.Hour), "<1 min"}, // the machine's clock is ahead
 		{age(59 * time.Minute), "59 min"},
 		{age(47 * time.Hour), "47 h"},
 		{age(48 * time.Hour), "2 days"},

@@ -56,7 +56,7 @@ func (c *Router) Routes() []dockerapi.Route {
 
 func path(found *state.Container, suffix string) string { return "/containers/" + found.ID + suffix }
 
-// containerHandler handles a request for a container whose engine is reachable.
+// containerHandler handles a request for a container on a reachable engine.
 type containerHandler func(w http.ResponseWriter, r *http.Request, found *state.Container) error
 
 // withContainer returns a handler that looks up the container in the path and calls next.

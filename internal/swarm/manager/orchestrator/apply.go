@@ -93,8 +93,8 @@ func (a *action) size() int {
 	return n
 }
 
-// apply writes an action to tx. It writes nothing and returns false if the service or a task has
-// changed since the plan was made.
+// apply writes an action to tx. It writes nothing and returns false if the service has changed since
+// the plan was made, or a task that the action starts, stops or deletes.
 func (a *action) apply(tx *store.Tx) (bool, error) {
 	stored := tx.Services.Get(a.serviceID)
 	if !sameService(stored, a.expected) {
@@ -142,7 +142,7 @@ func applyChange(tx *store.Tx, service *swarmv1.Service, c *reconciler.Change) e
 	return nil
 }
 
-// discard discards t even if its state has changed since the plan. The plan's other changes assume that.
+// discard deletes t or marks it for removal, in whatever state it is now: the plan counts its slot as gone.
 func discard(tx *store.Tx, t *swarmv1.Task) error {
 	switch {
 	case t == nil:

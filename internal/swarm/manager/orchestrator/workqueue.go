@@ -97,7 +97,7 @@ func (q *workqueue) requeue(services []string) {
 	}
 }
 
-// onCommit enqueues the services whose plans may change because of a commit.
+// onCommit enqueues the services that may need a new plan after a commit.
 func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 	for _, e := range c.Events {
 		switch o := e.Object.(type) {

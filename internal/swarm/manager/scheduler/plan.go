@@ -225,7 +225,7 @@ func (cs *clusterState) reserve(r *round, g *group, count int, now time.Time, am
 }
 
 // reportReason adds a PENDING status with the given reason to r for each task in g.tasks[rest:]. To avoid
-// needless writes, it skips tasks whose current error is equivalent according to sameReason.
+// needless writes, it skips tasks that already have an equivalent error according to sameReason.
 func (cs *clusterState) reportReason(r *round, g *group, rest int, reason string, sameReason func(string) bool) {
 	if !sameReason(g.reason) {
 		g.reason, g.reported = reason, 0

@@ -75,13 +75,13 @@ func volumeNodeReason(why nodeset.Refusal, home *swarmv1.Node) string {
 
 func slotOf(t *swarmv1.Task) slotKey { return slotKey{t.GetServiceId(), t.GetSlot()} }
 
-// hasStarted reports whether t is a replica whose container may have started and written to its volumes.
+// hasStarted reports whether t is a replica that may have started and written to its volumes.
 func hasStarted(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
 	return t.GetNodeId() != "" && t.GetSlot() != 0 && state >= swarmv1.TaskState_STARTING && state != swarmv1.TaskState_REJECTED
 }
 
-// hasLocalVolume reports whether a task mounts a named volume whose data exists on one node only.
+// hasLocalVolume reports whether a task mounts a named volume that keeps its data on one node only.
 func hasLocalVolume(t *swarmv1.Task) bool {
 	for _, m := range t.GetSpec().GetContainer().GetMounts() {
 		driver := m.GetVolumeOptions().GetDriverConfig()

@@ -30,7 +30,7 @@ type branchState struct {
 	// those in candidates, which the walk skips.
 	iter *btree.IterG[*node]
 	next *node
-	// candidates contains the nodes whose rank depends on the service: those with repeated failures
+	// candidates contains the nodes that rank differently for this service: those with repeated failures
 	// and, with Spread, those that run its tasks. If Place was given a list of nodes, all of them are
 	// here, and iter is nil.
 	candidates heap[candidate]
