@@ -20,6 +20,8 @@ type Capabilities struct {
 	CanManage bool
 	// RunOptions is set if the node supports the service label skep.run. Other nodes would ignore it.
 	RunOptions bool
+	// MovesVolumes is set if managers can copy volumes from and to the node.
+	MovesVolumes bool
 	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
 	Networks bool
 	// TunnelAddress is the IP address at which the node's overlay tunnels end.
@@ -33,6 +35,7 @@ const (
 	pluginEngineAPI     = "Engine API"
 	pluginManager       = "Manager"
 	pluginServiceLabel  = "Service label"
+	pluginVolumeMoves   = "Volume moves"
 	pluginNetwork       = "Network"
 	pluginTunnelAddress = "Network address"
 	pluginKey           = "Network key"
@@ -65,6 +68,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.CanManage = true
 	case kind == pluginServiceLabel && name == skeplabel.Run:
 		c.RunOptions = true
+	case kind == pluginVolumeMoves && name == "skep":
+		c.MovesVolumes = true
 	case kind == pluginNetwork && name == CarrierSkep:
 		c.Networks = true
 	case kind == pluginTunnelAddress:
@@ -87,6 +92,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.CanManage, pluginManager, "skep")
 	add(c.Skep, pluginEngineAPI, cmp.Or(c.EngineAPI, "none"))
 	add(c.RunOptions, pluginServiceLabel, skeplabel.Run)
+	add(c.MovesVolumes, pluginVolumeMoves, "skep")
 	add(c.Networks, pluginNetwork, CarrierSkep)
 	add(c.Networks, pluginTunnelAddress, c.TunnelAddress)
 	add(c.Networks, pluginKey, c.Key)

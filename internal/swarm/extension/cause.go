@@ -25,7 +25,9 @@ const (
 
 	NoSuitableNode // without a known refusal, as in a swarm without nodes
 	WaitsForService
-	PortPublished // by another service
+	WaitsForVolume // until its node is back, or a user decides
+	VolumeBusy     // it is being moved, or its previous writer is stopping
+	PortPublished  // by another service
 
 	Exited // see ExitCode
 	OutOfMemory
@@ -61,6 +63,7 @@ const (
 	reasonNoNode    Reason = "no_node"
 	reasonResources Reason = "resources"
 	reasonWaiting   Reason = "waiting"
+	reasonVolume    Reason = "volume"
 	reasonPreparing Reason = "preparing"
 	reasonStarting  Reason = "starting"
 	reasonImage     Reason = "image"
@@ -143,6 +146,10 @@ func CauseOf(message string) Cause {
 
 func pendingCause(message string) Cause {
 	switch {
+	case strings.HasPrefix(message, prefixVolumeWait):
+		return WaitsForVolume
+	case strings.HasPrefix(message, prefixVolumeBusy):
+		return VolumeBusy
 	case strings.HasPrefix(message, prefixWaitsFor):
 		return WaitsForService
 	case strings.HasPrefix(message, prefixNoNode):
@@ -201,8 +208,10 @@ func PendingReason(s *swarmv1.TaskStatus) Reason {
 		return reasonWaiting
 	}
 	switch pendingCause(s.GetErr()) {
-	case WaitsForService:
+	case WaitsForService, VolumeBusy:
 		return reasonWaiting
+	case WaitsForVolume:
+		return reasonVolume
 	case PortPublished, HostPortInUse:
 		return reasonPort
 	case InsufficientResources:

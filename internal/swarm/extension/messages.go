@@ -18,10 +18,12 @@ const (
 	// MessageHeartbeatFailure is the message of a node that has missed its heartbeats.
 	MessageHeartbeatFailure = "heartbeat failure"
 
-	prefixNoNode   = "no suitable node"
-	prefixWaitsFor = "waits for "
-	prefixExit     = "task: non-zero exit"
-	suffixContent  = " has changed"
+	prefixNoNode     = "no suitable node"
+	prefixWaitsFor   = "waits for "
+	prefixVolumeWait = "waits for the volume "
+	prefixVolumeBusy = "waits until "
+	prefixExit       = "task: non-zero exit"
+	suffixContent    = " has changed"
 
 	phrasePublished     = "is published by service"
 	phraseNoConnections = "accepts no connections on its published ports"
@@ -50,6 +52,14 @@ func Unschedulable(s *swarmv1.TaskStatus) bool {
 
 // WaitsForMessage returns the error of a task that waits for another service.
 func WaitsForMessage(what string) string { return prefixWaitsFor + what }
+
+// VolumeWaitMessage returns the error of a task that cannot get to the data of a volume. text begins with
+// the volume's name.
+func VolumeWaitMessage(text string) string { return prefixVolumeWait + text }
+
+// VolumeBusyMessage returns the error of a task that starts by itself once a volume is free. text is the
+// event that it waits for.
+func VolumeBusyMessage(text string) string { return prefixVolumeBusy + text }
 
 // PortPublishedError returns the error of a service with a port that another service publishes.
 func PortPublishedError(port, service string) error {

@@ -20,6 +20,12 @@ type TaskNotes struct {
 	Restarts uint64
 	// EarlyEnds counts the consecutive tasks before this one that ended soon after their start.
 	EarlyEnds uint64
+	// SoleWriter is set if the task writes to a local volume that no other replica mounts. It must not start
+	// while a task that writes to the same volume is stopping.
+	SoleWriter bool
+	// ExistingVolumes has the names of volumes that have data on the task's node, with commas between them.
+	// If one of them is missing, the task must fail instead of getting an empty one.
+	ExistingVolumes string
 }
 
 const (
@@ -28,6 +34,8 @@ const (
 	indexUpdateFailed = "skep.update"
 	indexRestarts     = "skep.restarts"
 	indexEarlyEnds    = "skep.vain"
+	indexSoleWriter   = "skep.writer"
+	indexVolumes      = "skep.volumes"
 )
 
 // NotesOf returns the notes of a task.
@@ -52,6 +60,10 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.Restarts, _ = strconv.ParseUint(e.GetVal(), 10, 64)
 	case indexEarlyEnds:
 		n.EarlyEnds, _ = strconv.ParseUint(e.GetVal(), 10, 64)
+	case indexSoleWriter:
+		n.SoleWriter = true
+	case indexVolumes:
+		n.ExistingVolumes = e.GetVal()
 	default:
 		return false
 	}
@@ -79,6 +91,8 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.Replaces != "", indexReplaces, n.Replaces)
 	add(n.MustAnswer, indexMustAnswer, "yes")
 	add(n.UpdateFailed, indexUpdateFailed, "failed")
+	add(n.SoleWriter, indexSoleWriter, "yes")
+	add(n.ExistingVolumes != "", indexVolumes, n.ExistingVolumes)
 	old := t.GetAnnotations()
 	t.Annotations = &swarmv1.Annotations{Name: old.GetName(), Labels: old.GetLabels(), Indices: entries}
 }

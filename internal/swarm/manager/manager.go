@@ -14,6 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
 	"github.com/skep/skep/internal/swarm/manager/raft"
@@ -54,7 +55,11 @@ type Config struct {
 	Strategy string
 	// RunOptions says which options of docker run services may have.
 	RunOptions runoptions.Policy
+	// Volumes are the settings for local volumes when this manager leads.
+	Volumes localvolume.Settings
 
+	// VolumeEngines reads and copies the volumes of nodes. If it is nil, volumes are known only from tasks.
+	VolumeEngines localvolume.Engines
 	// Others returns the resources used by containers outside the swarm; nil means none. Bring
 	// copies images to nodes that are in no registry; it may be nil.
 	Others scheduler.Others

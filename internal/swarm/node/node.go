@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/runoptions"
 )
@@ -41,6 +42,8 @@ type Config struct {
 	Strategy string
 	// RunOptions says which options of docker run services may have, if this node leads.
 	RunOptions runoptions.Policy
+	// Volumes are the settings for local volumes, if this node leads.
+	Volumes localvolume.Settings
 	// Tick is the Raft tick interval, and ElectionTicks the ticks without a heartbeat before an
 	// election; 0 for the defaults.
 	Tick          time.Duration

@@ -29,6 +29,7 @@ const (
 	Strategy     = "skep.strategy"
 	Takeover     = "skep.takeover"
 	Task         = "skep.task"
+	VolumePolicy = "skep.volume-policy"
 )
 
 // Object is a kind of object that has labels. Its value is used in warnings and in the manual.
@@ -90,6 +91,9 @@ var table = []Label{
 	{Drain, OnService, "seconds, or a duration such as `1m30s`; 2 s by default, and cut to an hour",
 		"[how long a task keeps running](networks.md#updates-without-a-lost-request) without new connections",
 		checkBy(parseDrain, nil)},
+	{VolumePolicy, OnService, "`wait`, `leave`",
+		"whether a replica [waits for its volume's node](volumes.md#starting-without-the-data), or leaves the data there",
+		checkBy(ParseVolumePolicy, nil)},
 	{Socket, OnContainer, "`engine`",
 		"a mount of `docker.sock` leads to [the plain engine](services.md#programs-that-ask-the-swarm), not to skep",
 		checkBy(parseSocket, nil)},

@@ -62,6 +62,27 @@ func IngressOf(service *swarmv1.Annotations) IngressMode {
 	return valueOf(service, Ingress, parseIngress)
 }
 
+// VolumePolicyValue says what a replica does if it cannot run on the node with its volume.
+type VolumePolicyValue string
+
+// The values of VolumePolicy.
+const (
+	// VolumeWait makes the replica wait, or take its data along.
+	VolumeWait VolumePolicyValue = "wait"
+	// VolumeLeave starts the replica on another node, without the data.
+	VolumeLeave VolumePolicyValue = "leave"
+)
+
+// ParseVolumePolicy parses a value of VolumePolicy.
+func ParseVolumePolicy(text string) (VolumePolicyValue, error) {
+	return oneOf(VolumeWait, VolumeLeave)(text)
+}
+
+// VolumePolicyOf returns the volume policy of a service, or "" for that of the managers.
+func VolumePolicyOf(service *swarmv1.Annotations) VolumePolicyValue {
+	return valueOf(service, VolumePolicy, ParseVolumePolicy)
+}
+
 var parseSocket = oneOf("engine")
 
 // WantsEngineSocket reports whether a container's mount of docker.sock leads to the engine instead of skep.

@@ -37,8 +37,8 @@ var folders = map[string][]string{
 	"testing":     {"multiengine", "docker"},
 }
 
-// inSwarm maps the packages of internal/swarm to those that they may import there, besides extension and
-// skeplabel. A path that ends in /... stands for all packages below it, and a package without a row may
+// inSwarm maps the packages of internal/swarm to those that they may import there, besides extension,
+// localvolume and skeplabel. A path that ends in /... stands for all packages below it, and a package without a row may
 // import none. Above all, the table keeps the components of a manager from calling each other.
 var inSwarm = map[string][]string{
 	"agent":                    {"agent/...", "rpc/remotes"},
@@ -49,6 +49,7 @@ var inSwarm = map[string][]string{
 	"ca/enroll":                {"ca", "rpc"},
 	"engineinfo":               {"runoptions"},
 	"engineproxy":              {"node", "swarmapi"},
+	"localvolume":              {"agent/template"},
 	"manager":                  {"ca", "manager/...", "rpc", "runoptions", "rpc/tunnel"},
 	"manager/allocator":        {"manager/allocator/...", "manager/reported", "manager/store", "manager/tasks", "rpc"},
 	"manager/allocator/...":    {},
@@ -62,16 +63,18 @@ var inSwarm = map[string][]string{
 	"manager/logbroker":        {"manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
 	"manager/networkdb":        {"agent/template", "manager/store", "manager/tasks", "rpc"},
 	"manager/nodeinfo":         {"manager/store", "manager/tasks", "placement/nodeset"},
-	"manager/orchestrator":     {"manager/orchestrator/...", "manager/store", "manager/tasks", "placement/nodeset"},
+	"manager/orchestrator":     {"manager/orchestrator/...", "manager/store", "manager/tasks", "manager/volumes", "placement/nodeset"},
 	"manager/orchestrator/...": {"manager/tasks", "placement/constraint"},
 	"manager/raft":             {"manager/raft/raftlog", "manager/raft/transport", "manager/store", "rpc"},
 	"manager/raft/raftlog":     {"manager/raft/raftkeys"},
 	"manager/roles":            {"manager/store"},
-	"manager/scheduler":        {"manager/startorder", "manager/store", "manager/tasks", "placement/..."},
+	"manager/scheduler":        {"manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "placement/..."},
 	"manager/startorder":       {"manager/store", "manager/tasks"},
 	"manager/store":            {"manager/store/ptree"},
 	"manager/store/...":        {"manager/store"},
 	"manager/tasks":            {"placement/constraint"},
+	"manager/volumecontroller": {"manager/store", "manager/tasks", "manager/volumes"},
+	"manager/volumes":          {"manager/store", "manager/tasks", "placement/constraint"},
 	"manager/watchapi":         {"manager/store"},
 	"network":                  {"agent/ingress", "network/..."},
 	"network/driver":           {"network/wireguard"},
@@ -152,7 +155,7 @@ func TestImports_followThePicture(t *testing.T) {
 func TestImports_inSwarmFollowTheTable(t *testing.T) {
 	for _, p := range packages(t, "./internal/swarm/...") {
 		_, from, _ := folderOf(p.ImportPath)
-		allowed := append(rowOf(from), "extension", "skeplabel")
+		allowed := append(rowOf(from), "extension", "localvolume", "skeplabel")
 		for _, imported := range p.Imports {
 			folder, to, _ := folderOf(imported)
 			if folder == "swarm" && !slices.ContainsFunc(allowed, func(rule string) bool { return covers(rule, to) }) {

@@ -21,6 +21,8 @@ var sentences = [extension.NumCauses]string{
 	extension.NoClusterVolumes:      "The service mounts a cluster volume, which skep does not support.",
 	extension.NoSuitableNode:        "No node can take the task now.",
 	extension.WaitsForService:       "The task waits for another service.",
+	extension.WaitsForVolume:        "The task waits for the data of its volume, instead of starting without it.",
+	extension.VolumeBusy:            "The task starts as soon as its volume is free.",
 	extension.PortPublished:         "Another service publishes the same port.",
 
 	extension.Exited:            "The program ended with an error. Its logs should say why.",

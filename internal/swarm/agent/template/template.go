@@ -82,6 +82,12 @@ func Hostname(t *swarmv1.Task, n *swarmv1.NodeDescription) string {
 	return string(filled)
 }
 
+// Fill returns the value of a template for the given data.
+func Fill(text string, data Context) (string, error) {
+	filled, err := run("template", text, data, nil)
+	return string(filled), err
+}
+
 // Check validates the templates in a task's spec, including that their fields exist.
 func Check(spec *swarmv1.TaskSpec) error {
 	c := spec.GetContainer()

@@ -1,0 +1,75 @@
+package localvolume
+
+import "context"
+
+// Engines is a manager's access to the volumes of all nodes. Nodes are given by ID. All methods are safe
+// for concurrent use.
+//
+// A copy goes to a staging area on the target, where no container sees it, and replaces the target's
+// volume only in Install. attempt is a random token that identifies the staged data. A new Copy of a volume
+// discards the data of earlier attempts on that target.
+//
+// Errors are sentences for users that name the node. Errors that another target might not cause are a
+// [*TargetError].
+type Engines interface {
+	// Inventories returns the last known volumes of each node with an engine that managers may read, also
+	// of nodes that are down. It does not block. The result must not be modified.
+	Inventories() map[string]Inventory
+	// Changed returns a channel that is closed at the next change of Inventories.
+	Changed() <-chan struct{}
+	// Refresh reads the volumes of nodes again, and returns the inventories of those that have answered
+	// within a few seconds. These are newer than the start of the call.
+	Refresh(ctx context.Context, nodes []string) map[string]Inventory
+	// IsEmpty reports whether a volume has no files. A volume that does not exist is empty.
+	IsEmpty(ctx context.Context, node, volume string) (bool, error)
+	// Usage measures a volume. It may stop counting once the size exceeds limit; zero is no limit.
+	Usage(ctx context.Context, node, volume string, limit int64) (Usage, error)
+	// Copy copies a volume to the staging area of another node, verifies it, and syncs it to disk. It fails
+	// if a container uses the source, or if the source changes meanwhile. progress is called with the bytes
+	// copied so far.
+	Copy(ctx context.Context, volume, from, to, attempt string, progress func(copied int64)) error
+	// Install atomically replaces the contents of a node's volume by the staged data, and creates the volume
+	// if necessary. It fails if a running container uses the volume. If it returns nil, the data survives a
+	// power cut.
+	Install(ctx context.Context, node, volume, attempt string) error
+	// Discard removes the staged data of an attempt, if there is any.
+	Discard(ctx context.Context, node, volume, attempt string) error
+}
+
+// Inventory is the list of a node's volumes.
+type Inventory struct {
+	// Answers is set if the engine is connected, so that Volumes is current.
+	Answers bool
+	// Engine is the ID that the engine reports for itself. It is empty if the engine has never answered.
+	Engine  string
+	Volumes map[string]EngineVolume // by name
+}
+
+// EngineVolume is a volume in an Inventory.
+type EngineVolume struct {
+	// KeepsData is the result of the function KeepsData for the volume's driver and options.
+	KeepsData bool
+	// Writers are the names of the running containers that mount the volume writable and are not tasks.
+	Writers []string
+}
+
+// Usage is the size of a volume, and the room for it on its node.
+type Usage struct {
+	// Exists is false if the node has no such volume. Free is valid even then.
+	Exists bool
+	// Bytes is the disk space that the volume takes. Holes in sparse files do not count.
+	Bytes int64
+	// Files counts all entries of its directories.
+	Files int64
+	// Free is the free space of the file system that has the node's volumes, in bytes.
+	Free int64
+	// Immovable says why the volume cannot be copied from or to this node. It is empty if it can.
+	Immovable string
+}
+
+// TargetError is a failure of a move that is due to its target.
+type TargetError struct{ Err error }
+
+func (e *TargetError) Error() string { return e.Err.Error() }
+
+func (e *TargetError) Unwrap() error { return e.Err }

@@ -1,0 +1,161 @@
+package localvolume
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/swarm/agent/template"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// Mount is a named local volume that a task mounts.
+type Mount struct {
+	// Name is the volume's name, with templates expanded.
+	Name   string
+	Writes bool
+	// Exclusive is set if no other replica of the service mounts the volume: the service has one replica,
+	// or the name depends on the slot.
+	Exclusive bool
+	// PerSlot is set if the name depends on the slot.
+	PerSlot bool
+}
+
+// SoleWriter reports whether the task is the only replica of its service that writes to the volume.
+func (m Mount) SoleWriter() bool { return m.Writes && m.Exclusive }
+
+// MountsOf returns the local volumes of a task of service s, which is nil if it was removed.
+func MountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
+	return mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot())
+}
+
+// MountsOfSlot returns the local volumes that a new task in a slot of s would have.
+func MountsOfSlot(s *swarmv1.Service, slot uint64) []Mount {
+	return mounts(s, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations(), slot)
+}
+
+// mounts leaves out volumes with a name that depends on the node or the task, because no later task on
+// another node could expect their data.
+func mounts(s *swarmv1.Service, spec *swarmv1.TaskSpec, service *swarmv1.Annotations, slot uint64) []Mount {
+	var all []Mount
+	for _, m := range spec.GetContainer().GetMounts() {
+		if !keepsData(m) {
+			continue
+		}
+		name, varies := expand(m.GetSource(), s.GetId(), service, slot)
+		if name == "" || varies.byTask || (varies.bySlot && isGlobal(s)) {
+			continue
+		}
+		i := slices.IndexFunc(all, func(other Mount) bool { return other.Name == name })
+		if i < 0 {
+			i = len(all)
+			all = append(all, Mount{Name: name, Exclusive: varies.bySlot || HasOneReplica(s), PerSlot: varies.bySlot})
+		}
+		all[i].Writes = all[i].Writes || !m.GetReadonly()
+	}
+	return all
+}
+
+// MayHaveMounts reports whether MountsOf can return anything for a spec. It is much faster.
+func MayHaveMounts(spec *swarmv1.TaskSpec) bool {
+	return slices.ContainsFunc(spec.GetContainer().GetMounts(), keepsData)
+}
+
+func keepsData(m *swarmv1.Mount) bool {
+	driver := m.GetVolumeOptions().GetDriverConfig()
+	named := m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != ""
+	return named && KeepsData(driver.GetName(), driver.GetOptions())
+}
+
+// KeepsData reports whether a volume has data that exists on one node only and outlives its containers.
+func KeepsData(driver string, options map[string]string) bool {
+	return placement.KeepsData(driver, options) && options["type"] != "tmpfs"
+}
+
+// variation says what the value of a template depends on.
+type variation struct {
+	bySlot bool
+	byTask bool // the task's ID or node
+}
+
+// expand returns the value of a template in a slot, or "" if the template is invalid.
+func expand(text, serviceID string, service *swarmv1.Annotations, slot uint64) (string, variation) {
+	if !strings.Contains(text, "{{") {
+		return text, variation{}
+	}
+	fill := func(slot uint64, id string) string {
+		value, _ := template.Fill(text, template.Context{ // the agent rejects tasks with invalid templates
+			Service: template.Service{ID: serviceID, Name: service.GetName(), Labels: service.GetLabels()},
+			Node:    template.Node{ID: id, Hostname: id, Platform: template.Platform{Architecture: id, OS: id}},
+			Task:    template.Task{ID: id, Name: id, Slot: strconv.FormatUint(slot, 10)},
+		})
+		return value
+	}
+	value := fill(slot, "a")
+	return value, variation{bySlot: value != fill(slot+1, "a"), byTask: value != fill(slot, "b")}
+}
+
+// HasOneReplica reports whether a service or job never has more than one slot.
+func HasOneReplica(s *swarmv1.Service) bool {
+	spec := s.GetSpec()
+	if policy := skeplabel.AutoscaleOf(spec); policy != nil {
+		return policy.Max <= 1
+	}
+	if job := spec.GetReplicatedJob(); job != nil {
+		return job.GetTotalCompletions() <= 1
+	}
+	return spec.GetReplicated() != nil && spec.GetReplicated().GetReplicas() <= 1
+}
+
+func isGlobal(s *swarmv1.Service) bool {
+	return s.GetSpec().GetGlobal() != nil || s.GetSpec().GetGlobalJob() != nil
+}
+
+// FirstSlot returns the number of a service's first slot.
+func FirstSlot(s *swarmv1.Service) uint64 {
+	if s.GetSpec().GetReplicatedJob() != nil {
+		return 0
+	}
+	return 1
+}
+
+// OwnVolume returns a volume that the first replica of s writes to alone, or "" if there is none. Two tasks
+// of one slot of such a service must never run at the same time.
+func OwnVolume(s *swarmv1.Service) string {
+	for _, m := range MountsOfSlot(s, FirstSlot(s)) {
+		if m.SoleWriter() {
+			return m.Name
+		}
+	}
+	return ""
+}
+
+// SlotsHaveIdentity reports whether it matters which slots of s remain when it is scaled down: a replica
+// has a volume of its own, or its hostname, environment or mounts depend on the slot.
+func SlotsHaveIdentity(s *swarmv1.Service) bool {
+	c := s.GetSpec().GetTask().GetContainer()
+	texts := append([]string{c.GetHostname()}, c.GetEnv()...)
+	for _, m := range c.GetMounts() {
+		texts = append(texts, m.GetSource())
+	}
+	return OwnVolume(s) != "" || slices.ContainsFunc(texts, func(text string) bool {
+		_, varies := expand(text, s.GetId(), s.GetSpec().GetAnnotations(), 1)
+		return varies.bySlot
+	})
+}
+
+// Settings are the managers' settings for local volumes.
+type Settings struct {
+	// Policy applies to services without the label skep.volume-policy. Empty means VolumeWait.
+	Policy skeplabel.VolumePolicyValue
+	// MoveLimit is the most bytes that are moved without a user's command. Zero disables such moves.
+	MoveLimit int64
+}
+
+// Waits reports whether the sole writers of s wait for their data, instead of starting without it.
+func (c Settings) Waits(s *swarmv1.Service) bool {
+	return cmp.Or(skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()), c.Policy) != skeplabel.VolumeLeave
+}

@@ -1,0 +1,242 @@
+package localvolume
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// Kind is the kind of the resources that hold records, as JSON. Older releases and Docker's managers keep
+// resources without reading them. All JSON names and values in this file are stored, and must not change.
+const Kind = "skep.volume"
+
+// Record says where the data of a volume is. It outlives tasks and services, and ends when the volume is
+// removed.
+type Record struct {
+	Name  string `json:"name"`
+	State State  `json:"state"`
+	// Node has the current data in the state Placed, and had it in the state Missing.
+	Node Node `json:"node,omitzero"`
+	// Created is set once the volume is known to exist on Node. Until then, a task was only assigned there.
+	Created bool `json:"created,omitempty"`
+	// Engine is the ID of Node's engine when it last had the volume. It changes with the engine's data
+	// directory.
+	Engine string `json:"engine,omitempty"`
+	// Owner is the name of the service that the data follows. That service may have been removed.
+	Owner string `json:"owner,omitempty"`
+	// Copies are the copies on other nodes that are not current. In the state Ambiguous, one of them may be.
+	Copies []Copy `json:"copies,omitempty"`
+	// Candidates are the IDs of the nodes on which a writer may start, in the states GivenUp and Shared.
+	Candidates []string `json:"candidates,omitempty"`
+	// Move is the move in progress, and LastMove the result of the one before.
+	Move     *Move       `json:"move,omitempty"`
+	LastMove *MoveResult `json:"lastMove,omitempty"`
+}
+
+// State is what the managers know of a volume's data.
+type State string
+
+// The states of a record.
+const (
+	// New means that no node has data. The first task decides where it will be.
+	New State = "new"
+	// Placed means that Record.Node has the current data.
+	Placed State = "placed"
+	// Ambiguous means that several nodes have data, and a user must choose.
+	Ambiguous State = "ambiguous"
+	// Missing means that the volume has vanished from Record.Node while it was needed.
+	Missing State = "missing"
+	// GivenUp means that a user has given the data up. The next writer starts with an empty volume.
+	GivenUp State = "given-up"
+	// Shared means that the volume exists as a network mount, or with another driver.
+	Shared State = "shared"
+)
+
+// Node identifies a node. The hostname is kept for messages after the node has been removed.
+type Node struct {
+	ID       string `json:"id"`
+	Hostname string `json:"hostname,omitempty"`
+}
+
+// NodeOf returns the Node for a node of the swarm.
+func NodeOf(n *swarmv1.Node) Node {
+	return Node{ID: n.GetId(), Hostname: n.GetDescription().GetHostname()}
+}
+
+func (n Node) String() string {
+	if n.Hostname == "" {
+		return n.ID
+	}
+	return n.Hostname
+}
+
+// Copy is a volume of the same name on another node.
+type Copy struct {
+	Node   Node       `json:"node"`
+	Origin CopyOrigin `json:"origin"`
+	// Service is the name of the service that uses a Separate copy.
+	Service string    `json:"service,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+}
+
+// CopyOrigin is why a copy is not the current one.
+type CopyOrigin string
+
+// The origins of copies.
+const (
+	// Moved copies were left by a move. All their data went into the current copy, so a later move may
+	// replace them. The other copies may have data that exists nowhere else.
+	Moved CopyOrigin = "moved"
+	// Abandoned copies were current until a user gave them up, or their service started elsewhere.
+	Abandoned CopyOrigin = "given-up"
+	// Found copies had data when the managers looked for the volume.
+	Found CopyOrigin = "found"
+	// Separate copies belong to a second service that ran on another node before there was a record.
+	Separate CopyOrigin = "separate"
+)
+
+// Move is a move of a volume from Record.Node to another node. Volumes that move together have the same
+// Move, and become current on the target in one transaction.
+type Move struct {
+	ID    string    `json:"id"`
+	To    Node      `json:"to"`
+	Phase MovePhase `json:"phase"`
+	// Automatic is set if a drain or a constraint has caused the move. Settings.MoveLimit applies then.
+	Automatic bool `json:"automatic,omitempty"`
+	// Replace allows the move to replace any data on the target.
+	Replace bool `json:"replace,omitempty"`
+	// Copied and Size are the progress of all volumes of the move, in bytes. Size is an estimate.
+	Copied int64 `json:"copied,omitempty"`
+	Size   int64 `json:"size,omitempty"`
+}
+
+// MovePhase is the step that a move has reached.
+type MovePhase string
+
+// The phases of a move, in order.
+const (
+	Checking   MovePhase = "checking" // tasks still run
+	Stopping   MovePhase = "stopping"
+	Copying    MovePhase = "copying"
+	Installing MovePhase = "installing"
+)
+
+// MoveResult is how a move has ended.
+type MoveResult struct {
+	ID   string    `json:"id"`
+	From Node      `json:"from"`
+	To   Node      `json:"to"`
+	At   time.Time `json:"at"`
+	// Error says why the move was undone. It is empty if the move has succeeded.
+	Error     string `json:"error,omitempty"`
+	Automatic bool   `json:"automatic,omitempty"`
+	// Unfit has the IDs of the targets that recent automatic moves failed on. It is empty if the failure
+	// does not depend on the target.
+	Unfit []string `json:"unfit,omitempty"`
+}
+
+// Displaces reports whether a move needs the tasks that mount the volume on a node to stop. r may be nil.
+func (r *Record) Displaces(nodeID string) bool {
+	if r == nil || r.Move == nil || r.Move.Phase == Checking {
+		return false
+	}
+	return nodeID == r.Node.ID || nodeID == r.Move.To.ID
+}
+
+// CopyOn returns the copy on a node, or nil. r may be nil.
+func (r *Record) CopyOn(nodeID string) *Copy {
+	if r == nil {
+		return nil
+	}
+	return r.findCopy(func(c Copy) bool { return c.Node.ID == nodeID })
+}
+
+// SeparateCopy returns the Separate copy of a service, or nil.
+func (r *Record) SeparateCopy(service string) *Copy {
+	return r.findCopy(func(c Copy) bool { return c.Origin == Separate && c.Service == service })
+}
+
+func (r *Record) findCopy(matches func(Copy) bool) *Copy {
+	i := slices.IndexFunc(r.Copies, matches)
+	if i < 0 {
+		return nil
+	}
+	return &r.Copies[i]
+}
+
+// maxCopies limits the size of a record. Beyond it, the oldest entries are dropped.
+const maxCopies = 1000
+
+// AddCopy adds a copy, or replaces the one on the same node.
+func (r *Record) AddCopy(c Copy) {
+	r.DropCopy(c.Node.ID)
+	r.Copies = append(r.Copies, c)
+	r.Copies = r.Copies[max(0, len(r.Copies)-maxCopies):]
+}
+
+// DropCopy removes the entry of the copy on a node.
+func (r *Record) DropCopy(nodeID string) {
+	r.Copies = slices.DeleteFunc(r.Copies, func(c Copy) bool { return c.Node.ID == nodeID })
+}
+
+// Place makes the copy on a node the current one. The caller decides what becomes of the previous one.
+func (r *Record) Place(on Node, created bool) {
+	r.DropCopy(on.ID)
+	r.State, r.Node, r.Created, r.Engine, r.Candidates = Placed, on, created, "", nil
+}
+
+// Unplace leaves the volume without a current copy.
+func (r *Record) Unplace() {
+	r.State, r.Node, r.Created, r.Engine, r.Candidates = GivenUp, Node{}, false, "", nil
+}
+
+// GiveUp marks the current copy as abandoned.
+func (r *Record) GiveUp(now time.Time) {
+	if r.State == Placed || r.State == Missing {
+		r.AddCopy(Copy{Node: r.Node, Origin: Abandoned, Since: now})
+	}
+	r.Unplace()
+}
+
+// ResourceName returns the name of the resource of a volume's record. Names of resources ignore case and
+// names of volumes do not, so capital letters are marked.
+func ResourceName(volume string) string {
+	var name strings.Builder
+	name.WriteString(Kind + "/")
+	for _, c := range volume {
+		if unicode.IsUpper(c) {
+			name.WriteByte('^')
+		}
+		name.WriteRune(c)
+	}
+	return name.String()
+}
+
+// Decode returns the record in a resource. It returns nil if the resource is nil or of another kind. A
+// record that cannot be read is Ambiguous, so that no task starts on a guess.
+func Decode(r *swarmv1.Resource) *Record {
+	if r.GetKind() != Kind {
+		return nil
+	}
+	record := new(Record)
+	err := json.Unmarshal(r.GetPayload().GetValue(), record)
+	if err != nil || record.Name == "" {
+		name := strings.TrimPrefix(r.GetAnnotations().GetName(), Kind+"/")
+		return &Record{Name: strings.ReplaceAll(name, "^", ""), State: Ambiguous}
+	}
+	return record
+}
+
+// Encode returns the payload of the record's resource.
+func (r *Record) Encode() []byte {
+	data, err := json.Marshal(r)
+	if err != nil {
+		panic(fmt.Sprintf("encode the record of volume %s: %v", r.Name, err)) // it has no type that can fail
+	}
+	return data
+}

@@ -1,0 +1,10 @@
+// Package volumes reads and changes the records of local volumes in the store. The components of a manager
+// share it; it starts no goroutines and never asks an engine.
+//
+//	table.go     reading and writing records
+//	users.go     the services and tasks that mount each volume
+//	site.go      where a task must run, or why it waits; for the scheduler
+//	move.go      starting and ending moves
+//	commands.go  the other commands of users
+//	machine.go   nodes on one host, during a takeover
+package volumes

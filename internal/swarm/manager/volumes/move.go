@@ -1,0 +1,235 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
+)
+
+// MoveRequest asks for a volume to be moved.
+type MoveRequest struct {
+	Volume string
+	To     string // the ID of a node
+	// Automatic and Replace are those of localvolume.Move.
+	Automatic, Replace bool
+}
+
+// StartMove records a move, which the volume controller then carries out. It returns the ID of the move, and
+// the names of all volumes that take part. On error, it writes nothing.
+func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err error) {
+	group, err := NewGroup(tx.View, Users(tx.View), req.Volume)
+	if err != nil {
+		return "", nil, err
+	}
+	target := tx.Nodes.Get(req.To)
+	if err := group.CheckTarget(target); err != nil {
+		return "", nil, err
+	}
+	move := &localvolume.Move{
+		ID: randomid.New(), To: localvolume.NodeOf(target), Phase: localvolume.Checking,
+		Automatic: req.Automatic, Replace: req.Replace,
+	}
+	for _, r := range group.Records {
+		r.Move = move
+		if err := Put(tx, r); err != nil {
+			return "", nil, err
+		}
+		names = append(names, r.Name)
+	}
+	return move.ID, names, nil
+}
+
+// Group is a set of volumes on one node that must move together, because replicas write to several of them.
+type Group struct {
+	Records []*localvolume.Record
+	// writers are the services with a replica that is the sole writer of one of the volumes.
+	writers []*swarmv1.Service
+}
+
+// NewGroup returns the group of a volume, or an error that says why it cannot move now. users is the result
+// of Users.
+func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, error) {
+	first := Get(v, volume)
+	if first == nil {
+		return nil, errUnknown(volume)
+	}
+	if first.State != localvolume.Placed {
+		return nil, unmet("volume %s has no current copy to move (it is %s); see skep volume ls", volume, first.State)
+	}
+	g := &Group{Records: []*localvolume.Record{first}}
+	for i := 0; i < len(g.Records); i++ {
+		r := g.Records[i]
+		if r.Move != nil {
+			return nil, unmet("volume %s is being moved to %s already", r.Name, r.Move.To)
+		}
+		for _, u := range users[r.Name] {
+			if u.Mount.SoleWriter() && r.SeparateCopy(u.Name()) == nil {
+				g.addWriter(v, u)
+			}
+		}
+	}
+	return g, checkEnd(v.Nodes.Get(first.Node.ID), first.Node)
+}
+
+// addWriter adds the service of u, and the other volumes that its replica has on the group's node.
+func (g *Group) addWriter(v *store.View, u *User) {
+	g.writers = append(g.writers, u.Service)
+	slot := localvolume.FirstSlot(u.Service)
+	if len(u.Tasks) > 0 {
+		slot = u.Tasks[0].GetSlot()
+	}
+	for _, m := range localvolume.MountsOfSlot(u.Service, slot) {
+		known := slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Name == m.Name })
+		if known || !m.Exclusive {
+			continue
+		}
+		r := Get(v, m.Name)
+		if r != nil && r.State == localvolume.Placed && r.Node.ID == g.Records[0].Node.ID {
+			g.Records = append(g.Records, r)
+		}
+	}
+}
+
+// CheckTarget returns an error if the group cannot move to a node, or its writers could not run there.
+func (g *Group) CheckTarget(n *swarmv1.Node) error {
+	if n == nil {
+		return errdefs.ErrNotFound.WithMessage("the target of the move is not a node of the swarm")
+	}
+	target := localvolume.NodeOf(n)
+	if first := g.Records[0]; first.Node.ID == target.ID {
+		return unmet("volume %s is on %s already", first.Name, target)
+	}
+	if err := checkEnd(n, target); err != nil {
+		return err
+	}
+	if n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE {
+		return unmet("node %s takes no tasks; run docker node update --availability active %[1]s first", target)
+	}
+	for _, r := range g.Records {
+		if c := r.CopyOn(target.ID); c != nil && c.Origin == localvolume.Separate {
+			return unmet("service %s uses a volume %s of its own on %s", c.Service, r.Name, target)
+		}
+	}
+	for _, s := range g.writers {
+		if !MeetsConstraints(s.GetSpec().GetTask(), n) {
+			return unmet("node %s does not meet the constraints of service %s; change them first", target, nameOf(s))
+		}
+	}
+	return nil
+}
+
+// MeetsConstraints reports whether a node meets the placement constraints of a spec.
+func MeetsConstraints(spec *swarmv1.TaskSpec, n *swarmv1.Node) bool {
+	set, _ := constraint.Parse(spec.GetPlacement().GetConstraints()) // invalid constraints match no node
+	return set.Match(n)
+}
+
+// checkEnd returns an error if n cannot be the source or the target of a move.
+func checkEnd(n *swarmv1.Node, name localvolume.Node) error {
+	switch {
+	case tasks.NodeDown(n):
+		return unmet("node %s is down", name)
+	case !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes:
+		return unmet("node %s cannot copy volumes: that needs skep 0.2.0 or later with --engine-api full, "+
+			"on the same machine as its engine", name)
+	}
+	return nil
+}
+
+// CancelMove undoes the move of a volume, and of those that move with it.
+func CancelMove(tx *store.Tx, volume string, now time.Time) error {
+	r := Get(tx.View, volume)
+	if r == nil {
+		return errUnknown(volume)
+	}
+	if r.Move == nil {
+		return unmet("volume %s is not being moved", volume)
+	}
+	return UndoMove(tx, r.Move.ID, "a user has canceled it", false, now)
+}
+
+// Moving returns the records of the volumes of a move.
+func Moving(v *store.View, moveID string) []*localvolume.Record {
+	var found []*localvolume.Record
+	for r := range All(v) {
+		if r.Move != nil && r.Move.ID == moveID {
+			found = append(found, r)
+		}
+	}
+	return found
+}
+
+// UndoMove ends a move and leaves the source current. dueToTarget means that another target may work.
+func UndoMove(tx *store.Tx, moveID, why string, dueToTarget bool, now time.Time) error {
+	for _, r := range Moving(tx.View, moveID) {
+		result := resultOf(r, now)
+		result.Error = why
+		if dueToTarget && r.Move.Automatic {
+			result.Unfit = append(UnfitTargets(r, now), r.Move.To.ID)
+		}
+		r.Move, r.LastMove = nil, result
+		if err := Put(tx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// FinishMove makes the target of a move current.
+func FinishMove(tx *store.Tx, moveID string, now time.Time) error {
+	for _, r := range Moving(tx.View, moveID) {
+		r.LastMove = resultOf(r, now)
+		r.AddCopy(localvolume.Copy{Node: r.Node, Origin: localvolume.Moved, Since: now})
+		r.Place(r.Move.To, r.Created)
+		r.Move = nil
+		if err := Put(tx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func resultOf(r *localvolume.Record, now time.Time) *localvolume.MoveResult {
+	return &localvolume.MoveResult{ID: r.Move.ID, From: r.Node, To: r.Move.To, At: now, Automatic: r.Move.Automatic}
+}
+
+// retryInterval is how long a failed move holds back automatic ones.
+const retryInterval = 30 * time.Second
+
+// RetryAt returns when automatic moves of a volume stop taking its last failed move into account. It is zero
+// if they do not now.
+func RetryAt(r *localvolume.Record, now time.Time) time.Time {
+	last := r.LastMove
+	// A time in the future is from a leader with a wrong clock.
+	if last == nil || last.Error == "" || now.Sub(last.At).Abs() >= retryInterval {
+		return time.Time{}
+	}
+	return last.At.Add(retryInterval)
+}
+
+// UnfitTargets returns the IDs of the nodes that automatic moves of a volume have just failed on.
+func UnfitTargets(r *localvolume.Record, now time.Time) []string {
+	if RetryAt(r, now).IsZero() {
+		return nil
+	}
+	return r.LastMove.Unfit
+}
+
+func unmet(format string, args ...any) error {
+	return errdefs.ErrConflict.WithMessage(fmt.Sprintf(format, args...))
+}
+
+func errUnknown(volume string) error {
+	return errdefs.ErrNotFound.WithMessage(fmt.Sprintf("the swarm has no record of a volume %s: it records the local "+
+		"volumes of services with one replica, or with a volume for each slot; see skep volume ls", volume))
+}

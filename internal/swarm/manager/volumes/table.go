@@ -1,0 +1,78 @@
+package volumes
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/types/known/anypb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+// payloadType is the type of a record's payload.
+const payloadType = "skep/json"
+
+// Get returns the record of a volume, or nil. The caller may modify it.
+func Get(v *store.View, name string) *localvolume.Record {
+	return localvolume.Decode(resourceOf(v, name))
+}
+
+func resourceOf(v *store.View, name string) *swarmv1.Resource {
+	return v.Resources.ByName(localvolume.ResourceName(name))
+}
+
+// All yields all records. The caller may modify them.
+func All(v *store.View) iter.Seq[*localvolume.Record] {
+	return func(yield func(*localvolume.Record) bool) {
+		for r := range v.Resources.ByKind(localvolume.Kind) {
+			if !yield(localvolume.Decode(r)) {
+				return
+			}
+		}
+	}
+}
+
+// Unchanged reports whether the record of a volume is the same in two views, or missing from both.
+func Unchanged(a, b *store.View, name string) bool { return resourceOf(a, name) == resourceOf(b, name) }
+
+// Put creates or replaces a record. It writes nothing if the stored one is equal.
+func Put(tx *store.Tx, r *localvolume.Record) error {
+	payload := &anypb.Any{TypeUrl: payloadType, Value: r.Encode()}
+	if old := resourceOf(tx.View, r.Name); old != nil {
+		if bytes.Equal(old.GetPayload().GetValue(), payload.GetValue()) {
+			return nil
+		}
+		resource := store.Copy(old)
+		resource.Payload = payload
+		return tx.Update(resource)
+	}
+	if tx.Extensions.ByName(localvolume.Kind) == nil {
+		extension := &swarmv1.Extension{Id: randomid.New(), Annotations: &swarmv1.Annotations{Name: localvolume.Kind}}
+		if err := tx.Create(extension); err != nil {
+			return err
+		}
+	}
+	name := &swarmv1.Annotations{Name: localvolume.ResourceName(r.Name)}
+	return tx.Create(&swarmv1.Resource{Id: randomid.New(), Annotations: name, Kind: localvolume.Kind, Payload: payload})
+}
+
+// Delete removes the record of a volume, if there is one.
+func Delete(tx *store.Tx, name string) error {
+	if old := resourceOf(tx.View, name); old != nil {
+		return tx.Delete(old)
+	}
+	return nil
+}
+
+// Displaced reports whether a task must stop because a volume that it mounts is being moved.
+func Displaced(v *store.View, t *swarmv1.Task) bool {
+	if t.GetNodeId() == "" || !localvolume.MayHaveMounts(t.GetSpec()) {
+		return false
+	}
+	mounts := localvolume.MountsOf(v.Services.Get(t.GetServiceId()), t)
+	return slices.ContainsFunc(mounts, func(m localvolume.Mount) bool { return Get(v, m.Name).Displaces(t.GetNodeId()) })
+}
