@@ -11,39 +11,44 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/daemon"
 	"github.com/skep/skep/internal/lib/format"
 	"github.com/skep/skep/internal/lib/textfile"
 	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/runoptions"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // daemonFlags are the unparsed flags of `skep daemon`.
 type daemonFlags struct {
 	serverFlags
-	configFile    string
-	stateDir      string
-	runDir        string
-	strategy      string
-	runOptions    string
-	engine        string
-	listenAddr    string
-	advertiseAddr string
-	controlSocket string
-	join          []string
-	token         string
-	tokenFile     string
-	unlockKey     string
-	unlockKeyFile string
-	heartbeatTick string
-	electionTick  int
-	engineAPI     string
-	noEngineAPI   bool
-	auditLog      string
-	nodeNames     bool
+	configFile      string
+	stateDir        string
+	runDir          string
+	strategy        string
+	volumePolicy    string
+	volumeMoveLimit string
+	runOptions      string
+	engine          string
+	listenAddr      string
+	advertiseAddr   string
+	controlSocket   string
+	join            []string
+	token           string
+	tokenFile       string
+	unlockKey       string
+	unlockKeyFile   string
+	heartbeatTick   string
+	electionTick    int
+	engineAPI       string
+	noEngineAPI     bool
+	auditLog        string
+	nodeNames       bool
 }
 
 const (
@@ -115,6 +120,12 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.runDir, "run-dir", "/run/skep", "`DIRECTORY` for the secrets and configs of tasks, kept in memory; it must have the same path for the engine")
 	flags.StringVar(&f.strategy, "strategy", "spread", "default scheduling `STRATEGY` for services: spread (use many nodes) or binpack (use few nodes); must be the same on all managers")
 	flags.StringVar(&f.runOptions, "allow-run-options", "all", "`OPTIONS` of docker run that services may use by the label skep.run: all, none, or a list such as device,gpus; must be the same on all managers")
+	flags.StringVar(&f.volumePolicy, "volume-policy", string(skeplabel.VolumeWait),
+		"default `POLICY` for a replica that cannot run on the node with its volume: wait, or leave (start without the data); "+
+			"must be the same on all managers")
+	flags.StringVar(&f.volumeMoveLimit, "volume-move-limit", "10GiB",
+		"largest `SIZE` of volumes that move with their replica in a drain or for a constraint; 0 moves none; "+
+			"must be the same on all managers")
 	flags.StringVar(&f.engine, "engine", "unix:///var/run/docker.sock", "`ADDRESS` of this machine's engine: unix:///path or tcp://host:port")
 	flags.StringVar(&f.listenAddr, "listen-addr", "", "`ADDRESS` or interface on which a manager listens for other nodes (default 0.0.0.0:2377)")
 	flags.StringVar(&f.advertiseAddr, "advertise-addr", "", "`ADDRESS` or interface advertised to other nodes (default: this machine's address, if it has only one)")
@@ -131,6 +142,19 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 	registerNodeNames(flags, &f.nodeNames)
 	flags.StringVar(&f.heartbeatTick, "heartbeat-tick", "100ms", "`DURATION` between heartbeats of the Raft leader; must be the same on all managers")
 	flags.IntVar(&f.electionTick, "election-tick", 10, "`NUMBER` of missed heartbeats after which a new leader is elected; must be the same on all managers")
+}
+
+func (f *daemonFlags) volumeSettings() (localvolume.Settings, error) {
+	policy, err := skeplabel.ParseVolumePolicy(f.volumePolicy)
+	if err != nil {
+		return localvolume.Settings{}, fmt.Errorf("--volume-policy: %w", err)
+	}
+	limit, err := units.RAMInBytes(f.volumeMoveLimit)
+	if err != nil || limit < 0 {
+		return localvolume.Settings{}, fmt.Errorf("--volume-move-limit: want a size such as 500MiB or 10GiB, not %q",
+			f.volumeMoveLimit)
+	}
+	return localvolume.Settings{Policy: policy, MoveLimit: limit}, nil
 }
 
 // config validates the flags and returns the configuration.
@@ -160,6 +184,9 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	}
 	if cfg.Node.RunOptions, err = runoptions.ParsePolicy(f.runOptions); err != nil {
 		return cfg, fmt.Errorf("--allow-run-options: %w", err)
+	}
+	if cfg.Node.Volumes, err = f.volumeSettings(); err != nil {
+		return cfg, err
 	}
 	// Docker Engine reads the same variable for its own swarm mode.
 	cfg.PreferLocalImages = getenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE") == "1"

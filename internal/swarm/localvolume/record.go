@@ -33,6 +33,8 @@ type Record struct {
 	Copies []Copy `json:"copies,omitempty"`
 	// Candidates are the IDs of the nodes on which a writer may start, in the states GivenUp and Shared.
 	Candidates []string `json:"candidates,omitempty"`
+	// Surveyed is set once Candidates is valid in the state GivenUp.
+	Surveyed bool `json:"surveyed,omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:"move,omitempty"`
 	LastMove *MoveResult `json:"lastMove,omitempty"`
@@ -135,6 +137,8 @@ type MoveResult struct {
 	// Error says why the move was undone. It is empty if the move has succeeded.
 	Error     string `json:"error,omitempty"`
 	Automatic bool   `json:"automatic,omitempty"`
+	// Retries counts the moves that failed shortly before this one did.
+	Retries uint `json:"retries,omitempty"`
 	// Unfit has the IDs of the targets that recent automatic moves failed on. It is empty if the failure
 	// does not depend on the target.
 	Unfit []string `json:"unfit,omitempty"`
@@ -172,9 +176,13 @@ func (r *Record) findCopy(matches func(Copy) bool) *Copy {
 // maxCopies limits the size of a record. Beyond it, the oldest entries are dropped.
 const maxCopies = 1000
 
-// AddCopy adds a copy, or replaces the one on the same node.
+// AddCopy adds a copy, or replaces the one on the same node. A Separate copy has an entry for each of its
+// services.
 func (r *Record) AddCopy(c Copy) {
-	r.DropCopy(c.Node.ID)
+	r.Copies = slices.DeleteFunc(r.Copies, func(old Copy) bool {
+		otherService := old.Origin == Separate && c.Origin == Separate && old.Service != c.Service
+		return old.Node.ID == c.Node.ID && !otherService
+	})
 	r.Copies = append(r.Copies, c)
 	r.Copies = r.Copies[max(0, len(r.Copies)-maxCopies):]
 }
@@ -187,12 +195,14 @@ func (r *Record) DropCopy(nodeID string) {
 // Place makes the copy on a node the current one. The caller decides what becomes of the previous one.
 func (r *Record) Place(on Node, created bool) {
 	r.DropCopy(on.ID)
-	r.State, r.Node, r.Created, r.Engine, r.Candidates = Placed, on, created, "", nil
+	r.Unplace()
+	r.State, r.Node, r.Created = Placed, on, created
 }
 
 // Unplace leaves the volume without a current copy.
 func (r *Record) Unplace() {
-	r.State, r.Node, r.Created, r.Engine, r.Candidates = GivenUp, Node{}, false, "", nil
+	r.State, r.Node, r.Created, r.Engine = GivenUp, Node{}, false, ""
+	r.Candidates, r.Surveyed = nil, false
 }
 
 // GiveUp marks the current copy as abandoned.

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumecontroller"
 )
 
 // followLeadership runs lead during each leadership term of this manager. It returns when the raft
@@ -46,7 +47,13 @@ const leadRetry = time.Second
 func (m *Manager) lead(ctx context.Context, s *services) {
 	m.retry(ctx, "create default objects", m.ensureDefaults)
 	var wg sync.WaitGroup
-	taskScheduler := scheduler.New(scheduler.Config{Store: m.store, Network: s.allocator, Others: m.cfg.Others, Strategy: m.cfg.Strategy, Logger: m.log})
+	taskScheduler := scheduler.New(scheduler.Config{
+		Store: m.store, Network: s.allocator, Others: m.cfg.Others,
+		Strategy: m.cfg.Strategy, Volumes: m.cfg.Volumes, Logger: m.log,
+	})
+	volumeController := volumecontroller.New(volumecontroller.Config{
+		Store: m.store, Engines: m.cfg.VolumeEngines, Settings: m.cfg.Volumes, Audit: m.cfg.Audit, Logger: m.log,
+	})
 	work := map[string]func(context.Context) error{
 		"issue certificates":         s.issuer.Run,
 		"dispatch tasks":             s.dispatcher.Run,
@@ -55,6 +62,7 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 		"orchestrate services":       orchestrator.New(orchestrator.Config{Store: m.store, Others: m.cfg.Others, Logger: m.log}).Run,
 		"allocate network resources": s.allocator.Run,
 		"schedule tasks":             taskScheduler.Run,
+		"track volumes":              volumeController.Run,
 		"broker logs":                s.logs.Run,
 	}
 	if m.cfg.Measure != nil {

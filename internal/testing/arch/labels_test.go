@@ -12,6 +12,7 @@ import (
 var notLabels = []string{
 	"skep.answered", "skep.moves", "skep.restarts", "skep.update", "skep.vain",
 	"skep.carrier", "skep.subnet", "skep.vni",
+	"skep.volume", "skep.volumes", "skep.writer",
 }
 
 func TestLabels_areAllInTheTable(t *testing.T) {

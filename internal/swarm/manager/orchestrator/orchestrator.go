@@ -8,8 +8,10 @@ import (
 	"sync"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
@@ -55,7 +57,7 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 // watchAndReconcile reconciles every service, and then those that change, until ctx is done or the
 // watch falls behind.
 func (o *Orchestrator) watchAndReconcile(ctx context.Context) error {
-	view, watch := o.store.Watch(store.KindService, store.KindTask, store.KindNode, store.KindCluster)
+	view, watch := o.store.Watch(store.KindService, store.KindTask, store.KindNode, store.KindCluster, store.KindResource)
 	defer watch.Close()
 	queue := newWorkqueue(view, time.Now())
 	for {
@@ -135,5 +137,6 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 	if o.others != nil {
 		nodes.held, _ = o.others.Held()
 	}
-	return reconciler.Input{Cluster: view.Cluster(), Nodes: nodes, RunningSince: q.runningSince}
+	displaced := func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) }
+	return reconciler.Input{Cluster: view.Cluster(), Nodes: nodes, RunningSince: q.runningSince, Displaced: displaced}
 }

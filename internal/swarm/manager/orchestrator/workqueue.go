@@ -9,8 +9,10 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 )
 
 // workqueue holds the services to reconcile. Its maps are keyed by service ID, except runningSince.
@@ -112,6 +114,8 @@ func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 		case *swarmv1.Node:
 			old, _ := e.Old.(*swarmv1.Node)
 			q.onNodeEvent(v, old, o, now)
+		case *swarmv1.Resource:
+			q.onVolumeEvent(v, localvolume.Decode(o), now)
 		case *swarmv1.Cluster:
 			old, _ := e.Old.(*swarmv1.Cluster)
 			if historyLimit(old) != historyLimit(o) {
@@ -222,6 +226,18 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 	for s := range v.Services.All() {
 		if tasks.IsGlobal(s) {
 			q.enqueue(s.GetId(), now)
+		}
+	}
+}
+
+// onVolumeEvent enqueues the services of the tasks that the move of a volume has to stop. r may be nil.
+func (q *workqueue) onVolumeEvent(v *store.View, r *localvolume.Record, now time.Time) {
+	if r == nil || r.Move == nil || r.Move.Phase == localvolume.Checking {
+		return
+	}
+	for _, nodeID := range []string{r.Node.ID, r.Move.To.ID} {
+		for _, t := range volumes.Occupants(v, nodeID, r.Name) {
+			q.enqueueSlot(t, now)
 		}
 	}
 }

@@ -12,9 +12,12 @@
 // Resources of containers that are not tasks, such as those of docker run, also count as used
 // ([Others]).
 //
-// The scheduler has two more duties:
+// A task with local volumes goes to the node with their data (package volumes).
+//
+// The scheduler has three more duties:
 //
 //   - It evicts tasks from nodes that no longer meet the service's constraints, or that are
 //     overcommitted. It sets these tasks to REJECTED, and the orchestrator replaces them.
 //   - It moves tasks of services with the label skep.rebalance to new nodes.
+//   - It starts the move of a volume if a drain or a constraint keeps its replica from the data.
 package scheduler

@@ -24,7 +24,7 @@ func TestRun_aReplicaFindsItsLocalVolumeOnSkepsNodeOfTheMachine(t *testing.T) {
 	all := service("db", 1, mounting("data", ""))
 	old := tasks.New(nil, all[0].(*swarmv1.Service), 1, "", time.Now())
 	old.Id, old.NodeId = "old", "engine2"
-	old.DesiredState, old.Status = swarmv1.TaskState_SHUTDOWN, &swarmv1.TaskStatus{State: swarmv1.TaskState_SHUTDOWN}
+	old.DesiredState, old.Status = swarmv1.TaskState_SHUTDOWN, stoppedAfterRunning()
 	there := []store.Object{
 		old, ready("skep1", onMachine("m1", "10.0.0.1", skep)), ready("skep2", onMachine("m2", "10.0.0.2", skep)),
 		ready("engine2", onMachine("m2", "10.0.0.2"), available(swarmv1.NodeSpec_PAUSE)),

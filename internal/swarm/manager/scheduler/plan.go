@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
@@ -22,8 +22,10 @@ const (
 
 // round collects the decisions of one scheduling round.
 type round struct {
-	updates []statusUpdate
-	moves   []move
+	updates     []statusUpdate
+	moves       []move
+	volumeMoves []volumeMove
+	volumeUsers map[string][]*volumes.User // computed on first use
 	// requeueAt is when the next round runs even if nothing changes. Zero means no timer.
 	requeueAt time.Time
 	// All updates of the round share these values, which saves allocations.
@@ -60,12 +62,15 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	// Schedule tasks that need a specific node first, before other tasks fill that node.
 	for _, pinned := range []bool{true, false} {
 		for _, g := range cs.groupOrder {
-			if (g.key.node != "" || g.key.volumeNode != "") == pinned {
+			if (g.key.node != "" || g.key.task != "") == pinned {
 				cs.scheduleGroup(r, view, g, &changed, now)
 			}
 		}
 	}
-	cs.networkChanged = false
+	cs.networkChanged, cs.volumesChanged = false, false
+	for _, m := range r.volumeMoves {
+		cs.nodes.Undo(m.group.requirements, m.placement)
+	}
 	if len(r.updates) == 0 {
 		cs.rebalance(r, view, now)
 	}
@@ -96,7 +101,7 @@ func (c *changedSet) has(id string) bool {
 // fit in an earlier round, it checks only the nodes that have changed since.
 func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
 	if reason := startorder.Reason(view, view.Services.Get(g.key.service)); reason != "" {
-		g.noNodeFits = false // this round skips the changed nodes, so check all nodes next time
+		g.noNodeFits, g.site = false, nil // this round skips the changes, so check everything next time
 		cs.reportReason(r, g, 0, reason, func(known string) bool { return known == reason })
 		return
 	}
@@ -107,12 +112,14 @@ func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, chan
 		g.retryAt = time.Time{}
 		g.retry.Reset()
 	}
-	if g.key.volumeNode != "" && changed.has(g.key.volumeNode) {
-		g.noNodeFits = false // if the volume's node is now down or drained, the tasks may go anywhere
-	}
 	if now.Before(g.retryAt) {
+		g.site = nil
 		r.recheckAt(g.retryAt)
 		cs.reportReason(r, g, 0, g.networkError, func(text string) bool { return text == g.networkError })
+		return
+	}
+	if g.key.task != "" {
+		cs.scheduleWithVolumes(r, view, g, changed, now)
 		return
 	}
 	count := g.waiting
@@ -136,17 +143,12 @@ func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, chan
 		cs.explain(g)
 	}
 	g.noNodeFits, g.networkError = true, ""
-	if g.key.node == "" && cs.waitsForVolumeNode(g) {
-		text := volumeNodeReason(g.refusal, view.Nodes.Get(g.key.volumeNode))
-		cs.reportReason(r, g, rest, text, func(known string) bool { return known == text })
-		return
-	}
 	cs.reportReason(r, g, rest, g.refusal.Error(), g.refusal.MatchesMessage)
 }
 
-// recheckAt makes the next round run no later than at.
+// recheckAt makes the next round run no later than at, unless that is zero.
 func (r *round) recheckAt(at time.Time) {
-	if r.requeueAt.IsZero() || at.Before(r.requeueAt) {
+	if !at.IsZero() && (r.requeueAt.IsZero() || at.Before(r.requeueAt)) {
 		r.requeueAt = at
 	}
 }
@@ -184,34 +186,28 @@ func (cs *clusterState) explain(g *group) {
 	g.nodeChanges = 0
 	if g.key.node != "" {
 		g.refusal = cs.nodes.ExplainOn(g.requirements, g.key.node)
-	} else if cs.waitsForVolumeNode(g) {
-		g.refusal = cs.nodes.ExplainOn(g.requirements, g.key.volumeNode)
 	} else {
 		g.refusal = cs.nodes.Explain(g.requirements)
 	}
 }
 
-// reserve places up to count waiting tasks of g and adds their assignments to r. It tries g's preassigned node
-// or volume node first. If the tasks may run elsewhere, it then tries the nodes in among, or all nodes if
-// among is empty. It returns the number of placed tasks, and the index in g.tasks at which the unplaced ones
-// begin.
+// reserve places up to count waiting tasks of g and adds their assignments to r. Unless g has a preassigned
+// node, it tries the nodes in among, or all nodes if among is empty. It returns the number of placed tasks,
+// and the index in g.tasks at which the unplaced ones begin.
 func (cs *clusterState) reserve(r *round, g *group, count int, now time.Time, among []string) (placed, rest int) {
 	var places []nodeset.Placement
 	status := r.assigned
-	if g.key.node != "" {
+	if g.key.node == "" {
+		places = cs.nodes.Place(g.requirements, count, now, among...)
+	} else {
 		status = r.confirmed
-	}
-	if nodeID := cmp.Or(g.key.node, g.key.volumeNode); nodeID != "" {
 		for len(places) < count {
-			at, ok := cs.nodes.PlaceOn(g.requirements, nodeID)
+			at, ok := cs.nodes.PlaceOn(g.requirements, g.key.node)
 			if !ok {
 				break
 			}
 			places = append(places, at)
 		}
-	}
-	if g.key.node == "" && len(places) < count && !cs.waitsForVolumeNode(g) {
-		places = append(places, cs.nodes.Place(g.requirements, count-len(places), now, among...)...)
 	}
 	r.updates = slices.Grow(r.updates, len(places))
 	for _, at := range places {

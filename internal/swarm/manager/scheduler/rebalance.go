@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
@@ -127,9 +128,8 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 
 // hasData reports whether a task has a local volume or a bind mount.
 func hasData(t *swarmv1.Task) bool {
-	return hasLocalVolume(t) || slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), func(m *swarmv1.Mount) bool {
-		return m.GetType() == swarmv1.Mount_BIND
-	})
+	isBind := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_BIND }
+	return localvolume.MayHaveMounts(t.GetSpec()) || slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), isBind)
 }
 
 // startMoves creates the tasks on the new nodes, as many as fit in one batch. The next round of rebalancing

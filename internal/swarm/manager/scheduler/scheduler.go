@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
@@ -29,6 +30,7 @@ type Config struct {
 	Others Others
 	// Strategy is spread or binpack; empty means spread.
 	Strategy string
+	Volumes  localvolume.Settings
 	Logger   *slog.Logger
 }
 
@@ -38,12 +40,16 @@ type Scheduler struct {
 	network  Network
 	others   Others
 	strategy nodeset.Strategy
+	volumes  localvolume.Settings
 	log      *slog.Logger
 }
 
 // New returns a Scheduler. It does nothing until Run is called.
 func New(c Config) *Scheduler {
-	s := &Scheduler{store: c.Store, network: c.Network, others: c.Others, strategy: nodeset.Strategy(c.Strategy), log: c.Logger}
+	s := &Scheduler{
+		store: c.Store, network: c.Network, others: c.Others,
+		strategy: nodeset.Strategy(c.Strategy), volumes: c.Volumes, log: c.Logger,
+	}
 	if s.strategy != nodeset.Binpack {
 		s.strategy = nodeset.Spread
 	}
@@ -81,15 +87,17 @@ func (s *Scheduler) Run(ctx context.Context) error {
 // watchAndSchedule builds the cluster state from the store and runs rounds. It returns when ctx is done,
 // a write fails, or the watch falls too far behind (store.ErrLagged).
 func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
-	view, watch := s.store.Watch(store.KindNode, store.KindTask, store.KindService, store.KindNetwork)
+	view, watch := s.store.Watch(store.KindNode, store.KindTask, store.KindService, store.KindNetwork, store.KindResource)
 	defer watch.Close()
 	cs := newClusterState(view, s.strategy, time.Now())
-	var err error
+	cs.volumeSettings = s.volumes
 	for {
 		held, changed := s.others.Held()
 		cs.setNonTaskClaims(held)
 		round := cs.plan(s.store.View(), time.Now())
+		err := s.startVolumeMoves(ctx, round.volumeMoves)
 		switch {
+		case err != nil:
 		case len(round.updates) > 0:
 			err = s.apply(ctx, cs, round)
 		case len(round.moves) > 0:

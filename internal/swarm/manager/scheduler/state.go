@@ -8,8 +8,10 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
@@ -32,9 +34,9 @@ type clusterState struct {
 	networkChanged bool
 	// nonTaskClaims is the latest result of [Others.Held].
 	nonTaskClaims map[string]*nodeset.Allocation
-	// volumeLocations records which node holds the local volumes of each replica.
-	volumeLocations map[slotKey]volumeLocation
-	machines        machines
+	// volumesChanged is set if the site of a task with local volumes may have changed since the last round.
+	volumesChanged bool
+	volumeSettings localvolume.Settings
 	// rebalanceAt is the time of the next rebalancing. Zero means that none is planned.
 	rebalanceAt time.Time
 }
@@ -49,8 +51,8 @@ type specKey struct {
 // groupKey identifies tasks that are interchangeable for scheduling.
 type groupKey struct {
 	specKey
-	node       string // preassigned node, as in global services
-	volumeNode string // preferred node, which holds the tasks' local volumes
+	node string // preassigned node, as in global services
+	task string // the ID of the group's only task, if that has local volumes
 }
 
 // position locates a waiting task: it is group.tasks[index].
@@ -76,6 +78,9 @@ type group struct {
 	retry        backoff.Backoff
 	retryAt      time.Time // when to retry after networkError
 
+	site        *volumes.Site // only with key.task; nil until it is computed
+	moveRetryAt time.Time     // when to try again to move the task's volumes; zero for never
+
 	reason   string // why the tasks wait, as shown to users
 	reported int    // tasks[:reported] already have reason in their status
 }
@@ -85,12 +90,10 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 		nodes: nodeset.New(), strategy: strategy,
 		groups: map[groupKey]*group{}, positions: map[string]position{},
 		requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
-		volumeLocations: map[slotKey]volumeLocation{}, machines: newMachines(),
 		rebalanceAt: now.Add(settleTime),
 	}
 	for n := range view.Nodes.All() {
 		cs.nodes.Update(n)
-		cs.machines.update(n)
 	}
 	var waiting []*swarmv1.Task
 	for t := range view.Tasks.Unordered() {
@@ -119,6 +122,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 // onCommit updates cs with the events of a store commit.
 func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 	for _, e := range c.Events {
+		cs.volumesChanged = cs.volumesChanged || volumes.MayAffect(e)
 		switch o := e.Object.(type) {
 		case *swarmv1.Task:
 			old, _ := e.Old.(*swarmv1.Task)
@@ -130,11 +134,9 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 			old, _ := e.Old.(*swarmv1.Node)
 			if e.Action == store.Remove {
 				cs.nodes.Remove(o.GetId())
-				cs.machines.remove(o)
 				continue
 			}
 			cs.nodes.Update(o)
-			cs.machines.update(o)
 			if isOpen(o) && !isOpen(old) {
 				cs.rebalanceAt = now.Add(settleTime)
 			}
@@ -172,7 +174,6 @@ func (cs *clusterState) resetRequirements() {
 // onTaskChange updates cs for a task that changed from old to t. old is nil for a new task, and t is
 // nil for a deleted one.
 func (cs *clusterState) onTaskChange(old, t *swarmv1.Task, now time.Time) {
-	cs.trackVolume(old, t)
 	if !sameClaim(old, t) {
 		if tasks.Occupies(old) {
 			cs.nodes.Release(old.GetNodeId(), nodeset.AllocationOf(old))
@@ -229,8 +230,8 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 		return
 	}
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if key.node == "" && hasLocalVolume(t) {
-		key.volumeNode = cs.machines.successor(cs.volumeLocations[slotOf(t)].node)
+	if localvolume.MayHaveMounts(t.GetSpec()) {
+		key.task = t.GetId()
 	}
 	g := cs.groups[key]
 	if g == nil {

@@ -1,93 +1,236 @@
 package scheduler
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// slotKey identifies a replica of a service. A task and its replacements have the same slot.
-type slotKey struct {
-	service string
-	slot    uint64
+// This file places tasks with local volumes. Each of them is a group of its own, because each may have its
+// data on another node.
+
+// volumeMove is a plan to take a volume along to the node that its replica can run on.
+type volumeMove struct {
+	volume    string
+	group     *group
+	placement nodeset.Placement // reserved until the end of the round, so that moves spread like tasks
 }
 
-// volumeLocation records where the newest started task of a replica ran. That node holds the
-// replica's local volumes.
-type volumeLocation struct {
-	task, node string
-	created    time.Time
-	// active is set if the task still runs and has not been told to stop, as in a start-first update.
-	active bool
-}
-
-// trackVolume updates cs.volumeLocations for a task that changed from old to t. Either may be nil. A new
-// leader rebuilds the locations from the stored tasks, without the rejected ones.
-func (cs *clusterState) trackVolume(old, t *swarmv1.Task) {
-	if t == nil {
-		if key := slotOf(old); cs.volumeLocations[key].task == old.GetId() {
-			delete(cs.volumeLocations, key)
+// scheduleWithVolumes places the only task of g where its volumes allow, or records why it waits.
+func (cs *clusterState) scheduleWithVolumes(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
+	t := g.tasks[0]
+	retryDue := !g.moveRetryAt.IsZero() && !now.Before(g.moveRetryAt)
+	if g.site == nil || cs.volumesChanged {
+		g.site = new(volumes.SiteOf(view, cs.volumeSettings, t))
+	} else if g.noNodeFits && len(changed.ids) == 0 && !retryDue {
+		r.recheckAt(g.moveRetryAt)
+		return
+	}
+	g.noNodeFits, g.moveRetryAt = false, time.Time{}
+	reason := g.site.Wait
+	if reason == "" && !g.site.Unknown {
+		at, ok := cs.placeAtSite(g, now)
+		if ok {
+			status := r.assigned
+			if g.key.node != "" {
+				status = r.confirmed
+			}
+			r.updates = append(r.updates, statusUpdate{task: t, status: status, group: g, placement: at})
+			return
 		}
-		return
+		reason = cs.explainSite(r, view, g, now)
 	}
-	if !hasLocalVolume(t) {
-		return
-	}
-	known, ok := cs.volumeLocations[slotOf(t)]
-	// The recorded task is followed even after an eviction, which makes hasStarted false.
-	if !hasStarted(t) && known.task != t.GetId() {
-		return
-	}
-	created := t.GetMeta().GetCreatedAt().AsTime()
-	if !ok || !created.Before(known.created) {
-		active := tasks.Occupies(t) && tasks.Wanted(t)
-		cs.volumeLocations[slotOf(t)] = volumeLocation{t.GetId(), t.GetNodeId(), created, active}
+	g.noNodeFits, g.networkError = true, ""
+	r.recheckAt(g.moveRetryAt)
+	if reason != "" {
+		cs.reportReason(r, g, 0, reason, func(known string) bool { return known == reason })
 	}
 }
 
-// waitsForVolumeNode reports whether the tasks of g must wait for room on the node that holds their
-// volumes, instead of starting elsewhere. They wait if that node lacks only free resources or ports.
-// They don't wait in a start-first update: the old task stops only after the new one runs, so waiting
-// would deadlock.
-func (cs *clusterState) waitsForVolumeNode(g *group) bool {
-	if g.key.volumeNode == "" || !cs.nodes.MayFit(g.requirements, g.key.volumeNode) {
-		return false
+// placeAtSite reserves a node for the task of g.
+func (cs *clusterState) placeAtSite(g *group, now time.Time) (nodeset.Placement, bool) {
+	site := g.site
+	if g.key.node != "" {
+		return cs.nodes.PlaceOn(g.requirements, g.key.node)
 	}
-	return !slices.ContainsFunc(g.tasks, func(t *swarmv1.Task) bool {
-		return t != nil && cs.volumeLocations[slotOf(t)].active
-	})
+	if site.Node != "" && site.Allows(site.Node) {
+		at, ok := cs.nodes.PlaceOn(g.requirements, site.Node)
+		if ok || cs.waitsForRoom(g) {
+			return at, ok
+		}
+	}
+	if site.Required || (site.Restricted && len(site.Candidates) == 0) {
+		return nodeset.Placement{}, false
+	}
+	return cs.placeAmong(g, now, site.Candidates)
 }
 
-// volumeNodeReason returns the status message for tasks that wait for the node with their volumes.
-// The message explains how to start them on another node.
-func volumeNodeReason(why nodeset.Refusal, home *swarmv1.Node) string {
-	name := home.GetDescription().GetHostname()
-	return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, which has the data of this replica's local volume; "+
-		"make room there, or add the constraint node.hostname!=%s to start it elsewhere without the data",
-		why.Reason(), name, name))
+// placeAmong reserves the best of some nodes for the task of g. Without nodes, it considers all.
+func (cs *clusterState) placeAmong(g *group, now time.Time, nodes []string) (nodeset.Placement, bool) {
+	places := cs.nodes.Place(g.requirements, 1, now, nodes...)
+	if len(places) == 0 {
+		return nodeset.Placement{}, false
+	}
+	return places[0], true
 }
 
-func slotOf(t *swarmv1.Task) slotKey { return slotKey{t.GetServiceId(), t.GetSlot()} }
-
-// hasStarted reports whether t is a replica that may have started and written to its volumes.
-func hasStarted(t *swarmv1.Task) bool {
-	state := t.GetStatus().GetState()
-	return t.GetNodeId() != "" && t.GetSlot() != 0 && state >= swarmv1.TaskState_STARTING && state != swarmv1.TaskState_REJECTED
+// waitsForRoom reports whether a task that could start without its data waits nevertheless, because the
+// node with the data lacks only free resources or ports.
+func (cs *clusterState) waitsForRoom(g *group) bool {
+	return g.site.WaitsForRoom && cs.nodes.MayFit(g.requirements, g.site.Node)
 }
 
-// hasLocalVolume reports whether a task mounts a named volume that keeps its data on one node only.
-func hasLocalVolume(t *swarmv1.Task) bool {
-	for _, m := range t.GetSpec().GetContainer().GetMounts() {
-		driver := m.GetVolumeOptions().GetDriverConfig()
-		if m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != "" && placement.KeepsData(driver.GetName(), driver.GetOptions()) {
+// explainSite returns why the task of g has no node. If a move of its volume can change that, it adds the
+// move to r and returns "".
+func (cs *clusterState) explainSite(r *round, view *store.View, g *group, now time.Time) string {
+	site := g.site
+	switch {
+	case g.key.node != "":
+		return cs.nodes.ExplainOn(g.requirements, g.key.node).Error()
+	case site.Required && site.Allows(site.Node):
+		return cs.explainVolumeNode(r, view, g, now)
+	case site.Restricted && cs.fitsAnywhere(view, g):
+		return restrictionReason(site.Restriction)
+	case cs.waitsForRoom(g):
+		name := localvolume.NodeOf(view.Nodes.Get(site.Node))
+		return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, which has the data of this replica's local "+
+			"volume; make room there, or add the constraint node.hostname!=%[2]s to start it elsewhere without the data",
+			cs.nodes.ExplainOn(g.requirements, site.Node).Reason(), name))
+	}
+	return cs.nodes.Explain(g.requirements).Error()
+}
+
+func (cs *clusterState) fitsAnywhere(view *store.View, g *group) bool {
+	for n := range view.Nodes.All() {
+		if cs.nodes.Fits(g.requirements, n.GetId()) {
 			return true
 		}
 	}
 	return false
+}
+
+// restrictionReason returns the error of a task that fits only on nodes with a wrong copy of a volume.
+func restrictionReason(record *localvolume.Record) string {
+	if record.State == localvolume.Shared {
+		return extension.VolumeWaitMessage(fmt.Sprintf("%s, a network volume that no suitable node has; "+
+			"create it there, or give its driver and options in the service's mount", record.Name))
+	}
+	return extension.VolumeWaitMessage(fmt.Sprintf("%s, which was given up, and every suitable node has an older "+
+		"copy; use one: skep volume use %[1]s NODE, or remove one: docker volume rm NODE/%[1]s", record.Name))
+}
+
+// explainVolumeNode is explainSite for a task that cannot run on the only node with its data.
+func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, now time.Time) string {
+	t, record, n := g.tasks[0], g.site.Record, view.Nodes.Get(g.site.Node)
+	if n == nil {
+		return "" // the volume controller is about to give the data up
+	}
+	name := localvolume.NodeOf(n)
+	service := t.GetServiceAnnotations().GetName()
+	separate := record.SeparateCopy(service) != nil
+	move := "move the data: skep volume move " + record.Name + " NODE"
+	leave := "start without the data: skep volume give-up " + record.Name
+	if separate || (n.GetStatus().GetState() == swarmv1.NodeStatus_READY && !movesVolumes(n)) {
+		leave = "start without the data: docker service update --label-add " + volumes.LeaveLabel + " " + service
+		move = leave
+	}
+	var problem, remedy string
+	mayMove := false
+	switch availability := n.GetSpec().GetAvailability(); {
+	case tasks.NodeDown(n):
+		problem, remedy = "is down", "bring the node back, or "+leave
+	case n.GetStatus().GetState() != swarmv1.NodeStatus_READY:
+		problem, remedy = "is not connected", "bring the node back, or "+leave
+	case availability == swarmv1.NodeSpec_DRAIN:
+		problem, remedy, mayMove = "is drained", "make the node active again, or "+move, true
+	case !volumes.MeetsConstraints(t.GetSpec(), n):
+		// Only the owner takes the data along. Otherwise a backup job could stop the database.
+		problem, remedy, mayMove = "does not meet the constraints", "change them, or "+move, record.Owner == service
+	case availability == swarmv1.NodeSpec_PAUSE:
+		problem, remedy = "is paused", "make the node active again, or "+move
+	default:
+		why := cs.nodes.ExplainOn(g.requirements, n.GetId()).Reason()
+		problem, remedy = "cannot run the task ("+why+")", "make room there, or "+move
+	}
+	if mayMove && !separate && cs.volumeSettings.MoveLimit > 0 {
+		obstacle := cs.planVolumeMove(r, view, g, now)
+		if obstacle == "" {
+			return ""
+		}
+		problem += "; it was not moved: " + obstacle
+	}
+	return extension.VolumeWaitMessage(fmt.Sprintf("%s on %s, which %s; %s", record.Name, name, problem, remedy))
+}
+
+func movesVolumes(n *swarmv1.Node) bool {
+	return extension.CapabilitiesOf(n.GetDescription()).MovesVolumes
+}
+
+// planVolumeMove adds a move of the volumes of g's task to r, or returns why they do not move now.
+func (cs *clusterState) planVolumeMove(r *round, view *store.View, g *group, now time.Time) (obstacle string) {
+	record := g.site.Record
+	var unfit []string
+	failure := ""
+	// A task that is newer than the failure comes from a new drain or update, so it tries at once.
+	retryAt := volumes.RetryAt(record, now)
+	if !retryAt.IsZero() && g.tasks[0].GetMeta().GetCreatedAt().AsTime().Before(record.LastMove.At) {
+		g.moveRetryAt, unfit, failure = retryAt, record.LastMove.Unfit, record.LastMove.Error
+		if len(unfit) == 0 {
+			return failure
+		}
+	}
+	if r.volumeUsers == nil {
+		r.volumeUsers = volumes.Users(view)
+	}
+	together, err := volumes.NewGroup(view, r.volumeUsers, record.Name)
+	if err != nil {
+		return err.Error()
+	}
+	var targets []string
+	for n := range view.Nodes.All() {
+		if !slices.Contains(unfit, n.GetId()) && together.CheckTarget(n) == nil && together.KeepsCopiesOn(n.GetId()) {
+			targets = append(targets, n.GetId())
+		}
+	}
+	if len(targets) > 0 {
+		at, ok := cs.placeAmong(g, now, targets)
+		if ok {
+			r.volumeMoves = append(r.volumeMoves, volumeMove{record.Name, g, at})
+			return ""
+		}
+	}
+	if failure != "" {
+		return failure
+	}
+	return "no other node can take it"
+}
+
+// startVolumeMoves records the moves of a round. A move that has become impossible is skipped: the watch
+// delivers the change, and a later round decides again.
+func (s *Scheduler) startVolumeMoves(ctx context.Context, moves []volumeMove) error {
+	for _, m := range moves {
+		err := s.store.Update(ctx, func(tx *store.Tx) error {
+			if !needsNode(tx.Tasks.Get(m.group.tasks[0].GetId())) {
+				return nil
+			}
+			_, _, err := volumes.StartMove(tx, volumes.MoveRequest{Volume: m.volume, To: m.placement.Node.GetId(), Automatic: true})
+			return err
+		})
+		if err != nil && !errors.Is(err, errdefs.ErrConflict) && !errors.Is(err, errdefs.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
 }

@@ -6,9 +6,18 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
+
+// The services in this file have no mode, so their volumes have no records. The tests of package
+// volumecontroller cover those that have.
+
+func stoppedAfterRunning() *swarmv1.TaskStatus {
+	container := &swarmv1.TaskStatus_Container{Container: &swarmv1.ContainerStatus{ContainerId: "c"}}
+	return &swarmv1.TaskStatus{State: swarmv1.TaskState_SHUTDOWN, RuntimeStatus: container}
+}
 
 func mounting(volume, driver string) *swarmv1.TaskSpec {
 	m := &swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: volume, Target: "/data"}
@@ -63,7 +72,7 @@ func TestRun_aReplicaWaitsUntilTheNodeWithItsDataHasRoom(t *testing.T) {
 		then       func(s *swarm)
 	}{
 		{"the old task has ended", "b", func(s *swarm) {
-			s.task("old", func(t *swarmv1.Task) { t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_SHUTDOWN} })
+			s.task("old", func(t *swarmv1.Task) { t.Status = stoppedAfterRunning() })
 		}},
 		{"the node is down", "a", func(s *swarm) {
 			s.node("b", func(n *swarmv1.Node) { n.Status = &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN} })
@@ -141,7 +150,9 @@ func TestRun_anEvictedReplicaWaitsForRoomOnTheNodeWithItsData(t *testing.T) {
 	s := newSwarm(t, append(first, svc, old, ready("a"), ready("b", memory(16)))...)
 	s.create(service("marker", 1, &swarmv1.TaskSpec{})...)
 	s.settled() // the scheduler has seen the old task running
-	s.task("old", func(t *swarmv1.Task) { t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_REJECTED} })
+	s.task("old", func(t *swarmv1.Task) {
+		t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_REJECTED, Message: extension.MessageEvicted}
+	})
 	s.node("b", memory(8))
 	s.create(all[1])
 	if task := s.settled().Tasks.Get("db.1"); task.GetNodeId() != "" {

@@ -10,6 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
@@ -123,14 +124,29 @@ func (s *Scheduler) applyUpdate(tx *store.Tx, u *statusUpdate) {
 	}
 }
 
-// assign sets the node, generic resources and addresses of t. It returns false if the node has changed
-// since the plan, or if t cannot get its addresses and ports.
+// assign sets the node, generic resources and addresses of t, and claims its new volumes. It returns false if
+// the node or a volume has changed since the plan, or if t cannot get its addresses and ports.
 func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool {
-	g := u.group
-	if !nodeset.Same(tx.Nodes.Get(u.placement.Node.GetId()), u.placement.Node) {
+	g, nodeID := u.group, u.placement.Node.GetId()
+	if !nodeset.Same(tx.Nodes.Get(nodeID), u.placement.Node) {
 		return false
 	}
-	t.NodeId, t.AssignedGenericResources = u.placement.Node.GetId(), u.placement.Generic
+	hasVolumes := g.key.task != ""
+	if hasVolumes {
+		site := volumes.SiteOf(tx.View, s.volumes, t)
+		if !site.Allows(nodeID) || site.Node != g.site.Node {
+			return false
+		}
+	}
+	t.NodeId, t.AssignedGenericResources = nodeID, u.placement.Generic
+	if !s.attach(tx, t, g) {
+		return false
+	}
+	return !hasVolumes || volumes.Claim(tx, s.volumes, t) == nil // it fails only if all of tx does
+}
+
+// attach allocates the addresses and ports of t, and reports whether that has succeeded.
+func (s *Scheduler) attach(tx *store.Tx, t *swarmv1.Task, g *group) bool {
 	if !g.needsNetwork || s.network == nil {
 		return true
 	}

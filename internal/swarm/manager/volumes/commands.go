@@ -90,7 +90,8 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 	if slices.Contains(nodeIDs, r.Node.ID) || (everywhere && r.State == localvolume.Missing) {
 		r.Unplace()
 	}
-	if r.State == localvolume.GivenUp && len(r.Copies) == 0 {
+	unplaced := r.State == localvolume.GivenUp || r.State == localvolume.Ambiguous
+	if unplaced && len(r.Copies) == 0 {
 		return true, Delete(tx, volume)
 	}
 	return false, Put(tx, r)

@@ -72,6 +72,9 @@ func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, e
 		if r.Move != nil {
 			return nil, unmet("volume %s is being moved to %s already", r.Name, r.Move.To)
 		}
+		if !r.Created {
+			return nil, unmet("volume %s has not been created on %s yet", r.Name, r.Node)
+		}
 		for _, u := range users[r.Name] {
 			if u.Mount.SoleWriter() && r.SeparateCopy(u.Name()) == nil {
 				g.addWriter(v, u)
@@ -128,6 +131,14 @@ func (g *Group) CheckTarget(n *swarmv1.Node) error {
 	return nil
 }
 
+// KeepsCopiesOn reports whether a move to a node would keep all recorded data that exists only there.
+func (g *Group) KeepsCopiesOn(nodeID string) bool {
+	return !slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool {
+		c := r.CopyOn(nodeID)
+		return c != nil && c.Origin != localvolume.Moved
+	})
+}
+
 // MeetsConstraints reports whether a node meets the placement constraints of a spec.
 func MeetsConstraints(spec *swarmv1.TaskSpec, n *swarmv1.Node) bool {
 	set, _ := constraint.Parse(spec.GetPlacement().GetConstraints()) // invalid constraints match no node
@@ -174,8 +185,14 @@ func UndoMove(tx *store.Tx, moveID, why string, dueToTarget bool, now time.Time)
 	for _, r := range Moving(tx.View, moveID) {
 		result := resultOf(r, now)
 		result.Error = why
+		if last := r.LastMove; last != nil && now.Sub(last.At) < 2*retryDelay(last) {
+			result.Retries = last.Retries + 1
+		}
 		if dueToTarget && r.Move.Automatic {
-			result.Unfit = append(UnfitTargets(r, now), r.Move.To.ID)
+			result.Unfit = []string{r.Move.To.ID}
+			if !RetryAt(r, now).IsZero() {
+				result.Unfit = append(result.Unfit, r.LastMove.Unfit...)
+			}
 		}
 		r.Move, r.LastMove = nil, result
 		if err := Put(tx, r); err != nil {
@@ -203,26 +220,24 @@ func resultOf(r *localvolume.Record, now time.Time) *localvolume.MoveResult {
 	return &localvolume.MoveResult{ID: r.Move.ID, From: r.Node, To: r.Move.To, At: now, Automatic: r.Move.Automatic}
 }
 
-// retryInterval is how long a failed move holds back automatic ones.
-const retryInterval = 30 * time.Second
-
-// RetryAt returns when automatic moves of a volume stop taking its last failed move into account. It is zero
-// if they do not now.
-func RetryAt(r *localvolume.Record, now time.Time) time.Time {
-	last := r.LastMove
-	// A time in the future is from a leader with a wrong clock.
-	if last == nil || last.Error == "" || now.Sub(last.At).Abs() >= retryInterval {
-		return time.Time{}
+// retryDelay returns how long a failed move holds back automatic ones: from 30 seconds to 16 minutes. It is
+// zero for a move that has succeeded.
+func retryDelay(last *localvolume.MoveResult) time.Duration {
+	if last.Error == "" {
+		return 0
 	}
-	return last.At.Add(retryInterval)
+	return 30 * time.Second << min(last.Retries, 5)
 }
 
-// UnfitTargets returns the IDs of the nodes that automatic moves of a volume have just failed on.
-func UnfitTargets(r *localvolume.Record, now time.Time) []string {
-	if RetryAt(r, now).IsZero() {
-		return nil
+// RetryAt returns until when the last failed move of a volume holds back automatic ones. It is zero if none
+// does now.
+func RetryAt(r *localvolume.Record, now time.Time) time.Time {
+	last := r.LastMove
+	// A time far in the future is from a leader with a wrong clock.
+	if last == nil || now.Sub(last.At).Abs() >= retryDelay(last) {
+		return time.Time{}
 	}
-	return r.LastMove.Unfit
+	return last.At.Add(retryDelay(last))
 }
 
 func unmet(format string, args ...any) error {

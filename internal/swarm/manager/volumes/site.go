@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // Site is what the volumes of a task mean for its placement. The zero value allows any node.
@@ -21,12 +22,18 @@ type Site struct {
 	// Node is the ID of the node with the task's data, or empty. If Required is set, no other node will do.
 	Node     string
 	Required bool
+	// WaitsForRoom is set if the task waits for free resources on Node, even though that is not required.
+	WaitsForRoom bool
 	// Candidates has the IDs of the nodes that the task may use, if Restricted is set.
 	Candidates []string
 	Restricted bool
-	// Record is that of the volume which has caused Wait, Required or Restricted.
-	Record *localvolume.Record
+	// Record is that of the volume which has caused Wait, Required or Restricted. Restriction is that of the
+	// first volume which has caused Restricted.
+	Record, Restriction *localvolume.Record
 }
+
+// LeaveLabel is the label that lets a service start without its data.
+const LeaveLabel = skeplabel.VolumePolicy + "=" + string(skeplabel.VolumeLeave)
 
 // Allows reports whether the task may be assigned to a node now.
 func (s *Site) Allows(nodeID string) bool {
@@ -59,6 +66,8 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		}
 		if preferred == "" {
 			preferred = preferredNode(v, service, t, m, r)
+			// Replicas that follow another service's volume may never all fit on its node.
+			site.WaitsForRoom = preferred != "" && (m.Exclusive || preferred == lastNode(v, t)) && !overlaps(v, t)
 		}
 	}
 	if !site.Required {
@@ -96,7 +105,10 @@ func (s *Site) require(v *store.View, r *localvolume.Record, service string) {
 	case localvolume.New:
 	case localvolume.Placed:
 		s.requireNode(v, r, r.Node)
-	case localvolume.GivenUp, localvolume.Shared:
+	case localvolume.GivenUp:
+		s.Unknown = s.Unknown || !r.Surveyed
+		s.restrict(r)
+	case localvolume.Shared:
 		s.restrict(r)
 	case localvolume.Missing:
 		s.wait(r, "which has vanished from %s; restore it and run skep volume use %s %[1]s, "+
@@ -127,7 +139,7 @@ func (s *Site) restrict(r *localvolume.Record) {
 	if s.Restricted {
 		s.Candidates = slices.DeleteFunc(s.Candidates, func(id string) bool { return !slices.Contains(r.Candidates, id) })
 	} else {
-		s.Candidates, s.Restricted = slices.Clone(r.Candidates), true
+		s.Candidates, s.Restricted, s.Restriction = slices.Clone(r.Candidates), true, r
 	}
 	if s.Record == nil {
 		s.Record = r
@@ -182,6 +194,17 @@ func lastNode(v *store.View, t *swarmv1.Task) string {
 	return last.GetNodeId()
 }
 
+// overlaps reports whether another task of the slot of t runs until t does, as in a start-first update. t
+// must not wait for the resources of that task.
+func overlaps(v *store.View, t *swarmv1.Task) bool {
+	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
+		if tasks.Wanted(other) && tasks.Occupies(other) {
+			return true
+		}
+	}
+	return false
+}
+
 // waitForWriters makes a sole writer wait until the tasks that wrote to its volumes before have stopped. That
 // takes a moment when a node returns, or when a service is removed and created again.
 //
@@ -230,7 +253,9 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 		mayStartEmpty := r.State == localvolume.GivenUp && m.Writes && slices.Contains(r.Candidates, t.GetNodeId())
 		if r.State == localvolume.New || mayStartEmpty {
 			r.Place(localvolume.NodeOf(tx.Nodes.Get(t.GetNodeId())), false)
-			r.Owner = nameOf(service)
+			if m.Writes {
+				r.Owner = nameOf(service)
+			}
 			if err := Put(tx, r); err != nil {
 				return err
 			}

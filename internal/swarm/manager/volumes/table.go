@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 // payloadType is the type of a record's payload.
@@ -70,9 +71,22 @@ func Delete(tx *store.Tx, name string) error {
 
 // Displaced reports whether a task must stop because a volume that it mounts is being moved.
 func Displaced(v *store.View, t *swarmv1.Task) bool {
-	if t.GetNodeId() == "" || !localvolume.MayHaveMounts(t.GetSpec()) {
+	if !tasks.Occupies(t) || !localvolume.MayHaveMounts(t.GetSpec()) {
 		return false
 	}
 	mounts := localvolume.MountsOf(v.Services.Get(t.GetServiceId()), t)
 	return slices.ContainsFunc(mounts, func(m localvolume.Mount) bool { return Get(v, m.Name).Displaces(t.GetNodeId()) })
+}
+
+// MayAffect reports whether a change in the store can affect records, or the sites of tasks.
+func MayAffect(e store.Event) bool {
+	switch o := e.Object.(type) {
+	case *swarmv1.Task:
+		return localvolume.MayHaveMounts(o.GetSpec())
+	case *swarmv1.Resource:
+		return o.GetKind() == localvolume.Kind
+	case *swarmv1.Service, *swarmv1.Node:
+		return true
+	}
+	return false
 }

@@ -21,6 +21,8 @@ type Input struct {
 	// RunningSince has the start times of tasks that have just ended during an update, by task ID.
 	// A task without an entry counts as having failed within the monitor period.
 	RunningSince map[string]time.Time
+	// Displaced reports whether a task must stop because a volume that it mounts is being moved. It may be nil.
+	Displaced func(*swarmv1.Task) bool
 	// Omitted is zero unless Tasks has only some slots of the service.
 	Omitted Omitted
 }

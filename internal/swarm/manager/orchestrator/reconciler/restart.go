@@ -46,6 +46,8 @@ func (p *planner) mayRestart(slot *taskSlot, t *swarmv1.Task) bool {
 	}
 	onlyFailures := condition == swarmv1.RestartPolicy_ON_FAILURE || p.job
 	switch {
+	case p.isDisplaced(t):
+		return true // the move of a volume only interrupts the replica
 	case condition == swarmv1.RestartPolicy_NONE, onlyFailures && hasSucceeded(t):
 		return false
 	case !tasks.EndedItself(t) || policy.GetMaxAttempts() == 0:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
@@ -100,9 +101,23 @@ func (p *planner) scaleUp(slots []taskSlot, next, want uint64) []taskSlot {
 	return slots
 }
 
-// scaleDown removes surplus slots: first those without a running task, then those on the nodes with the
-// most tasks of the service.
+// scaleDown removes surplus slots, which must be sorted by number. If slots have an identity, the highest
+// numbers go, so that scaling up again brings back the same replicas.
 func (p *planner) scaleDown(slots []taskSlot, want int) []taskSlot {
+	if localvolume.SlotsHaveIdentity(p.Service) {
+		for _, slot := range slots[want:] {
+			for _, t := range slot.tasks {
+				p.discard(t)
+			}
+		}
+		return slots[:want]
+	}
+	return p.removeLeastUseful(slots, want)
+}
+
+// removeLeastUseful removes surplus slots: first those without a running task, then those on the nodes with
+// the most tasks of the service.
+func (p *planner) removeLeastUseful(slots []taskSlot, want int) []taskSlot {
 	order := make([]rankedSlot, len(slots)) // the first ones stay
 	for i := range slots {
 		slot := &slots[i]

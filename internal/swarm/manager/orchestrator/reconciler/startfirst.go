@@ -74,7 +74,7 @@ func (p *planner) isRebalancing(slot *taskSlot, t *swarmv1.Task) bool {
 // This applies to start-first services. If the replacement fails or fits on no node, t is stopped anyway,
 // because a drained node must become empty.
 func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
-	if !p.update.startFirst || !tasks.Running(t) {
+	if !p.update.startFirst || !tasks.Running(t) || p.isDisplaced(t) {
 		return false
 	}
 	drained := p.mustMove(t) && !tasks.NodeDown(p.Nodes.Get(t.GetNodeId()))

@@ -54,15 +54,17 @@ func (p *planner) isWorthWaitingFor(t *swarmv1.Task) bool {
 	return !tasks.Ended(t) && !unreachable
 }
 
-// mustMove reports whether a task must be replaced because its node was removed, is down or is drained.
-// For global services, only a removed node counts.
+// mustMove reports whether a task must be replaced because its node was removed, is down or is drained,
+// or because its volume is being moved. Tasks of global services stay on nodes that are down or drained.
 func (p *planner) mustMove(t *swarmv1.Task) bool {
 	if t.GetNodeId() == "" {
 		return false
 	}
 	n := p.Nodes.Get(t.GetNodeId())
-	return n == nil || (!p.global && !tasks.NodeKeepsTasks(n))
+	return n == nil || (!p.global && !tasks.NodeKeepsTasks(n)) || p.isDisplaced(t)
 }
+
+func (p *planner) isDisplaced(t *swarmv1.Task) bool { return p.Displaced != nil && p.Displaced(t) }
 
 func isDiscarded(t *swarmv1.Task) bool { return t.GetDesiredState() == swarmv1.TaskState_REMOVE }
 

@@ -8,6 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -56,7 +57,8 @@ func (p *planner) loadUpdate() {
 	default:
 		u.config = spec.GetUpdate()
 	}
-	u.startFirst = u.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST
+	// Two tasks of a replica with a volume of its own would write to the same files.
+	u.startFirst = u.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST && localvolume.OwnVolume(p.Service) == ""
 	u.tracked = status != nil && !u.paused && !p.job
 	u.started = status.GetStartedAt().AsTime()
 	if u.tracked && u.active && status.GetStartedAt() == nil {
