@@ -183,9 +183,11 @@ func (cs *clusterState) planVolumeMove(r *round, view *store.View, g *group, now
 	record := g.site.Record
 	var unfit []string
 	failure := ""
-	// A task that is newer than the failure comes from a new drain or update, so it tries at once.
 	retryAt := volumes.RetryAt(record, now)
-	if !retryAt.IsZero() && g.tasks[0].GetMeta().GetCreatedAt().AsTime().Before(record.LastMove.At) {
+	if !retryAt.IsZero() && g.tasks[0].GetMeta().GetCreatedAt().AsTime().After(record.LastMove.At) {
+		retryAt = record.LastMove.At.Add(volumes.MinRetryDelay) // a new drain or update begins the backoff again
+	}
+	if now.Before(retryAt) {
 		g.moveRetryAt, unfit, failure = retryAt, record.LastMove.Unfit, record.LastMove.Error
 		if len(unfit) == 0 {
 			return failure

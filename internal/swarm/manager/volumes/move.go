@@ -220,13 +220,15 @@ func resultOf(r *localvolume.Record, now time.Time) *localvolume.MoveResult {
 	return &localvolume.MoveResult{ID: r.Move.ID, From: r.Node, To: r.Move.To, At: now, Automatic: r.Move.Automatic}
 }
 
-// retryDelay returns how long a failed move holds back automatic ones: from 30 seconds to 16 minutes. It is
-// zero for a move that has succeeded.
+// MinRetryDelay is how long a failed move holds back automatic ones at first.
+const MinRetryDelay = 30 * time.Second
+
+// retryDelay doubles with each further failure, up to 16 minutes. It is zero for a move that has succeeded.
 func retryDelay(last *localvolume.MoveResult) time.Duration {
 	if last.Error == "" {
 		return 0
 	}
-	return 30 * time.Second << min(last.Retries, 5)
+	return MinRetryDelay << min(last.Retries, 5)
 }
 
 // RetryAt returns until when the last failed move of a volume holds back automatic ones. It is zero if none
