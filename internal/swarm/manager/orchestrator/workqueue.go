@@ -232,9 +232,13 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 
 // onVolumeEvent enqueues the services of the tasks that the move of a volume has to stop. r may be nil.
 func (q *workqueue) onVolumeEvent(v *store.View, r *localvolume.Record, now time.Time) {
-	if r == nil || r.Move == nil || r.Move.Phase == localvolume.Checking {
+	if r == nil || r.Move == nil || r.Move.Phase != localvolume.Stopping {
 		return
 	}
+	for _, u := range volumes.Users(v)[r.Name] {
+		q.enqueue(u.Service.GetId(), now)
+	}
+	// Tasks with an old spec may mount the volume although their service no longer does.
 	for _, nodeID := range []string{r.Node.ID, r.Move.To.ID} {
 		for _, t := range volumes.Occupants(v, nodeID, r.Name) {
 			q.enqueueSlot(t, now)

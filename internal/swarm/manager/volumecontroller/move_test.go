@@ -154,6 +154,18 @@ func TestDrain_movesTheDataToANodeWithRoom(t *testing.T) {
 	}
 }
 
+func TestDrain_bringsReadersToTheData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1", constrained("node.id!=n2"))
+		s.deploy("backup", mounting("data:ro"))
+		s.deploy("busy", replicas(3), constrained("node.id==n3"))
+		s.wantRunning("backup", "n1")
+		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
+		s.wantRunning("db", "n3")
+		s.wantRunning("backup", "n3")
+	})
+}
+
 func TestDrain_leavesALargeVolumeAndNamesTheCommand(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.database("n1")

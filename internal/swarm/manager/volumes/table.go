@@ -69,13 +69,18 @@ func Delete(tx *store.Tx, name string) error {
 	return nil
 }
 
-// Displaced reports whether a task must stop because a volume that it mounts is being moved.
+// Displaced reports whether a task must stop because a volume that it mounts is being moved. Replicas that
+// only read it are stopped on any node, because a drain has sent them ahead without the data.
 func Displaced(v *store.View, t *swarmv1.Task) bool {
 	if !tasks.Occupies(t) || !localvolume.MayHaveMounts(t.GetSpec()) {
 		return false
 	}
-	mounts := localvolume.MountsOf(v.Services.Get(t.GetServiceId()), t)
-	return slices.ContainsFunc(mounts, func(m localvolume.Mount) bool { return Get(v, m.Name).Displaces(t.GetNodeId()) })
+	s := v.Services.Get(t.GetServiceId())
+	return slices.ContainsFunc(localvolume.MountsOf(s, t), func(m localvolume.Mount) bool {
+		r := Get(v, m.Name)
+		follows := r != nil && !m.Writes && !tasks.IsGlobal(s)
+		return r.Displaces(t.GetNodeId()) || (follows && r.Displaces(r.Node.ID))
+	})
 }
 
 // MayAffect reports whether a change in the store can affect records, or the sites of tasks.
