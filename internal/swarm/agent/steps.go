@@ -36,17 +36,16 @@ const (
 // reconcile starts the next step of a task, or cancels a running step that is obsolete. w.mu is
 // held here and in all functions below, up to runStep.
 func (w *worker) reconcile(c *taskState) {
+	w.trackWriter(c)
 	if w.ctx.Err() != nil || !w.configured || c.removed {
 		return
 	}
-	want := nextStep(taskProgress{
-		state: c.status.GetState(), desired: c.task.GetDesiredState(),
-		unassigned: c.unassigned, managerEnded: c.managerEnded, mayCreate: w.orphansRemoved || c.notOrphan, prepared: c.prepared, stopped: c.stopped,
-	})
+	want := nextStep(w.progress(c))
 	switch {
 	case want == c.activeStep:
 	case c.activeStep != stepNone:
 		c.cancel() // finishStep reconciles again
+	case want == stepStart && w.delayStart(c):
 	case needsSlot(want) && w.usedSlots >= startSlots:
 		w.advanceState(c, swarmv1.TaskState_ACCEPTED, "accepted")
 		if !c.queued {
@@ -55,6 +54,14 @@ func (w *worker) reconcile(c *taskState) {
 		}
 	default:
 		w.startStep(c, want)
+	}
+}
+
+func (w *worker) progress(c *taskState) taskProgress {
+	return taskProgress{
+		state: c.status.GetState(), desired: c.task.GetDesiredState(),
+		unassigned: c.unassigned, managerEnded: c.managerEnded,
+		mayCreate: w.orphansRemoved || c.notOrphan, prepared: c.prepared, stopped: c.stopped,
 	}
 }
 
@@ -171,7 +178,7 @@ func (w *worker) recordResult(c *taskState, s step, r stepResult) {
 	case s == stepWait:
 		w.setStatus(c, swarmv1.TaskState_FAILED, "failed", r)
 	case s == stepStop:
-		c.stopped = true
+		c.stopped, c.stopFailed = true, r.err != nil
 		if state <= swarmv1.TaskState_RUNNING {
 			r.err = nil
 			w.setStatus(c, swarmv1.TaskState_SHUTDOWN, "shutdown", r)
@@ -200,7 +207,7 @@ func (w *worker) deleteTask(c *taskState) {
 	delete(w.tasks, c.task.GetId())
 	w.queueSave(c)
 	if c.reassigned != nil {
-		w.upsertTask(c.reassigned)
+		w.reconcile(w.upsertTask(c.reassigned))
 	}
 }
 

@@ -42,6 +42,7 @@ type worker struct {
 	pendingReports []*taskState // with a status that the managers lack
 	pendingSaves   []*taskState // with changes for the task database
 	savedNode      *swarmv1.Node
+	stopping       stoppingWriters
 	subscriptions  map[*logSubscription]bool // notified when another task starts
 }
 
@@ -56,6 +57,7 @@ type taskState struct {
 	activeStep               step
 	unassigned, managerEnded bool // see taskProgress
 	prepared, stopped        bool // see taskProgress
+	stopFailed               bool // it may run until it is removed
 	notOrphan                bool // removeOrphans keeps it
 	removed                  bool // nothing is left of it
 	queued                   bool
@@ -68,6 +70,7 @@ func newWorker(cfg Config) *worker {
 		exec: cfg.Executor, log: cfg.Logger,
 		reportWake: wake.New(), saveWake: wake.New(), setupWake: wake.New(),
 		tasks: map[string]*taskState{}, subscriptions: map[*logSubscription]bool{},
+		stopping: stoppingWriters{byTask: map[*taskState][]string{}, byVolume: map[string]*busyVolume{}},
 	}
 }
 
@@ -206,24 +209,19 @@ func (w *worker) applyAssignments(m *swarmv1.AssignmentsMessage) {
 	for _, change := range m.GetChanges() {
 		w.updateDependency(change)
 	}
-	named := map[string]bool{}
-	for _, change := range m.GetChanges() {
-		switch t := change.GetAssignment().GetTask(); {
-		case t == nil:
-		case change.GetAction() == swarmv1.AssignmentChange_REMOVE:
-			w.unassignTask(w.tasks[t.GetId()])
-		default:
-			named[t.GetId()] = true
-			w.upsertTask(t)
-		}
+	changed := w.updateTasks(m)
+	// A task must not start before all stops of the same message are known.
+	for _, c := range changed {
+		w.trackWriter(c)
+	}
+	for _, c := range changed {
+		w.reconcile(c)
 	}
 	if !complete {
 		return
 	}
-	for id, c := range w.tasks {
-		if !named[id] {
-			w.unassignTask(c)
-		} else if !sameProgress(c.status, c.task.GetStatus()) {
+	for _, c := range w.tasks {
+		if !c.unassigned && !sameProgress(c.status, c.task.GetStatus()) {
 			w.queueReport(c)
 		}
 	}
@@ -232,6 +230,30 @@ func (w *worker) applyAssignments(m *swarmv1.AssignmentsMessage) {
 		w.assigned = true
 		w.setupWake.Notify()
 	}
+}
+
+// updateTasks stores the tasks of a message, and returns those that the caller must reconcile.
+func (w *worker) updateTasks(m *swarmv1.AssignmentsMessage) (changed []*taskState) {
+	named := map[string]bool{}
+	for _, change := range m.GetChanges() {
+		switch t := change.GetAssignment().GetTask(); {
+		case t == nil:
+		case change.GetAction() != swarmv1.AssignmentChange_REMOVE:
+			named[t.GetId()] = true
+			changed = append(changed, w.upsertTask(t))
+		case w.tasks[t.GetId()] != nil:
+			changed = append(changed, w.tasks[t.GetId()].unassign())
+		}
+	}
+	if m.GetType() != swarmv1.AssignmentsMessage_COMPLETE {
+		return changed
+	}
+	for id, c := range w.tasks {
+		if !named[id] {
+			changed = append(changed, c.unassign())
+		}
+	}
+	return changed
 }
 
 // updateDependency stores or deletes a secret or a config.
@@ -249,8 +271,8 @@ func (w *worker) updateDependency(change *swarmv1.AssignmentChange) {
 	}
 }
 
-// upsertTask adds or updates an assigned task. The worker takes ownership of t.
-func (w *worker) upsertTask(t *swarmv1.Task) {
+// upsertTask adds or updates an assigned task, and returns its state. The worker takes ownership of t.
+func (w *worker) upsertTask(t *swarmv1.Task) *taskState {
 	c := w.tasks[t.GetId()]
 	ended := t.GetStatus().GetState() > swarmv1.TaskState_RUNNING
 	switch {
@@ -259,24 +281,20 @@ func (w *worker) upsertTask(t *swarmv1.Task) {
 		w.tasks[t.GetId()] = c
 	case c.unassigned:
 		c.reassigned = t
-		return
+		return c
 	case ended && c.status.GetState() <= swarmv1.TaskState_RUNNING:
 		c.managerEnded = true
 	}
 	t.DesiredState = max(t.GetDesiredState(), c.task.GetDesiredState())
 	c.task = t
 	w.queueSave(c)
-	w.reconcile(c)
+	return c
 }
 
-// unassignTask makes the worker stop and remove a task.
-func (w *worker) unassignTask(c *taskState) {
-	if c == nil {
-		return
-	}
-	c.reassigned = nil
-	c.unassigned = true
-	w.reconcile(c)
+// unassign marks a task to be stopped and removed, and returns it.
+func (c *taskState) unassign() *taskState {
+	c.reassigned, c.unassigned = nil, true
+	return c
 }
 
 // sameProgress reports whether two statuses have the same state and readiness.

@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"iter"
+	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -101,9 +102,10 @@ func (n *sentState) allTasks(view *store.View) map[string]uint64 {
 
 // diff returns the changes that bring the node up to date with view for the tasks in changed, and
 // records them as sent. A task that the node has is sent again only if it has changed since.
-// Secrets and configs come before the tasks that need them.
+// Secrets and configs come before the tasks that need them. Tasks that stop come before the others, so that
+// a node knows of a volume's old writer before it starts the new one, even if the changes need several messages.
 func (n *sentState) diff(view *store.View, changed map[string]uint64) []*swarmv1.AssignmentChange {
-	var taskChanges []*swarmv1.AssignmentChange
+	var stops, others []*swarmv1.AssignmentChange
 	touched := map[dependency]struct{}{}
 	for id, version := range changed {
 		t, had := view.Tasks.Get(id), n.tasks[id]
@@ -112,13 +114,18 @@ func (n *sentState) diff(view *store.View, changed map[string]uint64) []*swarmv1
 		switch wanted := t != nil && t.GetNodeId() == n.nodeID && assigned(t); {
 		case wanted:
 			if !has || version > had.version {
-				taskChanges = append(taskChanges, changeOf(update, &swarmv1.Assignment{Item: &swarmv1.Assignment_Task{Task: t}}))
+				change := changeOf(update, &swarmv1.Assignment{Item: &swarmv1.Assignment_Task{Task: t}})
+				if tasks.Wanted(t) && tasks.Occupies(t) {
+					others = append(others, change)
+				} else {
+					stops = append(stops, change)
+				}
 				now.version = t.GetMeta().GetVersion().GetIndex()
 			}
 			now.dependencies = activeDependencies(t)
 			n.tasks[id] = now
 		case has:
-			taskChanges = append(taskChanges, changeOf(remove, &swarmv1.Assignment{Item: &swarmv1.Assignment_Task{Task: &swarmv1.Task{Id: id}}}))
+			stops = append(stops, changeOf(remove, &swarmv1.Assignment{Item: &swarmv1.Assignment_Task{Task: &swarmv1.Task{Id: id}}}))
 			now.dependencies = nil
 			delete(n.tasks, id)
 		}
@@ -128,7 +135,7 @@ func (n *sentState) diff(view *store.View, changed map[string]uint64) []*swarmv1
 		}
 	}
 	before, after := n.updateDependencies(view, touched)
-	return append(append(before, taskChanges...), after...)
+	return slices.Concat(before, stops, others, after)
 }
 
 func (n *sentState) addReferences(spec *swarmv1.TaskSpec, by int, touched map[dependency]struct{}) {
