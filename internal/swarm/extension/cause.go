@@ -98,6 +98,7 @@ var failures = []struct {
 	cause  Cause
 	reason Reason // "" if a later match decides
 }{
+	{phraseVolumeRefused, MountFailed, reasonMount},
 	{"unhealthy container", Unhealthy, reasonHealth},
 	{phraseNoConnections, NoConnections, reasonHealth},
 	{"no space left on device", DiskFull, ""},

@@ -27,6 +27,7 @@ const (
 
 	phrasePublished     = "is published by service"
 	phraseNoConnections = "accepts no connections on its published ports"
+	phraseVolumeRefused = "refusing to mount the volume "
 	phrasePull          = "pulling the image"
 )
 
@@ -60,6 +61,11 @@ func VolumeWaitMessage(text string) string { return prefixVolumeWait + text }
 // VolumeBusyMessage returns the error of a task that starts by itself once a volume is free. text is the
 // event that it waits for.
 func VolumeBusyMessage(text string) string { return prefixVolumeBusy + text }
+
+// VolumeRefusedError returns the error of a task that would get other data from a volume than it must.
+func VolumeRefusedError(volume, why string) error {
+	return fmt.Errorf("%s%s: %s", phraseVolumeRefused, volume, why)
+}
 
 // PortPublishedError returns the error of a service with a port that another service publishes.
 func PortPublishedError(port, service string) error {

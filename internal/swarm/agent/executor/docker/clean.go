@@ -62,7 +62,9 @@ func (e *Executor) removeAll(ctx context.Context, all []container.Summary, but m
 				mu.Lock()
 				defer mu.Unlock()
 				errs = append(errs, fmt.Errorf("remove what was left of task %s: %w", taskID, err))
+				return nil
 			}
+			e.removeSubstitutes(limited, c.Mounts)
 			return nil
 		})
 	}

@@ -101,6 +101,11 @@ func (e *Executor) imageFromNode(ctx context.Context, t *swarmv1.Task, pullErr e
 // createContainer creates the task's container with the local image, and connects it to its
 // networks. It completes what an earlier call has created.
 func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
+	host, err := e.resolveVolumes(ctx, t, *options.HostConfig)
+	if err != nil {
+		return err
+	}
+	options.HostConfig = host
 	eps, release, err := e.networks.acquire(ctx, t)
 	if err != nil {
 		return err
@@ -318,8 +323,8 @@ func (e *Executor) stop(ctx context.Context, t *swarmv1.Task, id string) error {
 	return engineError(ctx, err)
 }
 
-// Remove removes the task's container, its anonymous volumes, its files, and networks that are no
-// longer used.
+// Remove removes the task's container, its anonymous volumes, its files, and networks and
+// substitute volumes that are no longer used.
 func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 	if t.GetSpec().GetAttachment() != nil {
 		return e.networks.removeUnused(ctx)
@@ -332,6 +337,7 @@ func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 		if err := e.remove(ctx, t.GetId(), c.ID); err != nil {
 			return err
 		}
+		e.removeSubstitutes(ctx, c.Mounts)
 	}
 	if c := e.networks.carrier; c != nil {
 		c.Forget(t.GetId())
