@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/docker/volumespec"
 	"github.com/skep/skep/internal/multiengine/fanout"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/state"
@@ -31,6 +32,7 @@ type volumeRequest struct {
 	members       []*engine.Engine
 	// driver is "" for the engine's default, the local driver.
 	driver  string
+	options map[string]string
 	version apiversion.Version
 }
 
@@ -70,10 +72,20 @@ func (r *volumeRequest) createOn(ctx context.Context, e *engine.Engine) (volumeC
 	var created volumeCreated
 	// Only volumes created by this request may be rolled back. Ask the engine whether it has the
 	// volume, because the cached inventory may be outdated.
-	err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/volumes/" + r.name}, nil, nil)
+	var existing struct {
+		Driver  string
+		Options map[string]string
+	}
+	err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/volumes/" + r.name}, nil, &existing)
 	var refused *engine.StatusError
 	if err != nil && !errors.As(err, &refused) {
 		return created, err // the create request would not reach the engine either
+	}
+	want := volumespec.Driver{Name: r.driver, Options: r.options}
+	mismatch := want.Mismatch(volumespec.Driver{Name: existing.Driver, Options: existing.Options})
+	if err == nil && mismatch != "" { // the engine would report success, and change nothing
+		return created, &engine.StatusError{Status: http.StatusConflict, Message: fmt.Sprintf(
+			"volume %s exists with %s; remove it first, or use another name", r.name, mismatch)}
 	}
 	created.isNew = errdefs.IsNotFound(err)
 	sent := r.body.Bytes()
@@ -113,9 +125,13 @@ func (vs *Volumes) parseVolumeRequest(body []byte) (*volumeRequest, error) {
 	if err != nil {
 		return nil, state.Invalidf("invalid JSON: %v", err)
 	}
+	if err := volumespec.CheckCreate(body); err != nil {
+		return nil, err
+	}
 	r := &volumeRequest{body: o}
 	var labels map[string]string
-	for key, into := range map[string]any{"Name": &r.requestedName, "Driver": &r.driver, "Labels": &labels} {
+	fields := map[string]any{"Name": &r.requestedName, "Driver": &r.driver, "DriverOpts": &r.options, "Labels": &labels}
+	for key, into := range fields {
 		if _, err := o.Decode(key, into); err != nil {
 			return nil, state.Invalidf("invalid JSON: %v", err)
 		}

@@ -141,3 +141,24 @@ func TestCreateVolume_isNotBlockedByAnUnresponsiveEngine(t *testing.T) {
 		t.Errorf("left: %q", got)
 	}
 }
+
+func TestCreateVolume_refusesWhatEnginesWouldIgnore(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	const options = `"DriverOpts":{"device":"//a/x","o":"password=secret1"}}`
+	for _, same := range []string{`{"Name":"n2/data",` + options, `{"Name":"n2/data",` + options, `{"Name":"n2/data"}`} {
+		createVolume(t, c, same)
+	}
+	other := `{"Name":"data",` + strings.Replace(options, "secret1", "secret2", 1)
+	_, err := c.Volumes.CreateVolume(t.Context(), []byte(other), apiversion.Max)
+	if text := clustertest.ErrText(err); !errdefs.IsConflict(err) || !strings.Contains(text, "options (o)") {
+		t.Errorf("other options: %v", err)
+	}
+	_, err = c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"csi","ClusterVolumeSpec":{}}`), apiversion.Max)
+	if !errdefs.IsNotImplemented(err) {
+		t.Errorf("a cluster volume: %v", err)
+	}
+	if left := engines[0].Volumes(); len(left) > 0 {
+		t.Errorf("the refused requests have left %v", left)
+	}
+}

@@ -47,6 +47,9 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	_, asked, _ := apiversion.CutPath(r.URL.Path)
 	switch {
 	case !p.servesAllEngines():
+		if err := p.refuseClusterVolumes(r); err != nil {
+			return err
+		}
 		return p.forwardToEngine(w, r)
 	case !isAboutAllEngines(asked):
 		if mayCreateImages(r.Method, asked) {

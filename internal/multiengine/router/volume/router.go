@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/volumespec"
 )
 
 // Backend is the part of a cluster that these routes use.
@@ -28,7 +29,7 @@ func New(c Backend) *Router { return &Router{c} }
 // Routes implements dockerapi.Router. Fixed paths come before patterns that match names.
 func (v *Router) Routes() []dockerapi.Route {
 	const name = "/volumes/{name:.*}"
-	update := dockerapi.Unsupported("only cluster volumes can be updated, and they need a swarm: remove the volume and create it anew")
+	update := dockerapi.Unsupported(volumespec.NoUpdates)
 	return []dockerapi.Route{
 		{Method: http.MethodGet, Path: "/volumes", Handler: v.list},
 		{Method: http.MethodPost, Path: "/volumes/create", Handler: v.create},

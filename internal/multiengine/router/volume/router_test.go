@@ -63,7 +63,7 @@ func TestRoutes(t *testing.T) {
 		{"POST", "/volumes/create", `{"Name":"x"}`, 201, `create {"Name":"x"} 1.51`, `{"Name":"x"}`},
 		{"POST", "/volumes/create", "", 201, "create {} 1.51", `{"Name":"x"}`},
 		{"POST", "/v1.42/volumes/prune" + filters, "", 200, `prune {"all":{"1":true}} 1.42`, `{"VolumesDeleted":[]}`},
-		{"PUT", "/volumes/x?version=1", `{}`, 501, "", `{"message":"only cluster volumes can be updated, and they need a swarm: remove the volume and create it anew"}` + "\n"},
+		{"PUT", "/volumes/x?version=1", `{}`, 501, "", `{"message":"only cluster volumes (CSI) can be updated, and skep does not support them: remove the volume and create it anew"}` + "\n"},
 		{"DELETE", "/volumes/n1/data", "", 204, "remove n1/data false", ""},
 		{"DELETE", "/volumes/data?force=1", "", 204, "remove data true", ""},
 		{"DELETE", "/volumes/bad?force=no", "", 409, "remove bad false", `{"message":"volume is in use"}` + "\n"},

@@ -62,6 +62,9 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 	if err := cmp.Or(validate.Service(spec), validate.ServiceLabels(nil, spec), s.allowRunOptions(nil, spec)); err != nil {
 		return nil, err
 	}
+	if err := validate.ClusterMounts(nil, spec); err != nil {
+		return nil, err
+	}
 	service := &swarmv1.Service{
 		Id:          randomid.New(),
 		Spec:        copySpec(spec),

@@ -97,6 +97,9 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	if err := validate.ServiceUpdate(service.GetSpec(), spec); err != nil {
 		return err
 	}
+	if err := validate.ClusterMounts(service.GetSpec(), spec); err != nil {
+		return err
+	}
 	spec = copySpec(spec)
 	if err := resolveNetworks(view, spec); err != nil {
 		return err

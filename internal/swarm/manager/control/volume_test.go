@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/volumespec"
 )
 
 func volumeSpec(secrets ...*swarmv1.VolumeSecret) *swarmv1.VolumeSpec {
@@ -52,4 +53,17 @@ func TestRemoveVolume_waitsForItsDriver(t *testing.T) {
 	if s.store.View().Volumes.Get("used") != nil {
 		t.Error("the volume is still in the store")
 	}
+}
+
+func TestClusterMounts_areRefusedUnlessTheServiceHasThem(t *testing.T) {
+	mounting := func(s *swarmv1.ServiceSpec) {
+		s.GetTask().GetContainer().Mounts = []*swarmv1.Mount{{Type: swarmv1.Mount_CLUSTER, Source: "v", Target: "/v"}}
+	}
+	const refusal = "mount at /v: " + volumespec.NoClusterVolumes
+	s := newSwarm(t, &swarmv1.Service{Id: "id", Spec: webSpec("old", mounting)})
+	_, err := s.tryService(t, webSpec("web", mounting))
+	wantError(t, err, codes.InvalidArgument, refusal)
+	_, err = s.updateServiceSpec(t, s.service(t, webSpec("web")).GetId(), webSpec("web", mounting))
+	wantError(t, err, codes.InvalidArgument, refusal)
+	must[*swarmv1.Service](t)(s.updateServiceSpec(t, "id", webSpec("old", mounting, image("other"))))
 }

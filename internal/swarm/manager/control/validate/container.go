@@ -3,10 +3,12 @@ package validate
 import (
 	"cmp"
 	"path"
+	"slices"
 
 	"github.com/distribution/reference"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/volumespec"
 )
 
 func container(spec *swarmv1.ContainerSpec) error {
@@ -48,6 +50,17 @@ func mounts(all []*swarmv1.Mount) error {
 		}
 		if m.GetType() == swarmv1.Mount_TMPFS && m.GetSource() != "" {
 			return invalid("ContainerSpec: tmpfs mount at %s: it cannot have a source", target)
+		}
+	}
+	return nil
+}
+
+// ClusterMounts refuses mounts of cluster volumes that the old spec, which may be nil, does not have.
+func ClusterMounts(old, spec *swarmv1.ServiceSpec) error {
+	for _, m := range spec.GetTask().GetContainer().GetMounts() {
+		same := func(o *swarmv1.Mount) bool { return o.GetType() == m.GetType() && o.GetSource() == m.GetSource() }
+		if m.GetType() == swarmv1.Mount_CLUSTER && !slices.ContainsFunc(old.GetTask().GetContainer().GetMounts(), same) {
+			return invalid("mount at %s: %s", m.GetTarget(), volumespec.NoClusterVolumes)
 		}
 	}
 	return nil
