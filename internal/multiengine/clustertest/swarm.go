@@ -24,6 +24,7 @@ type Swarm struct {
 	records    map[string]map[string][]byte // by kind and key; guarded by mu, as are all below
 	leaderless bool
 	removed    string // a node
+	volumes    map[string]*state.VolumeRecord
 	managers   []*multiengine.Cluster
 }
 
@@ -103,6 +104,20 @@ func (s *Swarm) Network(ref string) (id, name string) {
 		}
 	}
 	return "", ""
+}
+
+// SetVolume makes a volume the only one with a record.
+func (s *Swarm) SetVolume(name string, record *state.VolumeRecord) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.volumes = map[string]*state.VolumeRecord{name: record}
+}
+
+// Volume implements state.Swarm.
+func (s *Swarm) Volume(name string) *state.VolumeRecord {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.volumes[name]
 }
 
 // Record implements state.Swarm.

@@ -107,6 +107,7 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 		}
 		answer = withWarning(answer, err.Error())
 	}
+	answer = addVolumeWarnings(answer, r, chosen)
 	return cr.addSharesWarning(answer, r, chosen), nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/docker/volumespec"
 	"github.com/skep/skep/internal/multiengine/networks"
 	"github.com/skep/skep/internal/multiengine/state"
 )
@@ -30,7 +31,8 @@ type Request struct {
 	state.Request
 	image    string
 	host     engine.HostConfig
-	networks []string // that the engine may lack, but can get through EnsureNetwork
+	networks []string                     // that the engine may lack, but can get through EnsureNetwork
+	drivers  map[string]volumespec.Driver // as requested, by volume
 	body     *rawjson.Object
 	// copyImage makes an engine that lacks the image get it from another engine instead of a
 	// registry.

@@ -3,29 +3,28 @@ package create
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/docker/volumespec"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/multiengine/volumes"
 )
 
-// readDataVolumes records the named volumes whose data may exist on one engine only. It
-// skips rescheduled containers, which must leave the failed engine.
+// readDataVolumes records the named volumes whose data may exist on one engine only.
 func (r *Request) readDataVolumes() error {
-	if r.RescheduledID != "" {
-		return nil
-	}
 	host, err := r.body.Object("HostConfig")
 	if err != nil {
 		return state.Invalidf("invalid JSON: %v", err)
 	}
 	names := NamedVolumes(host)
-	for name, driver := range volumeDrivers(host.Bytes()) {
-		if driver != "" && driver != volumes.LocalDriver {
+	r.drivers = volumeDrivers(host.Bytes())
+	for name, driver := range r.drivers {
+		if driver.Name != "" && driver.Name != volumes.LocalDriver {
 			delete(names, name)
 		}
 	}
@@ -34,23 +33,23 @@ func (r *Request) readDataVolumes() error {
 }
 
 // volumeDrivers returns the drivers that a create request specifies, by volume.
-func volumeDrivers(hostConfig []byte) map[string]string {
+func volumeDrivers(hostConfig []byte) map[string]volumespec.Driver {
 	var host struct {
 		VolumeDriver string
 		Binds        []string
 		Mounts       []struct {
 			Source        string
-			VolumeOptions struct{ DriverConfig struct{ Name string } }
+			VolumeOptions struct{ DriverConfig volumespec.Driver }
 		}
 	}
 	_ = json.Unmarshal(hostConfig, &host) // the engine reports fields that cannot be decoded
-	drivers := map[string]string{}
+	drivers := map[string]volumespec.Driver{}
 	for _, b := range host.Binds {
 		source, _, _ := strings.Cut(b, ":")
-		drivers[source] = host.VolumeDriver
+		drivers[source] = volumespec.Driver{Name: host.VolumeDriver}
 	}
 	for _, m := range host.Mounts {
-		drivers[m.Source] = m.VolumeOptions.DriverConfig.Name
+		drivers[m.Source] = m.VolumeOptions.DriverConfig
 	}
 	return drivers
 }
@@ -64,6 +63,28 @@ func (cr *Creator) refreshVolumes(ctx context.Context, e *engine.Engine, r *Requ
 			return
 		}
 	}
+}
+
+// addVolumeWarnings adds a warning to the answer to a create for each volume that has other driver options on
+// the engine than the request, or than the tasks there.
+func addVolumeWarnings(answer []byte, r *Request, e *engine.Engine) []byte {
+	if len(r.drivers) == 0 {
+		return answer
+	}
+	for _, v := range e.Volumes() {
+		if want, mounted := r.drivers[v.Name]; mounted {
+			mismatch := want.Mismatch(volumespec.Driver{Name: v.Driver, Options: state.VolumeOptions(v)})
+			if mismatch != "" {
+				answer = withWarning(answer, fmt.Sprintf("volume %s exists on node %s with %s, which stay in effect; "+
+					"to change them, remove the volume or use another name", v.Name, e.Name(), mismatch))
+			}
+		}
+		if original := volumespec.Original(v.Name); slices.Contains(r.Volumes, original) {
+			answer = withWarning(answer, fmt.Sprintf("tasks on node %s mount %s in place of the volume %s, "+
+				"because its driver options are not those of their service", e.Name(), v.Name, original))
+		}
+	}
+	return answer
 }
 
 // NamedVolumes returns the named volumes that a container uses.

@@ -101,5 +101,6 @@ func (cr *Creator) resolveVolume(r *Request, source string) (name string, moved 
 			on = append(on, e)
 		}
 	}
+	r.VolumesWithNode = append(r.VolumesWithNode, name)
 	return name, true, r.Restrict(on, "volume "+source)
 }

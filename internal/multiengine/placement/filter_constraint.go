@@ -52,3 +52,6 @@ func (f constraintFilter) reason(n *Node, q *query) string {
 
 // constraintValue returns the value of a constraint unchanged; see affinityValue.
 func constraintValue(e Expression) string { return e.Value }
+
+// NamesNode reports whether a constraint requires a node by its name or ID.
+func NamesNode(e Expression) bool { return e.Key == nodeKey && e.Operator == Equal && !e.Soft }

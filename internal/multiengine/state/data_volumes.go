@@ -19,6 +19,8 @@ import (
 // `docker volume create` creates a volume on all engines, so several may have it. Then the
 // container goes to the engine where a container used the volume last. That is known from
 // the containers that mount it, and for removed containers from nodeCache.
+//
+// In a swarm, the managers' record of a volume comes first: see VolumeRecord.
 
 // lastUse is when a container last used a volume.
 type lastUse struct {
@@ -103,9 +105,20 @@ func (c *Cluster) volumeHolders(name string) (holders []volumeHolder) {
 func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reason string, err error) {
 	only = r.Only
 	for _, name := range r.Volumes {
-		holders, err := c.allowedHolders(r, c.volumeHolders(name))
+		record := c.recordOf(name)
+		holders, err := c.recordedHolder(r, name, record)
+		if err == nil && len(holders) == 0 && r.RescheduledID == "" { // otherwise it must leave its failed engine
+			holders, err = c.allowedHolders(r, r.namedHolders(name, c.volumeHolders(name)))
+		}
 		if err != nil {
 			return nil, "", err
+		}
+		if record != nil && record.NodeID == "" && !r.choosesCopy(name) {
+			only = c.withoutCopies(only, record)
+			if len(only) == 0 {
+				return nil, "", onlyOlderCopies(name)
+			}
+			holders = slices.DeleteFunc(holders, func(h volumeHolder) bool { return record.hasCopy(h.on) })
 		}
 		if len(holders) == 0 {
 			continue
@@ -135,7 +148,7 @@ func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reaso
 			answers = answers || h.on.Answers()
 		}
 		if !answers {
-			return nil, "", Errorf(errdefs.ErrUnavailable, "%s, which is unreachable; wait for it, or %s", reason, withoutDataHint)
+			return nil, "", unreachableVolume(reason)
 		}
 		if len(home) == 0 {
 			// If the image is what is missing there, the caller copies it.
@@ -146,8 +159,22 @@ func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reaso
 	return only, reason, nil
 }
 
+// unreachableVolume returns the error for a volume on engines that do not answer. where names both.
+func unreachableVolume(where string) error {
+	return Errorf(errdefs.ErrUnavailable, "%s, which is unreachable; wait for it, or %s", where, withoutDataHint)
+}
+
 // withoutDataHint tells users how to start a container without its data.
 const withoutDataHint = "choose another node with -e constraint:node==NAME, which has a separate volume of that name"
+
+// namedHolders returns the holder that the user has named as NODE/name, or all if there is none.
+func (r *Request) namedHolders(volume string, holders []volumeHolder) []volumeHolder {
+	i := slices.IndexFunc(holders, func(h volumeHolder) bool { return r.Only[h.on.Engine] })
+	if i < 0 || !slices.Contains(r.VolumesWithNode, volume) {
+		return holders
+	}
+	return holders[i : i+1]
+}
 
 // allowedHolders drops the engines that the user's own constraints exclude.
 func (c *Cluster) allowedHolders(r *Request, holders []volumeHolder) ([]volumeHolder, error) {

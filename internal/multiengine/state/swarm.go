@@ -24,6 +24,8 @@ type Swarm interface {
 	Tasks(ref string) []Task
 	// Network returns the swarm's network with this ID or name, or empty strings.
 	Network(ref string) (id, name string)
+	// Volume returns the record of a local volume, or nil if nothing stored restricts its containers.
+	Volume(name string) *VolumeRecord
 
 	// Record returns a stored value, or nil. It must not be modified.
 	Record(kind, key string) []byte

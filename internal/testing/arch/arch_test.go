@@ -88,7 +88,7 @@ var inSwarm = map[string][]string{
 	"swarmapi":                 {"node", "ca", "swarmapi/convert", "manager/control/validate"},
 	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/watchapi", "rpc"},
 	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate"},
-	"swarmstate":               {"manager/store"},
+	"swarmstate":               {"manager/store", "manager/volumes"},
 }
 
 // foreign contains modules that must not be imported: skep replaces them, or they are

@@ -33,6 +33,7 @@ func (c *Router) Routes() []dockerapi.Route {
 		{Method: http.MethodPost, Path: name + "/attach", Handler: c.upgrade("/attach")},
 		{Method: http.MethodPost, Path: name + "/exec", Handler: c.createExec},
 		{Method: http.MethodPost, Path: name + "/start", Handler: c.withContainer(c.start)},
+		{Method: http.MethodPost, Path: name + "/restart", Handler: c.withContainer(c.restart)},
 		{Method: http.MethodPost, Path: name + "/rename", Handler: c.rename},
 		{Method: http.MethodPost, Path: name + "/update", Handler: c.update},
 		{Method: http.MethodPost, Path: name + "/wait", Handler: c.withContainer(c.wait)},
@@ -44,7 +45,7 @@ func (c *Router) Routes() []dockerapi.Route {
 	for _, suffix := range []string{"copy", "resize", "checkpoints"} {
 		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.forward("/" + suffix)})
 	}
-	for _, suffix := range []string{"kill", "pause", "unpause", "restart", "stop"} {
+	for _, suffix := range []string{"kill", "pause", "unpause", "stop"} {
 		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.operate("/" + suffix)})
 	}
 	return append(routes,
@@ -98,7 +99,19 @@ func (c *Router) upgrade(suffix string) dockerapi.Handler {
 	})
 }
 
+func (c *Router) restart(w http.ResponseWriter, r *http.Request, found *state.Container) error {
+	if err := c.cluster.CheckStart(found); err != nil {
+		return err
+	}
+	return dockerapi.Forward(w, r, found.Engine, path(found, "/restart"), dockerapi.ForwardOptions{
+		Answered: func(*http.Response) { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
+	})
+}
+
 func (c *Router) start(w http.ResponseWriter, r *http.Request, found *state.Container) error {
+	if err := c.cluster.CheckStart(found); err != nil {
+		return err
+	}
 	return dockerapi.Forward(w, r, found.Engine, path(found, "/start"), dockerapi.ForwardOptions{
 		// Old clients send the host configuration again; newer engines reject it.
 		NoBody:   true,

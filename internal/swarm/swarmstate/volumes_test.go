@@ -1,0 +1,53 @@
+package swarmstate_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/swarmstate"
+)
+
+func TestVolume(t *testing.T) {
+	n, since := swarmtest.New(t), time.Unix(1000, 0)
+	stored := func(r localvolume.Record) *state.VolumeRecord {
+		t.Helper()
+		r.Name = "data"
+		if err := n.Store.Update(t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, &r) }); err != nil {
+			t.Fatal(err)
+		}
+		return swarmstate.New(manager{n}).Volume("data")
+	}
+	a, b := localvolume.Node{ID: "a", Hostname: "n1"}, localvolume.Node{ID: "b", Hostname: "n2"}
+	got := stored(localvolume.Record{
+		State: localvolume.Placed, Node: a, Move: &localvolume.Move{To: b},
+		Copies: []localvolume.Copy{
+			{Node: b, Origin: localvolume.Moved, Since: since},
+			{Node: localvolume.Node{ID: "c"}, Origin: localvolume.Separate, Since: since},
+		},
+	})
+	want := &state.VolumeRecord{
+		NodeID: "a", NodeName: "n1", TargetID: "b", TargetName: "n2", Copies: map[string]time.Time{"b": since, "c": {}},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+	for _, s := range []localvolume.State{localvolume.Missing, localvolume.Ambiguous} {
+		got := stored(localvolume.Record{State: s, Node: a})
+		if got.NodeID != "" || !strings.Contains(got.Undecided, "skep volume use data") {
+			t.Errorf("%s: got %+v", s, got)
+		}
+	}
+	for _, s := range []localvolume.State{localvolume.New, localvolume.Shared} {
+		if got := stored(localvolume.Record{State: s}); got != nil {
+			t.Errorf("%s: got %+v, want no record", s, got)
+		}
+	}
+}
