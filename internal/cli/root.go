@@ -103,7 +103,7 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 		newRestoreCommand(),
 		newRecoverCommand(),
 		newTakeoverCommand(),
-		newImageCommand(), newNetCommand(),
+		newImageCommand(), newNetCommand(), newVolumeCommand(),
 		newJoinCommand(),
 		newHubCommand(),
 		newUICommand(),

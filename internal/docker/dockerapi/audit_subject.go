@@ -88,6 +88,11 @@ func subjectOf(r *http.Request) subject {
 		s.object = "build"
 	case "skep networks":
 		s.object, s.name = "node", query.Get("node")
+	case "skep move", "skep cancel-move", "skep use", "skep give-up":
+		s.object, s.name, s.target = "volume", strings.TrimPrefix(name, "volumes/"), query.Get("node")
+		if Bool(r, "replace") {
+			s.settings = "replace"
+		}
 	}
 	s.object = plainName(s.object[:min(len(s.object), maxKind)])
 	return s

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"testing"
 
@@ -155,4 +156,27 @@ func (s *Swarm) UpdateRecord(_ context.Context, kind, key string, change func([]
 		c.Rescheduler.Trigger()
 	}
 	return nil
+}
+
+// VolumeRemoved implements state.Swarm. A record ends with its last copy.
+func (s *Swarm) VolumeRemoved(_ context.Context, name string, nodeIDs []string, _ bool) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.leaderless {
+		return false, errors.New("the swarm does not have a leader")
+	}
+	left := &state.VolumeRecord{Copies: map[string]state.VolumeCopy{}}
+	if r := s.volumes[name]; r != nil {
+		maps.Copy(left.Copies, r.Copies)
+		if !slices.Contains(nodeIDs, r.NodeID) {
+			left.NodeID, left.NodeName = r.NodeID, r.NodeName
+		}
+	}
+	maps.DeleteFunc(left.Copies, func(id string, _ state.VolumeCopy) bool { return slices.Contains(nodeIDs, id) })
+	if left.NodeID == "" && len(left.Copies) == 0 {
+		delete(s.volumes, name)
+		return true, nil
+	}
+	s.volumes[name] = left
+	return false, nil
 }

@@ -29,7 +29,7 @@ func TestCreate_followsTheRecordOfAVolume(t *testing.T) {
 	c := swarm.Manage(t, clustertest.Strategy(t, "binpack"), engines...)
 	on := func(node string) *state.VolumeRecord { return &state.VolumeRecord{NodeID: node, NodeName: node} }
 	givenUp := func(copies ...string) *state.VolumeRecord {
-		record := &state.VolumeRecord{Copies: map[string]time.Time{}}
+		record := &state.VolumeRecord{Copies: map[string]state.VolumeCopy{}}
 		for _, node := range copies {
 			record.Copies[node] = time.Time{}
 		}

@@ -13,7 +13,7 @@ import (
 // an engine is a fact about that engine only. Everything that concerns other engines comes from
 // here, or from an engine that is [Cluster.Trusted].
 //
-// Only UpdateRecord blocks. The other methods read this manager's replica, and work without a leader.
+// Only methods with a context block. The others read this manager's replica, and work without a leader.
 type Swarm interface {
 	// HasNode reports whether a node is part of the swarm, even if it is down.
 	HasNode(nodeID string) bool
@@ -34,6 +34,10 @@ type Swarm interface {
 	// UpdateRecord replaces a value by the result of change, which may be called several times. Nil
 	// stands for no value.
 	UpdateRecord(ctx context.Context, kind, key string, change func(old []byte) ([]byte, error)) error
+
+	// VolumeRemoved records that a user has removed a volume from some nodes. everywhere means that the user
+	// has asked for all nodes. It reports whether the volume's record has ended.
+	VolumeRemoved(ctx context.Context, name string, nodeIDs []string, everywhere bool) (ended bool, err error)
 }
 
 // Task is a task of a service, and the node to which the managers have assigned it.

@@ -20,9 +20,15 @@ type VolumeRecord struct {
 	TargetID, TargetName string
 	// Undecided, unless empty, is a sentence that says why a user must choose the data, and how.
 	Undecided string
-	// Copies has the IDs of the nodes with copies that are not current, and since when they are not. The time
-	// is zero for a copy that never was.
-	Copies map[string]time.Time
+	// Copies has the copies that are not current, by node ID.
+	Copies map[string]VolumeCopy
+}
+
+// VolumeCopy is a copy of a volume that is not the current one.
+type VolumeCopy struct {
+	NodeName string
+	// Superseded is when the copy stopped being current. It is zero if it never was.
+	Superseded time.Time
 }
 
 // recordOf returns the record of a volume, or nil.
@@ -118,7 +124,7 @@ func (c *Cluster) CheckStart(found *Container) error {
 		case record == nil:
 		case record.TargetID != "" && (node.ID == record.NodeID || node.ID == record.TargetID):
 			return record.movingError(m.Name)
-		case found.Created.Before(record.Copies[node.ID].Truncate(time.Second)): // lists have whole seconds
+		case found.Created.Before(record.Copies[node.ID].Superseded.Truncate(time.Second)): // lists have whole seconds
 			return Errorf(errdefs.ErrConflict, "volume %s on node %s is an older copy by now (see skep volume ls); "+
 				"create the container again, or make this copy the current one: skep volume use %[1]s %[2]s",
 				m.Name, node.Name)

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // RemoveVolume removes a volume from all engines that have it, or NODE/name from that node
@@ -17,12 +19,25 @@ import (
 // removed. With force, it is no error if the volume does not exist.
 func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) error {
 	found := vs.volumes(ref)
-	if len(found) == 0 {
-		if force {
-			return nil
+	if vs.cluster.InSwarm() {
+		node, name, hasNode := strings.Cut(state.PlainName(ref), "/")
+		if !hasNode {
+			node, name = "", node
 		}
+		record := vs.cluster.Config.Swarm.Volume(name)
+		if record != nil && hasNode == (node != "") {
+			return vs.removeRecorded(ctx, node, name, record, found, force)
+		}
+	}
+	if len(found) == 0 && !force {
 		return noSuchVolume(ref)
 	}
+	_, err := vs.removeAll(ctx, found, force)
+	return err
+}
+
+// removeAll removes volumes, and returns the engines that no longer have theirs, also with an error.
+func (vs *Volumes) removeAll(ctx context.Context, found []*volume, force bool) (removed []*engine.Engine, _ error) {
 	query := url.Values{}
 	if force {
 		query.Set("force", "1")
@@ -34,7 +49,7 @@ func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) err
 			failed = append(failed, fanout.Failure{From: from, Err: err})
 			return
 		}
-		gone = append(gone, from.Name())
+		gone, removed = append(gone, from.Name()), append(removed, from)
 	}
 	var from []*engine.Engine
 	local := map[*engine.Engine]*volume{}
@@ -55,9 +70,9 @@ func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) err
 		note(vs.removeShared(ctx, shared, query))
 	}
 	if len(failed) > 0 {
-		return fanout.PartialError(failed, gone, "removed")
+		return removed, fanout.PartialError(failed, gone, "removed")
 	}
-	return nil
+	return removed, nil
 }
 
 // removeShared removes a volume of a shared driver. One reachable engine removes it for all. An

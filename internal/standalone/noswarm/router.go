@@ -60,9 +60,14 @@ func (Router) Routes() []dockerapi.Route {
 	for _, p := range []string{"swarm", "services", "tasks", "nodes", "secrets", "configs"} {
 		add(refuse(noManager), all, "/"+p, "/"+p+"/{rest:.*}")
 	}
+	add(dockerapi.Unsupported(noVolumeRecords), []string{http.MethodGet, http.MethodPost},
+		"/skep/volumes", "/skep/volumes/{rest:.*}")
 	add(func(_ http.ResponseWriter, _ *http.Request, vars map[string]string) error {
 		return noPlugin{vars["name"]}
 	}, []string{http.MethodGet}, "/plugins/{name:.*}/json")
 	add(dockerapi.Unsupported(pluginsElsewhere), all, "/plugins", "/plugins/{rest:.*}")
 	return routes
 }
+
+const noVolumeRecords = "skep manage does not keep track of volumes or move them: that needs a swarm of skep daemon; " +
+	"docker volume ls lists the volumes of all engines"

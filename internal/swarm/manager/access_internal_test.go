@@ -115,6 +115,12 @@ func accessTable() map[string]access {
 		"RaftMembership/Leave":        forManagers,
 		"RaftTransport/Messages":      forManagers,
 		"RaftTransport/Snapshot":      forManagers,
+		"Volumes/CancelMove":          forManagers,
+		"Volumes/GiveUp":              forManagers,
+		"Volumes/List":                forManagers,
+		"Volumes/Move":                forManagers,
+		"Volumes/Removed":             forManagers,
+		"Volumes/Use":                 forManagers,
 
 		"Health/Check":        forManagerCertificates,
 		"Raft/ResolveAddress": forManagerCertificates,

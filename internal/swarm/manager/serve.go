@@ -20,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/issuer"
 	"github.com/skep/skep/internal/swarm/manager/logbroker"
 	"github.com/skep/skep/internal/swarm/manager/networkdb"
+	"github.com/skep/skep/internal/swarm/manager/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
 	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/rpc/tunnel"
@@ -101,6 +102,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterLogBrokerServer(server, s.logs)
 		swarmv1.RegisterLogsServer(server, s.logs)
 		skepv1.RegisterImagesServer(server, &images{store: m.store, copyImage: m.cfg.Bring})
+		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines))
 		skepv1.RegisterNetworksServer(server, s.networks)
 		skepv1.RegisterAttachmentsServer(server, allocator.Attachments{Allocator: s.allocator})
 		m.raft.server.Register(server)

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
@@ -28,6 +29,11 @@ func (n *Node) Logs(context.Context) (swarmv1.LogsClient, error) {
 // CA is like Control, for the CA service.
 func (n *Node) CA(context.Context) (swarmv1.CAClient, error) {
 	return managerClient(n, swarmv1.NewCAClient)
+}
+
+// Volumes is like Control, for the Volumes service.
+func (n *Node) Volumes(context.Context) (skepv1.VolumesClient, error) {
+	return managerClient(n, skepv1.NewVolumesClient)
 }
 
 func managerClient[C any](n *Node, newClient func(grpc.ClientConnInterface) C) (none C, _ error) {

@@ -19,8 +19,8 @@ import (
 	"github.com/skep/skep/internal/lib/audit"
 )
 
-// effectOf returns what a method does. Methods of the Control service, joins, and reads of
-// credentials are audited; the routine calls of nodes are not.
+// effectOf returns what a method does. Methods of the Control and Volumes services, joins, and reads
+// of credentials are audited; the routine calls of nodes are not.
 func effectOf(method string) (effect audit.Effect, audited bool) {
 	switch method {
 	case swarmv1.CA_GetUnlockKey_FullMethodName, skepv1.Backup_Read_FullMethodName,
@@ -32,7 +32,8 @@ func effectOf(method string) (effect audit.Effect, audited bool) {
 	if rules[method].idempotent {
 		effect = audit.Read
 	}
-	return effect, strings.HasPrefix(method, "/"+swarmv1.Control_ServiceDesc.ServiceName+"/")
+	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
+	return effect, service == swarmv1.Control_ServiceDesc.ServiceName || service == skepv1.Volumes_ServiceDesc.ServiceName
 }
 
 // audited returns a handler that writes the calls of a method to the audit log. Calls through a Pipe
@@ -140,6 +141,8 @@ func (a *auditedStream) noteFields(m protoreflect.Message) {
 		switch {
 		case field.Kind() == protoreflect.StringKind && (name == "id" || strings.HasSuffix(name, "_id")):
 			a.id = cmp.Or(a.id, m.Get(field).String())
+		case field.Kind() == protoreflect.StringKind && name == "volume":
+			a.name = m.Get(field).String()
 		case field.Kind() != protoreflect.MessageKind:
 		case name == "annotations":
 			annotations, _ := m.Get(field).Message().Interface().(*swarmv1.Annotations)

@@ -70,6 +70,13 @@ var rules = map[string]rule{
 	skepv1.Backup_Read_FullMethodName:  {allowed: socket},
 	skepv1.Images_Bring_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
 
+	skepv1.Volumes_List_FullMethodName:       {allowed: managers, leader: true, idempotent: true},
+	skepv1.Volumes_Move_FullMethodName:       {allowed: managers, leader: true},
+	skepv1.Volumes_CancelMove_FullMethodName: {allowed: managers, leader: true},
+	skepv1.Volumes_Use_FullMethodName:        {allowed: managers, leader: true},
+	skepv1.Volumes_GiveUp_FullMethodName:     {allowed: managers, leader: true},
+	skepv1.Volumes_Removed_FullMethodName:    {allowed: managers, leader: true},
+
 	// Every manager has the complete network state.
 	skepv1.Networks_Follow_FullMethodName:    {allowed: nodes},
 	skepv1.Networks_Look_FullMethodName:      {allowed: nodes},

@@ -3,6 +3,7 @@ package swarmapi
 import (
 	"context"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -27,10 +28,11 @@ type Node interface {
 	// advertise keeps the advertised host.
 	Listen(ctx context.Context, listen, advertise string) error
 
-	// Control, Watch, Logs and CA return clients of this node's manager, or an error that
+	// Control, Watch, Logs, CA and Volumes return clients of this node's manager, or an error that
 	// says why there is none.
 	Control(context.Context) (swarmv1.ControlClient, error)
 	Watch(context.Context) (swarmv1.WatchClient, error)
 	Logs(context.Context) (swarmv1.LogsClient, error)
 	CA(context.Context) (swarmv1.CAClient, error)
+	Volumes(context.Context) (skepv1.VolumesClient, error)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/volumestatus"
 )
 
 // controlTimeout limits how long a request waits for the manager. Without a quorum, the
@@ -40,7 +41,7 @@ func Owns(path string) bool {
 	case "swarm", "nodes", "secrets", "configs", "services", "tasks":
 		return true
 	}
-	return path == WatchPath
+	return path == WatchPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")
 }
 
 // Routes implements dockerapi.Router.
@@ -85,6 +86,13 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: get, Path: "/tasks/{id}/logs", Handler: s.logs(taskOutput)},
 
 		{Method: get, Path: WatchPath, Handler: s.watch},
+
+		{Method: get, Path: volumestatus.Path, Handler: s.withVolumes(listVolumes)},
+		{Method: get, Path: volumestatus.Path + "/{name}", Handler: s.withVolumes(inspectVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name}/move", Handler: s.withVolumes(moveVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
+		{Method: post, Path: volumestatus.Path + "/{name}/use", Handler: s.withVolumes(useVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name}/give-up", Handler: s.withVolumes(giveUpVolume)},
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -20,6 +21,8 @@ type Manager interface {
 	Store() *store.Store
 	// Control returns a client that forwards calls to the leader.
 	Control(context.Context) (swarmv1.ControlClient, error)
+	// Volumes is like Control, for the Volumes service.
+	Volumes(context.Context) (skepv1.VolumesClient, error)
 }
 
 // State implements state.Swarm. On a node that is not a manager, it is empty.

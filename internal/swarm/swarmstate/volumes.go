@@ -1,9 +1,14 @@
 package swarmstate
 
 import (
+	"context"
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
@@ -16,7 +21,7 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 	if r == nil {
 		return nil
 	}
-	out := &state.VolumeRecord{Copies: map[string]time.Time{}}
+	out := &state.VolumeRecord{Copies: map[string]state.VolumeCopy{}}
 	switch r.State {
 	case localvolume.New, localvolume.Shared:
 		return nil
@@ -34,11 +39,30 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 		out.TargetID, out.TargetName = r.Move.To.ID, r.Move.To.String()
 	}
 	for _, c := range r.Copies {
-		var superseded time.Time
+		other := state.VolumeCopy{NodeName: c.Node.String()}
 		if c.Origin == localvolume.Moved || c.Origin == localvolume.Abandoned {
-			superseded = c.Since
+			other.Superseded = c.Since
 		}
-		out.Copies[volumes.Successor(v, c.Node.ID)] = superseded
+		out.Copies[volumes.Successor(v, c.Node.ID)] = other
 	}
 	return out
+}
+
+// removalTimeout limits the wait for a leader that does not reach a majority.
+const removalTimeout = 20 * time.Second
+
+// VolumeRemoved implements state.Swarm.
+func (s *State) VolumeRemoved(ctx context.Context, name string, nodeIDs []string, everywhere bool) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	leader, err := s.manager.Volumes(ctx)
+	if err != nil {
+		return false, err
+	}
+	resp, err := leader.Removed(ctx, &skepv1.VolumeRemovedRequest{Volume: name, NodeIds: nodeIDs, Everywhere: everywhere})
+	// An older leader ignores records. The next newer one finds that the volume is gone.
+	if err != nil && status.Code(err) != codes.Unimplemented {
+		return false, leaderError(err)
+	}
+	return resp.GetEnded(), nil
 }

@@ -73,6 +73,7 @@ var inSwarm = map[string][]string{
 	"manager/store":            {"manager/store/ptree"},
 	"manager/store/...":        {"manager/store"},
 	"manager/tasks":            {"placement/constraint"},
+	"manager/volumeapi":        {"manager/store", "manager/tasks", "manager/volumes", "volumestatus"},
 	"manager/volumecontroller": {"manager/store", "manager/tasks", "manager/volumes"},
 	"manager/volumes":          {"manager/store", "manager/tasks", "placement/constraint"},
 	"manager/watchapi":         {"manager/store"},
@@ -85,8 +86,8 @@ var inSwarm = map[string][]string{
 	"placement/nodeset":        {"placement/constraint", "runoptions"},
 	"rpc":                      {"ca", "rpc/tlsbatch"},
 	"skeplabel":                {"runoptions"},
-	"swarmapi":                 {"node", "ca", "swarmapi/convert", "manager/control/validate"},
-	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/watchapi", "rpc"},
+	"swarmapi":                 {"node", "ca", "swarmapi/convert", "manager/control/validate", "volumestatus"},
+	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/volumeapi", "manager/watchapi", "rpc"},
 	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate"},
 	"swarmstate":               {"manager/store", "manager/volumes"},
 }

@@ -24,7 +24,7 @@ func TestStart_isRefusedOnAVolumeThatMovesOrHasMoved(t *testing.T) {
 	cluster := swarm.Manage(t, clustertest.Fast(), engines...)
 	c := &client{routertest.Open(t, dockerapi.Options{APIVersion: cluster.APIVersion}, container.New(cluster)), t}
 	moving := &state.VolumeRecord{NodeID: "n1", TargetID: "n2"}
-	away := &state.VolumeRecord{NodeID: "n2", Copies: map[string]time.Time{"n1": moved}}
+	away := &state.VolumeRecord{NodeID: "n2", Copies: map[string]state.VolumeCopy{"n1": {Superseded: moved}}}
 	for _, row := range []struct {
 		record  *state.VolumeRecord
 		request string

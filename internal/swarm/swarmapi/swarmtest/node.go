@@ -11,12 +11,14 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/rpc"
@@ -81,6 +83,7 @@ func New(t testing.TB) *Node {
 		},
 	}))
 	swarmv1.RegisterWatchServer(server, watchapi.New(n.Store))
+	skepv1.RegisterVolumesServer(server, volumeapi.New(n.Store, nil))
 	swarmv1.RegisterLogsServer(server, logs{Node: n})
 	swarmv1.RegisterCAServer(server, keys{Node: n})
 	var serving sync.WaitGroup
@@ -288,6 +291,12 @@ func (n *Node) Logs(context.Context) (swarmv1.LogsClient, error) {
 func (n *Node) CA(context.Context) (swarmv1.CAClient, error) {
 	conn, err := n.manager()
 	return swarmv1.NewCAClient(conn), err
+}
+
+// Volumes implements swarm.Node.
+func (n *Node) Volumes(context.Context) (skepv1.VolumesClient, error) {
+	conn, err := n.manager()
+	return skepv1.NewVolumesClient(conn), err
 }
 
 // raft is a Raft cluster with a single member.

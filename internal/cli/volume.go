@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/swarm/volumestatus"
+)
+
+func newVolumeCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "volume", Short: "Find and move the data of local volumes", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd.AddCommand(newVolumeListCommand(), newVolumeMoveCommand(), newVolumeUseCommand(), newVolumeGiveUpCommand())
+	return cmd
+}
+
+func newVolumeUseCommand() *cobra.Command {
+	var api apiFlags
+	cmd := &cobra.Command{
+		Use:   "use [flags] NAME NODE",
+		Short: "Make the copy of a volume on a node the current one",
+		Long: `Make the copy of a volume on a node the current one.
+
+Use it if several nodes have a volume and the swarm cannot tell which is current, or to
+go back to an older copy. Tasks that write to the volume then start on NODE, which is a
+hostname or an ID. No file is copied or deleted: the copy that was current stays as an
+older one. The command is refused while a task writes to that copy.
+
+` + apiHelp,
+		Example: `  skep volume use shop_db n2`,
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			manager, err := api.volumes()
+			if err != nil {
+				return err
+			}
+			return useVolume(cmd.Context(), manager, args[0], args[1], cmd.OutOrStdout())
+		},
+	}
+	api.add(cmd.Flags())
+	return cmd
+}
+
+func useVolume(ctx context.Context, manager volumeClient, name, node string, out io.Writer) error {
+	var resp volumestatus.UseResponse
+	if err := manager.post(ctx, name, "use", url.Values{"node": {node}}, &resp); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "The copy of %s on %s is the current one. Tasks that write to it start there.\n", name, node)
+	fmt.Fprintln(out, "No file was deleted; skep volume ls shows the other copies.")
+	if !resp.Verified {
+		fmt.Fprintf(out, "Warning: %s could not be asked whether it has the volume.\n", node)
+	}
+	return nil
+}
+
+func newVolumeGiveUpCommand() *cobra.Command {
+	var api apiFlags
+	cmd := &cobra.Command{
+		Use:   "give-up [flags] NAME",
+		Short: "Let a service start without the data of a volume",
+		Long: `Let a service start without the data of a volume.
+
+Use it if the node with the data will not return. The next task that writes to the volume
+starts with an empty one. No file is deleted: if the node returns, its copy is an older
+one, and skep volume use makes it current again. The command is refused while a task
+writes to the volume.
+
+` + apiHelp,
+		Example: `  skep volume give-up shop_db`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			manager, err := api.volumes()
+			if err != nil {
+				return err
+			}
+			if err := manager.post(cmd.Context(), args[0], "give-up", nil, nil); err != nil {
+				return err
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "Gave up the data of %s. The next task that writes to it starts with an "+
+				"empty volume.\nNo file was deleted. To go back to a copy: skep volume use %[1]s NODE\n", args[0])
+			return nil
+		},
+	}
+	api.add(cmd.Flags())
+	return cmd
+}
+
+const (
+	// volumeRequestTimeout is longer than a manager waits for the leader.
+	volumeRequestTimeout = 30 * time.Second
+	maxVolumeResponse    = 256 << 20 // bytes
+)
+
+// volumeClient sends the requests below volumestatus.Path.
+type volumeClient struct{ *extensionClient }
+
+func (f *apiFlags) volumes() (volumeClient, error) {
+	client, err := f.extensions()
+	return volumeClient{client}, err
+}
+
+// refusalError is a response with an error status.
+type refusalError struct {
+	status  int
+	message string
+}
+
+func (e *refusalError) Error() string { return e.message }
+
+// post sends a command for a volume.
+func (c volumeClient) post(ctx context.Context, name, command string, query url.Values, result any) error {
+	if name == "" || strings.Contains(name, "/") {
+		return fmt.Errorf("%q is not the name of a volume: give the name without a node, as skep volume ls shows it", name)
+	}
+	return c.call(ctx, http.MethodPost, "/"+name+"/"+command, query, result)
+}
+
+// call sends a request, and decodes the response into result unless that is nil. If the server refuses,
+// the error is a *refusalError.
+func (c volumeClient) call(ctx context.Context, method, path string, query url.Values, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
+	defer cancel()
+	resp, err := c.send(ctx, method, volumestatus.Path+path, query)
+	if err != nil {
+		return fmt.Errorf("request to the manager at %s: %w", c.endpoint, err)
+	}
+	defer resp.Body.Close()
+	body := json.NewDecoder(io.LimitReader(resp.Body, maxVolumeResponse))
+	if resp.StatusCode >= http.StatusMultipleChoices {
+		var refusal struct{ Message string }
+		if body.Decode(&refusal) != nil || refusal.Message == "page not found" {
+			refusal.Message = fmt.Sprintf("%s is not a swarm manager with skep 0.2.0 or later (%s): "+
+				"set --host to the address of one", c.endpoint, resp.Status)
+		}
+		return &refusalError{resp.StatusCode, refusal.Message}
+	}
+	if result == nil {
+		return nil
+	}
+	if err := body.Decode(result); err != nil {
+		return fmt.Errorf("decode the manager's response: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"github.com/docker/go-units"
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/volumestatus"
+)
+
+func newVolumeListCommand() *cobra.Command {
+	var api apiFlags
+	var asJSON, noSize bool
+	cmd := &cobra.Command{
+		Use:     "ls [flags]",
+		Aliases: []string{"list"},
+		Short:   "List the local volumes of all nodes, with their copies",
+		Long: `List the local volumes of all nodes, with their copies.
+
+Each row is a named volume on one node. The swarm keeps track of the volumes of services
+with one replica, or with a volume for each slot; others are "untracked". A size is "?"
+if the node does not report it within 10 seconds.
+
+` + apiHelp,
+		Example: `  skep volume ls
+  skep volume ls --no-size --json`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			manager, err := api.volumes()
+			if err != nil {
+				return err
+			}
+			var list []volumestatus.Volume
+			query := url.Values{"size": {strconv.FormatBool(!noSize)}}
+			if err := manager.call(cmd.Context(), http.MethodGet, "", query, &list); err != nil {
+				return err
+			}
+			if asJSON {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
+			}
+			return printVolumes(cmd.OutOrStdout(), list, time.Now())
+		},
+	}
+	flags := cmd.Flags()
+	api.add(flags)
+	flags.BoolVar(&asJSON, "json", false, "print a JSON array")
+	flags.BoolVar(&noSize, "no-size", false, "do not measure the volumes")
+	return cmd
+}
+
+// printVolumes prints a row for each copy, and then what needs the user's attention.
+func printVolumes(out io.Writer, list []volumestatus.Volume, now time.Time) error {
+	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "NAME\tNODE\tSTATE\tSIZE\tUSED BY")
+	var notes []string
+	for _, v := range list {
+		row := func(c *volumestatus.Copy, state string, services []string) {
+			node, size, users := "-", "-", services
+			if c != nil {
+				node, size, users = nodeLabel(c.Node), sizeLabel(c.Size), slices.Concat(services, c.Containers)
+			}
+			usedBy := cmp.Or(strings.Join(users, ", "), "-")
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", printable(v.Name), printable(node), printable(state), size,
+				printable(usedBy))
+		}
+		if v.State != volumestatus.Untracked {
+			row(v.Current, volumeState(v), v.Services)
+		}
+		for _, c := range v.Copies {
+			row(c, copyState(v, c, now), c.Services)
+		}
+		for _, c := range v.Unrecorded {
+			row(c, string(volumestatus.Untracked), c.Services)
+		}
+		notes = append(notes, volumeNotes(v, now)...)
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	if len(notes) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, note := range notes {
+		fmt.Fprintln(out, printable(note))
+	}
+	return nil
+}
+
+func volumeState(v volumestatus.Volume) string {
+	switch {
+	case v.Move != nil && v.Move.Phase == localvolume.Copying:
+		return fmt.Sprintf("moving to %s (%d%%)", v.Move.To, percentCopied(v.Move))
+	case v.Move != nil:
+		return fmt.Sprintf("moving to %s (%s)", v.Move.To, v.Move.Phase)
+	case v.State == localvolume.Placed:
+		return "current"
+	}
+	return string(v.State)
+}
+
+func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) string {
+	switch {
+	case c.Origin == localvolume.Separate:
+		return "separate"
+	case v.State == localvolume.Ambiguous && c.Origin == localvolume.Found:
+		return "may be current"
+	case c.Origin == localvolume.Found:
+		return fmt.Sprintf("other (found %s)", timeAgo(c.Since, now))
+	}
+	return fmt.Sprintf("older (%s %s)", strings.ReplaceAll(string(c.Origin), "-", " "), timeAgo(c.Since, now))
+}
+
+// volumeNotes returns what is wrong with a volume, and the ways out.
+func volumeNotes(v volumestatus.Volume, now time.Time) []string {
+	var notes []string
+	switch {
+	case v.State == localvolume.Ambiguous:
+		notes = append(notes, fmt.Sprintf("%s: several nodes have data. Choose one: skep volume use %[1]s NODE", v.Name))
+	case v.Current == nil:
+	case v.State == localvolume.Missing:
+		notes = append(notes, fmt.Sprintf("%s: the volume has vanished from %s. Choose a copy with skep volume use "+
+			"%[1]s NODE, or start empty: skep volume give-up %[1]s", v.Name, v.Current.Node))
+	case v.Current.Node.Down:
+		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which is down. To start without it: "+
+			"skep volume give-up %[1]s", v.Name, v.Current.Node))
+	}
+	if last := v.LastMove; last != nil && last.Error != "" {
+		notes = append(notes, fmt.Sprintf("%s: the move to %s was undone %s: %s",
+			v.Name, last.To, timeAgo(last.At, now), last.Error))
+	}
+	return notes
+}
+
+func nodeLabel(n volumestatus.Node) string {
+	switch {
+	case n.Removed:
+		return n.String() + " (removed)"
+	case n.Down:
+		return n.String() + " (down)"
+	}
+	return n.String()
+}
+
+func sizeLabel(bytes *int64) string {
+	if bytes == nil {
+		return "?"
+	}
+	return units.BytesSize(float64(*bytes))
+}
+
+func timeAgo(then, now time.Time) string {
+	if then.IsZero() {
+		return "earlier"
+	}
+	return strings.ToLower(units.HumanDuration(now.Sub(then))) + " ago"
+}
+
+// printable replaces control characters, with which a worker could forge rows or control the terminal.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return '?'
+		}
+		return r
+	}, text)
+}
