@@ -82,6 +82,7 @@ func TestRoutes_reportMissingManager(t *testing.T) {
 				"GET /swarm", "POST /swarm/update?version=1", "GET /swarm/unlockkey", "GET /nodes", "GET /nodes/x", "POST /nodes/x/update?version=1",
 				"DELETE /nodes/x", "GET /secrets", "POST /secrets/create", "GET /configs", "DELETE /configs/x",
 				"GET /services", "POST /services/create", "GET /services/x", "GET /tasks",
+				"GET /skep/volumes", "POST /skep/volumes/x/give-up",
 			} {
 				method, path, _ := strings.Cut(route, " ")
 				d.Want(method, path, nil, 503, message(why.Error()))

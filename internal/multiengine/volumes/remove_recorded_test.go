@@ -1,0 +1,88 @@
+package volumes_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+// recordOn returns a record with copies on nodes. The first one is current, unless it is "-".
+func recordOn(nodes string) (r state.VolumeRecord) {
+	for i, node := range strings.Fields(nodes) {
+		if node != "-" {
+			r.Copies = append(r.Copies, state.VolumeCopy{NodeID: node, NodeName: node, Current: i == 0})
+		}
+	}
+	return r
+}
+
+// The engines n1 and n2 have the volume, and n3 does not. The node "away" has no engine that answers, and
+// "former" has left the swarm.
+func TestRemoveVolume_updatesTheRecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		record, ref, movingTo    string
+		force, inUse, leaderless bool
+		status                   int // 0 for success
+		text                     string
+		recorded, left           string
+	}{
+		"everywhere":             {record: "n1 n2 former", ref: "db"},
+		"on one node":            {record: "n1 n2", ref: "n2/db", recorded: "n1", left: "n1/db"},
+		"vanished already":       {record: "n3", ref: "n3/db", left: "n1/db n2/db"},
+		"on a former node":       {record: "- former", ref: "former/db", left: "n1/db n2/db"},
+		"beside an absent node":  {record: "away n1", ref: "n1/db", recorded: "away", left: "n2/db"},
+		"by force":               {record: "n1 away", ref: "db", force: true, recorded: "away"},
+		"older copy unreachable": {record: "n1 away", ref: "db", status: 503, text: "reach: away", recorded: "away"},
+		"without a leader":       {record: "n1", ref: "db", leaderless: true, status: 503, text: "repeat", recorded: "n1"},
+		"on a node without it":   {record: "n1", ref: "n3/db", status: 404, recorded: "n1", left: "n1/db n2/db"},
+		"in use":                 {record: "n1 n2", ref: "db", inUse: true, status: 409, recorded: "n1", left: "n1/db"},
+		"being moved": {
+			record: "n1", ref: "n2/db", movingTo: "n2", status: 409, text: "--cancel db", recorded: "n1", left: "n1/db n2/db",
+		},
+		"current copy unreachable": {
+			record: "away n1", ref: "db", force: true,
+			status: 503, text: "skep volume give-up db", recorded: "away n1", left: "n1/db n2/db",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			engines := enginetest.StartMany(t, 3)
+			engines[0].AddVolume(enginetest.Volume{Name: "db"})
+			engines[1].AddVolume(enginetest.Volume{Name: "db"})
+			if c.inUse {
+				engines[0].Fail("DELETE", "/volumes/db", http.StatusConflict, "volume is in use")
+			}
+			swarm, record := new(clustertest.Swarm), recordOn(c.record)
+			record.MovingTo = c.movingTo
+			swarm.SetVolumeRecord("db", record)
+			swarm.RemoveNode("former")
+			swarm.SetLeaderless(c.leaderless)
+			cluster := swarm.Manage(t, multiengine.Config{NodeNames: true}, engines...)
+
+			err, status := cluster.Volumes.RemoveVolume(t.Context(), c.ref, c.force), 0
+			if err != nil {
+				status = dockerapi.StatusOf(err)
+			}
+			if status != c.status || !strings.Contains(clustertest.ErrText(err), c.text) {
+				t.Errorf("got %d %v, want %d %s", status, err, c.status, c.text)
+			}
+			var recorded []string
+			if r := swarm.VolumeRecord("db"); r != nil {
+				for _, held := range r.Copies {
+					recorded = append(recorded, held.NodeID)
+				}
+			}
+			if got := strings.Join(recorded, " "); got != c.recorded {
+				t.Errorf("recorded on %q, want %q", got, c.recorded)
+			}
+			if got := strings.Join(clustertest.ListVolumes(t, cluster), " "); got != c.left {
+				t.Errorf("left %q, want %q", got, c.left)
+			}
+		})
+	}
+}
