@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -31,7 +30,7 @@ func TestCreate_followsTheRecordOfAVolume(t *testing.T) {
 	givenUp := func(copies ...string) *state.VolumeRecord {
 		record := &state.VolumeRecord{Copies: map[string]state.VolumeCopy{}}
 		for _, node := range copies {
-			record.Copies[node] = time.Time{}
+			record.Copies[node] = state.VolumeCopy{}
 		}
 		return record
 	}

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 

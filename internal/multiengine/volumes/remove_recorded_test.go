@@ -1,7 +1,9 @@
 package volumes_test
 
 import (
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,10 +15,14 @@ import (
 )
 
 // recordOn returns a record with copies on nodes. The first one is current, unless it is "-".
-func recordOn(nodes string) (r state.VolumeRecord) {
+func recordOn(nodes string) *state.VolumeRecord {
+	r := &state.VolumeRecord{Copies: map[string]state.VolumeCopy{}}
 	for i, node := range strings.Fields(nodes) {
-		if node != "-" {
-			r.Copies = append(r.Copies, state.VolumeCopy{NodeID: node, NodeName: node, Current: i == 0})
+		switch {
+		case i > 0:
+			r.Copies[node] = state.VolumeCopy{NodeName: node}
+		case node != "-":
+			r.NodeID, r.NodeName = node, node
 		}
 	}
 	return r
@@ -58,8 +64,8 @@ func TestRemoveVolume_updatesTheRecord(t *testing.T) {
 				engines[0].Fail("DELETE", "/volumes/db", http.StatusConflict, "volume is in use")
 			}
 			swarm, record := new(clustertest.Swarm), recordOn(c.record)
-			record.MovingTo = c.movingTo
-			swarm.SetVolumeRecord("db", record)
+			record.TargetID, record.TargetName = c.movingTo, c.movingTo
+			swarm.SetVolume("db", record)
 			swarm.RemoveNode("former")
 			swarm.SetLeaderless(c.leaderless)
 			cluster := swarm.Manage(t, multiengine.Config{NodeNames: true}, engines...)
@@ -72,10 +78,8 @@ func TestRemoveVolume_updatesTheRecord(t *testing.T) {
 				t.Errorf("got %d %v, want %d %s", status, err, c.status, c.text)
 			}
 			var recorded []string
-			if r := swarm.VolumeRecord("db"); r != nil {
-				for _, held := range r.Copies {
-					recorded = append(recorded, held.NodeID)
-				}
+			if r := swarm.Volume("db"); r != nil {
+				recorded = append(strings.Fields(r.NodeID), slices.Sorted(maps.Keys(r.Copies))...)
 			}
 			if got := strings.Join(recorded, " "); got != c.recorded {
 				t.Errorf("recorded on %q, want %q", got, c.recorded)

@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/swarmstate"
 )
@@ -34,7 +35,8 @@ func TestVolume(t *testing.T) {
 		},
 	})
 	want := &state.VolumeRecord{
-		NodeID: "a", NodeName: "n1", TargetID: "b", TargetName: "n2", Copies: map[string]time.Time{"b": since, "c": {}},
+		NodeID: "a", NodeName: "n1", TargetID: "b", TargetName: "n2",
+		Copies: map[string]state.VolumeCopy{"b": {NodeName: "n2", Superseded: since}, "c": {NodeName: "c"}},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
@@ -48,6 +50,29 @@ func TestVolume(t *testing.T) {
 	for _, s := range []localvolume.State{localvolume.New, localvolume.Shared} {
 		if got := stored(localvolume.Record{State: s}); got != nil {
 			t.Errorf("%s: got %+v, want no record", s, got)
+		}
+	}
+}
+
+func TestVolumeRemoved_endsTheRecordWithItsLastCopy(t *testing.T) {
+	n := swarmtest.New(t)
+	n.Set(node.Local{State: node.Active, Manager: true}, nil)
+	r := &localvolume.Record{Name: "db", State: localvolume.Placed, Node: localvolume.Node{ID: "a", Hostname: "n1"}}
+	for _, service := range []string{"one", "two"} {
+		r.AddCopy(localvolume.Copy{Node: localvolume.Node{ID: "b"}, Origin: localvolume.Separate, Service: service})
+	}
+	if err := n.Store.Update(t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, r) }); err != nil {
+		t.Fatal(err)
+	}
+	s := swarmstate.New(manager{n})
+	for _, from := range []string{"b", "a"} {
+		ended, err := s.VolumeRemoved(t.Context(), "db", []string{from}, false)
+		left := s.Volume("db")
+		if last := from == "a"; err != nil || ended != last || (left == nil) != last {
+			t.Fatalf("removed from %s: got %t, %v", from, ended, err)
+		}
+		if left != nil && len(left.Copies) > 0 {
+			t.Errorf("copies are left: %v", left.Copies)
 		}
 	}
 }

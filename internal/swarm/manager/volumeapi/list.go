@@ -111,7 +111,10 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 	if r.Node.ID != "" {
 		v.Current = copyOn(r.Node)
 	}
-	for _, recorded := range r.Copies {
+	for i, recorded := range r.Copies {
+		if r.CopyOn(recorded.Node.ID) != &r.Copies[i] {
+			continue // a separate copy has an entry for each of its services
+		}
 		other := copyOn(recorded.Node)
 		other.Origin, other.Since = recorded.Origin, recorded.Since
 		v.Copies = append(v.Copies, other)

@@ -186,6 +186,9 @@ func TestList_joinsRecordsAndInventories(t *testing.T) {
 		db := placed("db", "a")
 		db.AddCopy(localvolume.Copy{Node: localvolume.Node{ID: "down"}, Origin: localvolume.Moved})
 		db.AddCopy(localvolume.Copy{Node: localvolume.Node{ID: "x", Hostname: "gone"}, Origin: localvolume.Abandoned})
+		for _, service := range []string{"one", "two"} {
+			db.AddCopy(localvolume.Copy{Node: localvolume.Node{ID: "b"}, Origin: localvolume.Separate, Service: service})
+		}
 		s := newStore(t, db, &localvolume.Record{Name: "nfs", State: localvolume.Shared})
 		known := map[string]localvolume.Inventory{
 			"a": inventory("db", strings.Repeat("f", 64)), "down": inventory("db"), "slow": inventory("db", "logs"),
@@ -197,6 +200,7 @@ func TestList_joinsRecordsAndInventories(t *testing.T) {
 current {Node:{ID:a,Hostname:host-a},Size:7}
 copy {Node:{ID:down,Hostname:host-down,Down:true},Origin:moved}
 copy {Node:{ID:x,Hostname:gone,Removed:true},Origin:given-up}
+copy {Node:{ID:b,Hostname:host-b},Origin:separate}
 unrecorded {Node:{ID:slow,Hostname:host-slow}}
 logs untracked
 unrecorded {Node:{ID:a,Hostname:host-a},Size:7,Containers:[shipper]}
