@@ -85,7 +85,7 @@ writes to the volume.
 			if err := manager.post(cmd.Context(), args[0], "give-up", nil, nil); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Gave up the data of %s. The next task that writes to it starts with an "+
+			fmt.Fprintf(cmd.OutOrStdout(), "Gave up the volume %s. The next task that writes to it starts with an "+
 				"empty volume.\nNo file was deleted. To go back to a copy: skep volume use %[1]s NODE\n", args[0])
 			return nil
 		},

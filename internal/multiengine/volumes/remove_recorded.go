@@ -3,6 +3,7 @@ package volumes
 import (
 	"context"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -25,9 +26,19 @@ func (vs *Volumes) removeRecorded(
 	if err != nil {
 		return err
 	}
-	removedFrom, failure := vs.removeAll(ctx, plan.volumes, force)
+	if node != "" {
+		for _, v := range plan.others {
+			vs.removeEndedTasks(ctx, v)
+		}
+	}
+	// Users rely on a volume that is in use being refused, so the other copies stay then, too.
+	removedFrom, failure := vs.removeAll(ctx, plan.current, force)
+	if failure != nil {
+		return failure
+	}
+	more, failure := vs.removeAll(ctx, plan.others, force)
 	gone := plan.formerNodes
-	for _, e := range removedFrom {
+	for _, e := range slices.Concat(removedFrom, more) {
 		if id := e.Identity(); id != nil {
 			gone = append(gone, id.ID)
 		}
@@ -56,7 +67,8 @@ func (vs *Volumes) removeRecorded(
 
 // removalPlan is what becomes of the copies of a recorded volume.
 type removalPlan struct {
-	volumes     []*volume // to remove
+	current     []*volume // the current copy, if it is to be removed
+	others      []*volume // the other volumes to remove
 	formerNodes []string  // IDs of nodes with a copy that have left the swarm
 	unreachable []string  // names of nodes with a copy that managers have no engine for
 }
@@ -64,7 +76,7 @@ type removalPlan struct {
 // planRemoval adds the recorded copies to found, because an inventory may be late. It returns an error if the
 // current copy cannot be removed: the older ones are then all that the user can still reach.
 func (vs *Volumes) planRemoval(node, name string, record *state.VolumeRecord, found []*volume) (removalPlan, error) {
-	plan := removalPlan{volumes: found}
+	plan := removalPlan{others: slices.Clone(found)}
 	engines := map[string]*engine.Engine{} // by node ID
 	for _, e := range vs.cluster.Engines() {
 		if id := e.Identity(); id != nil {
@@ -94,9 +106,47 @@ func (vs *Volumes) planRemoval(node, name string, record *state.VolumeRecord, fo
 				name, hostnames[id])
 		case e == nil:
 			plan.unreachable = append(plan.unreachable, hostnames[id])
-		case !slices.ContainsFunc(found, func(v *volume) bool { return v.engine == e }):
-			plan.volumes = append(plan.volumes, &volume{&engine.Volume{Name: name, Driver: LocalDriver}, e})
+		default:
+			plan.add(&volume{&engine.Volume{Name: name, Driver: LocalDriver}, e}, current)
 		}
 	}
 	return plan, nil
+}
+
+// add adds a recorded copy. If the plan has that engine's volume from an inventory, it keeps that one.
+func (p *removalPlan) add(v *volume, current bool) {
+	i := slices.IndexFunc(p.others, func(listed *volume) bool { return listed.engine == v.engine })
+	if i >= 0 {
+		v = p.others[i]
+		p.others = slices.Delete(p.others, i, i+1)
+	}
+	if current {
+		p.current = append(p.current, v)
+	} else {
+		p.others = append(p.others, v)
+	}
+}
+
+// removeEndedTasks removes the containers of a volume if all of them are exited tasks. The task history keeps
+// those after a move, and the engine would refuse to remove the older copy.
+func (vs *Volumes) removeEndedTasks(ctx context.Context, v *volume) {
+	var ended []string
+	for _, c := range v.engine.Containers() {
+		if !slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Name == v.Name }) {
+			continue
+		}
+		if c.State.Status != "exited" || !state.IsTask(&state.Container{Container: c}) {
+			return
+		}
+		ended = append(ended, c.ID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, volumeTimeout)
+	defer cancel()
+	for _, id := range ended {
+		if !v.engine.Answers() {
+			return
+		}
+		// If this fails, the error for the volume names the container.
+		_ = v.engine.Call(ctx, engine.Request{Method: http.MethodDelete, Path: "/containers/" + id}, nil, nil)
+	}
 }

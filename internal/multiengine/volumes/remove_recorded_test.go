@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/api/types/container"
+
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
@@ -47,7 +49,10 @@ func TestRemoveVolume_updatesTheRecord(t *testing.T) {
 		"older copy unreachable": {record: "n1 away", ref: "db", status: 503, text: "reach: away", recorded: "away"},
 		"without a leader":       {record: "n1", ref: "db", leaderless: true, status: 503, text: "repeat", recorded: "n1"},
 		"on a node without it":   {record: "n1", ref: "n3/db", status: 404, recorded: "n1", left: "n1/db n2/db"},
-		"in use":                 {record: "n1 n2", ref: "db", inUse: true, status: 409, recorded: "n1", left: "n1/db"},
+		"in use": {
+			record: "n1 n2", ref: "db", inUse: true, status: 409, recorded: "n1 n2", left: "n1/db n2/db",
+		},
+		"older copy in use": {record: "n2 n1", ref: "db", inUse: true, status: 409, recorded: "n1", left: "n1/db"},
 		"being moved": {
 			record: "n1", ref: "n2/db", movingTo: "n2", status: 409, text: "--cancel db", recorded: "n1", left: "n1/db n2/db",
 		},
@@ -86,6 +91,37 @@ func TestRemoveVolume_updatesTheRecord(t *testing.T) {
 			}
 			if got := strings.Join(clustertest.ListVolumes(t, cluster), " "); got != c.left {
 				t.Errorf("left %q, want %q", got, c.left)
+			}
+		})
+	}
+}
+
+func TestRemoveVolume_ofAnOlderCopyRemovesExitedTasksOnly(t *testing.T) {
+	task := map[string]string{"com.docker.swarm.task": ""}
+	for name, c := range map[string]struct {
+		record, ref string
+		container   enginetest.Container
+		removed     bool
+	}{
+		"exited task":      {"n2 n1", "n1/db", enginetest.Container{Labels: task}, true},
+		"running task":     {"n2 n1", "n1/db", enginetest.Container{Labels: task, Running: true}, false},
+		"user's container": {"n2 n1", "n1/db", enginetest.Container{}, false},
+		"current copy":     {"n1 n2", "n1/db", enginetest.Container{Labels: task}, false},
+		"all nodes":        {"n2 n1", "db", enginetest.Container{Labels: task}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			engines := enginetest.StartMany(t, 2)
+			engines[0].AddVolume(enginetest.Volume{Name: "db"})
+			c.container.Name, c.container.Mounts = "old", []map[string]any{{"Type": "volume", "Name": "db"}}
+			id := engines[0].AddContainer(c.container)
+			if !c.container.Running {
+				engines[0].SetState(id, container.State{Status: "exited"})
+			}
+			swarm := new(clustertest.Swarm)
+			swarm.SetVolumeRecord("db", recordOn(c.record))
+			err := swarm.Manage(t, multiengine.Config{}, engines...).Volumes.RemoveVolume(t.Context(), c.ref, false)
+			if removed := len(engines[0].Requests("DELETE /containers/")) > 0; removed != c.removed || (removed && err != nil) {
+				t.Errorf("container removed: %t; error: %v", removed, err)
 			}
 		})
 	}
