@@ -4167,8 +4167,10 @@ type ListTasksRequest_Filters struct {
 	NamePrefixes  []string               `protobuf:"bytes,7,rep,name=name_prefixes,json=namePrefixes,proto3" json:"name_prefixes,omitempty"`
 	UpToDate      bool                   `protobuf:"varint,8,opt,name=up_to_date,json=upToDate,proto3" json:"up_to_date,omitempty"`
 	Runtimes      []string               `protobuf:"bytes,9,rep,name=runtimes,proto3" json:"runtimes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Only skep has this field: it selects the tasks that wait for the data of a local volume.
+	WaitsForVolume bool `protobuf:"varint,1000,opt,name=waits_for_volume,json=waitsForVolume,proto3" json:"waits_for_volume,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListTasksRequest_Filters) Reset() {
@@ -4262,6 +4264,13 @@ func (x *ListTasksRequest_Filters) GetRuntimes() []string {
 		return x.Runtimes
 	}
 	return nil
+}
+
+func (x *ListTasksRequest_Filters) GetWaitsForVolume() bool {
+	if x != nil {
+		return x.WaitsForVolume
+	}
+	return false
 }
 
 type ListServicesRequest_Filters struct {
@@ -4886,9 +4895,9 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x04task\x18\x01 \x01(\v2\x18.docker.swarmkit.v1.TaskR\x04task\",\n" +
 	"\x11RemoveTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x14\n" +
-	"\x12RemoveTaskResponse\"\x8f\x04\n" +
+	"\x12RemoveTaskResponse\"\xba\x04\n" +
 	"\x10ListTasksRequest\x12F\n" +
-	"\afilters\x18\x01 \x01(\v2,.docker.swarmkit.v1.ListTasksRequest.FiltersR\afilters\x1a\xb2\x03\n" +
+	"\afilters\x18\x01 \x01(\v2,.docker.swarmkit.v1.ListTasksRequest.FiltersR\afilters\x1a\xdd\x03\n" +
 	"\aFilters\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1f\n" +
 	"\vid_prefixes\x18\x02 \x03(\tR\n" +
@@ -4901,7 +4910,8 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\rname_prefixes\x18\a \x03(\tR\fnamePrefixes\x12\x1c\n" +
 	"\n" +
 	"up_to_date\x18\b \x01(\bR\bupToDate\x12\x1a\n" +
-	"\bruntimes\x18\t \x03(\tR\bruntimes\x1a9\n" +
+	"\bruntimes\x18\t \x03(\tR\bruntimes\x12)\n" +
+	"\x10waits_for_volume\x18\xe8\a \x01(\bR\x0ewaitsForVolume\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +

@@ -58,6 +58,11 @@ func WaitsForMessage(what string) string { return prefixWaitsFor + what }
 // the volume's name.
 func VolumeWaitMessage(text string) string { return prefixVolumeWait + text }
 
+// LacksVolume reports whether a task is pending with a VolumeWaitMessage.
+func LacksVolume(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_PENDING && strings.HasPrefix(s.GetErr(), prefixVolumeWait)
+}
+
 // VolumeBusyMessage returns the error of a task that starts by itself once a volume is free. text is the
 // event that it waits for.
 func VolumeBusyMessage(text string) string { return prefixVolumeBusy + text }

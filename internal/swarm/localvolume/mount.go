@@ -133,6 +133,13 @@ func OwnVolume(s *swarmv1.Service) string {
 	return ""
 }
 
+// StartsFirst reports whether s asks for the order start-first in updates or rollbacks. That order does not
+// apply if s has an OwnVolume.
+func StartsFirst(s *swarmv1.Service) bool {
+	return s.GetSpec().GetUpdate().GetOrder() == swarmv1.UpdateConfig_START_FIRST ||
+		s.GetSpec().GetRollback().GetOrder() == swarmv1.UpdateConfig_START_FIRST
+}
+
 // SlotsHaveIdentity reports whether it matters which slots of s remain when it is scaled down: a replica
 // has a volume of its own, or its hostname, environment or mounts depend on the slot.
 func SlotsHaveIdentity(s *swarmv1.Service) bool {

@@ -10,6 +10,7 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
@@ -86,7 +87,34 @@ func (s *Router) addClusterInfo(ctx context.Context, info *api.Info) error {
 		info.Warnings = append(info.Warnings, twoManagersWarning)
 	}
 	info.Warnings = append(info.Warnings, labelWarnings(c, nodes.GetNodes())...)
+	filters := &swarmv1.ListTasksRequest_Filters{WaitsForVolume: true}
+	waiting, err := control.ListTasks(ctx, &swarmv1.ListTasksRequest{Filters: filters})
+	if err != nil {
+		return err
+	}
+	info.Warnings = append(info.Warnings, volumeWarnings(waiting.GetTasks())...)
 	return nil
+}
+
+// volumeWarnings returns a warning for each of the first tasks that wait for the data of a volume, and one for
+// the rest. It may modify the slice.
+func volumeWarnings(tasks []*swarmv1.Task) []string {
+	const limit = 10
+	// Older managers ignore the filter of the request.
+	tasks = slices.DeleteFunc(tasks, func(t *swarmv1.Task) bool { return !extension.LacksVolume(t.GetStatus()) })
+	service := func(t *swarmv1.Task) string { return t.GetServiceAnnotations().GetName() }
+	slices.SortFunc(tasks, func(a, b *swarmv1.Task) int {
+		return cmp.Or(cmp.Compare(service(a), service(b)), cmp.Compare(a.GetSlot(), b.GetSlot()))
+	})
+	var all []string
+	for _, t := range tasks[:min(limit, len(tasks))] {
+		all = append(all, fmt.Sprintf("WARNING: Replica %s.%d %s", service(t), t.GetSlot(), t.GetStatus().GetErr()))
+	}
+	if len(tasks) > limit {
+		all = append(all, fmt.Sprintf("WARNING: %d replicas wait for their volumes, of which the first %d are listed. "+
+			"See docker service ls, and docker service ps --no-trunc SERVICE.", len(tasks), limit))
+	}
+	return all
 }
 
 // labelWarnings returns the first warnings about labels of the swarm, its nodes and their engines. They are

@@ -55,7 +55,7 @@ var inSwarm = map[string][]string{
 	"manager/allocator/...":    {},
 	"manager/allocator/ipam":   {"manager/allocator/idset"},
 	"manager/autoscaler":       {"manager/store", "manager/tasks"},
-	"manager/control":          {"manager/control/...", "manager/startorder", "manager/store", "manager/tasks", "runoptions"},
+	"manager/control":          {"manager/control/...", "manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "runoptions"},
 	"manager/control/...":      {"agent/template", "manager/tasks", "placement/constraint"},
 	"manager/dispatcher":       {"manager/reported", "manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
 	"manager/issuer":           {"ca", "manager/store", "rpc"},

@@ -4,6 +4,7 @@
 //	table.go     reading and writing records
 //	users.go     the services and tasks that mount each volume
 //	site.go      where a task must run, or why it waits; for the scheduler
+//	waiting.go   the tasks that wait for their data
 //	move.go      starting and ending moves
 //	commands.go  the other commands of users
 //	machine.go   nodes on one host, during a takeover

@@ -1,0 +1,32 @@
+package volumes
+
+import (
+	"iter"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// Waiting yields the tasks that wait for the data of a volume. It reads only the tasks of services with
+// local volumes.
+func Waiting(v *store.View) iter.Seq[*swarmv1.Task] {
+	return func(yield func(*swarmv1.Task) bool) {
+		for s := range v.Services.All() {
+			// Tasks may still have the previous spec.
+			if !localvolume.MayHaveMounts(s.GetSpec().GetTask()) && !localvolume.MayHaveMounts(s.GetPreviousSpec().GetTask()) {
+				continue
+			}
+			for t := range v.Tasks.ByService(s.GetId()) {
+				if Waits(t) && !yield(t) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Waits reports whether a task should run, and waits for the data of a volume.
+func Waits(t *swarmv1.Task) bool { return tasks.Wanted(t) && extension.LacksVolume(t.GetStatus()) }

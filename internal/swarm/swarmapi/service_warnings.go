@@ -1,0 +1,65 @@
+package swarmapi
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
+)
+
+// dataWarnings returns the warnings about what a service's spec means for its data. old is nil for a new
+// service.
+func dataWarnings(old, s *swarmv1.Service) []string {
+	var all []string
+	if localvolume.StartsFirst(s) {
+		volume, bind := localvolume.OwnVolume(s), writableBind(s)
+		switch {
+		case volume != "":
+			all = append(all, fmt.Sprintf("start-first does not apply to this service: its old task is stopped first, "+
+				"so that two tasks never write to the volume %s", volume))
+		case bind != "" && localvolume.HasOneReplica(s):
+			all = append(all, fmt.Sprintf("with start-first, the old and the new task can write to the bind mount %s "+
+				"at the same time; if that is unsafe, use stop-first, a read-only mount or a named volume", bind))
+		}
+	}
+	if volume := newlyShared(old, s); volume != "" {
+		all = append(all, fmt.Sprintf("several replicas now use the local volume %s: on other nodes they get separate "+
+			"volumes without its data, and none waits for the data if its node fails; "+
+			"for a volume for each replica, put {{.Task.Slot}} into the name", volume))
+	}
+	return all
+}
+
+// writableBind returns the source of a service's first writable bind mount that may hold data, or "".
+func writableBind(s *swarmv1.Service) string {
+	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
+		if m.GetType() == swarmv1.Mount_BIND && !m.GetReadonly() && mayHoldData(m.GetSource()) {
+			return m.GetSource()
+		}
+	}
+	return ""
+}
+
+// mayHoldData reports whether a path is neither a socket nor one of the system's runtime files. It goes by the
+// name, because a manager cannot see the files of nodes.
+func mayHoldData(source string) bool {
+	source = path.Clean(source)
+	isBelow := func(dir string) bool { return strings.HasPrefix(source+"/", dir) }
+	isSocket := path.Ext(source) == ".sock" || path.Ext(source) == ".socket"
+	return !isSocket && !slices.ContainsFunc([]string{"/dev/", "/proc/", "/sys/", "/run/", "/var/run/"}, isBelow)
+}
+
+// newlyShared returns a volume that one replica of old wrote to alone and several replicas of s write to, or "".
+func newlyShared(old, s *swarmv1.Service) string {
+	before := localvolume.MountsOfSlot(old, localvolume.FirstSlot(old))
+	for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
+		wasOwn := func(b localvolume.Mount) bool { return b.Name == m.Name && b.SoleWriter() }
+		if m.Writes && !m.Exclusive && slices.ContainsFunc(before, wasOwn) {
+			return m.Name
+		}
+	}
+	return ""
+}

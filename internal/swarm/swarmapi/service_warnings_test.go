@@ -1,0 +1,64 @@
+package swarmapi_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	api "github.com/moby/moby/api/types/swarm"
+)
+
+// mounting returns the spec of a service with one mount. more has further fields, each with a comma before it.
+func mounting(name string, replicas int, mount, more string) string {
+	return fmt.Sprintf(`{"Name":%q,"Mode":{"Replicated":{"Replicas":%d}},
+		"TaskTemplate":{"ContainerSpec":{"Image":"db","Mounts":[{"Target":"/data",%s}]}}%s}`, name, replicas, mount, more)
+}
+
+const dataVolume = `"Type":"volume","Source":"data"`
+
+// wantWarning checks that there is one warning, which contains text, or none if text is empty.
+func wantWarning(t *testing.T, about string, got []string, text string) {
+	t.Helper()
+	if len(got) != min(len(text), 1) || !strings.Contains(strings.Join(got, ""), text) {
+		t.Errorf("%s: got the warnings %q, want %q", about, got, text)
+	}
+}
+
+func TestServices_warnOfStartFirstWithData(t *testing.T) {
+	const update, rollback = `,"UpdateConfig":{"Order":"start-first"}`, `,"RollbackConfig":{"Order":"start-first"}`
+	const stops = "stopped first, so that two tasks never write to the volume data"
+	d := openWithSwarm(t)
+	for name, c := range map[string]struct {
+		replicas          int
+		mount, more, want string
+	}{
+		"update":      {1, dataVolume, update, stops},
+		"rollback":    {1, dataVolume, rollback, stops},
+		"slots":       {3, `"Type":"volume","Source":"data{{.Task.Slot}}"`, update, stops},
+		"stop-first":  {1, dataVolume, "", ""},
+		"shared":      {3, dataVolume, update, ""},
+		"read-only":   {1, dataVolume + `,"ReadOnly":true`, update, ""},
+		"bind":        {1, `"Type":"bind","Source":"/running/db"`, update, "write to the bind mount /running/db at the same"},
+		"shared-bind": {2, `"Type":"bind","Source":"/srv/db"`, update, ""},
+		"read-bind":   {1, `"Type":"bind","Source":"/srv/db","ReadOnly":true`, update, ""},
+		"socket":      {1, `"Type":"bind","Source":"/srv/app.sock"`, update, ""},
+		"devices":     {1, `"Type":"bind","Source":"/dev"`, update, ""},
+	} {
+		spec := mounting(name, c.replicas, c.mount, c.more)
+		wantWarning(t, name, ask[api.ServiceCreateResponse](d, "POST", "/services/create", spec, 201).Warnings, c.want)
+		path := fmt.Sprintf("/services/%s/update?version=%d", name, d.service(name).Version.Index)
+		wantWarning(t, name, ask[api.ServiceUpdateResponse](d, "POST", path, spec, 200).Warnings, c.want)
+	}
+}
+
+func TestUpdateService_warnsWhenReplicasBeginToShareAVolumeName(t *testing.T) {
+	d := openWithSwarm(t)
+	ask[api.ServiceCreateResponse](d, "POST", "/services/create", mounting("db", 1, dataVolume, ""), 201)
+	scale := func(replicas int) []string {
+		path := fmt.Sprintf("/services/db/update?version=%d", d.service("db").Version.Index)
+		return ask[api.ServiceUpdateResponse](d, "POST", path, mounting("db", replicas, dataVolume, ""), 200).Warnings
+	}
+	wantWarning(t, "1 to 2", scale(2), "several replicas now use the local volume data")
+	wantWarning(t, "2 to 3", scale(3), "")
+	wantWarning(t, "3 to 1", scale(1), "")
+}
