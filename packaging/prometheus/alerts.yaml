@@ -35,6 +35,25 @@ groups:
             Run "docker service ps --no-trunc {{ $labels.service }}" on a manager and read the column ERROR. If no
             node is suitable, add nodes, or change the constraints or reservations of the service.
 
+      # The label state is that of the volume in "skep volume ls".
+      - alert: SkepReplicaWaitsForVolume
+        expr: max by (job, service, volume, node, state) (swarm_volume_waiting_tasks) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Service {{ $labels.service }} waits for the volume {{ $labels.volume }}{{ with $labels.node }} on {{ . }}{{ end }}
+          description: "A replica does not run, because it would start without its data."
+          runbook: >-
+            "docker service ps --no-trunc {{ $labels.service }}" on a manager says why.
+            {{ if eq $labels.state "placed" -}}
+            If {{ $labels.node }} is down, bring it back. If it is up, let it take the task, or move the data with
+            "skep volume move {{ $labels.volume }} NODE".
+            {{- else -}}
+            The volume has no current copy: restore or choose one, and run "skep volume use {{ $labels.volume }} NODE".
+            {{- end }}
+            To start with an empty volume instead, run "skep volume give-up {{ $labels.volume }}".
+
       # Failures count for ten minutes. After a quarter of an hour, new ones must have followed.
       - alert: SkepTasksKeepFailing
         expr: max by (job, service, reason) (swarm_service_tasks_by_reason{state="failed"}) > 2
@@ -93,10 +112,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.hostname }} is down"
-          description: "The managers do not hear from it. Its tasks are started on other nodes, except those of global services."
+          description: >-
+            The managers do not hear from it. Its tasks are started on other nodes, except those of global services,
+            and replicas that wait for a volume on it.
           runbook: >-
             Check that the machine runs and reaches the managers on port 2377, and read "journalctl -u skep-daemon"
-            there. If it does not come back, remove it with "docker node rm --force {{ $labels.node_id }}".
+            there. If it does not come back, remove it with "docker node rm --force {{ $labels.node_id }}". That
+            gives up the data of its volumes: replicas that wait for them start with empty ones.
 
       - alert: SkepQuorumAtRisk
         expr: |

@@ -46,6 +46,34 @@ tests:
               runbook: Run "docker service ps --no-trunc web" on a manager and read the column ERROR. If no node is suitable, add nodes, or change the constraints or reservations of the service.
       - {eval_time: 12m, alertname: SkepServiceBelowDesired}
 
+  - name: replicas that wait for a node, and for the choice of a copy
+    interval: 1m
+    input_series:
+      - {series: 'swarm_volume_waiting_tasks{job="a", instance="m1", service="db", volume="data", node="n2", state="placed"}', values: "1x5 stale"}
+      - {series: 'swarm_volume_waiting_tasks{job="a", instance="m1", service="queue", volume="jobs", state="ambiguous"}', values: "1x5 stale"}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: SkepReplicaWaitsForVolume}
+      - eval_time: 2m
+        alertname: SkepReplicaWaitsForVolume
+        exp_alerts:
+          - exp_labels: {severity: critical, job: a, service: db, volume: data, node: n2, state: placed}
+            exp_annotations:
+              summary: Service db waits for the volume data on n2
+              description: A replica does not run, because it would start without its data.
+              runbook: >-
+                "docker service ps --no-trunc db" on a manager says why. If n2 is down, bring it back. If it is up, let
+                it take the task, or move the data with "skep volume move data NODE". To start with an empty volume
+                instead, run "skep volume give-up data".
+          - exp_labels: {severity: critical, job: a, service: queue, volume: jobs, state: ambiguous}
+            exp_annotations:
+              summary: Service queue waits for the volume jobs
+              description: A replica does not run, because it would start without its data.
+              runbook: >-
+                "docker service ps --no-trunc queue" on a manager says why. The volume has no current copy: restore or
+                choose one, and run "skep volume use jobs NODE". To start with an empty volume instead, run
+                "skep volume give-up jobs".
+      - {eval_time: 8m, alertname: SkepReplicaWaitsForVolume}
+
   - name: each other alert
     interval: 1m
     input_series:

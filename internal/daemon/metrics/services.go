@@ -58,4 +58,16 @@ func collectNodes(out chan<- prometheus.Metric, nodes []manager.NodeState) {
 	}
 }
 
+func collectVolumes(out chan<- prometheus.Metric, volumes manager.VolumeCounts) {
+	waiting := newGauges(out, "swarm_volume_waiting_tasks", "Tasks that wait for the data of a local volume.",
+		"service", "volume", "node", "state")
+	for w, n := range volumes.Waiting {
+		waiting.send(float64(n), w.Service, w.Volume, w.Node, string(w.State))
+	}
+	moving := newGauges(out, "swarm_volumes_moving", "Local volumes that are being moved, by the phase.", "phase")
+	for phase, n := range volumes.Moving {
+		moving.send(float64(n), phase)
+	}
+}
+
 func seconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }

@@ -66,6 +66,7 @@ func (now swarm) Collect(out chan<- prometheus.Metric) {
 	gauge("swarm_manager_spare_members", "How many more managers can fail until the swarm has no leader.", l.Managers.Spare())
 	collectNodes(out, l.EachNode)
 	collectServices(out, l.EachService)
+	collectVolumes(out, l.Volumes)
 	byState("swarm_manager_tasks_total", "Tasks by their state.", l.Tasks)
 	gauge("swarm_manager_services_total", "Services.", l.Services)
 	gauge("swarm_manager_networks_total", "Networks.", l.Networks)

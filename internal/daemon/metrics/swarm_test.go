@@ -21,7 +21,11 @@ var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom
 	},
 	EachNode: []manager.NodeState{{ID: "n1", Hostname: "a", State: "ready", Availability: "active"}, {ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain"}},
 	Managers: manager.ManagerCounts{Reachable: 7, Unreachable: 1},
-	Starts:   manager.Durations{Count: 9, Seconds: 12.5, Within: map[float64]uint64{1: 6, 10: 9}},
+	Volumes: manager.VolumeCounts{
+		Waiting: map[manager.VolumeWait]int{{Service: "db", Volume: "data", Node: "b", State: "placed"}: 1},
+		Moving:  map[string]int{"copying": 2},
+	},
+	Starts: manager.Durations{Count: 9, Seconds: 12.5, Within: map[float64]uint64{1: 6, 10: 9}},
 }}
 
 func TestWatch_exposesTheMetricsOfTheNodesRole(t *testing.T) {

@@ -16,6 +16,7 @@ type Counts struct {
 	EachService                          []ServiceCounts
 	EachNode                             []NodeState
 	Managers                             ManagerCounts
+	Volumes                              VolumeCounts
 	// Starts has the times from the creation of tasks until they ran, since this manager was
 	// started.
 	Starts Durations
@@ -47,7 +48,9 @@ func (m *Manager) Counts() *Counts {
 	if !members[m.cfg.Identity.Subject().NodeID].GetLeader() {
 		return nil
 	}
-	c := count(m.store.View(), time.Now())
+	view := m.store.View()
+	c := count(view, time.Now())
+	c.Volumes = countVolumes(view, m.cfg.Volumes)
 	c.Managers = countManagers(members)
 	c.Starts = m.starts.durations()
 	return c

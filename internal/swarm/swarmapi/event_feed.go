@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
 )
 
 const (
@@ -117,7 +118,7 @@ func (f *Feed) follow(ctx context.Context, last **swarmv1.Version) error {
 		return err
 	}
 	request := &swarmv1.WatchRequest{ResumeFrom: *last, IncludeOldObject: true}
-	for _, kind := range []string{"node", "service", "secret", "config", "network"} {
+	for _, kind := range []string{"node", "service", "secret", "config", "network", localvolume.Kind} {
 		request.Entries = append(request.Entries, &swarmv1.WatchRequest_WatchEntry{Kind: kind, Action: allChanges})
 	}
 	stream, err := client.Watch(ctx, request)
@@ -138,6 +139,9 @@ func (f *Feed) follow(ctx context.Context, last **swarmv1.Version) error {
 		}
 		for _, change := range message.GetEvents() {
 			if ev, ok := eventOf(change, time.Now()); ok {
+				f.publish(ev)
+			}
+			for _, ev := range volumeEvents(change) {
 				f.publish(ev)
 			}
 		}

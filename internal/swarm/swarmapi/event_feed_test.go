@@ -12,6 +12,9 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
@@ -122,7 +125,7 @@ func TestFeed_resumesAfterBrokenStream(t *testing.T) {
 	_, next, end := feed.Listen()
 	defer end()
 
-	if r := receive(t, w.requests); r.GetResumeFrom() != nil || !r.GetIncludeOldObject() || len(r.GetEntries()) != 5 {
+	if r := receive(t, w.requests); r.GetResumeFrom() != nil || !r.GetIncludeOldObject() || len(r.GetEntries()) != 6 {
 		t.Errorf("got the watch request %v", r)
 	}
 	w.send(t, &swarmv1.WatchMessage{}) // the stream has started
@@ -175,5 +178,30 @@ func TestFeed_disconnectsSlowListener(t *testing.T) {
 	end()
 	if n >= 5000 || len(past) != 256 {
 		t.Errorf("%d events were queued for the slow listener and %d are kept, want fewer than 5000 and 256", n, len(past))
+	}
+}
+
+func TestFeed_reportsDataThatIsGivenUp(t *testing.T) {
+	d := openWithSwarm(t)
+	feed := swarmapi.NewFeed(d.node, slog.New(slog.DiscardHandler))
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() { done <- feed.Run(ctx) }()
+	defer func() { _ = receive(t, done) }()
+	defer cancel()
+	_, next, end := feed.Listen()
+	defer end()
+	receive(t, d.node.Watched)
+
+	r := &localvolume.Record{Name: "data", State: localvolume.Placed, Node: localvolume.Node{ID: "2", Hostname: "n2"}}
+	err := errors.Join(
+		d.node.Store.Update(ctx, func(tx *store.Tx) error { return volumes.Put(tx, r) }),
+		d.node.Store.Update(ctx, func(tx *store.Tx) error { return volumes.GiveUp(tx, "data", time.Now()) }),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if ev := receive(t, next); ev.Action != "give-up" || ev.Actor.Attributes["node"] != "n2" || ev.Time <= 0 {
+		t.Errorf("got %s", ev.Raw)
 	}
 }
