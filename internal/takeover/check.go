@@ -44,7 +44,12 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		problems = append(problems, t.checkPort())
 	}
 	steps, err := preview(ctx, v.swarm, t.Options)
-	return describe(v, steps), errors.Join(append(problems, err)...)
+	plan, problems = describe(v, steps), append(problems, err)
+	if !t.Back && len(steps) > 0 {
+		changes, err := volumeChanges(ctx, v)
+		plan, problems = plan+changes, append(problems, err)
+	}
+	return plan, errors.Join(problems...)
 }
 
 // joinTime is how long a manager may be unreachable because it has only just joined.

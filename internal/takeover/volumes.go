@@ -1,0 +1,62 @@
+package takeover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	api "github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+)
+
+// volumeChanges returns what changes for services with local volumes when skep manages them, as text.
+func volumeChanges(ctx context.Context, v *view) (string, error) {
+	all, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return "", fmt.Errorf("list the services: %w", err)
+	}
+	return describeVolumes(all.Items), nil
+}
+
+func describeVolumes(services []api.Service) string {
+	var waiting, stopping []string
+	for i := range services {
+		spec, _ := convert.StoredServiceSpec(services[i].Spec, nil) // an error leaves the other fields valid
+		s := &swarmv1.Service{Id: services[i].ID, Spec: spec}
+		volume := localvolume.OwnVolume(s)
+		if volume == "" {
+			continue
+		}
+		if !localvolume.HasOneReplica(s) {
+			volume += ", and one for each other replica"
+		}
+		line := fmt.Sprintf("  %-40s volume %s\n", services[i].Spec.Name, volume)
+		if (localvolume.Settings{}).Waits(s) {
+			waiting = append(waiting, line)
+		}
+		if localvolume.StartsFirst(s) {
+			stopping = append(stopping, line)
+		}
+	}
+	slices.Sort(waiting)
+	slices.Sort(stopping)
+	var b strings.Builder
+	if len(waiting) > 0 {
+		fmt.Fprintf(&b, "If the node with its volume fails, Docker starts a replica elsewhere with an empty volume.\n"+
+			"Under skep, the replicas of these services wait for that node:\n%s"+
+			"To let one start without its data: docker service update --label-add %s=%s SERVICE\n"+
+			"For all of them, start skep daemon on the managers with --volume-policy %[3]s.\n",
+			strings.Join(waiting, ""), skeplabel.VolumePolicy, skeplabel.VolumeLeave)
+	}
+	if len(stopping) > 0 {
+		b.WriteString("These services have the order start-first. skep stops their old task first, so that two tasks\n" +
+			"never write to one volume:\n" + strings.Join(stopping, ""))
+	}
+	return b.String()
+}
