@@ -58,7 +58,7 @@ func drainNode(ctx context.Context, t *target) (*plan, error) {
 
 // drainEffects says what stops on a node that is drained, and what is interrupted or stays behind.
 func drainEffects(view *model.View, n *model.Node, services []swarm.Service) (effects, warn []string) {
-	moving, stopping, lone, stuck, volumes := 0, 0, []string{}, []string{}, []string{}
+	moving, stopping, lone, stuck := 0, 0, []string{}, []string{}
 	others := slices.DeleteFunc(slices.Clone(view.Nodes), func(o *model.Node) bool { return o.ID == n.ID })
 	for i := range services {
 		s := &services[i]
@@ -76,9 +76,6 @@ func drainEffects(view *model.View, n *model.Node, services []swarm.Service) (ef
 		}
 		if !slices.ContainsFunc(others, func(o *model.Node) bool { return tasksOn(o, s.ID) > 0 }) {
 			lone = append(lone, s.Spec.Name)
-		}
-		for _, v := range volumesOf(&s.Spec) {
-			volumes = append(volumes, v+" of "+s.Spec.Name)
 		}
 	}
 	effects = append(effects, n.Name+" gets no new tasks until it is activated again.")
@@ -99,10 +96,7 @@ func drainEffects(view *model.View, n *model.Node, services []swarm.Service) (ef
 	if len(stuck) > 0 {
 		warn = append(warn, "No other node can take tasks of "+list(stuck)+" now, so they wait.")
 	}
-	if len(volumes) > 0 {
-		warn = append(warn, "Volumes stay behind, and tasks on other nodes begin with what is there: "+list(volumes)+".")
-	}
-	return effects, warn
+	return effects, append(warn, drainedVolumes(view, n, services)...)
 }
 
 // tasksOn returns how many tasks of a service run or shall run on a node.
@@ -165,6 +159,14 @@ func pauseNode(ctx context.Context, t *target) (*plan, error) {
 	if running > 0 {
 		p.Effects = append(p.Effects, "Its "+count(running, "task")+choose(running, " keeps", " keep")+" running. If one fails, its successor starts on another node.")
 	}
+	services, err := t.api.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	if awaited, _ := volumesOn(t.view, seen, services.Items); len(awaited) > 0 {
+		p.Warn = []string{"If replicas with these volumes fail or are updated, they wait until " + seen.Name +
+			" is active again: " + list(awaited) + "." + leaveNote}
+	}
 	return p, nil
 }
 
@@ -198,6 +200,10 @@ func removeNode(ctx context.Context, t *target) (*plan, error) {
 	if n.Status.State != swarm.NodeStateDown {
 		p.Warn = []string{seen.Name + " is " + string(n.Status.State) + ". It is better to run `docker swarm leave` on it first; otherwise its containers may keep running there."}
 		p.Fields = []field{{Name: "force", Type: "checkbox", Label: "Remove it although it is not down"}}
+	}
+	if names := currentVolumes(t.view, n.ID); len(names) > 0 {
+		p.Warn = append(p.Warn, "The data of the "+choose(len(names), "volume ", "volumes ")+list(names)+
+			" is given up: replicas start with empty volumes on other nodes. No file on "+seen.Name+" is deleted.")
 	}
 	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
 		_, err := t.api.NodeRemove(ctx, n.ID, client.NodeRemoveOptions{Force: form.Get("force") != ""})

@@ -27,7 +27,7 @@ func rollBackService(ctx context.Context, t *target) (*plan, error) {
 		p.Effects = []string{"The previous settings are the same as the present ones."}
 	}
 	if replacesTasks(&s.Spec, s.PreviousSpec) {
-		p.Effects = append(p.Effects, pace(s.Spec.RollbackConfig, tasksOf(t.view, s), "rollback")...)
+		p.Effects = append(p.Effects, pace(t.view, s, s.Spec.RollbackConfig, "rollback")...)
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		return t.update(ctx, s, client.ServiceUpdateOptions{Spec: s.Spec, Rollback: "previous"})

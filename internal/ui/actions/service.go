@@ -113,7 +113,7 @@ func updateImage(ctx context.Context, t *target) (*plan, error) {
 	}
 	// Without the digest, Docker looks up what the tag stands for now.
 	image, _, _ := strings.Cut(s.Spec.TaskTemplate.ContainerSpec.Image, "@")
-	p.Effects = pace(s.Spec.UpdateConfig, tasksOf(t.view, s), "update")
+	p.Effects = pace(t.view, s, s.Spec.UpdateConfig, "update")
 	p.Fields = []field{{Name: "image", Label: "Image", Type: "text", Value: image, Hint: "Such as nginx:1.29. The same name fetches what its tag stands for now."}}
 	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
 		image := strings.TrimSpace(form.Get("image"))
@@ -132,8 +132,11 @@ func restartService(ctx context.Context, t *target) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Title: "Restart " + s.Spec.Name, Button: "Restart", State: fingerprint(s.Spec), home: "/services/" + s.ID}
-	p.Effects = append(pace(s.Spec.UpdateConfig, tasksOf(t.view, s), "restart"),
-		"New tasks may start on other nodes, where there is most room. All else stays as it is.")
+	where := "New tasks may start on other nodes, where there is most room."
+	if len(awaitedVolumes(t.view, s)) > 0 {
+		where = "New tasks start where their volumes are."
+	}
+	p.Effects = append(pace(t.view, s, s.Spec.UpdateConfig, "restart"), where+" All else stays as it is.")
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		s.Spec.TaskTemplate.ForceUpdate++
 		return t.update(ctx, s, client.ServiceUpdateOptions{Spec: s.Spec})
@@ -188,7 +191,8 @@ func portsOf(s *swarm.Service) []string {
 }
 
 // pace says how an update replaces tasks.
-func pace(config *swarm.UpdateConfig, tasks int, what string) []string {
+func pace(view *model.View, s *swarm.Service, config *swarm.UpdateConfig, what string) []string {
+	tasks := tasksOf(view, s)
 	if config == nil {
 		config = &swarm.UpdateConfig{Parallelism: 1}
 	}
@@ -205,10 +209,11 @@ func pace(config *swarm.UpdateConfig, tasks int, what string) []string {
 		first = fmt.Sprintf("%d tasks are replaced, %d at a time%s.", tasks, atOnce, delayText(config.Delay))
 	}
 	order := "Each old task stops before its successor starts."
-	if config.Order == swarm.UpdateOrderStartFirst {
+	startsFirst := config.Order == swarm.UpdateOrderStartFirst && !hasOwnVolume(view, s)
+	if startsFirst {
 		order = "Each new task starts before its predecessor stops."
 	}
-	if tasks == 1 && config.Order != swarm.UpdateOrderStartFirst {
+	if tasks == 1 && !startsFirst {
 		order = "It stops before its successor starts, so the service is interrupted."
 	}
 	failure := "If a new task fails, the " + what + " pauses."

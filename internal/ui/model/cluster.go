@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/volumestatus"
+
 	"github.com/moby/moby/api/types/swarm"
 )
 
@@ -34,6 +36,8 @@ type cluster struct {
 	secrets    map[string]*Secret
 	configs    map[string]*Secret
 	events     []*Event // newest first; copied on write, because views share it
+	// statuses has the local volumes by name. It is nil if the managers do not track volumes.
+	statuses map[string]*volumestatus.Volume
 	// lastEvent is the time of the last event that the API has sent.
 	lastEvent time.Time
 	// networkNames maps network IDs to names. Services refer to networks by ID.
@@ -214,6 +218,7 @@ func (c *cluster) fill(v *View) {
 	services, containers := c.serviceUsers(), c.containerUsers()
 	v.Networks = share(v.Networks, c.viewNetworks(services, containers), func(n *Network) string { return n.ID })
 	v.Volumes = share(v.Volumes, c.viewVolumes(containers), func(v *Volume) string { return v.Name })
+	v.TracksVolumes = c.statuses != nil
 	v.Secrets = share(v.Secrets, withUsers(c.secrets, services.secrets), func(s *Secret) string { return s.ID })
 	v.Configs = share(v.Configs, withUsers(c.configs, services.configs), func(s *Secret) string { return s.ID })
 }
@@ -222,7 +227,7 @@ func (c *cluster) fill(v *View) {
 func (v *View) equal(w *View) bool {
 	return v.Problem == w.Problem && v.Kind == w.Kind && v.Name == w.Name && v.Server == w.Server &&
 		slices.Equal(v.Nodes, w.Nodes) && slices.Equal(v.Services, w.Services) && slices.Equal(v.Containers, w.Containers) &&
-		slices.Equal(v.Networks, w.Networks) && slices.Equal(v.Volumes, w.Volumes) &&
+		slices.Equal(v.Networks, w.Networks) && slices.Equal(v.Volumes, w.Volumes) && v.TracksVolumes == w.TracksVolumes &&
 		slices.Equal(v.Secrets, w.Secrets) && slices.Equal(v.Configs, w.Configs) && slices.Equal(v.Events, w.Events)
 }
 

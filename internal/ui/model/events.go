@@ -65,6 +65,9 @@ func (s *session) handleEvent(ev events.Message) {
 	default:
 		s.swarm.mark(string(ev.Type))
 	}
+	if ev.Type == events.VolumeEventType || ev.Type == events.NodeEventType {
+		s.statuses.mark(volumeKind)
+	}
 	s.update(func(c *cluster) {
 		shown := eventOf(ev)
 		c.addEvent(shown)
@@ -88,10 +91,22 @@ func isNoise(ev events.Message) bool {
 
 func eventOf(ev events.Message) *Event {
 	a := ev.Actor.Attributes
-	return &Event{
+	shown := &Event{
 		Time: time.Unix(0, ev.TimeNano), Kind: string(ev.Type), Action: string(ev.Action), ID: ev.Actor.ID,
 		Name: a["name"], Node: a["node.name"], Detail: detailOf(a),
 	}
+	if ev.Type == events.VolumeEventType && ev.Scope == "swarm" {
+		shown.Node, shown.Detail = a["node"], moveDetail(a)
+	}
+	return shown
+}
+
+// moveDetail returns the nodes and the error of a volume's move, or "" for other events.
+func moveDetail(attributes map[string]string) string {
+	if attributes["to"] == "" {
+		return ""
+	}
+	return strings.TrimSuffix(attributes["from"]+" → "+attributes["to"]+": "+attributes["error"], ": ")
 }
 
 // detailOf returns what has changed, such as "replicas: 3 → 5".

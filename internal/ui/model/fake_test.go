@@ -20,6 +20,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/swarm/volumestatus"
 	"github.com/skep/skep/internal/testing/leaktest"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -46,7 +47,8 @@ type fakeAPI struct {
 	containers []container.Summary
 	networks   []network.Summary
 	volumes    []volume.Volume
-	engines    http.HandlerFunc // serves /skep/engines; nil if there is no such route
+	statuses   []volumestatus.Volume // nil if there is no route for them
+	engines    http.HandlerFunc      // serves /skep/engines; nil if there is no such route
 	requests   map[string]int
 	events     chan events.Message
 	watch      chan string // lines of /skep/watch; nil if there is no such route
@@ -128,6 +130,9 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"/secrets": func() any { return f.secrets }, "/configs": func() any { return f.configs },
 		"/containers/json": func() any { return f.chosenContainers(r) }, "/networks": func() any { return f.networks },
 		"/volumes": func() any { return map[string]any{"Volumes": f.volumes} },
+	}
+	if f.statuses != nil {
+		answers[volumestatus.Path] = func() any { return f.statuses }
 	}
 	var body []byte
 	var err error

@@ -33,15 +33,17 @@ type session struct {
 	// latency is the round-trip time of a ping.
 	latency time.Duration
 
-	// Events mark the swarm's lists and the inventory (containers, networks, volumes) as stale.
-	swarm, inventory *staleness
-	recheck          []string // IDs of containers to read a second time; owned by followInventory
+	// Events mark the swarm's lists and the inventory (containers, networks, volumes) as stale,
+	// and the statuses of local volumes.
+	swarm, inventory, statuses *staleness
+
+	recheck []string // IDs of containers to read a second time; owned by followInventory
 }
 
 func newSession(m *Model) *session {
 	dial := m.api.Dialer()
 	return &session{
-		Model: m, loaded: make(chan struct{}), swarm: newStaleness(), inventory: newStaleness(),
+		Model: m, loaded: make(chan struct{}), swarm: newStaleness(), inventory: newStaleness(), statuses: newStaleness(),
 		raw: &http.Client{Transport: &http.Transport{
 			DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
 			IdleConnTimeout: 10 * pingInterval, // long, because each connection may start an ssh process
@@ -95,6 +97,7 @@ func (s *session) run(ctx context.Context) error {
 	switch {
 	case api.watch != nil:
 		follow(func(context.Context) error { return s.readWatch(api.watch) })
+		follow(s.followVolumeStatuses)
 	case api.kind == Swarm:
 		follow(s.pollSwarm)
 	default:

@@ -111,16 +111,6 @@ func (c *cluster) setVolumes(all []volume.Volume) {
 	slices.SortFunc(c.volumes, func(a, b *Volume) int { return compareNames(a.Name, b.Name) })
 }
 
-func (c *cluster) viewVolumes(u users) []*Volume {
-	out := make([]*Volume, len(c.volumes))
-	for i, v := range c.volumes {
-		shown := *v
-		shown.UsedBy = usersOf(v.Name, u.volumes)
-		out[i] = &shown
-	}
-	return out
-}
-
 func convertSecret(s *swarm.Secret) *Secret {
 	return &Secret{ID: s.ID, Name: s.Spec.Name, Created: s.CreatedAt}
 }

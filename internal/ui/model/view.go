@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/swarm/volumestatus"
 )
 
 // Feed provides views of a cluster.
@@ -32,6 +34,8 @@ type View struct {
 	Name    string // host name of the server
 	Server  string // name and version, such as "skep 1.2"
 	Problem string // why this view may be incomplete or out of date; "" if it is current
+	// TracksVolumes is set if the managers record where local volumes are, and keep replicas with their data.
+	TracksVolumes bool
 
 	Nodes      []*Node      // sorted by name
 	Services   []*Service   // sorted by name
@@ -128,6 +132,8 @@ type Network struct {
 type Volume struct {
 	Name, Driver, Node string
 	UsedBy             []string
+	// Status is where the copies of a local volume are. It is nil unless View.TracksVolumes is set.
+	Status *volumestatus.Volume
 }
 
 // Secret is a secret or config, without its content.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -36,6 +37,8 @@ type problem struct {
 	Reason  reason
 	Since   time.Time
 	Paused  bool // the update, which can be rolled back
+	// LacksData is set if a replica waits for its volume. That does not end by itself.
+	LacksData bool
 }
 
 // totals are sums over the cluster.
@@ -103,10 +106,13 @@ func namesOf(all []problem) string {
 }
 
 func severity(p problem) int {
-	if p.State.Health == model.Failed {
+	switch {
+	case p.LacksData:
 		return 0
+	case p.State.Health == model.Failed:
+		return 1
 	}
-	return 1
+	return 2
 }
 
 // missing returns how many tasks a service lacks. Jobs need those that have not completed.
@@ -146,8 +152,25 @@ func problemOf(s *model.Service) (problem, bool) {
 	if s.Problem != "" && p.State.Health == model.Waiting {
 		p.State = state{model.Failed, "failing"}
 	}
+	if t := firstWithoutData(s); t != nil {
+		p.LacksData, p.State = true, state{model.Failed, "waits for data"}
+		p.Reason = reason{sentences[extension.WaitsForVolume], t.Name + " " + t.Error}
+	}
 	p.Summary = strings.Join(summary, ". ")
 	return p, len(summary) > 0
+}
+
+// firstWithoutData returns the first task of a service that waits for the data of a volume, or nil.
+func firstWithoutData(s *model.Service) *model.Task {
+	if s.Problem == "" {
+		return nil
+	}
+	for _, t := range s.Tasks {
+		if t.State == "pending" && t.Wanted() && extension.CauseOf(t.Error) == extension.WaitsForVolume {
+			return t
+		}
+	}
+	return nil
 }
 
 // troubleSince returns the earliest time at which a wanted task that does not run reached its state.

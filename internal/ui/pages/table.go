@@ -143,7 +143,8 @@ func networkText(n *model.Network) string {
 }
 
 func volumeText(v *model.Volume) string {
-	return text(v.Name, v.Driver, v.Node, strings.Join(v.UsedBy, " "))
+	p := placeOf(v)
+	return text(v.Name, v.Driver, p.Node, p.State.Word, strings.Join(p.Copies, " "), strings.Join(v.UsedBy, " "))
 }
 
 func secretText(s *model.Secret) string { return text(s.Name, strings.Join(s.UsedBy, " "), s.ID) }

@@ -33,6 +33,7 @@ func functions() template.FuncMap {
 		"updateState":    updateState,
 		"serviceState":   serviceState,
 		"explainNode":    explainNode,
+		"placeOf":        placeOf,
 		"why":            why,
 		"join":           func(all []string) string { return strings.Join(all, ", ") },
 	}

@@ -1,0 +1,81 @@
+package pages
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+// manyCopies is the most nodes that a cell of the list of volumes names.
+const manyCopies = 5
+
+// volumePlace is where the data of a volume is, in words.
+type volumePlace struct {
+	Node     string // with the current copy; for untracked volumes, all nodes with a copy
+	State    state  // without a word if the swarm does not track the volume
+	Sentence string // what is wrong, or what happens now
+	Copies   []string
+}
+
+func placeOf(v *model.Volume) volumePlace {
+	s := v.Status
+	if s == nil {
+		return volumePlace{Node: v.Node}
+	}
+	if s.State == volumestatus.Untracked {
+		return volumePlace{Node: strings.Join(copyNames(s.Unrecorded), ", ")}
+	}
+	p := volumePlace{Copies: append(copyNames(s.Copies), copyNames(s.Unrecorded)...)}
+	if s.Current != nil {
+		p.Node = s.Current.Node.String()
+	}
+	p.State, p.Sentence = volumeState(s)
+	return p
+}
+
+func volumeState(s *volumestatus.Volume) (state, string) {
+	switch {
+	case s.Move != nil:
+		step := string(s.Move.Phase)
+		if s.Move.Phase == localvolume.Copying && s.Move.Size > 0 {
+			step = fmt.Sprintf("%d%% copied", min(100, 100*s.Move.Copied/s.Move.Size))
+		}
+		return state{model.Waiting, "moving"}, fmt.Sprintf("To %s: %s.", s.Move.To, step)
+	case s.State == localvolume.Ambiguous:
+		return state{model.Failed, "ambiguous"}, "Several nodes have data. Choose one: skep volume use " + s.Name + " NODE"
+	case s.State == localvolume.Missing:
+		return state{model.Failed, "missing"}, "The volume has vanished from its node."
+	case s.State == localvolume.GivenUp:
+		return state{model.Inactive, "given up"}, "Its next writer starts with an empty volume."
+	case s.State != localvolume.Placed:
+		return state{model.Inactive, string(s.State)}, ""
+	case s.Current != nil && s.Current.Node.Down:
+		return state{model.Failed, "node down"}, ""
+	case s.LastMove != nil && s.LastMove.Error != "":
+		return state{model.Healthy, "current"}, fmt.Sprintf("The move to %s was undone: %s", s.LastMove.To, s.LastMove.Error)
+	}
+	return state{model.Healthy, "current"}, ""
+}
+
+// copyOrigins says why a copy is not the current one.
+var copyOrigins = map[localvolume.CopyOrigin]string{
+	localvolume.Moved:     " (older, left by a move)",
+	localvolume.Abandoned: " (older, given up)",
+	localvolume.Found:     " (found with data)",
+	localvolume.Separate:  " (of another service)",
+}
+
+// copyNames returns the nodes of the first copies, each with the copy's origin.
+func copyNames(copies []*volumestatus.Copy) []string {
+	var names []string
+	for _, c := range copies[:min(len(copies), manyCopies)] {
+		names = append(names, c.Node.String()+copyOrigins[c.Origin])
+	}
+	if len(copies) > manyCopies {
+		names = append(names, count(len(copies)-manyCopies)+" more")
+	}
+	return names
+}

@@ -1,0 +1,66 @@
+package pages
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+func TestPlaceOf_saysWhereTheDataIs(t *testing.T) {
+	type status = volumestatus.Volume
+	n1, n2 := volumestatus.Node{Hostname: "n1"}, volumestatus.Node{Hostname: "n2"}
+	current := &volumestatus.Copy{Node: n1}
+	for want, s := range map[string]*status{
+		"|||":       nil,
+		"n1, n2|||": {State: volumestatus.Untracked, Unrecorded: []*volumestatus.Copy{current, {Node: n2}}},
+		"n1|current||n2 (older, left by a move)": {
+			State: localvolume.Placed, Current: current, Copies: []*volumestatus.Copy{{Node: n2, Origin: localvolume.Moved}},
+		},
+		"n1|moving|To n2: 25% copied.|": {
+			State: localvolume.Placed, Current: current,
+			Move: &volumestatus.Move{To: n2, Phase: localvolume.Copying, Copied: 1, Size: 4},
+		},
+		"n1|current|The move to n2 was undone: full|": {
+			State: localvolume.Placed, Current: current, LastMove: &volumestatus.MoveResult{To: n2, Error: "full"},
+		},
+		"n3|node down||": {State: localvolume.Placed, Current: &volumestatus.Copy{Node: volumestatus.Node{ID: "n3", Down: true}}},
+		"n1|missing|The volume has vanished from its node.|": {State: localvolume.Missing, Current: current},
+	} {
+		p := placeOf(&model.Volume{Status: s})
+		if got := strings.Join([]string{p.Node, p.State.Word, p.Sentence, strings.Join(p.Copies, ", ")}, "|"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestVolumes_haveStatesOnlyIfTheManagersTrackThem(t *testing.T) {
+	v := shop(time.Now())
+	v.Volumes[0].Status = &volumestatus.Volume{State: localvolume.GivenUp}
+	for _, tracks := range []bool{false, true} {
+		v.TracksVolumes = tracks
+		body := get(t, New(newFakeFeed(v), Options{}), "/volumes").Body.String()
+		if strings.Contains(body, "Other copies") != tracks || strings.Contains(body, "given up") != tracks {
+			t.Errorf("tracks volumes: %v, got\n%s", tracks, body)
+		}
+	}
+}
+
+func TestProblems_beginWithReplicasThatWaitForTheirData(t *testing.T) {
+	v, message := shop(time.Now()), extension.VolumeWaitMessage("data on n2, which is down")
+	v.Services = append(v.Services, &model.Service{
+		Name: "queue", Desired: 4, Running: 1, Problem: extension.NoSuitableNodeMessage(""),
+		Tasks: []*model.Task{
+			{Name: "queue.1", State: "pending", Desired: "shutdown", Error: extension.VolumeWaitMessage("old")},
+			{Name: "queue.2", State: "pending", Desired: "running", Error: message},
+		},
+	})
+	p := problemsOf(v)[0]
+	if p.Name != "queue" || p.State.Word != "waits for data" || p.Reason.Message != "queue.2 "+message {
+		t.Errorf("the first problem is %+v", p)
+	}
+}
