@@ -38,6 +38,14 @@ services:
     command: [tiny, serve, ":8080"]
     networks: [app]
     deploy: {replicas: 2, endpoint_mode: dnsrr, update_config: {order: start-first, monitor: 1s}}
+  db:
+    image: tiny:1
+    command: [tiny, serve, ":8080"]
+    networks: [app]
+    volumes: ["data:/data"]
+    deploy: {endpoint_mode: dnsrr, update_config: {order: start-first, monitor: 1s}}
+volumes:
+  data: {}
 networks:
   app: {driver: overlay}
   open: {driver: overlay, attachable: true}
@@ -133,8 +141,8 @@ func (l *tasksLab) awaitTasks(t *testing.T) {
 				running++
 			}
 		}
-		if err == nil && (running != 4 || len(all) != 4) {
-			err = fmt.Errorf("%d of %d tasks run, want 4", running, len(all))
+		if err == nil && (running != 5 || len(all) != 5) {
+			err = fmt.Errorf("%d of %d tasks run, want 5", running, len(all))
 		}
 		return err
 	})
@@ -211,6 +219,7 @@ func TestTasksMoveFromEngines(t *testing.T) {
 	}
 	defer api.Close()
 
+	home := l.volumeHosts(t)
 	first := l.machines[0]
 	l.docker(t, first.Host(), "run", "-d", "--name", "guest", "--network", "shop_open", "--network-alias", "visitor", tasksImage, "tiny", "serve", ":8080")
 	stopOld := l.asking(t, first, "shop_client", "http://tasks.web:8080/", "http://web:8080/")
@@ -257,8 +266,8 @@ func TestTasksMoveFromEngines(t *testing.T) {
 	labtest.Eventually(t, time.Minute, func() error {
 		return exec.Command(l.cli, "-H", l.machines[1].Host(), "exec", l.container(t, l.machines[1], "shop_web"), "tiny", "get", "http://guest:8080/", "http://visitor:8080/").Run()
 	})
-	if all := l.docker(t, l.host, "stack", "ps", "-q", "shop"); len(strings.Fields(all)) != 8 {
-		t.Errorf("each of 4 tasks must be replaced once, but there were %d tasks", len(strings.Fields(all)))
+	if all := l.docker(t, l.host, "stack", "ps", "-q", "shop"); len(strings.Fields(all)) != 10 {
+		t.Errorf("each of 5 tasks must be replaced once, but there were %d tasks", len(strings.Fields(all)))
 	}
 	moved := l.deploy(t)
 	kept := func(ids string) string { return strings.Join(strings.SplitN(ids, "\n", 3)[:2], "\n") }
@@ -268,4 +277,34 @@ func TestTasksMoveFromEngines(t *testing.T) {
 	if again := l.deploy(t); again != moved {
 		t.Errorf("the same stack file changed\n%s\nto\n%s", moved, again)
 	}
+	t.Run("a replica stays with its volume", func(t *testing.T) {
+		l.docker(t, l.host, "node", "update", "--availability", "pause", home)
+		l.docker(t, l.host, "service", "update", "--detach", "--force", "shop_db")
+		labtest.Eventually(t, time.Minute, func() error {
+			var info struct{ Warnings []string }
+			err := labtest.Get(l.host, "/info", &info)
+			want := "shop_db.1 waits for the volume shop_data on " + home
+			if err == nil && !strings.Contains(strings.Join(info.Warnings, "\n"), want) {
+				err = fmt.Errorf("docker info warns %q, want %q", info.Warnings, want)
+			}
+			return err
+		})
+		l.docker(t, l.host, "node", "update", "--availability", "active", home)
+		l.awaitTasks(t)
+		if now := l.volumeHosts(t); now != home {
+			t.Errorf("the volume was on %s, and is on %s", home, now)
+		}
+	})
+}
+
+// volumeHosts returns the names of the machines that have the stack's volume.
+func (l *tasksLab) volumeHosts(t *testing.T) string {
+	t.Helper()
+	var names []string
+	for _, m := range l.machines {
+		if strings.Contains(l.docker(t, m.Host(), "volume", "ls", "-q"), "shop_data") {
+			names = append(names, m.Name)
+		}
+	}
+	return strings.Join(names, " ")
 }
