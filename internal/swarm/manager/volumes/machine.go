@@ -7,7 +7,7 @@ import (
 )
 
 // Successor returns the ID of the skep node on the same host if nodeID is a stock Docker Engine that is
-// paused or drained. Otherwise it returns nodeID.
+// paused or drained, and that skep node takes its tasks over. Otherwise it returns nodeID.
 //
 // During `skep takeover --tasks`, a host is in the swarm twice, and both nodes see the same volumes.
 func Successor(v *store.View, nodeID string) string {
@@ -15,8 +15,11 @@ func Successor(v *store.View, nodeID string) string {
 	if !extension.Stock(n) || n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE {
 		return nodeID
 	}
+	// Before the tasks move, skep's nodes are drained, and an engine may be paused or drained for maintenance.
+	tasksMove := extension.MovesTasks(v.Cluster())
 	for other := range v.Nodes.ByHostname(n.GetDescription().GetHostname()) {
-		if SameHost(n, other) && extension.CapabilitiesOf(other.GetDescription()).Skep {
+		takesOver := tasksMove || other.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+		if takesOver && SameHost(n, other) && extension.CapabilitiesOf(other.GetDescription()).Skep {
 			return other.GetId()
 		}
 	}
