@@ -64,7 +64,8 @@ func TestVolumeEvents_followTheRecord(t *testing.T) {
 		old := recordObject(r)
 		c.change(r)
 		var got []string
-		for _, ev := range volumeEvents(&swarmv1.WatchMessage_Event{Action: updated, Object: recordObject(r), OldObject: old}) {
+		change := &swarmv1.WatchMessage_Event{Action: updated, Object: recordObject(r), OldObject: old}
+		for _, ev := range volumeEvents(change) {
 			got = append(got, fmt.Sprint(ev.Action, " ", ev.Actor.Attributes))
 			if ev.Type != "volume" || ev.Scope != "swarm" || ev.Actor.ID != "data" {
 				t.Errorf("%s: got %s", name, ev.Raw)

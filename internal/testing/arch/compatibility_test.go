@@ -161,6 +161,7 @@ func metricNames(t *testing.T) []string {
 		return metrics.Swarm{ID: "id", Manager: true, CertificateTo: time.Now(), Leader: &manager.Counts{
 			Nodes: some, Tasks: some,
 			EachNode: make([]manager.NodeState, 1), EachService: []manager.ServiceCounts{{Pending: some, UpdateState: "paused"}},
+			Volumes: manager.VolumeCounts{Waiting: map[manager.VolumeWait]int{{}: 1}, Moving: some},
 		}}
 	})
 	m.Request(http.MethodGet, "/info", http.StatusOK, 0)

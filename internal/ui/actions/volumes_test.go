@@ -28,7 +28,7 @@ func tracked(t *testing.T, change func(n2 *model.Node, db *swarm.Service)) *page
 
 func TestDialogs_sayWhatHappensToTheDataOfReplicas(t *testing.T) {
 	wantDialogs(t, tracked(t, nil), map[string][]string{
-		"node/node2/drain":     {"down during the copy: data of db.", "--volume-move-limit", "what is there: uploads of web."},
+		"node/node2/drain":     {"during the copy: data of db.", "--volume-move-limit", "what is there: uploads of web."},
 		"node/node2/pause":     {"wait until n2 is active again: data of db."},
 		"node/node2/remove":    {"The data of the volume data is given up"},
 		"service/db1/restart":  {"It stops before its successor starts", "start where their volumes are"},

@@ -31,7 +31,8 @@ func TestModel_showsTheStatusesOfVolumesIfTheManagerHasThem(t *testing.T) {
 		ID: "pages", Attributes: map[string]string{"name": "pages", "from": "n1", "to": "n2", "error": "full"},
 	}})
 	v = await(t, feed, func(v *model.View) bool { return v.TracksVolumes && len(v.Events) == 1 })
-	if len(v.Volumes) != 2 || !slices.Equal(v.Volumes[0].UsedBy, []string{"db"}) || v.Volumes[1].Status.State != localvolume.Placed {
+	all := v.Volumes
+	if len(all) != 2 || !slices.Equal(all[0].UsedBy, []string{"db"}) || all[1].Status.State != localvolume.Placed {
 		t.Errorf("got the volumes %+v", v.Volumes)
 	}
 	if got := v.Events[0].Detail; got != "n1 → n2: full" {

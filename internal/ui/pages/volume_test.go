@@ -14,7 +14,7 @@ import (
 func TestPlaceOf_saysWhereTheDataIs(t *testing.T) {
 	type status = volumestatus.Volume
 	n1, n2 := volumestatus.Node{Hostname: "n1"}, volumestatus.Node{Hostname: "n2"}
-	current := &volumestatus.Copy{Node: n1}
+	current, lost := &volumestatus.Copy{Node: n1}, &volumestatus.Copy{Node: volumestatus.Node{ID: "n3", Down: true}}
 	for want, s := range map[string]*status{
 		"|||":       nil,
 		"n1, n2|||": {State: volumestatus.Untracked, Unrecorded: []*volumestatus.Copy{current, {Node: n2}}},
@@ -28,7 +28,7 @@ func TestPlaceOf_saysWhereTheDataIs(t *testing.T) {
 		"n1|current|The move to n2 was undone: full|": {
 			State: localvolume.Placed, Current: current, LastMove: &volumestatus.MoveResult{To: n2, Error: "full"},
 		},
-		"n3|node down||": {State: localvolume.Placed, Current: &volumestatus.Copy{Node: volumestatus.Node{ID: "n3", Down: true}}},
+		"n3|node down||": {State: localvolume.Placed, Current: lost},
 		"n1|missing|The volume has vanished from its node.|": {State: localvolume.Missing, Current: current},
 	} {
 		p := placeOf(&model.Volume{Status: s})
