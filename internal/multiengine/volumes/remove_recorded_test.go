@@ -118,7 +118,7 @@ func TestRemoveVolume_ofAnOlderCopyRemovesExitedTasksOnly(t *testing.T) {
 				engines[0].SetState(id, container.State{Status: "exited"})
 			}
 			swarm := new(clustertest.Swarm)
-			swarm.SetVolumeRecord("db", recordOn(c.record))
+			swarm.SetVolume("db", recordOn(c.record))
 			err := swarm.Manage(t, multiengine.Config{}, engines...).Volumes.RemoveVolume(t.Context(), c.ref, false)
 			if removed := len(engines[0].Requests("DELETE /containers/")) > 0; removed != c.removed || (removed && err != nil) {
 				t.Errorf("container removed: %t; error: %v", removed, err)
