@@ -70,6 +70,8 @@ type Config struct {
 	EnsureNetwork func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
 	// OnRequest is passed to engine.Config.
 	OnRequest func(context.Context, *engine.Engine, *engine.Request, int, error)
+	// OnChange, if set, is called after the state or the inventory of an engine has changed. It must not block.
+	OnChange func(*engine.Engine)
 	// Experimental is reported by [info.Reporter.Info]; it has no other effect.
 	Experimental bool
 	// NodeNames makes lists, events and other responses show the names of objects on one
@@ -105,7 +107,7 @@ func New(cfg Config) (*Cluster, error) {
 		Policy: cfg.Policy, TLS: cfg.TLS, Logger: cfg.Logger, Dial: cfg.Dial,
 		RefreshMin: cfg.RefreshMin, RefreshMax: cfg.RefreshMax,
 		ProbeInterval: cfg.ProbeInterval, FailureRetry: cfg.FailureRetry,
-		NodeAttributes: cfg.NodeAttributes, Swarm: cfg.Swarm, OnRequest: cfg.OnRequest,
+		NodeAttributes: cfg.NodeAttributes, Swarm: cfg.Swarm, OnRequest: cfg.OnRequest, OnChange: cfg.OnChange,
 		NodeNames: cfg.NodeNames, StandaloneSwarm: cfg.StandaloneSwarm, Observer: (*clusterObserver)(c),
 	})
 	if err != nil {

@@ -398,6 +398,9 @@ func (e *Engine) checkIdentity(ctx context.Context) error {
 		if old.ID != id.ID {
 			return fmt.Errorf("%w: %s shows up with another ID: %s instead of %s", errAnotherEngine, e.addr, id.ID, old.ID)
 		}
+		if old.OwnID != id.OwnID { // the inventory of one engine must never appear under the ID of another
+			return fmt.Errorf("%w: the engine of node %s has a new ID", errAnotherEngine, id.Name)
+		}
 		if id.IP == "" {
 			id.IP = old.IP // resolving the host name has failed this time
 		}

@@ -16,6 +16,7 @@ import (
 // Identity describes an engine. It is immutable.
 type Identity struct {
 	ID     string // engine ID, independent of the address; in a swarm, the node ID
+	OwnID  string // the ID that the engine reports for itself, also in a swarm
 	Name   string // host name
 	IP     string // address at which published ports are reachable; "" if unknown
 	Labels map[string]string
@@ -119,7 +120,7 @@ func newIdentity(info infoAnswer, version versionAnswer) (*Identity, error) {
 		}
 	}
 	id := &Identity{
-		ID: info.ID, Name: info.Name, CPUs: info.NCPU, Memory: info.MemTotal,
+		ID: info.ID, OwnID: info.ID, Name: info.Name, CPUs: info.NCPU, Memory: info.MemTotal,
 		ServerVersion: info.ServerVersion, API: api, MinAPI: minAPI,
 		OSType: info.OSType, OperatingSystem: info.OperatingSystem, Architecture: info.Architecture,
 		KernelVersion: info.KernelVersion, StorageDriver: info.Driver,

@@ -78,6 +78,7 @@ type Mount struct {
 	Name        string
 	Source      string
 	Destination string
+	RW          bool
 }
 
 // NetworkAttachment is the connection of a container to a network.

@@ -35,6 +35,7 @@ type Config struct {
 	NodeAttributes  func(address string) *NodeAttributes
 	Swarm           Swarm
 	OnRequest       func(context.Context, *engine.Engine, *engine.Request, int, error)
+	OnChange        func(*engine.Engine)
 	NodeNames       bool
 	StandaloneSwarm bool
 
@@ -123,6 +124,9 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, fmt.Errorf("cluster needs a placement policy")
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	if cfg.OnChange == nil {
+		cfg.OnChange = func(*engine.Engine) {}
+	}
 	return &Cluster{
 		Config:      cfg,
 		inspects:    engine.NewLimiter(maxInspects),
@@ -324,6 +328,16 @@ func (c *Cluster) ByAddress() map[string]*engine.Engine {
 		engines[address] = m.Engine
 	}
 	return engines
+}
+
+// EngineAt returns the engine with an address, or nil.
+func (c *Cluster) EngineAt(address string) *engine.Engine {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if m := c.members[address]; m != nil {
+		return m.Engine
+	}
+	return nil
 }
 
 // EngineOfNode returns the engine with the given [engine.Identity] ID.

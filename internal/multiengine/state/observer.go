@@ -21,6 +21,7 @@ func (o *observer) EngineState(e *engine.Engine, from, to engine.State, err erro
 	c.Config.Logger.Log(context.Background(), level, "engine state", "engine", e.Name(), "addr", e.Address().String(),
 		"from", from.String(), "to", to.String(), "err", err)
 	c.Config.Observer.EngineState(e, from, to)
+	c.Config.OnChange(e)
 	if to == engine.Pending || to == engine.Disconnected {
 		c.releaseID(e)
 	}
@@ -52,6 +53,7 @@ func (c *Cluster) releaseID(e *engine.Engine) {
 func (o *observer) EngineContainers(e *engine.Engine, put, gone []*engine.Container) {
 	c := (*Cluster)(o)
 	c.Config.Observer.EngineContainers(e, put, gone)
+	c.Config.OnChange(e)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dropContainers(e, gone)
@@ -76,6 +78,7 @@ func (c *Cluster) dropContainers(e *engine.Engine, gone []*engine.Container) {
 
 func (o *observer) EngineObjects(e *engine.Engine) {
 	c := (*Cluster)(o)
+	c.Config.OnChange(e)
 	c.mu.Lock()
 	m := c.members[e.Address().String()]
 	if m == nil || m.Engine != e {

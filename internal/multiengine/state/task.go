@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/engine"
 )
 
 // Labels of the containers of swarm tasks, in Docker's swarm mode and in skep's.
@@ -93,6 +95,9 @@ func (c *Cluster) Unowned(ref string, force bool) (*Container, error) {
 
 // IsTask reports whether a container is a task of a swarm.
 func IsTask(c *Container) bool { return hasTaskLabel(c.Labels) }
+
+// IsTaskContainer is IsTask for a container in an engine's inventory.
+func IsTaskContainer(c *engine.Container) bool { return hasTaskLabel(c.Labels) }
 
 func hasTaskLabel(labels map[string]string) bool {
 	_, ok := labels[labelTask]

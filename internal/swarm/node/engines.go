@@ -11,6 +11,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
@@ -38,6 +39,8 @@ type Engines interface {
 	CopyImage(ctx context.Context, nodeID, image string) (imageID string, err error)
 	// Usage returns the CPU and memory that a task's container uses.
 	Usage(context.Context, *swarmv1.Task) (autoscaler.Usage, error)
+	// Volumes reads and copies the volumes of nodes.
+	Volumes() localvolume.Engines
 }
 
 // serveEngine makes this node's engine reachable for the swarm's managers until ctx is done.

@@ -165,6 +165,7 @@ func (m *membership) runManager(ctx context.Context) error {
 	}
 	if engines := m.node.components.Engines; engines != nil {
 		cfg.Others, cfg.Bring, cfg.Measure = engines.Reservations(), engines.CopyImage, engines.Usage
+		cfg.VolumeEngines = engines.Volumes()
 	}
 	it := manager.New(cfg)
 	var supervising sync.WaitGroup

@@ -23,6 +23,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/router"
 	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/node"
@@ -45,6 +46,7 @@ type Engine struct {
 	cluster      *multiengine.Cluster
 	engines      directory
 	reservations reservations
+	volumes      *volumes
 
 	mu    sync.Mutex
 	ready chan struct{} // closed once all engines have been contacted; guarded by mu
@@ -73,16 +75,18 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{cfg: cfg, node: n, state: swarmstate.New(n), ready: make(chan struct{})}
+	inventories := newInventories(func(address string) *engine.Engine { return e.cluster.EngineAt(address) })
 	e.cluster, err = multiengine.New(multiengine.Config{
 		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,
 		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork,
-		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log),
+		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log), OnChange: inventories.markChanged,
 		// Only the leader reschedules containers of failed nodes.
 		Term: func(ctx context.Context) (context.Context, bool) { return ctx, e.node.Leads() },
 	})
 	if err != nil {
 		return nil, err
 	}
+	e.volumes = &volumes{inventories: inventories, directory: &e.engines}
 	options := cfg.Options
 	options.APIVersion = e.cluster.APIVersion
 	// Requests are translated to the API version of each engine, so clients may use newer
@@ -117,6 +121,7 @@ func (e *Engine) Run(ctx context.Context) {
 	lists := make(chan []string)
 	wg.Go(func() { e.cluster.Run(ctx, lists) })
 	wg.Go(func() { e.reservations.run(ctx, e.cluster, &e.engines) })
+	wg.Go(func() { e.volumes.run(ctx) })
 	for ctx.Err() == nil {
 		changed := e.node.Changed()
 		managing, over := context.WithCancel(ctx)
@@ -145,6 +150,9 @@ func (e *Engine) Run(ctx context.Context) {
 
 func (e *Engine) updateNodes(ctx context.Context, all []node.Machine, lists chan<- []string) {
 	addresses, others, changed := e.engines.update(all)
+	if others || len(changed) > 0 {
+		e.volumes.setNodes(e.engines.nodeIDs())
+	}
 	if others {
 		select {
 		case lists <- addresses:
@@ -223,6 +231,9 @@ func (e *Engine) DialNode(ctx context.Context, name string) (net.Conn, error) {
 
 // Reservations implements node.Engines.
 func (e *Engine) Reservations() scheduler.Others { return &e.reservations }
+
+// Volumes implements node.Engines.
+func (e *Engine) Volumes() localvolume.Engines { return e.volumes }
 
 // Usage implements node.Engines.
 func (e *Engine) Usage(ctx context.Context, t *swarmv1.Task) (autoscaler.Usage, error) {
