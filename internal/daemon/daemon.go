@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,7 +26,9 @@ import (
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/swarmengine"
+	"github.com/skep/skep/internal/swarm/volumecopy"
 )
 
 // DaemonConfig configures `skep daemon`.
@@ -115,13 +118,15 @@ func openAudit(cfg DaemonConfig) (*audit.Log, error) {
 
 // nodeDaemon holds the components of `skep daemon` other than its API server.
 type nodeDaemon struct {
-	cfg       DaemonConfig
-	node      *node.Node
-	dataPlane *network.DataPlane // nil if this machine cannot run overlay networks
-	networks  node.Networks      // dataPlane, or nil
-	executor  *docker.Executor
-	engines   *swarmengine.Engine
-	handler   *engineproxy.Proxy
+	cfg        DaemonConfig
+	node       *node.Node
+	dataPlane  *network.DataPlane // nil if this machine cannot run overlay networks
+	networks   node.Networks      // dataPlane, or nil
+	executor   *docker.Executor
+	engines    *swarmengine.Engine
+	volumes    *volumecopy.Server
+	ownManager *rpc.Pipe // takes the place of a tunnel for this node's own manager
+	handler    *engineproxy.Proxy
 	// taskHandler serves the swarm API, but only the containers of this machine, as a manager of
 	// Docker's swarm mode does. Programs that run on every node rely on that.
 	taskHandler *engineproxy.Proxy
@@ -132,7 +137,7 @@ type nodeDaemon struct {
 func assemble(
 	cfg DaemonConfig, local engine.Address, credentials *apiserver.Credentials, options dockerapi.Options,
 ) (_ *nodeDaemon, err error) {
-	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node)}
+	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: rpc.NewPipe()}
 	tasks := docker.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),
 		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Logger: cfg.Logger,
@@ -150,9 +155,13 @@ func assemble(
 	provide := func(ctx context.Context, name string) (func(), error) {
 		return d.executor.Provide(ctx, name, d.node.FindNetwork)
 	}
+	d.volumes, err = volumecopy.NewServer(cfg.Engine, credentials.Dial, cfg.EngineAPI == engineproxy.Full, cfg.Logger)
+	if err != nil {
+		return nil, err
+	}
 	d.engines, err = swarmengine.New(d.node, swarmengine.Config{
 		Local: local, IncludesLocal: cfg.EngineAPI != engineproxy.None, Dial: credentials.Dial, ProvideNetwork: provide,
-		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
+		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, DialOwn: d.ownManager.Dial, Options: options, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, err
@@ -160,7 +169,7 @@ func assemble(
 	doctor.Dial = d.engines.DialNode
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
-		Networks: provide, Doctor: doctor, Options: options, Logger: cfg.Logger,
+		Networks: provide, Doctor: doctor, Volumes: d.volumes, Options: options, Logger: cfg.Logger,
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks
@@ -196,18 +205,31 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 
 // engineAPI returns the access that the swarm's managers have to the local engine.
 func (d *nodeDaemon) engineAPI() node.EngineAPI {
-	api := node.EngineAPI{Access: string(d.cfg.EngineAPI)}
+	api := node.EngineAPI{Access: string(d.cfg.EngineAPI), MovesVolumes: d.volumes.CanCopy()}
 	if d.cfg.EngineAPI != engineproxy.None {
 		api.Serve = func(ctx context.Context, managers net.Listener) {
-			s := dockerapi.NewServer(d.handler.ManagerHandler(d.cfg.EngineAPI), d.cfg.Logger)
-			// A stopping node has no session any more, and managers notice that within seconds.
-			s.Grace = engineAPIGrace
-			if err := s.Serve(ctx, managers); err != nil {
-				d.cfg.Logger.Error("cannot serve the engine API to managers any more", "err", err)
-			}
+			d.serveManagers(ctx, managers, d.handler.ManagerHandler(d.cfg.EngineAPI))
 		}
 	}
 	return api
+}
+
+func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener, handler http.Handler) {
+	s := dockerapi.NewServer(handler, d.cfg.Logger)
+	// A stopping node has no session any more, and managers notice that within seconds.
+	s.Grace = engineAPIGrace
+	if err := s.Serve(ctx, managers); err != nil {
+		d.cfg.Logger.Error("cannot serve the engine API to managers any more", "err", err)
+	}
+}
+
+// serveOwnManager serves this node's manager with the same limits and audit log as the others.
+func (d *nodeDaemon) serveOwnManager(ctx context.Context) {
+	handler := d.handler.ManagerHandler(d.cfg.EngineAPI)
+	d.serveManagers(ctx, d.ownManager, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.RemoteAddr = d.node.Local().NodeID
+		handler.ServeHTTP(w, r)
+	}))
 }
 
 // run runs the components until ctx is done and the API server has stopped. They stop after it,
@@ -236,6 +258,8 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 		})
 	}
 	running.Go(func() { d.engines.Run(serving) })
+	running.Go(func() { d.volumes.Run(serving) })
+	running.Go(func() { d.serveOwnManager(serving) })
 	running.Go(func() { memtrim.Run(serving) })
 	if d.dataPlane != nil {
 		running.Go(func() {

@@ -196,8 +196,8 @@ func TestUnits_passSystemdAnalyze(t *testing.T) {
 		}
 	}
 	// The exposure level of systemd-analyze security, from 0 to 100. The daemon creates
-	// networks and therefore needs many capabilities.
-	for name, most := range map[string]string{"skep.service": "25", "skep-daemon.service": "50"} {
+	// networks and copies volumes, and therefore needs many capabilities.
+	for name, most := range map[string]string{"skep.service": "25", "skep-daemon.service": "52"} {
 		out, err := exec.Command(analyze, "security", "--offline=yes", "--threshold="+most, filepath.Join(dir, name)).CombinedOutput()
 		if err != nil {
 			t.Errorf("%s: %v\n%s", name, err, out)

@@ -94,6 +94,9 @@ func subjectOf(r *http.Request) subject {
 			s.settings = "replace"
 		}
 	}
+	if volume, ok := strings.CutPrefix(name, "volume-data/"); ok && collection == "skep" {
+		s.object, s.name = "volume", strings.TrimSuffix(volume, "/usage")
+	}
 	s.object = plainName(s.object[:min(len(s.object), maxKind)])
 	return s
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/swarm/swarmapi"
+	"github.com/skep/skep/internal/swarm/volumecopy"
 )
 
 // Access is the level of access that managers have to this node's engine.
@@ -52,6 +53,9 @@ func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Acce
 	case asked == doctorPath:
 		r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
 		return p.doctor(w, r)
+	case strings.HasPrefix(r.URL.Path, volumecopy.Prefix) && p.volumes != nil:
+		p.volumes.ServeHTTP(w, r)
+		return nil
 	}
 	return p.forwardToEngine(w, r)
 }
@@ -83,4 +87,5 @@ var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
 	`/distribution/.+/json`,
 	`/(networks|volumes)(/.+)?`,
 	doctorPath,
+	volumecopy.Prefix + `[^/]+/usage`,
 }, "|") + `)$`)

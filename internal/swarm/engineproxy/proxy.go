@@ -29,6 +29,8 @@ type Config struct {
 	// networks.
 	Networks func(ctx context.Context, name string) (release func(), err error)
 	Doctor   Doctor
+	// Volumes serves the paths below volumecopy.Prefix, to managers only. It may be nil.
+	Volumes http.Handler
 	// Options configure the middleware. New sets APIVersion, MaxVersion and Audit.TaskOf.
 	Options dockerapi.Options
 	Logger  *slog.Logger // nil discards
@@ -45,6 +47,7 @@ type Proxy struct {
 	logger     *slog.Logger
 	networks   func(ctx context.Context, name string) (release func(), err error)
 	examiner   Doctor
+	volumes    http.Handler
 	auditLog   *audit.Log
 	handler    http.Handler // all routes, with middleware
 	routes     http.Handler // the swarm's routes only
@@ -59,7 +62,7 @@ func New(cfg Config) (*Proxy, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	upstream := newUpstream(address, cfg.TLS)
 	p := &Proxy{
-		engine: upstream, node: cfg.Node,
+		engine: upstream, node: cfg.Node, volumes: cfg.Volumes,
 		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
 	}
 	p.swarm = swarmapi.New(cfg.Node, upstream)

@@ -61,7 +61,7 @@ type Usage struct {
 	Bytes int64
 	// Files counts all entries of its directories.
 	Files int64
-	// Free is the free space of the file system that has the node's volumes, in bytes.
+	// Free is the space that a copy may take on the node, in bytes: a reserve of its disk always stays free.
 	Free int64
 	// Immovable says why the volume cannot be copied from or to this node. It is empty if it can.
 	Immovable string

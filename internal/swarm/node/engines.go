@@ -26,6 +26,8 @@ import (
 type EngineAPI struct {
 	// Access is full, read or none. Other nodes see it.
 	Access string
+	// MovesVolumes is set if managers can copy volumes from and to this node.
+	MovesVolumes bool
 	// Serve serves connections from managers until ctx is done; see [tunnel.Conn]. It is nil without
 	// access.
 	Serve func(ctx context.Context, managers net.Listener)

@@ -38,11 +38,12 @@ func (p *Pipe) Connect(opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///pipe", append(append(dialOptions(), opts...),
 		grpc.WithUnaryInterceptor(p.invoke),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.dial(ctx) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.Dial(ctx) }),
 	)...)
 }
 
-func (p *Pipe) dial(ctx context.Context) (net.Conn, error) {
+// Dial returns a connection to the server that serves p.
+func (p *Pipe) Dial(ctx context.Context) (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	select {
 	case p.waiting <- &pipeConn{theirs}:

@@ -59,6 +59,8 @@ type Config struct {
 	Local         engine.Address  // this machine's engine
 	IncludesLocal bool            // managers may send requests to it
 	Dial          engine.DialFunc // for engines with a network address
+	// DialOwn connects to the API that this node offers to managers. Its own manager has no tunnel to it.
+	DialOwn func(context.Context) (net.Conn, error)
 	// ProvideNetwork creates a network of the swarm on the local engine, until release is called.
 	ProvideNetwork func(ctx context.Context, network string) (release func(), err error)
 	Strategy       string
@@ -86,7 +88,7 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.volumes = &volumes{inventories: inventories, directory: &e.engines}
+	e.volumes = &volumes{inventories: inventories, directory: &e.engines, dial: e.dialDaemon}
 	options := cfg.Options
 	options.APIVersion = e.cluster.APIVersion
 	// Requests are translated to the API version of each engine, so clients may use newer
@@ -105,6 +107,14 @@ func (e *Engine) dial(ctx context.Context, network, target string) (net.Conn, er
 		return e.cfg.Dial(ctx, e.cfg.Local.Network, e.cfg.Local.Target)
 	}
 	return e.node.DialEngine(ctx, target)
+}
+
+// dialDaemon connects to the API that a node offers to managers.
+func (e *Engine) dialDaemon(ctx context.Context, nodeID string) (net.Conn, error) {
+	if nodeID == e.node.Local().NodeID {
+		return e.cfg.DialOwn(ctx)
+	}
+	return e.node.DialEngine(ctx, nodeID)
 }
 
 func (e *Engine) ensureNetwork(ctx context.Context, on *engine.Engine, network string) (func(), error) {

@@ -1,11 +1,14 @@
 package swarmengine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -13,12 +16,13 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/fanout"
 	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/volumecopy"
 )
 
 const (
 	// refreshTimeout is how long Refresh waits for nodes.
 	refreshTimeout = 5 * time.Second
-	// measureTimeout is how long a node may take to measure a volume.
+	// measureTimeout is how long an engine may take to measure its volumes.
 	measureTimeout = 10 * time.Minute
 )
 
@@ -26,6 +30,8 @@ const (
 type volumes struct {
 	*inventories
 	directory *directory
+	// dial connects to the API that a node with skep offers to managers.
+	dial func(ctx context.Context, node string) (net.Conn, error)
 }
 
 // engineOf returns the engine of a node, or an error if it does not answer.
@@ -69,16 +75,95 @@ func (v *volumes) Refresh(ctx context.Context, nodes []string) map[string]localv
 	return fresh
 }
 
+// serverOf returns the connection to the volumes of a node.
+func (v *volumes) serverOf(node string) volumecopy.Node {
+	return volumecopy.Node{Name: v.nameOf(node), Dial: func(ctx context.Context) (net.Conn, error) {
+		address, _ := v.directory.addressOfNode(node)
+		if address != (engine.Address{Network: engine.NodeNetwork, Target: node}).String() {
+			return nil, volumecopy.ErrUnsupported
+		}
+		return v.dial(ctx, node)
+	}}
+}
+
+// whileAnswering calls do with a context that ends when the engine of the source or the target stops answering.
+// That notices a power cut much sooner than a timeout. Either node may be empty.
+func (v *volumes) whileAnswering(ctx context.Context, source, target string, do func(context.Context) error) error {
+	check := func() error {
+		if _, err := v.engineOf(source); source != "" && err != nil {
+			return err
+		}
+		if _, err := v.engineOf(target); target != "" && err != nil {
+			return &localvolume.TargetError{Err: err}
+		}
+		return nil
+	}
+	changed := v.Changed()
+	if err := check(); err != nil {
+		return err
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watching.Go(func() {
+		for {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+			changed = v.Changed()
+			if err := check(); err != nil {
+				cancel(err)
+			}
+		}
+	})
+	if err := do(ctx); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
+}
+
 // IsEmpty implements localvolume.Engines.
 func (v *volumes) IsEmpty(ctx context.Context, node, volume string) (bool, error) {
-	exists, size, err := v.reportedSize(ctx, node, volume)
-	return err == nil && (!exists || size == 0), err
+	usage, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
+		return v.serverOf(node).Peek(ctx, volume)
+	})
+	if err != nil {
+		return false, err
+	}
+	return !usage.Exists || usage.Files == 0 && usage.Bytes == 0, nil
 }
 
 // Usage implements localvolume.Engines.
-func (v *volumes) Usage(ctx context.Context, node, volume string, _ int64) (localvolume.Usage, error) {
-	exists, size, err := v.reportedSize(ctx, node, volume)
-	return localvolume.Usage{Exists: exists, Bytes: max(size, 0), Immovable: errNoCopies.Error()}, err
+func (v *volumes) Usage(ctx context.Context, node, volume string, limit int64) (localvolume.Usage, error) {
+	u, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
+		return v.serverOf(node).Usage(ctx, volume, limit)
+	})
+	usage := localvolume.Usage{Exists: u.Exists, Bytes: max(u.Bytes, 0), Files: u.Files, Free: u.Free}
+	if u.Immovable != "" {
+		usage.Immovable = fmt.Sprintf("node %s cannot copy volume %s: %s", v.nameOf(node), volume, u.Immovable)
+	}
+	return usage, err
+}
+
+// measure returns the result of ask, or the size that the engine reports if the node cannot read the volume. Bytes
+// is negative if the size is unknown.
+func (v *volumes) measure(
+	ctx context.Context, node, volume string, ask func(context.Context) (volumecopy.Usage, error),
+) (usage volumecopy.Usage, err error) {
+	err = v.whileAnswering(ctx, node, "", func(ctx context.Context) (err error) {
+		usage, err = ask(ctx)
+		if errors.Is(err, volumecopy.ErrUnsupported) {
+			usage, err = volumecopy.Usage{Immovable: volumecopy.ErrUnsupported.Error()}, nil
+		}
+		if err == nil && !usage.Measured {
+			usage.Exists, usage.Bytes, err = v.reportedSize(ctx, node, volume)
+		}
+		return err
+	})
+	return usage, err
 }
 
 // reportedSize returns the size of a volume's files as its engine reports it, or -1 if it reports none.
@@ -104,7 +189,7 @@ func (v *volumes) reportedSize(ctx context.Context, node, volume string) (exists
 		err = e.Call(ctx, request, nil, &usage)
 	}
 	if err != nil {
-		return false, 0, fmt.Errorf("measure volume %s on node %s: %w", volume, v.nameOf(node), err)
+		return false, 0, fmt.Errorf("cannot measure volume %s on node %s: %w", volume, v.nameOf(node), err)
 	}
 	for _, found := range usage.Volumes {
 		if found.Name == volume && found.UsageData != nil {
@@ -114,15 +199,27 @@ func (v *volumes) reportedSize(ctx context.Context, node, volume string) (exists
 	return true, -1, nil
 }
 
-var errNoCopies = errors.New("nodes cannot copy volumes yet")
-
 // Copy implements localvolume.Engines.
-func (v *volumes) Copy(context.Context, string, string, string, string, func(int64)) error {
-	return errNoCopies
+func (v *volumes) Copy(ctx context.Context, volume, from, to, attempt string, progress func(copied int64)) error {
+	return v.whileAnswering(ctx, from, to, func(ctx context.Context) error {
+		return volumecopy.Copy(ctx, volume, v.serverOf(from), v.serverOf(to), attempt, progress)
+	})
 }
 
 // Install implements localvolume.Engines.
-func (v *volumes) Install(context.Context, string, string, string) error { return errNoCopies }
+func (v *volumes) Install(ctx context.Context, node, volume, attempt string) error {
+	return v.whileAnswering(ctx, "", node, func(ctx context.Context) error {
+		if err := v.serverOf(node).Install(ctx, volume, attempt); err != nil {
+			return err
+		}
+		v.Refresh(ctx, []string{node}) // so that the inventory has the volume before its record names the node
+		return nil
+	})
+}
 
 // Discard implements localvolume.Engines.
-func (v *volumes) Discard(context.Context, string, string, string) error { return nil }
+func (v *volumes) Discard(ctx context.Context, node, volume, attempt string) error {
+	return v.whileAnswering(ctx, "", node, func(ctx context.Context) error {
+		return v.serverOf(node).Discard(ctx, volume, attempt)
+	})
+}

@@ -48,7 +48,7 @@ var inSwarm = map[string][]string{
 	"ca/catest":                {"ca"},
 	"ca/enroll":                {"ca", "rpc"},
 	"engineinfo":               {"runoptions"},
-	"engineproxy":              {"node", "swarmapi"},
+	"engineproxy":              {"node", "swarmapi", "volumecopy"},
 	"localvolume":              {"agent/template"},
 	"manager":                  {"ca", "manager/...", "rpc", "runoptions", "rpc/tunnel"},
 	"manager/allocator":        {"manager/allocator/...", "manager/reported", "manager/store", "manager/tasks", "rpc"},
@@ -88,8 +88,9 @@ var inSwarm = map[string][]string{
 	"skeplabel":                {"runoptions"},
 	"swarmapi":                 {"node", "ca", "swarmapi/convert", "manager/control/validate", "volumestatus"},
 	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/volumeapi", "manager/watchapi", "rpc"},
-	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate"},
+	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate", "volumecopy"},
 	"swarmstate":               {"manager/store", "manager/volumes"},
+	"volumecopy":               {"volumecopy/archive"},
 }
 
 // foreign contains modules that must not be imported: skep replaces them, or they are

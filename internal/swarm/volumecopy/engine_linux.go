@@ -1,0 +1,234 @@
+package volumecopy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/docker/engine"
+)
+
+const (
+	// engineTimeout limits a request to the engine.
+	engineTimeout = time.Minute
+	// A copy leaves reserveShare of the target's file system free, but at most maxReserve bytes.
+	reserveShare = 0.05
+	maxReserve   = 1 << 30
+	// stagingName is the name of the directory that has staged data.
+	stagingName = "skep-staging"
+)
+
+// immovableError says why a volume cannot be copied from or to this node.
+type immovableError string
+
+func (e immovableError) Error() string { return string(e) }
+
+func (immovableError) Unwrap() error { return errdefs.ErrConflict }
+
+// localEngine finds the directories of the volumes of this machine's engine.
+type localEngine struct{ *engine.Engine }
+
+// storage is the data directory of an engine. Its paths have no symbolic links.
+type storage struct {
+	root, volumes string
+	userMapping   string
+	mountPoints   []string
+}
+
+// volume is a volume of the local driver, or the place for it.
+type volume struct {
+	*storage
+	name   string
+	exists bool
+	labels map[string]string
+}
+
+func (e localEngine) call(ctx context.Context, method, path string, query url.Values, in, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	defer cancel()
+	return e.Call(ctx, engine.Request{Method: method, Path: path, Query: query, Unversioned: true}, in, out)
+}
+
+// engineError drops the status of an engine's error, which managers would take for the Server's own.
+func engineError(err error) error {
+	return errors.New("its engine has failed: " + err.Error())
+}
+
+func (e localEngine) storage(ctx context.Context) (*storage, error) {
+	var info struct {
+		ID, DockerRootDir string
+		SecurityOptions   []string
+	}
+	if err := e.call(ctx, http.MethodGet, "/info", nil, nil, &info); err != nil {
+		return nil, engineError(err)
+	}
+	if slices.Contains(info.SecurityOptions, "name=rootless") {
+		return nil, immovableError("its engine is rootless")
+	}
+	root, rootErr := filepath.EvalSymlinks(info.DockerRootDir)
+	volumes, volumesErr := filepath.EvalSymlinks(filepath.Join(root, "volumes"))
+	// In a container, the path may be that of another engine. Engines before version 23 have no such file.
+	id, idErr := os.ReadFile(filepath.Join(root, "engine-id"))
+	otherEngine := idErr == nil && strings.TrimSpace(string(id)) != info.ID
+	if errors.Join(rootErr, volumesErr) != nil || otherEngine || !filepath.IsAbs(root) {
+		return nil, immovableError("its skep daemon does not see the engine's directory " + info.DockerRootDir)
+	}
+	s := &storage{root: root, volumes: volumes}
+	if slices.Contains(info.SecurityOptions, "name=userns") {
+		s.userMapping = filepath.Base(info.DockerRootDir)
+	}
+	var err error
+	s.mountPoints, err = readMountPoints()
+	return s, err
+}
+
+func readMountPoints() ([]string, error) {
+	table, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return nil, err
+	}
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	var points []string
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Split(line, " "); len(fields) > 4 {
+			points = append(points, unescape.Replace(fields[4]))
+		}
+	}
+	return points, nil
+}
+
+func isWithin(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
+
+// hasOwnMount reports whether the volumes are on another mount than the engine's directory. Files cannot be
+// renamed from one to the other then.
+func (s *storage) hasOwnMount() bool {
+	return slices.ContainsFunc(s.mountPoints, func(point string) bool {
+		return isWithin(s.volumes, point) != isWithin(s.root, point)
+	})
+}
+
+// stagingArea returns the directory for the staged data of a volume. The engine takes each directory in s.volumes
+// for a volume when it starts, so if they have their own mount, the only place is beside the volume's data.
+func (s *storage) stagingArea(volume string) string {
+	if s.hasOwnMount() {
+		return filepath.Join(s.volumes, volume, stagingName)
+	}
+	return filepath.Join(s.root, stagingName)
+}
+
+// stagingAreas returns all directories that may have staged data.
+func (s *storage) stagingAreas() ([]string, error) {
+	areas := []string{filepath.Join(s.root, stagingName)}
+	if !s.hasOwnMount() {
+		return areas, nil
+	}
+	entries, err := os.ReadDir(s.volumes)
+	for _, entry := range entries {
+		if entry.IsDir() {
+			areas = append(areas, filepath.Join(s.volumes, entry.Name(), stagingName))
+		}
+	}
+	return areas, err
+}
+
+// space returns the free bytes of the volumes' file system, and how many of them a copy must leave.
+func (s *storage) space() (free, reserve int64, err error) {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(s.volumes, &fs); err != nil {
+		return 0, 0, fmt.Errorf("read the free space of %s: %w", s.volumes, err)
+	}
+	size := float64(fs.Blocks) * float64(fs.Bsize)
+	return int64(fs.Bavail) * int64(fs.Bsize), int64(min(size*reserveShare, maxReserve)), nil
+}
+
+// volume returns a volume, which need not exist, or an immovableError.
+func (e localEngine) volume(ctx context.Context, name string) (*volume, error) {
+	s, err := e.storage(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var found struct {
+		Driver, Mountpoint string
+		Labels, Options    map[string]string
+	}
+	err = e.call(ctx, http.MethodGet, "/volumes/"+name, nil, nil, &found)
+	v := &volume{storage: s, name: name, exists: err == nil, labels: found.Labels}
+	switch {
+	case errdefs.IsNotFound(err):
+		return v, nil
+	case err != nil:
+		return nil, engineError(err)
+	case found.Driver != "local":
+		return nil, immovableError("the volume has the driver " + found.Driver)
+	case len(found.Options) > 0:
+		// Only their names: values may have passwords.
+		names := strings.Join(slices.Sorted(maps.Keys(found.Options)), ", ")
+		return nil, immovableError("the volume has driver options (" + names + "); copy its data by hand")
+	}
+	return v, v.checkDirectory(found.Mountpoint)
+}
+
+func (v *volume) dataDir() string { return filepath.Join(v.volumes, v.name, "_data") }
+
+// checkDirectory returns an error unless the volume is a plain directory at the usual place.
+func (v *volume) checkDirectory(mountpoint string) error {
+	resolved, err := filepath.EvalSymlinks(mountpoint)
+	if errors.Is(err, fs.ErrNotExist) {
+		return immovableError("its skep daemon does not see the volume's directory " + mountpoint)
+	}
+	if err != nil {
+		return err
+	}
+	if resolved != v.dataDir() {
+		return immovableError("the volume's directory is a link to " + resolved + "; copy its data by hand")
+	}
+	for _, point := range v.mountPoints {
+		if isWithin(point, filepath.Dir(resolved)) {
+			return immovableError("a file system is mounted at " + point + "; copy the volume's data by hand")
+		}
+	}
+	return nil
+}
+
+// create creates a volume unless it exists, and returns it.
+func (e localEngine) create(ctx context.Context, v *volume, labels map[string]string) (*volume, error) {
+	if v.exists {
+		return v, nil
+	}
+	request := map[string]any{"Name": v.name, "Driver": "local", "Labels": labels}
+	if err := e.call(ctx, http.MethodPost, "/volumes/create", nil, request, nil); err != nil {
+		return nil, engineError(err)
+	}
+	return e.volume(ctx, v.name)
+}
+
+// checkUnused returns an error if a container that runs or is paused mounts a volume.
+func (e localEngine) checkUnused(ctx context.Context, name string) error {
+	filters, err := json.Marshal(map[string][]string{"volume": {name}})
+	if err != nil {
+		return err
+	}
+	var running []struct{ Names []string }
+	err = e.call(ctx, http.MethodGet, "/containers/json", url.Values{"filters": {string(filters)}}, nil, &running)
+	if err != nil {
+		return engineError(err)
+	}
+	if len(running) == 0 {
+		return nil
+	}
+	container := strings.TrimPrefix(strings.Join(running[0].Names, ", "), "/")
+	return errdefs.ErrConflict.WithMessage("container " + container + " runs with the volume; stop it first")
+}

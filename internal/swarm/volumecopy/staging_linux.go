@@ -1,0 +1,144 @@
+package volumecopy
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/lib/wake"
+)
+
+// stagedLifetime is how long staged data is kept if no manager installs or discards it.
+const stagedLifetime = 24 * time.Hour
+
+// staging knows which staging directories are needed. All others are garbage, which sweep removes.
+type staging struct {
+	garbage wake.Signal
+
+	mu      sync.Mutex
+	running map[string]*operation  // by volume; guarded by mu, as is staged
+	staged  map[string]*stagedData // by volume
+}
+
+// operation is a change of a volume or its staged data.
+type operation struct {
+	attempt string
+	cancel  func()
+	done    chan struct{}
+}
+
+// stagedData is a copy of a volume. Only the volume's running operation uses its fields, except dir and since.
+type stagedData struct {
+	dir      string
+	since    time.Time
+	attempt  string
+	labels   map[string]string
+	complete bool
+}
+
+func newStaging() *staging {
+	return &staging{garbage: wake.New(), running: map[string]*operation{}, staged: map[string]*stagedData{}}
+}
+
+// begin waits until op is the only operation on a volume. It cancels the operations before it for which replaces
+// returns true: their leader may be gone.
+func (s *staging) begin(
+	ctx context.Context, volume string, op operation, replaces func(attempt string) bool,
+) (end func(), err error) {
+	op.done = make(chan struct{})
+	for {
+		s.mu.Lock()
+		other := s.running[volume]
+		if other == nil {
+			s.running[volume] = &op
+		}
+		s.mu.Unlock()
+		if other == nil {
+			return func() { s.end(volume, &op) }, nil
+		}
+		if other.cancel != nil && replaces(other.attempt) {
+			other.cancel()
+		}
+		select {
+		case <-other.done:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (s *staging) end(volume string, op *operation) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.running, volume)
+	close(op.done)
+}
+
+// create makes an empty directory in area for the data of a volume.
+func (s *staging) create(area, volume, attempt string) (*stagedData, error) {
+	data := &stagedData{dir: filepath.Join(area, randomid.New()), since: time.Now(), attempt: attempt}
+	s.mu.Lock()
+	s.staged[volume] = data
+	s.mu.Unlock()
+	return data, os.MkdirAll(data.dir, 0o700)
+}
+
+// get returns the staged data of a volume, or nil.
+func (s *staging) get(volume string) *stagedData {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.staged[volume]
+}
+
+// drop makes the staged data of a volume garbage.
+func (s *staging) drop(volume string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.staged, volume)
+}
+
+// expire makes old data garbage, and reports whether there was any.
+func (s *staging) expire() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := len(s.staged)
+	maps.DeleteFunc(s.staged, func(volume string, data *stagedData) bool {
+		return s.running[volume] == nil && time.Since(data.since) > stagedLifetime
+	})
+	return len(s.staged) < before
+}
+
+func (s *staging) needs(dir string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, data := range s.staged {
+		if data.dir == dir {
+			return true
+		}
+	}
+	return false
+}
+
+// sweep removes the garbage.
+func (s *staging) sweep(in *storage) error {
+	areas, err := in.stagingAreas()
+	failures := []error{err}
+	for _, area := range areas {
+		entries, err := os.ReadDir(area)
+		if !errors.Is(err, fs.ErrNotExist) {
+			failures = append(failures, err)
+		}
+		for _, entry := range entries {
+			if dir := filepath.Join(area, entry.Name()); !s.needs(dir) {
+				failures = append(failures, os.RemoveAll(dir))
+			}
+		}
+	}
+	return errors.Join(failures...)
+}
