@@ -109,3 +109,27 @@ func TestAudit_hasNameAndIDOfTheSwarmsObjects(t *testing.T) {
 		}
 	}
 }
+
+func TestManagerHandler_aloneServesTheDataOfVolumes(t *testing.T) {
+	n := newAuditedNode(t, nil)
+	serves := func(h http.Handler, method, operation string) bool {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(method, "/skep/volume-data/db/"+operation, nil))
+		return w.Code == http.StatusAccepted
+	}
+	for _, request := range []string{"GET usage", "POST export", "POST stage", "POST install", "POST discard"} {
+		method, operation, _ := strings.Cut(request, " ")
+		got := []bool{
+			serves(n, method, operation), serves(n.ManagerHandler(engineproxy.None), method, operation),
+			serves(n.ManagerHandler(engineproxy.Read), method, operation),
+			serves(n.ManagerHandler(engineproxy.Full), method, operation),
+		}
+		if want := []bool{false, false, method == "GET", true}; !slices.Equal(got, want) {
+			t.Errorf("%s for users, and managers with none, read and full: %v", request, got)
+		}
+	}
+	e := n.send(n.ManagerHandler(engineproxy.Full), "POST", "/skep/volume-data/db/export", "")
+	if e.Object != "volume" || e.Name != "db" || e.Via != audit.ViaManagers {
+		t.Errorf("the entry of an export is %+v", e)
+	}
+}

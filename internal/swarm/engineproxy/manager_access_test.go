@@ -58,6 +58,10 @@ func newManagedNode(t *testing.T, cfg engineproxy.Config) *managedNode {
 		}
 		return struct{}{}
 	}
+	cfg.Volumes = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		n.reached.Add(1)
+		w.WriteHeader(http.StatusAccepted)
+	})
 	var err error
 	if n.Proxy, err = engineproxy.New(cfg); err != nil {
 		t.Fatal(err)
