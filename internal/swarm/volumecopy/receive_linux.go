@@ -25,6 +25,7 @@ const expiryInterval = time.Hour
 // Run removes staged data that is not needed, first that of an earlier process, until ctx is done.
 func (s *Server) Run(ctx context.Context) {
 	if s.unreadable != "" {
+		s.log.Warn("volumes cannot move from or to this node", "reason", s.unreadable)
 		return
 	}
 	expiry := time.NewTicker(expiryInterval)
