@@ -103,7 +103,8 @@ func fillWithEverything(t testing.TB, root string, largeSize int) {
 	must(t, os.WriteFile(at("empty"), nil, 0o600))
 	must(t, os.Symlink("/nowhere/\xff", at("symlink")))
 	must(t, os.Symlink("shared", at("to-dir")))
-	for name, kind := range map[string]uint32{"fifo": unix.S_IFIFO, "socket": unix.S_IFSOCK, "null": unix.S_IFCHR} {
+	special := map[string]uint32{"fifo": unix.S_IFIFO, "socket": unix.S_IFSOCK, "null": unix.S_IFCHR, "disk": unix.S_IFBLK}
+	for name, kind := range special {
 		must(t, unix.Mknod(at(name), kind|0o640, int(unix.Mkdev(1, 3))))
 	}
 	for i, name := range []string{"setuid", "setuid", "symlink", "fifo"} {
