@@ -161,7 +161,8 @@ func assemble(
 	}
 	d.engines, err = swarmengine.New(d.node, swarmengine.Config{
 		Local: local, IncludesLocal: cfg.EngineAPI != engineproxy.None, Dial: credentials.Dial, ProvideNetwork: provide,
-		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, DialOwn: d.ownManager.Dial, Options: options, Logger: cfg.Logger,
+		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
+		DialOwn: d.ownManager.Dial,
 	})
 	if err != nil {
 		return nil, err

@@ -306,12 +306,13 @@ func invalidStreams() map[string][]byte {
 		"no name":                    stream('D', "", 'E', dir),
 		"a directory through a link": stream('N', "a", 0, symlink, "../../outside", 'D', "a", 'E', dir),
 		"a file through a link":      stream('N', "a", 0, symlink, "../../outside/file", 'N', "a", 0, regular, 0, 0),
-		"a file through a hard link": stream('N', "a", 1, symlink, "../../outside/file", 'L', "b", 1, 'N', "b", 0, regular, 0, 0),
-		"an unknown hard link":       stream('L', "a", 7),
-		"a directory as a file":      stream('N', "a", 0, dir),
-		"a link as a directory":      stream('D', "a", 'E', symlink),
-		"data beyond the size":       stream('N', "a", 0, regular, 0, 1, 0, 1, 0),
-		"an end too many":            stream('E', dir),
+		"a file through a hard link": stream('N', "a", 1, symlink, "../../outside/file", 'L', "b", 1,
+			'N', "b", 0, regular, 0, 0),
+		"an unknown hard link":  stream('L', "a", 7),
+		"a directory as a file": stream('N', "a", 0, dir),
+		"a link as a directory": stream('D', "a", 'E', symlink),
+		"data beyond the size":  stream('N', "a", 0, regular, 0, 1, 0, 1, 0),
+		"an end too many":       stream('E', dir),
 	}
 }
 
