@@ -51,6 +51,8 @@ type EngineVolume struct {
 	KeepsData bool
 	// Writers are the names of the running containers that mount the volume writable and are not tasks.
 	Writers []string
+	// Readers are like Writers, but mount it read-only.
+	Readers []string
 }
 
 // Usage is the size of a volume, and the room for it on its node.

@@ -37,7 +37,8 @@ type inventories struct {
 // inventorySource is what a node's inventory was derived from.
 type inventorySource struct {
 	volumes []*engine.Volume
-	writers map[string][]string // by volume
+	// writers and readers are the names of containers, by volume.
+	writers, readers map[string][]string
 }
 
 func newInventories(engineAt func(address string) *engine.Engine) *inventories {
@@ -132,7 +133,8 @@ func (in *inventories) read(id string, e *engine.Engine) (now localvolume.Invent
 	identity := e.Identity()
 	source := &inventorySource{volumes: e.Volumes()}
 	if len(source.volumes) > 0 {
-		source.writers = writersOf(e.Containers())
+		containers := e.Containers()
+		source.writers, source.readers = usersOf(containers, true), usersOf(containers, false)
 	}
 	if !e.Answers() { // the cache may have been cleared meanwhile
 		return lastKnown, last.Answers
@@ -146,42 +148,42 @@ func (in *inventories) read(id string, e *engine.Engine) (now localvolume.Invent
 	return now, differs || !maps.EqualFunc(now.Volumes, last.Volumes, equalVolumes)
 }
 
-// writersOf returns the sorted names of the running containers that are not tasks, by the volumes that they can
-// write to.
-func writersOf(containers []*engine.Container) map[string][]string {
-	writers := map[string][]string{}
+// usersOf returns the sorted names of the running containers that are not tasks, by the volumes that they mount
+// writable, or read-only.
+func usersOf(containers []*engine.Container, writable bool) map[string][]string {
+	users := map[string][]string{}
 	for _, c := range containers {
 		running := c.State.Running || c.State.Restarting
 		if !running || state.IsTaskContainer(c) {
 			continue
 		}
 		for _, m := range c.Mounts {
-			if m.Type == "volume" && m.RW {
-				writers[m.Name] = append(writers[m.Name], c.Name())
+			if m.Type == "volume" && m.RW == writable {
+				users[m.Name] = append(users[m.Name], c.Name())
 			}
 		}
 	}
-	for volume, names := range writers {
+	for volume, names := range users {
 		slices.Sort(names)
-		writers[volume] = slices.Compact(names)
+		users[volume] = slices.Compact(names)
 	}
-	return writers
+	return users
 }
 
 func (s *inventorySource) equal(other *inventorySource) bool {
 	return other != nil && slices.Equal(s.volumes, other.volumes) &&
-		maps.EqualFunc(s.writers, other.writers, slices.Equal)
+		maps.EqualFunc(s.writers, other.writers, slices.Equal) && maps.EqualFunc(s.readers, other.readers, slices.Equal)
 }
 
 func (s *inventorySource) engineVolumes() map[string]localvolume.EngineVolume {
 	all := make(map[string]localvolume.EngineVolume, len(s.volumes))
 	for _, v := range s.volumes {
 		keepsData := localvolume.KeepsData(v.Driver, state.VolumeOptions(v))
-		all[v.Name] = localvolume.EngineVolume{KeepsData: keepsData, Writers: s.writers[v.Name]}
+		all[v.Name] = localvolume.EngineVolume{KeepsData: keepsData, Writers: s.writers[v.Name], Readers: s.readers[v.Name]}
 	}
 	return all
 }
 
 func equalVolumes(a, b localvolume.EngineVolume) bool {
-	return a.KeepsData == b.KeepsData && slices.Equal(a.Writers, b.Writers)
+	return a.KeepsData == b.KeepsData && slices.Equal(a.Writers, b.Writers) && slices.Equal(a.Readers, b.Readers)
 }

@@ -84,7 +84,7 @@ func mounting(name string, running, writable bool, labels map[string]string) eng
 	return enginetest.Container{Name: name, Running: running, Labels: labels, Mounts: mounts}
 }
 
-func TestInventories_changeOnlyWithVolumesWritersAndConnections(t *testing.T) {
+func TestInventories_changeOnlyWithVolumesTheirUsersAndConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, e := startVolumes(t)
 		want := localvolume.Inventory{
@@ -100,15 +100,18 @@ func TestInventories_changeOnlyWithVolumesWritersAndConnections(t *testing.T) {
 			}
 			wantInventory(t, v, want)
 		}
-		step("containers that are no writers", false, func() {
+		step("stopped containers and tasks", false, func() {
 			e.AddContainer(mounting("stopped", false, true, nil))
-			e.AddContainer(mounting("reader", true, false, nil))
 			e.AddContainer(mounting("task", true, true, map[string]string{"com.docker.swarm.task": ""}))
 			e.AddImage(enginetest.Image{Tags: []string{"web:1"}})
 		})
 		step("a writer", true, func() {
 			e.AddContainer(mounting("writer", true, true, nil))
 			want.Volumes["data"] = localvolume.EngineVolume{KeepsData: true, Writers: []string{"writer"}}
+		})
+		step("a reader", true, func() {
+			e.AddContainer(mounting("reader", true, false, nil))
+			want.Volumes["data"] = localvolume.EngineVolume{KeepsData: true, Writers: []string{"writer"}, Readers: []string{"reader"}}
 		})
 		step("a network mount", true, func() {
 			options := map[string]string{"type": "nfs", "o": "addr=files", "device": ":/export"}

@@ -42,7 +42,7 @@ type Copy struct {
 	Size *int64 `json:",omitempty"`
 	// Services have tasks on the node that mount the volume.
 	Services []string `json:",omitempty"`
-	// Containers run on the node, write to the volume, and are not tasks.
+	// Containers run on the node, mount the volume, and are not tasks.
 	Containers []string `json:",omitempty"`
 }
 

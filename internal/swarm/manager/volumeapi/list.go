@@ -105,7 +105,8 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 	}
 	services := c.servicesByNode(name)
 	copyOn := func(n localvolume.Node) *volumestatus.Copy {
-		containers := c.inventories[n.ID].Volumes[name].Writers
+		known := c.inventories[n.ID].Volumes[name]
+		containers := slices.Concat(known.Writers, known.Readers)
 		return &volumestatus.Copy{Node: c.node(n), Services: services[n.ID], Containers: containers}
 	}
 	if r.Node.ID != "" {

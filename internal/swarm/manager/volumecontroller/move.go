@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,8 +34,6 @@ const (
 	checkTimeout   = 10 * time.Minute
 	installTimeout = 5 * time.Minute
 	discardTimeout = 30 * time.Second
-	// spareRoom is the space that must stay free on the target.
-	spareRoom = 256 * units.MiB
 )
 
 // runningMoves has the moves that this leader carries out.
@@ -141,6 +140,11 @@ func onTarget(format string, args ...any) error {
 	return &localvolume.TargetError{Err: fmt.Errorf(format, args...)}
 }
 
+func isDueToTarget(err error) bool {
+	_, ok := errors.AsType[*localvolume.TargetError](err)
+	return ok
+}
+
 // awaitEngines gives a manager that has just started the time to connect to both engines.
 func (m *mover) awaitEngines(ctx context.Context) {
 	for began := time.Now(); time.Since(began) < enginePatience; {
@@ -205,21 +209,22 @@ func (m *mover) checkTarget(ctx context.Context, name string, size int64) error 
 		return err
 	case usage.Immovable != "":
 		return errors.New(usage.Immovable)
-	case usage.Free-spareRoom < size:
+	case usage.Free < size:
 		return fmt.Errorf("node %s has %s free, and the move needs %s", m.move.To,
-			units.BytesSize(float64(usage.Free)), units.BytesSize(float64(size)+spareRoom))
+			units.BytesSize(float64(usage.Free)), units.BytesSize(float64(size)))
 	}
 	return nil
 }
 
-// checkContainers returns an error if a container that is not a task writes to a volume. skep could stop
+// checkContainers returns an error if a container that is not a task uses a volume. skep could stop
 // it, but could not start it again on the target.
 func (m *mover) checkContainers(n localvolume.Node, name string) error {
-	writers := m.cfg.Engines.Inventories()[n.ID].Volumes[name].Writers
-	if len(writers) == 0 {
+	known := m.cfg.Engines.Inventories()[n.ID].Volumes[name]
+	containers := slices.Concat(known.Writers, known.Readers)
+	if len(containers) == 0 {
 		return nil
 	}
-	return fmt.Errorf("container %.100s on %s writes to volume %s; stop it first", writers[0], n, name)
+	return fmt.Errorf("container %.100s on %s uses volume %s; stop it first", containers[0], n, name)
 }
 
 // checkTargetData returns an error if the move would replace data that exists only on the target.
@@ -308,7 +313,8 @@ func (m *mover) copyAll(ctx context.Context, stopDeadline time.Time) error {
 func (m *mover) copyVolume(ctx context.Context, name string, stopDeadline time.Time, progress func(int64)) error {
 	for {
 		err := m.cfg.Engines.Copy(ctx, name, m.from.ID, m.move.To.ID, m.attempt, progress)
-		if !errdefs.IsConflict(err) || time.Now().After(stopDeadline) || m.checkContainers(m.from, name) != nil {
+		inUse := errdefs.IsConflict(err) && !isDueToTarget(err)
+		if !inUse || time.Now().After(stopDeadline) || m.checkContainers(m.from, name) != nil {
 			return err
 		}
 		if err := backoff.Sleep(ctx, recheckInterval); err != nil {
@@ -373,13 +379,12 @@ const maxReason = 1000
 
 // undo ends the move and leaves the source current, unless the move has ended already.
 func (m *mover) undo(ctx context.Context, failure error) error {
-	_, dueToTarget := errors.AsType[*localvolume.TargetError](failure)
 	why := fmt.Sprintf("%.*s", maxReason, failure)
 	err := m.cfg.Store.Update(ctx, func(tx *store.Tx) error {
 		if !m.inProgress(tx.View) {
 			return errMoveEnded
 		}
-		return volumes.UndoMove(tx, m.move.ID, why, dueToTarget, time.Now())
+		return volumes.UndoMove(tx, m.move.ID, why, isDueToTarget(failure), time.Now())
 	})
 	if errors.Is(err, errMoveEnded) {
 		return nil

@@ -122,6 +122,8 @@ func (v *volume) followWriters(r *localvolume.Record) {
 		case own != nil && own.Node.ID == n.GetId():
 		case own != nil:
 			own.Origin, own.Service = localvolume.Abandoned, "" // the next pass records the new one
+		case r.State == localvolume.Placed && volumes.SameHost(n, v.view.Nodes.Get(r.Node.ID)):
+			r.Node = localvolume.NodeOf(n)
 		case r.Owner == "" || r.Owner == u.Name() || (waits && !ownerWaits):
 			r.GiveUp(v.now)
 			r.Place(localvolume.NodeOf(n), true)

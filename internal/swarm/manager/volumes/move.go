@@ -152,7 +152,7 @@ func checkEnd(n *swarmv1.Node, name localvolume.Node) error {
 		return unmet("node %s is down", name)
 	case !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes:
 		return unmet("node %s cannot copy volumes: that needs skep 0.2.0 or later with --engine-api full, "+
-			"on the same machine as its engine", name)
+			"on the same machine as its engine, and with the right to write all files; its log says what it lacks", name)
 	}
 	return nil
 }
