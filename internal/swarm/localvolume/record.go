@@ -195,12 +195,18 @@ func (r *Record) DropCopy(nodeID string) {
 // Place makes the copy on a node the current one. The caller decides what becomes of the previous one.
 func (r *Record) Place(on Node, created bool) {
 	r.DropCopy(on.ID)
-	r.Unplace()
-	r.State, r.Node, r.Created = Placed, on, created
+	r.State, r.Node, r.Created, r.Engine = Placed, on, created, ""
+	r.Candidates, r.Surveyed = nil, false
 }
 
-// Unplace leaves the volume without a current copy.
+// Unplace leaves the volume without a current copy. Moved copies become Abandoned, because the next current
+// copy will not have their data.
 func (r *Record) Unplace() {
+	for i, c := range r.Copies {
+		if c.Origin == Moved {
+			r.Copies[i].Origin = Abandoned
+		}
+	}
 	r.State, r.Node, r.Created, r.Engine = GivenUp, Node{}, false, ""
 	r.Candidates, r.Surveyed = nil, false
 }
