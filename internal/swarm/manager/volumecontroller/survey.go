@@ -22,7 +22,8 @@ func (v *volume) discover(ctx context.Context, old *localvolume.Record) *localvo
 	}
 	// A task waits for the first record. The volume may have been filled just now, so cached lists do not do.
 	awaited := v.hasWaitingTask()
-	if !v.probe.settled(ctx, old == nil && awaited) {
+	refreshed := old == nil && awaited
+	if !v.probe.settled(ctx, refreshed) {
 		return old
 	}
 	r = &localvolume.Record{Name: v.name, State: localvolume.Shared, Candidates: v.nodesWithShared(old)}
@@ -31,6 +32,13 @@ func (v *volume) discover(ctx context.Context, old *localvolume.Record) *localvo
 	}
 	r.Candidates = nil
 	holders := v.probe.withData(ctx, v.name)
+	if len(holders) > 0 && !refreshed {
+		// The record will not be surveyed again, and the cached lists may lack a second copy.
+		if !v.probe.settled(ctx, true) {
+			return old
+		}
+		holders = v.probe.withData(ctx, v.name)
+	}
 	for _, id := range holders {
 		v.addFound(r, id)
 	}
