@@ -99,7 +99,7 @@ func (cs *clusterState) explainSite(r *round, view *store.View, g *group, now ti
 	switch {
 	case g.key.node != "":
 		return cs.nodes.ExplainOn(g.requirements, g.key.node).Error()
-	case site.Required && site.Allows(site.Node):
+	case site.Required:
 		return cs.explainVolumeNode(r, view, g, now)
 	case site.Restricted && cs.fitsAnywhere(view, g):
 		return restrictionReason(site.Restriction)
@@ -160,6 +160,13 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 		problem, remedy, mayMove = "does not meet the constraints", "change them, or "+move, record.Owner == service
 	case availability == swarmv1.NodeSpec_PAUSE:
 		problem, remedy = "is paused", "make the node active again, or "+move
+	case g.site.OlderCopy != "":
+		other := g.site.OlderCopy
+		problem = "has an older copy of the given-up volume " + other
+		remedy = fmt.Sprintf("use that: skep volume use %s %s, or remove it: docker volume rm %[2]s/%[1]s, or %[3]s",
+			other, name, leave)
+	case !g.site.Allows(n.GetId()):
+		problem, remedy = "is not known to suit the replica's other volumes", "see skep volume ls, or "+move
 	default:
 		why := cs.nodes.ExplainOn(g.requirements, n.GetId()).Reason()
 		problem, remedy = "cannot run the task ("+why+")", "make room there, or "+move

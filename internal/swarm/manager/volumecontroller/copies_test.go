@@ -22,3 +22,20 @@ func TestMove_keepsAnOlderCopyOfDataThatWasGivenUp(t *testing.T) {
 		s.wantContent("n1", "data", "rows")
 	})
 }
+
+func TestGiveUp_ofOneOfTwoVolumesNamesTheOther(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", "data", "rows")
+		s.fill("n1", "wal", "log")
+		s.deploy("db", mounting("data", "wal"))
+		s.wantRunning("db", "n1")
+		s.setUp("n1", false)
+		s.pass(time.Second)
+		if err := s.giveUp("data"); err != nil {
+			s.Fatal(err)
+		}
+		s.wantWaiting("db", "wal on n1, which is down", "skep volume give-up wal")
+		s.setUp("n1", true)
+		s.wantWaiting("db", "has an older copy of the given-up volume data", "skep volume use data n1")
+	})
+}

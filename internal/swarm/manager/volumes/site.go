@@ -27,6 +27,8 @@ type Site struct {
 	// Candidates has the IDs of the nodes that the task may use, if Restricted is set.
 	Candidates []string
 	Restricted bool
+	// OlderCopy, unless empty, names a given-up volume of the task that has a copy on the required Node.
+	OlderCopy string
 	// Record is that of the volume which has caused Wait, Required or Restricted. Restriction is that of the
 	// first volume which has caused Restricted.
 	Record, Restriction *localvolume.Record
@@ -51,6 +53,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 	service := v.Services.Get(t.GetServiceId())
 	var site Site
 	var preferred string
+	var givenUp []*localvolume.Record
 	for _, m := range localvolume.MountsOf(service, t) {
 		r := Get(v, m.Name)
 		switch {
@@ -62,12 +65,20 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 			continue
 		case m.SoleWriter() && settings.Waits(service):
 			site.require(v, r, nameOf(service))
+			if r.State == localvolume.GivenUp && r.SeparateCopy(nameOf(service)) == nil {
+				givenUp = append(givenUp, r)
+			}
 			continue
 		}
 		if preferred == "" {
 			preferred = preferredNode(v, service, t, m, r)
 			// Replicas that follow another service's volume may never all fit on its node.
 			site.WaitsForRoom = preferred != "" && (m.Exclusive || preferred == lastNode(v, t)) && !overlaps(v, t)
+		}
+	}
+	for _, r := range givenUp {
+		if r.CopyOn(site.Node) != nil {
+			site.OlderCopy = r.Name
 		}
 	}
 	if !site.Required {
