@@ -96,7 +96,7 @@ const (
 	Moved CopyOrigin = "moved"
 	// Abandoned copies were current until a user gave them up, or their service started elsewhere.
 	Abandoned CopyOrigin = "given-up"
-	// Found copies had data when the managers looked for the volume.
+	// Found copies had data when the managers looked for the volume, or were written to after a move.
 	Found CopyOrigin = "found"
 	// Separate copies belong to a second service that ran on another node before there was a record.
 	Separate CopyOrigin = "separate"
@@ -185,6 +185,17 @@ func (r *Record) AddCopy(c Copy) {
 	})
 	r.Copies = append(r.Copies, c)
 	r.Copies = r.Copies[max(0, len(r.Copies)-maxCopies):]
+}
+
+// MarkWritten records that a container may write to the copy on a node, so that a move must no longer replace
+// it. It reports whether the record has changed. r may be nil.
+func (r *Record) MarkWritten(nodeID string) bool {
+	c := r.CopyOn(nodeID)
+	if c == nil || c.Origin != Moved {
+		return false
+	}
+	c.Origin = Found
+	return true
 }
 
 // DropCopy removes the entry of the copy on a node.

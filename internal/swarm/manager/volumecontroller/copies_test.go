@@ -39,3 +39,32 @@ func TestGiveUp_ofOneOfTwoVolumesNamesTheOther(t *testing.T) {
 		s.wantWaiting("db", "has an older copy of the given-up volume data", "skep volume use data n1")
 	})
 }
+
+func TestMove_keepsAnOlderCopyThatWasWrittenTo(t *testing.T) {
+	for name, write := range map[string]func(*swarm){
+		"by a task": func(s *swarm) {
+			s.deploy("other", mounting("data"), replicas(2), constrained("node.id==n1"))
+			s.wantRunning("other", "n1", "n1")
+			s.remove("other")
+		},
+		"by another container": func(s *swarm) {
+			s.engines.change("n1", func(d *disk) { d.writers = []string{"psql"} })
+			s.pass(time.Second)
+			s.engines.change("n1", func(d *disk) { d.writers = nil })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSwarm(t, func(s *swarm) {
+				s.database("n1")
+				s.move("data", "n2")
+				s.wantRunning("db", "n2")
+				write(s)
+				s.fill("n1", "data", "other rows")
+				s.move("data", "n1")
+				s.pass(time.Minute)
+				s.wantFailure("has other data")
+				s.wantContent("n1", "data", "other rows")
+			})
+		})
+	}
+}

@@ -232,7 +232,8 @@ func (m *mover) checkTargetData(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	for _, r := range m.records {
-		there := r.CopyOn(m.move.To.ID)
+		// A task of a global service may have started on the target since the move began.
+		there := volumes.Get(m.cfg.Store.View(), r.Name).CopyOn(m.move.To.ID)
 		if m.move.Replace || (there != nil && there.Origin == localvolume.Moved) {
 			continue
 		}

@@ -69,6 +69,9 @@ func (v *volume) updateCopies(ctx context.Context, r *localvolume.Record) {
 		if c.Node.ID != r.Node.ID && !v.probe.lacks(ctx, c.Node.ID, v.name) {
 			r.AddCopy(c)
 		}
+		if len(v.probe.inventories()[c.Node.ID].Volumes[v.name].Writers) > 0 {
+			r.MarkWritten(c.Node.ID)
+		}
 	}
 }
 

@@ -258,6 +258,11 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 	for _, m := range localvolume.MountsOf(service, t) {
 		r := Get(tx.View, m.Name)
 		notes.SoleWriter = notes.SoleWriter || m.SoleWriter()
+		if m.Writes && r.MarkWritten(t.GetNodeId()) {
+			if err := Put(tx, r); err != nil {
+				return err
+			}
+		}
 		if r == nil || !m.Exclusive || r.SeparateCopy(nameOf(service)) != nil {
 			continue
 		}
