@@ -52,6 +52,9 @@ func (w *simulatedSwarm) unfinished(view *store.View) string {
 			return n.GetId() + " is not ready"
 		}
 	}
+	if why := w.unfinishedVolumes(view); why != "" {
+		return why
+	}
 	for s := range view.Services.All() {
 		if why := w.missing(view, s); why != "" {
 			return s.GetSpec().GetAnnotations().GetName() + ": " + why
@@ -65,6 +68,9 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 	for t := range view.Tasks.ByService(s.GetId()) {
 		if t.GetStatus().GetState() == swarmv1.TaskState_PENDING && tasks.Wanted(t) && noNodeFits(view, t) {
 			return "" // the service asks for more than the swarm has
+		}
+		if waitsWithVolumes(t) {
+			return "" // unfinishedVolumes has checked its reason
 		}
 	}
 	if startorder.Reason(view, s) != "" {
@@ -106,12 +112,14 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 			places[p] = t
 		}
 		running := t.GetStatus().GetState() == swarmv1.TaskState_RUNNING
+		// A task keeps its own constraints if the update to new ones does not succeed.
+		outlastsUpdate := (paused || fails) && meetsConstraints(t, view.Nodes.Get(t.GetNodeId()))
 		switch {
 		case tasks.IsJob(s) && t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
 			good[p] = true
 		case running && !tasks.Wanted(t):
 			return taskName(t) + " has not stopped yet"
-		case running && !constraints.Match(view.Nodes.Get(t.GetNodeId())):
+		case running && !constraints.Match(view.Nodes.Get(t.GetNodeId())) && !outlastsUpdate:
 			return taskName(t) + " is on a node that its service does not want"
 		case running && !tasks.IsJob(s):
 			if good[p] {
@@ -144,18 +152,23 @@ func noNodeFits(view *store.View, t *swarmv1.Task) bool {
 		if t.GetNodeId() != "" && t.GetNodeId() != n.GetId() {
 			continue
 		}
-		free, portFree := int64(nodeMemory), true
-		for other := range view.Tasks.ByNode(n.GetId()) {
-			samePort := hasPort(t) && hasPort(other) && other.GetServiceId() == t.GetServiceId()
-			if tasks.Occupies(other) && !(samePort && slotKeyOf(other) == slotKeyOf(t)) {
-				free, portFree = free-reserved(other), portFree && !samePort
-			}
-		}
-		if free >= reserved(t) && portFree {
+		if hasRoom(view, t, n) {
 			return false
 		}
 	}
 	return true
+}
+
+// hasRoom reports whether a node has the memory and the host port that a task needs.
+func hasRoom(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool {
+	free, portFree := int64(nodeMemory), true
+	for other := range view.Tasks.ByNode(n.GetId()) {
+		samePort := hasPort(t) && hasPort(other) && other.GetServiceId() == t.GetServiceId()
+		if tasks.Occupies(other) && !(samePort && slotKeyOf(other) == slotKeyOf(t)) {
+			free, portFree = free-reserved(other), portFree && !samePort
+		}
+	}
+	return free >= reserved(t) && portFree
 }
 
 // attemptsUsedUp reports whether the restart policy allows no further attempt.

@@ -1,8 +1,8 @@
 // Package simulation contains only tests. They simulate whole swarms for some minutes of virtual
-// time each, about a thousand of them in a minute. Three managers share a simulated Raft log, in which
+// time each, some hundreds of them in a minute. Three managers share a simulated Raft log, in which
 // leaders fail and the outcome of proposals may stay unknown. The leader runs the real orchestrator,
-// scheduler, allocator and dispatcher. Nodes run the real agent with a simulated engine, which
-// keeps running when the agent stops, over connections that are slow, break or lose messages.
+// scheduler, allocator, volume controller and dispatcher. Nodes run the real agent with a simulated
+// engine, which keeps running when the agent stops, over connections that are slow, break or lose messages.
 //
 // A seed determines the events: users create, change, scale, roll back and remove services with
 // good and bad images; nodes are drained, disconnected, switched off and come back; agents and
@@ -11,9 +11,23 @@
 // order of simultaneous events is random. If the set of possible events changes, each seed leads
 // to another run.
 //
-//	go test ./internal/swarm/manager/simulation                 the first 50 seeds, and those in testdata/seeds
+//	go test ./internal/swarm/manager/simulation                 the first 50 seeds, and those in testdata
 //	go test ./internal/swarm/manager/simulation -seed 2403 -v   one run, with its transcript
-//	SKEP_TEST_LONG=1 go test ./internal/swarm/manager/simulation -timeout 1h   10,000 new runs
+//	SKEP_TEST_LONG=1 go test ./internal/swarm/manager/simulation -timeout 3h   10,000 new runs
+//
+// # Volumes
+//
+// Each machine has a disk with volumes, to which containers append. Managers see the disks through caches
+// that lag. Their requests may arrive after a leader change, and may take effect although the answer is lost.
+//
+// Services and jobs have volumes of their own, one for each slot, or those of another service. Some volumes
+// are filled beforehand, or are too large to move by themselves. Users change constraints and volume policies,
+// scale to zero, create services again, move volumes, cancel moves, give data up, choose other copies, and
+// remove nodes that later return. Power cuts of the source, the target and the leader are aimed at each phase
+// of a move; with -v, the test prints how often they hit.
+//
+// The seeds in testdata/seeds-without-volumes run without these events, so that they keep their meaning.
+// So do most of the first 50, to save time. Repeat them with -volumes=false.
 //
 // # Invariants
 //
@@ -32,14 +46,24 @@
 //
 // An update never replaces more working tasks at a time than its parallelism allows, and none while
 // it is paused. With start-first, the new task has been running before the old one is asked to stop,
-// unless the old one has a host port that the new one needs. A slot no longer counts as being updated
-// once a user has removed its old task.
+// unless the old one has a host port that the new one needs, or a volume of its own. A slot no longer
+// counts as being updated once a user has removed its old task.
 //
 // A failed task is replaced no more often than its restart policy allows, even if the leader
 // changes. The count starts at zero with a new spec, and in a slot that was removed and comes back.
 //
 // No address of a network and no port of a node is allocated to two tasks at a time, and no node
 // gets more tasks than it has memory for.
+//
+// A replica that alone writes to a volume, and has the policy wait, starts only on a disk that has the
+// volume's last write. After a user has given the data up or removed its node, it starts on none of the old
+// data, unless the user has chosen that copy. Two tasks of a replica never write to its volume at a time.
+//
+// When a move ends, one copy is current, and it has every write. A move replaces only data that the moved
+// copy includes, unless the user has allowed more.
+//
+// Once there are no more faults, all moves end and the records of volumes stop changing. Each replica runs,
+// or waits with a reason that the disks and nodes bear out.
 //
 // Once a service is removed and there are no more faults, none of its tasks is left, neither in the
 // store nor on an engine; and no goroutine is left of any component that has stopped.

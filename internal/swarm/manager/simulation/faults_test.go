@@ -14,17 +14,29 @@ import (
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
+// maxServices is the most services that a swarm has at a time.
+const maxServices = 4
+
+// event is something that may happen. Its weight is its relative frequency.
+type event struct {
+	weight int
+	happen func()
+}
+
 // injectFaults causes random events for about the given time: requests of users, failures of
 // machines and networks, leader changes.
 func (w *simulatedSwarm) injectFaults(d time.Duration) {
-	events := []struct {
-		weight int
-		happen func()
-	}{
+	events := []event{
 		{6, w.createService}, {8, w.updateService}, {2, w.rollBack}, {2, w.removeService}, {3, w.scale},
 		{3, w.elect}, {2, w.cutOff}, {2, w.connect}, {2, w.restartAgent}, {1, w.stopAgent}, {2, w.startAgent},
 		{1, w.switchOff}, {3, w.availability}, {4, w.endTask}, {1, w.failEngine}, {2, w.repairEngine},
 		{1, w.slowDown}, {1, w.resetConnections}, {1, w.removeTask}, {2, w.changeZone}, {1, w.replaceNode},
+	}
+	if w.hasVolumes {
+		events = append(events, w.volumeEvents()...)
+		time.Sleep(time.Second) // the nodes join
+		w.createWithVolumes()
+		time.Sleep(time.Second)
 	}
 	total := 0
 	for _, e := range events {
@@ -38,6 +50,7 @@ func (w *simulatedSwarm) injectFaults(d time.Duration) {
 				break
 			}
 		}
+		w.storage.checkConnections()
 		if w.rng.IntN(3) > 0 {
 			time.Sleep(w.upTo(4 * time.Second))
 		}
@@ -47,6 +60,8 @@ func (w *simulatedSwarm) injectFaults(d time.Duration) {
 // stopFaults repairs everything and causes no more faults.
 func (w *simulatedSwarm) stopFaults() {
 	w.transcript.logf("no more faults")
+	w.storage.stopFaults()
+	defer w.storage.checkConnections()
 	w.network.heal()
 	w.network.reset(func(l *connection) bool { return l.isSilent() })
 	for _, n := range w.removed {
@@ -106,13 +121,16 @@ func (w *simulatedSwarm) request(what string, f func(ctx context.Context, m *man
 }
 
 func (w *simulatedSwarm) createService() {
-	if w.log.committedStore.View().Services.Len() >= 4 {
+	if w.log.committedStore.View().Services.Len() >= maxServices {
 		return
 	}
 	name := serviceName(w.services)
 	w.services++
-	spec := w.spec(name)
-	_ = w.request("create "+name, func(ctx context.Context, m *manager) error {
+	w.create(w.spec(name))
+}
+
+func (w *simulatedSwarm) create(spec *swarmv1.ServiceSpec) {
+	_ = w.request("create "+spec.GetAnnotations().GetName(), func(ctx context.Context, m *manager) error {
 		_, err := m.control.CreateService(ctx, &swarmv1.CreateServiceRequest{Spec: spec})
 		return err
 	})
@@ -229,7 +247,11 @@ func (w *simulatedSwarm) image(s *swarmv1.ServiceSpec) {
 }
 
 func (w *simulatedSwarm) change(what string, f func(s *swarmv1.ServiceSpec)) {
-	s := w.service()
+	w.changeService(w.service(), what, f)
+}
+
+// changeService updates s, unless that is nil.
+func (w *simulatedSwarm) changeService(s *swarmv1.Service, what string, f func(s *swarmv1.ServiceSpec)) {
 	if s == nil {
 		return
 	}
@@ -281,16 +303,21 @@ func (w *simulatedSwarm) remove(s *swarmv1.Service) {
 }
 
 func (w *simulatedSwarm) cutOff() {
-	a, b := w.node().id, w.managers[w.rng.IntN(len(w.managers))].id
+	n, manager := w.node(), w.managers[w.rng.IntN(len(w.managers))].id
 	if w.rng.IntN(2) == 0 {
-		w.transcript.logf("%s is cut off", a)
-		for _, m := range w.managers {
-			w.network.partition(a, m.id, true)
-		}
+		w.isolate(n)
 		return
 	}
-	w.transcript.logf("%s and %s are cut off from each other", a, b)
-	w.network.partition(a, b, true)
+	w.transcript.logf("%s and %s are cut off from each other", n.id, manager)
+	w.network.partition(n.id, manager, true)
+}
+
+func (w *simulatedSwarm) isolate(n *node) {
+	w.transcript.logf("%s is cut off", n.id)
+	for _, m := range w.managers {
+		w.network.partition(n.id, m.id, true)
+	}
+	w.storage.checkConnections()
 }
 
 func (w *simulatedSwarm) connect() {
@@ -332,9 +359,10 @@ func (w *simulatedSwarm) startAgent() {
 	}
 }
 
-// switchOff stops the agent and all containers of a machine.
-func (w *simulatedSwarm) switchOff() {
-	n := w.node()
+func (w *simulatedSwarm) switchOff() { w.cutPower(w.node()) }
+
+// cutPower stops the agent and all containers of a machine.
+func (w *simulatedSwarm) cutPower(n *node) {
 	w.transcript.logf("%s is switched off", n.id)
 	n.stopAgent()
 	n.engine.killAll()

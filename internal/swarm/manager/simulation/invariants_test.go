@@ -19,6 +19,7 @@ import (
 type invariants struct {
 	transcript *transcript
 	truth      func() *store.View
+	storage    *storage
 
 	mu            sync.Mutex         // guards the fields below
 	engines       map[string]*engine // by node
@@ -59,6 +60,7 @@ func (r *invariants) violation(format string, args ...any) {
 func (r *invariants) onCommit(c *store.Commit) {
 	r.transcript.commit(c)
 	view := r.truth()
+	r.storage.onCommit(view, c)
 	var broken []string
 	r.mu.Lock()
 	for _, e := range c.Events {

@@ -18,9 +18,10 @@ func newNode(id string) *swarmv1.Node {
 	}}
 }
 
-// replaceNode removes a node, which may be up, and adds a new one.
-func (w *simulatedSwarm) replaceNode() {
-	i := 1 + w.rng.IntN(len(w.nodes)-1)
+func (w *simulatedSwarm) replaceNode() { w.replace(1 + w.rng.IntN(len(w.nodes)-1)) }
+
+// replace removes the node with an index, which may be up, and adds a new one.
+func (w *simulatedSwarm) replace(i int) {
 	old, id := w.nodes[i], fmt.Sprintf("n%d", len(w.nodes)+len(w.removed)+1)
 	old.removed.Store(true)
 	w.requestUntilDone("remove "+old.id, func(ctx context.Context, m *manager) error {
@@ -30,15 +31,21 @@ func (w *simulatedSwarm) replaceNode() {
 		_, err := m.control.RemoveNode(ctx, &swarmv1.RemoveNodeRequest{NodeId: old.id, Force: true})
 		return err
 	})
-	w.requestUntilDone(id+" joins", func(ctx context.Context, m *manager) error {
+	w.removed = append(w.removed, old)
+	w.nodes[i] = w.join(id, id, old.dir != "")
+}
+
+// join adds a node to the swarm, and starts its agent.
+func (w *simulatedSwarm) join(id, hostname string, writes bool) *node {
+	w.requestUntilDone(id+" joins as "+hostname, func(ctx context.Context, m *manager) error {
 		if w.log.committedStore.View().Nodes.Get(id) != nil {
 			return nil
 		}
 		return m.store.Update(ctx, func(tx *store.Tx) error { return tx.Create(newNode(id)) })
 	})
-	w.removed = append(w.removed, old)
-	w.nodes[i] = w.machine(id, old.dir != "")
-	w.nodes[i].startAgent()
+	n := w.machine(id, hostname, writes)
+	n.startAgent()
+	return n
 }
 
 // requestUntilDone calls f with the current leader until it succeeds. f may be called several

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control"
@@ -20,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumecontroller"
 )
 
 // manager is one of the managers that share the log, with all components that a leader runs for
@@ -32,6 +34,7 @@ type manager struct {
 	allocator  *allocator.Allocator
 	control    *control.Server
 	measure    autoscaler.MeasureFunc
+	engines    *volumeEngines
 	answers    servers
 
 	// isLeader reports whether the manager considers itself the leader.
@@ -73,7 +76,13 @@ func (m *manager) lead(r *raftLog) {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.resign = cancel
 	m.working.Go(func() { p.run(m) })
-	taskScheduler := scheduler.New(scheduler.Config{Store: m.store, Network: m.allocator, Logger: m.log})
+	settings := localvolume.Settings{MoveLimit: moveLimit}
+	taskScheduler := scheduler.New(scheduler.Config{
+		Store: m.store, Network: m.allocator, Volumes: settings, Logger: m.log,
+	})
+	volumeController := volumecontroller.New(volumecontroller.Config{
+		Store: m.store, Engines: m.engines, Settings: settings, Logger: m.log,
+	})
 	for what, run := range map[string]func(context.Context) error{
 		"predefined networks": func(ctx context.Context) error {
 			if err := control.EnsurePredefined(ctx, m.store); err != nil {
@@ -88,6 +97,7 @@ func (m *manager) lead(r *raftLog) {
 		"allocator":    m.allocator.Run,
 		"orchestrator": orchestrator.New(orchestrator.Config{Store: m.store, Logger: m.log}).Run,
 		"scheduler":    taskScheduler.Run,
+		"volumes":      volumeController.Run,
 	} {
 		m.working.Go(func() { m.runWithRetry(ctx, what, run) })
 	}

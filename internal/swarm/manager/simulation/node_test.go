@@ -112,6 +112,9 @@ func (e *engine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.
 	if err := e.Executor.Prepare(ctx, t, files); err != nil {
 		return err
 	}
+	if err := e.rules.storage.createVolumes(e.node, t); err != nil {
+		return err
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.created[t.GetId()], e.files[t.GetId()] = t, files
@@ -140,6 +143,7 @@ func (e *engine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readines
 		time.AfterFunc(e.randomDelay(most), func() { e.finish(t) })
 	}
 	e.rules.onStart(e, t)
+	e.rules.storage.onStart(e.node, t)
 	return readiness, nil
 }
 
@@ -236,12 +240,13 @@ func (e *engine) runs() []*swarmv1.Task {
 
 // node is a machine with an engine and, most of the time, an agent.
 type node struct {
-	id     string
-	engine *engine
-	swarm  *simulatedSwarm
-	rng    *rand.Rand // used only by the agent
-	dir    string     // "" if the agent stores nothing
-	log    *slog.Logger
+	id       string
+	hostname string
+	engine   *engine
+	swarm    *simulatedSwarm
+	rng      *rand.Rand // used only by the agent
+	dir      string     // "" if the agent stores nothing
+	log      *slog.Logger
 
 	removed atomic.Bool        // from the swarm
 	stop    context.CancelFunc // nil if there is no agent
@@ -259,12 +264,13 @@ func (n *node) startAgent() {
 			conn, line, err := n.swarm.network.dial(n.id, m.id, func() (servers, string, <-chan struct{}, error) { return n.swarm.serverFor(m) })
 			return conn, func(bool) { line.close(); _ = conn.Close() }, err
 		},
-		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(n.id), nil },
+		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(n.hostname), nil },
 		Messages: func(*swarmv1.SessionMessage) {},
 		Executor: n.engine, Dir: n.dir, Logger: n.log,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stop = cancel
+	n.swarm.storage.setOnline(n.id, true)
 	n.running.Go(func() {
 		if err := n.leave(ctx, a.Run(ctx)); err != nil && ctx.Err() == nil {
 			n.swarm.rules.violation("the agent of %s has given up: %v", n.id, err)
@@ -277,6 +283,7 @@ func (n *node) stopAgent() {
 	if n.stop == nil {
 		return
 	}
+	n.swarm.storage.setOnline(n.id, false)
 	n.stop()
 	n.running.Wait()
 	n.stop = nil
@@ -288,7 +295,7 @@ func describe(id string) *swarmv1.NodeDescription {
 		Resources: &swarmv1.Resources{NanoCpus: 8e9, MemoryBytes: nodeMemory, Generic: []*swarmv1.GenericResource{gpu(id + "-0"), gpu(id + "-1")}},
 		Engine: &swarmv1.EngineDescription{EngineVersion: "27.0.0", Plugins: []*swarmv1.PluginDescription{
 			{Type: "Engine API", Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
-			{Type: "Service label", Name: skeplabel.Run},
+			{Type: "Service label", Name: skeplabel.Run}, {Type: "Volume moves", Name: "skep"},
 		}},
 	}
 }

@@ -6,8 +6,7 @@ import "testing"
 // TestSwarm_keepsInvariantsAndConverges, which simulates many, without it.
 func TestSwarm_hasNoDataRaces(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
-		breaches, _ := simulate(t, seed)
-		for _, breach := range breaches {
+		for _, breach := range simulate(t, life{seed, seed%3 == 0}).breaches {
 			t.Errorf("seed %d: %s", seed, breach)
 		}
 	}

@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,48 +17,97 @@ import (
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
-var replay = flag.Uint64("seed", 0, "live this one life and print its transcript")
+var (
+	replay      = flag.Uint64("seed", 0, "live this one life and print its transcript")
+	withVolumes = flag.Bool("volumes", true, "with -seed: whether services have volumes")
+	newLives    = flag.Uint64("lives", 0, "live this many lives with volumes, and none of those in testdata")
+)
 
 // maxViolations limits how many failures are reported.
 const maxViolations = 20
 
+// usualVolumeLives is how many of the usual seeds have volumes. In the long run, all do.
+const usualVolumeLives = 10
+
+// life determines the events of one simulation.
+type life struct {
+	seed    uint64
+	volumes bool
+}
+
+// outcome is the result of one simulation.
+type outcome struct {
+	breaches   []string
+	transcript string // only if there are breaches, or with -seed
+	counts     map[string]int
+}
+
 func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 	if *replay != 0 {
-		breaches, transcript := simulate(t, *replay)
-		fmt.Print(transcript)
-		for _, b := range breaches {
+		result := simulate(t, life{*replay, *withVolumes})
+		fmt.Print(result.transcript)
+		for _, b := range result.breaches {
 			t.Error(b)
 		}
 		return
 	}
-	seeds := savedSeeds(t)
-	first, lives := longtest.Seed(), uint64(50)
+	lives := slices.Concat(savedLives(t, "seeds-without-volumes", false), savedLives(t, "seeds", true))
+	first, count := longtest.Seed(), uint64(50)
 	if longtest.Enabled() {
-		lives = 10_000
+		count = 10_000
 	}
-	for i := range lives {
-		seeds = append(seeds, first+i)
+	if *newLives > 0 {
+		lives, count = nil, *newLives
 	}
-	failures := 0
-	for _, seed := range seeds {
-		breaches, transcript := simulate(t, seed)
-		if len(breaches) == 0 {
+	for i := range count {
+		// A life with volumes takes twice as long.
+		lives = append(lives, life{first + i, i < usualVolumeLives || longtest.Enabled() || *newLives > 0})
+	}
+	failures, counts := 0, map[string]int{}
+	for _, l := range lives {
+		result := simulate(t, l)
+		for what, n := range result.counts {
+			counts[what] += n
+		}
+		if len(result.breaches) == 0 {
 			continue
 		}
-		path := filepath.Join(os.TempDir(), fmt.Sprintf("skep-simulation-%d.txt", seed))
-		if err := os.WriteFile(path, []byte(transcript), 0o600); err != nil {
+		path := filepath.Join(os.TempDir(), fmt.Sprintf("skep-simulation-%d.txt", l.seed))
+		if err := os.WriteFile(path, []byte(result.transcript), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		t.Errorf("-seed %d: %s\nthe transcript is in %s; after the fix, add the seed to testdata/seeds", seed, breaches[0], path)
+		t.Errorf("-seed %d -volumes=%v: %s\nthe transcript is in %s; after the fix, add the seed to testdata/seeds",
+			l.seed, l.volumes, result.breaches[0], path)
 		if failures++; failures == maxViolations {
 			break
 		}
 	}
+	checkCoverage(t, counts)
 }
 
-// savedSeeds returns the seeds that have found a fault before.
-func savedSeeds(t *testing.T) (seeds []uint64) {
-	f, err := os.Open("testdata/seeds")
+// checkCoverage logs what has happened to volumes, and fails if the events have missed their aim.
+func checkCoverage(t *testing.T, counts map[string]int) {
+	for _, what := range slices.Sorted(maps.Keys(counts)) {
+		t.Logf("%7d %s", counts[what], what)
+	}
+	if counts["moves finished"] == 0 {
+		t.Error("no move has finished")
+	}
+	if !longtest.Enabled() {
+		return
+	}
+	for _, phase := range movePhases {
+		for _, fault := range []string{cutSource, cutTarget, cutLeader} {
+			if counts[hitCounter(fault, phase)] == 0 {
+				t.Errorf("there were no %s", hitCounter(fault, phase))
+			}
+		}
+	}
+}
+
+// savedLives returns the lives in a file of testdata, which have found a fault before.
+func savedLives(t *testing.T, file string, volumes bool) (lives []life) {
+	f, err := os.Open(filepath.Join("testdata", file))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,15 +118,16 @@ func savedSeeds(t *testing.T) (seeds []uint64) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		seeds = append(seeds, seed)
+		lives = append(lives, life{seed, volumes})
 	}
-	return seeds
+	return lives
 }
 
-// simulate runs one swarm, and returns the violations, and the transcript if there are any.
-func simulate(t *testing.T, seed uint64) (breaches []string, transcript string) {
+// simulate runs one swarm.
+func simulate(t *testing.T, l life) (result outcome) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newSimulatedSwarm(seed, t.TempDir)
+		w := newSimulatedSwarm(l.seed, t.TempDir)
+		w.hasVolumes = l.volumes
 		w.injectFaults(time.Duration(15+w.rng.IntN(60)) * time.Second)
 		w.stopFaults()
 		if why := w.until(15*time.Minute, w.unfinished); why != "" {
@@ -85,7 +137,7 @@ func simulate(t *testing.T, seed uint64) (breaches []string, transcript string) 
 		time.Sleep(32 * time.Second)
 		w.elect()
 		time.Sleep(time.Minute)
-		if why := w.until(15*time.Minute, w.unfinished); why != "" {
+		if why := w.until(15*time.Minute, w.unsettled); why != "" {
 			w.rules.violation("the swarm does not become what it should be after tasks have moved: %s", why)
 		}
 		for w.log.committedStore.View().Services.Len() > 0 {
@@ -97,10 +149,10 @@ func simulate(t *testing.T, seed uint64) (breaches []string, transcript string) 
 			w.rules.violation("something is left of removed services: %s", why)
 		}
 		w.stop()
-		breaches = w.rules.breaches
-		if len(breaches) > 0 || *replay != 0 {
-			transcript = w.transcript.String()
+		result = outcome{breaches: w.rules.breaches, counts: w.storage.counts}
+		if len(result.breaches) > 0 || *replay != 0 {
+			result.transcript = w.transcript.String()
 		}
 	})
-	return breaches, transcript
+	return result
 }

@@ -41,7 +41,12 @@ type simulatedSwarm struct {
 	nodes      []*node
 	removed    []*node // nodes that were removed from the swarm
 	services   int     // created so far
-	machine    func(id string, writes bool) *node
+	machine    func(id, hostname string, writes bool) *node
+
+	hasVolumes bool // users create services with volumes
+	storage    *storage
+	volumes    []string // names, in the order of their creation
+	commands   int      // of skep volume, so far
 }
 
 func newRNG(seed uint64, what string) *rand.Rand {
@@ -58,14 +63,19 @@ func newSimulatedSwarm(seed uint64, dir func() string) *simulatedSwarm {
 	w := &simulatedSwarm{rng: newRNG(seed, "fate"), transcript: t, rules: newInvariants(t), network: newNetwork(newRNG(seed, "network"))}
 	w.log = newRaftLog(newRNG(seed, "log"), w.rules.onCommit)
 	w.rules.truth = w.log.committedStore.View
+	w.storage = newStorage(newRNG(seed, "storage"), w.rules, w.network)
+	w.rules.storage = w.storage
 	log := slog.New(logs{transcript: t})
 	does := &load{view: w.log.committedStore.View, used: map[string]usage{}}
 	for i := range 3 {
 		w.managers = append(w.managers, newManager(fmt.Sprintf("m%d", i+1), w.members, log))
 		w.managers[i].measure = does.measure
+		w.managers[i].engines = w.storage.newClient(w.managers[i].id)
 	}
-	w.machine = func(id string, writes bool) *node {
+	w.machine = func(id, hostname string, writes bool) *node {
 		n := &node{id: id, swarm: w, engine: newEngine(id, newRNG(seed, "engine "+id), w.rules), rng: newRNG(seed, "agent "+id), log: log.With("at", id)}
+		n.hostname = hostname
+		w.storage.attach(n.engine, hostname)
 		if writes {
 			n.dir = dir()
 		}
@@ -74,7 +84,8 @@ func newSimulatedSwarm(seed uint64, dir func() string) *simulatedSwarm {
 	}
 	writes := w.rng.IntN(16) == 0
 	for i := range minNodes + w.rng.IntN(6) {
-		w.nodes = append(w.nodes, w.machine(fmt.Sprintf("n%d", i+1), writes))
+		id := fmt.Sprintf("n%d", i+1)
+		w.nodes = append(w.nodes, w.machine(id, id, writes))
 	}
 	first := w.managers[w.rng.IntN(len(w.managers))]
 	first.lead(w.log)

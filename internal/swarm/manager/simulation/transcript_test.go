@@ -50,7 +50,7 @@ func (t *transcript) String() string {
 	return b.String()
 }
 
-// commit adds the changes of services, tasks and nodes in a transaction.
+// commit adds the changes of services, tasks, nodes and volume records in a transaction.
 func (t *transcript) commit(c *store.Commit) {
 	t.add(func() string {
 		var changes []string
@@ -79,6 +79,8 @@ func change(e store.Event) string {
 		case old.GetUpdateStatus().GetState() != o.GetUpdateStatus().GetState():
 			return fmt.Sprintf("%s: %v, %s", name, o.GetUpdateStatus().GetState(), o.GetUpdateStatus().GetMessage())
 		}
+	case *swarmv1.Resource:
+		return fmt.Sprintf("record %s: %s", verb(e.Action), o.GetPayload().GetValue())
 	case *swarmv1.Node:
 		old, _ := e.Old.(*swarmv1.Node)
 		if e.Action != store.Update || old.GetStatus().GetState() != o.GetStatus().GetState() || old.GetSpec().GetAvailability() != o.GetSpec().GetAvailability() {

@@ -111,7 +111,7 @@ func configOf(s *swarmv1.Service) *swarmv1.UpdateConfig {
 func serves(view *store.View, t *swarmv1.Task) bool {
 	n := view.Nodes.Get(t.GetNodeId())
 	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && n.GetStatus().GetState() == swarmv1.NodeStatus_READY &&
-		n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
+		n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN && !isDisplaced(view, t)
 }
 
 // checkOrder checks that with start-first the new task has been running before the old one is asked
@@ -119,6 +119,9 @@ func serves(view *store.View, t *swarmv1.Task) bool {
 func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []string) {
 	s := view.Services.Get(t.GetServiceId())
 	if configOf(s).GetOrder() != swarmv1.UpdateConfig_START_FIRST || !serves(view, t) || hasPort(t) {
+		return nil
+	}
+	if slices.ContainsFunc(mountsOf(t), func(m mount) bool { return isSoleWriter(s.GetSpec(), m) }) {
 		return nil
 	}
 	constraints, err := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
