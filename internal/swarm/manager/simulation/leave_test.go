@@ -66,7 +66,7 @@ func (n *node) leave(ctx context.Context, err error) error {
 	}
 	n.swarm.transcript.logf("%s leaves the swarm", n.id)
 	if n.dir == "" {
-		for n.engine.Clean(ctx, nil) != nil {
+		for ctx.Err() == nil && n.engine.Clean(ctx, nil) != nil {
 			time.Sleep(time.Second)
 		}
 		return nil
