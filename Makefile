@@ -34,7 +34,7 @@ generate:
 setup:
 	scripts/setup.sh
 
-# ... and the stores that tests start.
+# ... and the servers that tests start.
 setup-tests:
 	scripts/setup.sh tests
 
@@ -99,7 +99,7 @@ test-unit: setup-tests build
 
 # The longest packages start first, and with them those that mostly wait for timeouts: at the end they
 # would leave the processors idle. TestSmoke is part of TestServices.
-INTEGRATION = ./test/virtualengine ./test/swarm ./test/ha ./test/stores ./test/docs ./test/upgrade ./test/network \
+INTEGRATION = ./test/virtualengine ./test/swarm ./test/ha ./test/stores ./test/volumes ./test/docs ./test/upgrade ./test/network \
 	  $$($(GO) list ./test/... | grep -vE '/test/(ui|takeover)$$')
 test-integration: setup-tests build
 	$(WITH_ENGINE) $(GOTEST) -count=1 -p 4 -parallel 2 -timeout 30m -skip '^TestSmoke$$' $(INTEGRATION)
@@ -133,7 +133,7 @@ test-oldest: setup-tests build
 # Randomized tests with new seeds, and much more of them; and tests on real engines that the others
 # have no time for. Takes hours.
 test-long: setup-tests build
-	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/network ./test/stores ./test/swarm ./test/virtualengine
+	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/network ./test/stores ./test/swarm ./test/virtualengine ./test/volumes
 
 # The share of internal/ that the tests of make test execute.
 coverage: setup-tests

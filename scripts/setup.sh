@@ -1,9 +1,9 @@
 #!/bin/sh
 # Installs what skep's demo needs and this machine lacks: a Docker Engine and
-# its command line, from the distribution. With the argument "tests" also etcd
-# and ZooKeeper, which the tests start by themselves, systemd's tools, promtool,
-# Chromium (350 MB), and the headers for what engine.sh builds. An engine that is
-# there is neither touched nor restarted.
+# its command line, from the distribution. With the argument "tests" also etcd,
+# ZooKeeper and PostgreSQL, which the tests start by themselves, systemd's tools,
+# promtool, Chromium (350 MB), and the headers for what engine.sh builds. An engine
+# that is there is neither touched nor restarted.
 set -eu
 
 need="" wish=""
@@ -13,6 +13,7 @@ command -v iptables >/dev/null || need="$need iptables"
 if [ "${1:-}" = tests ]; then
 	command -v etcd >/dev/null || need="$need etcd-server"
 	[ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
+	ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || need="$need postgresql"
 	command -v systemd-socket-activate >/dev/null || need="$need systemd"
 	command -v chromium >/dev/null || need="$need chromium"
 	command -v promtool >/dev/null || need="$need prometheus"
@@ -52,13 +53,13 @@ fi
 [ -z "$wish" ] || ! known "$wish" || need="$need $wish"
 case $need in
 # What is for tests alone is not to run as a service.
-*etcd-server* | *zookeeper* | *prometheus*) export RUNLEVEL=1 ;;
+*etcd-server* | *zookeeper* | *prometheus* | *postgresql*) export RUNLEVEL=1 ;;
 esac
 echo "skep: installing$need"
 # shellcheck disable=SC2086 # a list of packages
 apt-get install -y -qq --no-install-recommends $need >/dev/null
 # systemd knows no runlevel.
-for service in etcd-server:etcd prometheus:prometheus; do
+for service in etcd-server:etcd prometheus:prometheus postgresql:postgresql; do
 	case $need in
 	*${service%:*}*) [ ! -d /run/systemd/system ] || systemctl --quiet disable --now "${service#*:}.service" ;;
 	esac
