@@ -43,11 +43,14 @@ func testSwarm(t *testing.T, c *testCluster) {
 	s.start(t)
 	s.docker(t, s.nodes[0].host, "network", "create", "-d", "overlay", "--attachable", "plain")
 	s.runPlain(t, "plain")
+	s.createWithData(t, "db", "db", 1)
 	s.deploy(t, "old")
 	s.check(t)
 	oldBackup := s.backup(t, s.released)
 	requests := s.startRequests(t, "old_web")
 	s.replaceAll(t, s.new)
+	// The released version must bear this record, after the downgrade and in a backup.
+	s.waitForRecord(t, "db", s.places(t, 1, "db")["db.1"])
 	s.runPlain(t, "recorded")
 	// The released version has recorded nothing, so its container would no longer move.
 	labtest.Eventually(t, waitTimeout, func() error { // until the record has reached this manager

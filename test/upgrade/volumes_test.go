@@ -1,0 +1,153 @@
+//go:build linux
+
+package upgrade_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/testing/longtest"
+)
+
+// TestUpgrade_keepsReplicasWithTheirData upgrades a swarm with volumes that have no records. Afterwards their
+// replicas must wait for a node that is cut off, and find their data after a scale to zero.
+func TestUpgrade_keepsReplicasWithTheirData(t *testing.T) {
+	longtest.Only(t)
+	for _, release := range strings.Fields(cmp.Or(os.Getenv(releasedVar), releases)) {
+		t.Run("from "+release, func(t *testing.T) { testVolumes(t, &swarm{testCluster: newCluster(t, release)}) })
+	}
+}
+
+func testVolumes(t *testing.T, s *swarm) {
+	s.start(t)
+	s.createWithData(t, "db", "db", 1)
+	s.createWithData(t, "shard", "shard-{{.Task.Slot}}", 3)
+	s.createWithData(t, "idle", "idle", 1)
+	all := []string{"db", "shard", "idle"}
+	homes := s.places(t, 5, all...)
+	// Only the engines know where this volume is: a service without replicas has no tasks.
+	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "idle=0")
+	before := s.waitForContainers(t, 4)
+	for _, n := range s.leaderLast(t) {
+		replace(t, n.Process, s.new)
+		s.waitForFiles(t, n, "db.1", "db.1", "/data/owner")
+	}
+	if now := s.containers(t); !maps.Equal(now, before) {
+		t.Errorf("containers were\n%v\nand are\n%v", before, now)
+	}
+	s.waitForRecord(t, "db", homes["db.1"])
+	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "idle=1")
+	check := func() {
+		t.Helper()
+		if now := s.places(t, len(homes), all...); !maps.Equal(now, homes) {
+			t.Fatalf("replicas run on %v, and have their data on %v", now, homes)
+		}
+		for replica := range homes {
+			s.waitForFiles(t, s.nodes[0], replica, replica, "/data/owner")
+		}
+	}
+	check()
+
+	if s.nodes[0].Name == homes["db.1"] {
+		slices.Reverse(s.nodes) // commands go to the first node
+	}
+	s.cutUntilReplicaWaits(t, homes["db.1"], "waits for the volume db on "+homes["db.1"])
+	check()
+
+	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "db=0", "shard=0", "idle=0")
+	s.waitForContainers(t, 0)
+	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "shard=3", "idle=1", "db=1")
+	check()
+}
+
+// createWithData creates a service with a volume, into which each replica writes its name.
+func (s *swarm) createWithData(t *testing.T, service, volume string, replicas int) {
+	t.Helper()
+	s.docker(t, s.nodes[0].host, "service", "create", "--detach", "--no-resolve-image", "--name", service,
+		"--replicas", fmt.Sprint(replicas), "--restart-delay", "200ms", "--mount", "src="+volume+",dst=/data",
+		image, "tiny", "sleep")
+	for replica := range s.places(t, replicas, service) {
+		labtest.Eventually(t, waitTimeout, func() error { // until this manager knows the container
+			_, err := s.tryDocker(s.nodes[0].host, "exec", replica, "tiny", "write", "/data/owner", replica)
+			return err
+		})
+	}
+}
+
+// places waits until services have a number of running replicas. It returns their nodes, by names like "db.1".
+func (s *swarm) places(t *testing.T, replicas int, services ...string) map[string]string {
+	t.Helper()
+	nodes := map[string]string{}
+	labtest.Eventually(t, waitTimeout, func() error {
+		tasks, err := labtest.Tasks(s.nodes[0].host, services...)
+		clear(nodes)
+		for _, task := range tasks {
+			if task.State == "running" {
+				nodes[task.Name[:strings.LastIndex(task.Name, ".")]] = task.Node
+			}
+		}
+		if err == nil && len(nodes) != replicas {
+			err = fmt.Errorf("the tasks are %v, want %d that run", tasks, replicas)
+		}
+		return err
+	})
+	return nodes
+}
+
+// waitForContainers waits until the engines have a number of containers, and returns them.
+func (s *swarm) waitForContainers(t *testing.T, count int) map[string]container {
+	t.Helper()
+	var all map[string]container
+	labtest.Eventually(t, waitTimeout, func() error {
+		all = s.containers(t)
+		if len(all) != count {
+			return fmt.Errorf("the containers are %v, want %d", all, count)
+		}
+		return nil
+	})
+	return all
+}
+
+// waitForRecord waits until the managers have found the current data of a volume on a node.
+func (s *swarm) waitForRecord(t *testing.T, volume, node string) {
+	t.Helper()
+	labtest.Eventually(t, waitTimeout, func() error {
+		var all []volumestatus.Volume
+		err := labtest.Get(s.nodes[0].host, volumestatus.Path+"?size=false", &all)
+		found := slices.ContainsFunc(all, func(v volumestatus.Volume) bool {
+			return v.Name == volume && v.State == localvolume.Placed && v.Current.Node.Hostname == node
+		})
+		if err == nil && !found {
+			err = fmt.Errorf("the volumes are %+v, want %s on %s", all, volume, node)
+		}
+		return err
+	})
+}
+
+// cutUntilReplicaWaits disconnects a node until docker service ps shows a reason for the service db.
+func (s *swarm) cutUntilReplicaWaits(t *testing.T, node, reason string) {
+	t.Helper()
+	s.docker(t, s.nodes[0].host, "swarm", "update", "--dispatcher-heartbeat=0s") // the default
+	if err := s.lab.Cut(t.Context(), node); err != nil {
+		t.Fatal(err)
+	}
+	// The node may still have the long period of heartbeats.
+	labtest.Eventually(t, 2*waitTimeout, func() error {
+		got, err := s.tryDocker(s.nodes[0].host, "service", "ps", "--no-trunc", "db")
+		if err == nil && !strings.Contains(got, reason) {
+			err = fmt.Errorf("docker service ps shows\n%s", got)
+		}
+		return err
+	})
+	if err := s.lab.Reconnect(t.Context(), node); err != nil {
+		t.Fatal(err)
+	}
+}
