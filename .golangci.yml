@@ -15,7 +15,7 @@ linters:
     rules:
       # A deferred cleanup cannot return its error. Check the Close of a written file before that.
       - linters: [errcheck]
-        source: '^\s*defer (\S+\.Close\(\)|os\.Remove(All)?\()'
+        source: '^\s*defer (\S+\.Close\(\)|unix\.Close\(|os\.Remove(All)?\()'
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

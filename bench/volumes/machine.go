@@ -85,7 +85,7 @@ func listen(address string, handle func(net.Conn) error) error {
 		if err := handle(conn); err != nil {
 			fmt.Fprint(conn, err)
 		}
-		conn.Close()
+		_ = conn.Close()
 	}
 }
 
@@ -114,7 +114,7 @@ func send(address, from, to string) error {
 		return err
 	}
 	pass(conn, stream)
-	stream.Close()
+	_ = stream.Close()
 	answer, err := io.ReadAll(conn)
 	if string(answer) != done {
 		err = errors.Join(err, fmt.Errorf("the receiver answers %q", answer))

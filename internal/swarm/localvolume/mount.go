@@ -86,6 +86,12 @@ func expand(text, serviceID string, service *swarmv1.Annotations, slot uint64) (
 	if !strings.Contains(text, "{{") {
 		return text, variation{}
 	}
+	// Nearly all templates have only these two fields. Replacing them saves compiling the template.
+	named := strings.ReplaceAll(text, "{{.Service.Name}}", service.GetName())
+	simple := strings.ReplaceAll(named, "{{.Task.Slot}}", strconv.FormatUint(slot, 10))
+	if !strings.Contains(simple, "{{") {
+		return simple, variation{bySlot: simple != named}
+	}
 	fill := func(slot uint64, id string) string {
 		value, _ := template.Fill(text, template.Context{ // the agent rejects tasks with invalid templates
 			Service: template.Service{ID: serviceID, Name: service.GetName(), Labels: service.GetLabels()},

@@ -60,6 +60,11 @@ func TestMountsOfSlot(t *testing.T) {
 			replicated(3, volume("{{.Service.Name}}-{{.Task.Slot}}")),
 			[]localvolume.Mount{{Name: "db-2", Writes: true, Exclusive: true, PerSlot: true}},
 		},
+		"by slot, with a function": {
+			replicated(3, volume(`{{ printf "db-%s" .Task.Slot }}`)),
+			[]localvolume.Mount{{Name: "db-2", Writes: true, Exclusive: true, PerSlot: true}},
+		},
+		"by service":         {replicated(2, volume("{{.Service.Name}}")), []localvolume.Mount{{Name: "db", Writes: true}}},
 		"by node":            {replicated(1, volume("data-{{.Node.ID}}")), nil},
 		"by task":            {replicated(1, volume("{{.Task.Name}}")), nil},
 		"a broken template":  {replicated(1, volume("{{.Nothing}}")), nil},

@@ -125,7 +125,7 @@ func (n Node) connect(ctx context.Context) (*connection, error) {
 	if err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	return &connection{conn, context.AfterFunc(ctx, func() { conn.Close() })}, nil
+	return &connection{conn, context.AfterFunc(ctx, func() { _ = conn.Close() })}, nil
 }
 
 func (c *connection) Close() error {

@@ -35,7 +35,7 @@ func must(t testing.TB, err error) {
 func serve(t *testing.T, h http.Handler) func(context.Context) (net.Conn, error) {
 	pipe, server := rpc.NewPipe(), &http.Server{Handler: h}
 	go func() { _ = server.Serve(pipe) }()
-	t.Cleanup(func() { server.Close() })
+	t.Cleanup(func() { _ = server.Close() })
 	return pipe.Dial
 }
 
@@ -239,7 +239,7 @@ func TestCopy_saysWhyAndWhereItFails(t *testing.T) {
 	}{
 		{"n1: container db runs", false, func(from, _ *machine) { from.containers = []string{"db"} }},
 		{"n1: container late runs", false, func(from, _ *machine) { from.containers = []string{"", "late"} }},
-		{"n1: the volume does not exist", false, func(from, _ *machine) { os.RemoveAll(from.dataDir()) }},
+		{"n1: the volume does not exist", false, func(from, _ *machine) { _ = os.RemoveAll(from.dataDir()) }},
 		{"n1: the volume has driver options (o)", false, func(from, _ *machine) {
 			from.options = map[string]string{"o": "size=1g"}
 		}},

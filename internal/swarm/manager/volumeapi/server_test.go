@@ -210,7 +210,8 @@ unrecorded {Node:{ID:slow,Hostname:host-slow}}
 		if got != want || time.Since(start) != 10*time.Second {
 			t.Errorf("after %v got\n%swant\n%s", time.Since(start), got, want)
 		}
-		want = strings.ReplaceAll(want[strings.Index(want, "logs"):], "Size:7,", "")
+		_, rest, _ := strings.Cut(want, "logs")
+		want = "logs" + strings.ReplaceAll(rest, "Size:7,", "")
 		for name, want := range map[string]string{"logs": want, "nfs": "nfs shared\n", "other": "NotFound"} {
 			if got := summary(t, server, &skepv1.ListVolumesRequest{Volume: name}); got != want {
 				t.Errorf("%s: got\n%swant\n%s", name, got, want)
