@@ -149,6 +149,9 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 	var problem, remedy string
 	mayMove := false
 	switch availability := n.GetSpec().GetAvailability(); {
+	case tasks.NodeDown(n) && !separate && hasRejoined(view, n):
+		problem = "is down, and a new node has its hostname"
+		remedy = fmt.Sprintf("if that has the data: skep volume use %s %s, or %s", record.Name, name, leave)
 	case tasks.NodeDown(n):
 		problem, remedy = "is down", "bring the node back, or "+leave
 	case n.GetStatus().GetState() != swarmv1.NodeStatus_READY:
@@ -179,6 +182,16 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 		problem += "; it was not moved: " + obstacle
 	}
 	return extension.VolumeWaitMessage(fmt.Sprintf("%s on %s, which %s; %s", record.Name, name, problem, remedy))
+}
+
+// hasRejoined reports whether a node that is up has the hostname of n, as after leaving and joining again.
+func hasRejoined(view *store.View, n *swarmv1.Node) bool {
+	for other := range view.Nodes.ByHostname(n.GetDescription().GetHostname()) {
+		if !tasks.NodeDown(other) {
+			return true
+		}
+	}
+	return false
 }
 
 func movesVolumes(n *swarmv1.Node) bool {

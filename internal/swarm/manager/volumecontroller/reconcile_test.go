@@ -252,6 +252,19 @@ func TestRemovedNode_givesItsDataUpEvenIfTheMachineReturns(t *testing.T) {
 	})
 }
 
+func TestRejoinedNode_isOfferedAsTheWayOut(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2")
+		s.setUp("n2", false)
+		s.join("again", "n2")
+		s.fill("again", "data", "rows")
+		s.wantWaiting("db", "a new node has its hostname", "skep volume use data n2")
+		s.use("data", "again")
+		s.removeNode("n2")
+		s.wantRunning("db", "again")
+	})
+}
+
 func TestVanishedVolume(t *testing.T) {
 	vanish := func(d *disk) { delete(d.volumes, "data") }
 	t.Run("ends the record if it was idle", func(t *testing.T) {
