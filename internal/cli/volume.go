@@ -65,7 +65,7 @@ func useVolume(ctx context.Context, manager volumeClient, name, node string, out
 func newVolumeGiveUpCommand() *cobra.Command {
 	var api apiFlags
 	cmd := &cobra.Command{
-		Use:   "give-up [flags] NAME",
+		Use:   "give-up [flags] NAME...",
 		Short: "Let a service start without the data of a volume",
 		Long: `Let a service start without the data of a volume.
 
@@ -76,17 +76,19 @@ writes to the volume.
 
 ` + apiHelp,
 		Example: `  skep volume give-up shop_db`,
-		Args:    cobra.ExactArgs(1),
+		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			manager, err := api.volumes()
 			if err != nil {
 				return err
 			}
-			if err := manager.post(cmd.Context(), args[0], "give-up", nil, nil); err != nil {
-				return err
+			for _, name := range args {
+				if err := manager.post(cmd.Context(), name, "give-up", nil, nil); err != nil {
+					return err
+				}
+				fmt.Fprintf(cmd.OutOrStdout(), "Gave up the volume %s. The next task that writes to it starts with an "+
+					"empty volume.\nNo file was deleted. To go back to a copy: skep volume use %[1]s NODE\n", name)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Gave up the volume %s. The next task that writes to it starts with an "+
-				"empty volume.\nNo file was deleted. To go back to a copy: skep volume use %[1]s NODE\n", args[0])
 			return nil
 		},
 	}

@@ -293,6 +293,7 @@ func (e *Engine) noteEvent(ev Event, precedesStart bool) {
 			}
 		})
 	case "volume":
+		e.removals.note(ev)
 		e.dirty.mark(func(d *dirtySet) { d.volumes = true })
 	case "daemon":
 		e.dirty.mark(func(d *dirtySet) { d.identity = true })

@@ -1,6 +1,9 @@
 package localvolume
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Engines is a manager's access to the volumes of all nodes. Nodes are given by ID. All methods are safe
 // for concurrent use.
@@ -20,6 +23,9 @@ type Engines interface {
 	// Refresh reads the volumes of nodes again, and returns the inventories of those that have answered
 	// within a few seconds. These are newer than the start of the call.
 	Refresh(ctx context.Context, nodes []string) map[string]Inventory
+	// RemovedAt returns when a client of a node's engine removed a volume, if this manager has seen that
+	// recently. It is zero if the volume has disappeared in another way. It does not block.
+	RemovedAt(node, volume string) time.Time
 	// IsEmpty reports whether a volume has no files. A volume that does not exist is empty.
 	IsEmpty(ctx context.Context, node, volume string) (bool, error)
 	// Usage measures a volume. It may stop counting once the size exceeds limit; zero is no limit.
@@ -63,6 +69,9 @@ type Usage struct {
 	Bytes int64
 	// Files counts all entries of its directories.
 	Files int64
+	// LastChange is the latest change time of its files and directories, in nanoseconds by the node's clock.
+	// It is zero if that is unknown.
+	LastChange int64
 	// Free is the space that a copy may take on the node, in bytes: a reserve of its disk always stays free.
 	Free int64
 	// Immovable says why the volume cannot be copied from or to this node. It is empty if it can.

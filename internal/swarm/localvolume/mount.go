@@ -29,20 +29,30 @@ func (m Mount) SoleWriter() bool { return m.Writes && m.Exclusive }
 
 // MountsOf returns the local volumes of a task of service s, which is nil if it was removed.
 func MountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
-	return mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot())
+	return mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot(), keepsData)
+}
+
+// OtherMountsOf is like MountsOf for the named volumes that a task asks for with another driver, or as a
+// network mount. A local volume of the same name may exist nevertheless.
+func OtherMountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
+	isOther := func(m *swarmv1.Mount) bool { return isNamedVolume(m) && !keepsData(m) }
+	return mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot(), isOther)
 }
 
 // MountsOfSlot returns the local volumes that a new task in a slot of s would have.
 func MountsOfSlot(s *swarmv1.Service, slot uint64) []Mount {
-	return mounts(s, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations(), slot)
+	return mounts(s, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations(), slot, keepsData)
 }
 
 // mounts leaves out volumes with a name that depends on the node or the task, because no later task on
 // another node could expect their data.
-func mounts(s *swarmv1.Service, spec *swarmv1.TaskSpec, service *swarmv1.Annotations, slot uint64) []Mount {
+func mounts(
+	s *swarmv1.Service, spec *swarmv1.TaskSpec, service *swarmv1.Annotations, slot uint64,
+	include func(*swarmv1.Mount) bool,
+) []Mount {
 	var all []Mount
 	for _, m := range spec.GetContainer().GetMounts() {
-		if !keepsData(m) {
+		if !include(m) {
 			continue
 		}
 		name, varies := expand(m.GetSource(), s.GetId(), service, slot)
@@ -64,10 +74,18 @@ func MayHaveMounts(spec *swarmv1.TaskSpec) bool {
 	return slices.ContainsFunc(spec.GetContainer().GetMounts(), keepsData)
 }
 
+// HasNamedVolume reports whether a spec mounts a named volume of any kind.
+func HasNamedVolume(spec *swarmv1.TaskSpec) bool {
+	return slices.ContainsFunc(spec.GetContainer().GetMounts(), isNamedVolume)
+}
+
+func isNamedVolume(m *swarmv1.Mount) bool {
+	return m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != ""
+}
+
 func keepsData(m *swarmv1.Mount) bool {
 	driver := m.GetVolumeOptions().GetDriverConfig()
-	named := m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != ""
-	return named && KeepsData(driver.GetName(), driver.GetOptions())
+	return isNamedVolume(m) && KeepsData(driver.GetName(), driver.GetOptions())
 }
 
 // KeepsData reports whether a volume has data that exists on one node only and outlives its containers.

@@ -84,6 +84,8 @@ type Copy struct {
 	// Service is the name of the service that uses a Separate copy.
 	Service string    `json:"service,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
+	// LastChange is Usage.LastChange of a Moved copy just after the move, or zero if that was not measured.
+	LastChange int64 `json:"lastChange,omitempty"`
 }
 
 // CopyOrigin is why a copy is not the current one.

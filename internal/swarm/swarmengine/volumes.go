@@ -75,6 +75,15 @@ func (v *volumes) Refresh(ctx context.Context, nodes []string) map[string]localv
 	return fresh
 }
 
+// RemovedAt implements localvolume.Engines.
+func (v *volumes) RemovedAt(node, volume string) time.Time {
+	e, err := v.engineOf(node)
+	if err != nil {
+		return time.Time{}
+	}
+	return e.VolumeRemovedAt(volume)
+}
+
 // serverOf returns the connection to the volumes of a node.
 func (v *volumes) serverOf(node string) volumecopy.Node {
 	return volumecopy.Node{Name: v.nameOf(node), Dial: func(ctx context.Context) (net.Conn, error) {
@@ -141,7 +150,9 @@ func (v *volumes) Usage(ctx context.Context, node, volume string, limit int64) (
 	u, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
 		return v.serverOf(node).Usage(ctx, volume, limit)
 	})
-	usage := localvolume.Usage{Exists: u.Exists, Bytes: max(u.Bytes, 0), Files: u.Files, Free: u.Free}
+	usage := localvolume.Usage{
+		Exists: u.Exists, Bytes: max(u.Bytes, 0), Files: u.Files, LastChange: u.LastChange, Free: u.Free,
+	}
 	if u.Immovable != "" {
 		usage.Immovable = fmt.Sprintf("node %s cannot copy volume %s: %s", v.nameOf(node), volume, u.Immovable)
 	}

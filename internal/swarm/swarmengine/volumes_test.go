@@ -186,3 +186,19 @@ func TestInstall_endsSoonAfterAPowerCut(t *testing.T) {
 		}
 	})
 }
+
+func TestRemovedAt_isKnownForSomeMinutesAfterAnEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, e := startVolumes(t)
+		before := v.RemovedAt("id1", "data")
+		e.RemoveVolume("data")
+		settle()
+		if after := v.RemovedAt("id1", "data"); !before.IsZero() || after.IsZero() {
+			t.Errorf("before the removal: %v; after it: %v", before, after)
+		}
+		<-time.After(10 * time.Minute)
+		if late := v.RemovedAt("id1", "data"); !late.IsZero() {
+			t.Errorf("ten minutes later: %v", late)
+		}
+	})
+}

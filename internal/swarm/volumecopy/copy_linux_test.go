@@ -315,7 +315,8 @@ func TestCopy_replacesTheCopyOfAnEarlierLeaderAtOnce(t *testing.T) {
 func TestUsage_reportsSizeAndRoom(t *testing.T) {
 	withMachines(t, func(t *testing.T, from, to *machine) {
 		got, err := from.Usage(t.Context(), "data", 0)
-		if want := (Usage{Exists: true, Measured: true, Bytes: 4096, Files: 1, Free: got.Free}); got != want || err != nil {
+		want := Usage{Exists: true, Measured: true, Bytes: 4096, Files: 1, Free: got.Free, LastChange: got.LastChange}
+		if got != want || got.LastChange == 0 || err != nil {
 			t.Errorf("%+v, %v", got, err)
 		}
 		got, err = to.Peek(t.Context(), "data")

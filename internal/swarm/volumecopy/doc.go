@@ -37,6 +37,7 @@ type Usage struct {
 	// Measured is false if the node cannot read the volume. Only Immovable is valid then.
 	Measured           bool
 	Bytes, Files, Free int64
+	LastChange         int64 // see archive.Size
 	Immovable          string
 }
 

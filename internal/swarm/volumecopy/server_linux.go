@@ -142,7 +142,7 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 		if err != nil {
 			return err
 		}
-		usage.Bytes, usage.Files = size.Bytes, size.Files
+		usage.Bytes, usage.Files, usage.LastChange = size.Bytes, size.Files, size.LastChange
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, usage)
 }

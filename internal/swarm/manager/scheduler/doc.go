@@ -18,6 +18,6 @@
 //
 //   - It evicts tasks from nodes that no longer meet the service's constraints, or that are
 //     overcommitted. It sets these tasks to REJECTED, and the orchestrator replaces them.
-//   - It moves tasks of services with the label skep.rebalance to new nodes.
+//   - It moves tasks of services with the label skep.rebalance to new nodes, and readers back to their volumes.
 //   - It starts the move of a volume if a drain or a constraint keeps its replica from the data.
 package scheduler

@@ -22,7 +22,7 @@ const (
 	movePause = 5 * time.Second
 )
 
-// move is a plan to move a running task to a less used node. The scheduler creates a second task in the same
+// move is a plan to move a running task to a better node. The scheduler creates a second task in the same
 // slot on that node. When the new task is ready, the orchestrator stops the old one. If the new task does not
 // fit, the orchestrator deletes it.
 type move struct {
@@ -36,8 +36,8 @@ func isOpen(n *swarmv1.Node) bool {
 }
 
 // rebalance chooses tasks to move once cs.rebalanceAt has passed. Rebalancing is planned when the scheduler
-// starts, a node becomes available, or a service enables it. It is repeated every movePause while a service
-// has moves or is changing.
+// starts, a node becomes available, a volume gets another node, or a service enables it. It is repeated every
+// movePause while a service has moves or is changing.
 func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	if cs.rebalanceAt.IsZero() {
 		return
@@ -53,6 +53,11 @@ func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 			r.moves = append(r.moves, moves...)
 			busy = busy || changing || len(moves) > 0
 		}
+		back, changing := cs.readerMove(view, s)
+		if back != nil {
+			r.moves = append(r.moves, *back)
+		}
+		busy = busy || changing || back != nil
 	}
 	cs.rebalanceAt = time.Time{}
 	if busy {
@@ -153,7 +158,7 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 			if err := tx.Create(t); err != nil {
 				return err
 			}
-			s.log.Info("task moves to a node that is less used", "service", service.GetSpec().GetAnnotations().GetName(),
+			s.log.Info("task moves to a node that is less used, or has its volume", "service", service.GetSpec().GetAnnotations().GetName(),
 				"slot", t.GetSlot(), "from", from.GetNodeId(), "to", m.to)
 		}
 		return nil

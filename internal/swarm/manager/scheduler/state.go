@@ -52,7 +52,7 @@ type specKey struct {
 type groupKey struct {
 	specKey
 	node string // preassigned node, as in global services
-	task string // the ID of the group's only task, if that has local volumes
+	task string // the ID of the group's only task, if that has named volumes
 }
 
 // position locates a waiting task: it is group.tasks[index].
@@ -154,6 +154,10 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 				cs.rebalanceAt = now
 			}
 			cs.networkChanged = true
+		case *swarmv1.Resource:
+			if cs.rebalanceAt.IsZero() && changesNode(e) {
+				cs.rebalanceAt = now.Add(movePause) // readers of the volume may be elsewhere
+			}
 		case *swarmv1.Network:
 			cs.networkChanged = true
 			if old, _ := e.Old.(*swarmv1.Network); old != nil && tasks.NetworkDriver(old) != tasks.NetworkDriver(o) {
@@ -230,7 +234,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 		return
 	}
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if localvolume.MayHaveMounts(t.GetSpec()) {
+	if localvolume.HasNamedVolume(t.GetSpec()) {
 		key.task = t.GetId()
 	}
 	g := cs.groups[key]

@@ -1,10 +1,12 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -141,7 +143,7 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 	service := t.GetServiceAnnotations().GetName()
 	separate := record.SeparateCopy(service) != nil
 	move := "move the data: skep volume move " + record.Name + " NODE"
-	leave := "start without the data: skep volume give-up " + record.Name
+	leave := "start without the data: skep volume give-up " + strings.Join(g.site.Volumes, " ")
 	if separate || (n.GetStatus().GetState() == swarmv1.NodeStatus_READY && !movesVolumes(n)) {
 		leave = "start without the data: docker service update --label-add " + volumes.LeaveLabel + " " + service
 		move = leave
@@ -221,9 +223,14 @@ func (cs *clusterState) planVolumeMove(r *round, view *store.View, g *group, now
 		return err.Error()
 	}
 	var targets []string
+	obstacle = "no other node can take it"
 	for n := range view.Nodes.All() {
-		if !slices.Contains(unfit, n.GetId()) && together.CheckTarget(n) == nil && together.KeepsCopiesOn(n.GetId()) {
+		switch {
+		case slices.Contains(unfit, n.GetId()) || together.CheckTarget(n) != nil:
+		case together.KeepsCopiesOn(n.GetId()):
 			targets = append(targets, n.GetId())
+		default:
+			obstacle = "no other node can take it without replacing other data (see skep volume ls, and --replace)"
 		}
 	}
 	if len(targets) > 0 {
@@ -233,10 +240,7 @@ func (cs *clusterState) planVolumeMove(r *round, view *store.View, g *group, now
 			return ""
 		}
 	}
-	if failure != "" {
-		return failure
-	}
-	return "no other node can take it"
+	return cmp.Or(failure, obstacle)
 }
 
 // startVolumeMoves records the moves of a round. A move that has become impossible is skipped: the watch

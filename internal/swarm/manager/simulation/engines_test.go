@@ -278,3 +278,6 @@ func (e *volumeEngines) Discard(ctx context.Context, node, volume, attempt strin
 	})
 	return err
 }
+
+// RemovedAt returns zero, because no event removes a volume.
+func (e *volumeEngines) RemovedAt(string, string) time.Time { return time.Time{} }

@@ -10,6 +10,7 @@
 //	survey.go      looking for a volume that has no current copy
 //	probe.go       what one pass has learned from the engines
 //	move.go        the steps of a move
+//	move_check.go  the reasons why a volume cannot move
 //
 // A move never changes the source, and no task mounts the volume while it lasts. So a move can be undone at
 // any step, and a new leader simply copies again. The target becomes current in one transaction, after its data

@@ -3,6 +3,7 @@ package volumecontroller_test
 import (
 	"context"
 	"errors"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"sync"
@@ -21,6 +22,7 @@ type disk struct {
 	volumes map[string]string // content by name; its length is the volume's size
 	shared  map[string]bool
 	writers []string
+	removed time.Time         // when a client last removed a volume
 	staged  map[string]string // by volume and attempt
 }
 
@@ -84,6 +86,11 @@ func (e *engines) Refresh(_ context.Context, nodes []string) map[string]localvol
 	return all
 }
 
+func (e *engines) RemovedAt(node, _ string) (at time.Time) {
+	_ = e.on(node, func(d *disk) { at = d.removed }) // zero if the node is silent
+	return at
+}
+
 func (e *engines) IsEmpty(_ context.Context, node, volume string) (empty bool, err error) {
 	err = e.on(node, func(d *disk) { empty = d.volumes[volume] == "" })
 	return empty, err
@@ -93,6 +100,7 @@ func (e *engines) Usage(_ context.Context, node, volume string, _ int64) (u loca
 	err = e.on(node, func(d *disk) {
 		content, exists := d.volumes[volume]
 		u = localvolume.Usage{Exists: exists, Bytes: int64(len(content)), Free: d.free}
+		u.LastChange = 1 + int64(crc32.ChecksumIEEE([]byte(content)))
 	})
 	return u, err
 }

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/go-units"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
@@ -90,6 +88,7 @@ func (m *mover) run(ctx, leading context.Context) {
 	}
 	failure := m.carryOut(ctx)
 	if failure == nil {
+		m.stampSource(leading)
 		return
 	}
 	retry := backoff.Backoff{Min: pollInterval, Max: recheckInterval}
@@ -125,6 +124,31 @@ func (m *mover) carryOut(ctx context.Context) error {
 	return m.finish(ctx)
 }
 
+// stampSource records when the older copies on the source were last changed, so that a move back can tell
+// whether they still have only data that went into the current copy. A failure leaves them without that time.
+func (m *mover) stampSource(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	for _, moved := range m.records {
+		usage, err := m.cfg.Engines.Usage(ctx, m.from.ID, moved.Name, 0)
+		if err == nil {
+			err = m.cfg.Store.Update(ctx, func(tx *store.Tx) error {
+				r := volumes.Get(tx.View, moved.Name)
+				older := r.CopyOn(m.from.ID)
+				if older == nil || r.LastMove == nil || r.LastMove.ID != m.move.ID {
+					return nil
+				}
+				older.LastChange = usage.LastChange
+				return volumes.Put(tx, r)
+			})
+		}
+		if err != nil {
+			m.log.Warn("cannot measure the older copy of a volume; a move back will not notice changes of it",
+				append(m.attributes(), "err", err)...)
+		}
+	}
+}
+
 // checkNodes returns an error if the source or the target is down, or was removed.
 func (m *mover) checkNodes(view *store.View) error {
 	switch {
@@ -153,100 +177,6 @@ func (m *mover) awaitEngines(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// check returns the size of the volumes, or the reason why they cannot move.
-func (m *mover) check(ctx context.Context) (size int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	var limit int64
-	if m.move.Automatic {
-		limit = max(m.cfg.Settings.MoveLimit, 1)
-	}
-	for _, r := range m.records {
-		used, err := m.checkSource(ctx, r.Name, limit)
-		if err != nil {
-			return 0, err
-		}
-		size += used
-		if limit > 0 && size > limit {
-			return 0, fmt.Errorf("it has more than %s (--volume-move-limit)", units.BytesSize(float64(limit)))
-		}
-	}
-	for _, r := range m.records {
-		if err := m.checkTarget(ctx, r.Name, size); err != nil {
-			return 0, &localvolume.TargetError{Err: err}
-		}
-	}
-	return size, m.checkTargetData(ctx)
-}
-
-// checkSource returns the size of a volume, or the reason why it cannot leave its node.
-func (m *mover) checkSource(ctx context.Context, name string, limit int64) (int64, error) {
-	if err := m.checkContainers(m.from, name); err != nil {
-		return 0, err
-	}
-	usage, err := m.cfg.Engines.Usage(ctx, m.from.ID, name, limit)
-	switch {
-	case err != nil:
-		return 0, err
-	case !usage.Exists:
-		return 0, fmt.Errorf("node %s has no volume %s", m.from, name)
-	case usage.Immovable != "":
-		return 0, errors.New(usage.Immovable)
-	}
-	return max(usage.Bytes, 0), nil
-}
-
-// checkTarget returns an error if the target cannot take a volume. size is that of all volumes of the move.
-func (m *mover) checkTarget(ctx context.Context, name string, size int64) error {
-	if err := m.checkContainers(m.move.To, name); err != nil {
-		return err
-	}
-	usage, err := m.cfg.Engines.Usage(ctx, m.move.To.ID, name, 1)
-	switch {
-	case err != nil:
-		return err
-	case usage.Immovable != "":
-		return errors.New(usage.Immovable)
-	case usage.Free < size:
-		return fmt.Errorf("node %s has %s free, and the move needs %s", m.move.To,
-			units.BytesSize(float64(usage.Free)), units.BytesSize(float64(size)))
-	}
-	return nil
-}
-
-// checkContainers returns an error if a container that is not a task uses a volume. skep could stop
-// it, but could not start it again on the target.
-func (m *mover) checkContainers(n localvolume.Node, name string) error {
-	known := m.cfg.Engines.Inventories()[n.ID].Volumes[name]
-	containers := slices.Concat(known.Writers, known.Readers)
-	if len(containers) == 0 {
-		return nil
-	}
-	return fmt.Errorf("container %.100s on %s uses volume %s; stop it first", containers[0], n, name)
-}
-
-// checkTargetData returns an error if the move would replace data that exists only on the target.
-func (m *mover) checkTargetData(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	for _, r := range m.records {
-		// A task of a global service may have started on the target since the move began.
-		there := volumes.Get(m.cfg.Store.View(), r.Name).CopyOn(m.move.To.ID)
-		if m.move.Replace || (there != nil && there.Origin == localvolume.Moved) {
-			continue
-		}
-		empty, err := m.cfg.Engines.IsEmpty(ctx, m.move.To.ID, r.Name)
-		if err != nil {
-			return &localvolume.TargetError{Err: err}
-		}
-		if !empty {
-			return onTarget("node %s has other data in a volume %s; remove that with docker volume rm %[1]s/%[2]s, "+
-				"or use skep volume move --replace", m.move.To, r.Name)
-		}
-	}
-	return nil
 }
 
 // awaitStop blocks until no task on the source or the target mounts the volumes. It returns the time by which

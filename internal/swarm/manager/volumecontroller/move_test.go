@@ -199,3 +199,16 @@ func TestConstraint_movesTheDataOnlyForItsOwner(t *testing.T) {
 		s.wantContent("n2", "data", "rows")
 	})
 }
+
+func TestMove_keepsAnOlderCopyThatHasChangedUnseen(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.move("data", "n2")
+		s.wantRunning("db", "n2")
+		s.fill("n1", "data", "rows and a dump")
+		s.move("data", "n1")
+		s.wantRunning("db", "n2")
+		s.wantFailure("has other data")
+		s.wantContent("n1", "data", "rows and a dump")
+	})
+}

@@ -181,6 +181,8 @@ func (noEngines) Changed() <-chan struct{} { return nil }
 
 func (noEngines) Refresh(context.Context, []string) map[string]localvolume.Inventory { return nil }
 
+func (noEngines) RemovedAt(string, string) time.Time { return time.Time{} }
+
 func (noEngines) IsEmpty(context.Context, string, string) (bool, error) { return false, errNoEngines }
 
 func (noEngines) Usage(context.Context, string, string, int64) (localvolume.Usage, error) {

@@ -166,6 +166,10 @@ func anyTask(users []*volumes.User, matches func(*swarmv1.Task) bool) bool {
 func (v *volume) checkPlaced(ctx context.Context, r *localvolume.Record) {
 	node := r.Node.ID
 	onNode := func(t *swarmv1.Task) bool { return t.GetNodeId() == node }
+	// A task that has ended may have used an earlier volume of this name, so the inventory counts if there is one.
+	hasCreated := func(t *swarmv1.Task) bool {
+		return onNode(t) && volumes.HasStarted(t) && (tasks.Occupies(t) || !v.probe.readable(node))
+	}
 	switch {
 	case v.probe.has(node, v.name) && v.hasOtherEngine(r) && v.probe.isEmpty(ctx, node, v.name):
 		r.State = localvolume.Missing // another container has created it anew
@@ -175,7 +179,7 @@ func (v *volume) checkPlaced(ctx context.Context, r *localvolume.Record) {
 		if v.probe.lacks(ctx, node, v.name) {
 			v.vanish(r)
 		}
-	case anyTask(v.users, func(t *swarmv1.Task) bool { return onNode(t) && volumes.HasStarted(t) }):
+	case anyTask(v.users, hasCreated):
 		r.Created = true
 	case len(volumes.Occupants(v.view, node, v.name)) > 0:
 		// A task is about to create the volume.
@@ -184,26 +188,33 @@ func (v *volume) checkPlaced(ctx context.Context, r *localvolume.Record) {
 	}
 }
 
-// vanish handles a volume that its node no longer has. That is a user's decision if the volume was idle, as
-// after docker stack rm. It is a loss if a replica is between two tasks, or if the engine has another data
-// directory, for example because a disk is not mounted.
+// vanish handles a volume that its node no longer has.
 func (v *volume) vanish(r *localvolume.Record) {
-	writers := v.soleWriters(true)
 	switch {
 	case v.hasOtherEngine(r):
 		r.State = localvolume.Missing
-	case anyTask(writers, isActive) && anyTask(writers, volumes.HasStarted):
-		r.State, r.Engine = localvolume.Missing, ""
-	default:
+	case v.wasRemovedOnPurpose(r):
 		r.Unplace()
+	default:
+		r.State, r.Engine = localvolume.Missing, ""
 	}
+}
+
+// wasRemovedOnPurpose reports whether a user has removed a volume from its engine while no service needed it,
+// as after docker stack rm. Anything else is a loss: a disk that is not mounted, or a prune while the service
+// had no replica.
+func (v *volume) wasRemovedOnPurpose(r *localvolume.Record) bool {
+	at := v.probe.engines.RemovedAt(r.Node.ID, v.name)
+	return !at.IsZero() && !slices.ContainsFunc(v.soleWriters(true), func(u *volumes.User) bool {
+		return u.Service.GetMeta().GetCreatedAt().AsTime().Before(at)
+	})
 }
 
 func (v *volume) hasOtherEngine(r *localvolume.Record) bool {
 	return r.Engine != "" && r.Engine != v.probe.inventories()[r.Node.ID].Engine
 }
 
-// checkMissing ends the state Missing if the data is back, or is no longer needed.
+// checkMissing ends the state Missing if the data is back, or its removal turns out to be intended.
 func (v *volume) checkMissing(ctx context.Context, r *localvolume.Record) {
 	node := r.Node.ID
 	switch {
@@ -213,7 +224,7 @@ func (v *volume) checkMissing(ctx context.Context, r *localvolume.Record) {
 		if r.Engine != "" {
 			r.Place(r.Node, true)
 		}
-	case !anyTask(v.soleWriters(true), isActive) && v.probe.lacks(ctx, node, v.name):
+	case v.wasRemovedOnPurpose(r) && v.probe.lacks(ctx, node, v.name):
 		r.Unplace()
 	}
 }

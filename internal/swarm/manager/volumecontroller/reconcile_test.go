@@ -267,12 +267,35 @@ func TestRejoinedNode_isOfferedAsTheWayOut(t *testing.T) {
 
 func TestVanishedVolume(t *testing.T) {
 	vanish := func(d *disk) { delete(d.volumes, "data") }
-	t.Run("ends the record if it was idle", func(t *testing.T) {
+	remove := func(d *disk) { vanish(d); d.removed = time.Now() }
+	t.Run("is a loss without a removal, also if no service needs it", func(t *testing.T) {
 		inSwarm(t, func(s *swarm) {
 			s.database("n2")
 			s.remove("db")
 			s.pass(time.Second)
 			s.engines.change("n2", vanish)
+			s.pass(time.Minute)
+			s.deploy("db", mounting("data"))
+			s.wantWaiting("db", "has vanished from n2")
+		})
+	})
+	t.Run("is a loss if it was pruned while its service had no replica", func(t *testing.T) {
+		inSwarm(t, func(s *swarm) {
+			s.database("n2")
+			s.deploy("db", mounting("data"), replicas(0))
+			s.pass(time.Second)
+			s.engines.change("n2", remove)
+			s.pass(time.Minute)
+			s.deploy("db", mounting("data"))
+			s.wantWaiting("db", "has vanished from n2")
+		})
+	})
+	t.Run("ends the record if it was removed after its service", func(t *testing.T) {
+		inSwarm(t, func(s *swarm) {
+			s.database("n2")
+			s.remove("db")
+			s.pass(time.Second)
+			s.engines.change("n2", remove)
 			s.pass(time.Second)
 			if r := s.record("data"); r != nil {
 				s.Errorf("the record is %+v", r)
@@ -340,5 +363,65 @@ func TestStartFirst_stopsTheWriterFirst(t *testing.T) {
 		}
 		s.stuck = false
 		s.wantRunning("db", "n2")
+	})
+}
+
+func TestReader_returnsToTheData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2")
+		s.deploy("backup", mounting("data:ro"))
+		s.wantRunning("backup", "n2")
+		s.setUp("n2", false)
+		if node := s.nodesOf("backup")[0]; node == "n2" {
+			s.Fatal("it has not left")
+		}
+		s.setUp("n2", true)
+		s.pass(time.Minute)
+		s.wantRunning("backup", "n2")
+		back := s.wanted("backup")[0].GetId()
+		s.pass(time.Minute)
+		if s.wanted("backup")[0].GetId() != back {
+			s.Error("it was replaced again")
+		}
+	})
+}
+
+func TestReader_keepsAwayFromACopyThatWasGivenUp(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2")
+		s.remove("db")
+		s.pass(time.Second)
+		if err := s.giveUp("data"); err != nil {
+			s.Fatal(err)
+		}
+		s.deploy("busy", replicas(2), constrained("node.id!=n2"))
+		s.deploy("backup", mounting("data:ro"))
+		home := s.nodesOf("backup")[0]
+		if home == "n2" {
+			s.Fatal("it reads the older copy")
+		}
+		s.deploy("db", mounting("data"))
+		s.wantRunning("db", home)
+	})
+}
+
+// The agent of that node then refuses the options, unless the volume is empty.
+func TestNewDriverOptions_doNotTakeAReplicaFromItsData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2")
+		s.deploy("busy", replicas(3), constrained("node.id==n2"))
+		s.deploy("db", mounting("data"), func(spec *swarmv1.ServiceSpec) {
+			nfs := &swarmv1.Driver{Options: map[string]string{"type": "nfs"}}
+			spec.GetTask().GetContainer().GetMounts()[0].VolumeOptions = &swarmv1.Mount_VolumeOptions{DriverConfig: nfs}
+		})
+		s.wantRunning("db", "n2")
+	})
+}
+
+func TestWaitingReplica_namesAllVolumesToGiveUp(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2", mounting("wal"))
+		s.setUp("n2", false)
+		s.wantWaiting("db", "skep volume give-up data wal")
 	})
 }

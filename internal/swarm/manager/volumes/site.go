@@ -22,6 +22,8 @@ type Site struct {
 	// Node is the ID of the node with the task's data, or empty. If Required is set, no other node will do.
 	Node     string
 	Required bool
+	// Volumes has the names of the volumes that require Node.
+	Volumes []string
 	// WaitsForRoom is set if the task waits for free resources on Node, even though that is not required.
 	WaitsForRoom bool
 	// Candidates has the IDs of the nodes that the task may use, if Restricted is set.
@@ -69,11 +71,22 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 				givenUp = append(givenUp, r)
 			}
 			continue
+		case !m.Writes && r.State == localvolume.GivenUp:
+			site.require(v, r, nameOf(service)) // it keeps away from the older copies, too
+			continue
 		}
 		if preferred == "" {
 			preferred = preferredNode(v, service, t, m, r)
 			// Replicas that follow another service's volume may never all fit on its node.
 			site.WaitsForRoom = preferred != "" && (m.Exclusive || preferred == lastNode(v, t)) && !overlaps(v, t)
+		}
+	}
+	// New driver options must not take a replica away from its data. That node decides whether they can apply.
+	for _, m := range localvolume.OtherMountsOf(service, t) {
+		r := Get(v, m.Name)
+		hasData := r != nil && r.State == localvolume.Placed && r.Owner == nameOf(service)
+		if hasData && m.SoleWriter() && settings.Waits(service) {
+			site.requireNode(v, r, r.Node)
 		}
 	}
 	for _, r := range givenUp {
@@ -135,6 +148,7 @@ func (s *Site) wait(r *localvolume.Record, format string, args ...any) {
 
 func (s *Site) requireNode(v *store.View, r *localvolume.Record, node localvolume.Node) {
 	id := Successor(v, node.ID)
+	s.Volumes = append(s.Volumes, r.Name)
 	switch {
 	case s.Wait != "":
 	case !s.Required:
@@ -266,7 +280,7 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 		if r == nil || !m.Exclusive || r.SeparateCopy(nameOf(service)) != nil {
 			continue
 		}
-		mayStartEmpty := r.State == localvolume.GivenUp && m.Writes && slices.Contains(r.Candidates, t.GetNodeId())
+		mayStartEmpty := r.State == localvolume.GivenUp && slices.Contains(r.Candidates, t.GetNodeId())
 		if r.State == localvolume.New || mayStartEmpty {
 			r.Place(localvolume.NodeOf(tx.Nodes.Get(t.GetNodeId())), false)
 			if m.Writes {

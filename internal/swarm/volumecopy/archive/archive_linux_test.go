@@ -267,7 +267,11 @@ func TestMeasure_countsDiskSpaceOnce(t *testing.T) {
 	must(t, os.Truncate(dir+"/file", 1<<30))
 	must(t, os.Link(dir+"/file", dir+"/link"))
 	size, err := Measure(t.Context(), dir, func(Size) bool { return false })
-	if want := (Size{Bytes: 1 << 20, Files: 2}); size != want || err != nil {
+	var root, link unix.Stat_t
+	must(t, unix.Stat(dir, &root))
+	must(t, unix.Stat(dir+"/link", &link))
+	lastChange := max(root.Ctim.Nano(), link.Ctim.Nano())
+	if want := (Size{Bytes: 1 << 20, Files: 2, LastChange: lastChange}); size != want || err != nil {
 		t.Errorf("%+v, %v; want %+v", size, err, want)
 	}
 	if size, err := Measure(t.Context(), dir, func(Size) bool { return true }); size.Files != 1 || err != nil {

@@ -92,12 +92,18 @@ type Size struct {
 	Bytes int64
 	// Files counts the entries of all directories.
 	Files int64
+	// LastChange is the latest change time (ctime) of the root and all entries, in nanoseconds.
+	LastChange int64
 }
 
 // Measure returns the size of a tree that may be in use. It stops counting once enough returns true.
 func Measure(ctx context.Context, root string, enough func(Size) bool) (Size, error) {
 	var size Size
-	w := walker{live: true, visit: func(_ file, st *unix.Stat_t) error {
+	noteChange := func(_ file, st *unix.Stat_t) error {
+		size.LastChange = max(size.LastChange, st.Ctim.Nano())
+		return nil
+	}
+	w := walker{live: true, leave: noteChange, visit: func(f file, st *unix.Stat_t) error {
 		bytes := st.Blocks * 512
 		if kindOf(st.Mode) != unix.S_IFDIR && st.Nlink > 1 {
 			bytes /= int64(st.Nlink) // each name has its share
@@ -107,7 +113,7 @@ func Measure(ctx context.Context, root string, enough func(Size) bool) (Size, er
 		if enough(size) {
 			return fs.SkipAll
 		}
-		return nil
+		return noteChange(f, st)
 	}}
 	err := w.walk(ctx, root)
 	if errors.Is(err, fs.SkipAll) {
