@@ -86,6 +86,9 @@ type Copy struct {
 	Since   time.Time `json:"since,omitzero"`
 	// LastChange is Usage.LastChange of a Moved copy just after the move, or zero if that was not measured.
 	LastChange int64 `json:"lastChange,omitempty"`
+	// Requested is set if a move has asked the node to install the copy. That may take effect after the move
+	// was undone.
+	Requested bool `json:"requested,omitempty"`
 }
 
 // CopyOrigin is why a copy is not the current one.

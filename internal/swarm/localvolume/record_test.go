@@ -20,7 +20,7 @@ func resource(volume, payload string) *swarmv1.Resource {
 // stored has every field that release 0.2.0 stores.
 const stored = `{"name":"data","state":"placed","node":{"id":"a","hostname":"n1"},"created":true,"engine":"e",` +
 	`"owner":"db","copies":[{"node":{"id":"b"},"origin":"separate","service":"other","since":"2026-01-02T03:04:05Z",` +
-	`"lastChange":5}],"candidates":["c"],"surveyed":true,` +
+	`"lastChange":5,"requested":true}],"candidates":["c"],"surveyed":true,` +
 	`"move":{"id":"m","to":{"id":"c"},"phase":"copying","automatic":true,"replace":true,"copied":1,"size":2},` +
 	`"lastMove":{"id":"l","from":{"id":"a"},"to":{"id":"d"},"at":"2026-01-02T03:04:05Z","error":"full",` +
 	`"automatic":true,"retries":1,"unfit":["d"]}}`

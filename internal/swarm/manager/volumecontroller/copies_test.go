@@ -68,3 +68,16 @@ func TestMove_keepsAnOlderCopyThatWasWrittenTo(t *testing.T) {
 		})
 	}
 }
+
+func TestGiveUp_avoidsTheTargetOfAnUndoneMoveWhileItMayStillInstall(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1", constrained("node.id!=n3"))
+		s.engines.change("n2", func(d *disk) { d.stalls = true })
+		s.move("data", "n2")
+		s.pass(settleTime)
+		s.removeNode("n1")
+		s.wantWaiting("db", "given up")
+		s.pass(5 * time.Minute)
+		s.wantRunning("db", "n2")
+	})
+}

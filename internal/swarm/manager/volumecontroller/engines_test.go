@@ -18,6 +18,7 @@ import (
 type disk struct {
 	engine  string
 	silent  bool
+	stalls  bool // Install blocks until its caller gives up
 	free    int64
 	volumes map[string]string // content by name; its length is the volume's size
 	shared  map[string]bool
@@ -117,7 +118,13 @@ func (e *engines) Copy(ctx context.Context, volume, from, to, attempt string, pr
 	return backoff.Sleep(ctx, copyTime)
 }
 
-func (e *engines) Install(_ context.Context, node, volume, attempt string) error {
+func (e *engines) Install(ctx context.Context, node, volume, attempt string) error {
+	var stalls bool
+	_ = e.on(node, func(d *disk) { stalls = d.stalls }) // a silent node fails below
+	if stalls {
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	defer e.changed.Notify()
 	return e.on(node, func(d *disk) {
 		d.volumes[volume] = d.staged[volume+attempt]

@@ -264,7 +264,7 @@ func (m *mover) install(ctx context.Context) error {
 	// is undone from here on, the target has an older copy.
 	err := m.update(ctx, func(r *localvolume.Record) {
 		r.Move.Phase, r.Move.Copied = localvolume.Installing, r.Move.Size
-		r.AddCopy(localvolume.Copy{Node: r.Move.To, Origin: localvolume.Moved, Since: time.Now()})
+		r.AddCopy(localvolume.Copy{Node: r.Move.To, Origin: localvolume.Moved, Since: time.Now(), Requested: true})
 	})
 	if err != nil {
 		return err

@@ -66,13 +66,23 @@ func (v *volume) updateCopies(ctx context.Context, r *localvolume.Record) {
 		} else if c.Origin == localvolume.Separate {
 			c.Origin, c.Service = localvolume.Abandoned, ""
 		}
-		if c.Node.ID != r.Node.ID && !v.probe.lacks(ctx, c.Node.ID, v.name) {
+		if c.Node.ID != r.Node.ID && v.mayExist(ctx, c) {
 			r.AddCopy(c)
 		}
 		if len(v.probe.inventories()[c.Node.ID].Volumes[v.name].Writers) > 0 {
 			r.MarkWritten(c.Node.ID)
 		}
 	}
+}
+
+// mayExist reports whether a copy may be on its node, or may still be installed there by a move that was undone.
+func (v *volume) mayExist(ctx context.Context, c localvolume.Copy) bool {
+	mayArrive := c.Requested && v.now.Sub(c.Since).Abs() < installTimeout
+	if mayArrive && !v.probe.has(c.Node.ID, v.name) {
+		v.probe.incomplete = true // no event marks the end of that time
+		return true
+	}
+	return !v.probe.lacks(ctx, c.Node.ID, v.name)
 }
 
 // nodeWithCopy returns the node that has a copy now, or nil. A machine that was removed from the swarm
