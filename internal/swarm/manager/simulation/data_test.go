@@ -44,6 +44,8 @@ type history struct {
 	// wandered has the services that had unprotected writers. separate has those of them that have since
 	// stayed with a copy of their own, which other services need not find.
 	wandered, separate map[string]bool
+	// strays has all unprotected writes, by service.
+	strays map[string][]*write
 	// The first protected writer must find one of initial. If mayBeNew is set, it may also find only data
 	// that is newer than the write with the number newSince.
 	initial  []*write
@@ -63,13 +65,14 @@ type assignment struct {
 	decisions       map[string]int  // history.decisions at that time
 	// followers has the services that may follow an unprotected write, by volume.
 	followers map[string][]string
+	writes    int // storage.writes at that time
 	started   bool
 }
 
 func (s *storage) history(volume string) *history {
 	if s.histories[volume] == nil {
 		s.histories[volume] = &history{
-			last: map[string]*write{}, unprotected: map[string][]*write{},
+			last: map[string]*write{}, unprotected: map[string][]*write{}, strays: map[string][]*write{},
 			wandered: map[string]bool{}, separate: map[string]bool{}, mayBeNew: true,
 		}
 	}
@@ -128,11 +131,12 @@ func (h *history) accepts(service string, data *write) bool {
 func (s *storage) checkWrite(node string, t *swarmv1.Task, volume string, w *write) {
 	a, h, service := s.assignments[t.GetId()], s.history(volume), t.GetServiceAnnotations().GetName()
 	if a.sole[volume] {
-		s.checkAlone(node, t, volume)
+		s.checkAlone(node, t, volume, w)
 	}
 	switch {
 	case !a.protected[volume]:
 		h.unprotected[service], h.wandered[service] = append(h.unprotected[service], w), true
+		h.strays[service] = append(h.strays[service], w)
 		for _, other := range a.followers[volume] {
 			h.unprotected[other] = append(h.unprotected[other], w)
 		}
@@ -165,8 +169,8 @@ func (s *storage) shouldRun(t *swarmv1.Task) bool {
 }
 
 // checkAlone checks that no other task of a sole writer's replica writes to its volume. On other nodes, that
-// holds only for protected writers, and until a user gives the data up.
-func (s *storage) checkAlone(node string, t *swarmv1.Task, volume string) {
+// holds only for protected writers, and until a user gives the data up or lets the service leave it.
+func (s *storage) checkAlone(node string, t *swarmv1.Task, volume string, w *write) {
 	mine := s.assignments[t.GetId()]
 	for id, d := range s.disks {
 		for _, other := range d.engine.runs() {
@@ -176,12 +180,25 @@ func (s *storage) checkAlone(node string, t *swarmv1.Task, volume string) {
 				continue
 			}
 			bothProtected := mine.protected[volume] && theirs.protected[volume]
-			if id == node || (bothProtected && mine.decisions[volume] == theirs.decisions[volume]) {
+			sameData := mine.decisions[volume] == theirs.decisions[volume] && !s.wasLeftBehind(other, volume, w)
+			if id == node || (bothProtected && sameData) {
 				s.rules.violation("two writers: %s on %s and %s on %s write to %s",
 					taskName(t), node, taskName(other), id, volume)
 			}
 		}
 	}
+}
+
+// wasLeftBehind reports whether the service of t has gone on without it: t should no longer run, and data
+// continues what an unprotected task of the service wrote after t got its node, without the writes there.
+func (s *storage) wasLeftBehind(t *swarmv1.Task, volume string, data *write) bool {
+	left := s.disks[t.GetNodeId()].volumes[volume]
+	if s.shouldRun(t) || (left != nil && data.includes(left)) {
+		return false
+	}
+	return slices.ContainsFunc(s.history(volume).strays[t.GetServiceAnnotations().GetName()], func(w *write) bool {
+		return w.number > s.assignments[t.GetId()].writes && data.includes(w)
+	})
 }
 
 // checkInstall checks that a move destroys no data, unless a user has allowed that.
@@ -241,7 +258,7 @@ func (s *storage) onAssigned(view *store.View, t *swarmv1.Task) {
 	}
 	a := &assignment{
 		sole: map[string]bool{}, protected: map[string]bool{},
-		decisions: map[string]int{}, followers: map[string][]string{},
+		decisions: map[string]int{}, followers: map[string][]string{}, writes: s.writes,
 	}
 	for _, m := range mounts {
 		a.sole[m.volume] = isSoleWriter(service.GetSpec(), m)

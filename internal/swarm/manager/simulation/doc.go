@@ -58,6 +58,8 @@
 // A replica that alone writes to a volume, and has the policy wait, starts only on a disk that has the
 // volume's last write. After a user has given the data up or removed its node, it starts on none of the old
 // data, unless the user has chosen that copy. Two tasks of a replica never write to its volume at a time.
+// A task on a lost node does not count once its data was given up, or was left while the service had the policy
+// leave or more replicas.
 //
 // When a move ends, one copy is current, and it has every write. A move replaces only data that the moved
 // copy includes, unless the user has allowed more.
