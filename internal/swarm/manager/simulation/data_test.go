@@ -213,6 +213,12 @@ func (s *storage) checkInstall(node, volume string, data *write) {
 func (s *storage) onCommit(view *store.View, c *store.Commit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// The scheduler writes a record before the task that claims it.
+	for _, e := range c.Events {
+		if t, ok := e.Object.(*swarmv1.Task); ok && len(mountsOf(t)) > 0 {
+			s.taskChanged = time.Now()
+		}
+	}
 	for _, e := range c.Events {
 		switch o := e.Object.(type) {
 		case *swarmv1.Config:
@@ -226,9 +232,6 @@ func (s *storage) onCommit(view *store.View, c *store.Commit) {
 				s.excuseOverlooking(o.GetId())
 			}
 		case *swarmv1.Task:
-			if len(mountsOf(o)) > 0 {
-				s.taskChanged = time.Now()
-			}
 			if tasks.Occupies(o) && s.assignments[o.GetId()] == nil {
 				s.onAssigned(view, o)
 			}
