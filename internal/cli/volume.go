@@ -121,7 +121,8 @@ func (e *refusalError) Error() string { return e.message }
 // post sends a command for a volume.
 func (c volumeClient) post(ctx context.Context, name, command string, query url.Values, result any) error {
 	if name == "" || strings.Contains(name, "/") {
-		return fmt.Errorf("%q is not the name of a volume: give the name without a node, as skep volume ls shows it", name)
+		return fmt.Errorf("%q is not the name of a volume: give the name without a node, as skep volume ls shows it",
+			name)
 	}
 	return c.call(ctx, http.MethodPost, "/"+name+"/"+command, query, result)
 }

@@ -175,7 +175,8 @@ func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string
 		copies = append(copies, ref+"/"+name)
 	}
 	fmt.Fprintf(m.out, "Moved %s to %s.\n", strings.Join(names, ", "), m.node)
-	fmt.Fprintf(m.out, "The older copy stays on %s. To remove it: docker volume rm %s\n", from, strings.Join(copies, " "))
+	fmt.Fprintf(m.out, "The older copy stays on %s. To remove it: docker volume rm %s\n",
+		from, strings.Join(copies, " "))
 }
 
 const hostnameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"

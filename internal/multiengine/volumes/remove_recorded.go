@@ -58,7 +58,8 @@ func (vs *Volumes) removeRecorded(
 		return nil
 	case len(plan.unreachable) > 0:
 		return state.Errorf(errdefs.ErrUnavailable, "volume %s still has older copies on nodes that managers cannot "+
-			"reach: %s; repeat the command when they answer, or remove the copies there", name, state.SomeOf(plan.unreachable))
+			"reach: %s; repeat the command when they answer, or remove the copies there",
+			name, state.SomeOf(plan.unreachable))
 	case len(gone) == 0 && !ended:
 		return noSuchVolume(strings.TrimPrefix(node+"/"+name, "/"))
 	}

@@ -179,7 +179,9 @@ func (s *inventorySource) engineVolumes() map[string]localvolume.EngineVolume {
 	all := make(map[string]localvolume.EngineVolume, len(s.volumes))
 	for _, v := range s.volumes {
 		keepsData := localvolume.KeepsData(v.Driver, state.VolumeOptions(v))
-		all[v.Name] = localvolume.EngineVolume{KeepsData: keepsData, Writers: s.writers[v.Name], Readers: s.readers[v.Name]}
+		all[v.Name] = localvolume.EngineVolume{
+			KeepsData: keepsData, Writers: s.writers[v.Name], Readers: s.readers[v.Name],
+		}
 	}
 	return all
 }

@@ -59,7 +59,8 @@ func (s *State) VolumeRemoved(ctx context.Context, name string, nodeIDs []string
 	if err != nil {
 		return false, err
 	}
-	resp, err := leader.Removed(ctx, &skepv1.VolumeRemovedRequest{Volume: name, NodeIds: nodeIDs, Everywhere: everywhere})
+	request := &skepv1.VolumeRemovedRequest{Volume: name, NodeIds: nodeIDs, Everywhere: everywhere}
+	resp, err := leader.Removed(ctx, request)
 	// An older leader ignores records. The next newer one finds that the volume is gone.
 	if err != nil && status.Code(err) != codes.Unimplemented {
 		return false, leaderError(err)

@@ -125,7 +125,8 @@ func (n *sentState) diff(view *store.View, changed map[string]uint64) []*swarmv1
 			now.dependencies = activeDependencies(t)
 			n.tasks[id] = now
 		case has:
-			stops = append(stops, changeOf(remove, &swarmv1.Assignment{Item: &swarmv1.Assignment_Task{Task: &swarmv1.Task{Id: id}}}))
+			gone := &swarmv1.Assignment_Task{Task: &swarmv1.Task{Id: id}}
+			stops = append(stops, changeOf(remove, &swarmv1.Assignment{Item: gone}))
 			now.dependencies = nil
 			delete(n.tasks, id)
 		}

@@ -57,7 +57,8 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 // watchAndReconcile reconciles every service, and then those that change, until ctx is done or the
 // watch falls behind.
 func (o *Orchestrator) watchAndReconcile(ctx context.Context) error {
-	view, watch := o.store.Watch(store.KindService, store.KindTask, store.KindNode, store.KindCluster, store.KindResource)
+	view, watch := o.store.Watch(
+		store.KindService, store.KindTask, store.KindNode, store.KindCluster, store.KindResource)
 	defer watch.Close()
 	queue := newWorkqueue(view, time.Now())
 	for {

@@ -158,7 +158,8 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 			if err := tx.Create(t); err != nil {
 				return err
 			}
-			s.log.Info("task moves to a node that is less used, or has its volume", "service", service.GetSpec().GetAnnotations().GetName(),
+			s.log.Info("task moves to a node that is less used, or has its volume",
+				"service", service.GetSpec().GetAnnotations().GetName(),
 				"slot", t.GetSlot(), "from", from.GetNodeId(), "to", m.to)
 		}
 		return nil

@@ -87,7 +87,8 @@ func (s *Scheduler) Run(ctx context.Context) error {
 // watchAndSchedule builds the cluster state from the store and runs rounds. It returns when ctx is done,
 // a write fails, or the watch falls too far behind (store.ErrLagged).
 func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
-	view, watch := s.store.Watch(store.KindNode, store.KindTask, store.KindService, store.KindNetwork, store.KindResource)
+	view, watch := s.store.Watch(
+		store.KindNode, store.KindTask, store.KindService, store.KindNetwork, store.KindResource)
 	defer watch.Close()
 	cs := newClusterState(view, s.strategy, time.Now())
 	cs.volumeSettings = s.volumes

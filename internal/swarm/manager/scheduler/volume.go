@@ -251,7 +251,8 @@ func (s *Scheduler) startVolumeMoves(ctx context.Context, moves []volumeMove) er
 			if !needsNode(tx.Tasks.Get(m.group.tasks[0].GetId())) {
 				return nil
 			}
-			_, _, err := volumes.StartMove(tx, volumes.MoveRequest{Volume: m.volume, To: m.placement.Node.GetId(), Automatic: true})
+			request := volumes.MoveRequest{Volume: m.volume, To: m.placement.Node.GetId(), Automatic: true}
+			_, _, err := volumes.StartMove(tx, request)
 			return err
 		})
 		if err != nil && !errors.Is(err, errdefs.ErrConflict) && !errors.Is(err, errdefs.ErrNotFound) {

@@ -99,7 +99,9 @@ func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	err = s.store.Update(ctx, func(tx *store.Tx) error { return volumes.Use(tx, req.GetVolume(), n.GetId(), time.Now()) })
+	err = s.store.Update(ctx, func(tx *store.Tx) error {
+		return volumes.Use(tx, req.GetVolume(), n.GetId(), time.Now())
+	})
 	return &skepv1.UseVolumeResponse{Verified: verified}, toStatus(err)
 }
 
@@ -118,7 +120,8 @@ func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (ve
 		return false, errorf(errdefs.ErrNotFound, "node %s has no volume %s; see skep volume ls", name, volume)
 	case !found.KeepsData:
 		return false, errorf(errdefs.ErrConflict,
-			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs or of another driver", volume, name)
+			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs or of another driver",
+			volume, name)
 	}
 	return true, nil
 }

@@ -149,7 +149,8 @@ func (v *volume) followWriters(r *localvolume.Record) {
 
 // addSeparate records that a service has data of its own on a node.
 func (v *volume) addSeparate(r *localvolume.Record, u *volumes.User, n *swarmv1.Node) {
-	r.AddCopy(localvolume.Copy{Node: localvolume.NodeOf(n), Origin: localvolume.Separate, Service: u.Name(), Since: v.now})
+	node := localvolume.NodeOf(n)
+	r.AddCopy(localvolume.Copy{Node: node, Origin: localvolume.Separate, Service: u.Name(), Since: v.now})
 }
 
 // runningOn returns the node on which the only task of a user runs and may stay, or nil.

@@ -58,7 +58,8 @@ func idleRecord(v *store.View, volume string) (*localvolume.Record, error) {
 		return nil, errUnknown(volume)
 	}
 	if r.Move != nil {
-		return nil, unmet("volume %s is being moved to %s; wait, or run skep volume move --cancel %[1]s", volume, r.Move.To)
+		return nil, unmet("volume %s is being moved to %s; wait, or run skep volume move --cancel %[1]s",
+			volume, r.Move.To)
 	}
 	if r.State != localvolume.Placed {
 		return r, nil
@@ -69,7 +70,8 @@ func idleRecord(v *store.View, volume string) (*localvolume.Record, error) {
 	for _, t := range Occupants(v, r.Node.ID, volume) {
 		m, _ := mountOf(v, t, volume)
 		if m.Writes && !tasks.IsGlobal(v.Services.Get(t.GetServiceId())) && (reachable || tasks.Wanted(t)) {
-			return nil, unmet("task %s writes to volume %s on %s; stop it first, for example with docker service scale %s=0",
+			return nil, unmet("task %s writes to volume %s on %s; "+
+				"stop it first, for example with docker service scale %s=0",
 				swarmv1.TaskName(t), volume, r.Node, t.GetServiceAnnotations().GetName())
 		}
 	}

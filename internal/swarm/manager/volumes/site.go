@@ -162,7 +162,9 @@ func (s *Site) requireNode(v *store.View, r *localvolume.Record, node localvolum
 
 func (s *Site) restrict(r *localvolume.Record) {
 	if s.Restricted {
-		s.Candidates = slices.DeleteFunc(s.Candidates, func(id string) bool { return !slices.Contains(r.Candidates, id) })
+		s.Candidates = slices.DeleteFunc(s.Candidates, func(id string) bool {
+			return !slices.Contains(r.Candidates, id)
+		})
 	} else {
 		s.Candidates, s.Restricted, s.Restriction = slices.Clone(r.Candidates), true, r
 	}

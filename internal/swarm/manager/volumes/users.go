@@ -28,8 +28,7 @@ func nameOf(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().Get
 func Users(v *store.View) map[string][]*User {
 	users := map[string][]*User{}
 	for s := range v.Services.All() {
-		// Tasks may still have the previous spec.
-		if localvolume.MayHaveMounts(s.GetSpec().GetTask()) || localvolume.MayHaveMounts(s.GetPreviousSpec().GetTask()) {
+		if mayUseVolumes(s) {
 			for name, u := range usesOf(v, s) {
 				users[name] = append(users[name], u)
 			}
@@ -41,6 +40,11 @@ func Users(v *store.View) map[string][]*User {
 		})
 	}
 	return users
+}
+
+// mayUseVolumes reports whether tasks of s may mount a named volume. They may still have the previous spec.
+func mayUseVolumes(s *swarmv1.Service) bool {
+	return localvolume.HasNamedVolume(s.GetSpec().GetTask()) || localvolume.HasNamedVolume(s.GetPreviousSpec().GetTask())
 }
 
 // usesOf returns the volumes of a service's spec and of its tasks that have not ended, by name.

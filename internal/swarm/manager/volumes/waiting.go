@@ -5,7 +5,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -15,8 +14,7 @@ import (
 func Waiting(v *store.View) iter.Seq[*swarmv1.Task] {
 	return func(yield func(*swarmv1.Task) bool) {
 		for s := range v.Services.All() {
-			// Tasks may still have the previous spec.
-			if !localvolume.MayHaveMounts(s.GetSpec().GetTask()) && !localvolume.MayHaveMounts(s.GetPreviousSpec().GetTask()) {
+			if !mayUseVolumes(s) {
 				continue
 			}
 			for t := range v.Tasks.ByService(s.GetId()) {
