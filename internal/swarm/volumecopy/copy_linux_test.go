@@ -35,7 +35,10 @@ func must(t testing.TB, err error) {
 func serve(t *testing.T, h http.Handler) func(context.Context) (net.Conn, error) {
 	pipe, server := rpc.NewPipe(), &http.Server{Handler: h}
 	go func() { _ = server.Serve(pipe) }()
-	t.Cleanup(func() { _ = server.Close() })
+	t.Cleanup(func() {
+		_ = server.Close()
+		time.Sleep(time.Second) // package http lingers on connections with unread requests
+	})
 	return pipe.Dial
 }
 
@@ -137,7 +140,6 @@ func withMachines(t *testing.T, test func(t *testing.T, from, to *machine)) {
 		from, to := newMachine(t, "n1"), newMachine(t, "n2")
 		from.write("current")
 		test(t, from, to)
-		time.Sleep(time.Second) // package http lingers on connections with unread requests
 	})
 }
 
