@@ -46,7 +46,7 @@ func (s *storage) checkConnections() {
 	for node := range s.disks {
 		for _, e := range s.clients {
 			reaches := e.reaches(node)
-			if !reaches {
+			if !reaches || !e.cache[node].Answers { // the manager may not have noticed that the node is back
 				s.excuseOverlooking(node)
 			}
 			if reaches != e.connected[node] {

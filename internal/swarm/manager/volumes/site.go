@@ -73,6 +73,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 			continue
 		case !m.Writes && r.State == localvolume.GivenUp:
 			site.require(v, r, nameOf(service)) // it keeps away from the older copies, too
+			givenUp = append(givenUp, r)
 			continue
 		}
 		if preferred == "" {
