@@ -42,7 +42,8 @@ func newAuditedResponse(w http.ResponseWriter, record *auditRecord) *auditedResp
 
 func (a *auditedResponse) Write(p []byte) (int, error) {
 	a.setStatus(http.StatusOK)
-	if a.record.subject.effect == audit.Change && a.status < http.StatusMultipleChoices {
+	isData := a.Header().Get("Content-Type") == "application/octet-stream" // such as the files of a volume
+	if a.record.subject.effect == audit.Change && a.status < http.StatusMultipleChoices && !isData {
 		for part := range bytes.Lines(p) {
 			a.line = append(a.line, part[:min(len(part), maxAuditedLine-len(a.line))]...)
 			if part[len(part)-1] == '\n' {

@@ -122,6 +122,15 @@ func TestAudit_namesObjectAndOutcomeWithoutSecrets(t *testing.T) {
 	}
 }
 
+func TestAudit_doesNotReadTheDataOfAVolume(t *testing.T) {
+	h, entries := audited(t, options(), func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/octet-stream")
+		_, _ = w.Write([]byte(`{"error":"a row"}` + "\n" + `{"VolumesDeleted":["hunter2"]}` + "\n"))
+	})
+	h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/skep/volume-data/db/export", nil))
+	wantEntries(t, entries(), "ok volume db")
+}
+
 func TestAudit_showsALongRequestBeforeItEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, entries := audited(t, options(), func(w http.ResponseWriter, r *http.Request) {
