@@ -29,6 +29,9 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 		old, _ := e.Old.(*swarmv1.Task)
 		if t.GetDesiredState() == swarmv1.TaskState_SHUTDOWN && old.GetDesiredState() < swarmv1.TaskState_SHUTDOWN {
 			stopped[slotKeyOf(t)] = old
+			if !tasks.Ended(old) {
+				r.followed[t.GetId()] = true // the plan for its replacement need not know that it has failed since
+			}
 			broken = append(broken, r.checkOrder(view, old)...)
 		}
 	}
@@ -49,7 +52,8 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 		if u.version != s.GetSpecVersion().GetIndex() {
 			u.version = s.GetSpecVersion().GetIndex()
 			for p, id := range u.pending { // the same update continues if the service was only scaled
-				if !tasks.UpToDate(s, view.Tasks.Get(id)) {
+				paused := view.Nodes.Get(p.node).GetSpec().GetAvailability() == swarmv1.NodeSpec_PAUSE
+				if paused || !tasks.UpToDate(s, view.Tasks.Get(id)) { // a new update does not wait for a paused node
 					delete(u.pending, p)
 				}
 			}
