@@ -88,7 +88,8 @@ func (m *volumeMove) cancel(ctx context.Context) error {
 	if err := m.manager.post(ctx, m.name, "cancel-move", nil, nil); err != nil {
 		return err
 	}
-	fmt.Fprintf(m.out, "Canceled the move of %s. The data stays where it was, and its tasks run there.\n", m.name)
+	fmt.Fprintf(m.out, "Canceled the move of %s. The data stays where it was.\n", m.name)
+	fmt.Fprintln(m.out, "If a drain or a constraint has caused the move, undo that too, or it will be tried again.")
 	return nil
 }
 

@@ -75,7 +75,7 @@ var inSwarm = map[string][]string{
 	"manager/tasks":            {"placement/constraint"},
 	"manager/volumeapi":        {"manager/store", "manager/tasks", "manager/volumes", "volumestatus"},
 	"manager/volumecontroller": {"manager/store", "manager/tasks", "manager/volumes"},
-	"manager/volumes":          {"manager/store", "manager/tasks", "placement/constraint"},
+	"manager/volumes":          {"manager/store", "manager/tasks", "placement/..."},
 	"manager/watchapi":         {"manager/store"},
 	"network":                  {"agent/ingress", "network/..."},
 	"network/driver":           {"network/wireguard"},

@@ -161,8 +161,9 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 	case availability == swarmv1.NodeSpec_DRAIN:
 		problem, remedy, mayMove = "is drained", "make the node active again, or "+move, true
 	case !volumes.MeetsConstraints(t.GetSpec(), n):
-		// Only the owner takes the data along. Otherwise a backup job could stop the database.
-		problem, remedy, mayMove = "does not meet the constraints", "change them, or "+move, record.Owner == service
+		problem, remedy = "does not meet the constraints", "change them, or "+move
+		// A backup that is added later must not stop the database.
+		mayMove = record.Owner == service || cameWithOwner(view, t, record)
 	case availability == swarmv1.NodeSpec_PAUSE:
 		problem, remedy = "is paused", "make the node active again, or "+move
 	case g.site.OlderCopy != "":
@@ -184,6 +185,28 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 		problem += "; it was not moved: " + obstacle
 	}
 	return extension.VolumeWaitMessage(fmt.Sprintf("%s on %s, which %s; %s", record.Name, name, problem, remedy))
+}
+
+// deployTime is how far apart the services of one stack may be created.
+const deployTime = 15 * time.Second
+
+// cameWithOwner reports whether t is a replica of a service, and was created before or together with the tasks
+// of the volume's owner on its node. It is then only by chance that the owner has chosen that node.
+func cameWithOwner(view *store.View, t *swarmv1.Task, record *localvolume.Record) bool {
+	if tasks.IsJob(view.Services.Get(t.GetServiceId())) {
+		return false
+	}
+	earliest, found := t.GetMeta().GetCreatedAt().AsTime().Add(-deployTime), false
+	for other := range view.Tasks.ByNode(record.Node.ID) {
+		if other.GetServiceAnnotations().GetName() != record.Owner {
+			continue
+		}
+		if other.GetMeta().GetCreatedAt().AsTime().Before(earliest) {
+			return false
+		}
+		found = true
+	}
+	return found
 }
 
 // hasRejoined reports whether a node that is up has the hostname of n, as after leaving and joining again.

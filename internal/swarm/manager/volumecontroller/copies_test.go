@@ -81,3 +81,30 @@ func TestGiveUp_avoidsTheTargetOfAnUndoneMoveWhileItMayStillInstall(t *testing.T
 		s.wantRunning("db", "n2")
 	})
 }
+
+func TestReader_withAVolumeOfItsOwnDoesNotStayOnAnOlderCopy(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.deploy("backup", mounting("data:ro", "dump"))
+		s.wantRunning("backup", "n1")
+		s.move("data", "n2")
+		s.wantWaiting("backup", "while the volume data is on n2", "skep volume move dump n2")
+		s.move("dump", "n2")
+		s.wantRunning("backup", "n2")
+	})
+}
+
+func TestReader_thatBecomesAWriterDoesNotKeepItsCopy(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.deploy("backup", mounting("data:ro"), constrained("node.id==n2"))
+		s.wantRunning("backup", "n2")
+		s.resign()
+		s.deploy("backup", mounting("data"))
+		s.lead()
+		s.wantRunning("backup", "n1")
+		if own := s.record("data").SeparateCopy("backup"); own != nil {
+			s.Errorf("it has a copy of its own: %+v", own)
+		}
+	})
+}

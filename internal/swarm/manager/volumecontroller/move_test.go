@@ -200,6 +200,30 @@ func TestConstraint_movesTheDataOnlyForItsOwner(t *testing.T) {
 	})
 }
 
+func TestConstraint_movesAVolumeThatAnotherServiceHasJustClaimed(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.deploy("backup", mounting("data"))
+		s.pass(time.Second)
+		claimed := s.record("data").Node.ID
+		s.deploy("db", mounting("data"), constrained("node.id!="+claimed))
+		s.wantRunning("backup", s.nodesOf("db")...)
+	})
+}
+
+func TestMove_isRefusedIfTheReplicaCouldNotRunOnTheTarget(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", "data-1", "rows")
+		s.deploy("db", mounting("data-{{.Task.Slot}}"), replicas(2), func(spec *swarmv1.ServiceSpec) {
+			spec.Task.Placement = &swarmv1.Placement{MaxReplicas: 1}
+		})
+		second := s.nodesOf("db")[1]
+		err := s.startMove(volumes.MoveRequest{Volume: "data-1", To: second})
+		if err == nil || !strings.Contains(err.Error(), "cannot run service db (max replicas per node") {
+			s.Errorf("got %v", err)
+		}
+	})
+}
+
 func TestMove_keepsAnOlderCopyThatHasChangedUnseen(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.database("n1")

@@ -153,13 +153,15 @@ func (v *volume) addSeparate(r *localvolume.Record, u *volumes.User, n *swarmv1.
 	r.AddCopy(localvolume.Copy{Node: node, Origin: localvolume.Separate, Service: u.Name(), Since: v.now})
 }
 
-// runningOn returns the node on which the only task of a user runs and may stay, or nil.
+// runningOn returns the node on which the only task of a user writes to the volume and may stay, or nil.
 func (v *volume) runningOn(u *volumes.User) *swarmv1.Node {
 	wanted := slices.DeleteFunc(slices.Clone(u.Tasks), func(t *swarmv1.Task) bool { return !isActive(t) })
 	if len(wanted) != 1 || !volumes.HasStarted(wanted[0]) {
 		return nil
 	}
-	if !tasks.NodeKeepsTasks(v.view.Nodes.Get(wanted[0].GetNodeId())) {
+	// The task may be from a spec with a read-only mount.
+	mount, _ := volumes.MountOf(v.view, wanted[0], v.name)
+	if !mount.Writes || !tasks.NodeKeepsTasks(v.view.Nodes.Get(wanted[0].GetNodeId())) {
 		return nil
 	}
 	return v.view.Nodes.Get(volumes.Successor(v.view, wanted[0].GetNodeId()))

@@ -254,12 +254,15 @@ func TestRemovedNode_givesItsDataUpEvenIfTheMachineReturns(t *testing.T) {
 
 func TestRejoinedNode_isOfferedAsTheWayOut(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
-		s.database("n2")
+		s.database("n2", mounting("wal"))
 		s.setUp("n2", false)
 		s.join("again", "n2")
 		s.fill("again", "data", "rows")
+		s.fill("again", "wal", "log")
 		s.wantWaiting("db", "a new node has its hostname", "skep volume use data n2")
 		s.use("data", "again")
+		s.wantWaiting("db", "a new node has its hostname", "skep volume use wal n2")
+		s.use("wal", "again")
 		s.removeNode("n2")
 		s.wantRunning("db", "again")
 	})

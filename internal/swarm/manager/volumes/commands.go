@@ -68,7 +68,7 @@ func idleRecord(v *store.View, volume string) (*localvolume.Record, error) {
 	// be given up.
 	reachable := !tasks.NodeDown(v.Nodes.Get(r.Node.ID))
 	for _, t := range Occupants(v, r.Node.ID, volume) {
-		m, _ := mountOf(v, t, volume)
+		m, _ := MountOf(v, t, volume)
 		if m.Writes && !tasks.IsGlobal(v.Services.Get(t.GetServiceId())) && (reachable || tasks.Wanted(t)) {
 			return nil, unmet("task %s writes to volume %s on %s; "+
 				"stop it first, for example with docker service scale %s=0",

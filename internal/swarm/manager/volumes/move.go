@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
 // MoveRequest asks for a volume to be moved.
@@ -35,6 +36,11 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 	if err := group.CheckTarget(target); err != nil {
 		return "", nil, err
 	}
+	if !req.Automatic { // the scheduler has chosen that target
+		if err := group.checkRoom(tx.View, target); err != nil {
+			return "", nil, err
+		}
+	}
 	move := &localvolume.Move{
 		ID: randomid.New(), To: localvolume.NodeOf(target), Phase: localvolume.Checking,
 		Automatic: req.Automatic, Replace: req.Replace,
@@ -54,6 +60,8 @@ type Group struct {
 	Records []*localvolume.Record
 	// writers are the services with a replica that is the sole writer of one of the volumes.
 	writers []*swarmv1.Service
+	// replicas are those of their tasks that mount the volumes and should run.
+	replicas []*swarmv1.Task
 }
 
 // NewGroup returns the group of a volume, or an error that says why it cannot move now. users is the result
@@ -91,6 +99,10 @@ func (g *Group) addWriter(v *store.View, u *User) {
 	if len(u.Tasks) > 0 {
 		slot = u.Tasks[0].GetSlot()
 	}
+	i := slices.IndexFunc(u.Tasks, func(t *swarmv1.Task) bool { return tasks.Wanted(t) && !tasks.Ended(t) })
+	if i >= 0 && !slices.Contains(g.replicas, u.Tasks[i]) {
+		g.replicas = append(g.replicas, u.Tasks[i])
+	}
 	for _, m := range localvolume.MountsOfSlot(u.Service, slot) {
 		known := slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Name == m.Name })
 		if known || !m.Exclusive {
@@ -126,6 +138,27 @@ func (g *Group) CheckTarget(n *swarmv1.Node) error {
 	for _, s := range g.writers {
 		if !MeetsConstraints(s.GetSpec().GetTask(), n) {
 			return unmet("node %s does not meet the constraints of service %s; change them first", target, nameOf(s))
+		}
+	}
+	return nil
+}
+
+// checkRoom returns an error if the group's replicas would not fit on a node beside its other tasks.
+func (g *Group) checkRoom(v *store.View, n *swarmv1.Node) error {
+	nodes := nodeset.New()
+	nodes.Update(n)
+	for t := range v.Tasks.ByNode(n.GetId()) {
+		if tasks.Occupies(t) && tasks.Wanted(t) && !slices.Contains(g.replicas, t) {
+			nodes.Allocate(n.GetId(), nodeset.AllocationOf(t))
+		}
+	}
+	for _, t := range g.replicas {
+		s := v.Services.Get(t.GetServiceId())
+		next := tasks.New(nil, s, t.GetSlot(), "", time.Time{})
+		needs := nodeset.NewGroup(next, tasks.NetworkDrivers(next, s, v.Networks.Find), nodeset.Spread)
+		if _, fits := nodes.PlaceOn(needs, n.GetId()); !fits {
+			why := nodes.ExplainOn(needs, n.GetId()).Reason()
+			return unmet("node %s cannot run service %s (%s)", localvolume.NodeOf(n), nameOf(s), why)
 		}
 	}
 	return nil

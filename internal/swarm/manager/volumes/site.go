@@ -55,7 +55,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 	service := v.Services.Get(t.GetServiceId())
 	var site Site
 	var preferred string
-	var givenUp []*localvolume.Record
+	var givenUp, read []*localvolume.Record
 	for _, m := range localvolume.MountsOf(service, t) {
 		r := Get(v, m.Name)
 		switch {
@@ -75,6 +75,8 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 			site.require(v, r, nameOf(service)) // it keeps away from the older copies, too
 			givenUp = append(givenUp, r)
 			continue
+		case !m.Writes && m.Exclusive && r.State == localvolume.Placed:
+			read = append(read, r)
 		}
 		if preferred == "" {
 			preferred = preferredNode(v, service, t, m, r)
@@ -89,6 +91,9 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		if hasData && m.SoleWriter() && settings.Waits(service) {
 			site.requireNode(v, r, r.Node)
 		}
+	}
+	for _, r := range read {
+		site.avoidOlderCopy(r)
 	}
 	for _, r := range givenUp {
 		if r.CopyOn(site.Node) != nil {
@@ -154,10 +159,34 @@ func (s *Site) requireNode(v *store.View, r *localvolume.Record, node localvolum
 	case s.Wait != "":
 	case !s.Required:
 		s.Node, s.Required, s.Record = id, true, r
-	case s.Node != id:
-		first := localvolume.NodeOf(v.Nodes.Get(s.Node))
-		s.wait(r, "which is on %s, while the volume %s is on %s; bring them together: skep volume move %s %[3]s",
-			node, s.Record.Name, first, r.Name)
+	case s.Node == id:
+	case node.Hostname != "" && node.Hostname == s.Record.Node.Hostname:
+		former := s.Record
+		if tasks.NodeDown(v.Nodes.Get(id)) {
+			former = r
+		}
+		s.wait(former, "which is on a former node %s, and a new node has its hostname; "+
+			"if that has the data: skep volume use %s %[1]s", node, former.Name)
+	default:
+		s.waitToMove(r, node, s.Record, localvolume.NodeOf(v.Nodes.Get(s.Node)))
+	}
+}
+
+// waitToMove makes the task wait until the volume of r has moved to the node of another one.
+func (s *Site) waitToMove(r *localvolume.Record, from localvolume.Node, other *localvolume.Record, to localvolume.Node) {
+	s.wait(r, "which is on %s, while the volume %s is on %s; bring them together: skep volume move %s %[3]s",
+		from, other.Name, to, r.Name)
+}
+
+// avoidOlderCopy makes a task wait if its own volume binds it to a node with an older copy of one that it reads.
+// Other readers follow the data.
+func (s *Site) avoidOlderCopy(read *localvolume.Record) {
+	c := read.CopyOn(s.Node)
+	if s.Wait != "" || !s.Required || c == nil {
+		return
+	}
+	if c.Origin == localvolume.Moved || c.Origin == localvolume.Abandoned {
+		s.waitToMove(s.Record, c.Node, read, read.Node)
 	}
 }
 
@@ -257,7 +286,7 @@ func (s *Site) waitForWriters(v *store.View, service *swarmv1.Service, t *swarmv
 			continue
 		}
 		for _, m := range own {
-			if theirs, _ := mountOf(v, other, m.Name); theirs.Writes {
+			if theirs, _ := MountOf(v, other, m.Name); theirs.Writes {
 				text := fmt.Sprintf("task %s has stopped writing to the volume %s", swarmv1.TaskName(other), m.Name)
 				s.Wait = extension.VolumeBusyMessage(text)
 				return

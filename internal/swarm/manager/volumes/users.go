@@ -108,15 +108,15 @@ func HasStarted(t *swarmv1.Task) bool {
 func Occupants(v *store.View, nodeID, volume string) []*swarmv1.Task {
 	var found []*swarmv1.Task
 	for t := range v.Tasks.ByNode(nodeID) {
-		if _, ok := mountOf(v, t, volume); ok && tasks.Occupies(t) {
+		if _, ok := MountOf(v, t, volume); ok && tasks.Occupies(t) {
 			found = append(found, t)
 		}
 	}
 	return found
 }
 
-// mountOf returns how a task mounts a volume, and false if it does not.
-func mountOf(v *store.View, t *swarmv1.Task, volume string) (localvolume.Mount, bool) {
+// MountOf returns how a task mounts a volume, and false if it does not.
+func MountOf(v *store.View, t *swarmv1.Task, volume string) (localvolume.Mount, bool) {
 	if !localvolume.MayHaveMounts(t.GetSpec()) {
 		return localvolume.Mount{}, false
 	}
