@@ -121,6 +121,18 @@ func (s *Swarm) Volume(name string) *state.VolumeRecord {
 	return s.volumes[name]
 }
 
+// NeededVolumes implements state.Swarm. Each recorded volume is needed on its current node.
+func (s *Swarm) NeededVolumes(nodeID string) (names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, r := range s.volumes {
+		if r != nil && r.NodeID == nodeID {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // Record implements state.Swarm.
 func (s *Swarm) Record(kind, key string) []byte { return s.Records(kind)[key] }
 

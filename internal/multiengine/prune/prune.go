@@ -30,6 +30,9 @@ type Request struct {
 	Version apiversion.Version
 	// Adapt, if set, returns the filters to send to one engine.
 	Adapt func(*engine.Engine, apifilter.Args) apifilter.Args
+	// Instead, if set, may prune an engine in another way, and return the response. If it returns
+	// neither that nor an error, the request is sent.
+	Instead func(context.Context, *engine.Engine) (*rawjson.Object, error)
 	// Deleted is the key in the response under which engines list the names of what they have
 	// removed; "" if they list no names. Each name is listed once. With Config.NodeNames, it is
 	// listed as NODE/name, except for the names that Shared returns for the engine: those of
@@ -78,6 +81,11 @@ func Send(ctx context.Context, c *state.Cluster, p Request) ([]byte, error) {
 }
 
 func (p *Request) send(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
+	if p.Instead != nil {
+		if o, err := p.Instead(ctx, e); o != nil || err != nil {
+			return o, err
+		}
+	}
 	query := url.Values{}
 	maps.Copy(query, p.Query)
 	query.Del("filters")

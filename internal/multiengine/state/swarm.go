@@ -26,6 +26,9 @@ type Swarm interface {
 	Network(ref string) (id, name string)
 	// Volume returns the record of a local volume, or nil if nothing stored restricts its containers.
 	Volume(name string) *VolumeRecord
+	// NeededVolumes returns the names of the volumes that a prune must keep on a node, because services or
+	// moves need their data.
+	NeededVolumes(nodeID string) []string
 
 	// Record returns a stored value, or nil. It must not be modified.
 	Record(kind, key string) []byte

@@ -6,6 +6,7 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/prune"
 )
 
@@ -19,7 +20,7 @@ var pruneAnonymousOnly = apiversion.Version{Major: 1, Minor: 42}
 
 // PruneVolumes removes unused volumes on all engines. From API 1.42 on, it removes only
 // anonymous volumes unless the filter all is set. With Config.NodeNames, the response lists
-// local volumes as NODE/name.
+// local volumes as NODE/name. In a swarm, the volumes that services or moves need are kept.
 func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v apiversion.Version) ([]byte, error) {
 	all, err := filters.GetBool("all", false)
 	if err != nil {
@@ -34,6 +35,12 @@ func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v a
 				}
 			}
 			return names
+		},
+		Instead: func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
+			if !vs.cluster.InSwarm() {
+				return nil, nil
+			}
+			return vs.pruneAroundRecords(ctx, e, filters, all || v.Less(pruneAnonymousOnly))
 		},
 		Adapt: func(e *engine.Engine, f apifilter.Args) apifilter.Args {
 			id := e.Identity()

@@ -82,14 +82,15 @@ func (e *Engine) routeVolume(w http.ResponseWriter, r *http.Request, rest string
 	defer e.mu.Unlock()
 	switch {
 	case r.Method == http.MethodGet && rest == "":
-		f, ok := readFilters(w, r.URL.Query(), "name", "driver", "label")
+		f, ok := readFilters(w, r.URL.Query(), "name", "driver", "label", "dangling")
 		if !ok {
 			return
 		}
 		list := []map[string]any{}
 		for _, v := range e.volumes {
 			fits := f.any("name", func(s string) bool { return strings.Contains(v.Name, s) }) &&
-				f.any("driver", func(s string) bool { return v.Driver == s }) && f.labels(v.Labels)
+				f.any("driver", func(s string) bool { return v.Driver == s }) && f.labels(v.Labels) &&
+				f.any("dangling", func(s string) bool { return (s == "true" || s == "1") != e.isMounted(v) })
 			if fits {
 				list = append(list, v.entry())
 			}
@@ -114,6 +115,16 @@ func (e *Engine) routeVolume(w http.ResponseWriter, r *http.Request, rest string
 	default:
 		e.notSimulated(w, r)
 	}
+}
+
+// isMounted reports whether a container was given a mount with the name of v.
+func (e *Engine) isMounted(v *Volume) bool {
+	for _, c := range e.containers {
+		if strings.Contains(string(c.mounts), `"Name":"`+v.Name+`"`) {
+			return true
+		}
+	}
+	return false
 }
 
 func (e *Engine) withVolume(w http.ResponseWriter, name string, do func(*Volume)) {

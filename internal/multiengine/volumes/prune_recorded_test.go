@@ -1,0 +1,87 @@
+package volumes_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+func TestPruneVolumes_keepsWhatTheSwarmNeeds(t *testing.T) {
+	old := apiversion.Version{Major: 1, Minor: 41}
+	for name, c := range map[string]struct {
+		filters string
+		version apiversion.Version
+		deleted string
+	}{
+		"anonymous only": {"", apiversion.Max, "anonymous"},
+		"all":            {"all=true", apiversion.Max, "anonymous labelled plain"},
+		"an old client":  {"", old, "anonymous labelled plain"},
+		"with a label":   {"all=true label=a=b node=n1", apiversion.Max, "labelled"},
+		"without it":     {"all=true label!=a", apiversion.Max, "anonymous plain"},
+		"nothing":        {"label=a", apiversion.Max, ""},
+		"unknown filter": {"all=true until=1h", apiversion.Max, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			engines := enginetest.StartMany(t, 1)
+			volumes := []enginetest.Volume{
+				{Name: "anonymous", Labels: map[string]string{"com.docker.volume.anonymous": ""}},
+				{Name: "labelled", Labels: map[string]string{"a": "b"}},
+				{Name: "nfs", DriverOpts: map[string]string{"type": "nfs"}},
+				{Name: "plugin", Driver: "netapp"}, {Name: "db"}, {Name: "busy"}, {Name: "plain"},
+			}
+			for _, v := range volumes {
+				engines[0].AddVolume(v)
+			}
+			engines[0].Fail("DELETE", "/volumes/busy", http.StatusConflict, "volume is in use")
+			swarm := new(clustertest.Swarm)
+			swarm.SetVolume("db", recordOn("n1"))
+			cluster := swarm.Manage(t, multiengine.Config{}, engines...)
+
+			filters := apifilter.New(strings.Fields(c.filters)...)
+			body, err := cluster.Volumes.PruneVolumes(t.Context(), filters, c.version)
+			var answer struct{ VolumesDeleted []string }
+			if name == "unknown filter" {
+				if !errdefs.IsInvalidArgument(err) {
+					t.Errorf("got %v", err)
+				}
+			} else if err != nil || json.Unmarshal(body, &answer) != nil {
+				t.Fatalf("got %s, %v", body, err)
+			}
+			if got := strings.Join(answer.VolumesDeleted, " "); got != c.deleted {
+				t.Errorf("deleted %q, want %q", got, c.deleted)
+			}
+			for _, v := range volumes {
+				if _, left := engines[0].Volumes()[v.Name]; left == slices.Contains(answer.VolumesDeleted, v.Name) {
+					t.Errorf("%s is left: %t, but the answer is %s", v.Name, left, body)
+				}
+			}
+		})
+	}
+}
+
+func TestPruneVolumes_keepsACopyThatBecomesCurrentMeanwhile(t *testing.T) {
+	engines := enginetest.StartMany(t, 1)
+	engines[0].AddVolume(enginetest.Volume{Name: "before"})
+	engines[0].AddVolume(enginetest.Volume{Name: "db"})
+	swarm := new(clustertest.Swarm)
+	swarm.SetVolume("db", recordOn("n2 n1"))
+	engines[0].Handle("DELETE", "/volumes/before", func(w http.ResponseWriter, _ *http.Request) {
+		swarm.SetVolume("db", recordOn("n1 n2"))
+		w.WriteHeader(http.StatusNoContent)
+	})
+	cluster := swarm.Manage(t, multiengine.Config{}, engines...)
+	_, err := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max)
+	if _, left := engines[0].Volumes()["db"]; !left || err != nil {
+		t.Errorf("left: %t; error: %v", left, err)
+	}
+}
