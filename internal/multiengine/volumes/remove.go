@@ -32,24 +32,26 @@ func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) err
 	if len(found) == 0 && !force {
 		return noSuchVolume(ref)
 	}
-	_, err := vs.removeAll(ctx, found, force)
+	_, err := vs.removeAll(ctx, found, force, nil)
 	return err
 }
 
 // removeAll removes volumes, and returns the engines that no longer have theirs, also with an error.
-func (vs *Volumes) removeAll(ctx context.Context, found []*volume, force bool) (removed []*engine.Engine, _ error) {
+// The result and the error include removed, the engines on which the same request has removed the volume before.
+func (vs *Volumes) removeAll(
+	ctx context.Context, found []*volume, force bool, removed []*engine.Engine,
+) ([]*engine.Engine, error) {
 	query := url.Values{}
 	if force {
 		query.Set("force", "1")
 	}
 	var failed []fanout.Failure
-	var gone []string
 	note := func(from *engine.Engine, err error) {
 		if err != nil && !errdefs.IsNotFound(err) {
 			failed = append(failed, fanout.Failure{From: from, Err: err})
 			return
 		}
-		gone, removed = append(gone, from.Name()), append(removed, from)
+		removed = append(removed, from)
 	}
 	var from []*engine.Engine
 	local := map[*engine.Engine]*volume{}
@@ -70,9 +72,17 @@ func (vs *Volumes) removeAll(ctx context.Context, found []*volume, force bool) (
 		note(vs.removeShared(ctx, shared, query))
 	}
 	if len(failed) > 0 {
-		return removed, fanout.PartialError(failed, gone, "removed")
+		return removed, fanout.PartialError(failed, namesOf(removed), "removed")
 	}
 	return removed, nil
+}
+
+func namesOf(engines []*engine.Engine) []string {
+	names := make([]string, len(engines))
+	for i, e := range engines {
+		names[i] = e.Name()
+	}
+	return names
 }
 
 // removeShared removes a volume of a shared driver. One reachable engine removes it for all. An

@@ -32,13 +32,13 @@ func (vs *Volumes) removeRecorded(
 		}
 	}
 	// Users rely on a volume that is in use being refused, so the other copies stay then, too.
-	removedFrom, failure := vs.removeAll(ctx, plan.current, force)
+	removedFrom, failure := vs.removeAll(ctx, plan.current, force, nil)
 	if failure != nil {
 		return failure
 	}
-	more, failure := vs.removeAll(ctx, plan.others, force)
+	removedFrom, failure = vs.removeAll(ctx, plan.others, force, removedFrom)
 	gone := plan.formerNodes
-	for _, e := range slices.Concat(removedFrom, more) {
+	for _, e := range removedFrom {
 		if id := e.Identity(); id != nil {
 			gone = append(gone, id.ID)
 		}
@@ -57,9 +57,13 @@ func (vs *Volumes) removeRecorded(
 	case force:
 		return nil
 	case len(plan.unreachable) > 0:
+		subject := name
+		if len(removedFrom) > 0 {
+			subject += " was removed on " + strings.Join(namesOf(removedFrom), ", ") + ", but"
+		}
 		return state.Errorf(errdefs.ErrUnavailable, "volume %s still has older copies on nodes that managers cannot "+
 			"reach: %s; repeat the command when they answer, or remove the copies there",
-			name, state.SomeOf(plan.unreachable))
+			subject, state.SomeOf(plan.unreachable))
 	case len(gone) == 0 && !ended:
 		return noSuchVolume(strings.TrimPrefix(node+"/"+name, "/"))
 	}

@@ -46,13 +46,15 @@ func TestRemoveVolume_updatesTheRecord(t *testing.T) {
 		"on a former node":       {record: "- former", ref: "former/db", left: "n1/db n2/db"},
 		"beside an absent node":  {record: "away n1", ref: "n1/db", recorded: "away", left: "n2/db"},
 		"by force":               {record: "n1 away", ref: "db", force: true, recorded: "away"},
-		"older copy unreachable": {record: "n1 away", ref: "db", status: 503, text: "reach: away", recorded: "away"},
+		"older copy unreachable": {record: "n1 away", ref: "db", status: 503, text: "n1, n2, but", recorded: "away"},
 		"without a leader":       {record: "n1", ref: "db", leaderless: true, status: 503, text: "repeat", recorded: "n1"},
 		"on a node without it":   {record: "n1", ref: "n3/db", status: 404, recorded: "n1", left: "n1/db n2/db"},
 		"in use": {
 			record: "n1 n2", ref: "db", inUse: true, status: 409, recorded: "n1 n2", left: "n1/db n2/db",
 		},
-		"older copy in use": {record: "n2 n1", ref: "db", inUse: true, status: 409, recorded: "n1", left: "n1/db"},
+		"older copy in use": {
+			record: "n2 n1", ref: "db", inUse: true, status: 409, text: "; removed on n2", recorded: "n1", left: "n1/db",
+		},
 		"being moved": {
 			record: "n1", ref: "n2/db", movingTo: "n2", status: 409, text: "--cancel db", recorded: "n1", left: "n1/db n2/db",
 		},
