@@ -13,8 +13,8 @@ import (
 var volumeFilters = []string{"dangling", "driver", "label", "name", "node"}
 
 // ListVolumes returns the volumes of all answering engines in the format of an engine's list,
-// each name once. With Config.NodeNames, or if a filter requests them as NODE/name, local
-// volumes are listed separately for each engine.
+// each name once, by its current copy if a swarm has recorded one. With Config.NodeNames, or if a
+// filter requests them as NODE/name, local volumes are listed separately for each engine.
 func (vs *Volumes) ListVolumes(filters apifilter.Args) ([]byte, error) {
 	match, err := vs.newVolumeMatch(filters)
 	if err != nil {
@@ -26,6 +26,13 @@ func (vs *Volumes) ListVolumes(filters apifilter.Args) ([]byte, error) {
 			return full
 		}
 		return v.Name
+	}
+	currentNode := map[string]string{} // by name, so that each record is read once
+	isCurrent := func(v *volume) bool {
+		if _, known := currentNode[v.Name]; !known {
+			currentNode[v.Name], _ = vs.currentNode(v.Name)
+		}
+		return isNode(v.engine, currentNode[v.Name])
 	}
 	var chosen []*volume
 	listed := map[[2]string]int{} // indexes in chosen, by driver and shown name
@@ -41,7 +48,10 @@ func (vs *Volumes) ListVolumes(filters apifilter.Args) ([]byte, error) {
 			case !twice:
 				listed[key] = len(chosen)
 				chosen = append(chosen, candidate)
-			case IsLocal(v) && isPlain(chosen[i].Volume) && !isPlain(v):
+			case !IsLocal(v) || isCurrent(chosen[i]):
+			case isCurrent(candidate):
+				chosen[i] = candidate
+			case isPlain(chosen[i].Volume) && !isPlain(v):
 				chosen[i] = candidate // the other one was created implicitly, see isPlain
 			}
 		}

@@ -130,7 +130,10 @@ func isPlain(v *engine.Volume) bool { return len(v.Labels)+len(state.VolumeOptio
 // was asked for, because clients such as Docker Compose ask for the bare name and then mount
 // the volume by the name in the response.
 func (vs *Volumes) InspectVolume(ctx context.Context, ref string, v apiversion.Version) ([]byte, error) {
-	found := vs.volumes(ref)
+	found, err := vs.currentCopies(ref)
+	if err != nil {
+		return nil, err
+	}
 	chosen, err := uniqueVolume(found, ref)
 	if err != nil {
 		return nil, err
