@@ -125,7 +125,9 @@ func (w *simulatedSwarm) cannotRunOn(view *store.View, t *swarmv1.Task, n *swarm
 	case strings.Contains(obstacle, "--volume-move-limit"):
 		return isShared(view, t) || w.sizeOf(t) > moveLimit
 	case strings.HasPrefix(obstacle, "no other node"), strings.Contains(obstacle, "has other data"):
-		return isShared(view, t) || w.fitsOnlyBesideCopies(view, t)
+		// The target must also suit a newer spec that the update has not brought to this slot.
+		outdated := !tasks.UpToDate(view.Services.Get(t.GetServiceId()), t)
+		return outdated || isShared(view, t) || w.fitsOnlyBesideCopies(view, t)
 	}
 	return false
 }
