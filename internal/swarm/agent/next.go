@@ -8,6 +8,7 @@ type step uint8
 const (
 	stepNone step = iota // nothing to do until something changes
 	stepPrepare
+	stepAwaitWriters // of other nodes; see awaitForeignWriters
 	stepStart
 	stepWait
 	stepStop
@@ -28,6 +29,8 @@ type taskProgress struct {
 	mayCreate bool
 	prepared  bool // since the agent has started: secrets are only in memory
 	stopped   bool
+	// checkWriters: a task of another node may still write to the prepared task's volumes.
+	checkWriters bool
 }
 
 // nextStep returns the next operation on a task.
@@ -47,6 +50,8 @@ func nextStep(p taskProgress) step {
 		return stepNone
 	case !p.prepared && p.desired >= swarmv1.TaskState_READY:
 		return stepPrepare
+	case p.checkWriters && p.desired > swarmv1.TaskState_READY:
+		return stepAwaitWriters
 	case p.prepared && p.desired > swarmv1.TaskState_READY:
 		return stepStart
 	}

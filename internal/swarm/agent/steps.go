@@ -62,6 +62,7 @@ func (w *worker) progress(c *taskState) taskProgress {
 		state: c.status.GetState(), desired: c.task.GetDesiredState(),
 		unassigned: c.unassigned, managerEnded: c.managerEnded,
 		mayCreate: w.orphansRemoved || c.notOrphan, prepared: c.prepared, stopped: c.stopped,
+		checkWriters: c.checkWriters,
 	}
 }
 
@@ -162,10 +163,13 @@ func (w *worker) recordResult(c *taskState, s step, r stepResult) {
 	state := c.status.GetState()
 	switch {
 	case s == stepPrepare && r.err == nil:
-		c.prepared = true
+		c.prepared, c.checkWriters = true, extension.NotesOf(c.task).SoleWriter
 		w.advanceState(c, swarmv1.TaskState_READY, "prepared")
 	case s == stepPrepare && state < swarmv1.TaskState_STARTING:
 		w.setStatus(c, swarmv1.TaskState_REJECTED, "preparing failed", r)
+	case s == stepAwaitWriters:
+		c.checkWriters = false
+		w.setWaitReason(c, "")
 	case s == stepStart && errors.Is(r.err, executor.ErrFinished):
 		r.err = nil
 		w.setStatus(c, swarmv1.TaskState_COMPLETE, "finished", r)
@@ -248,6 +252,8 @@ func (w *worker) setStatus(c *taskState, state swarmv1.TaskState, message string
 func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.Task) (readiness extension.Readiness, err error) {
 	filled, err := w.expandTemplates(t)
 	switch s {
+	case stepAwaitWriters:
+		return readiness, w.awaitForeignWriters(ctx, c, filled)
 	case stepStop:
 		return readiness, w.stopTask(ctx, c, filled)
 	case stepRemove:

@@ -57,6 +57,7 @@ type taskState struct {
 	activeStep               step
 	unassigned, managerEnded bool // see taskProgress
 	prepared, stopped        bool // see taskProgress
+	checkWriters             bool // see taskProgress
 	stopFailed               bool // it may run until it is removed
 	notOrphan                bool // removeOrphans keeps it
 	removed                  bool // nothing is left of it

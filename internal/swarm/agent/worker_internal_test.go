@@ -109,6 +109,10 @@ func (m *faultyEngine) Prepare(ctx context.Context, t *swarmv1.Task, _ []executo
 	})
 }
 
+func (m *faultyEngine) ForeignWriter(context.Context, *swarmv1.Task) (*executor.Writer, error) {
+	return nil, nil
+}
+
 func (m *faultyEngine) AwaitReady(context.Context, *swarmv1.Task) error { return nil }
 
 func (m *faultyEngine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {

@@ -1,10 +1,13 @@
 package agent
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/template"
 	"github.com/skep/skep/internal/swarm/extension"
 )
@@ -23,7 +26,7 @@ type busyVolume struct {
 }
 
 // trackWriter adds a task to w.stopping, or removes it and resumes the tasks that wait for it. w.mu is held
-// in all methods of this file.
+// in all methods of this file, up to awaitForeignWriters.
 func (w *worker) trackWriter(c *taskState) {
 	if !w.configured { // templates need the node's description
 		return
@@ -85,8 +88,7 @@ func (w *worker) delayStart(c *taskState) bool {
 		}
 		v.waiting[c] = true
 		if c.status.GetErr() == "" {
-			why := extension.VolumeBusyMessage("an earlier task has stopped writing to the volume " + name)
-			w.setStatus(c, c.status.GetState(), c.status.GetMessage(), stepResult{err: errors.New(why)})
+			w.setWaitReason(c, extension.VolumeBusyMessage("an earlier task has stopped writing to the volume "+name))
 		}
 		return true
 	}
@@ -110,4 +112,44 @@ func (w *worker) namedVolumes(t *swarmv1.Task, onlyWritable bool) []string {
 		}
 	}
 	return names
+}
+
+// setWaitReason shows why a task does not start yet, or with "" that it no longer waits.
+func (w *worker) setWaitReason(c *taskState, why string) {
+	if extension.SameText(c.status, &swarmv1.TaskStatus{Message: c.status.GetMessage(), Err: why}) {
+		return
+	}
+	var r stepResult
+	if why != "" {
+		r.err = errors.New(why)
+	}
+	w.setStatus(c, c.status.GetState(), c.status.GetMessage(), r)
+}
+
+// awaitForeignWriters blocks until no task of another node writes to the volumes of t on this engine. It
+// returns an error only if ctx is canceled. Such tasks are left when a machine loses its state and joins
+// again. They are not stopped, because they may belong to another swarm.
+func (w *worker) awaitForeignWriters(ctx context.Context, c *taskState, t *swarmv1.Task) error {
+	pause := backoff.Backoff{Min: firstRetry, Max: maxRetry}
+	for {
+		writer, err := w.exec.ForeignWriter(ctx, t)
+		var event string
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			event = "the engine tells whether other containers write to the task's volumes: " + err.Error()
+		case writer == nil:
+			return nil
+		default:
+			event = fmt.Sprintf("the container %s, a task of a former node on this machine, has stopped writing to "+
+				"the volume %s; run on this task's node: docker stop %[1]s", writer.Container, writer.Volume)
+		}
+		w.mu.Lock()
+		w.setWaitReason(c, extension.VolumeBusyMessage(event))
+		w.mu.Unlock()
+		if err := pause.Wait(ctx); err != nil {
+			return err
+		}
+	}
 }

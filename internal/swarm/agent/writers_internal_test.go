@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
 	"github.com/skep/skep/internal/swarm/extension"
 )
@@ -183,4 +186,66 @@ func TestWorker_waitsForAWriterOfThePreviousAgent(t *testing.T) {
 			})
 		})
 	}
+}
+
+// rejoinedEngine has a container of a former node that writes to the volume data-1.
+type rejoinedEngine struct {
+	*slowStopEngine
+	stopped, fails atomic.Bool
+	queries        atomic.Int32
+}
+
+func (e *rejoinedEngine) ForeignWriter(_ context.Context, t *swarmv1.Task) (*executor.Writer, error) {
+	e.queries.Add(1)
+	if e.fails.Load() {
+		return nil, errors.New("no list")
+	}
+	if e.stopped.Load() || t.GetSpec().GetContainer().GetMounts()[0].GetSource() != "data-1" {
+		return nil, nil
+	}
+	return &executor.Writer{Container: "db.1.old", Volume: "data-1"}, nil
+}
+
+func TestWorker_waitsForAWriterOfAFormerNode(t *testing.T) {
+	engine := &rejoinedEngine{slowStopEngine: newSlowStopEngine()}
+	runWorker(t, engine, func(w *worker) {
+		expectWaiting := func(why string) {
+			t.Helper()
+			engine.expectAfter(t, time.Hour)
+			s := w.statusOf("next")
+			busy := s.GetState() == ready && extension.CauseOf(s.GetErr()) == extension.VolumeBusy
+			if !busy || !strings.Contains(s.GetErr(), why) {
+				t.Errorf("the waiting task has the status %v, want %q", s, why)
+			}
+		}
+		canceled := soleWriter("canceled", "data-1")
+		w.applyAssignments(assignments(someChanges, canceled, soleWriter("next", "data-{{.Task.Slot}}")))
+		expectWaiting("docker stop db.1.old")
+
+		w.applyAssignments(assignments(someChanges, with(canceled, shutItDown)))
+		engine.fails.Store(true)
+		expectWaiting("no list")
+		if s := w.statusOf("canceled"); s.GetState() != shutdown || s.GetErr() != "" {
+			t.Errorf("the task that was shut down has the status %v", s)
+		}
+
+		engine.stopped.Store(true)
+		engine.fails.Store(false)
+		engine.expectAfter(t, 2*maxRetry, "next")
+		if s := w.statusOf("next"); s.GetErr() != "" {
+			t.Errorf("the running task has the status %v", s)
+		}
+	})
+}
+
+func TestWorker_looksForForeignWritersOnlyForSoleWriters(t *testing.T) {
+	engine := &rejoinedEngine{slowStopEngine: newSlowStopEngine()}
+	runWorker(t, engine, func(w *worker) {
+		shared := with(soleWriter("shared", "data-1"), func(t *swarmv1.Task) { t.Annotations = nil })
+		w.applyAssignments(assignments(someChanges, shared))
+		engine.expectAfter(t, time.Second, "shared")
+		if n := engine.queries.Load(); n > 0 {
+			t.Errorf("the engine was asked %d times", n)
+		}
+	})
 }

@@ -77,7 +77,8 @@ func readFilters(w http.ResponseWriter, query url.Values, keys ...string) (filte
 
 func (e *Engine) listContainers(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	f, ok := readFilters(w, query, "id", "name", "label", "status", "ancestor", "network", "exited", "health", "is-task")
+	f, ok := readFilters(w, query,
+		"id", "name", "label", "status", "ancestor", "network", "volume", "exited", "health", "is-task")
 	if !ok {
 		return
 	}
@@ -111,6 +112,7 @@ func (c *container) matches(f filters, e *Engine) bool {
 			return i != nil && i.ID == c.imageID
 		}) &&
 		f.any("network", func(v string) bool { return v == "bridge" }) &&
+		f.any("volume", func(v string) bool { return strings.Contains(string(c.mounts), `"Name":"`+v+`"`) }) &&
 		f.any("exited", func(v string) bool { return c.state == exited && strconv.Itoa(c.exitCode) == v }) &&
 		f.any("health", func(v string) bool { return v == "none" }) &&
 		f.any("is-task", func(v string) bool { return v == "false" || v == "0" }) &&

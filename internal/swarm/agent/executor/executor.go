@@ -30,6 +30,10 @@ type Executor interface {
 	// Prepare creates everything that a task needs to start immediately: image, networks,
 	// volumes, files and container.
 	Prepare(ctx context.Context, task *swarmv1.Task, files []File) error
+	// ForeignWriter returns a running container that writes to one of a task's named volumes and belongs
+	// to a task of another node ID, such as this machine's before it joined again. It returns nil if there
+	// is none.
+	ForeignWriter(ctx context.Context, task *swarmv1.Task) (*Writer, error)
 	// Start starts a task and returns when it is ready. It waits for a health check without a
 	// limit, and for the task's ports a few seconds. If the task ends before that, it returns an
 	// [*ExitError] or [ErrFinished].
@@ -64,6 +68,9 @@ type File struct {
 	Mode     fs.FileMode
 	Data     []byte // never written to a disk
 }
+
+// Writer has the names of a container and of a volume that it has mounted writable.
+type Writer struct{ Container, Volume string }
 
 // ErrFinished is returned for tasks that ended successfully before they were ready.
 var ErrFinished = errors.New("the task has finished")

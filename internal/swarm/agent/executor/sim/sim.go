@@ -102,6 +102,11 @@ func (e *Executor) Prepare(ctx context.Context, task *swarmv1.Task, _ []executor
 	return nil
 }
 
+// ForeignWriter implements [executor.Executor]. A simulated engine has only the tasks of its node.
+func (e *Executor) ForeignWriter(context.Context, *swarmv1.Task) (*executor.Writer, error) {
+	return nil, nil
+}
+
 // Start implements [executor.Executor]. Tasks are ready at once.
 func (e *Executor) Start(ctx context.Context, task *swarmv1.Task) (extension.Readiness, error) {
 	if err := simulateDelay(ctx, e.timing.Start); err != nil {

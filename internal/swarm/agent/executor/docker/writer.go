@@ -1,0 +1,65 @@
+package docker
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// ForeignWriter implements [executor.Executor].
+func (e *Executor) ForeignWriter(ctx context.Context, t *swarmv1.Task) (*executor.Writer, error) {
+	var volumes []string
+	for _, m := range t.GetSpec().GetContainer().GetMounts() {
+		if m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != "" {
+			volumes = append(volumes, m.GetSource())
+		}
+	}
+	if len(volumes) == 0 {
+		return nil, nil
+	}
+	filters := client.Filters{}.Add("label", labelNodeID).Add("volume", volumes...)
+	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: filters})
+	if err != nil {
+		return nil, engineError(ctx, err)
+	}
+	for _, c := range running.Items {
+		if !mustStopBefore(c, t) {
+			continue
+		}
+		for _, m := range c.Mounts {
+			if m.RW && slices.Contains(volumes, m.Name) {
+				return &executor.Writer{Container: containerName(c), Volume: m.Name}, nil
+			}
+		}
+	}
+	return nil, nil
+}
+
+// mustStopBefore reports whether t must not share a volume with the container of a task.
+//
+// Of the tasks of Docker's swarm mode, only those in the slot of t count. During a takeover, the others
+// share volumes with t as they did with its predecessor, and may be replaced only after t has started.
+func mustStopBefore(c container.Summary, t *swarmv1.Task) bool {
+	if c.Labels[labelNodeID] == t.GetNodeId() {
+		return false
+	}
+	slot := t.GetServiceAnnotations().GetName() + "." + swarmv1.TaskPlace(t) + "."
+	return c.Labels[skeplabel.Task] != "" || strings.HasPrefix(c.Labels[labelTaskName], slot)
+}
+
+// containerName returns a container's own name, rather than that of a link to it, or else its ID.
+func containerName(c container.Summary) string {
+	for _, name := range c.Names {
+		if name = strings.TrimPrefix(name, "/"); !strings.Contains(name, "/") {
+			return name
+		}
+	}
+	return c.ID
+}

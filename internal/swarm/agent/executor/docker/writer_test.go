@@ -1,0 +1,46 @@
+package docker_test
+
+import (
+	"testing"
+
+	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+func TestForeignWriter_findsOnlyWritersOfOtherNodes(t *testing.T) {
+	type labels = map[string]string
+	const node, taskName = "com.docker.swarm.node.id", "com.docker.swarm.task.name"
+	former := labels{node: "n0", skeplabel.Task: "t0", taskName: "other.1.t0"}
+	for name, row := range map[string]struct {
+		labels            labels
+		volume            string
+		stopped, readOnly bool
+		found             bool
+	}{
+		"a task of a former node":     {labels: former, volume: "data", found: true},
+		"that has stopped":            {labels: former, volume: "data", stopped: true},
+		"that only reads":             {labels: former, volume: "data", readOnly: true},
+		"with another volume":         {labels: former, volume: "data2"},
+		"a task of this node":         {labels: labels{node: "n1", skeplabel.Task: "t0"}, volume: "data"},
+		"a user's container":          {volume: "data"},
+		"Docker's task in this slot":  {labels: labels{node: "n0", taskName: "web.3.t0"}, volume: "data", found: true},
+		"Docker's task in other slot": {labels: labels{node: "n0", taskName: "web.31.t0"}, volume: "data"},
+		"Docker's other service":      {labels: labels{node: "n0", taskName: "backup.3.t0"}, volume: "data"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			engine := newFake(t)
+			engine.AddContainer(enginetest.Container{
+				Name: "old", Labels: row.labels, Running: !row.stopped,
+				Mounts: []map[string]any{{"Type": "volume", "Name": row.volume, "RW": !row.readOnly}},
+			})
+			got, err := run(t, engine).ForeignWriter(t.Context(), taskWithVolume(nil))
+			if err != nil || (got != nil) != row.found {
+				t.Fatalf("got %v, %v", got, err)
+			}
+			if want := (executor.Writer{Container: "old", Volume: "data"}); row.found && *got != want {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		})
+	}
+}
