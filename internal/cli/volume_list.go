@@ -134,14 +134,32 @@ func volumeNotes(v volumestatus.Volume, now time.Time) []string {
 		notes = append(notes, fmt.Sprintf("%s: the volume has vanished from %s. Choose a copy with skep volume use "+
 			"%[1]s NODE, or start empty: skep volume give-up %[1]s", v.Name, v.Current.Node))
 	case v.Current.Node.Down:
-		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which is down. To start without it: "+
-			"skep volume give-up %[1]s", v.Name, v.Current.Node))
+		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which is down. %sTo start without it: "+
+			"skep volume give-up %[1]s", v.Name, v.Current.Node, offerOtherCopy(v)))
 	}
 	if last := v.LastMove; last != nil && last.Error != "" {
 		notes = append(notes, fmt.Sprintf("%s: the move to %s was undone %s: %s",
 			v.Name, last.To, timeAgo(last.At, now), last.Error))
 	}
 	return notes
+}
+
+// offerOtherCopy returns the sentences that offer a copy in place of one on a node that is down, or "".
+func offerOtherCopy(v volumestatus.Volume) string {
+	if n := v.Current.Node; n.Rejoined {
+		return fmt.Sprintf("A new node has its hostname. If that has the data: skep volume use %s %s. ", v.Name, n)
+	}
+	usable := slices.DeleteFunc(slices.Concat(v.Copies, v.Unrecorded), func(c *volumestatus.Copy) bool {
+		mayBeCurrent := c.Origin == "" || c.Origin == localvolume.Found
+		return !mayBeCurrent || c.Node.Down || c.Node.Removed
+	})
+	switch len(usable) {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf("If %s has the current data: skep volume use %s %[1]s. ", usable[0].Node, v.Name)
+	}
+	return fmt.Sprintf("If another node has the current data: skep volume use %s NODE. ", v.Name)
 }
 
 func nodeLabel(n volumestatus.Node) string {

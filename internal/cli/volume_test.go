@@ -129,3 +129,34 @@ wiki: several nodes have data. Choose one: skep volume use wiki NODE
 		t.Errorf("got %v\n%swant\n%s", err, &out, want)
 	}
 }
+
+func TestVolumeNotes_offerCopiesOfNodesThatAreUp(t *testing.T) {
+	type copies = []*volumestatus.Copy
+	n1, n3 := volumestatus.Node{Hostname: "n1"}, volumestatus.Node{Hostname: "n3"}
+	unusable := copies{
+		{Node: n1, Origin: localvolume.Abandoned},
+		{Node: volumestatus.Node{Down: true}, Origin: localvolume.Found},
+		{Node: volumestatus.Node{Removed: true}, Origin: localvolume.Found},
+	}
+	found := copies{{Node: n1, Origin: localvolume.Found}}
+	for _, c := range []struct {
+		rejoined           bool
+		copies, unrecorded copies
+		want               string
+	}{
+		{rejoined: true, copies: found, want: "has its hostname. If that has the data: skep volume use db n2. "},
+		{copies: found, want: "If n1 has the current data: skep volume use db n1. "},
+		{unrecorded: copies{{Node: n3}}, want: "skep volume use db n3. "},
+		{copies: found, unrecorded: copies{{Node: n3}}, want: "skep volume use db NODE. "},
+		{copies: unusable, want: "which is down. "},
+	} {
+		notes := volumeNotes(volumestatus.Volume{
+			Name: "db", State: localvolume.Placed, Copies: c.copies, Unrecorded: c.unrecorded,
+			Current: &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2", Down: true, Rejoined: c.rejoined}},
+		}, time.Now())
+		want := c.want + "To start without it: skep volume give-up db"
+		if len(notes) != 1 || !strings.HasSuffix(notes[0], want) {
+			t.Errorf("got %q, want %q", notes, want)
+		}
+	}
+}

@@ -52,6 +52,8 @@ type Node struct {
 	Hostname string
 	Down     bool `json:",omitempty"`
 	Removed  bool `json:",omitempty"`
+	// Rejoined is set if the node is down, and a node that is up has its hostname.
+	Rejoined bool `json:",omitempty"`
 }
 
 func (n Node) String() string { return cmp.Or(n.Hostname, n.ID) }

@@ -157,8 +157,14 @@ func (c *catalog) servicesByNode(volume string) map[string][]string {
 // node returns the present hostname and state of a recorded node.
 func (c *catalog) node(recorded localvolume.Node) volumestatus.Node {
 	n := c.view.Nodes.Get(recorded.ID)
-	return volumestatus.Node{
+	node := volumestatus.Node{
 		ID: recorded.ID, Hostname: cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname),
 		Down: n != nil && tasks.NodeDown(n), Removed: n == nil,
 	}
+	if node.Down {
+		for other := range c.view.Nodes.ByHostname(node.Hostname) {
+			node.Rejoined = node.Rejoined || !tasks.NodeDown(other)
+		}
+	}
+	return node
 }

@@ -190,6 +190,8 @@ func TestList_joinsRecordsAndInventories(t *testing.T) {
 			db.AddCopy(localvolume.Copy{Node: localvolume.Node{ID: "b"}, Origin: localvolume.Separate, Service: service})
 		}
 		s := newStore(t, db, &localvolume.Record{Name: "nfs", State: localvolume.Shared})
+		addNode(t, s, "twin", "host-a", swarmv1.NodeStatus_READY)
+		addNode(t, s, "also-down", "host-down", swarmv1.NodeStatus_DOWN)
 		known := map[string]localvolume.Inventory{
 			"a": inventory("db", strings.Repeat("f", 64)), "down": inventory("db"), "slow": inventory("db", "logs"),
 		}
@@ -218,4 +220,13 @@ unrecorded {Node:{ID:slow,Hostname:host-slow}}
 			}
 		}
 	})
+}
+
+func TestList_marksANodeThatHasJoinedAgain(t *testing.T) {
+	s := newStore(t, placed("db", "down"))
+	addNode(t, s, "new", "host-down", swarmv1.NodeStatus_READY)
+	want := "db placed\ncurrent {Node:{ID:down,Hostname:host-down,Down:true,Rejoined:true}}\n"
+	if got := summary(t, volumeapi.New(s, nil), &skepv1.ListVolumesRequest{}); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
 }
