@@ -151,7 +151,7 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 	var problem, remedy string
 	mayMove := false
 	switch availability := n.GetSpec().GetAvailability(); {
-	case tasks.NodeDown(n) && !separate && hasRejoined(view, n):
+	case !separate && volumes.HasRejoined(view, n):
 		problem = "is down, and a new node has its hostname"
 		remedy = fmt.Sprintf("if that has the data: skep volume use %s %s, or %s", record.Name, name, leave)
 	case tasks.NodeDown(n):
@@ -207,16 +207,6 @@ func cameWithOwner(view *store.View, t *swarmv1.Task, record *localvolume.Record
 		found = true
 	}
 	return found
-}
-
-// hasRejoined reports whether a node that is up has the hostname of n, as after leaving and joining again.
-func hasRejoined(view *store.View, n *swarmv1.Node) bool {
-	for other := range view.Nodes.ByHostname(n.GetDescription().GetHostname()) {
-		if !tasks.NodeDown(other) {
-			return true
-		}
-	}
-	return false
 }
 
 func movesVolumes(n *swarmv1.Node) bool {

@@ -157,14 +157,8 @@ func (c *catalog) servicesByNode(volume string) map[string][]string {
 // node returns the present hostname and state of a recorded node.
 func (c *catalog) node(recorded localvolume.Node) volumestatus.Node {
 	n := c.view.Nodes.Get(recorded.ID)
-	node := volumestatus.Node{
+	return volumestatus.Node{
 		ID: recorded.ID, Hostname: cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname),
-		Down: n != nil && tasks.NodeDown(n), Removed: n == nil,
+		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: volumes.HasRejoined(c.view, n),
 	}
-	if node.Down {
-		for other := range c.view.Nodes.ByHostname(node.Hostname) {
-			node.Rejoined = node.Rejoined || !tasks.NodeDown(other)
-		}
-	}
-	return node
 }

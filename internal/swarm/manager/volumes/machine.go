@@ -4,6 +4,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 // Successor returns the ID of the skep node on the same host if nodeID is a stock Docker Engine that is
@@ -31,4 +32,18 @@ func SameHost(a, b *swarmv1.Node) bool {
 	address := a.GetStatus().GetAddr()
 	return address != "" && address == b.GetStatus().GetAddr() &&
 		a.GetDescription().GetHostname() == b.GetDescription().GetHostname()
+}
+
+// HasRejoined reports whether n is down while a node that is up has its hostname, as after a machine has left
+// and joined again. n may be nil.
+func HasRejoined(v *store.View, n *swarmv1.Node) bool {
+	if n == nil || !tasks.NodeDown(n) {
+		return false
+	}
+	for other := range v.Nodes.ByHostname(n.GetDescription().GetHostname()) {
+		if !tasks.NodeDown(other) {
+			return true
+		}
+	}
+	return false
 }

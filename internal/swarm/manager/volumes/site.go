@@ -160,16 +160,19 @@ func (s *Site) requireNode(v *store.View, r *localvolume.Record, node localvolum
 	case !s.Required:
 		s.Node, s.Required, s.Record = id, true, r
 	case s.Node == id:
-	case node.Hostname != "" && node.Hostname == s.Record.Node.Hostname:
-		former := s.Record
-		if tasks.NodeDown(v.Nodes.Get(id)) {
-			former = r
-		}
-		s.wait(former, "which is on a former node %s, and a new node has its hostname; "+
-			"if that has the data: skep volume use %s %[1]s", node, former.Name)
+	case id == r.Node.ID && HasRejoined(v, v.Nodes.Get(id)):
+		s.waitForUse(r)
+	case s.Node == s.Record.Node.ID && HasRejoined(v, v.Nodes.Get(s.Node)):
+		s.waitForUse(s.Record)
 	default:
 		s.waitToMove(r, node, s.Record, localvolume.NodeOf(v.Nodes.Get(s.Node)))
 	}
+}
+
+// waitForUse makes the task wait until a user has chosen the copy on a machine that has joined again.
+func (s *Site) waitForUse(r *localvolume.Record) {
+	s.wait(r, "which is on a former node %s, and a new node has its hostname; "+
+		"if that has the data: skep volume use %s %[1]s", r.Node, r.Name)
 }
 
 // waitToMove makes the task wait until the volume of r has moved to the node of another one.
