@@ -118,7 +118,7 @@ rm nobody
 rm nobody xx
 rm xx
 rm -f nobody
-rm -l a/b
+rm -l nobody/alias
 rm -fv cc
 tag nosuch:1 x:1
 rmi nosuch:1
@@ -160,7 +160,7 @@ secret ls
 config ls
 swarm leave
 swarm join-token worker
-checkpoint ls bb
+checkpoint ls nobody
 ~ search x
 `), "\n")
 
