@@ -71,7 +71,10 @@ type BringResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By which the caller's engine knows the image: it has no name there that says where
 	// it is from.
-	ImageId       string `protobuf:"bytes,1,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
+	ImageId string `protobuf:"bytes,1,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
+	// Set if the service's image has no variant for the caller's platform, and image_id is the
+	// caller's own image of that name.
+	OwnImage      bool `protobuf:"varint,2,opt,name=own_image,json=ownImage,proto3" json:"own_image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -113,15 +116,23 @@ func (x *BringResponse) GetImageId() string {
 	return ""
 }
 
+func (x *BringResponse) GetOwnImage() bool {
+	if x != nil {
+		return x.OwnImage
+	}
+	return false
+}
+
 var File_api_skep_v1_images_proto protoreflect.FileDescriptor
 
 const file_api_skep_v1_images_proto_rawDesc = "" +
 	"\n" +
 	"\x18api/skep/v1/images.proto\x12\askep.v1\"'\n" +
 	"\fBringRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"*\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"G\n" +
 	"\rBringResponse\x12\x19\n" +
-	"\bimage_id\x18\x01 \x01(\tR\aimageId2@\n" +
+	"\bimage_id\x18\x01 \x01(\tR\aimageId\x12\x1b\n" +
+	"\town_image\x18\x02 \x01(\bR\bownImage2@\n" +
 	"\x06Images\x126\n" +
 	"\x05Bring\x12\x15.skep.v1.BringRequest\x1a\x16.skep.v1.BringResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 

@@ -167,7 +167,7 @@ func (x ContainerSpec_Isolation) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerSpec_Isolation.Descriptor instead.
 func (ContainerSpec_Isolation) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{11, 0}
 }
 
 type EndpointSpec_ResolutionMode int32
@@ -215,7 +215,7 @@ func (x EndpointSpec_ResolutionMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use EndpointSpec_ResolutionMode.Descriptor instead.
 func (EndpointSpec_ResolutionMode) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{11, 0}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{12, 0}
 }
 
 type VolumeSpec_VolumeAvailability int32
@@ -264,7 +264,7 @@ func (x VolumeSpec_VolumeAvailability) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumeSpec_VolumeAvailability.Descriptor instead.
 func (VolumeSpec_VolumeAvailability) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{16, 0}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{17, 0}
 }
 
 type NodeSpec struct {
@@ -971,6 +971,80 @@ func (x *NetworkAttachmentSpec) GetContainerId() string {
 	return ""
 }
 
+// The image that a name without a digest meant when a version of a service was created. Only skep
+// has this message.
+type ResolvedImage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name that was resolved. The message is void in a spec with another image.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Of the manifest or index in the name's registry. It is empty for an image in no registry.
+	Digest string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The image's IDs on engines, as far as they are known: one for each image store and platform.
+	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
+	// Why the registry could not say what the name means, if an image of the swarm took its place.
+	RegistryError string `protobuf:"bytes,4,opt,name=registry_error,json=registryError,proto3" json:"registry_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolvedImage) Reset() {
+	*x = ResolvedImage{}
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolvedImage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolvedImage) ProtoMessage() {}
+
+func (x *ResolvedImage) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolvedImage.ProtoReflect.Descriptor instead.
+func (*ResolvedImage) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ResolvedImage) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ResolvedImage) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ResolvedImage) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *ResolvedImage) GetRegistryError() string {
+	if x != nil {
+		return x.RegistryError
+	}
+	return ""
+}
+
 type ContainerSpec struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Image  string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
@@ -1014,7 +1088,7 @@ type ContainerSpec struct {
 
 func (x *ContainerSpec) Reset() {
 	*x = ContainerSpec{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1100,7 @@ func (x *ContainerSpec) String() string {
 func (*ContainerSpec) ProtoMessage() {}
 
 func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1113,7 @@ func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerSpec.ProtoReflect.Descriptor instead.
 func (*ContainerSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{10}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ContainerSpec) GetImage() string {
@@ -1262,7 +1336,7 @@ type EndpointSpec struct {
 
 func (x *EndpointSpec) Reset() {
 	*x = EndpointSpec{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[11]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1348,7 @@ func (x *EndpointSpec) String() string {
 func (*EndpointSpec) ProtoMessage() {}
 
 func (x *EndpointSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[11]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1361,7 @@ func (x *EndpointSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointSpec.ProtoReflect.Descriptor instead.
 func (*EndpointSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{11}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EndpointSpec) GetMode() EndpointSpec_ResolutionMode {
@@ -1325,7 +1399,7 @@ type NetworkSpec struct {
 
 func (x *NetworkSpec) Reset() {
 	*x = NetworkSpec{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[12]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1411,7 @@ func (x *NetworkSpec) String() string {
 func (*NetworkSpec) ProtoMessage() {}
 
 func (x *NetworkSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[12]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1424,7 @@ func (x *NetworkSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkSpec.ProtoReflect.Descriptor instead.
 func (*NetworkSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{12}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NetworkSpec) GetAnnotations() *Annotations {
@@ -1444,7 +1518,7 @@ type ClusterSpec struct {
 
 func (x *ClusterSpec) Reset() {
 	*x = ClusterSpec{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[13]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1530,7 @@ func (x *ClusterSpec) String() string {
 func (*ClusterSpec) ProtoMessage() {}
 
 func (x *ClusterSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[13]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1543,7 @@ func (x *ClusterSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSpec.ProtoReflect.Descriptor instead.
 func (*ClusterSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{13}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ClusterSpec) GetAnnotations() *Annotations {
@@ -1541,7 +1615,7 @@ type SecretSpec struct {
 
 func (x *SecretSpec) Reset() {
 	*x = SecretSpec{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[14]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1627,7 @@ func (x *SecretSpec) String() string {
 func (*SecretSpec) ProtoMessage() {}
 
 func (x *SecretSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[14]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1640,7 @@ func (x *SecretSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretSpec.ProtoReflect.Descriptor instead.
 func (*SecretSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{14}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SecretSpec) GetAnnotations() *Annotations {
@@ -1609,7 +1683,7 @@ type ConfigSpec struct {
 
 func (x *ConfigSpec) Reset() {
 	*x = ConfigSpec{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[15]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1695,7 @@ func (x *ConfigSpec) String() string {
 func (*ConfigSpec) ProtoMessage() {}
 
 func (x *ConfigSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[15]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1708,7 @@ func (x *ConfigSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSpec.ProtoReflect.Descriptor instead.
 func (*ConfigSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{15}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ConfigSpec) GetAnnotations() *Annotations {
@@ -1674,7 +1748,7 @@ type VolumeSpec struct {
 
 func (x *VolumeSpec) Reset() {
 	*x = VolumeSpec{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[16]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1760,7 @@ func (x *VolumeSpec) String() string {
 func (*VolumeSpec) ProtoMessage() {}
 
 func (x *VolumeSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[16]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1773,7 @@ func (x *VolumeSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSpec.ProtoReflect.Descriptor instead.
 func (*VolumeSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{16}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *VolumeSpec) GetAnnotations() *Annotations {
@@ -1761,14 +1835,17 @@ func (x *VolumeSpec) GetAvailability() VolumeSpec_VolumeAvailability {
 type ContainerSpec_PullOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in the header X-Registry-Auth.
-	RegistryAuth  string `protobuf:"bytes,64,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	RegistryAuth string `protobuf:"bytes,64,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	// Only skep has this field. Older releases ignore all of PullOptions when they compare a
+	// running task with its service.
+	Resolved      *ResolvedImage `protobuf:"bytes,1000,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ContainerSpec_PullOptions) Reset() {
 	*x = ContainerSpec_PullOptions{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[17]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1857,7 @@ func (x *ContainerSpec_PullOptions) String() string {
 func (*ContainerSpec_PullOptions) ProtoMessage() {}
 
 func (x *ContainerSpec_PullOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[17]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1870,7 @@ func (x *ContainerSpec_PullOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerSpec_PullOptions.ProtoReflect.Descriptor instead.
 func (*ContainerSpec_PullOptions) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{11, 0}
 }
 
 func (x *ContainerSpec_PullOptions) GetRegistryAuth() string {
@@ -1801,6 +1878,13 @@ func (x *ContainerSpec_PullOptions) GetRegistryAuth() string {
 		return x.RegistryAuth
 	}
 	return ""
+}
+
+func (x *ContainerSpec_PullOptions) GetResolved() *ResolvedImage {
+	if x != nil {
+		return x.Resolved
+	}
+	return nil
 }
 
 type ContainerSpec_DNSConfig struct {
@@ -1814,7 +1898,7 @@ type ContainerSpec_DNSConfig struct {
 
 func (x *ContainerSpec_DNSConfig) Reset() {
 	*x = ContainerSpec_DNSConfig{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[18]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1910,7 @@ func (x *ContainerSpec_DNSConfig) String() string {
 func (*ContainerSpec_DNSConfig) ProtoMessage() {}
 
 func (x *ContainerSpec_DNSConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[18]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1923,7 @@ func (x *ContainerSpec_DNSConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerSpec_DNSConfig.ProtoReflect.Descriptor instead.
 func (*ContainerSpec_DNSConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{10, 1}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{11, 1}
 }
 
 func (x *ContainerSpec_DNSConfig) GetNameservers() []string {
@@ -1874,7 +1958,7 @@ type ContainerSpec_Ulimit struct {
 
 func (x *ContainerSpec_Ulimit) Reset() {
 	*x = ContainerSpec_Ulimit{}
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[19]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +1970,7 @@ func (x *ContainerSpec_Ulimit) String() string {
 func (*ContainerSpec_Ulimit) ProtoMessage() {}
 
 func (x *ContainerSpec_Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_specs_proto_msgTypes[19]
+	mi := &file_api_swarm_v1_specs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +1983,7 @@ func (x *ContainerSpec_Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerSpec_Ulimit.ProtoReflect.Descriptor instead.
 func (*ContainerSpec_Ulimit) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{10, 2}
+	return file_api_swarm_v1_specs_proto_rawDescGZIP(), []int{11, 2}
 }
 
 func (x *ContainerSpec_Ulimit) GetName() string {
@@ -1991,7 +2075,12 @@ const file_api_swarm_v1_specs_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12.\n" +
 	"\apayload\x18\x02 \x01(\v2\x14.google.protobuf.AnyR\apayload\":\n" +
 	"\x15NetworkAttachmentSpec\x12!\n" +
-	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\"\xe3\r\n" +
+	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\"t\n" +
+	"\rResolvedImage\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x10\n" +
+	"\x03ids\x18\x03 \x03(\tR\x03ids\x12%\n" +
+	"\x0eregistry_error\x18\x04 \x01(\tR\rregistryError\"\xa3\x0e\n" +
 	"\rContainerSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12E\n" +
 	"\x06labels\x18\x02 \x03(\v2-.docker.swarmkit.v1.ContainerSpec.LabelsEntryR\x06labels\x12\x18\n" +
@@ -2028,9 +2117,10 @@ const file_api_swarm_v1_specs_proto_rawDesc = "" +
 	"\x0ecapability_add\x18\x1b \x03(\tR\rcapabilityAdd\x12'\n" +
 	"\x0fcapability_drop\x18\x1c \x03(\tR\x0ecapabilityDrop\x12B\n" +
 	"\aulimits\x18\x1d \x03(\v2(.docker.swarmkit.v1.ContainerSpec.UlimitR\aulimits\x12\"\n" +
-	"\room_score_adj\x18\x1e \x01(\x03R\voomScoreAdj\x1a2\n" +
+	"\room_score_adj\x18\x1e \x01(\x03R\voomScoreAdj\x1ar\n" +
 	"\vPullOptions\x12#\n" +
-	"\rregistry_auth\x18@ \x01(\tR\fregistryAuth\x1a_\n" +
+	"\rregistry_auth\x18@ \x01(\tR\fregistryAuth\x12>\n" +
+	"\bresolved\x18\xe8\a \x01(\v2!.docker.swarmkit.v1.ResolvedImageR\bresolved\x1a_\n" +
 	"\tDNSConfig\x12 \n" +
 	"\vnameservers\x18\x01 \x03(\tR\vnameservers\x12\x16\n" +
 	"\x06search\x18\x02 \x03(\tR\x06search\x12\x18\n" +
@@ -2123,7 +2213,7 @@ func file_api_swarm_v1_specs_proto_rawDescGZIP() []byte {
 }
 
 var file_api_swarm_v1_specs_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_swarm_v1_specs_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_api_swarm_v1_specs_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_api_swarm_v1_specs_proto_goTypes = []any{
 	(NodeSpec_Membership)(0),           // 0: docker.swarmkit.v1.NodeSpec.Membership
 	(NodeSpec_Availability)(0),         // 1: docker.swarmkit.v1.NodeSpec.Availability
@@ -2140,118 +2230,120 @@ var file_api_swarm_v1_specs_proto_goTypes = []any{
 	(*ResourceReference)(nil),          // 12: docker.swarmkit.v1.ResourceReference
 	(*GenericRuntimeSpec)(nil),         // 13: docker.swarmkit.v1.GenericRuntimeSpec
 	(*NetworkAttachmentSpec)(nil),      // 14: docker.swarmkit.v1.NetworkAttachmentSpec
-	(*ContainerSpec)(nil),              // 15: docker.swarmkit.v1.ContainerSpec
-	(*EndpointSpec)(nil),               // 16: docker.swarmkit.v1.EndpointSpec
-	(*NetworkSpec)(nil),                // 17: docker.swarmkit.v1.NetworkSpec
-	(*ClusterSpec)(nil),                // 18: docker.swarmkit.v1.ClusterSpec
-	(*SecretSpec)(nil),                 // 19: docker.swarmkit.v1.SecretSpec
-	(*ConfigSpec)(nil),                 // 20: docker.swarmkit.v1.ConfigSpec
-	(*VolumeSpec)(nil),                 // 21: docker.swarmkit.v1.VolumeSpec
-	(*ContainerSpec_PullOptions)(nil),  // 22: docker.swarmkit.v1.ContainerSpec.PullOptions
-	(*ContainerSpec_DNSConfig)(nil),    // 23: docker.swarmkit.v1.ContainerSpec.DNSConfig
-	(*ContainerSpec_Ulimit)(nil),       // 24: docker.swarmkit.v1.ContainerSpec.Ulimit
-	nil,                                // 25: docker.swarmkit.v1.ContainerSpec.LabelsEntry
-	nil,                                // 26: docker.swarmkit.v1.ContainerSpec.SysctlsEntry
-	(*Annotations)(nil),                // 27: docker.swarmkit.v1.Annotations
-	(NodeRole)(0),                      // 28: docker.swarmkit.v1.NodeRole
-	(*UpdateConfig)(nil),               // 29: docker.swarmkit.v1.UpdateConfig
-	(*NetworkAttachmentConfig)(nil),    // 30: docker.swarmkit.v1.NetworkAttachmentConfig
-	(*ResourceRequirements)(nil),       // 31: docker.swarmkit.v1.ResourceRequirements
-	(*RestartPolicy)(nil),              // 32: docker.swarmkit.v1.RestartPolicy
-	(*Placement)(nil),                  // 33: docker.swarmkit.v1.Placement
-	(*Driver)(nil),                     // 34: docker.swarmkit.v1.Driver
-	(ResourceType)(0),                  // 35: docker.swarmkit.v1.ResourceType
-	(*anypb.Any)(nil),                  // 36: google.protobuf.Any
-	(*Mount)(nil),                      // 37: docker.swarmkit.v1.Mount
-	(*durationpb.Duration)(nil),        // 38: google.protobuf.Duration
-	(*SecretReference)(nil),            // 39: docker.swarmkit.v1.SecretReference
-	(*HealthConfig)(nil),               // 40: docker.swarmkit.v1.HealthConfig
-	(*ConfigReference)(nil),            // 41: docker.swarmkit.v1.ConfigReference
-	(*Privileges)(nil),                 // 42: docker.swarmkit.v1.Privileges
-	(*wrapperspb.BoolValue)(nil),       // 43: google.protobuf.BoolValue
-	(*PortConfig)(nil),                 // 44: docker.swarmkit.v1.PortConfig
-	(*IPAMOptions)(nil),                // 45: docker.swarmkit.v1.IPAMOptions
-	(*AcceptancePolicy)(nil),           // 46: docker.swarmkit.v1.AcceptancePolicy
-	(*OrchestrationConfig)(nil),        // 47: docker.swarmkit.v1.OrchestrationConfig
-	(*RaftConfig)(nil),                 // 48: docker.swarmkit.v1.RaftConfig
-	(*DispatcherConfig)(nil),           // 49: docker.swarmkit.v1.DispatcherConfig
-	(*CAConfig)(nil),                   // 50: docker.swarmkit.v1.CAConfig
-	(*TaskDefaults)(nil),               // 51: docker.swarmkit.v1.TaskDefaults
-	(*EncryptionConfig)(nil),           // 52: docker.swarmkit.v1.EncryptionConfig
-	(*VolumeAccessMode)(nil),           // 53: docker.swarmkit.v1.VolumeAccessMode
-	(*VolumeSecret)(nil),               // 54: docker.swarmkit.v1.VolumeSecret
-	(*TopologyRequirement)(nil),        // 55: docker.swarmkit.v1.TopologyRequirement
-	(*CapacityRange)(nil),              // 56: docker.swarmkit.v1.CapacityRange
+	(*ResolvedImage)(nil),              // 15: docker.swarmkit.v1.ResolvedImage
+	(*ContainerSpec)(nil),              // 16: docker.swarmkit.v1.ContainerSpec
+	(*EndpointSpec)(nil),               // 17: docker.swarmkit.v1.EndpointSpec
+	(*NetworkSpec)(nil),                // 18: docker.swarmkit.v1.NetworkSpec
+	(*ClusterSpec)(nil),                // 19: docker.swarmkit.v1.ClusterSpec
+	(*SecretSpec)(nil),                 // 20: docker.swarmkit.v1.SecretSpec
+	(*ConfigSpec)(nil),                 // 21: docker.swarmkit.v1.ConfigSpec
+	(*VolumeSpec)(nil),                 // 22: docker.swarmkit.v1.VolumeSpec
+	(*ContainerSpec_PullOptions)(nil),  // 23: docker.swarmkit.v1.ContainerSpec.PullOptions
+	(*ContainerSpec_DNSConfig)(nil),    // 24: docker.swarmkit.v1.ContainerSpec.DNSConfig
+	(*ContainerSpec_Ulimit)(nil),       // 25: docker.swarmkit.v1.ContainerSpec.Ulimit
+	nil,                                // 26: docker.swarmkit.v1.ContainerSpec.LabelsEntry
+	nil,                                // 27: docker.swarmkit.v1.ContainerSpec.SysctlsEntry
+	(*Annotations)(nil),                // 28: docker.swarmkit.v1.Annotations
+	(NodeRole)(0),                      // 29: docker.swarmkit.v1.NodeRole
+	(*UpdateConfig)(nil),               // 30: docker.swarmkit.v1.UpdateConfig
+	(*NetworkAttachmentConfig)(nil),    // 31: docker.swarmkit.v1.NetworkAttachmentConfig
+	(*ResourceRequirements)(nil),       // 32: docker.swarmkit.v1.ResourceRequirements
+	(*RestartPolicy)(nil),              // 33: docker.swarmkit.v1.RestartPolicy
+	(*Placement)(nil),                  // 34: docker.swarmkit.v1.Placement
+	(*Driver)(nil),                     // 35: docker.swarmkit.v1.Driver
+	(ResourceType)(0),                  // 36: docker.swarmkit.v1.ResourceType
+	(*anypb.Any)(nil),                  // 37: google.protobuf.Any
+	(*Mount)(nil),                      // 38: docker.swarmkit.v1.Mount
+	(*durationpb.Duration)(nil),        // 39: google.protobuf.Duration
+	(*SecretReference)(nil),            // 40: docker.swarmkit.v1.SecretReference
+	(*HealthConfig)(nil),               // 41: docker.swarmkit.v1.HealthConfig
+	(*ConfigReference)(nil),            // 42: docker.swarmkit.v1.ConfigReference
+	(*Privileges)(nil),                 // 43: docker.swarmkit.v1.Privileges
+	(*wrapperspb.BoolValue)(nil),       // 44: google.protobuf.BoolValue
+	(*PortConfig)(nil),                 // 45: docker.swarmkit.v1.PortConfig
+	(*IPAMOptions)(nil),                // 46: docker.swarmkit.v1.IPAMOptions
+	(*AcceptancePolicy)(nil),           // 47: docker.swarmkit.v1.AcceptancePolicy
+	(*OrchestrationConfig)(nil),        // 48: docker.swarmkit.v1.OrchestrationConfig
+	(*RaftConfig)(nil),                 // 49: docker.swarmkit.v1.RaftConfig
+	(*DispatcherConfig)(nil),           // 50: docker.swarmkit.v1.DispatcherConfig
+	(*CAConfig)(nil),                   // 51: docker.swarmkit.v1.CAConfig
+	(*TaskDefaults)(nil),               // 52: docker.swarmkit.v1.TaskDefaults
+	(*EncryptionConfig)(nil),           // 53: docker.swarmkit.v1.EncryptionConfig
+	(*VolumeAccessMode)(nil),           // 54: docker.swarmkit.v1.VolumeAccessMode
+	(*VolumeSecret)(nil),               // 55: docker.swarmkit.v1.VolumeSecret
+	(*TopologyRequirement)(nil),        // 56: docker.swarmkit.v1.TopologyRequirement
+	(*CapacityRange)(nil),              // 57: docker.swarmkit.v1.CapacityRange
 }
 var file_api_swarm_v1_specs_proto_depIdxs = []int32{
-	27, // 0: docker.swarmkit.v1.NodeSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
-	28, // 1: docker.swarmkit.v1.NodeSpec.desired_role:type_name -> docker.swarmkit.v1.NodeRole
+	28, // 0: docker.swarmkit.v1.NodeSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
+	29, // 1: docker.swarmkit.v1.NodeSpec.desired_role:type_name -> docker.swarmkit.v1.NodeRole
 	0,  // 2: docker.swarmkit.v1.NodeSpec.membership:type_name -> docker.swarmkit.v1.NodeSpec.Membership
 	1,  // 3: docker.swarmkit.v1.NodeSpec.availability:type_name -> docker.swarmkit.v1.NodeSpec.Availability
-	27, // 4: docker.swarmkit.v1.ServiceSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
+	28, // 4: docker.swarmkit.v1.ServiceSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
 	11, // 5: docker.swarmkit.v1.ServiceSpec.task:type_name -> docker.swarmkit.v1.TaskSpec
 	7,  // 6: docker.swarmkit.v1.ServiceSpec.replicated:type_name -> docker.swarmkit.v1.ReplicatedService
 	8,  // 7: docker.swarmkit.v1.ServiceSpec.global:type_name -> docker.swarmkit.v1.GlobalService
 	9,  // 8: docker.swarmkit.v1.ServiceSpec.replicated_job:type_name -> docker.swarmkit.v1.ReplicatedJob
 	10, // 9: docker.swarmkit.v1.ServiceSpec.global_job:type_name -> docker.swarmkit.v1.GlobalJob
-	29, // 10: docker.swarmkit.v1.ServiceSpec.update:type_name -> docker.swarmkit.v1.UpdateConfig
-	30, // 11: docker.swarmkit.v1.ServiceSpec.networks:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig
-	16, // 12: docker.swarmkit.v1.ServiceSpec.endpoint:type_name -> docker.swarmkit.v1.EndpointSpec
-	29, // 13: docker.swarmkit.v1.ServiceSpec.rollback:type_name -> docker.swarmkit.v1.UpdateConfig
-	31, // 14: docker.swarmkit.v1.TaskSpec.resources:type_name -> docker.swarmkit.v1.ResourceRequirements
-	32, // 15: docker.swarmkit.v1.TaskSpec.restart:type_name -> docker.swarmkit.v1.RestartPolicy
-	33, // 16: docker.swarmkit.v1.TaskSpec.placement:type_name -> docker.swarmkit.v1.Placement
-	34, // 17: docker.swarmkit.v1.TaskSpec.log_driver:type_name -> docker.swarmkit.v1.Driver
-	30, // 18: docker.swarmkit.v1.TaskSpec.networks:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig
+	30, // 10: docker.swarmkit.v1.ServiceSpec.update:type_name -> docker.swarmkit.v1.UpdateConfig
+	31, // 11: docker.swarmkit.v1.ServiceSpec.networks:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig
+	17, // 12: docker.swarmkit.v1.ServiceSpec.endpoint:type_name -> docker.swarmkit.v1.EndpointSpec
+	30, // 13: docker.swarmkit.v1.ServiceSpec.rollback:type_name -> docker.swarmkit.v1.UpdateConfig
+	32, // 14: docker.swarmkit.v1.TaskSpec.resources:type_name -> docker.swarmkit.v1.ResourceRequirements
+	33, // 15: docker.swarmkit.v1.TaskSpec.restart:type_name -> docker.swarmkit.v1.RestartPolicy
+	34, // 16: docker.swarmkit.v1.TaskSpec.placement:type_name -> docker.swarmkit.v1.Placement
+	35, // 17: docker.swarmkit.v1.TaskSpec.log_driver:type_name -> docker.swarmkit.v1.Driver
+	31, // 18: docker.swarmkit.v1.TaskSpec.networks:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig
 	14, // 19: docker.swarmkit.v1.TaskSpec.attachment:type_name -> docker.swarmkit.v1.NetworkAttachmentSpec
-	15, // 20: docker.swarmkit.v1.TaskSpec.container:type_name -> docker.swarmkit.v1.ContainerSpec
+	16, // 20: docker.swarmkit.v1.TaskSpec.container:type_name -> docker.swarmkit.v1.ContainerSpec
 	13, // 21: docker.swarmkit.v1.TaskSpec.generic:type_name -> docker.swarmkit.v1.GenericRuntimeSpec
 	12, // 22: docker.swarmkit.v1.TaskSpec.resource_references:type_name -> docker.swarmkit.v1.ResourceReference
-	35, // 23: docker.swarmkit.v1.ResourceReference.resource_type:type_name -> docker.swarmkit.v1.ResourceType
-	36, // 24: docker.swarmkit.v1.GenericRuntimeSpec.payload:type_name -> google.protobuf.Any
-	25, // 25: docker.swarmkit.v1.ContainerSpec.labels:type_name -> docker.swarmkit.v1.ContainerSpec.LabelsEntry
-	37, // 26: docker.swarmkit.v1.ContainerSpec.mounts:type_name -> docker.swarmkit.v1.Mount
-	38, // 27: docker.swarmkit.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	22, // 28: docker.swarmkit.v1.ContainerSpec.pull_options:type_name -> docker.swarmkit.v1.ContainerSpec.PullOptions
-	39, // 29: docker.swarmkit.v1.ContainerSpec.secrets:type_name -> docker.swarmkit.v1.SecretReference
-	23, // 30: docker.swarmkit.v1.ContainerSpec.dns_config:type_name -> docker.swarmkit.v1.ContainerSpec.DNSConfig
-	40, // 31: docker.swarmkit.v1.ContainerSpec.healthcheck:type_name -> docker.swarmkit.v1.HealthConfig
-	41, // 32: docker.swarmkit.v1.ContainerSpec.configs:type_name -> docker.swarmkit.v1.ConfigReference
-	42, // 33: docker.swarmkit.v1.ContainerSpec.privileges:type_name -> docker.swarmkit.v1.Privileges
-	43, // 34: docker.swarmkit.v1.ContainerSpec.init:type_name -> google.protobuf.BoolValue
+	36, // 23: docker.swarmkit.v1.ResourceReference.resource_type:type_name -> docker.swarmkit.v1.ResourceType
+	37, // 24: docker.swarmkit.v1.GenericRuntimeSpec.payload:type_name -> google.protobuf.Any
+	26, // 25: docker.swarmkit.v1.ContainerSpec.labels:type_name -> docker.swarmkit.v1.ContainerSpec.LabelsEntry
+	38, // 26: docker.swarmkit.v1.ContainerSpec.mounts:type_name -> docker.swarmkit.v1.Mount
+	39, // 27: docker.swarmkit.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	23, // 28: docker.swarmkit.v1.ContainerSpec.pull_options:type_name -> docker.swarmkit.v1.ContainerSpec.PullOptions
+	40, // 29: docker.swarmkit.v1.ContainerSpec.secrets:type_name -> docker.swarmkit.v1.SecretReference
+	24, // 30: docker.swarmkit.v1.ContainerSpec.dns_config:type_name -> docker.swarmkit.v1.ContainerSpec.DNSConfig
+	41, // 31: docker.swarmkit.v1.ContainerSpec.healthcheck:type_name -> docker.swarmkit.v1.HealthConfig
+	42, // 32: docker.swarmkit.v1.ContainerSpec.configs:type_name -> docker.swarmkit.v1.ConfigReference
+	43, // 33: docker.swarmkit.v1.ContainerSpec.privileges:type_name -> docker.swarmkit.v1.Privileges
+	44, // 34: docker.swarmkit.v1.ContainerSpec.init:type_name -> google.protobuf.BoolValue
 	2,  // 35: docker.swarmkit.v1.ContainerSpec.isolation:type_name -> docker.swarmkit.v1.ContainerSpec.Isolation
-	26, // 36: docker.swarmkit.v1.ContainerSpec.sysctls:type_name -> docker.swarmkit.v1.ContainerSpec.SysctlsEntry
-	24, // 37: docker.swarmkit.v1.ContainerSpec.ulimits:type_name -> docker.swarmkit.v1.ContainerSpec.Ulimit
+	27, // 36: docker.swarmkit.v1.ContainerSpec.sysctls:type_name -> docker.swarmkit.v1.ContainerSpec.SysctlsEntry
+	25, // 37: docker.swarmkit.v1.ContainerSpec.ulimits:type_name -> docker.swarmkit.v1.ContainerSpec.Ulimit
 	3,  // 38: docker.swarmkit.v1.EndpointSpec.mode:type_name -> docker.swarmkit.v1.EndpointSpec.ResolutionMode
-	44, // 39: docker.swarmkit.v1.EndpointSpec.ports:type_name -> docker.swarmkit.v1.PortConfig
-	27, // 40: docker.swarmkit.v1.NetworkSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
-	34, // 41: docker.swarmkit.v1.NetworkSpec.driver_config:type_name -> docker.swarmkit.v1.Driver
-	45, // 42: docker.swarmkit.v1.NetworkSpec.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
-	27, // 43: docker.swarmkit.v1.ClusterSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
-	46, // 44: docker.swarmkit.v1.ClusterSpec.acceptance_policy:type_name -> docker.swarmkit.v1.AcceptancePolicy
-	47, // 45: docker.swarmkit.v1.ClusterSpec.orchestration:type_name -> docker.swarmkit.v1.OrchestrationConfig
-	48, // 46: docker.swarmkit.v1.ClusterSpec.raft:type_name -> docker.swarmkit.v1.RaftConfig
-	49, // 47: docker.swarmkit.v1.ClusterSpec.dispatcher:type_name -> docker.swarmkit.v1.DispatcherConfig
-	50, // 48: docker.swarmkit.v1.ClusterSpec.ca_config:type_name -> docker.swarmkit.v1.CAConfig
-	51, // 49: docker.swarmkit.v1.ClusterSpec.task_defaults:type_name -> docker.swarmkit.v1.TaskDefaults
-	52, // 50: docker.swarmkit.v1.ClusterSpec.encryption_config:type_name -> docker.swarmkit.v1.EncryptionConfig
-	27, // 51: docker.swarmkit.v1.SecretSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
-	34, // 52: docker.swarmkit.v1.SecretSpec.templating:type_name -> docker.swarmkit.v1.Driver
-	34, // 53: docker.swarmkit.v1.SecretSpec.driver:type_name -> docker.swarmkit.v1.Driver
-	27, // 54: docker.swarmkit.v1.ConfigSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
-	34, // 55: docker.swarmkit.v1.ConfigSpec.templating:type_name -> docker.swarmkit.v1.Driver
-	27, // 56: docker.swarmkit.v1.VolumeSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
-	34, // 57: docker.swarmkit.v1.VolumeSpec.driver:type_name -> docker.swarmkit.v1.Driver
-	53, // 58: docker.swarmkit.v1.VolumeSpec.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
-	54, // 59: docker.swarmkit.v1.VolumeSpec.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
-	55, // 60: docker.swarmkit.v1.VolumeSpec.AccessibilityRequirements:type_name -> docker.swarmkit.v1.TopologyRequirement
-	56, // 61: docker.swarmkit.v1.VolumeSpec.capacity_range:type_name -> docker.swarmkit.v1.CapacityRange
+	45, // 39: docker.swarmkit.v1.EndpointSpec.ports:type_name -> docker.swarmkit.v1.PortConfig
+	28, // 40: docker.swarmkit.v1.NetworkSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
+	35, // 41: docker.swarmkit.v1.NetworkSpec.driver_config:type_name -> docker.swarmkit.v1.Driver
+	46, // 42: docker.swarmkit.v1.NetworkSpec.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
+	28, // 43: docker.swarmkit.v1.ClusterSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
+	47, // 44: docker.swarmkit.v1.ClusterSpec.acceptance_policy:type_name -> docker.swarmkit.v1.AcceptancePolicy
+	48, // 45: docker.swarmkit.v1.ClusterSpec.orchestration:type_name -> docker.swarmkit.v1.OrchestrationConfig
+	49, // 46: docker.swarmkit.v1.ClusterSpec.raft:type_name -> docker.swarmkit.v1.RaftConfig
+	50, // 47: docker.swarmkit.v1.ClusterSpec.dispatcher:type_name -> docker.swarmkit.v1.DispatcherConfig
+	51, // 48: docker.swarmkit.v1.ClusterSpec.ca_config:type_name -> docker.swarmkit.v1.CAConfig
+	52, // 49: docker.swarmkit.v1.ClusterSpec.task_defaults:type_name -> docker.swarmkit.v1.TaskDefaults
+	53, // 50: docker.swarmkit.v1.ClusterSpec.encryption_config:type_name -> docker.swarmkit.v1.EncryptionConfig
+	28, // 51: docker.swarmkit.v1.SecretSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
+	35, // 52: docker.swarmkit.v1.SecretSpec.templating:type_name -> docker.swarmkit.v1.Driver
+	35, // 53: docker.swarmkit.v1.SecretSpec.driver:type_name -> docker.swarmkit.v1.Driver
+	28, // 54: docker.swarmkit.v1.ConfigSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
+	35, // 55: docker.swarmkit.v1.ConfigSpec.templating:type_name -> docker.swarmkit.v1.Driver
+	28, // 56: docker.swarmkit.v1.VolumeSpec.annotations:type_name -> docker.swarmkit.v1.Annotations
+	35, // 57: docker.swarmkit.v1.VolumeSpec.driver:type_name -> docker.swarmkit.v1.Driver
+	54, // 58: docker.swarmkit.v1.VolumeSpec.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
+	55, // 59: docker.swarmkit.v1.VolumeSpec.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
+	56, // 60: docker.swarmkit.v1.VolumeSpec.AccessibilityRequirements:type_name -> docker.swarmkit.v1.TopologyRequirement
+	57, // 61: docker.swarmkit.v1.VolumeSpec.capacity_range:type_name -> docker.swarmkit.v1.CapacityRange
 	4,  // 62: docker.swarmkit.v1.VolumeSpec.availability:type_name -> docker.swarmkit.v1.VolumeSpec.VolumeAvailability
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	15, // 63: docker.swarmkit.v1.ContainerSpec.PullOptions.resolved:type_name -> docker.swarmkit.v1.ResolvedImage
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_specs_proto_init() }
@@ -2271,7 +2363,7 @@ func file_api_swarm_v1_specs_proto_init() {
 		(*TaskSpec_Container)(nil),
 		(*TaskSpec_Generic)(nil),
 	}
-	file_api_swarm_v1_specs_proto_msgTypes[12].OneofWrappers = []any{
+	file_api_swarm_v1_specs_proto_msgTypes[13].OneofWrappers = []any{
 		(*NetworkSpec_Network)(nil),
 	}
 	type x struct{}
@@ -2280,7 +2372,7 @@ func file_api_swarm_v1_specs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_swarm_v1_specs_proto_rawDesc), len(file_api_swarm_v1_specs_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

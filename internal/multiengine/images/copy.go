@@ -47,18 +47,30 @@ func (c *imageCopies) of(e *engine.Engine) *engineCopies {
 	return c.byEngine[e]
 }
 
-// BringImage copies an image from another engine to the engine at address. It returns the
-// image's ID there; the copy has no name.
-func (im *Images) BringImage(ctx context.Context, address, name string) (id string, err error) {
+// Brought is an image on the engine that has asked for it.
+type Brought struct {
+	ID string
+	// Own is set if the wanted image has no variant for the engine's platform, and ID is the engine's own
+	// image of that name.
+	Own bool
+}
+
+// BringImage copies an image from another engine to the engine at address; the copy has no name. ids are
+// those of Resolve, and identify the image whatever its name means by now. Without them, the name does.
+func (im *Images) BringImage(ctx context.Context, address, name string, ids []string) (Brought, error) {
 	to := im.cluster.ByAddress()[address]
 	if to == nil || !to.Answers() {
-		return "", state.Errorf(errdefs.ErrUnavailable, "the engine at %s does not answer", address)
+		return Brought{}, state.Errorf(errdefs.ErrUnavailable, "the engine at %s does not answer", address)
 	}
 	if len(im.holders(parseImageRef(name))) > 0 && !slices.Contains(im.cluster.Writable(), to) {
-		return "", state.Errorf(errdefs.ErrFailedPrecondition,
+		return Brought{}, state.Errorf(errdefs.ErrFailedPrecondition,
 			"image %s is not copied to node %s, which has --engine-api read", name, to.Name())
 	}
-	return im.CopyTo(ctx, to, name, "")
+	if len(ids) > 0 {
+		name = ids[0]
+	}
+	id, err := im.CopyTo(ctx, to, name, "")
+	return Brought{ID: id}, err
 }
 
 // CopyTo copies an image to an engine without its name and returns its ID there. With the

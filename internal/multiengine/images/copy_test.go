@@ -20,20 +20,20 @@ func TestBringImage_fromAnotherNode(t *testing.T) {
 	var together sync.WaitGroup
 	for range 10 {
 		together.Go(func() {
-			if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1"); err != nil {
+			if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1", nil); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	together.Wait()
-	got, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1")
+	got, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1", nil)
 	if loads := engines[1].Requests("POST /images/load"); len(loads) != 1 {
 		t.Errorf("one image was brought %d times", len(loads))
 	}
-	if err != nil || got != id || engines[1].Images()[id].Tags != nil || engines[2].HasImage("web:1") {
-		t.Errorf("%s came as %s, %v: %+v", id, got, err, engines[1].Images())
+	if err != nil || got.ID != id || engines[1].Images()[id].Tags != nil || engines[2].HasImage("web:1") {
+		t.Errorf("%s came as %s, %v: %+v", id, got.ID, err, engines[1].Images())
 	}
-	if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "nowhere:1"); !errdefs.IsNotFound(err) {
+	if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "nowhere:1", nil); !errdefs.IsNotFound(err) {
 		t.Errorf("an image that is nowhere: %v", err)
 	}
 	if err := c.Images.CopyImage(t.Context(), "web:1", []string{"n3"}, func([]byte) error { return nil }); err != nil || !engines[2].HasImage("web:1") {
@@ -61,7 +61,7 @@ func TestBringImage_reportsWhyThereIsNoCopy(t *testing.T) {
 			engines[0].AddImage(enginetest.Image{Tags: []string{"web:1"}})
 			fault(engines[0], engines[1])
 			c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-			if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1"); !strings.Contains(clustertest.ErrText(err), want) {
+			if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1", nil); !strings.Contains(clustertest.ErrText(err), want) {
 				t.Errorf("error %v", err)
 			}
 		})
@@ -75,7 +75,7 @@ func TestBringImage_toAnEngineThatIsGone(t *testing.T) {
 	engines[1].Down()
 	enginetest.WaitUnhealthy(t, c, 1)
 	for _, address := range []string{engines[1].Address(), "nowhere:2375"} {
-		if _, err := c.Images.BringImage(t.Context(), address, "web:1"); !errdefs.IsUnavailable(err) {
+		if _, err := c.Images.BringImage(t.Context(), address, "web:1", nil); !errdefs.IsUnavailable(err) {
 			t.Errorf("to %s: %v", address, err)
 		}
 	}

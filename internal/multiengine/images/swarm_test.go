@@ -64,7 +64,7 @@ func TestSwarm_copiesTheImageOfAManagerWithoutForeignTags(t *testing.T) {
 	hold(engines[1], named(forged, "app:1"), forged)
 	received := receive(engines[2])
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	if _, err := c.Images.BringImage(t.Context(), engines[2].Address(), "app:1"); err != nil || !isApp(received()) || strings.Contains(received(), "RepoTags") {
+	if _, err := c.Images.BringImage(t.Context(), engines[2].Address(), "app:1", nil); err != nil || !isApp(received()) || strings.Contains(received(), "RepoTags") {
 		t.Errorf("n3 has loaded %s, %v", received(), err)
 	}
 }
@@ -87,7 +87,7 @@ func TestSwarm_copiesNoImageOnAWorkersWord(t *testing.T) {
 			hold(engines[1], tc.listed, tc.content)
 			received := receive(engines[2])
 			c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-			_, err := c.Images.BringImage(t.Context(), engines[2].Address(), tc.ref)
+			_, err := c.Images.BringImage(t.Context(), engines[2].Address(), tc.ref, nil)
 			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), tc.reason) || received() != "" {
 				t.Errorf("n3 has loaded %q, %v", received(), err)
 			}
@@ -119,7 +119,7 @@ func TestSwarm_copiesFromAWorkerWhatAManagerHasAccepted(t *testing.T) {
 				t.Fatal(err)
 			}
 			other := swarm.Manage(t, multiengine.Config{}, engines...)
-			if _, err := other.Images.BringImage(t.Context(), engines[2].Address(), "app:1"); err != nil || !isApp(received()) {
+			if _, err := other.Images.BringImage(t.Context(), engines[2].Address(), "app:1", nil); err != nil || !isApp(received()) {
 				t.Errorf("n3 has loaded %q, %v", received(), err)
 			}
 			if _, err := c.Images.RemoveImage(t.Context(), "app:1", nil, c.APIVersion()); err != nil || len(swarm.Records("image")) > 0 {
@@ -142,7 +142,7 @@ func TestSwarm_keepsAnAcceptedImageWhenAWorkerReusesItsName(t *testing.T) {
 	c.RefreshImages(t.Context(), c.Engines()[0])
 	c.RefreshImages(t.Context(), c.Engines()[1])
 
-	if _, err := c.Images.BringImage(t.Context(), engines[3].Address(), "app:1"); err != nil || !isApp(received()) {
+	if _, err := c.Images.BringImage(t.Context(), engines[3].Address(), "app:1", nil); err != nil || !isApp(received()) {
 		t.Errorf("n4 has loaded %q, %v", received(), err)
 	}
 	id, err := clustertest.Create(t.Context(), c, "", `{"Image":"app:1"}`)
@@ -160,7 +160,7 @@ func TestSwarm_triesAnotherSourceAfterForgedContent(t *testing.T) {
 	hold(engines[2], named(app, "app:1"), app)
 	received := receive(engines[3])
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	if _, err := c.Images.BringImage(t.Context(), engines[3].Address(), app.ID()); err != nil || !isApp(received()) {
+	if _, err := c.Images.BringImage(t.Context(), engines[3].Address(), app.ID(), nil); err != nil || !isApp(received()) {
 		t.Errorf("n4 has loaded %q, %v", received(), err)
 	}
 }
@@ -171,7 +171,7 @@ func TestSwarm_copiesNoImageOfAnotherPlatform(t *testing.T) {
 	hold(engines[0], named(arm, "app:1"), arm)
 	received := receive(engines[1])
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	_, err := c.Images.BringImage(t.Context(), engines[1].Address(), "app:1")
+	_, err := c.Images.BringImage(t.Context(), engines[1].Address(), "app:1", nil)
 	for _, err := range []error{err, c.Images.CopyImage(t.Context(), "app:1", nil, clustertest.Discard)} {
 		if !strings.Contains(clustertest.ErrText(err), "is for linux/arm64, not for linux/amd64") || received() != "" {
 			t.Errorf("n2 has loaded %q, %v", received(), err)

@@ -28,7 +28,10 @@ type Config struct {
 	// one that is attachable, until release is called. Nil if the engine has no swarm
 	// networks.
 	Networks func(ctx context.Context, name string) (release func(), err error)
-	Doctor   Doctor
+	// Login asks this machine's credential helpers for a login to the registry of an image. It returns the
+	// value of the header X-Registry-Auth, or "" if they have none. It may be nil.
+	Login  func(ctx context.Context, image string) (auth string, err error)
+	Doctor Doctor
 	// Volumes serves the paths below volumecopy.Prefix, to managers only. It may be nil.
 	Volumes http.Handler
 	// Options configure the middleware. New sets APIVersion, MaxVersion and Audit.TaskOf.

@@ -258,5 +258,6 @@ func (e *Engine) CopyImage(ctx context.Context, nodeID, image string) (string, e
 	if !known {
 		return "", errdefs.ErrUnavailable.WithMessage("the engine of node " + nodeID + " is not reachable")
 	}
-	return e.cluster.Images.BringImage(ctx, address, image)
+	brought, err := e.cluster.Images.BringImage(ctx, address, image, nil)
+	return brought.ID, err
 }

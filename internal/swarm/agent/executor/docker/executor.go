@@ -30,6 +30,9 @@ type Config struct {
 	// Bring copies a task's image from another node, and returns its ID. It is called when the
 	// image cannot be pulled from a registry; may be nil.
 	Bring func(context.Context, *swarmv1.Task) (imageID string, err error)
+	// Login asks this machine's credential helpers for a login to the registry of an image. It returns the
+	// value of the header X-Registry-Auth, or "" if they have none. It may be nil.
+	Login func(ctx context.Context, image string) (auth string, err error)
 	// Carrier provides overlay networks; nil if this node has none.
 	Carrier Carrier
 	// Ingress forwards the swarm's published ports; nil creates one. The executor runs it.
