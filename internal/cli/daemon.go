@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/daemon"
+	"github.com/skep/skep/internal/docker/registrylogin"
 	"github.com/skep/skep/internal/lib/format"
 	"github.com/skep/skep/internal/lib/textfile"
 	"github.com/skep/skep/internal/swarm/engineproxy"
@@ -49,6 +50,7 @@ type daemonFlags struct {
 	noEngineAPI     bool
 	auditLog        string
 	nodeNames       bool
+	registryConfig  string
 }
 
 const (
@@ -140,6 +142,9 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 	flags.BoolVar(&f.noEngineAPI, "no-engine-api", false, "same as --engine-api none")
 	flags.StringVar(&f.auditLog, "audit-log", "",
 		"`FILE` for the audit log of changes and denied requests, or none (default: audit.log in --state-dir)")
+	flags.StringVar(&f.registryConfig, "registry-config", "",
+		"`PATH` of a config.json of Docker, or its directory; its credential helpers and logins are used "+
+			"when a service's own login is missing or refused (default: none is read)")
 	registerNodeNames(flags, &f.nodeNames)
 	flags.StringVar(&f.heartbeatTick, "heartbeat-tick", "100ms", "`DURATION` between heartbeats of the Raft leader; must be the same on all managers")
 	flags.IntVar(&f.electionTick, "election-tick", 10, "`NUMBER` of missed heartbeats after which a new leader is elected; must be the same on all managers")
@@ -188,6 +193,13 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	}
 	if cfg.Node.Volumes, err = f.volumeSettings(); err != nil {
 		return cfg, err
+	}
+	if f.registryConfig != "" {
+		logins, err := registrylogin.Open(f.registryConfig)
+		if err != nil {
+			return cfg, fmt.Errorf("--registry-config: %w", err)
+		}
+		cfg.Login = logins.Login
 	}
 	// Docker Engine reads the same variable for its own swarm mode.
 	cfg.PreferLocalImages = getenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE") == "1"

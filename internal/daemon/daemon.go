@@ -41,6 +41,8 @@ type DaemonConfig struct {
 	RunDir string
 	// PreferLocalImages skips the registry lookup for images that the engine already has.
 	PreferLocalImages bool
+	// Login returns this machine's login for the registry of an image; nil if it has no logins.
+	Login func(ctx context.Context, image string) (auth string, err error)
 	// EngineAPI limits which requests the swarm's managers may send to the engine.
 	EngineAPI engineproxy.Access
 	// AuditLog is the file in which the node records changes and denied requests; empty disables the log.
@@ -140,7 +142,7 @@ func assemble(
 	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: rpc.NewPipe()}
 	tasks := docker.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),
-		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Logger: cfg.Logger,
+		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Login: cfg.Login, Logger: cfg.Logger,
 	}
 	var doctor engineproxy.Doctor
 	tasks.Ingress, d.dataPlane = openNetworks(cfg)
@@ -170,7 +172,7 @@ func assemble(
 	doctor.Dial = d.engines.DialNode
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
-		Networks: provide, Doctor: doctor, Volumes: d.volumes, Options: options, Logger: cfg.Logger,
+		Networks: provide, Doctor: doctor, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks
