@@ -35,6 +35,8 @@ type Config struct {
 	Login func(ctx context.Context, image string) (auth string, err error)
 	// Carrier provides overlay networks; nil if this node has none.
 	Carrier Carrier
+	// Pulling is called before each pull, and its result with the pull's error after it; may be nil.
+	Pulling func(ctx context.Context, image, auth string) (done func(error))
 	// Ingress forwards the swarm's published ports; nil creates one. The executor runs it.
 	Ingress *ingress.Ingress
 	// Logger may be nil.
@@ -97,13 +99,15 @@ func New(cfg Config) (*Executor, error) {
 	if cfg.Ingress == nil {
 		cfg.Ingress = ingress.New(ingress.Config{Logger: cfg.Logger})
 	}
-	return &Executor{
+	e := &Executor{
 		engine: eng, log: cfg.Logger, preferLocal: cfg.PreferLocal, bring: cfg.Bring,
 		files:    files{dir: cfg.Files},
 		pulls:    newPulls(eng, cfg.Logger),
 		networks: newNetworks(eng, cfg.Carrier),
 		ingress:  cfg.Ingress,
-	}, nil
+	}
+	e.pulls.pulling = cfg.Pulling
+	return e, nil
 }
 
 // Ping implements [executor.Executor].

@@ -33,6 +33,8 @@ type pulls struct {
 	log    *slog.Logger
 	wanted wake.Signal // queue is not empty
 
+	pulling func(ctx context.Context, image, auth string) (done func(error)) // Config.Pulling
+
 	mu           sync.Mutex // guards the fields below
 	queue        []*pull    // not started yet
 	recent       map[pullKey]*pull
@@ -82,6 +84,10 @@ func (p *pulls) run(ctx context.Context) {
 
 func (p *pulls) fetch(ctx context.Context, pull *pull) {
 	defer close(pull.done)
+	if p.pulling != nil {
+		done := p.pulling(ctx, pull.image, pull.auth)
+		defer func() { done(pull.err) }()
+	}
 	pullCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	idle := time.AfterFunc(pullIdleTimeout, cancel)
