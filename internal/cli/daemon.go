@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/lib/format"
 	"github.com/skep/skep/internal/lib/textfile"
 	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/imagegc"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/runoptions"
@@ -51,6 +53,7 @@ type daemonFlags struct {
 	auditLog        string
 	nodeNames       bool
 	registryConfig  string
+	imageGC         string
 }
 
 const (
@@ -145,6 +148,9 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.registryConfig, "registry-config", "",
 		"`PATH` of a config.json of Docker, or its directory; its credential helpers and logins are used "+
 			"when a service's own login is missing or refused (default: none is read)")
+	flags.StringVar(&f.imageGC, "image-gc-threshold", "",
+		"remove old images that skep pulled for tasks while more than this `PERCENT` of the disk with the engine's "+
+			"images is used, by any files, as df shows it; for example 80% (default: remove none)")
 	registerNodeNames(flags, &f.nodeNames)
 	flags.StringVar(&f.heartbeatTick, "heartbeat-tick", "100ms", "`DURATION` between heartbeats of the Raft leader; must be the same on all managers")
 	flags.IntVar(&f.electionTick, "election-tick", 10, "`NUMBER` of missed heartbeats after which a new leader is elected; must be the same on all managers")
@@ -161,6 +167,23 @@ func (f *daemonFlags) volumeSettings() (localvolume.Settings, error) {
 			f.volumeMoveLimit)
 	}
 	return localvolume.Settings{Policy: policy, MoveLimit: limit}, nil
+}
+
+// imageGCThreshold returns the percentage of --image-gc-threshold, or 0 without the flag.
+func (f *daemonFlags) imageGCThreshold() (int, error) {
+	if f.imageGC == "" {
+		return 0, nil
+	}
+	percent, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(f.imageGC, "%")))
+	if err != nil || percent < 1 || percent > imagegc.MaxThreshold {
+		return 0, fmt.Errorf("--image-gc-threshold: want a whole percentage from 1%% to %d%%, such as 80%%, not %q",
+			imagegc.MaxThreshold, f.imageGC)
+	}
+	if !strings.HasPrefix(f.engine, "unix://") {
+		return 0, fmt.Errorf("--image-gc-threshold needs an engine at a unix:// address: "+
+			"skep cannot measure the disk of %s", f.engine)
+	}
+	return percent, nil
 }
 
 // config validates the flags and returns the configuration.
@@ -192,6 +215,9 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 		return cfg, fmt.Errorf("--allow-run-options: %w", err)
 	}
 	if cfg.Node.Volumes, err = f.volumeSettings(); err != nil {
+		return cfg, err
+	}
+	if cfg.ImageGCThreshold, err = f.imageGCThreshold(); err != nil {
 		return cfg, err
 	}
 	if f.registryConfig != "" {

@@ -66,6 +66,28 @@ func TestDaemon_takesSecretsFromFilesAndTheEnvironment(t *testing.T) {
 	}
 }
 
+func TestDaemon_takesAPercentageForImageGC(t *testing.T) {
+	for text, want := range map[string]int{"80%": 80, "80": 80, "95 %": 95, "0.8": 0, "0": 0, "96%": 0, "10GB": 0} {
+		cfg, err := daemonConfig(t, nil, "--image-gc-threshold", text)
+		if cfg.ImageGCThreshold != want || (err != nil) != (want == 0) {
+			t.Errorf("%q: got %d, %v", text, cfg.ImageGCThreshold, err)
+		}
+	}
+	if _, err := daemonConfig(t, nil, "--image-gc-threshold", "80%", "--engine", "tcp://n1:2376"); err == nil {
+		t.Error("accepted an engine on another machine")
+	}
+}
+
+func TestDaemon_hasLoginsOnlyWithRegistryConfig(t *testing.T) {
+	if cfg, err := daemonConfig(t, nil); err != nil || cfg.Login != nil {
+		t.Errorf("without the flag: got logins, or the error %v", err)
+	}
+	_, err := daemonConfig(t, nil, "--registry-config", t.TempDir())
+	if err == nil || !strings.Contains(err.Error(), "--registry-config: ") {
+		t.Errorf("a directory without config.json: got %v", err)
+	}
+}
+
 func TestBackupFile_isWrittenAtomically(t *testing.T) {
 	t.Setenv(backupKeyEnv, "")
 	dir := t.TempDir()

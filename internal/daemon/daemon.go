@@ -24,6 +24,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 	"github.com/skep/skep/internal/swarm/engineinfo"
 	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/imagegc"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/rpc"
@@ -43,6 +44,8 @@ type DaemonConfig struct {
 	PreferLocalImages bool
 	// Login returns this machine's login for the registry of an image; nil if it has no logins.
 	Login func(ctx context.Context, image string) (auth string, err error)
+	// ImageGCThreshold is the percentage of the engine's disk above which images are removed; 0 removes none.
+	ImageGCThreshold int
 	// EngineAPI limits which requests the swarm's managers may send to the engine.
 	EngineAPI engineproxy.Access
 	// AuditLog is the file in which the node records changes and denied requests; empty disables the log.
@@ -99,13 +102,14 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 		return err
 	}
 	registry.Watch(func() metrics.Swarm { return swarmMetrics(d.node) })
+	registry.WatchDisk(d.diskMetrics)
 	if err := server.Open(); err != nil {
 		return err
 	}
-	return d.run(ctx, server, node.Components{
+	return d.run(ctx, server, d.withImageGC(node.Components{
 		Describe: describer.Describe, Executor: d.executor, Networks: d.networks,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records,
-	})
+	}))
 }
 
 func openAudit(cfg DaemonConfig) (*audit.Log, error) {
@@ -125,6 +129,7 @@ type nodeDaemon struct {
 	dataPlane  *network.DataPlane // nil if this machine cannot run overlay networks
 	networks   node.Networks      // dataPlane, or nil
 	executor   *docker.Executor
+	images     *imagegc.Collector // nil if the engine may be on another machine
 	engines    *swarmengine.Engine
 	volumes    *volumecopy.Server
 	ownManager *rpc.Pipe // takes the place of a tunnel for this node's own manager
@@ -144,10 +149,17 @@ func assemble(
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),
 		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Login: cfg.Login, Logger: cfg.Logger,
 	}
-	var doctor engineproxy.Doctor
+	d.images, err = openImageGC(cfg, d.node, credentials.Dial)
+	if err != nil {
+		return nil, err
+	}
+	if d.images != nil {
+		tasks.Pulling = d.images.Pulling
+	}
+	doctor := engineproxy.Doctor{Warnings: d.warnings}
 	tasks.Ingress, d.dataPlane = openNetworks(cfg)
 	if plane := d.dataPlane; plane != nil {
-		tasks.Carrier, d.networks, doctor.Warnings = plane, networks{plane}, plane.Warnings
+		tasks.Carrier, d.networks = plane, networks{plane}
 		doctor.Examine = func(ctx context.Context, mend bool) any { return plane.Examine(ctx, mend) }
 	}
 	d.executor, err = docker.New(tasks)
@@ -264,6 +276,9 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.volumes.Run(serving) })
 	running.Go(func() { d.serveOwnManager(serving) })
 	running.Go(func() { memtrim.Run(serving) })
+	if d.images != nil {
+		running.Go(func() { d.images.Run(serving) })
+	}
 	if d.dataPlane != nil {
 		running.Go(func() {
 			if err := d.dataPlane.Run(serving); err != nil {

@@ -106,6 +106,18 @@ groups:
 
   - name: skep nodes
     rules:
+      - alert: SkepDiskNearlyFull
+        expr: max by (job, node_id, hostname) (swarm_manager_node_disk_nearly_full) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The engine's disk on {{ $labels.hostname }} is nearly full"
+          description: "When it is full, images cannot be pulled, and tasks cannot write."
+          runbook: >-
+            Start skep daemon there with "--image-gc-threshold 80%", which removes old images of services. If it has
+            that flag, "journalctl -u skep-daemon" says why images are kept, and "docker system df" what else uses
+            the disk.
+
       - alert: SkepNodeDown
         expr: max by (job, node_id, hostname) (swarm_manager_node_state{state="down", availability!="drain"}) > 0
         for: 2m

@@ -89,6 +89,7 @@ tests:
       - {series: 'swarm_manager_members{job="a", instance="m1", state="reachable"}', values: "2x130"}
       - {series: 'swarm_manager_members{job="a", instance="m1", state="unreachable"}', values: "1x130"}
       - {series: 'swarm_manager_spare_members{job="a", instance="m1"}', values: "0x130"}
+      - {series: 'swarm_manager_node_disk_nearly_full{job="a", instance="m1", node_id="n1", hostname="one"}', values: "1x130"}
       - {series: 'swarm_manager_leader{job="b", instance="m1"}', values: "0x130"}
       - {series: 'swarm_node_manager{job="b", instance="m2"}', values: "0 stale"}
       - {series: 'up{job="b", instance="m2"}', values: "1 0x130"}
@@ -105,6 +106,7 @@ tests:
           - {labels: '{alertname="SkepUpdatePaused", job="a", service="web"}', value: 1}
           - {labels: '{alertname="SkepUpdateRolledBack", job="a", service="back"}', value: 1}
           - {labels: '{alertname="SkepNodeDown", job="a"}', value: 1}
+          - {labels: '{alertname="SkepDiskNearlyFull", job="a"}', value: 1}
           - {labels: '{alertname="SkepQuorumAtRisk", job="a"}', value: 1}
           - {labels: '{alertname="SkepNoLeader", job="b"}', value: 1}
           - {labels: '{alertname="SkepDaemonDown", job="b", instance="m2"}', value: 1}

@@ -123,6 +123,96 @@ func (x *BringResponse) GetOwnImage() bool {
 	return false
 }
 
+type IsUnusedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID, tags and digests of one image, as the caller's engine shows them.
+	References    []string `protobuf:"bytes,1,rep,name=references,proto3" json:"references,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IsUnusedRequest) Reset() {
+	*x = IsUnusedRequest{}
+	mi := &file_api_skep_v1_images_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IsUnusedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IsUnusedRequest) ProtoMessage() {}
+
+func (x *IsUnusedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_images_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IsUnusedRequest.ProtoReflect.Descriptor instead.
+func (*IsUnusedRequest) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *IsUnusedRequest) GetReferences() []string {
+	if x != nil {
+		return x.References
+	}
+	return nil
+}
+
+type IsUnusedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if no service's current or previous version names the image.
+	Unused        bool `protobuf:"varint,1,opt,name=unused,proto3" json:"unused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IsUnusedResponse) Reset() {
+	*x = IsUnusedResponse{}
+	mi := &file_api_skep_v1_images_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IsUnusedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IsUnusedResponse) ProtoMessage() {}
+
+func (x *IsUnusedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_images_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IsUnusedResponse.ProtoReflect.Descriptor instead.
+func (*IsUnusedResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *IsUnusedResponse) GetUnused() bool {
+	if x != nil {
+		return x.Unused
+	}
+	return false
+}
+
 var File_api_skep_v1_images_proto protoreflect.FileDescriptor
 
 const file_api_skep_v1_images_proto_rawDesc = "" +
@@ -132,9 +222,16 @@ const file_api_skep_v1_images_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"G\n" +
 	"\rBringResponse\x12\x19\n" +
 	"\bimage_id\x18\x01 \x01(\tR\aimageId\x12\x1b\n" +
-	"\town_image\x18\x02 \x01(\bR\bownImage2@\n" +
+	"\town_image\x18\x02 \x01(\bR\bownImage\"1\n" +
+	"\x0fIsUnusedRequest\x12\x1e\n" +
+	"\n" +
+	"references\x18\x01 \x03(\tR\n" +
+	"references\"*\n" +
+	"\x10IsUnusedResponse\x12\x16\n" +
+	"\x06unused\x18\x01 \x01(\bR\x06unused2\x81\x01\n" +
 	"\x06Images\x126\n" +
-	"\x05Bring\x12\x15.skep.v1.BringRequest\x1a\x16.skep.v1.BringResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
+	"\x05Bring\x12\x15.skep.v1.BringRequest\x1a\x16.skep.v1.BringResponse\x12?\n" +
+	"\bIsUnused\x12\x18.skep.v1.IsUnusedRequest\x1a\x19.skep.v1.IsUnusedResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 
 var (
 	file_api_skep_v1_images_proto_rawDescOnce sync.Once
@@ -148,16 +245,20 @@ func file_api_skep_v1_images_proto_rawDescGZIP() []byte {
 	return file_api_skep_v1_images_proto_rawDescData
 }
 
-var file_api_skep_v1_images_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_api_skep_v1_images_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_api_skep_v1_images_proto_goTypes = []any{
-	(*BringRequest)(nil),  // 0: skep.v1.BringRequest
-	(*BringResponse)(nil), // 1: skep.v1.BringResponse
+	(*BringRequest)(nil),     // 0: skep.v1.BringRequest
+	(*BringResponse)(nil),    // 1: skep.v1.BringResponse
+	(*IsUnusedRequest)(nil),  // 2: skep.v1.IsUnusedRequest
+	(*IsUnusedResponse)(nil), // 3: skep.v1.IsUnusedResponse
 }
 var file_api_skep_v1_images_proto_depIdxs = []int32{
 	0, // 0: skep.v1.Images.Bring:input_type -> skep.v1.BringRequest
-	1, // 1: skep.v1.Images.Bring:output_type -> skep.v1.BringResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
+	2, // 1: skep.v1.Images.IsUnused:input_type -> skep.v1.IsUnusedRequest
+	1, // 2: skep.v1.Images.Bring:output_type -> skep.v1.BringResponse
+	3, // 3: skep.v1.Images.IsUnused:output_type -> skep.v1.IsUnusedResponse
+	2, // [2:4] is the sub-list for method output_type
+	0, // [0:2] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -174,7 +275,7 @@ func file_api_skep_v1_images_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_images_proto_rawDesc), len(file_api_skep_v1_images_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

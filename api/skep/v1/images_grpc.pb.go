@@ -21,7 +21,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Images_Bring_FullMethodName = "/skep.v1.Images/Bring"
+	Images_Bring_FullMethodName    = "/skep.v1.Images/Bring"
+	Images_IsUnused_FullMethodName = "/skep.v1.Images/IsUnused"
 )
 
 // ImagesClient is the client API for Images service.
@@ -33,6 +34,8 @@ type ImagesClient interface {
 	// Bring copies the image of one of the caller's tasks to it, from a node that has it.
 	// NOT_FOUND says that none has, UNIMPLEMENTED that the manager reaches no engines.
 	Bring(ctx context.Context, in *BringRequest, opts ...grpc.CallOption) (*BringResponse, error)
+	// IsUnused reports whether the caller may remove an image, as far as services are concerned.
+	IsUnused(ctx context.Context, in *IsUnusedRequest, opts ...grpc.CallOption) (*IsUnusedResponse, error)
 }
 
 type imagesClient struct {
@@ -53,6 +56,16 @@ func (c *imagesClient) Bring(ctx context.Context, in *BringRequest, opts ...grpc
 	return out, nil
 }
 
+func (c *imagesClient) IsUnused(ctx context.Context, in *IsUnusedRequest, opts ...grpc.CallOption) (*IsUnusedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(IsUnusedResponse)
+	err := c.cc.Invoke(ctx, Images_IsUnused_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ImagesServer is the server API for Images service.
 // All implementations must embed UnimplementedImagesServer
 // for forward compatibility.
@@ -62,6 +75,8 @@ type ImagesServer interface {
 	// Bring copies the image of one of the caller's tasks to it, from a node that has it.
 	// NOT_FOUND says that none has, UNIMPLEMENTED that the manager reaches no engines.
 	Bring(context.Context, *BringRequest) (*BringResponse, error)
+	// IsUnused reports whether the caller may remove an image, as far as services are concerned.
+	IsUnused(context.Context, *IsUnusedRequest) (*IsUnusedResponse, error)
 	mustEmbedUnimplementedImagesServer()
 }
 
@@ -74,6 +89,9 @@ type UnimplementedImagesServer struct{}
 
 func (UnimplementedImagesServer) Bring(context.Context, *BringRequest) (*BringResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Bring not implemented")
+}
+func (UnimplementedImagesServer) IsUnused(context.Context, *IsUnusedRequest) (*IsUnusedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method IsUnused not implemented")
 }
 func (UnimplementedImagesServer) mustEmbedUnimplementedImagesServer() {}
 func (UnimplementedImagesServer) testEmbeddedByValue()                {}
@@ -114,6 +132,24 @@ func _Images_Bring_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Images_IsUnused_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(IsUnusedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImagesServer).IsUnused(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Images_IsUnused_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImagesServer).IsUnused(ctx, req.(*IsUnusedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Images_ServiceDesc is the grpc.ServiceDesc for Images service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -124,6 +160,10 @@ var Images_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Bring",
 			Handler:    _Images_Bring_Handler,
+		},
+		{
+			MethodName: "IsUnused",
+			Handler:    _Images_IsUnused_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -190,6 +190,7 @@ func TestMetrics_matchTheDocumentation(t *testing.T) {
 	m := metrics.New("1.0", busy)
 	m.Request("GET", "/", 200, 0)
 	m.Watch(func() metrics.Swarm { return leading })
+	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
 	got := scrape(t, m)
 	if len(named) < 10 {
 		t.Fatalf("the documentation has no table of metrics: found only %v", named)

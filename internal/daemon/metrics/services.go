@@ -52,9 +52,15 @@ func collectServices(out chan<- prometheus.Metric, services []manager.ServiceCou
 
 func collectNodes(out chan<- prometheus.Metric, nodes []manager.NodeState) {
 	state := newGauges(out, "swarm_manager_node_state", "1 for the state of a node.", "node_id", "hostname", "state", "availability")
+	full := newGauges(out, "swarm_manager_node_disk_nearly_full", "1 for a node with a nearly full disk.",
+		"node_id", "hostname")
 	for _, n := range nodes {
 		// Nodes choose their names, and Prometheus accepts only valid UTF-8.
-		state.send(1, n.ID, strings.ToValidUTF8(n.Hostname, "\uFFFD"), n.State, n.Availability)
+		hostname := strings.ToValidUTF8(n.Hostname, "\uFFFD")
+		state.send(1, n.ID, hostname, n.State, n.Availability)
+		if n.DiskFull && n.State != "down" {
+			full.send(1, n.ID, hostname)
+		}
 	}
 }
 

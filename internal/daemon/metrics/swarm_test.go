@@ -19,7 +19,10 @@ var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom
 		},
 		{Name: "db"},
 	},
-	EachNode: []manager.NodeState{{ID: "n1", Hostname: "a", State: "ready", Availability: "active"}, {ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain"}},
+	EachNode: []manager.NodeState{
+		{ID: "n1", Hostname: "a", State: "ready", Availability: "active", DiskFull: true},
+		{ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain", DiskFull: true},
+	},
 	Managers: manager.ManagerCounts{Reachable: 7, Unreachable: 1},
 	Volumes: manager.VolumeCounts{
 		Waiting: map[manager.VolumeWait]int{{Service: "db", Volume: "data", Node: "b", State: "placed"}: 1},
@@ -77,5 +80,24 @@ func TestWatch_exposesTheMetricsOfTheNodesRole(t *testing.T) {
 	}
 	if h := f.sample("swarm_dispatcher_scheduling_delay_seconds").GetHistogram(); h.GetSampleCount() != 9 || h.GetSampleSum() != 12.5 || h.GetBucket()[0].GetCumulativeCount() != 6 {
 		t.Errorf("got the scheduling delays %v", h)
+	}
+}
+
+func TestWatchDisk_exposesOnlyWhatIsKnown(t *testing.T) {
+	now := metrics.Disk{}
+	m := metrics.New("1", nil)
+	m.Watch(func() metrics.Swarm { return leading })
+	m.WatchDisk(func() metrics.Disk { return now })
+	if got := scrape(t, m)["skep_disk_used_ratio"]; got != nil {
+		t.Errorf("a disk that is not measured: got %v", got)
+	}
+	now = metrics.Disk{Measured: true, UsedRatio: 0.5, ImagesRemoved: 2}
+	f := scrape(t, m)
+	used, removed := f.sample("skep_disk_used_ratio"), f.sample("skep_images_removed_total")
+	if used.GetGauge().GetValue() != 0.5 || removed.GetCounter().GetValue() != 2 {
+		t.Errorf("got %v and %v", used, removed)
+	}
+	if got := f["swarm_manager_node_disk_nearly_full"].GetMetric(); len(got) != 1 {
+		t.Errorf("want only the node that is ready, got %v", got)
 	}
 }

@@ -53,6 +53,7 @@ func accessTable() map[string]access {
 		"Dispatcher/UpdateTaskStatus":     forNodes,
 		"Dispatcher/UpdateVolumeStatus":   forNodes,
 		"Heartbeats/Exchange":             forNodes,
+		"Images/IsUnused":                 forNodes,
 		"Images/Bring":                    forNodes,
 		"LogBroker/ListenSubscriptions":   forNodes,
 		"LogBroker/PublishLogs":           forNodes,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -27,6 +28,7 @@ type NodeState struct {
 	ID, Hostname string
 	State        string // "ready", "down", "disconnected" or "unknown"
 	Availability string // "active", "pause" or "drain"
+	DiskFull     bool   // the node reports that its engine's disk is nearly full
 }
 
 // ManagerCounts is the number of managers.
@@ -77,6 +79,7 @@ func count(v *store.View, now time.Time) *Counts {
 		state := NodeState{
 			ID: n.GetId(), Hostname: n.GetDescription().GetHostname(),
 			State: stateName(n.GetStatus().GetState()), Availability: stateName(n.GetSpec().GetAvailability()),
+			DiskFull: extension.DiskOf(n.GetDescription()) != extension.DiskOK,
 		}
 		c.Nodes[state.State]++
 		c.EachNode = append(c.EachNode, state)

@@ -70,6 +70,8 @@ var rules = map[string]rule{
 	skepv1.Backup_Read_FullMethodName:  {allowed: socket},
 	skepv1.Images_Bring_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
 
+	skepv1.Images_IsUnused_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
+
 	skepv1.Volumes_List_FullMethodName:       {allowed: managers, leader: true, idempotent: true},
 	skepv1.Volumes_Move_FullMethodName:       {allowed: managers, leader: true},
 	skepv1.Volumes_CancelMove_FullMethodName: {allowed: managers, leader: true},

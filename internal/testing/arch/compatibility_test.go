@@ -160,10 +160,12 @@ func metricNames(t *testing.T) []string {
 		some := map[string]int{"": 1}
 		return metrics.Swarm{ID: "id", Manager: true, CertificateTo: time.Now(), Leader: &manager.Counts{
 			Nodes: some, Tasks: some,
-			EachNode: make([]manager.NodeState, 1), EachService: []manager.ServiceCounts{{Pending: some, UpdateState: "paused"}},
-			Volumes: manager.VolumeCounts{Waiting: map[manager.VolumeWait]int{{}: 1}, Moving: some},
+			EachNode:    []manager.NodeState{{DiskFull: true}},
+			EachService: []manager.ServiceCounts{{Pending: some, UpdateState: "paused"}},
+			Volumes:     manager.VolumeCounts{Waiting: map[manager.VolumeWait]int{{}: 1}, Moving: some},
 		}}
 	})
+	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
 	m.Request(http.MethodGet, "/info", http.StatusOK, 0)
 	w := httptest.NewRecorder()
 	m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", http.NoBody))
