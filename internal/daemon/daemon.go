@@ -171,6 +171,7 @@ func assemble(
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
 		Networks: provide, Doctor: doctor, Volumes: d.volumes, Options: options, Logger: cfg.Logger,
+		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages,
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks

@@ -47,6 +47,7 @@ func (s *Server) Swap(h http.Handler) { s.handler.Store(&h) }
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.serving.Add()
 	defer s.serving.Done()
+	beginRequest(r)
 	if r.Method == http.MethodGet {
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
@@ -68,7 +69,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	server := &http.Server{
 		Handler: s, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		BaseContext: func(net.Listener) context.Context { return rawstream.WithStop(base, streaming) },
-		ConnContext: withPeer,
+		ConnContext: withConnection,
 		ErrorLog:    slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),
 	}
 	errs := make(chan error, len(listeners))

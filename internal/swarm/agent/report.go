@@ -85,8 +85,11 @@ func (w *worker) awaitReports(ctx context.Context) {
 }
 
 // managersActOn reports whether a task's status is more than progress. STARTING tells the managers
-// that this node may have data in the task's volumes.
+// that this node may have data in the task's volumes, and READY that the task before it may stop.
 func managersActOn(c *taskState) bool {
+	if c.status.GetState() == swarmv1.TaskState_READY {
+		return c.task.GetDesiredState() == swarmv1.TaskState_READY
+	}
 	if c.status.GetState() == swarmv1.TaskState_STARTING {
 		isVolume := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_VOLUME }
 		return slices.ContainsFunc(c.task.GetSpec().GetContainer().GetMounts(), isVolume)

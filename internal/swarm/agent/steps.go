@@ -225,6 +225,9 @@ func (w *worker) advanceState(c *taskState, state swarmv1.TaskState, message str
 
 func (w *worker) setStatus(c *taskState, state swarmv1.TaskState, message string, r stepResult) {
 	s := &swarmv1.TaskStatus{Timestamp: timestamppb.Now(), State: state, Message: message, PortStatus: r.ports}
+	if r.err == nil && c.imageNotice != "" {
+		r.err = errors.New(c.imageNotice)
+	}
 	if r.err != nil {
 		s.Err = strings.ToValidUTF8(r.err.Error(), "\uFFFD")
 		if len(s.Err) > maxError {
@@ -270,7 +273,7 @@ func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.T
 		}
 	case stepPrepare:
 		if err == nil {
-			err = w.prepareTask(ctx, filled)
+			err = w.prepareTask(ctx, c, filled)
 		}
 	}
 	if err != nil && ctx.Err() == nil && !isTaskExit(err) { // the task may be running despite the error
@@ -295,12 +298,22 @@ func (w *worker) stopTask(ctx context.Context, c *taskState, t *swarmv1.Task) er
 	}), func() error { return w.exec.Stop(ctx, t) })
 }
 
-func (w *worker) prepareTask(ctx context.Context, t *swarmv1.Task) error {
+func (w *worker) prepareTask(ctx context.Context, c *taskState, t *swarmv1.Task) error {
 	files, err := w.taskFiles(t)
 	if err != nil {
 		return err
 	}
-	return retry(ctx, isPermanent, func() error { return w.exec.Prepare(ctx, t, files) })
+	var notice string
+	err = retry(ctx, isPermanent, func() (err error) {
+		if err = w.exec.Prepare(ctx, t, files); err == nil {
+			notice, err = w.exec.ImageNotice(ctx, t)
+		}
+		return err
+	})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c.imageNotice = notice
+	return err
 }
 
 // expandTemplates returns the task with its templates expanded. If a template is invalid, it

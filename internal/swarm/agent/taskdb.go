@@ -154,7 +154,7 @@ func withoutRegistryAuth(t *swarmv1.Task) *swarmv1.Task {
 		return t
 	}
 	t = proto.CloneOf(t)
-	t.GetSpec().GetContainer().PullOptions = nil
+	t.GetSpec().GetContainer().PullOptions.RegistryAuth = ""
 	return t
 }
 

@@ -14,6 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -148,6 +149,23 @@ func (h hookedEngine) Prepare(ctx context.Context, t *swarmv1.Task, files []exec
 		return err
 	}
 	return h.Executor.Prepare(ctx, t, files)
+}
+
+// engineWithNotice has the same notice for the image of each task.
+type engineWithNotice struct{ *sim.Executor }
+
+func (engineWithNotice) ImageNotice(context.Context, *swarmv1.Task) (string, error) {
+	return extension.LocalImageNotice("no route to host"), nil
+}
+
+func TestAgent_showsTheNoticeAboutAnImageUntilTheTaskFails(t *testing.T) {
+	t.Parallel()
+	b, engine := newFakeManager(t), engineWithNotice{sim.New(sim.Timing{})}
+	b.runAgent(t, "n1", "", engine)
+	b.change("n1", func(w *fakeNode) { w.assign(newTask("a")) })
+	b.waitFor(t, "n1", func(w *fakeNode) bool { return allRun(w) && extension.ImageNoticeOf(w.tasks["a"].GetStatus()) != "" })
+	engine.End("a", &executor.ExitError{Code: 3})
+	b.waitFor(t, "n1", func(w *fakeNode) bool { return w.tasks["a"].GetStatus().GetErr() == "task: non-zero exit (3)" })
 }
 
 func TestAgent_runsTasksOnAFullDisk(t *testing.T) {

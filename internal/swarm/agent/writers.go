@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +88,7 @@ func (w *worker) delayStart(c *taskState) bool {
 			continue
 		}
 		v.waiting[c] = true
-		if c.status.GetErr() == "" {
+		if c.status.GetErr() == c.imageNotice {
 			w.setWaitReason(c, extension.VolumeBusyMessage("an earlier task has stopped writing to the volume "+name))
 		}
 		return true
@@ -116,7 +117,7 @@ func (w *worker) namedVolumes(t *swarmv1.Task, onlyWritable bool) []string {
 
 // setWaitReason shows why a task does not start yet, or with "" that it no longer waits.
 func (w *worker) setWaitReason(c *taskState, why string) {
-	if extension.SameText(c.status, &swarmv1.TaskStatus{Message: c.status.GetMessage(), Err: why}) {
+	if extension.SameText(c.status, &swarmv1.TaskStatus{Message: c.status.GetMessage(), Err: cmp.Or(why, c.imageNotice)}) {
 		return
 	}
 	var r stepResult

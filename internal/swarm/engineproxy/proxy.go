@@ -11,7 +11,9 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
 
@@ -28,9 +30,12 @@ type Config struct {
 	// one that is attachable, until release is called. Nil if the engine has no swarm
 	// networks.
 	Networks func(ctx context.Context, name string) (release func(), err error)
-	// Login asks this machine's credential helpers for a login to the registry of an image. It returns the
-	// value of the header X-Registry-Auth, or "" if they have none. It may be nil.
-	Login  func(ctx context.Context, image string) (auth string, err error)
+	// Images has the images of all engines for services; nil if none are known.
+	Images serviceimage.Engines
+	// PreferLocalImages skips the registry for images of services that the swarm has.
+	PreferLocalImages bool
+	// Login has this machine's logins to registries; may be nil.
+	Login  registryauth.Helpers
 	Doctor Doctor
 	// Volumes serves the paths below volumecopy.Prefix, to managers only. It may be nil.
 	Volumes http.Handler
@@ -43,6 +48,7 @@ type Config struct {
 // middleware, for a dockerapi.Server.
 type Proxy struct {
 	engine     *upstream
+	registries *registries
 	node       swarmapi.Node
 	swarm      *swarmapi.Router
 	feed       *swarmapi.Feed
@@ -68,7 +74,9 @@ func New(cfg Config) (*Proxy, error) {
 		engine: upstream, node: cfg.Node, volumes: cfg.Volumes,
 		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
 	}
-	p.swarm = swarmapi.New(cfg.Node, upstream)
+	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}
+	resolver := &serviceimage.Resolver{Registry: p.registries, Engines: cfg.Images, PreferLocal: cfg.PreferLocalImages}
+	p.swarm = swarmapi.New(cfg.Node, resolver)
 	options := cfg.Options
 	options.APIVersion = p.apiVersion
 	options.Audit.TaskOf = upstream.taskOf
@@ -128,6 +136,8 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return p.version, false
 	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
 		return p.doctor, false
+	case isLookup(method, path) && p.swarm.Manages():
+		return p.registries.serveLookup, false
 	case method == http.MethodGet && path == "/info":
 		return p.info, false
 	case method == http.MethodGet && path == "/events":

@@ -109,6 +109,7 @@ var failures = []struct {
 	{"pull access denied", PullDenied, reasonImage},
 	{"access to the resource is denied", PullDenied, reasonImage},
 	{"unauthorized", PullUnauthorized, reasonImage},
+	{"--with-registry-auth", PullUnauthorized, reasonImage}, // see LoginRefusedError
 	{"toomanyrequests", PullRateLimited, reasonImage},
 	{"pull rate limit", PullRateLimited, reasonImage},
 	{"manifest", PullFailed, reasonImage},

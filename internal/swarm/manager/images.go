@@ -8,15 +8,16 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/rpc"
 )
 
-// BringFunc copies an image to a node from another node that has it, and returns the image's ID. If
-// no node has it, it returns an error of kind errdefs.ErrNotFound. If the image must not be copied,
-// the kind is errdefs.ErrFailedPrecondition.
-type BringFunc func(ctx context.Context, nodeID, image string) (imageID string, err error)
+// BringFunc copies an image to a node from another node that has it. ids identify the image; without
+// them, its name does. If no node has it, the error is of kind errdefs.ErrNotFound. If the image must
+// not be copied, the kind is errdefs.ErrFailedPrecondition.
+type BringFunc func(ctx context.Context, nodeID, image string, ids []string) (*skepv1.BringResponse, error)
 
 // images copies images to nodes whose tasks need them. Nodes send the ID of a task, not the name of
 // an image, so they can only get images of their own tasks.
@@ -35,7 +36,11 @@ func (i *images) Bring(ctx context.Context, r *skepv1.BringRequest) (*skepv1.Bri
 	case i.copyImage == nil:
 		return i.UnimplementedImagesServer.Bring(ctx, r)
 	}
-	id, err := i.copyImage(ctx, t.GetNodeId(), image)
+	resolved := extension.ResolvedImage(t.GetSpec().GetContainer())
+	if resolved != nil && len(resolved.GetIds()) == 0 {
+		image = extension.NameWithDigest(resolved)
+	}
+	brought, err := i.copyImage(ctx, t.GetNodeId(), image, resolved.GetIds())
 	if err != nil {
 		code := codes.Unavailable
 		switch {
@@ -46,7 +51,7 @@ func (i *images) Bring(ctx context.Context, r *skepv1.BringRequest) (*skepv1.Bri
 		}
 		return nil, status.Error(code, err.Error())
 	}
-	return &skepv1.BringResponse{ImageId: id}, nil
+	return brought, nil
 }
 
 // Store returns this manager's replica of the swarm's state. Callers only read it.

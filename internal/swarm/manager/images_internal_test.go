@@ -26,7 +26,9 @@ func TestBring_isForTheNodesOwnTasks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := &images{store: s, copyImage: func(_ context.Context, node, image string) (string, error) { return node + " " + image, nil }}
+	i := &images{store: s, copyImage: func(_ context.Context, node, image string, _ []string) (*skepv1.BringResponse, error) {
+		return &skepv1.BringResponse{ImageId: node + " " + image}, nil
+	}}
 	for _, c := range []struct {
 		caller, task string
 		code         codes.Code

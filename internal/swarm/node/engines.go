@@ -38,7 +38,7 @@ type Engines interface {
 	// Reservations reports the resources used by containers outside of services.
 	Reservations() scheduler.Others
 	// CopyImage copies an image to a node; see [manager.BringFunc].
-	CopyImage(ctx context.Context, nodeID, image string) (imageID string, err error)
+	CopyImage(ctx context.Context, nodeID, image string, ids []string) (*skepv1.BringResponse, error)
 	// Usage returns the CPU and memory that a task's container uses.
 	Usage(context.Context, *swarmv1.Task) (autoscaler.Usage, error)
 	// Volumes reads and copies the volumes of nodes.
@@ -148,19 +148,18 @@ func (n *Node) runningManager() *manager.Manager {
 }
 
 // BringImage makes the managers copy the image of one of this node's tasks to its engine from
-// another node, and returns the image's ID.
-func (n *Node) BringImage(ctx context.Context, t *swarmv1.Task) (string, error) {
+// another node.
+func (n *Node) BringImage(ctx context.Context, t *swarmv1.Task) (*skepv1.BringResponse, error) {
 	m := n.membership()
 	if m == nil {
-		return "", ErrNoSwarm
+		return nil, ErrNoSwarm
 	}
 	conn, done, err := m.connect(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	answer, err := skepv1.NewImagesClient(conn).Bring(ctx, &skepv1.BringRequest{TaskId: t.GetId()})
-	done(true) // a manager without the image is healthy nevertheless
-	return answer.GetImageId(), err
+	defer done(true) // a manager without the image is healthy nevertheless
+	return skepv1.NewImagesClient(conn).Bring(ctx, &skepv1.BringRequest{TaskId: t.GetId()})
 }
 
 // Store returns the state of the swarm as this node's manager has it, or nil without a manager.

@@ -28,6 +28,7 @@ const (
 	Socket       = "skep.socket"
 	Strategy     = "skep.strategy"
 	Takeover     = "skep.takeover"
+	ImageNotice  = "skep.image-notice"
 	Task         = "skep.task"
 	VolumePolicy = "skep.volume-policy"
 )
@@ -111,6 +112,7 @@ var table = []Label{
 		checkBy(oneOf("true", "false"), nil)},
 
 	{Task, OnContainer, "a task's ID", "marks the containers of tasks that skep has created", nil},
+	{ImageNotice, OnContainer, "a sentence", "why a task [has another image](images.md#when-the-registry-fails) than expected", nil},
 	{"skep.generation", OnContainer, "a number", "how often the container has moved to another engine", nil},
 	{Network, OnNetwork, "the ID of a network of the swarm", "marks the engine's network that implements it", nil},
 	{FormerOf, OnContent, "the ID of a config or secret",

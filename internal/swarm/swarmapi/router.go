@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/volumestatus"
 )
@@ -25,13 +26,13 @@ const controlTimeout = 20 * time.Second
 
 // Router has the swarm mode routes of a node, whether or not it is in a swarm.
 type Router struct {
-	node     Node
-	registry Registry
+	node   Node
+	images *serviceimage.Resolver
 }
 
-// New returns a router for a node. Without a registry, images are not resolved to
-// digests.
-func New(node Node, registry Registry) *Router { return &Router{node, registry} }
+// New returns a router for a node. Without a resolver, each node resolves the images of
+// services on its own.
+func New(node Node, images *serviceimage.Resolver) *Router { return &Router{node, images} }
 
 // Owns reports whether a path, without its API version, belongs to swarm mode. Such
 // requests are never sent to an engine, even if no route matches.
@@ -111,10 +112,10 @@ func since(min apiversion.Version) func(dockerapi.Handler) dockerapi.Handler {
 
 // call is the context of one request to this node's manager.
 type call struct {
-	ctx      context.Context // has a timeout of controlTimeout
-	control  swarmv1.ControlClient
-	ref      string // the object's ID or name in the path; may be empty
-	registry Registry
+	ctx     context.Context // has a timeout of controlTimeout
+	control swarmv1.ControlClient
+	ref     string // the object's ID or name in the path; may be empty
+	images  *serviceimage.Resolver
 }
 
 // withManager returns a handler for requests that need a manager.
@@ -126,7 +127,7 @@ func (s *Router) withManager(h managerHandler) dockerapi.Handler {
 		if err != nil {
 			return err
 		}
-		return dockerError(h(call{ctx, control, vars["id"], s.registry}, w, r))
+		return dockerError(h(call{ctx, control, vars["id"], s.images}, w, r))
 	}
 }
 

@@ -1,6 +1,7 @@
 package swarmapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 
@@ -65,9 +66,10 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	auth := r.Header.Get(registryAuth)
-	setRegistryAuth(spec, auth)
-	warnings := append(c.pin(r, spec, auth), skeplabel.ServiceWarnings(spec)...)
+	setRegistryAuth(spec, r.Header.Get(registryAuth))
+	warnings := append(c.resolveImage(r, spec, nil, ""), skeplabel.ServiceWarnings(spec)...)
+	c, cancel := c.renewed(r)
+	defer cancel()
 	made, err := createNamed(c, spec)
 	if err != nil {
 		return err
@@ -114,16 +116,18 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		if request.Spec, err = want.stored(service.GetSpec()); err != nil {
 			return err
 		}
-		auth, err := registryAuthFor(r, service)
+		from, err := specToContinue(r, service)
 		if err != nil {
 			return err
 		}
-		setRegistryAuth(request.Spec, auth)
-		warnings = c.pin(r, request.Spec, auth)
-		keepPin(request.Spec, service.GetSpec())
+		stored := from.GetTask().GetContainer().GetPullOptions().GetRegistryAuth()
+		setRegistryAuth(request.Spec, cmp.Or(r.Header.Get(registryAuth), stored))
+		warnings = c.resolveImage(r, request.Spec, from, service.GetId())
 	default:
 		return dockerapi.Invalid("unrecognized rollback option %s", given)
 	}
+	c, cancel := c.renewed(r)
+	defer cancel()
 	answer, err := c.control.UpdateService(c.ctx, request)
 	if err != nil {
 		return err
@@ -140,23 +144,19 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	return dockerapi.WriteJSON(w, http.StatusOK, api.ServiceUpdateResponse{Warnings: warnings})
 }
 
-// registryAuthFor returns a service's new registry credentials: those in the request, or else
-// those of the current or previous spec, as the request says.
-func registryAuthFor(r *http.Request, s *swarmv1.Service) (string, error) {
-	if given := r.Header.Get(registryAuth); given != "" {
-		return given, nil
-	}
-	from := s.GetSpec()
-	switch given := api.RegistryAuthSource(r.URL.Query().Get("registryAuthFrom")); given {
-	case "", api.RegistryAuthFromSpec:
-	case api.RegistryAuthFromPreviousSpec:
-		if from = s.GetPreviousSpec(); from == nil {
-			return "", dockerapi.Invalid("service does not have a previous spec")
-		}
+// specToContinue returns the spec that an update starts from, and that has its login to the registry: the
+// current one, or the previous one if the client rolls back with changes.
+func specToContinue(r *http.Request, s *swarmv1.Service) (*swarmv1.ServiceSpec, error) {
+	switch given := api.RegistryAuthSource(r.URL.Query().Get("registryAuthFrom")); {
+	case given == api.RegistryAuthFromPreviousSpec && s.GetPreviousSpec() != nil:
+		return s.GetPreviousSpec(), nil
+	case given == "", given == api.RegistryAuthFromSpec, r.Header.Get(registryAuth) != "":
+		return s.GetSpec(), nil
+	case given == api.RegistryAuthFromPreviousSpec:
+		return nil, dockerapi.Invalid("service does not have a previous spec")
 	default:
-		return "", dockerapi.Invalid("invalid registryAuthFrom '%s'", given)
+		return nil, dockerapi.Invalid("invalid registryAuthFrom '%s'", given)
 	}
-	return from.GetTask().GetContainer().GetPullOptions().GetRegistryAuth(), nil
 }
 
 func setRegistryAuth(spec *swarmv1.ServiceSpec, auth string) {

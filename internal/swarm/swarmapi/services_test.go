@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 )
@@ -121,34 +122,6 @@ func TestServices_keepAndHideRegistryAuth(t *testing.T) {
 	d.Want("POST", path+"&registryAuthFrom=x", strings.NewReader(web), 400, message("invalid registryAuthFrom 'x'"))
 	other := d.create(strings.Replace(web, "web", "other", 1))
 	d.Want("POST", "/services/other/update?registryAuthFrom=previous-spec&version="+d.service(other).Version.String(), strings.NewReader(web), 400, message("service does not have a previous spec"))
-}
-
-func TestServices_ofStacksKeepDigestWithoutRegistry(t *testing.T) {
-	const digest = "@sha256:0123456789012345678901234567890123456789012345678901234567890123"
-	spec := func(label, image string, force int, placement string) string {
-		return fmt.Sprintf(`{"Name":"web","Labels":{"com.docker.stack.image":%q},"TaskTemplate":{"ContainerSpec":{"Image":%q},"ForceUpdate":%d,"Placement":{%s}}}`, label, image, force, placement)
-	}
-	const platforms = `"Platforms":[{"Architecture":"amd64","OS":"linux"}]`
-	for _, c := range []struct {
-		name, spec, want string
-		platforms        int
-	}{
-		{"the registry does not respond", spec("web:1", "web:1", 0, ""), "web:1" + digest, 1},
-		{"without a lookup", spec("web:1", "web:1"+digest, 0, ""), "web:1" + digest, 1},
-		{"another image", spec("web:2", "web:2", 0, ""), "web:2", 0},
-		{"an image that was given another label", spec("web:2", "web:1", 0, ""), "web:1", 0},
-		{"it is forced", spec("web:1", "web:1", 1, ""), "web:1", 0},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			d := openWithSwarm(t)
-			id := d.create(spec("web:1", "web:1"+digest, 0, platforms))
-			d.Want("POST", "/services/web/update?version="+d.service(id).Version.String(), strings.NewReader(c.spec), 200, `{"Warnings":null}`)
-			now := d.service(id).Spec.TaskTemplate
-			if got := now.ContainerSpec.Image; got != c.want || len(now.Placement.Platforms) != c.platforms {
-				t.Errorf("the image is %s for %v, want %s", got, now.Placement.Platforms, c.want)
-			}
-		})
-	}
 }
 
 func TestServices_getRandomName(t *testing.T) {
@@ -288,21 +261,21 @@ type registry struct {
 	auth    string
 }
 
-func (r *registry) Pin(_ context.Context, image, auth string) (string, error) {
+func (r *registry) Digest(_ context.Context, _, auth string) (string, error) {
 	r.auth = auth
-	return image + "@sha256:" + strings.Repeat("1", 64), r.refusal
+	return "sha256:" + strings.Repeat("1", 64), r.refusal
 }
 
 func TestServices_ofOldClientsGetDigest(t *testing.T) {
 	d, r := openWithSwarm(t), &registry{}
-	d.Harness = routertest.Open(t, dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarmapi.New(d.node, r))
+	d.Harness = routertest.Open(t, dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}, swarmapi.New(d.node, &serviceimage.Resolver{Registry: r}))
 	d.Header = http.Header{"Content-Type": {"application/json"}, "X-Registry-Auth": {"me"}}
 	image := func(id string) string { return d.service(id).Spec.TaskTemplate.ContainerSpec.Image }
 	if id := d.create(`{"Name":"new","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`); image(id) != "busybox" {
 		t.Errorf("a new client's image was changed to %s", image(id))
 	}
 	old := ask[api.ServiceCreateResponse](d, "POST", "/v1.29/services/create", `{"Name":"old","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`, 201)
-	if !strings.HasPrefix(image(old.ID), "busybox@sha256:1") || r.auth != "me" || old.Warnings != nil {
+	if !strings.HasPrefix(image(old.ID), "busybox:latest@sha256:1") || r.auth != "me" || old.Warnings != nil {
 		t.Errorf("got image %s, registry auth %q, warnings %v; want an image with a digest", image(old.ID), r.auth, old.Warnings)
 	}
 	r.refusal = errors.New("no route to host")

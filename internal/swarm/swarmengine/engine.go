@@ -251,13 +251,3 @@ func (e *Engine) Usage(ctx context.Context, t *swarmv1.Task) (autoscaler.Usage, 
 	cpu, memory, err := e.cluster.Containers.Usage(ctx, address, swarmv1.TaskName(t))
 	return autoscaler.Usage{CPU: cpu, Memory: memory}, err
 }
-
-// CopyImage implements node.Engines.
-func (e *Engine) CopyImage(ctx context.Context, nodeID, image string) (string, error) {
-	address, known := e.engines.addressOfNode(nodeID)
-	if !known {
-		return "", errdefs.ErrUnavailable.WithMessage("the engine of node " + nodeID + " is not reachable")
-	}
-	brought, err := e.cluster.Images.BringImage(ctx, address, image, nil)
-	return brought.ID, err
-}

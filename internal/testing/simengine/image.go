@@ -35,6 +35,9 @@ type Image struct {
 const imagesMade = 1_700_000_000
 
 func (i *Image) named(ref string) bool {
+	if name, digest, ok := strings.Cut(ref, "@"); ok && withTag(name) == name { // a digest overrides a tag
+		ref = name[:strings.LastIndexByte(name, ':')] + "@" + digest
+	}
 	return slices.Contains(i.Tags, withTag(ref)) || slices.Contains(i.Digests, ref)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -185,7 +186,7 @@ func slotProblem(s *Service, tasks []*taskState) string {
 		t := &state.base
 		switch {
 		case t.Active() && !t.Running():
-			if t.Error != "" {
+			if t.Error != "" && !extension.IsImageNotice(t.Error) {
 				return t.Error
 			}
 		case t.Failed():

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -105,6 +106,7 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 		return err
 	}
 	keepReplicas(spec, service.GetSpec())
+	keepResolvedImage(spec, service.GetSpec())
 	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
 	same := tasks.SameSpec(spec, old)
 	if !same {
@@ -121,6 +123,20 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 		service.Spec = spec
 	}
 	return nil
+}
+
+// keepResolvedImage gives a spec the image of the old one, if the client does not resolve images and the tasks
+// go on running. Managers of older releases are such clients.
+func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
+	container, resolved := spec.GetTask().GetContainer(), extension.ResolvedImage(old.GetTask().GetContainer())
+	if resolved == nil || extension.ResolvedImage(container) != nil || tasks.ReplacesTasks(old, spec) {
+		return
+	}
+	resolved = swarmv1.Shallow(resolved)
+	resolved.Name = container.GetImage() // it may be spelled differently
+	container.PullOptions = &swarmv1.ContainerSpec_PullOptions{
+		RegistryAuth: container.GetPullOptions().GetRegistryAuth(), Resolved: resolved,
+	}
 }
 
 // rollBack swaps the current and the previous spec. Each keeps its version, so that tasks that the

@@ -49,6 +49,24 @@ func TestUpdateService_withTheSameSpecKeepsThePreviousOne(t *testing.T) {
 	}
 }
 
+// Managers of older releases send specs without the resolved image.
+func TestUpdateService_keepsTheResolvedImageWhileTasksGoOn(t *testing.T) {
+	s, spec := newSwarm(t), webSpec("web")
+	resolved := &swarmv1.ResolvedImage{Name: "busybox", Digest: "sha256:1"}
+	spec.GetTask().GetContainer().PullOptions = &swarmv1.ContainerSpec_PullOptions{Resolved: resolved}
+	id := s.service(t, spec).GetId()
+	imageAfter := func(spec *swarmv1.ServiceSpec) *swarmv1.ResolvedImage {
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, spec))
+		return updated.GetSpec().GetTask().GetContainer().GetPullOptions().GetResolved()
+	}
+	if got := imageAfter(webSpec("web")); !proto.Equal(got, resolved) {
+		t.Errorf("after an update without changes, the image is %v", got)
+	}
+	if got := imageAfter(webSpec("web", image("nginx"))); got != nil {
+		t.Errorf("after an update to another name, the image is %v", got)
+	}
+}
+
 func TestUpdateService_withTheSameSpecDoesNotStopAnUpdate(t *testing.T) {
 	for state, kept := range map[swarmv1.UpdateStatus_UpdateState]bool{
 		swarmv1.UpdateStatus_UPDATING: true, swarmv1.UpdateStatus_ROLLBACK_STARTED: true,

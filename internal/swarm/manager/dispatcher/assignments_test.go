@@ -205,6 +205,23 @@ func TestAssignments_startWithAllTasksAndTheirDependencies(t *testing.T) {
 	}
 }
 
+// Docker Engines and older releases ignore the resolved image.
+func TestAssignments_haveTheResolvedDigestInTheName(t *testing.T) {
+	s, resolved := swarmWithoutTimeouts(t), task("a", "n0", assigned)
+	resolved.GetSpec().GetContainer().PullOptions = &swarmv1.ContainerSpec_PullOptions{
+		Resolved: &swarmv1.ResolvedImage{Name: "nginx", Digest: "sha256:1"},
+	}
+	create(t, s, resolved)
+	d, stop := lead(t, s)
+	defer stop()
+	a := join(t, d, "n0")
+	a.next()
+	sent, stored := a.tasks["a"].GetSpec().GetContainer(), s.View().Tasks.Get("a").GetSpec().GetContainer()
+	if sent.GetImage() != "nginx@sha256:1" || stored.GetImage() != "nginx" {
+		t.Errorf("the node got %s, and the store has %s", sent.GetImage(), stored.GetImage())
+	}
+}
+
 func TestAssignments_sendChangesButNotTheNodesOwnReports(t *testing.T) {
 	s := swarmWithoutTimeouts(t)
 	create(t, s, append(secret("s"), task("a", "n0", newTask, "s"))...)

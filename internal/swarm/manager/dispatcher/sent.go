@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -100,6 +101,21 @@ func (n *sentState) allTasks(view *store.View) map[string]uint64 {
 	return all
 }
 
+// withDigest returns the task with the digest of its resolved image in the image's name. Docker Engines and
+// older releases know only that.
+func withDigest(t *swarmv1.Task) *swarmv1.Task {
+	exact := extension.NameWithDigest(extension.ResolvedImage(t.GetSpec().GetContainer()))
+	if exact == "" {
+		return t
+	}
+	container := swarmv1.Shallow(t.GetSpec().GetContainer())
+	container.Image = exact
+	t = swarmv1.Shallow(t)
+	t.Spec = swarmv1.Shallow(t.GetSpec())
+	t.Spec.Runtime = &swarmv1.TaskSpec_Container{Container: container}
+	return t
+}
+
 // diff returns the changes that bring the node up to date with view for the tasks in changed, and
 // records them as sent. A task that the node has is sent again only if it has changed since.
 // Secrets and configs come before the tasks that need them. Tasks that stop come before the others, so that
@@ -114,7 +130,7 @@ func (n *sentState) diff(view *store.View, changed map[string]uint64) []*swarmv1
 		switch wanted := t != nil && t.GetNodeId() == n.nodeID && assigned(t); {
 		case wanted:
 			if !has || version > had.version {
-				change := changeOf(update, &swarmv1.Assignment{Item: &swarmv1.Assignment_Task{Task: t}})
+				change := changeOf(update, &swarmv1.Assignment{Item: &swarmv1.Assignment_Task{Task: withDigest(t)}})
 				if tasks.Wanted(t) && tasks.Occupies(t) {
 					others = append(others, change)
 				} else {

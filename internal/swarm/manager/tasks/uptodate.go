@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -22,12 +23,38 @@ func UpToDate(s *swarmv1.Service, t *swarmv1.Task) bool {
 	if s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Run] != t.GetServiceAnnotations().GetLabels()[skeplabel.Run] {
 		return false
 	}
+	if !hasResolvedImage(t.GetSpec(), s.GetSpec().GetTask()) {
+		return false
+	}
 	wanted, has := canonicalTask(s.GetSpec().GetTask(), IsJob(s)), canonicalTask(t.GetSpec(), IsJob(s))
 	if Prepared(t) {
 		forgetPreparation(wanted)
 		forgetPreparation(has)
 	}
 	return equal(wanted.ProtoReflect(), has.ProtoReflect()) && sameEndpoint(s.GetSpec().GetEndpoint(), t.GetEndpoint())
+}
+
+// hasResolvedImage reports whether a spec has the image that the name in the wanted one was resolved to. It
+// returns true if that name was not resolved.
+func hasResolvedImage(has, wanted *swarmv1.TaskSpec) bool {
+	want := extension.ResolvedImage(wanted.GetContainer())
+	return want == nil || extension.SameImage(extension.ResolvedImage(has.GetContainer()), want)
+}
+
+// ReplacesTasks reports whether an update replaces running tasks, whatever image its name means. It ignores
+// networks, because a spec that is not stored yet may have their names instead of their IDs.
+func ReplacesTasks(old, spec *swarmv1.ServiceSpec) bool {
+	job := spec.GetReplicatedJob() != nil || spec.GetGlobalJob() != nil
+	a, b := canonicalTask(old.GetTask(), job), canonicalTask(spec.GetTask(), job)
+	for _, task := range []*swarmv1.TaskSpec{a, b} {
+		if task != nil {
+			forgetPreparation(task)
+			task.Networks = nil
+		}
+	}
+	return !equal(a.ProtoReflect(), b.ProtoReflect()) ||
+		!equal(canonicalEndpoint(old.GetEndpoint()).ProtoReflect(), canonicalEndpoint(spec.GetEndpoint()).ProtoReflect()) ||
+		old.GetAnnotations().GetLabels()[skeplabel.Run] != spec.GetAnnotations().GetLabels()[skeplabel.Run]
 }
 
 // forgetPreparation removes the fields that matter only until a task is prepared.
@@ -48,9 +75,12 @@ func sameEndpoint(wanted *swarmv1.EndpointSpec, has *swarmv1.Endpoint) bool {
 		len(has.GetPorts()) > 0 && equal(want, canonicalEndpoint(&swarmv1.EndpointSpec{Mode: has.GetSpec().GetMode(), Ports: has.GetPorts()}).ProtoReflect())
 }
 
-// SameSpec reports whether two specs of a service have the same effect, apart from how images are
-// pulled.
+// SameSpec reports whether two specs of a service have the same effect, apart from the login with
+// which images are pulled.
 func SameSpec(a, b *swarmv1.ServiceSpec) bool {
+	if !hasResolvedImage(a.GetTask(), b.GetTask()) || !hasResolvedImage(b.GetTask(), a.GetTask()) {
+		return false
+	}
 	a, b = canonicalService(a), canonicalService(b)
 	for _, spec := range []*swarmv1.ServiceSpec{a, b} {
 		if c := spec.GetTask().GetContainer(); c != nil {

@@ -11,7 +11,9 @@ import (
 
 	"github.com/moby/moby/client"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 )
@@ -27,12 +29,11 @@ type Config struct {
 	Files string
 	// PreferLocal disables the registry check for newer images if the image exists on this node.
 	PreferLocal bool
-	// Bring copies a task's image from another node, and returns its ID. It is called when the
-	// image cannot be pulled from a registry; may be nil.
-	Bring func(context.Context, *swarmv1.Task) (imageID string, err error)
-	// Login asks this machine's credential helpers for a login to the registry of an image. It returns the
-	// value of the header X-Registry-Auth, or "" if they have none. It may be nil.
-	Login func(ctx context.Context, image string) (auth string, err error)
+	// Bring copies a task's image from another node. It is called when the image cannot be pulled
+	// from a registry; may be nil.
+	Bring func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
+	// Login has this machine's logins to registries; may be nil.
+	Login registryauth.Helpers
 	// Carrier provides overlay networks; nil if this node has none.
 	Carrier Carrier
 	// Ingress forwards the swarm's published ports; nil creates one. The executor runs it.
@@ -74,7 +75,7 @@ type Executor struct {
 	engine       *engine
 	log          *slog.Logger
 	preferLocal  bool // Config.PreferLocal
-	bring        func(context.Context, *swarmv1.Task) (string, error)
+	bring        func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
 	watch        watch
 	files        files
 	pulls        *pulls
@@ -100,7 +101,7 @@ func New(cfg Config) (*Executor, error) {
 	return &Executor{
 		engine: eng, log: cfg.Logger, preferLocal: cfg.PreferLocal, bring: cfg.Bring,
 		files:    files{dir: cfg.Files},
-		pulls:    newPulls(eng, cfg.Logger),
+		pulls:    newPulls(eng, cfg.Login, cfg.Logger),
 		networks: newNetworks(eng, cfg.Carrier),
 		ingress:  cfg.Ingress,
 	}, nil

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -11,14 +12,17 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
-	// registryTimeout is how long a task waits for a response of its registry if the image may
-	// already exist on this node. Only the first task waits.
-	registryTimeout = time.Second
+	// registryTimeout is how long a task waits for the first response of its registry if the image
+	// may already exist on this node. Engines give up earlier on a registry that they cannot reach.
+	registryTimeout = time.Minute
+	// unreachableFor is how long further tasks do not wait for a registry that has timed out.
+	unreachableFor = time.Minute
 	// pullReuse is how long a completed pull is valid for other tasks of the same service
 	// version, which may start one after the other.
 	pullReuse = 30 * time.Second
@@ -30,13 +34,14 @@ const (
 // pulls pulls images, once for all tasks of the same service version.
 type pulls struct {
 	engine *engine
+	logins registryauth.Helpers
 	log    *slog.Logger
 	wanted wake.Signal // queue is not empty
 
-	mu           sync.Mutex // guards the fields below
-	queue        []*pull    // not started yet
-	recent       map[pullKey]*pull
-	unresponsive map[string]bool // registries that did not respond in time
+	mu       sync.Mutex // guards the fields below
+	queue    []*pull    // not started yet
+	recent   map[pullKey]*pull
+	timedOut map[string]time.Time // when registries have last failed to respond in time
 }
 
 // pullKey identifies a pull. Tasks with the same key share it.
@@ -55,8 +60,11 @@ type pull struct {
 	ended time.Time
 }
 
-func newPulls(e *engine, log *slog.Logger) *pulls {
-	return &pulls{engine: e, log: log, wanted: wake.New(), recent: map[pullKey]*pull{}, unresponsive: map[string]bool{}}
+func newPulls(e *engine, logins registryauth.Helpers, log *slog.Logger) *pulls {
+	return &pulls{
+		engine: e, logins: logins, log: log, wanted: wake.New(),
+		recent: map[pullKey]*pull{}, timedOut: map[string]time.Time{},
+	}
 }
 
 // run executes queued pulls. Pulls are independent of their tasks' contexts: if one task stops
@@ -86,23 +94,26 @@ func (p *pulls) fetch(ctx context.Context, pull *pull) {
 	defer cancel()
 	idle := time.AfterFunc(pullIdleTimeout, cancel)
 	defer idle.Stop()
-	// The engine responds only after the registry has.
-	progress, err := p.engine.api().ImagePull(pullCtx, pull.image, client.ImagePullOptions{RegistryAuth: pull.auth})
-	if err == nil {
-		p.setUnresponsive(pull.registry, false)
-	}
-	close(pull.answered)
-	if err == nil {
-		err = awaitPull(pullCtx, progress, func() { idle.Reset(pullIdleTimeout) })
-		_ = progress.Close()
-	}
+	answered := sync.OnceFunc(func() { close(pull.answered) })
+	defer answered()
+	err := p.logins.Try(pullCtx, pull.image, pull.auth, func(auth string) error {
+		// The engine responds only after the registry has.
+		progress, err := p.engine.api().ImagePull(pullCtx, pull.image, client.ImagePullOptions{RegistryAuth: auth})
+		p.setTimedOut(pull.registry, registryauth.TimedOut(err))
+		if err != nil {
+			return err
+		}
+		defer progress.Close()
+		answered()
+		return awaitPull(pullCtx, progress, func() { idle.Reset(pullIdleTimeout) })
+	})
 	if err != nil && pullCtx.Err() != nil {
 		err = extension.PullStalledError(pull.image, pullIdleTimeout)
 	}
 	if pull.err = engineError(ctx, err); ctx.Err() != nil {
 		pull.err = errdefs.ErrUnavailable.WithMessage("this node is shutting down") // not the task's fault
 	} else if pull.err != nil {
-		p.log.Warn("pulling an image failed; tasks use the local one if it exists", "image", pull.image, "err", pull.err)
+		p.log.Warn("pulling an image failed", "image", pull.image, "err", pull.err)
 	}
 	pull.ended = time.Now()
 }
@@ -123,20 +134,21 @@ func awaitPull(ctx context.Context, progress client.ImagePullResponse, progresse
 	return nil
 }
 
-func (p *pulls) setUnresponsive(registry string, silent bool) {
+func (p *pulls) setTimedOut(registry string, timedOut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if silent {
-		p.unresponsive[registry] = true
+	if timedOut {
+		p.timedOut[registry] = time.Now()
 	} else {
-		delete(p.unresponsive, registry)
+		delete(p.timedOut, registry)
 	}
 }
 
-func (p *pulls) isUnresponsive(registry string) bool {
+func (p *pulls) isUnreachable(registry string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.unresponsive[registry]
+	at, timedOut := p.timedOut[registry]
+	return timedOut && time.Since(at) < unreachableFor
 }
 
 // registryName returns an image's name in its registry. It returns nil for an image ID, which
@@ -160,7 +172,10 @@ func hasDigest(name reference.Named) bool {
 // starts a new one.
 func (p *pulls) getOrStart(t *swarmv1.Task, name reference.Named, after time.Time) *pull {
 	spec := t.GetSpec().GetContainer()
-	key := pullKey{image: spec.GetImage(), auth: spec.GetPullOptions().GetRegistryAuth(), service: t.GetServiceId(), version: t.GetSpecVersion().GetIndex()}
+	key := pullKey{
+		image: reference.FamiliarString(name), auth: spec.GetPullOptions().GetRegistryAuth(),
+		service: t.GetServiceId(), version: t.GetSpecVersion().GetIndex(),
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for key, old := range p.recent {
@@ -196,25 +211,24 @@ func (p *pull) wait(ctx context.Context) error {
 	}
 }
 
-// refresh pulls the newest version of a task's image if the registry responds. It does not report
-// pull errors: creating the container fails if there is no image.
+// refresh pulls the newest version of a task's image, unless its registry is unreachable.
 func (p *pulls) refresh(ctx context.Context, t *swarmv1.Task, name reference.Named) error {
 	pull := p.getOrStart(t, name, time.Now().Add(-pullReuse))
-	if p.awaitResponse(ctx, pull) {
-		_ = pull.wait(ctx) // the error was logged once for all tasks
+	if !p.awaitResponse(ctx, pull) {
+		return fmt.Errorf("the registry %s does not answer", pull.registry)
 	}
-	return ctx.Err()
+	return pull.wait(ctx)
 }
 
-// awaitResponse waits for a registry's response. It does not wait if the registry did not respond
-// to earlier pulls.
+// awaitResponse waits for a registry's response. It does not wait if the registry has just let
+// another pull time out.
 func (p *pulls) awaitResponse(ctx context.Context, pull *pull) bool {
 	select {
 	case <-pull.answered:
 		return true
 	default:
 	}
-	if p.isUnresponsive(pull.registry) {
+	if p.isUnreachable(pull.registry) {
 		return false
 	}
 	timer := time.NewTimer(registryTimeout)
@@ -223,7 +237,7 @@ func (p *pulls) awaitResponse(ctx context.Context, pull *pull) bool {
 	case <-pull.answered:
 		return true
 	case <-timer.C:
-		p.setUnresponsive(pull.registry, true)
+		p.setTimedOut(pull.registry, true)
 	case <-ctx.Done():
 	}
 	return false

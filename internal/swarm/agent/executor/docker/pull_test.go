@@ -83,10 +83,10 @@ func TestPrepare_waitsOnceForARegistryThatDoesNotAnswer(t *testing.T) {
 			id, image string
 			most      time.Duration
 		}{
-			{"t1", "app:1", time.Second},
+			{"t1", "app:1", time.Minute},
 			{"t2", "app:1", 0},
 			{"t3", "app:2", 0},
-			{"t4", "other.example/app:1", time.Second},
+			{"t4", "other.example/app:1", time.Minute},
 		} {
 			began := time.Now()
 			if err := e.Prepare(t.Context(), task(test.id, &swarmv1.ContainerSpec{Image: test.image}), nil); err != nil {
@@ -94,6 +94,9 @@ func TestPrepare_waitsOnceForARegistryThatDoesNotAnswer(t *testing.T) {
 			}
 			if took := time.Since(began); took > test.most {
 				t.Errorf("Prepare of %s with the image %s took %s, want at most %s", test.id, test.image, took, test.most)
+			}
+			if got := noticeOf(t, e, test.id); !strings.Contains(got, "in place of the registry's") {
+				t.Errorf("%s has the notice %q", test.id, got)
 			}
 		}
 	})

@@ -12,8 +12,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
@@ -54,48 +52,6 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 	}
 	serveSwarm(options.HostConfig.Mounts, e.socket, options.Config.Labels)
 	return e.createWithImage(ctx, t, options)
-}
-
-// createWithImage creates a task's container, with the newest available version of its image.
-func (e *Executor) createWithImage(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
-	began := time.Now()
-	name, err := registryName(options.Config.Image)
-	if err != nil {
-		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("image %q: %v", options.Config.Image, err))
-	}
-	if name != nil && !hasDigest(name) && !e.preferLocal {
-		if err := e.pulls.refresh(ctx, t, name); err != nil {
-			return err
-		}
-	}
-	if err = e.createContainer(ctx, t, options); name == nil || !errdefs.IsNotFound(err) {
-		return err
-	}
-	// The image does not exist on this node.
-	if pullErr := e.pulls.getOrStart(t, name, began).wait(ctx); pullErr != nil {
-		if options.Config.Image, err = e.imageFromNode(ctx, t, pullErr); err != nil {
-			return err
-		}
-	}
-	return e.createContainer(ctx, t, options)
-}
-
-// imageFromNode copies a task's image from another node after a failed pull, and returns its ID. Its
-// error is that of the pull, with the reason if another node has the image but it was not copied.
-func (e *Executor) imageFromNode(ctx context.Context, t *swarmv1.Task, pullErr error) (string, error) {
-	if e.bring == nil || ctx.Err() != nil {
-		return "", pullErr
-	}
-	id, err := e.bring(ctx, t)
-	if err == nil {
-		return id, nil
-	}
-	e.log.Warn("no registry and no other node provides a task's image",
-		"task", t.GetId(), "image", t.GetSpec().GetContainer().GetImage(), "err", err)
-	if refused := status.Convert(err); refused.Code() == codes.FailedPrecondition {
-		return "", fmt.Errorf("%w; %s", pullErr, refused.Message())
-	}
-	return "", pullErr
 }
 
 // createContainer creates the task's container with the local image, and connects it to its

@@ -102,6 +102,9 @@ func (e *Executor) Prepare(ctx context.Context, task *swarmv1.Task, _ []executor
 	return nil
 }
 
+// ImageNotice implements [executor.Executor]. A simulated engine has no images.
+func (e *Executor) ImageNotice(context.Context, *swarmv1.Task) (string, error) { return "", nil }
+
 // ForeignWriter implements [executor.Executor]. A simulated engine has only the tasks of its node.
 func (e *Executor) ForeignWriter(context.Context, *swarmv1.Task) (*executor.Writer, error) {
 	return nil, nil

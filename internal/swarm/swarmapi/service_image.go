@@ -1,0 +1,41 @@
+package swarmapi
+
+import (
+	"context"
+	"net/http"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/serviceimage"
+)
+
+// resolveImage stores in a spec which image it means. old is the spec that the client has started from; it and
+// serviceID are empty for a new service. A slow registry may take longer than controlTimeout, so the caller
+// must go on with a renewed call.
+func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serviceID string) (warnings []string) {
+	if c.images == nil {
+		return nil
+	}
+	// Clients look up the digest themselves since this version.
+	wantsDigest := dockerapi.VersionOf(r).Less(apiversion.Version{Major: 1, Minor: 30})
+	lookedUp := serviceimage.SameTag(dockerapi.LookedUpImage(r), spec.GetTask().GetContainer().GetImage())
+	return c.images.Resolve(r.Context(), serviceimage.Request{
+		Spec: spec, Old: old, ServiceID: serviceID, LookedUp: lookedUp, WantsDigest: wantsDigest,
+		HasRunningTasks: func() bool { return c.mayHaveRunningTasks(r, serviceID) },
+	})
+}
+
+// renewed returns the call with a new timeout.
+func (c call) renewed(r *http.Request) (_ call, cancel context.CancelFunc) {
+	c.ctx, cancel = context.WithTimeout(r.Context(), controlTimeout)
+	return c, cancel
+}
+
+// mayHaveRunningTasks returns false if the managers say that no task of a service is running.
+func (c call) mayHaveRunningTasks(r *http.Request, serviceID string) bool {
+	c, cancel := c.renewed(r)
+	defer cancel()
+	counted, err := c.control.ListServiceStatuses(c.ctx, &swarmv1.ListServiceStatusesRequest{Services: []string{serviceID}})
+	return err != nil || len(counted.GetStatuses()) == 0 || counted.GetStatuses()[0].GetRunningTasks() > 0
+}

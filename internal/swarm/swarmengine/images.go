@@ -1,0 +1,41 @@
+package swarmengine
+
+import (
+	"context"
+
+	"github.com/containerd/errdefs"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/multiengine/images"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// CopyImage implements node.Engines.
+func (e *Engine) CopyImage(ctx context.Context, nodeID, image string, ids []string) (*skepv1.BringResponse, error) {
+	address, known := e.engines.addressOfNode(nodeID)
+	if !known {
+		return nil, errdefs.ErrUnavailable.WithMessage("the engine of node " + nodeID + " is not reachable")
+	}
+	brought, err := e.cluster.Images.BringImage(ctx, address, image, ids)
+	if err != nil {
+		return nil, err
+	}
+	return &skepv1.BringResponse{ImageId: brought.ID, OwnImage: brought.Own}, nil
+}
+
+// ResolveImage implements serviceimage.Engines.
+func (e *Engine) ResolveImage(ctx context.Context, name string) (images.Resolved, error) {
+	e.Ready(ctx)
+	return e.cluster.Images.Resolve(ctx, name)
+}
+
+// ImagesOfService implements serviceimage.Engines.
+func (e *Engine) ImagesOfService(serviceID string) (ids []string) {
+	e.cluster.EachContainer(func(c *state.Container) bool {
+		if c.State.Running && c.Labels["com.docker.swarm.service.id"] == serviceID {
+			ids = append(ids, c.ImageID)
+		}
+		return true
+	})
+	return ids
+}
