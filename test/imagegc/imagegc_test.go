@@ -120,7 +120,8 @@ func newSwarm(t *testing.T, store string) *swarm {
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	s.must(err)
 	s.start(lab.Hub, "docker-registry", "serve", s.write("registry.yml", fmt.Sprintf(
-		"version: 0.1\nstorage: {filesystem: {rootdirectory: %s}}\nhttp: {addr: %q}\nauth: {htpasswd: {realm: r, path: %s}}",
+		"version: 0.1\nstorage: {filesystem: {rootdirectory: %s}}\n"+
+			"http: {addr: %q}\nauth: {htpasswd: {realm: r, path: %s}}",
 		s.dir, registry, s.write("htpasswd", "user:"+string(hash)))))
 	s.manager, s.worker = "unix://"+s.dir+"/n1.sock", "unix://"+s.dir+"/n2.sock"
 	skep := labtest.Binary(t)
@@ -129,7 +130,8 @@ func newSwarm(t *testing.T, store string) *swarm {
 		skep, "daemon", "-H", s.worker, "--state-dir", s.dir+"/n2.state")
 	s.retry(s.engine1, "login", "-u", "user", "-p", "secret", registry)
 	s.retry(s.manager, "swarm", "init", "--advertise-addr", "10.99.0.11")
-	s.retry(s.worker, "swarm", "join", "--token", s.docker(s.manager, "swarm", "join-token", "-q", "worker"), "10.99.0.11")
+	token := s.docker(s.manager, "swarm", "join-token", "-q", "worker")
+	s.retry(s.worker, "swarm", "join", "--token", token, "10.99.0.11")
 	return s
 }
 

@@ -108,7 +108,8 @@ func TestLogin_matchesKeysByHostAndPort(t *testing.T) {
 func TestLogin_readsTheFileAgainAsWindowsSavesIt(t *testing.T) {
 	s := open(t, "", nil)
 	text := "{\r\n\"auths\": {\"r.test\": {\"auth\": \"dTpw\"}}}\r\n"
-	for _, saved := range []string{"\xef\xbb\xbf" + text, "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"} {
+	utf16 := strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+	for _, saved := range []string{"\xef\xbb\xbf" + text, "\xff\xfe" + utf16} {
 		write(t, filepath.Join(s.path, "config.json"), saved)
 		if got := login(t, s, "r.test/app"); got != "u p  r.test" {
 			t.Errorf("%q: got %q", saved, got)
@@ -193,7 +194,7 @@ func TestLogin_sharesARunUnlessItIsAbandoned(t *testing.T) {
 }
 
 func FuzzParseConfig(f *testing.F) {
-	f.Add(`{"auths": {"https://r.test/v1/": {"auth": "dTpw"}}, "credsStore": "a", "credHelpers": {"r.test": "b"}}`, "r.test")
+	f.Add(`{"auths": {"https://r.test/v1/": {"auth": "dTpw"}}, "credsStore": "a", "credHelpers": {"r": "b"}}`, "r")
 	f.Add(`{"auths": {"": null}, "credHelpers": [`, hubHost)
 	f.Fuzz(func(t *testing.T, text, host string) {
 		cfg, err := parseConfig([]byte(text))

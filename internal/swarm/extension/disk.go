@@ -18,7 +18,8 @@ const pluginDisk = "Disk"
 // DiskOf returns the state of the disk in the description of a node.
 func DiskOf(d *swarmv1.NodeDescription) Disk {
 	for _, p := range d.GetEngine().GetPlugins() {
-		if disk := Disk(p.GetName()); p.GetType() == pluginDisk && (disk == DiskNearlyFull || disk == DiskFullDespiteGC) {
+		disk := Disk(p.GetName())
+		if p.GetType() == pluginDisk && (disk == DiskNearlyFull || disk == DiskFullDespiteGC) {
 			return disk
 		}
 	}

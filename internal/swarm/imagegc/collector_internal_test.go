@@ -166,7 +166,8 @@ func TestCollector_recordsWithoutAThresholdAndAcrossRestarts(t *testing.T) {
 		m.Touch(&swarmv1.ContainerSpec{Image: "app:1"})
 		m.fill(75)
 		m.want("a", "b")
-		if got := m.Status().Warnings(); len(got) != 1 || !strings.Contains(got[0], "95% used at /var/lib/docker. Start") {
+		got := m.Status().Warnings()
+		if len(got) != 1 || !strings.Contains(got[0], "95% used at /var/lib/docker. Start") {
 			t.Errorf("got the warnings %q", got)
 		}
 		m.stop()
@@ -292,7 +293,8 @@ func TestReadState_readsVersion1(t *testing.T) {
 func TestEncode_dropsTheOldestRecordsOfALargeFile(t *testing.T) {
 	s := state{Version: fileVersion, Images: map[string]*record{}}
 	for i := range 50 {
-		s.Images[fmt.Sprint(i)] = &record{Names: []string{strings.Repeat("x", maxFileSize/45)}, Used: time.Unix(int64(i), 0)}
+		names := []string{strings.Repeat("x", maxFileSize/45)}
+		s.Images[fmt.Sprint(i)] = &record{Names: names, Used: time.Unix(int64(i), 0)}
 	}
 	data, err := s.encode()
 	if err != nil {

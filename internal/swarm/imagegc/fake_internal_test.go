@@ -106,7 +106,8 @@ func (m *machine) pull(name, content string) {
 	m.edit(func() {
 		img := cmp.Or(m.stored[idOf(content)], &image{ID: idOf(content)})
 		m.stored[img.ID] = img
-		if digest := strings.Replace(pinned(content), "app", repository(name), 1); !slices.Contains(img.RepoDigests, digest) {
+		digest := strings.Replace(pinned(content), "app", repository(name), 1)
+		if !slices.Contains(img.RepoDigests, digest) {
 			img.RepoDigests = append(img.RepoDigests, digest)
 			m.logins[digest] += ""
 		}
