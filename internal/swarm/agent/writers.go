@@ -88,7 +88,7 @@ func (w *worker) delayStart(c *taskState) bool {
 			continue
 		}
 		v.waiting[c] = true
-		if c.status.GetErr() == c.imageNotice {
+		if c.status.GetErr() == "" || extension.ImageNoticeOf(c.status) != "" {
 			w.setWaitReason(c, extension.VolumeBusyMessage("an earlier task has stopped writing to the volume "+name))
 		}
 		return true
