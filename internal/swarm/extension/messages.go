@@ -23,6 +23,7 @@ const (
 	prefixVolumeWait = "waits for the volume "
 	prefixVolumeBusy = "waits until "
 	prefixExit       = "task: non-zero exit"
+	prefixFull       = "all addresses of network "
 	suffixContent    = " has changed"
 
 	phrasePublished     = "is published by service"
@@ -49,6 +50,22 @@ func NoSuitableNodeMessage(details string) string {
 // Unschedulable reports whether a task is pending because it fits on no node.
 func Unschedulable(s *swarmv1.TaskStatus) bool {
 	return s.GetState() == swarmv1.TaskState_PENDING && strings.HasPrefix(s.GetErr(), prefixNoNode)
+}
+
+// NetworkFullMessage returns the error of an object that gets no address in a network.
+func NetworkFullMessage(network, subnet string) string {
+	return fmt.Sprintf("%s%s are in use (%s): run less on it, or use one that was created with a larger --subnet",
+		prefixFull, network, subnet)
+}
+
+// FullNetwork returns the name of the network in which a pending task gets no address, or "".
+func FullNetwork(s *swarmv1.TaskStatus) string {
+	_, rest, found := strings.Cut(s.GetErr(), prefixFull)
+	if !found || s.GetState() != swarmv1.TaskState_PENDING {
+		return ""
+	}
+	name, _, _ := strings.Cut(rest, " ")
+	return name
 }
 
 // WaitsForMessage returns the error of a task that waits for another service.

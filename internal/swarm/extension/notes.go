@@ -2,6 +2,7 @@ package extension
 
 import (
 	"strconv"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
@@ -13,6 +14,13 @@ type TaskNotes struct {
 	MustAnswer bool
 	// Replaces is the ID of a running task that rebalancing moves to this task's node.
 	Replaces string
+	// Succeeds is the ID of the running task that an update replaces with this one. That task stops when this
+	// one is prepared, and this one starts when that has ended, so both may reserve the same resources.
+	Succeeds string
+	// StoppedAt is when a task that has a successor was told to stop, in UTC.
+	StoppedAt time.Time
+	// Unstarted is set if a successor was stopped before it was allowed to start.
+	Unstarted bool
 	// UpdateFailed is set if the task ended within the monitor period of an update. It is stored
 	// because the running time of an ended task cannot be computed later.
 	UpdateFailed bool
@@ -31,6 +39,9 @@ type TaskNotes struct {
 const (
 	indexMustAnswer   = "skep.answered"
 	indexReplaces     = "skep.moves"
+	indexSucceeds     = "skep.succeeds"
+	indexStoppedAt    = "skep.stopped"
+	indexUnstarted    = "skep.unstarted"
 	indexUpdateFailed = "skep.update"
 	indexRestarts     = "skep.restarts"
 	indexEarlyEnds    = "skep.vain"
@@ -47,6 +58,15 @@ func NotesOf(t *swarmv1.Task) TaskNotes {
 	return n
 }
 
+// Predecessor returns the ID of the task that must end before t may start, or "". It is empty once t is allowed
+// to start or told to stop.
+func Predecessor(t *swarmv1.Task) string {
+	if t.GetDesiredState() != swarmv1.TaskState_READY {
+		return ""
+	}
+	return NotesOf(t).Succeeds
+}
+
 // decode reads one entry, and reports whether it is a note. An invalid number counts as zero.
 func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 	switch e.GetKey() {
@@ -54,6 +74,12 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.MustAnswer = true
 	case indexReplaces:
 		n.Replaces = e.GetVal()
+	case indexSucceeds:
+		n.Succeeds = e.GetVal()
+	case indexStoppedAt:
+		n.StoppedAt, _ = time.Parse(time.RFC3339Nano, e.GetVal())
+	case indexUnstarted:
+		n.Unstarted = true
 	case indexUpdateFailed:
 		n.UpdateFailed = true
 	case indexRestarts:
@@ -89,6 +115,11 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.EarlyEnds > 0, indexEarlyEnds, strconv.FormatUint(n.EarlyEnds, 10))
 	add(n.Restarts > 0, indexRestarts, strconv.FormatUint(n.Restarts, 10))
 	add(n.Replaces != "", indexReplaces, n.Replaces)
+	add(n.Succeeds != "", indexSucceeds, n.Succeeds)
+	if !n.StoppedAt.IsZero() {
+		add(true, indexStoppedAt, n.StoppedAt.UTC().Format(time.RFC3339Nano))
+	}
+	add(n.Unstarted, indexUnstarted, "yes")
 	add(n.MustAnswer, indexMustAnswer, "yes")
 	add(n.UpdateFailed, indexUpdateFailed, "failed")
 	add(n.SoleWriter, indexSoleWriter, "yes")

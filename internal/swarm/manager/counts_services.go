@@ -48,7 +48,7 @@ func countServices(v *store.View, down map[string]bool, now time.Time) []Service
 	since := now.Add(-recentFailure)
 	for t := range v.Tasks.Unordered() {
 		if c := counters[t.GetServiceId()]; c != nil {
-			c.add(t, down, since)
+			c.add(v, t, down, since)
 		}
 	}
 	all := make([]ServiceCounts, 0, len(counters))
@@ -83,7 +83,7 @@ func hasFailed(t *swarmv1.Task) bool {
 	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !extension.Evicted(t.GetStatus())
 }
 
-func (c *serviceCounter) add(t *swarmv1.Task, down map[string]bool, since time.Time) {
+func (c *serviceCounter) add(v *store.View, t *swarmv1.Task, down map[string]bool, since time.Time) {
 	if !c.counts(t) {
 		return
 	}
@@ -98,7 +98,9 @@ func (c *serviceCounter) add(t *swarmv1.Task, down map[string]bool, since time.T
 		c.active++
 		c.Running++
 	default:
-		c.active++
+		if old := v.Tasks.Get(extension.Predecessor(t)); old == nil || !isActive(old) {
+			c.active++ // otherwise its slot is counted already
+		}
 		increment(&c.Pending, extension.PendingReason(t.GetStatus()))
 	}
 }

@@ -115,8 +115,10 @@ func (c *cluster) fullService(s *serviceState) *Service {
 // count sets Running and Completed. It also sets Desired, unless the spec has a number of replicas.
 func (s *Service) count() {
 	active := 0
+	nodes := map[*Node]bool{} // in an update, a global service has two tasks on a node
 	for _, t := range s.Tasks {
-		if t.Active() {
+		if t.Active() && (!s.isGlobal() || t.Node == nil || !nodes[t.Node]) {
+			nodes[t.Node] = true
 			active++
 		}
 		if t.Wanted() && t.Running() {

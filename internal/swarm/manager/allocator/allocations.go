@@ -1,7 +1,6 @@
 package allocator
 
 import (
-	"fmt"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/allocator/idset"
 	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -128,8 +128,7 @@ func (n *network) take(pools []*ipam.Pool) (address, error) {
 			return address{n, a}, nil
 		}
 	}
-	return address{}, exhaustedError(fmt.Sprintf(
-		"all addresses of network %s are in use (%s): run less on it, or use one that was created with a larger --subnet", n.name, pools[0].Subnet()))
+	return address{}, exhaustedError(extension.NetworkFullMessage(n.name, pools[0].Subnet().String()))
 }
 
 // hold allocates a specific address.

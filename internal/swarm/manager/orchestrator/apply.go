@@ -121,9 +121,7 @@ func (a *action) apply(tx *store.Tx) (bool, error) {
 func applyChange(tx *store.Tx, service *swarmv1.Service, c *reconciler.Change) error {
 	for _, s := range c.Stop {
 		t := withDesiredState(tx, s.Task, swarmv1.TaskState_SHUTDOWN)
-		notes := extension.NotesOf(t)
-		notes.UpdateFailed = s.UpdateFailed
-		extension.SetNotes(t, notes)
+		extension.SetNotes(t, s.Notes)
 		if err := tx.Update(t); err != nil {
 			return err
 		}
@@ -150,7 +148,11 @@ func discard(tx *store.Tx, t *swarmv1.Task) error {
 	case !tasks.WasAssigned(t):
 		return tx.Delete(t)
 	}
-	return tx.Update(withDesiredState(tx, t, swarmv1.TaskState_REMOVE))
+	notes := extension.NotesOf(t)
+	notes.Unstarted = notes.Unstarted || extension.Predecessor(t) != ""
+	t = withDesiredState(tx, t, swarmv1.TaskState_REMOVE)
+	extension.SetNotes(t, notes)
+	return tx.Update(t)
 }
 
 // withDesiredState returns a copy of the stored version of a task, with another desired state.

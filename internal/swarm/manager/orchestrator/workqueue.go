@@ -194,6 +194,7 @@ const (
 	unassigned stage = iota
 	unschedulable
 	assigned
+	prepared // successors only
 	running
 	ended
 )
@@ -204,6 +205,8 @@ func stageOf(t *swarmv1.Task) stage {
 		return ended
 	case tasks.Running(t):
 		return running
+	case tasks.Prepared(t) && extension.Predecessor(t) != "":
+		return prepared
 	case tasks.WasAssigned(t):
 		return assigned
 	case t.GetStatus().GetState() == swarmv1.TaskState_PENDING:

@@ -12,6 +12,8 @@
 // Resources of containers that are not tasks, such as those of docker run, also count as used
 // ([Others]).
 //
+// In an update, a new task is placed as if the task that it succeeds were gone.
+//
 // A task with local volumes goes to the node with their data (package volumes).
 //
 // The scheduler has three more duties:

@@ -84,6 +84,22 @@ func tasksToEvict(n *swarmv1.Node, onNode []*swarmv1.Task, disallowed func(*swar
 			stay = append(stay, t)
 		}
 	}
+	// A successor that has not started needs only what its predecessor lacks. If even that is too much, it
+	// leaves first.
+	successors := sharedReservations(onNode, leave)
+	for _, shared := range successors {
+		free.addAmounts(shared, 1)
+	}
+	if free.isExceeded() {
+		for t, shared := range successors {
+			free.addAmounts(shared, -1)
+			free.add(t, 1)
+			if tasks.Wanted(t) {
+				leave = append(leave, t)
+			}
+		}
+		stay = slices.DeleteFunc(stay, func(t *swarmv1.Task) bool { return successors[t] != nil })
+	}
 	for free.isExceeded() && len(stay) > 0 {
 		// Pick the task that reduces the overcommitment most. Break ties by the earliest state, then
 		// by the newest task.
@@ -168,6 +184,34 @@ func eachReserved(t *swarmv1.Task, yield func(kind string, amount int64)) {
 // add releases the reservations of t if sign is 1, and subtracts them if sign is -1.
 func (c *capacity) add(t *swarmv1.Task, sign int64) {
 	eachReserved(t, func(kind string, amount int64) { c.left[kind] += sign * amount })
+}
+
+func (c *capacity) addAmounts(byKind map[string]int64, sign int64) {
+	for kind, amount := range byKind {
+		c.left[kind] += sign * amount
+	}
+}
+
+// sharedReservations returns the successors that have not started and have their predecessor on the node, each
+// with the amounts that both reserve. It ignores the tasks in leave.
+func sharedReservations(onNode, leave []*swarmv1.Task) map[*swarmv1.Task]map[string]int64 {
+	successors := map[*swarmv1.Task]map[string]int64{}
+	stays := func(t *swarmv1.Task) bool { return tasks.Occupies(t) && !slices.Contains(leave, t) }
+	for _, t := range onNode {
+		notes := extension.NotesOf(t)
+		if (extension.Predecessor(t) == "" && !notes.Unstarted) || !stays(t) {
+			continue
+		}
+		i := slices.IndexFunc(onNode, func(old *swarmv1.Task) bool { return old.GetId() == notes.Succeeds })
+		if i < 0 || !stays(onNode[i]) {
+			continue
+		}
+		held, shared := map[string]int64{}, map[string]int64{}
+		eachReserved(onNode[i], func(kind string, amount int64) { held[kind] += amount })
+		eachReserved(t, func(kind string, amount int64) { shared[kind] = min(shared[kind]+amount, held[kind]) })
+		successors[t] = shared
+	}
+	return successors
 }
 
 func (c *capacity) isExceeded() bool {

@@ -56,13 +56,18 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "")
 	r.confirmed = r.status(swarmv1.TaskState_ASSIGNED, messageConfirmed, "")
 	cs.evict(r, view)
+	cs.updateSuccessions(view)
 
 	cs.groupOrder = slices.DeleteFunc(cs.groupOrder, func(g *group) bool { return g.waiting == 0 })
 	changed := changedSet{ids: cs.nodes.Changed()}
 	// Schedule tasks that need a specific node first, before other tasks fill that node.
 	for _, pinned := range []bool{true, false} {
 		for _, g := range cs.groupOrder {
-			if (g.key.node != "" || g.key.task != "") == pinned {
+			switch {
+			case (g.key.node != "" || g.key.task != "") != pinned:
+			case g.key.successor != "":
+				cs.scheduleSuccessor(r, view, g, &changed, now)
+			default:
 				cs.scheduleGroup(r, view, g, &changed, now)
 			}
 		}

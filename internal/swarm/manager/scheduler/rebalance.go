@@ -152,6 +152,7 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 			}
 			t := tasks.New(tx.Cluster(), service, from.GetSlot(), m.to, time.Now())
 			notes := extension.NotesOf(from) // the slot keeps its restart counts
+			notes.Succeeds = ""
 			notes.Replaces, notes.MustAnswer = from.GetId(), tasks.ShouldAnswer(t, from)
 			extension.SetNotes(t, notes)
 			size += t.SizeVT()

@@ -30,6 +30,10 @@ type clusterState struct {
 	// changedNodes contains the nodes that evict must check, by ID. The value is the node before the
 	// change, or nil if this leader has not seen that version.
 	changedNodes map[string]*swarmv1.Node
+	// successions has the successors that may not start yet, by the ID of their predecessor.
+	// changedSuccessions has the keys that updateSuccessions must look at.
+	successions        map[string]*succession
+	changedSuccessions map[string]bool
 	// networkChanged is set if an address or a published port may have been freed since the last round.
 	networkChanged bool
 	// nonTaskClaims is the latest result of [Others.Held].
@@ -53,6 +57,8 @@ type groupKey struct {
 	specKey
 	node string // preassigned node, as in global services
 	task string // the ID of the group's only task, if that has named volumes
+	// successor is the ID of the group's only task, if that competes with its predecessor.
+	successor string
 }
 
 // position locates a waiting task: it is group.tasks[index].
@@ -90,6 +96,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 		nodes: nodeset.New(), strategy: strategy,
 		groups: map[groupKey]*group{}, positions: map[string]position{},
 		requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
+		successions: map[string]*succession{}, changedSuccessions: map[string]bool{},
 		rebalanceAt: now.Add(settleTime),
 	}
 	for n := range view.Nodes.All() {
@@ -114,7 +121,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 			cmp.Compare(a.GetSlot(), b.GetSlot()))
 	})
 	for _, t := range waiting {
-		cs.enqueue(t)
+		cs.onTaskChange(nil, t, now)
 	}
 	return cs
 }
@@ -178,6 +185,7 @@ func (cs *clusterState) resetRequirements() {
 // onTaskChange updates cs for a task that changed from old to t. old is nil for a new task, and t is
 // nil for a deleted one.
 func (cs *clusterState) onTaskChange(old, t *swarmv1.Task, now time.Time) {
+	cs.trackSuccession(old, t)
 	if !sameClaim(old, t) {
 		if tasks.Occupies(old) {
 			cs.nodes.Release(old.GetNodeId(), nodeset.AllocationOf(old))
@@ -236,6 +244,9 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
 	if localvolume.HasNamedVolume(t.GetSpec()) {
 		key.task = t.GetId()
+	}
+	if predecessorOf(t) != "" && competes(t) {
+		key.successor = t.GetId()
 	}
 	g := cs.groups[key]
 	if g == nil {

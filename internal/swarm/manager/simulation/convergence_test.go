@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -164,7 +165,8 @@ func hasRoom(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool {
 	free, portFree := int64(nodeMemory), true
 	for other := range view.Tasks.ByNode(n.GetId()) {
 		samePort := hasPort(t) && hasPort(other) && other.GetServiceId() == t.GetServiceId()
-		if tasks.Occupies(other) && !(samePort && slotKeyOf(other) == slotKeyOf(t)) {
+		givesWay := (samePort && slotKeyOf(other) == slotKeyOf(t)) || extension.Predecessor(t) == other.GetId()
+		if tasks.Occupies(other) && !givesWay {
 			free, portFree = free-reserved(other), portFree && !samePort
 		}
 	}

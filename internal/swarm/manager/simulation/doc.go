@@ -6,7 +6,7 @@
 //
 // A seed determines the events: users create, change, scale, roll back and remove services with
 // good and bad images; nodes are drained, disconnected, switched off and come back; agents and
-// engines stop; tasks fail; leaders change meanwhile. Then the faults stop, and the swarm must reach
+// engines stop; pulls are slow or fail; tasks fail; leaders change. Then the faults stop, and the swarm must reach
 // its desired state, and finally be empty. The same seed leads to nearly the same run: only the
 // order of simultaneous events is random. If the set of possible events changes, each seed leads
 // to another run.
@@ -49,11 +49,14 @@
 // unless the old one has a host port that the new one needs, or a volume of its own. A slot no longer
 // counts as being updated once a user has removed its old task.
 //
+// An update stops a running task only when another task of its slot is prepared, or the task must leave its node.
+//
 // A failed task is replaced no more often than its restart policy allows, even if the leader
 // changes. The count starts at zero with a new spec, and in a slot that was removed and comes back.
 //
 // No address of a network and no port of a node is allocated to two tasks at a time, and no node
-// gets more tasks than it has memory for.
+// gets more tasks than it has memory for. A successor that waits for the end of a task may share its ports
+// and memory.
 //
 // A replica that alone writes to a volume, and has the policy wait, starts only on a disk that has the
 // volume's last write. After a user has given the data up or removed its node, it starts on none of the old

@@ -31,6 +31,7 @@ type invariants struct {
 	allocated     map[string]string       // which task has an address or port
 	restarts      map[slotKey]uint64      // replacements of failed tasks under the current spec
 	followed      map[string]bool         // failed tasks that are counted in restarts
+	prepared      map[string]bool         // tasks that have been READY or RUNNING
 	versions      map[slotKey]uint64      // the spec version of the last task of a slot
 	updates       map[string]*updateState // by service
 }
@@ -38,6 +39,7 @@ type invariants struct {
 func newInvariants(t *transcript) *invariants {
 	return &invariants{
 		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{}, stopRequested: map[string]time.Time{}, changed: map[string]time.Time{}, excluded: map[string]time.Time{},
+		prepared:  map[string]bool{},
 		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{}, versions: map[slotKey]uint64{}, updates: map[string]*updateState{},
 	}
 }
@@ -93,6 +95,9 @@ func (r *invariants) onCommit(c *store.Commit) {
 			if o != nil && (extension.Evicted(o.GetStatus()) || view.Nodes.Get(o.GetNodeId()).GetStatus().GetState() == swarmv1.NodeStatus_DOWN) {
 				r.unreachable[o.GetId()] = true
 			}
+			if tasks.Prepared(o) && !tasks.Ended(o) {
+				r.prepared[o.GetId()] = true
+			}
 			if o.GetDesiredState() == swarmv1.TaskState_REMOVE {
 				delete(r.restarts, slotKeyOf(o)) // a slot that was removed starts counting at zero
 			}
@@ -132,12 +137,20 @@ func (r *invariants) checkAllocations(old, t *swarmv1.Task) (broken []string) {
 	return broken
 }
 
-// overcommitted checks that a node gets no task for which it lacks memory.
+// overcommitted checks that a node gets no task for which it lacks memory. Of a task and the successor that
+// waits for its end, only the larger one counts.
 func overcommitted(view *store.View, t *swarmv1.Task) []string {
 	var taken int64
 	for other := range view.Tasks.ByNode(t.GetNodeId()) {
-		if tasks.Occupies(other) {
-			taken += reserved(other)
+		if !tasks.Occupies(other) {
+			continue
+		}
+		taken += reserved(other)
+		notes := extension.NotesOf(other)
+		old := view.Tasks.Get(notes.Succeeds)
+		waits := extension.Predecessor(other) != "" || notes.Unstarted
+		if waits && tasks.Occupies(old) && old.GetNodeId() == t.GetNodeId() {
+			taken -= min(reserved(old), reserved(other))
 		}
 	}
 	if taken > nodeMemory && reserved(t) > 0 {
@@ -150,12 +163,16 @@ func reserved(t *swarmv1.Task) int64 {
 	return t.GetSpec().GetResources().GetReservations().GetMemoryBytes()
 }
 
+// allocations returns the addresses and host ports of a task. A successor has its ports once it may start.
 func allocations(t *swarmv1.Task) map[string]bool {
 	all := map[string]bool{}
 	for _, a := range t.GetNetworks() {
 		for _, address := range a.GetAddresses() {
 			all[a.GetNetwork().GetId()+" "+address] = true
 		}
+	}
+	if extension.Predecessor(t) != "" || extension.NotesOf(t).Unstarted {
+		return all
 	}
 	for _, p := range t.GetEndpoint().GetPorts() {
 		if p.GetPublishMode() == swarmv1.PortConfig_HOST && p.GetPublishedPort() != 0 {

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -109,6 +110,9 @@ func (e *engine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.
 		}
 		return fmt.Errorf("no such image: %s", t.GetSpec().GetContainer().GetImage())
 	}
+	if err := e.pull(ctx); err != nil {
+		return err
+	}
 	if err := e.Executor.Prepare(ctx, t, files); err != nil {
 		return err
 	}
@@ -119,6 +123,30 @@ func (e *engine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.
 	defer e.mu.Unlock()
 	e.created[t.GetId()], e.files[t.GetId()] = t, files
 	return nil
+}
+
+// pull sometimes fails while there are faults, or takes longer than a new task waits for an old one to stop.
+func (e *engine) pull(ctx context.Context) error {
+	e.rules.storage.mu.Lock()
+	faulty := e.rules.storage.faulty
+	e.rules.storage.mu.Unlock()
+	var takes time.Duration
+	switch n := e.randomDelay(40); {
+	case !faulty || n > 5:
+		return nil
+	case n == 1:
+		return errors.New("the registry has closed the connection")
+	case n == 2:
+		takes = e.randomDelay(2 * stopTimeout)
+	default:
+		takes = e.randomDelay(5 * time.Second)
+	}
+	select {
+	case <-time.After(takes):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (e *engine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {

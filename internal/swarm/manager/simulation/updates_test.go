@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
@@ -33,6 +34,7 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 				r.followed[t.GetId()] = true // the plan for its replacement need not know that it has failed since
 			}
 			broken = append(broken, r.checkOrder(view, old)...)
+			broken = append(broken, r.checkPrepared(view, old)...)
 		}
 	}
 	for _, e := range c.Events {
@@ -69,9 +71,8 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			} else if before == nil || tasks.Ended(before) {
 				broken = append(broken, r.checkRestarts(view, s, t)...)
 			}
-			if before == nil || !serves(view, before) || before.GetSpecVersion().GetIndex() == t.GetSpecVersion().GetIndex() {
-				continue
-			}
+		case e.Action == store.Update && stopped[p] == old && successorOf(view, old) != nil && serves(view, old):
+			before, t := old, successorOf(view, old)
 			if time.Since(r.excluded[before.GetNodeId()]) < time.Second {
 				continue // the plan may be from before the node came back
 			}
@@ -96,6 +97,16 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 		}
 	}
 	return broken
+}
+
+// successorOf returns the task that waits for the end of t, or nil.
+func successorOf(view *store.View, t *swarmv1.Task) *swarmv1.Task {
+	for next := range view.Tasks.ByService(t.GetServiceId()) {
+		if extension.Predecessor(next) == t.GetId() && !tasks.Ended(next) {
+			return next
+		}
+	}
+	return nil
 }
 
 // wantsNode reports whether a global service should have a task on a node.
@@ -139,6 +150,26 @@ func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []str
 		}
 	}
 	return []string{fmt.Sprintf("%s is to stop, and nothing runs yet in its place", taskName(t))}
+}
+
+// checkPrepared checks that an update stops a running task only if another task of its slot is prepared. That
+// one may have ended since.
+func (r *invariants) checkPrepared(view *store.View, t *swarmv1.Task) (broken []string) {
+	s := view.Services.Get(t.GetServiceId())
+	if s == nil || tasks.IsJob(s) || !serves(view, t) || time.Since(r.changed[t.GetNodeId()]) < time.Second {
+		return nil
+	}
+	constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
+	if global(t) && !constraints.Match(view.Nodes.Get(t.GetNodeId())) {
+		return nil // it gets no successor
+	}
+	for other := range view.Tasks.ByService(s.GetId()) {
+		sameSlot := slotKeyOf(other) == slotKeyOf(t) && other.GetId() != t.GetId()
+		if sameSlot && r.prepared[other.GetId()] && (tasks.Wanted(other) || time.Since(r.stopRequested[other.GetId()]) < time.Second) {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("%s is to stop, and no task is prepared in its place", taskName(t))}
 }
 
 // hasPort reports whether a task has a host port. Its replacement may have to wait for the port,

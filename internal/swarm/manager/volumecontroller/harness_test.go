@@ -210,6 +210,8 @@ func (s *swarm) advance(view *store.View, t *swarmv1.Task) {
 	switch {
 	case !tasks.Wanted(t) && !s.stuck:
 		status.State = swarmv1.TaskState_SHUTDOWN
+	case t.GetDesiredState() == swarmv1.TaskState_READY && !tasks.Prepared(t):
+		status.State = swarmv1.TaskState_READY
 	case t.GetDesiredState() == swarmv1.TaskState_RUNNING && !tasks.Running(t):
 		status.State = swarmv1.TaskState_RUNNING
 		status.RuntimeStatus = &swarmv1.TaskStatus_Container{Container: &swarmv1.ContainerStatus{ContainerId: t.GetId()}}
@@ -230,11 +232,14 @@ func (s *swarm) advance(view *store.View, t *swarmv1.Task) {
 	})
 }
 
-// wanted returns the tasks of a service that should run, by slot.
+// wanted returns the tasks of a service that should run, by slot. A successor stands for its predecessor.
 func (s *swarm) wanted(service string) []*swarmv1.Task {
-	all := slices.DeleteFunc(slices.Collect(s.store.View().Tasks.ByService(service)), func(t *swarmv1.Task) bool {
-		return !tasks.Wanted(t)
-	})
+	all := slices.Collect(s.store.View().Tasks.ByService(service))
+	replaced := map[string]bool{}
+	for _, t := range all {
+		replaced[extension.Predecessor(t)] = true
+	}
+	all = slices.DeleteFunc(all, func(t *swarmv1.Task) bool { return !tasks.Wanted(t) || replaced[t.GetId()] })
 	slices.SortFunc(all, func(a, b *swarmv1.Task) int { return int(a.GetSlot()) - int(b.GetSlot()) })
 	return all
 }

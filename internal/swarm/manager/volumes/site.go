@@ -258,7 +258,7 @@ func lastNode(v *store.View, t *swarmv1.Task) string {
 // must not wait for the resources of that task.
 func overlaps(v *store.View, t *swarmv1.Task) bool {
 	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
-		if tasks.Wanted(other) && tasks.Occupies(other) {
+		if tasks.Wanted(other) && tasks.Occupies(other) && other.GetId() != extension.NotesOf(t).Succeeds {
 			return true
 		}
 	}

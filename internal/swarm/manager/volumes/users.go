@@ -97,6 +97,9 @@ func HasStarted(t *swarmv1.Task) bool {
 	if state < swarmv1.TaskState_STARTING || t.GetNodeId() == "" {
 		return false
 	}
+	if extension.Predecessor(t) != "" || extension.NotesOf(t).Unstarted {
+		return false
+	}
 	// A task that was stopped or rejected may never have got that far. It has a container if it has.
 	ranOnItsOwn := state <= swarmv1.TaskState_COMPLETE || state == swarmv1.TaskState_FAILED
 	return ranOnItsOwn || state == swarmv1.TaskState_ORPHANED || extension.Evicted(t.GetStatus()) ||

@@ -62,6 +62,9 @@ type Allocation struct {
 	// Runs is false for a task that is shutting down. It keeps its resources until it has
 	// stopped, but is not counted as a task any more.
 	Runs bool
+	// Leaves is set instead of Runs for a task that is about to be replaced. It does not count for spreading,
+	// but still for the service's limit of tasks per node.
+	Leaves bool
 }
 
 // AllocationOf returns the resources that a task uses on its node.
@@ -72,6 +75,32 @@ func AllocationOf(t *swarmv1.Task) Allocation {
 		Ports: t.GetEndpoint().GetSpec().GetPorts(), Generic: t.GetAssignedGenericResources(),
 		Service: t.GetServiceId(), Runs: t.GetDesiredState() <= swarmv1.TaskState_COMPLETE,
 	}
+}
+
+// Beyond returns the part of c that a node must reserve in addition to other, if the two never run at the same
+// time. It keeps all ports and named resources, because these can be allocated twice.
+func (c Allocation) Beyond(other Allocation) Allocation {
+	rest := Allocation{CPU: max(c.CPU-other.CPU, 0), Memory: max(c.Memory-other.Memory, 0), Ports: c.Ports}
+	var shared map[unit]int64
+	for _, r := range other.Generic {
+		u, amount := unitOf(r)
+		shared = count(shared, u, amount)
+	}
+	for _, r := range c.Generic {
+		u, amount := unitOf(r)
+		if both := min(amount, shared[u]); u.name == "" && both > 0 {
+			shared[u] -= both
+			r = discrete(u.kind, amount-both)
+		}
+		rest.Generic = append(rest.Generic, r)
+	}
+	return rest
+}
+
+func discrete(kind string, amount int64) *swarmv1.GenericResource {
+	return &swarmv1.GenericResource{Resource: &swarmv1.GenericResource_DiscreteResourceSpec{
+		DiscreteResourceSpec: &swarmv1.DiscreteGenericResource{Kind: kind, Value: amount},
+	}}
 }
 
 // allocate adds c to the node if sign is 1, and removes it if sign is -1.
@@ -179,9 +208,7 @@ func (n *node) take(asked unit, amount int64) (taken []*swarmv1.GenericResource)
 		}
 		amount -= has
 		if u.name == "" {
-			r = &swarmv1.GenericResource{Resource: &swarmv1.GenericResource_DiscreteResourceSpec{
-				DiscreteResourceSpec: &swarmv1.DiscreteGenericResource{Kind: u.kind, Value: has},
-			}}
+			r = discrete(u.kind, has)
 		}
 		taken = append(taken, r)
 	}

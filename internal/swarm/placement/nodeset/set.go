@@ -24,8 +24,9 @@ type service struct{ nodes map[*node]*serviceNode }
 
 // serviceNode is the state of a service on one node.
 type serviceNode struct {
-	node  *node
-	tasks int32
+	node    *node
+	tasks   int32
+	leaving int32 // see Allocation.Leaves
 	failures
 }
 
@@ -109,14 +110,32 @@ func (s *Set) Release(nodeID string, c Allocation) {
 	}
 }
 
+// Without calls f while an allocation is released. That does not count as a change of its node.
+func (s *Set) Without(nodeID string, c Allocation, f func()) {
+	n := s.node(nodeID)
+	s.account(n, &c, -1)
+	f()
+	s.account(n, &c, 1)
+}
+
 func (s *Set) allocate(n *node, c *Allocation, sign int32) {
 	s.markChanged(n)
+	s.account(n, c, sign)
+}
+
+func (s *Set) account(n *node, c *Allocation, sign int32) {
+	s.markOutdated(n)
 	n.allocate(c, sign)
-	if c.Service != "" && c.Runs {
-		at := s.serviceNode(c.Service, n)
-		at.tasks += sign
-		s.removeIfEmpty(c.Service, at)
+	if c.Service == "" || (!c.Runs && !c.Leaves) {
+		return
 	}
+	at := s.serviceNode(c.Service, n)
+	if c.Runs {
+		at.tasks += sign
+	} else {
+		at.leaving += sign
+	}
+	s.removeIfEmpty(c.Service, at)
 }
 
 func (s *Set) serviceNode(id string, n *node) *serviceNode {
@@ -135,7 +154,7 @@ func (s *Set) serviceNode(id string, n *node) *serviceNode {
 
 // removeIfEmpty deletes the state of service id on a node if it records no tasks and no failures.
 func (s *Set) removeIfEmpty(id string, at *serviceNode) {
-	if at.tasks > 0 || len(at.failures) > 0 {
+	if at.tasks > 0 || at.leaving > 0 || len(at.failures) > 0 {
 		return
 	}
 	svc := s.services[id]
@@ -147,13 +166,17 @@ func (s *Set) removeIfEmpty(id string, at *serviceNode) {
 
 // markChanged queues n for updateOrders and for Changed.
 func (s *Set) markChanged(n *node) {
-	if !n.outdated {
-		n.outdated = true
-		s.outdated = append(s.outdated, n)
-	}
+	s.markOutdated(n)
 	if !n.changed {
 		n.changed = true
 		s.changed = append(s.changed, n)
+	}
+}
+
+func (s *Set) markOutdated(n *node) {
+	if !n.outdated {
+		n.outdated = true
+		s.outdated = append(s.outdated, n)
 	}
 }
 

@@ -91,7 +91,7 @@ func TestGlobal_updatesNodeByNode(t *testing.T) {
 	w.work()
 	w.updateSpec(newImage)
 	w.settle()
-	w.expect("0 a SHUTDOWN/RUNNING", "0 a READY/NEW", "0 b RUNNING/RUNNING", "0 c RUNNING/RUNNING")
+	w.expect("0 a RUNNING/RUNNING", "0 a READY/NEW", "0 b RUNNING/RUNNING", "0 c RUNNING/RUNNING")
 	w.work()
 	if w.countUpdated() != 3 {
 		t.Errorf("%d tasks have the new spec, want 3:\n%s", w.countUpdated(), w)

@@ -32,7 +32,7 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 		return
 	}
 	// The newest task is kept. While it is starting, its predecessor is kept too, for startTime and isInFlight.
-	keep := slot.tasks[len(slot.tasks)-1]
+	keep := p.newest(slot)
 	if keep == slot.current && !tasks.Running(keep) {
 		keep = slot.tasks[len(slot.tasks)-2]
 	}

@@ -83,7 +83,7 @@ func describe(changes []*Change) (lines []string) {
 			line += fmt.Sprint(" place ", t.GetId(), t.GetSlot(), t.GetNodeId(), t.GetDesiredState(), extension.NotesOf(t))
 		}
 		for _, s := range c.Stop {
-			line += fmt.Sprint(" stop ", s.Task.GetId(), s.UpdateFailed)
+			line += fmt.Sprint(" stop ", s.Task.GetId(), s.Notes)
 		}
 		for _, t := range c.Delete {
 			line += " delete " + t.GetId()

@@ -53,7 +53,7 @@ func TestMove_givesUp(t *testing.T) {
 		"an update": {func(w *swarm, moved *swarmv1.Task) {
 			w.report(moved, stateReady)
 			w.updateSpec(func(s *swarmv1.ServiceSpec) { s.GetTask().GetContainer().Image = "web:2" })
-		}, []string{"1 a SHUTDOWN/RUNNING", "1 - READY/NEW", "1 b SHUTDOWN/READY"}},
+		}, []string{"1 a RUNNING/RUNNING", "1 - READY/NEW", "1 b SHUTDOWN/READY"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSwarm(t, replicated(1), "a", "b")

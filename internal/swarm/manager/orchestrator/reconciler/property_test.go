@@ -75,6 +75,7 @@ func (o *randomSwarm) applyPartially() {
 			continue
 		}
 		o.checkStart(s)
+		o.checkStop(s)
 		o.applyStep(s)
 	}
 	clear(o.ran)
@@ -95,6 +96,7 @@ func (o *randomSwarm) applyFully() {
 		}
 		for _, s := range p.Changes {
 			o.checkStart(s)
+			o.checkStop(s)
 			o.applyStep(s)
 		}
 	}
@@ -132,6 +134,24 @@ func (o *randomSwarm) checkStart(s *Change) {
 		stopping := t.GetDesiredState() > stateComplete || slices.ContainsFunc(s.Stop, func(s Stop) bool { return s.Task == t })
 		if stopping && tasks.WasAssigned(t) && !tasks.Ended(t) && !tasks.NodeDown(o.node(t.GetNodeId())) {
 			o.rt.Fatalf("%s starts before %s in the same slot has stopped:\n%s", starting.GetId(), t.GetId(), o)
+		}
+	}
+}
+
+// checkStop checks that a running task is stopped only if it has to leave its node, or if another task of its
+// slot is prepared.
+func (o *randomSwarm) checkStop(c *Change) {
+	for _, s := range c.Stop {
+		old := s.Task
+		if tasks.IsJob(o.service) || !tasks.Running(old) || !tasks.NodeKeepsTasks(o.node(old.GetNodeId())) {
+			continue
+		}
+		takesOver := func(t *swarmv1.Task) bool {
+			sameSlot := t != old && t.GetSlot() == old.GetSlot() && o.global(t) == o.global(old)
+			return sameSlot && tasks.Wanted(t) && tasks.Prepared(t) && !tasks.Ended(t)
+		}
+		if !slices.ContainsFunc(o.tasks, takesOver) {
+			o.rt.Fatalf("%s is stopped before its successor is prepared:\n%s", old.GetId(), o)
 		}
 	}
 }
@@ -194,10 +214,14 @@ func anyMessage(rt *rapid.T) string {
 
 func (o *randomSwarm) randomEvent() {
 	o.says = anyMessage(o.rt)
-	switch rapid.SampledFrom([]string{"progress", "progress", "progress", "progress", "failure", "time", "time", "node", "spec", "leader"}).Draw(o.rt, "event") {
+	switch rapid.SampledFrom([]string{"progress", "progress", "progress", "progress", "slow pull", "failure", "time", "time", "node", "spec", "leader"}).Draw(o.rt, "event") {
 	case "progress":
 		if t := o.anyTask(); t != nil {
 			o.advance(t)
+		}
+	case "slow pull":
+		if t := o.anyTask(); t.GetStatus().GetState() < stateAssigned && t != nil && o.advance(t) {
+			o.report(t, swarmv1.TaskState_PREPARING)
 		}
 	case "failure":
 		if t := o.anyTask(); t != nil && tasks.WasAssigned(t) && !tasks.NodeDown(o.node(t.GetNodeId())) {
@@ -284,8 +308,8 @@ func (o *randomSwarm) checkEnd() {
 			good++
 			replacedButComplete[slot] = !tasks.Wanted(t)
 			delete(closed, slot)
-		case tasks.Running(t) && t.GetDesiredState() == stateRunning && mayClose && o.maxActive() > 1:
-			// The replacement was to start first, and has used up its attempts.
+		case tasks.Running(t) && t.GetDesiredState() == stateRunning && mayClose:
+			// The replacement has used up its attempts before it could take over.
 			closed[slot] = true
 		case tasks.Running(t):
 			o.rt.Fatalf("%s still runs:\n%s", t.GetId(), o)

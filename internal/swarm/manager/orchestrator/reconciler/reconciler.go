@@ -7,6 +7,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
@@ -81,8 +82,8 @@ func (c *Change) Existing(yield func(*swarmv1.Task) bool) {
 // Stop is a task to shut down.
 type Stop struct {
 	Task *swarmv1.Task
-	// UpdateFailed is stored in the task's notes; see extension.TaskNotes.
-	UpdateFailed bool
+	// Notes replace the task's notes.
+	Notes extension.TaskNotes
 }
 
 // Reconciler computes plans. It keeps no state between them, only memory for reuse. The zero value is
@@ -105,6 +106,8 @@ type planner struct {
 	// stopping maps a slot to how long its next task waits for an earlier task to stop. It covers discarded
 	// tasks and tasks from previous runs of a job.
 	stopping map[slotKey]time.Duration
+	// discardedAt has the latest times at which the tasks in stopping can have been told to stop, by task ID.
+	discardedAt map[string]time.Time
 	// previousRuns has the tasks of a job's previous runs.
 	previousRuns []*swarmv1.Task
 
@@ -148,6 +151,11 @@ func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
 	rolledBack = p.evaluateUpdate(slots)
 	if rolledBack {
 		return true
+	}
+	for i := range slots {
+		if slots[i].isInterrupted() {
+			p.update.interrupted++
+		}
 	}
 	for i := range slots {
 		p.reconcileSlot(&slots[i])

@@ -59,7 +59,7 @@ func (p *planner) mayRestart(slot *taskSlot, t *swarmv1.Task) bool {
 // restartCount returns the number of restarts since the slot got the current spec. If the policy has a window,
 // it counts only the restarts in that window, measured back from the end of the newest task.
 func (p *planner) restartCount(slot *taskSlot) uint64 {
-	newest := slot.tasks[len(slot.tasks)-1]
+	newest := p.newest(slot)
 	if !p.isCurrent(newest) {
 		return 0
 	}
@@ -70,9 +70,11 @@ func (p *planner) restartCount(slot *taskSlot) uint64 {
 	windowStart := stateSince(newest).Add(-window)
 	var before uint64
 	for _, t := range slot.tasks {
-		if !p.isCurrent(t) {
+		switch {
+		case p.isAbandoned(t):
+		case !p.isCurrent(t):
 			before = 0
-		} else if !created(t).After(windowStart) {
+		case !created(t).After(windowStart):
 			before = extension.NotesOf(t).Restarts
 		}
 	}
@@ -86,7 +88,7 @@ func (p *planner) restartNotes(slot *taskSlot) (notes extension.TaskNotes) {
 		return notes
 	}
 	// This is not always slot.last: with start-first, an old task can outlive a newer one.
-	newest := slot.tasks[len(slot.tasks)-1]
+	newest := p.newest(slot)
 	if !p.isCurrent(newest) {
 		return notes
 	}
@@ -138,24 +140,34 @@ func (p *planner) endedEarly(t *swarmv1.Task) bool {
 func (p *planner) startTime(slot *taskSlot, next *swarmv1.Task) time.Time {
 	since := p.Now
 	if next != nil {
-		since = created(next)
+		since = later(created(next), p.discardedAt[extension.Predecessor(next)])
 	}
-	wait := p.stopping[slot.key()]
+	start := p.deadline(since, p.stopping[slot.key()])
 	var previous *swarmv1.Task
 	for _, t := range slot.tasks {
 		if t == next || !tasks.WasAssigned(t) {
 			continue
 		}
-		previous = t
+		if !p.isAbandoned(t) {
+			previous = t
+		}
 		if slot.isStopping(t) && p.isWorthWaitingFor(t) {
-			wait = max(wait, stopTimeout(t))
+			start = later(start, p.deadline(later(since, p.stoppedAt(t)), stopTimeout(t)))
 		}
 	}
-	start := p.deadline(since, wait)
 	if previous == nil || !p.needsRestartDelay(previous) {
 		return start
 	}
 	return later(start, p.deadline(stateSince(previous), p.restartDelay(previous)))
+}
+
+// stoppedAt returns when a stopping task was told to stop, or zero if that is unknown. A successor can be much
+// older than that.
+func (p *planner) stoppedAt(t *swarmv1.Task) time.Time {
+	if tasks.Wanted(t) {
+		return p.Now // this plan stops it
+	}
+	return extension.NotesOf(t).StoppedAt
 }
 
 // stopTimeout returns how long a new task waits for t to stop. It is generous, because two databases

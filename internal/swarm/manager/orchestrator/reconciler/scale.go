@@ -57,8 +57,9 @@ func (p *planner) markStopping(t *swarmv1.Task) {
 		return
 	}
 	if p.stopping == nil {
-		p.stopping = make(map[slotKey]time.Duration)
+		p.stopping, p.discardedAt = make(map[slotKey]time.Duration), make(map[string]time.Time)
 	}
+	p.discardedAt[t.GetId()] = t.GetMeta().GetUpdatedAt().AsTime()
 	key := p.slotKeyOf(t)
 	p.stopping[key] = max(p.stopping[key], stopTimeout(t))
 }

@@ -38,6 +38,7 @@ const (
 	// The slot has an active task with the current spec in these phases.
 	upToDate      // no task with an earlier spec is active
 	startingFirst // the task with the earlier spec is still active
+	preparing     // like startingFirst, but the new task is the successor of the old one
 
 	// The slot's only active task has an earlier spec in these phases.
 	outdated    // the update has not reached the slot yet
@@ -61,15 +62,19 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 		}
 	case unavailable:
 		// The node gets a task when it is available again.
-	case upToDate, startingFirst:
+	case upToDate:
 		p.startIfDue(slot, slot.current)
+	case startingFirst:
+		p.startFirst(slot)
+	case preparing:
+		p.handOver(slot)
 	case outdated:
 		// Unless the update is paused, continueUpdate either replaces the task or starts it.
 		if p.update.paused {
 			p.startIfDue(slot, slot.old)
 		}
 	case retrying:
-		if p.mayRestart(slot, slot.last) {
+		if !p.update.paused && p.mayRestart(slot, slot.last) {
 			p.restart(slot)
 		} else {
 			p.startIfDue(slot, slot.old)
@@ -91,7 +96,7 @@ func (p *planner) classify(slot *taskSlot) {
 		case !tasks.Wanted(t):
 			// A task that is still wanted but has ended or lost its node is the one to replace, so it stays
 			// slot.last.
-			if slot.last == nil || !tasks.Wanted(slot.last) {
+			if slot.last == nil || (!tasks.Wanted(slot.last) && !p.isAbandoned(t)) {
 				slot.last = t
 			}
 		case tasks.Ended(t) || p.mustMove(t):
@@ -110,6 +115,8 @@ func (p *planner) phaseOf(slot *taskSlot) phase {
 	switch {
 	case p.job && slices.ContainsFunc(slot.tasks, hasSucceeded):
 		return complete
+	case succeeds(slot.current, slot.old):
+		return preparing
 	case slot.current != nil && slot.old != nil:
 		return startingFirst
 	case slot.current != nil:
@@ -167,26 +174,40 @@ func (p *planner) stopSurplus(slot *taskSlot) {
 // stop shuts a task down, or deletes it if it never had a node.
 func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 	c := slot.edit()
-	if tasks.WasAssigned(t) {
-		c.Stop = append(c.Stop, Stop{Task: t, UpdateFailed: p.update.newFailures[t]})
-	} else {
+	if !tasks.WasAssigned(t) {
 		c.Delete = append(c.Delete, t)
+		return
 	}
+	notes := extension.NotesOf(t)
+	notes.UpdateFailed = p.update.newFailures[t]
+	notes.Unstarted = extension.Predecessor(t) != ""
+	if slices.ContainsFunc(slot.tasks, func(next *swarmv1.Task) bool { return succeeds(next, t) }) {
+		notes.StoppedAt = p.Now.UTC()
+	}
+	c.Stop = append(c.Stop, Stop{Task: t, Notes: notes})
 }
 
 // place creates a task in a slot. If it may not start yet, its node only prepares it.
 func (p *planner) place(slot *taskSlot) {
-	if p.template == nil {
-		p.template = tasks.Template(p.Cluster, p.Service, p.Now)
-	}
-	t := tasks.Like(p.template, slot.number, slot.node.GetId())
+	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
 	notes.MustAnswer = p.requiresConnections(slot, t)
+	if tasks.Running(slot.old) && !p.update.startFirst {
+		slot.succeed(t, notes)
+		return
+	}
 	extension.SetNotes(t, notes)
 	if p.mustWaitUntil(p.startTime(slot, nil)) {
 		t.DesiredState = swarmv1.TaskState_READY
 	}
 	slot.edit().Place = t
+}
+
+func (p *planner) newTask(slot *taskSlot) *swarmv1.Task {
+	if p.template == nil {
+		p.template = tasks.Template(p.Cluster, p.Service, p.Now)
+	}
+	return tasks.Like(p.template, slot.number, slot.node.GetId())
 }
 
 // startIfDue starts a prepared task if its start time has come.

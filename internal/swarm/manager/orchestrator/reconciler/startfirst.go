@@ -35,13 +35,24 @@ func (p *planner) requiresConnections(slot *taskSlot, next *swarmv1.Task) bool {
 	})
 }
 
+// startFirst starts the new task of a slot beside the old one. If the old one blocks it, a successor takes
+// its place.
+func (p *planner) startFirst(slot *taskSlot) {
+	if slot.isStopping(slot.old) || !p.blocksNewTask(slot) {
+		p.startIfDue(slot, slot.current)
+		return
+	}
+	p.stop(slot, slot.current)
+	slot.succeed(p.newTask(slot), extension.NotesOf(slot.current))
+}
+
 // keepsOldTask reports whether slot.old is still needed: until an update replaces it, and with
 // start-first until its replacement is ready.
 func (p *planner) keepsOldTask(slot *taskSlot) bool {
 	if slot.phase != startingFirst {
 		return true
 	}
-	return p.update.startFirst && !p.isReady(slot.current) && !p.blocksNewTask(slot)
+	return p.update.startFirst && !p.isReady(slot.current)
 }
 
 // recheckBlocked is the polling interval for a new task that fits on no node. Resources on the old task's
@@ -88,7 +99,7 @@ func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
 		return false // another task of the slot serves meanwhile
 	}
 	if next := cmp.Or(slot.current, slot.old); next != nil {
-		return !isPending(next) && !p.isReady(next)
+		return !isPending(next) && !succeeds(next, t) && !p.isReady(next)
 	}
 	replacementFailed := slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool {
 		return tasks.Wanted(t) && tasks.EndedItself(t)

@@ -147,9 +147,7 @@ func (w *swarm) applyStep(s *Change) {
 		w.t.Fatalf("a change has more than one of Place, Start and Discard: %+v", s)
 	}
 	for _, stop := range s.Stop {
-		notes := extension.NotesOf(stop.Task)
-		notes.UpdateFailed = stop.UpdateFailed
-		extension.SetNotes(setDesiredState(stop.Task, stateShutdown), notes)
+		extension.SetNotes(setDesiredState(stop.Task, stateShutdown), stop.Notes)
 	}
 	for _, t := range s.Delete {
 		i := slices.Index(w.tasks, t)

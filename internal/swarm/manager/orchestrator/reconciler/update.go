@@ -38,6 +38,10 @@ type update struct {
 	skipMonitor bool
 	// waiting is the number of outdated slots that continueUpdate has found.
 	waiting int
+	// interrupted is the number of slots that are between the stop of a task and the start of its successor.
+	interrupted uint64
+	// handingOver is set if a running task has a successor.
+	handingOver bool
 }
 
 // loadUpdate reads the service's update status, and selects the update or rollback configuration.
@@ -246,10 +250,9 @@ func (p *planner) batchSize(waiting int, inFlight uint64) int {
 	return int(min(uint64(waiting), parallelism-min(parallelism, inFlight)))
 }
 
-// replace creates a task with the current spec in an outdated slot.
+// replace creates a task with the current spec in an outdated slot. A running task is stopped later.
 func (p *planner) replace(slot *taskSlot) {
-	overlaps := p.update.startFirst && tasks.Running(slot.old)
-	if slot.old != nil && !overlaps {
+	if slot.old != nil && !tasks.Running(slot.old) {
 		p.stop(slot, slot.old)
 	}
 	p.place(slot)

@@ -42,10 +42,10 @@ func TestUpdate_replacesOneTaskAfterTheOther(t *testing.T) {
 	w.updateSpec(newImage)
 	w.settle()
 	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - READY/NEW", "2 b RUNNING/RUNNING", "3 c RUNNING/RUNNING")
-	w.report(w.of(1), stateAssigned) // nothing happens until the old one has stopped
+	w.expect("1 a RUNNING/RUNNING", "1 - READY/NEW", "2 b RUNNING/RUNNING", "3 c RUNNING/RUNNING")
+	w.report(w.of(1), stateReady) // nothing happens until the old one has stopped
 	w.settle()
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - READY/ASSIGNED", "2 b RUNNING/RUNNING", "3 c RUNNING/RUNNING")
+	w.expect("1 a SHUTDOWN/RUNNING", "1 - READY/READY", "2 b RUNNING/RUNNING", "3 c RUNNING/RUNNING")
 }
 
 func TestUpdate_keepsToItsParallelismAndDelay(t *testing.T) {
@@ -120,8 +120,8 @@ func TestUpdate_failureActions(t *testing.T) {
 		message string
 		fresh   int // after enough time for everything to happen
 	}{
-		{"pauses when a new task fails before it runs", &swarmv1.UpdateConfig{Parallelism: 1}, 0, swarmv1.UpdateStatus_PAUSED, "update paused due to failure or early termination of task t", 1},
-		{"pauses when a new task fails while it is watched", &swarmv1.UpdateConfig{Parallelism: 1, Monitor: seconds(30)}, 29 * time.Second, swarmv1.UpdateStatus_PAUSED, "update paused due to failure or early termination of task t", 2},
+		{"pauses when a new task fails before it runs", &swarmv1.UpdateConfig{Parallelism: 1}, 0, swarmv1.UpdateStatus_PAUSED, "update paused due to failure or early termination of task t", 0},
+		{"pauses when a new task fails while it is watched", &swarmv1.UpdateConfig{Parallelism: 1, Monitor: seconds(30)}, 29 * time.Second, swarmv1.UpdateStatus_PAUSED, "update paused due to failure or early termination of task t", 1},
 		{"continues when a new task fails later", &swarmv1.UpdateConfig{Parallelism: 1, Monitor: seconds(2), Delay: seconds(5)}, 3 * time.Second, swarmv1.UpdateStatus_COMPLETED, "update completed", 4},
 		{"continues with the failure action continue", &swarmv1.UpdateConfig{Parallelism: 1, FailureAction: swarmv1.UpdateConfig_CONTINUE}, 0, swarmv1.UpdateStatus_COMPLETED, "update completed", 4},
 		{"continues while few enough tasks fail", &swarmv1.UpdateConfig{Parallelism: 1, MaxFailureRatio: 0.25}, 0, swarmv1.UpdateStatus_COMPLETED, "update completed", 4},
@@ -156,7 +156,7 @@ func TestUpdate_thatRollsBackSaysWhyAndTakesThePreviousSpec(t *testing.T) {
 	w := newSwarm(t, updating(3, &swarmv1.UpdateConfig{Parallelism: 1, FailureAction: swarmv1.UpdateConfig_ROLLBACK}), "a")
 	w.work()
 	w.updateSpec(newImage)
-	w.settle()
+	w.prepare(1)
 	failed := w.report(w.of(1), stateFailed)
 	w.plan()
 	w.expectUpdate(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back due to failure or early termination of task "+failed.GetId())
@@ -189,7 +189,7 @@ func TestUpdate_thatIsPausedChangesNothingButReplacesWhatFails(t *testing.T) {
 	w := newSwarm(t, updating(3, &swarmv1.UpdateConfig{Parallelism: 1}), "a")
 	w.work()
 	w.updateSpec(newImage)
-	w.settle()
+	w.prepare(1)
 	w.report(w.of(1), stateFailed)
 	w.pass(time.Minute)
 	w.work()
@@ -240,7 +240,7 @@ func TestUpdate_restartsNoTaskWithoutNeed(t *testing.T) {
 			w.work()
 			w.updateSpec(c.change)
 			w.settle()
-			if updates := w.service.GetUpdateStatus() != nil; updates != c.fresh || (w.tasks[0].GetDesiredState() != stateRunning) != c.fresh {
+			if updates := w.service.GetUpdateStatus() != nil; updates != c.fresh || (w.of(1) != w.tasks[0]) != c.fresh {
 				t.Errorf("the update replaces tasks: %v, want %v:\n%s", updates, c.fresh, w)
 			}
 		})
@@ -298,7 +298,7 @@ func TestUpdate_keepsToItsParallelismWhenTheServiceIsScaledMeanwhile(t *testing.
 	w.settle()
 	w.updateSpec(scale(5))
 	w.settle()
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - READY/NEW", "2 a RUNNING/RUNNING", "3 a RUNNING/RUNNING", "4 a RUNNING/RUNNING", "5 - RUNNING/NEW")
+	w.expect("1 a RUNNING/RUNNING", "1 - READY/NEW", "2 a RUNNING/RUNNING", "3 a RUNNING/RUNNING", "4 a RUNNING/RUNNING", "5 - RUNNING/NEW")
 	for range 3 {
 		w.work()
 		w.pass(5 * time.Second)
@@ -351,6 +351,10 @@ func TestUpdate_thatStartsFirstStopsTheOldTaskOnceItBlocksTheNewOne(t *testing.T
 					t.Errorf("the next plan is at %v, want it %v after %v", w.again, recheckBlocked, w.now)
 				}
 				w.blocked = true
+				if w.settle(); w.stopped(old) {
+					t.Fatalf("the old task was stopped before the new one is prepared:\n%s", w)
+				}
+				w.report(w.tasks[1], stateReady)
 				if w.settle(); w.stopped(old) != stops {
 					t.Errorf("the old task was stopped: %v, want %v:\n%s", !stops, stops, w)
 				}

@@ -1,0 +1,82 @@
+package reconciler
+
+import (
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// This file has the rules for a new task that cannot run beside the running task that it replaces: in a
+// stop-first update, and in a start-first update if the old task blocks it. Such a task is a successor:
+//
+//  1. It is created with the desired state READY, and with the ID of its predecessor in its notes.
+//  2. The scheduler places it as if the predecessor were gone, and its node prepares it.
+//  3. When it is prepared, the predecessor is stopped.
+//  4. When the predecessor has ended, it starts.
+//
+// A successor that is rejected or fits on no node never gets to step 3.
+
+// succeed makes a task that this plan creates the successor of the slot's old task.
+func (slot *taskSlot) succeed(t *swarmv1.Task, notes extension.TaskNotes) {
+	notes.Succeeds = slot.old.GetId()
+	extension.SetNotes(t, notes)
+	t.DesiredState = swarmv1.TaskState_READY
+	slot.edit().Place = t
+}
+
+func succeeds(next, old *swarmv1.Task) bool {
+	return old != nil && extension.Predecessor(next) == old.GetId()
+}
+
+// handOver stops the predecessor of slot.current as soon as slot.current could start in its place.
+func (p *planner) handOver(slot *taskSlot) {
+	if p.update.paused {
+		p.stop(slot, slot.current) // a paused update stops no further running task
+		return
+	}
+	p.update.handingOver = true
+	if !tasks.Prepared(slot.current) && !needsAddressOf(slot.current, slot.old) {
+		return
+	}
+	nodeDown := p.global && tasks.NodeDown(slot.node)
+	if nodeDown || p.mustWaitUntil(p.startTime(slot, slot.current)) {
+		return
+	}
+	// continueUpdate limits only the first attempt in each slot. Later ones may all succeed at once.
+	if p.batchSize(1, p.update.interrupted) > 0 {
+		p.update.interrupted++
+		p.stop(slot, slot.old)
+	}
+}
+
+// needsAddressOf reports whether next cannot be prepared because a network is full in which old has an address.
+func needsAddressOf(next, old *swarmv1.Task) bool {
+	full := extension.FullNetwork(next.GetStatus())
+	return full != "" && slices.ContainsFunc(old.GetNetworks(), func(a *swarmv1.NetworkAttachment) bool {
+		return a.GetNetwork().GetSpec().GetAnnotations().GetName() == full
+	})
+}
+
+// isInterrupted reports whether the slot's predecessor is gone, and its successor does not run yet.
+func (slot *taskSlot) isInterrupted() bool {
+	starting := slot.phase == upToDate && !tasks.Running(slot.current)
+	return starting && extension.NotesOf(slot.current).Succeeds != "" && slot.acceptsTasks()
+}
+
+// isAbandoned reports whether t never started and has an outdated spec, as after a rollback. The slot
+// restarts as if t had never existed.
+func (p *planner) isAbandoned(t *swarmv1.Task) bool {
+	return extension.NotesOf(t).Unstarted && !p.isCurrent(t)
+}
+
+// newest returns the newest task of a slot that has tasks. It prefers those that are not abandoned.
+func (p *planner) newest(slot *taskSlot) *swarmv1.Task {
+	for _, t := range slices.Backward(slot.tasks) {
+		if !p.isAbandoned(t) {
+			return t
+		}
+	}
+	return slot.tasks[len(slot.tasks)-1]
+}

@@ -1,0 +1,122 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// This file places successors: tasks that start only after their predecessor has ended (see
+// extension.TaskNotes). A successor may use the resources of its predecessor, and no other task may. If both
+// are on one node, the node reserves the larger amount of each resource, so either of them can be given up.
+
+// succession is a successor that may not start yet, and the allocation of its predecessor.
+type succession struct {
+	next *swarmv1.Task
+	// On node, reduced is allocated instead of full. node is empty if the allocation is not reduced.
+	node          string
+	full, reduced nodeset.Allocation
+}
+
+// predecessorOf returns the ID of the task that t waits for, or "".
+func predecessorOf(t *swarmv1.Task) string {
+	if tasks.Ended(t) {
+		return ""
+	}
+	return extension.Predecessor(t)
+}
+
+// competes reports whether t needs something that its predecessor may have. Other successors are placed in
+// batches, like all tasks.
+func competes(t *swarmv1.Task) bool {
+	r := t.GetSpec().GetResources().GetReservations()
+	reserves := r.GetNanoCpus() > 0 || r.GetMemoryBytes() > 0 || len(r.GetGeneric()) > 0
+	inHostMode := func(p *swarmv1.PortConfig) bool { return p.GetPublishMode() == swarmv1.PortConfig_HOST }
+	conflicts := t.GetSpec().GetPlacement().GetMaxReplicas() > 0 ||
+		slices.ContainsFunc(t.GetEndpoint().GetSpec().GetPorts(), inHostMode)
+	return reserves || conflicts || t.GetServiceAnnotations().GetLabels()[skeplabel.Run] != ""
+}
+
+// trackSuccession handles a task that changed from old to t. It must be called before the task's allocation
+// changes.
+func (cs *clusterState) trackSuccession(old, t *swarmv1.Task) {
+	cs.restore(old.GetId())
+	if id := predecessorOf(old); id != "" && cs.successions[id] != nil && cs.successions[id].next.GetId() == old.GetId() {
+		cs.restore(id)
+		delete(cs.successions, id)
+	}
+	if id := predecessorOf(t); id != "" {
+		cs.restore(id)
+		cs.successions[id] = &succession{next: t}
+		cs.changedSuccessions[id] = true
+	}
+}
+
+// restore gives a predecessor its full allocation back, until the next round begins.
+func (cs *clusterState) restore(id string) {
+	s := cs.successions[id]
+	if s == nil {
+		return
+	}
+	cs.changedSuccessions[id] = true
+	if s.node != "" {
+		cs.nodes.Allocate(s.node, s.full)
+		cs.nodes.Release(s.node, s.reduced)
+		s.node = ""
+	}
+}
+
+// updateSuccessions reduces the allocations of the predecessors that have changed. The view may be newer than
+// cs. That is safe, because a predecessor can only give up what it has.
+func (cs *clusterState) updateSuccessions(view *store.View) {
+	for id := range cs.changedSuccessions {
+		cs.restore(id)
+		s, old := cs.successions[id], view.Tasks.Get(id)
+		if s == nil || !tasks.Occupies(old) {
+			continue
+		}
+		full := nodeset.AllocationOf(old)
+		s.node, s.full, s.reduced = old.GetNodeId(), full, full
+		if tasks.Occupies(s.next) && s.next.GetNodeId() == s.node {
+			cs.reduce(s, full.Beyond(nodeset.AllocationOf(s.next)))
+			continue
+		}
+		leaving := full
+		leaving.Runs, leaving.Leaves = false, full.Runs
+		cs.reduce(s, leaving)
+	}
+	clear(cs.changedSuccessions)
+}
+
+func (cs *clusterState) reduce(s *succession, to nodeset.Allocation) {
+	cs.nodes.Allocate(s.node, to)
+	cs.nodes.Release(s.node, s.reduced)
+	s.reduced = to
+}
+
+// scheduleSuccessor is scheduleGroup for a group that may have the resources of its predecessor.
+func (cs *clusterState) scheduleSuccessor(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
+	id := predecessorOf(g.tasks[0])
+	s := cs.successions[id]
+	if s == nil || s.node == "" || s.next.GetId() != g.key.successor {
+		cs.scheduleGroup(r, view, g, changed, now)
+		return
+	}
+	first := len(r.updates)
+	cs.nodes.Without(s.node, s.reduced, func() { cs.scheduleGroup(r, view, g, changed, now) })
+	for _, u := range r.updates[first:] {
+		if u.assigns() && u.placement.Node.GetId() == s.node {
+			// The following tasks of this round must not count both.
+			reserved := nodeset.AllocationOf(u.task)
+			reserved.Generic = u.placement.Generic
+			cs.reduce(s, s.full.Beyond(reserved))
+			cs.changedSuccessions[id] = true
+		}
+	}
+}
