@@ -268,7 +268,7 @@ func (s *swarm) runningTask(replica string) (labtest.Task, error) {
 // reasons returns the errors of the tasks of a service that are to run, as docker service ps shows them.
 func (s *swarm) reasons(service string) string {
 	var tasks []struct{ Status struct{ Err string } }
-	path := "/tasks?" + labtest.Filters("service="+service, "desired-state=running")
+	path := "/tasks?" + labtest.Filters("service="+service, "desired-state=running", "desired-state=ready")
 	if err := labtest.Get(s.manager.api, path, &tasks); err != nil {
 		return err.Error()
 	}

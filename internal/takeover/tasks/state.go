@@ -56,7 +56,8 @@ func read(ctx context.Context, api API) (*state, error) {
 		if occupies(t) {
 			s.tasks = append(s.tasks, t)
 		}
-		if t.Status.State == swarm.TaskStatePending && t.DesiredState == swarm.TaskStateRunning && t.Status.Err != "" {
+		wanted := t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady
+		if t.Status.State == swarm.TaskStatePending && wanted && t.Status.Err != "" {
 			s.waiting[t.ServiceID] = t.Status.Err
 		}
 	}

@@ -26,6 +26,8 @@ type round struct {
 	moves       []move
 	volumeMoves []volumeMove
 	volumeUsers map[string][]*volumes.User // computed on first use
+	// successorUpdates is the number of updates that scheduleSuccessor has added.
+	successorUpdates int
 	// requeueAt is when the next round runs even if nothing changes. Zero means no timer.
 	requeueAt time.Time
 	// All updates of the round share these values, which saves allocations.

@@ -100,15 +100,24 @@ func (cs *clusterState) reduce(s *succession, to nodeset.Allocation) {
 	s.reduced = to
 }
 
+// maxSuccessorUpdates limits a round, so that a large update does not delay other tasks. Each successor that
+// competes takes time in proportion to the nodes of its service.
+const maxSuccessorUpdates = 200
+
 // scheduleSuccessor is scheduleGroup for a group that may have the resources of its predecessor.
 func (cs *clusterState) scheduleSuccessor(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
+	if r.successorUpdates >= maxSuccessorUpdates && !g.noNodeFits {
+		g.site = nil // this round skips the changes
+		return
+	}
+	first := len(r.updates)
+	defer func() { r.successorUpdates += len(r.updates) - first }()
 	id := predecessorOf(g.tasks[0])
 	s := cs.successions[id]
 	if s == nil || s.node == "" || s.next.GetId() != g.key.successor {
 		cs.scheduleGroup(r, view, g, changed, now)
 		return
 	}
-	first := len(r.updates)
 	cs.nodes.Without(s.node, s.reduced, func() { cs.scheduleGroup(r, view, g, changed, now) })
 	for _, u := range r.updates[first:] {
 		if u.assigns() && u.placement.Node.GetId() == s.node {

@@ -128,3 +128,15 @@ func TestSuccessor_isEvictedFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestSuccessor_isPlacedEvenIfThereAreMoreThanARoundTakes(t *testing.T) {
+	s := newSwarm(t, append(service("web", 500, reserving(1)), ready("a", memory(500)))...)
+	var next []store.Object
+	for old := range s.settled().Tasks.All() {
+		next = append(next, s.successor(old.GetId(), reserving(1)))
+	}
+	s.create(next...)
+	if got := on(s.settled().Tasks.All()); got != "a:1000" {
+		t.Errorf("the tasks are on %s, want a:1000", got)
+	}
+}
