@@ -47,9 +47,10 @@ func competes(t *swarmv1.Task) bool {
 // changes.
 func (cs *clusterState) trackSuccession(old, t *swarmv1.Task) {
 	cs.restore(old.GetId())
-	if id := predecessorOf(old); id != "" && cs.successions[id] != nil && cs.successions[id].next.GetId() == old.GetId() {
-		cs.restore(id)
-		delete(cs.successions, id)
+	awaited := predecessorOf(old)
+	if s := cs.successions[awaited]; s != nil && s.next.GetId() == old.GetId() {
+		cs.restore(awaited)
+		delete(cs.successions, awaited)
 	}
 	if id := predecessorOf(t); id != "" {
 		cs.restore(id)

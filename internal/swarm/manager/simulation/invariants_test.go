@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -20,6 +21,8 @@ type invariants struct {
 	transcript *transcript
 	truth      func() *store.View
 	storage    *storage
+	// unreliablePulls is set while random faults are injected.
+	unreliablePulls atomic.Bool
 
 	mu            sync.Mutex         // guards the fields below
 	engines       map[string]*engine // by node

@@ -127,12 +127,9 @@ func (e *engine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.
 
 // pull sometimes fails while there are faults, or takes longer than a new task waits for an old one to stop.
 func (e *engine) pull(ctx context.Context) error {
-	e.rules.storage.mu.Lock()
-	faulty := e.rules.storage.faulty
-	e.rules.storage.mu.Unlock()
 	var takes time.Duration
 	switch n := e.randomDelay(40); {
-	case !faulty || n > 5:
+	case !e.rules.unreliablePulls.Load() || n > 5:
 		return nil
 	case n == 1:
 		return errors.New("the registry has closed the connection")

@@ -128,7 +128,9 @@ func simulate(t *testing.T, l life) (result outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimulatedSwarm(l.seed, t.TempDir)
 		w.hasVolumes = l.volumes
+		w.rules.unreliablePulls.Store(true)
 		w.injectFaults(time.Duration(15+w.rng.IntN(60)) * time.Second)
+		w.rules.unreliablePulls.Store(false)
 		w.stopFaults()
 		if why := w.until(15*time.Minute, w.unfinished); why != "" {
 			w.rules.violation("the swarm does not become what it should be: %s", why)

@@ -165,7 +165,8 @@ func (r *invariants) checkPrepared(view *store.View, t *swarmv1.Task) (broken []
 	}
 	for other := range view.Tasks.ByService(s.GetId()) {
 		sameSlot := slotKeyOf(other) == slotKeyOf(t) && other.GetId() != t.GetId()
-		if sameSlot && r.prepared[other.GetId()] && (tasks.Wanted(other) || time.Since(r.stopRequested[other.GetId()]) < time.Second) {
+		wanted := tasks.Wanted(other) || time.Since(r.stopRequested[other.GetId()]) < time.Second
+		if sameSlot && wanted && r.prepared[other.GetId()] {
 			return nil
 		}
 	}

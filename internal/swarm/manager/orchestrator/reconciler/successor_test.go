@@ -55,7 +55,8 @@ func TestSuccessor_thatIsRejectedCostsNothing(t *testing.T) {
 }
 
 func TestSuccessor_isRetriedWithinTheParallelism(t *testing.T) {
-	w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1, FailureAction: swarmv1.UpdateConfig_CONTINUE}), "a")
+	config := &swarmv1.UpdateConfig{Parallelism: 1, FailureAction: swarmv1.UpdateConfig_CONTINUE}
+	w := newSwarm(t, updating(2, config), "a")
 	w.work()
 	first, second := w.of(1), w.of(2)
 	w.updateSpec(newImage)
