@@ -4,6 +4,7 @@ import (
 	"context"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -62,6 +63,20 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 		status.DesiredTasks = mode.ReplicatedJob.GetMaxConcurrent()
 	default:
 		status.DesiredTasks = counts.Running + counts.Complete + counts.Other - status.CompletedTasks // clients add the two numbers
+		if counts.Other > 0 {
+			status.DesiredTasks -= min(waitingSuccessors(view, id), counts.Other)
+		}
 	}
 	return status
+}
+
+// waitingSuccessors counts the tasks that are prepared beside a task that is still wanted. The two are one
+// replica.
+func waitingSuccessors(view *store.View, serviceID string) (n uint64) {
+	for t := range view.Tasks.ByService(serviceID) {
+		if old := view.Tasks.Get(extension.Predecessor(t)); old != nil && tasks.Wanted(old) {
+			n++
+		}
+	}
+	return n
 }

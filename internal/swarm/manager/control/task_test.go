@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 func task(id string, service *swarmv1.Service, slot uint64, node string, state, desired swarmv1.TaskState) *swarmv1.Task {
@@ -94,7 +95,10 @@ func TestServiceStatuses_countTasks(t *testing.T) {
 	batch, sweep := s.service(t, webSpec("batch", job)), s.service(t, webSpec("sweep", globalJob))
 	before := task("b0", batch, 0, "n1", complete, complete)
 	before.JobIteration = &swarmv1.Version{Index: 7}
+	successor := task("e4", each, 0, "n1", swarmv1.TaskState_PREPARING, swarmv1.TaskState_READY)
+	extension.SetNotes(successor, extension.TaskNotes{Succeeds: "e1"})
 	s.add(t,
+		successor,
 		&swarmv1.Node{Id: "lost", Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}}, task("e3", each, 0, "lost", running, running),
 		task("w1", web, 1, "n1", running, running), task("w2", web, 2, "lost", running, shutdown), task("w3", web, 2, "n1", swarmv1.TaskState_STARTING, running),
 		task("e1", each, 0, "n1", running, running), task("e2", each, 0, "n2", swarmv1.TaskState_PENDING, running),

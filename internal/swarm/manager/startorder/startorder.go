@@ -48,10 +48,20 @@ func Reason(view *store.View, s *swarmv1.Service) string {
 }
 
 // hasReadyTask reports whether a task of a service serves. One is enough: if a node fails, the
-// services that need the others must still be able to start.
+// services that need the others must still be able to start. A task does not count if an update is about
+// to stop it.
 func hasReadyTask(view *store.View, s *swarmv1.Service) bool {
 	for t := range view.Tasks.ByService(s.GetId()) {
-		if tasks.Serves(t) {
+		if tasks.Serves(t) && !hasSuccessor(view, t) {
+			return true
+		}
+	}
+	return false
+}
+
+func hasSuccessor(view *store.View, t *swarmv1.Task) bool {
+	for next := range view.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
+		if extension.Predecessor(next) == t.GetId() {
 			return true
 		}
 	}

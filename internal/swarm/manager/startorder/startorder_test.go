@@ -78,6 +78,13 @@ func TestReason(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
+	successor := task("2", "db", swarmv1.TaskState_PREPARING, "")
+	successor.DesiredState = swarmv1.TaskState_READY
+	extension.SetNotes(successor, extension.TaskNotes{Succeeds: "1"})
+	updating := view(t, db(), task("1", "db", running, extension.Ready.Message()), successor)
+	if got := startorder.Reason(updating, service("", "web", "db")); got == "" {
+		t.Error("a task that is about to be stopped counts as healthy")
+	}
 	// The service of the same stack comes before that of the swarm.
 	v := view(t, service("", "db", ""), service("shop", "db", ""), task("1", "db", running, ""))
 	if got := startorder.Reason(v, service("shop", "web", "db")); got != "waits for service shop_db, which has no healthy task" {
