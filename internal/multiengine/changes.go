@@ -49,9 +49,16 @@ func (c *Cluster) Remove(ctx context.Context, ref string, query url.Values) erro
 
 // BeginUntrackedBuild is like [builds.Builds.BeginUntrackedBuild]. done also accepts the built images.
 func (c *Cluster) BeginUntrackedBuild(e *engine.Engine) (done func()) {
-	before, ended := e.Images(), c.Builds.BeginUntrackedBuild(e)
+	recorded, ended := c.Images.BeginBuild(e), c.Builds.BeginUntrackedBuild(e)
 	return func() {
 		ended()
-		c.Images.RecordBuilt(context.Background(), e, before)
+		recorded(context.Background())
 	}
+}
+
+// SyncImages must be called before a request that depends on images. Its client may already have seen
+// a build finish that the cluster has not recorded yet.
+func (c *Cluster) SyncImages(ctx context.Context) {
+	c.Builds.RefreshUntrackedBuilds(ctx)
+	c.Images.RecordChanges(ctx)
 }

@@ -154,7 +154,10 @@ func (o *clusterObserver) EngineContainers(e *engine.Engine, put, gone []*engine
 	o.Rescheduler.EngineContainers(e, put, gone)
 }
 
-func (o *clusterObserver) EngineEvent(e *engine.Engine, ev engine.Event) { o.Broker.EngineEvent(e, ev) }
+func (o *clusterObserver) EngineEvent(e *engine.Engine, ev engine.Event) {
+	o.Images.EngineEvent(e, ev)
+	o.Broker.EngineEvent(e, ev)
+}
 
 func (o *clusterObserver) ContainerCreated(e *engine.Engine, id string, r *create.Request) {
 	o.Rescheduler.ContainerCreated(e, id, r)

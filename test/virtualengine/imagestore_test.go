@@ -77,6 +77,16 @@ func TestImage_ofDifferentStores(t *testing.T) {
 			u.docker("rmi", "-f", app).ok()
 		})
 	}
+	u.sub("a name means the image that was built last, also from the cache", func(u *user) {
+		for _, home := range []string{"n1", "n4", "n1"} {
+			u.docker("build", "-q", "-t", "last", "--build-arg", "constraint:node=="+home, made(home)).ok()
+			id := u.onEngine(home).output("image", "inspect", "-f", "{{.Id}}", "last")
+			equal(u.t, "listed", u.output("images", "-q", "--no-trunc", "last"), id)
+			other := map[string]string{"n1": "n4", "n4": "n1"}[home]
+			u.docker("run", "--rm", "-e", "constraint:node=="+other, "last", "tiny", "cat", "/by").ok().wantStdout(home + "\n")
+		}
+		u.docker("rmi", "-f", "last").ok()
+	})
 	u.sub("another tag in its repository refers to the same image", func(u *user) {
 		u.onEngine("n2").docker("pull", "-q", app).ok()
 		u.onEngine("n2").docker("tag", app, registryHost+"/app:mine").ok()

@@ -11,7 +11,7 @@ func TestUntrackedBuild_imagesAreKnownWhileItRunsAndWhenItEnds(t *testing.T) {
 	engine := enginetest.Start(t, enginetest.Config{Quiet: true}) // as BuildKit, which sends no events for some images
 	c := enginetest.Cluster(t, multiengine.Config{}, engine)
 	build := func(name string) { engine.AddImage(enginetest.Image{Tags: []string{name}}) }
-	known := func(name string) bool { return len(c.Images.EnginesWith(name)) == 1 }
+	known := func(name string) bool { return len(c.Images.EnginesWith(c.Images.Meaning(name))) == 1 }
 	done := c.BeginUntrackedBuild(c.Engines()[0])
 	build("first:1")
 	if c.Builds.RefreshUntrackedBuilds(t.Context()); !known("first:1") {

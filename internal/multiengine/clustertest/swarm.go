@@ -13,11 +13,12 @@ import (
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
-// Swarm is a state.Swarm in memory. Its nodes have their names as IDs, and n1 is the only manager.
+// Swarm is a state.Swarm in memory. Its nodes have their names as IDs, and n1 is a manager.
 type Swarm struct {
 	// Slots and Networks must not be changed while a cluster runs.
 	Slots    map[string][]state.Task // by each name of the tasks
 	Networks map[string]string       // names by ID
+	Managers []string                // besides n1
 	// Drained and ReadOnly are the names of such nodes.
 	Drained, ReadOnly string
 
@@ -92,7 +93,9 @@ func (s *Swarm) HasNode(nodeID string) bool {
 }
 
 // IsManager implements state.Swarm.
-func (s *Swarm) IsManager(nodeID string) bool { return nodeID == "n1" }
+func (s *Swarm) IsManager(nodeID string) bool {
+	return nodeID == "n1" || slices.Contains(s.Managers, nodeID)
+}
 
 // Tasks implements state.Swarm.
 func (s *Swarm) Tasks(ref string) []state.Task { return s.Slots[ref] }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/multiengine/networks"
 	"github.com/skep/skep/internal/multiengine/state"
 )
@@ -141,7 +142,7 @@ func (m *containerMatch) matches(c *state.Container) bool {
 	s := &c.State
 	return (m.all || s.Running || s.Paused || s.Restarting) &&
 		(m.exited == nil || m.exited[s.ExitCode] && !s.Running && !s.StartedAt.IsZero()) &&
-		(m.ancestors == nil || m.ancestors[c.ImageID]) &&
+		(m.ancestors == nil || m.descends(c.Container)) &&
 		f.ExactMatch("status", s.Status) &&
 		f.ExactMatch("health", healthOf(c)) &&
 		f.ExactMatch("isolation", c.Host.Isolation) &&
@@ -232,4 +233,11 @@ func (r portRange) matchesExposed(c *state.Container) bool {
 		n, err := strconv.ParseUint(port, 10, 16)
 		return err == nil && r.contains(uint16(n), protocol)
 	})
+}
+
+// descends reports whether a container's image passes the filter ancestor. A copy in another image
+// store has another ID than the image that was asked for.
+func (m *containerMatch) descends(c *engine.Container) bool {
+	_, requested := images.Requested(c)
+	return m.ancestors[c.ImageID] || m.ancestors[requested]
 }

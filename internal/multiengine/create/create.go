@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"time"
 
@@ -140,6 +141,11 @@ func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request,
 	if image != r.image {
 		sent = sent.Clone()
 		rawjson.Must(sent.Set("Image", image))
+		if label := r.meaning.Label(image); label != "" {
+			labels := maps.Clone(r.Labels)
+			labels[images.LabelImage] = label
+			rawjson.Must(sent.Set("Labels", labels))
+		}
 	}
 	body := sent.Bytes()
 	var answer []byte

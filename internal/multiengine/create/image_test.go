@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/multiengine/containers"
+	"github.com/skep/skep/internal/multiengine/create"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
@@ -120,7 +121,7 @@ func TestCreate_doesNotPullLocalImageOfUnreachableNode(t *testing.T) {
 
 func TestCreate_pullsTheVersionThatOtherNodesHave(t *testing.T) {
 	for name, tc := range map[string]struct{ registry, pulled string }{
-		"the registry has it under the name":       {"1", "web:1"},
+		"the registry has it under the name":       {"1", "web@sha256:" + clustertest.ID("1")},
 		"the registry has another under the name":  {"2", "web@sha256:" + clustertest.ID("1")},
 		"the registry has nothing under this name": {"", "web@sha256:" + clustertest.ID("1")},
 	} {
@@ -197,5 +198,58 @@ func TestCreate_pulledImageDoesNotRestrictPlacement(t *testing.T) {
 				t.Errorf("%v, on %s", err, clustertest.NodeOf(t, c, made))
 			}
 		})
+	}
+}
+
+func TestCreate_runsTheMeantImageOnANodeWithAnother(t *testing.T) {
+	old, current := "sha256:"+clustertest.ID("1"), "sha256:"+clustertest.ID("2")
+	pinned := "web@sha256:" + clustertest.ID("d")
+	for how, digests := range map[string][]string{"POST /images/load": nil, "POST /images/create": {pinned}} {
+		t.Run(how, func(t *testing.T) {
+			engines := enginetest.StartMany(t, 2)
+			engines[0].AddImage(enginetest.Image{ID: current, Tags: []string{"web:latest"}, Digests: digests, Created: 2})
+			engines[1].AddImage(enginetest.Image{ID: old, Tags: []string{"web:latest"}, Created: 1})
+			engines[1].Publish(enginetest.Image{ID: current, Digests: digests})
+			engines[1].Say("/info", map[string]any{"Architecture": "amd64"}) // as Podman spells it
+			c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+			for range 2 {
+				id, err := clustertest.Create(t.Context(), c, "", `{"Image":"web","Env":["constraint:node==n2"]}`)
+				if err != nil || imageOf(t, engines[1], id) != current {
+					t.Fatalf("created with %s, %v", imageOf(t, engines[1], id), err)
+				}
+			}
+			if kept, _ := engines[1].Image("web"); kept.ID != old || len(engines[1].Requests(how)) != 1 {
+				t.Errorf("n2 has %s as web, after %q", kept.ID, engines[1].Requests("POST /images"))
+			}
+			list, err := c.Containers.List(t.Context(), containers.ListOptions{All: true, Filters: apifilter.New("ancestor=web")})
+			var entries bytes.Buffer
+			if err != nil || list.Write(&entries) != nil || strings.Count(entries.String(), `"Image":"web"`) != 2 {
+				t.Errorf("listed as %s, %v", &entries, err)
+			}
+		})
+	}
+}
+
+// After "no such image", clients pull the name and run what they get.
+func TestCreate_doesNotMakeClientsPullOverABuiltImage(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[0].AddImage(enginetest.Image{Tags: []string{"web:1"}})
+	engines[1].Fail("POST", "/images/load", 500, "disk is full")
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	_, err := clustertest.Create(t.Context(), c, "", `{"Image":"web:1","Env":["constraint:node==n2"]}`)
+	if errdefs.IsNotFound(err) || !strings.Contains(clustertest.ErrText(err), "disk is full") {
+		t.Errorf("error %v", err)
+	}
+}
+
+func TestCreate_usesTheOwnImageOfAnotherPlatformWithAWarning(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[0].AddImage(enginetest.Image{Tags: []string{"web:1"}, Created: 2})
+	engines[1].AddImage(enginetest.Image{ID: "sha256:" + clustertest.ID("a"), Tags: []string{"web:1"}, Created: 1})
+	engines[1].Say("/info", map[string]any{"Architecture": "aarch64"})
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	answer, err := c.Creator.Create(t.Context(), create.Options{Body: []byte(`{"Image":"web:1","Env":["constraint:node==n2"]}`)})
+	if err != nil || !strings.Contains(string(answer), "the node's own image") {
+		t.Errorf("%s, %v", answer, err)
 	}
 }

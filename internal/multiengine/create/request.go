@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/docker/volumespec"
+	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/multiengine/networks"
 	"github.com/skep/skep/internal/multiengine/state"
 )
@@ -30,6 +31,8 @@ type Request struct {
 	Options
 	state.Request
 	image    string
+	meaning  *images.Meaning // of image, from the start of an attempt
+	pin      images.Pin      // the image that a replaced container had; may be zero
 	host     engine.HostConfig
 	networks []string                     // that the engine may lack, but can get through EnsureNetwork
 	drivers  map[string]volumespec.Driver // as requested, by volume
@@ -39,6 +42,17 @@ type Request struct {
 	copyImage bool
 	// tried are the engines that were selected so far; copies of the request share the map.
 	tried map[*engine.Engine]bool
+}
+
+// Image returns the identity of the image with which the container was created.
+func (r *Request) Image() images.Pin { return r.meaning.Pin() }
+
+// PinImage makes the request ask for an image that a name has meant. A zero p changes nothing.
+func (r *Request) PinImage(p images.Pin) {
+	if len(p.IDs) > 0 {
+		r.image, r.pin = p.Name, p
+		rawjson.Must(r.body.Set("Image", p.Name))
+	}
 }
 
 // Parse parses a create request. rescheduledID is the container on a failed engine
@@ -65,6 +79,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	if r.Labels == nil {
 		r.Labels = map[string]string{}
 	}
+	delete(r.Labels, images.LabelImage) // copied from another container
 	expressions, rest := state.ExtractExpressions(r.Labels, env)
 	if err := r.ReadExpressions(expressions); err != nil {
 		return nil, err

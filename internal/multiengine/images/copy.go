@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,21 +63,29 @@ func (im *Images) BringImage(ctx context.Context, address, name string, ids []st
 	if to == nil || !to.Answers() {
 		return Brought{}, state.Errorf(errdefs.ErrUnavailable, "the engine at %s does not answer", address)
 	}
-	if len(im.holders(parseImageRef(name))) > 0 && !slices.Contains(im.cluster.Writable(), to) {
+	m := im.Meaning(name)
+	if len(ids) > 0 {
+		m = im.Pinned(Pin{Name: name, IDs: ids})
+	}
+	// The engine may have removed the image a moment ago.
+	if m.on(to.Images()) != nil {
+		im.cluster.RefreshImages(ctx, to)
+	}
+	if m.on(to.Images()) == nil && len(im.EnginesWith(m)) > 0 && !slices.Contains(im.cluster.Writable(), to) {
 		return Brought{}, state.Errorf(errdefs.ErrFailedPrecondition,
 			"image %s is not copied to node %s, which has --engine-api read", name, to.Name())
 	}
-	if len(ids) > 0 {
-		name = ids[0]
+	id, err := im.CopyTo(ctx, to, m, "")
+	if own := m.ref.byName(to.Images()); own != nil && isOtherPlatform(err) {
+		return Brought{ID: own.ID, Own: !m.is(own)}, nil
 	}
-	id, err := im.CopyTo(ctx, to, name, "")
 	return Brought{ID: id}, err
 }
 
 // CopyTo copies an image to an engine without its name and returns its ID there. With the
 // name, that engine would keep offering the old image after a new one is built elsewhere. platform
 // is the one that a client has asked for, or "" for that of the engine.
-func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, name, platform string) (id string, err error) {
+func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, m *Meaning, platform string) (string, error) {
 	// Containers of one image are often created together, and need the same copy.
 	copies := im.copies.of(to)
 	select {
@@ -86,31 +95,57 @@ func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, name, platform 
 		return "", context.Cause(ctx)
 	}
 	wanted := platformOf(to, platform)
-	sources, err := im.sources(ctx, name, wanted)
-	if err != nil {
-		return "", err
+	if img := m.on(to.Images()); img != nil && checkPlatform(ctx, imageHolder{to, img}, wanted) == nil {
+		return img.ID, nil
 	}
-	sourceID := sources[0].image.ID
-	if to.Images().ByID(sourceID) != nil {
-		return sourceID, nil // copied earlier
-	}
-	if id := copies.ids[sourceID]; to.Images().ByID(id) != nil {
-		return id, nil
-	}
-	for _, from := range sources {
-		if id, err = im.transferImage(ctx, from, to, wanted); err == nil {
-			break
+	for _, image := range m.images {
+		if id := copies.ids[image.ID]; to.Images().ByID(id) != nil {
+			return id, nil
 		}
-		im.cluster.Config.Logger.Warn("copying an image failed", "image", name, "from", from.Name(), "to", to.Name(), "err", err)
 	}
-	if err != nil {
-		return "", err
+	if !m.named && !im.cluster.InSwarm() {
+		if _, _, err := im.findImage(m.ref.given); err != nil { // such as an ambiguous ID
+			return "", err
+		}
 	}
-	if id != sourceID {
-		copies.ids[sourceID] = id
+	// In containerd's store, only the archive shows whether an image is for the platform.
+	var refused error
+	for left := m.images; ; {
+		sources, err := im.sourcesOf(ctx, m, left, wanted)
+		if err != nil {
+			return "", cmp.Or(refused, err)
+		}
+		sourceID := sources[0].image.ID
+		id, err := im.copyFrom(ctx, sources, to, wanted)
+		if err == nil {
+			if id != sourceID {
+				copies.ids[sourceID] = id
+			}
+			return id, nil
+		}
+		if refused == nil || isOtherPlatform(refused) {
+			refused = err
+		}
+		left = slices.DeleteFunc(slices.Clone(left), func(a acceptedImage) bool { return a.ID == sourceID })
 	}
-	im.cluster.RefreshImages(ctx, to)
-	return id, nil
+}
+
+// copyFrom copies an image from the first of its sources that provides it, and returns its ID on the target.
+func (im *Images) copyFrom(
+	ctx context.Context, sources []source, to *engine.Engine, platform ocispec.Platform,
+) (id string, err error) {
+	for _, from := range sources {
+		if from.Engine == to {
+			return from.image.ID, nil
+		}
+		if id, err = im.transferImage(ctx, from, to, platform); err == nil {
+			im.cluster.RefreshImages(ctx, to)
+			return id, nil
+		}
+		im.cluster.Config.Logger.Warn("copying an image failed",
+			"image", from.image.ID, "from", from.Name(), "to", to.Name(), "err", err)
+	}
+	return "", err
 }
 
 var loadedImageID = regexp.MustCompile(`^Loaded image ID: (sha256:[0-9a-f]{64})`)

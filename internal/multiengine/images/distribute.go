@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 // or to all nodes that lack it if none are given. No registry is contacted. In a swarm, this
 // accepts an image that only workers have.
 func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, emit Emit) error {
-	found, _, err := im.findImage(name)
+	found, _, err := im.meantHolders(name)
 	if err != nil {
 		return err
 	}
@@ -27,26 +28,33 @@ func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, em
 	if err != nil {
 		return err
 	}
-	ref := parseImageRef(name)
-	images, err := im.acceptForCopy(ctx, ref, found, emit)
+	m := im.Meaning(name)
+	ref := m.ref
+	images, err := im.acceptForCopy(ctx, m, found, emit)
 	if err != nil {
 		return err
 	}
 	best := im.mostTrusted(ref, found)[0]
 	to = slices.DeleteFunc(to, func(e *engine.Engine) bool {
+		if m.named {
+			return m.underName(e.Images()) != nil
+		}
 		return slices.ContainsFunc(found, func(h imageHolder) bool { return h.Engine == e && sameImage(h.image, best.image) })
 	})
 	if len(to) == 0 {
 		return emitStatus(emit, "Every node that was asked for has "+name+" already")
 	}
 	tag := ""
-	if ref.byName(found[0].Images()) != nil && !strings.Contains(ref.familiar, "@") {
+	if m.named || ref.byName(found[0].Images()) != nil && !strings.Contains(ref.familiar, "@") {
 		tag = ref.familiar
 	}
 	if !im.cluster.InSwarm() {
+		if m.named && m.underName(found[0].Images()) == nil { // a copy cannot be saved with the name
+			return cmp.Or(im.unreachable(m), noSuchImage(name))
+		}
 		return im.distributeImage(ctx, source{found[0].Engine, images[0]}, tag, to, emit)
 	}
-	return im.distributeByPlatform(ctx, ref, images, tag, to, emit)
+	return im.distributeByPlatform(ctx, m, images, tag, to, emit)
 }
 
 // copyTargets returns the engines of these nodes, or all that accept changes if there are none.
@@ -68,19 +76,20 @@ func (im *Images) copyTargets(nodes []string) (to []*engine.Engine, err error) {
 
 // acceptForCopy returns the images that a user means by asking for a copy. If only workers have an
 // image of that name, it is accepted, unless they have different ones.
-func (im *Images) acceptForCopy(ctx context.Context, ref imageRef, found []imageHolder, emit Emit) ([]acceptedImage, error) {
-	first := found[0]
+func (im *Images) acceptForCopy(ctx context.Context, m *Meaning, found []imageHolder, emit Emit) ([]acceptedImage, error) {
+	first, ref := found[0], m.ref
 	images := []acceptedImage{{ID: first.image.ID}}
 	if !im.cluster.InSwarm() {
 		return images, nil
 	}
-	if accepted := im.accepted(ref); len(accepted) > 0 {
-		named := slices.ContainsFunc(found, func(h imageHolder) bool { return containsID(accepted, h.image.ID) })
-		if named || strings.Contains(ref.familiar, "@") {
-			return accepted, nil
+	if len(m.images) > 0 {
+		named := im.holders(ref)
+		meant := slices.ContainsFunc(named, func(h imageHolder) bool { return containsID(m.images, h.image.ID) })
+		if meant || len(named) == 0 || strings.Contains(ref.familiar, "@") {
+			return m.images, nil
 		}
-		return nil, state.Invalidf("image %s is ambiguous: managers have accepted %s, and worker %s has %s; "+
-			"choose one with docker tag ID %s", ref.given, accepted[0].ID, first.Name(), first.image.ID, ref.given)
+		return nil, state.Invalidf("image %s is ambiguous: managers have accepted %s, and node %s has %s; "+
+			"choose one with docker tag ID %s", ref.given, m.images[0].ID, named[0].Name(), named[0].image.ID, ref.given)
 	}
 	for _, h := range found {
 		if !sameImage(h.image, first.image) {
@@ -88,13 +97,13 @@ func (im *Images) acceptForCopy(ctx context.Context, ref imageRef, found []image
 				ref.given, first.image.ID, first.Name(), h.image.ID, h.Name(), ref.given)
 		}
 	}
-	im.record(ctx, nameRecord{Name: ref.given, Images: images})
+	im.record(ctx, nameRecord{Name: ref.given, Images: images, Pulled: im.wasPulled(ctx, ref, first)}, enginesOf(found))
 	return images, emitStatus(emit, fmt.Sprintf("Accepting %s of worker %s as %s", first.image.ID, first.Name(), ref.given))
 }
 
 // distributeByPlatform copies to each engine the first of some images that runs on its platform.
 func (im *Images) distributeByPlatform(
-	ctx context.Context, ref imageRef, images []acceptedImage, tag string, to []*engine.Engine, emit Emit,
+	ctx context.Context, m *Meaning, images []acceptedImage, tag string, to []*engine.Engine, emit Emit,
 ) error {
 	groups := map[string][]*engine.Engine{}
 	for _, e := range to {
@@ -104,7 +113,7 @@ func (im *Images) distributeByPlatform(
 	}
 	var failed []error
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
-		from, err := im.sourcesOf(ctx, ref, images, imagearchive.ParsePlatform(key))
+		from, err := im.sourcesOf(ctx, m, images, imagearchive.ParsePlatform(key))
 		if err == nil {
 			err = im.distributeImage(ctx, from[0], tag, groups[key], emit)
 		}

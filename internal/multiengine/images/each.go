@@ -15,20 +15,22 @@ import (
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/fanout"
 	"github.com/skep/skep/internal/multiengine/prune"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // removeImageTimeout is long enough for an engine to delete large layers.
 const removeImageTimeout = 2 * time.Minute
 
-// TagImage adds a tag to an image on every engine that has it.
+// TagImage adds a tag to the image that a reference means, on every engine that has it.
 func (im *Images) TagImage(ctx context.Context, name string, query url.Values, v apiversion.Version) error {
-	engines, refs, err := im.findOnAllStores(name)
+	m := im.Meaning(name)
+	engines, refs, err := im.tagTargets(m)
 	if err != nil {
 		return err
 	}
-	var accepted []acceptedImage
-	if im.cluster.InSwarm() {
-		accepted = im.accepted(parseImageRef(name))
+	if len(m.images) == 0 && im.Meaning(newName(query)).named {
+		return state.Errorf(errdefs.ErrFailedPrecondition,
+			"only workers have an image %s, so it does not replace %s; use its ID: docker tag ID %[2]s", name, newName(query))
 	}
 	replies := fanout.Ask(ctx, engines, fanout.AnswerTimeout, func(ctx context.Context, e *engine.Engine) (struct{}, error) {
 		defer im.cluster.RefreshImages(ctx, e)
@@ -36,16 +38,40 @@ func (im *Images) TagImage(ctx context.Context, name string, query url.Values, v
 	})
 	done, failed := fanout.Split(replies)
 	if len(done) > 0 {
-		im.record(ctx, nameRecord{Name: newName(query), Images: accepted})
+		im.record(ctx, nameRecord{Name: newName(query), Images: m.images}, succeeded(engines, failed))
 	}
 	return imageActionError(name, failed, fanout.Names(done), "tagged")
+}
+
+// tagTargets is like findOnAllStores, without the engines that have another image under a name.
+func (im *Images) tagTargets(m *Meaning) (engines []*engine.Engine, refs map[*engine.Engine]string, err error) {
+	if !m.named {
+		return im.findOnAllStores(m.ref.given)
+	}
+	found, ref, err := im.meantHolders(m.ref.given)
+	refs = map[*engine.Engine]string{}
+	for _, h := range found {
+		refs[h.Engine] = ref
+	}
+	return enginesOf(found), refs, err
+}
+
+// succeeded returns the engines that have not failed.
+func succeeded(engines []*engine.Engine, failed []fanout.Failure) []*engine.Engine {
+	return slices.DeleteFunc(slices.Clone(engines), func(e *engine.Engine) bool {
+		return slices.ContainsFunc(failed, func(f fanout.Failure) bool { return f.From == e })
+	})
 }
 
 // RemoveImage removes an image, or one of its names, from every engine that has it. It returns
 // what was removed, without duplicates. If some engines fail, the image is still removed from
 // the others, and the error lists the engines that failed.
 func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values, v apiversion.Version) ([]byte, error) {
+	m := im.Meaning(name)
 	engines, refs, err := im.findOnAllStores(name)
+	if errdefs.IsNotFound(err) && m.named { // only copies are left
+		engines, refs, err = im.tagTargets(m)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -57,17 +83,12 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 			return items, err
 		})
 	}
-	ref := parseImageRef(name)
-	image := ref.find(engines[0].Images())
-	if image != nil && im.cluster.InSwarm() && !containsID(im.accepted(ref), image.ID) {
-		image = nil // a worker does not choose what other nodes delete
-	}
 	done, failed := fanout.Split(remove(engines, func(e *engine.Engine) string { return refs[e] }, query))
 	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
 		return nil, err
 	}
-	im.record(ctx, nameRecord{Name: name})
-	if image != nil {
+	im.record(ctx, nameRecord{Name: name}, nil)
+	for _, image := range m.images {
 		// Removing the last name deletes the image on that engine only, so delete the untagged
 		// copies on other engines too. Engines where a container uses its copy keep it.
 		copies, _ := fanout.Split(remove(im.untaggedCopies(image.ID), func(*engine.Engine) string { return image.ID }, nil))
@@ -84,7 +105,7 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 // name.
 func (im *Images) untaggedCopies(id string) []*engine.Engine {
 	var on []*engine.Engine
-	for _, h := range holdersBy(im.cluster.Answering(), func(s engine.ImageSet) *engine.Image { return s.ByID(id) }) {
+	for _, h := range holdersOfID(im.cluster.Answering(), id) {
 		if shortTag(h.image.RepoTags) != "" || shortTag(h.image.RepoDigests) != "" {
 			return nil
 		}

@@ -1,5 +1,6 @@
 // Package images manages the images of all engines: a pull, a load or a removal applies to every
-// engine, and lists show each image once. It also copies images between engines.
+// engine, and lists show each image once. It decides which image a name means (see [Meaning]), and
+// copies images between engines.
 package images
 
 import "github.com/skep/skep/internal/multiengine/state"
@@ -8,12 +9,20 @@ import "github.com/skep/skep/internal/multiengine/state"
 // use.
 type Images struct {
 	cluster  *state.Cluster
+	records  recordStore
+	meanings meaningCache
+	tagTimes tagTimes
+	changes  nameChanges
 	merged   imageCache
-	local    localImages
 	origins  imageOrigins
 	copies   imageCopies
 	expected expectedPulls
 }
 
 // New returns the images of a cluster.
-func New(c *state.Cluster) *Images { return &Images{cluster: c} }
+func New(c *state.Cluster) *Images {
+	if c.InSwarm() {
+		return &Images{cluster: c, records: c.Config.Swarm}
+	}
+	return &Images{cluster: c, records: &memoryRecords{}}
+}

@@ -28,7 +28,7 @@ func TestImportImage_isOneImageEverywhere(t *testing.T) {
 		if on, _, _ := c.Images.ImageHolders(id); err != nil || len(on) != 3 {
 			t.Errorf("%q: %s is on %s, %v", query, id, names(on), err)
 		}
-		if on := c.Images.EnginesWith(name); name != "" && len(on) != 3 {
+		if on := c.Images.EnginesWith(c.Images.Meaning(name)); name != "" && len(on) != 3 {
 			t.Errorf("%s is on %s", name, names(on))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,6 +40,8 @@ type imageJob struct {
 	// clients don't read the response before.
 	afterUpload bool
 	doneStatus  string // final status of an engine that succeeded; "" for the engine's own last status
+	// trusted are the engines for which enginePart.loaded is kept.
+	trusted map[*engine.Engine]bool
 
 	outputReady <-chan struct{} // closed when output to the client may start; nil for at once
 	wake        wake.Signal
@@ -57,8 +60,9 @@ type enginePart struct {
 	m       *engine.Engine
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
-	line    []byte // latest progress
-	shown   []byte // last line emitted
+	line    []byte   // latest progress
+	shown   []byte   // last line emitted
+	loaded  []string // the names that the engine has reported as loaded
 	running bool
 	err     error
 }
@@ -265,6 +269,9 @@ func (t *progressReporter) message(m *progressMessage) {
 	if m.Stream != "" && !j.countsOnly && !j.seen[m.Stream] && len(j.verbatim) < maxStreamLines {
 		j.seen[m.Stream] = true
 		j.verbatim = append(j.verbatim, m.Stream)
+	}
+	if name, ok := strings.CutPrefix(m.Stream, "Loaded image: "); ok && j.trusted[t.part.m] {
+		t.part.loaded = append(t.part.loaded, strings.TrimSpace(name))
 	}
 	if m.Status == "" {
 		return

@@ -65,12 +65,59 @@ func (im *Images) mergedImages(ctx context.Context, o ListOptions) []*mergedImag
 		sets[i] = e.Images()
 	}
 	if o.SharedSize || o.Manifests {
-		return mergeImages(im.fetchImageLists(ctx, o, engines, sets))
+		sets = im.fetchImageLists(ctx, o, engines, sets)
 	}
 	if byNode {
-		return mergeImages(sets)
+		return mergeImages(sets) // what these engines have, whatever the names mean
 	}
-	return im.merged.get(sets)
+	var merged []*mergedImage
+	if o.SharedSize || o.Manifests {
+		merged = mergeByID(sets)
+	} else {
+		merged = im.merged.get(sets)
+	}
+	return im.nameOnce(merged)
+}
+
+// nameOnce returns a copy of a list in which each tag is only on the image that it means, and an
+// image of two stores is listed once.
+func (im *Images) nameOnce(merged []*mergedImage) []*mergedImage {
+	list, byTag := make([]*mergedImage, len(merged)), map[string][]*mergedImage{}
+	for i, m := range merged {
+		list[i] = &mergedImage{m.Image, slices.Clip(m.tags), slices.Clip(m.digests), m.leaf}
+		for _, tag := range m.tags {
+			byTag[tag] = append(byTag[tag], list[i])
+		}
+	}
+	for tag, named := range byTag {
+		if len(named) == 1 && im.records.Record(recordKind, recordKey(tag)) == nil {
+			continue
+		}
+		m := im.Meaning(tag)
+		shown := ""
+		if found, _, err := im.meantHolders(tag); err == nil {
+			shown = im.mostTrusted(m.ref, found)[0].image.ID
+		}
+		i := slices.IndexFunc(list, func(img *mergedImage) bool { return img.ID == shown })
+		for _, img := range named {
+			twin := i >= 0 && (!m.named || m.is(img.Image)) && sameImage(img.Image, list[i].Image)
+			if !twin {
+				img.untag(tag)
+			}
+		}
+		if i >= 0 {
+			list[i].tags = addNames(list[i].tags, []string{tag})
+		}
+	}
+	return joinSameImages(list)
+}
+
+// untag removes a tag from the image.
+func (i *mergedImage) untag(tag string) {
+	i.tags = slices.DeleteFunc(slices.Clone(i.tags), func(t string) bool { return t == tag })
+	if len(i.tags) == 0 && idIsManifest(i.Image) {
+		i.digests = nil // they only repeat the ID
+	}
 }
 
 // fetchImageLists queries the engines for their image lists. For an engine that does not
@@ -124,8 +171,11 @@ type mergedImage struct {
 	leaf bool
 }
 
-// mergeImages merges the image lists of engines by image ID, newest first.
-func mergeImages(sets []engine.ImageSet) []*mergedImage {
+// mergeImages merges the image lists of engines, newest first.
+func mergeImages(sets []engine.ImageSet) []*mergedImage { return joinSameImages(mergeByID(sets)) }
+
+// mergeByID is like mergeImages, but has an image of two stores twice.
+func mergeByID(sets []engine.ImageSet) []*mergedImage {
 	byID := map[string]*mergedImage{}
 	for _, set := range sets {
 		parents := parentIDs(set)
@@ -140,10 +190,9 @@ func mergeImages(sets []engine.ImageSet) []*mergedImage {
 			m.leaf = m.leaf || !parents[img.ID]
 		}
 	}
-	merged := slices.SortedFunc(maps.Values(byID), func(a, b *mergedImage) int {
+	return slices.SortedFunc(maps.Values(byID), func(a, b *mergedImage) int {
 		return cmp.Or(cmp.Compare(b.Created, a.Created), strings.Compare(a.ID, b.ID))
 	})
-	return joinSameImages(merged)
 }
 
 // parentIDs returns the IDs of images that others in the set were built from. It returns nil if
@@ -213,7 +262,7 @@ func (x *imageCache) get(sets []engine.ImageSet) []*mergedImage {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.merged == nil || !slices.EqualFunc(sets, x.sets, sameSet) {
-		x.sets, x.merged = sets, mergeImages(sets)
+		x.sets, x.merged = sets, mergeByID(sets)
 	}
 	return x.merged
 }

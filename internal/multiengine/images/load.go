@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync"
 
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -31,12 +30,23 @@ func (im *Images) LoadImages(ctx context.Context, o LoadOptions, emit Emit) erro
 		return state.NoHealthyNode()
 	}
 	job := &imageJob{title: loading, quiet: o.Quiet, doneStatus: loaded, afterUpload: true}
+	job.trusted = map[*engine.Engine]bool{}
+	for _, e := range im.cluster.TrustedEngines() {
+		job.trusted[e] = true
+	}
 	err := im.loadFrom(ctx, o.Body, job, engines, o, emit)
-	for _, line := range job.verbatim {
-		// Any engine may have reported the name, but the image is read from trusted ones.
-		if name, ok := strings.CutPrefix(line, "Loaded image: "); ok {
-			im.recordTrusted(ctx, nameRecord{Name: strings.TrimSpace(name)})
+	loadedOn := map[string][]*engine.Engine{}
+	var workers []*engine.Engine
+	for _, p := range job.parts {
+		for _, name := range p.loaded {
+			loadedOn[name] = append(loadedOn[name], p.m)
 		}
+		if p.err == nil && !job.trusted[p.m] {
+			workers = append(workers, p.m)
+		}
+	}
+	for name, on := range loadedOn {
+		im.recordOn(ctx, nameRecord{Name: name}, append(on, workers...))
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func TestLoadImages_printsEachImageOnce(t *testing.T) {
 		if err != nil || !slices.Equal(lines[len(progress):], want) || (len(progress) == 0) != quiet {
 			t.Errorf("quiet %t: %v, %q", quiet, err, lines)
 		}
-		if on := c.Images.EnginesWith("web:2"); len(on) != 2 {
+		if on := c.Images.EnginesWith(c.Images.Meaning("web:2")); len(on) != 2 {
 			t.Errorf("loaded on %s", names(on))
 		}
 	}

@@ -47,7 +47,7 @@ func TestLocalOnly_restrictsImagesThatNoRegistryHas(t *testing.T) {
 			}
 			c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 			for range 2 { // the second time from the cache
-				if on, err := c.Images.LocalOnly(t.Context(), tc.ref); err != nil || names(on) != tc.want {
+				if on, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning(tc.ref)); err != nil || names(on) != tc.want {
 					t.Errorf("restricted to %q, %v, want %q", names(on), err, tc.want)
 				}
 			}
@@ -59,19 +59,19 @@ func TestLocalOnly_followsChanges(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	engines[0].AddImage(enginetest.Image{Tags: []string{"web:1"}})
 	c := enginetest.Cluster(t, clustertest.Fast(), engines...)
-	if on, err := c.Images.LocalOnly(t.Context(), "web:1"); err != nil || names(on) != "n1" {
+	if on, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning("web:1")); err != nil || names(on) != "n1" {
 		t.Fatalf("on %s, %v", names(on), err)
 	}
 	engines[1].AddImage(enginetest.Image{Tags: []string{"web:1"}})
 	c.RefreshImages(t.Context(), c.ByAddress()[engines[1].Address()])
-	if on, err := c.Images.LocalOnly(t.Context(), "web:1"); err != nil || on != nil {
+	if on, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning("web:1")); err != nil || on != nil {
 		t.Errorf("on every engine, but restricted to %s, %v", names(on), err)
 	}
 	for _, e := range engines {
 		e.Down()
 	}
 	enginetest.WaitUnhealthy(t, c, 2)
-	if _, err := c.Images.LocalOnly(t.Context(), "web:1"); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "does not answer") {
+	if _, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning("web:1")); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "does not answer") {
 		t.Errorf("on no engine that answers: %v", err)
 	}
 }

@@ -72,7 +72,7 @@ func (im *Images) resolveImageBounds(m *imageMatch) error {
 }
 
 func (im *Images) imageCreated(name string) (int64, error) {
-	found, _, err := im.findImage(name)
+	found, _, err := im.meantHolders(name)
 	if err != nil {
 		return 0, err
 	}

@@ -4,9 +4,33 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/state"
 )
+
+// LabelImage is on containers that were created by an ID or a digest in place of a name. It has the
+// name, the ID of its image in the cluster, and the reference that the engine got, separated by spaces.
+const LabelImage = "skep.image"
+
+// Label returns the value of LabelImage for a container that is created with this reference, or "".
+func (m *Meaning) Label(sent string) string {
+	if !m.named || sent == m.ref.given {
+		return ""
+	}
+	return m.ref.given + " " + m.images[0].ID + " " + sent
+}
+
+// Requested returns the name and the ID in a container's LabelImage. They are empty if it has none of
+// its own: an image that is committed from a container has its labels.
+func Requested(c *engine.Container) (name, id string) {
+	name, rest, _ := strings.Cut(c.Labels[LabelImage], " ")
+	id, sent, _ := strings.Cut(rest, " ")
+	if sent == "" || sent != c.Image {
+		return "", ""
+	}
+	return name, id
+}
 
 // Names finds the image names to show for containers. Images that skep copies to an engine
 // have no name there, so the engine shows an ID where clients expect the name they gave.
@@ -18,9 +42,12 @@ type Names struct {
 // Names returns a lookup of image names for containers, which is for a single response.
 func (im *Images) Names() Names { return Names{images: im} }
 
-// name returns the name that other engines have for the container's image, or "" if the
-// container's own engine shows the right one.
+// name returns the name that was asked for, or else one that other engines have for the container's
+// image, or "" if the container's own engine shows the right one.
 func (s *Names) name(found *state.Container) string {
+	if name, _ := Requested(found.Container); name != "" {
+		return name
+	}
 	if !strings.HasPrefix(found.Image, "sha256:") {
 		return ""
 	}
@@ -46,7 +73,7 @@ func (im *Images) tagOf(id string) string {
 			continue
 		}
 		tag := shortTag(img.RepoTags)
-		if tag != "" && (im.cluster.Trusted(e) || containsID(im.accepted(parseImageRef(tag)), id)) {
+		if tag != "" && (im.cluster.Trusted(e) || containsID(im.Meaning(tag).images, id)) {
 			return tag
 		}
 	}

@@ -15,20 +15,18 @@ import (
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// registryDigests returns the digests under which the image can be pulled from the repository
-// of r. If the image's ID is its manifest digest, it returns only that ID, which does not mean
-// that a registry has the image.
-func (r imageRef) registryDigests(img *engine.Image) []string {
+// provenDigest returns the digest that an image has in the repository of r, or "". An ID that is a
+// manifest's digest is listed as one, too, but does not mean that a registry has the image.
+func (r imageRef) provenDigest(img *engine.Image) string {
 	if idIsManifest(img) {
-		return []string{img.ID}
+		return ""
 	}
-	var all []string
 	for _, d := range img.RepoDigests {
 		if repository, digest, _ := strings.Cut(d, "@"); repository == r.repository() {
-			all = append(all, digest)
+			return digest
 		}
 	}
-	return all
+	return ""
 }
 
 // repository returns the name without tag and digest, or "" if the reference is not a valid
@@ -59,13 +57,10 @@ func (o *imageOrigins) inRegistry(ctx context.Context, ref imageRef, h imageHold
 	if !idIsManifest(h.image) {
 		return false // the image list would show it
 	}
-	key := imageName{h.image.ID, ref.repository()}
-	o.mu.Lock()
-	known := o.known[key]
-	o.mu.Unlock()
-	if known {
+	if o.isKnown(ref, h.image) {
 		return true
 	}
+	key := imageName{h.image.ID, ref.repository()}
 	ctx, cancel := context.WithTimeout(ctx, fanout.AnswerTimeout)
 	defer cancel()
 	var repositories []string
@@ -78,13 +73,24 @@ func (o *imageOrigins) inRegistry(ctx context.Context, ref imageRef, h imageHold
 	if !slices.ContainsFunc(repositories, same) {
 		return false
 	}
+	o.add(key)
+	return true
+}
+
+// isKnown is like inRegistry, but does not ask an engine.
+func (o *imageOrigins) isKnown(ref imageRef, img *engine.Image) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.known[imageName{img.ID, ref.repository()}]
+}
+
+func (o *imageOrigins) add(key imageName) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.known == nil || len(o.known) >= maxOrigins {
 		o.known = map[imageName]bool{}
 	}
 	o.known[key] = true
-	return true
 }
 
 var registryPort = regexp.MustCompile(`^([^/]+):[0-9]+/`)
@@ -111,8 +117,13 @@ func identityRepositories(ctx context.Context, h imageHolder) (repositories []st
 func eventRepositories(ctx context.Context, h imageHolder) (repositories []string) {
 	events, _ := state.PastEvents(ctx, h.Engine, time.Unix(0, 0), state.EngineNow(h.Engine))
 	for _, e := range events {
-		if e.Type == "image" && (e.Action == "pull" || e.Action == "push") {
-			repositories = append(repositories, e.Actor.Attributes["name"])
+		repository := parseImageRef(e.Actor.Attributes["name"]).repository()
+		switch {
+		case e.Type != "image":
+		case e.Action == "pull", e.Action == "push":
+			repositories = append(repositories, repository)
+		case e.Action == "tag" && e.Actor.ID == h.image.ID: // earlier events were about other images
+			repositories = slices.DeleteFunc(repositories, func(r string) bool { return r == repository })
 		}
 	}
 	return repositories

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -44,65 +44,52 @@ func (im *Images) PullImage(ctx context.Context, o PullOptions, emit Emit) error
 			Method: http.MethodPost, Path: "/images/create", Query: o.Query, Header: header, Version: o.Version,
 		}, reporter)
 	})
-	if len(failed) < len(engines) {
-		im.recordTrusted(ctx, nameRecord{Name: image, Pulled: true})
-	}
+	im.recordOn(ctx, nameRecord{Name: image, Pulled: true}, succeeded(engines, failed))
 	if err := imageJobError(failed, len(engines)); err != nil || len(skipped) == 0 {
 		return err
 	}
 	return emitStatus(emit, "Not pulled on nodes that do not need the registry login now: "+state.SomeOf(namesOf(skipped)))
 }
 
-// PullOn pulls an image on one engine to create a container. If other engines already
-// have an image with this name, that same image is pulled by digest, even if the tag now refers
-// to a newer one in the registry: a name must refer to the same image on all engines.
-func (im *Images) PullOn(ctx context.Context, e *engine.Engine, image, platform, auth string) error {
-	ref := parseImageRef(image)
+// PullOn pulls an image on one engine to create a container, and returns its reference there. If a name
+// means an image, that one is pulled by its digest: the tag may refer to a newer one in the registry.
+// It gets the name unless the engine has another image under it.
+func (im *Images) PullOn(ctx context.Context, e *engine.Engine, m *Meaning, platform, auth string) (string, error) {
+	ref := m.ref
 	if ref.familiar == "" {
-		_, err := reference.ParseNormalizedNamed(image) // explains why the name is invalid
-		return cmp.Or(err, noSuchImage(image))
+		_, err := reference.ParseNormalizedNamed(ref.given) // explains why the name is invalid
+		return "", cmp.Or(err, noSuchImage(ref.given))
 	}
 	header := http.Header{}
 	if auth != "" {
 		header.Set("X-Registry-Auth", auth)
 	}
-	known := im.knownDigests(ref)
-	if len(known) == 0 || slices.Contains(known, registryDigest(ctx, e, ref.familiar, header)) {
-		return pullImage(ctx, e, ref.familiar, platform, header)
+	if !m.named {
+		return ref.given, pullImage(ctx, e, ref.familiar, platform, header)
 	}
-	pinned := ref.repository() + "@" + known[0]
+	if img := m.on(e.Images()); img != nil && platform == "" && !m.NameFits(e) {
+		return img.ID, nil
+	}
+	digest := m.pullDigest()
+	if digest == "" {
+		return "", state.Errorf(errdefs.ErrNotFound, "no registry is known to have image %s with the ID %s",
+			ref.given, m.images[0].ID)
+	}
+	pinned := ref.repository() + "@" + digest
+	defer im.cluster.RefreshImages(ctx, e)
 	if err := pullImage(ctx, e, pinned, platform, header); err != nil {
-		return err
+		return "", err
+	}
+	if im.cluster.Trusted(e) {
+		im.origins.add(imageName{digest, ref.repository()})
+	}
+	// The name may have been given to another image during the pull.
+	if now := im.Meaning(ref.given); !m.NameFits(e) || !containsID(now.images, m.images[0].ID) {
+		return pinned, nil
 	}
 	tag := url.Values{"repo": {ref.repository()}, "tag": {strings.TrimPrefix(ref.familiar, ref.repository()+":")}}
-	return e.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/images/" + pinned + "/tag", Query: tag}, nil, nil)
-}
-
-// knownDigests returns the registry digests that trusted engines have for a tag.
-func (im *Images) knownDigests(ref imageRef) (known []string) {
-	if strings.Contains(ref.familiar, "@") {
-		return nil // the name contains the digest
-	}
-	for _, e := range im.cluster.TrustedEngines() {
-		if img := ref.byName(e.Images()); img != nil {
-			for _, digest := range ref.registryDigests(img) {
-				if !slices.Contains(known, digest) {
-					known = append(known, digest)
-				}
-			}
-		}
-	}
-	return known
-}
-
-// registryDigest returns the digest that a tag currently has in the registry, or "" if it
-// cannot be determined.
-func registryDigest(ctx context.Context, e *engine.Engine, name string, header http.Header) string {
-	var there struct{ Descriptor struct{ Digest string } }
-	if err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/distribution/" + name + "/json", Header: header}, nil, &there); err != nil {
-		return ""
-	}
-	return there.Descriptor.Digest
+	request := engine.Request{Method: http.MethodPost, Path: "/images/" + pinned + "/tag", Query: tag}
+	return ref.given, e.Call(ctx, request, nil, nil)
 }
 
 // pullImage pulls an image on one engine. It returns the error that the progress stream

@@ -62,7 +62,7 @@ func TestPullImage_reportsWhatMatters(t *testing.T) {
 			if !strings.HasPrefix(got, tc.want) || tc.want == "" && got != "" {
 				t.Errorf("error %q, want %q", got, tc.want)
 			}
-			if pulled := tc.faults[0] == nil; (len(c.Images.EnginesWith("web:1")) > 0) != pulled {
+			if pulled := tc.faults[0] == nil; (len(c.Images.EnginesWith(c.Images.Meaning("web:1"))) > 0) != pulled {
 				t.Errorf("the image is known: %t", !pulled)
 			}
 		})
@@ -110,7 +110,7 @@ func TestPullOn_pullsWhatOthersHave(t *testing.T) {
 		asked        string // the name that is pulled; "" for none
 	}{
 		"by name, if no engine has it":        {"web:1", "", "web:1"},
-		"by name, if that is the same":        {"web:1", current, "web:1"},
+		"by digest, if the name is the same":  {"web:1", current, current},
 		"by digest, if the name has moved":    {"docker.io/web:1", old, old},
 		"by digest, if that is what is given": {current, old, current},
 		"not by an invalid name":              {"Web", "", ""},
@@ -124,7 +124,8 @@ func TestPullOn_pullsWhatOthersHave(t *testing.T) {
 			engines[1].Publish(enginetest.Image{ID: imageID("c1"), Digests: []string{old}})
 			engines[1].Publish(enginetest.Image{ID: imageID("c2"), Tags: []string{"web:1"}, Digests: []string{current}})
 			c := sorted(t, multiengine.Config{}, engines...)
-			err := c.Images.PullOn(t.Context(), c.ByAddress()[engines[1].Address()], tc.image, "linux/arm64", "login")
+			to := c.ByAddress()[engines[1].Address()]
+			_, err := c.Images.PullOn(t.Context(), to, c.Images.Meaning(tc.image), "linux/arm64", "login")
 			want := "POST /images/create?" + url.Values{"fromImage": {tc.asked}, "platform": {"linux/arm64"}}.Encode()
 			asked := strings.Join(engines[1].Requests("POST /images/create"), " ")
 			if tc.asked == "" {

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -45,6 +46,9 @@ func familiarName(named reference.Named) string {
 	}
 	return reference.FamiliarString(reference.TagNameOnly(named))
 }
+
+// isImageID reports whether id has the form of a whole ID.
+func isImageID(id string) bool { return state.IsFullID(strings.TrimPrefix(id, "sha256:")) }
 
 // isID reports whether the reference has the form of an ID, at least as long as lists show it.
 func (r imageRef) isID() bool { return len(r.idPrefix) >= len("sha256:")+state.ShortIDLen }
@@ -139,13 +143,17 @@ func (im *Images) findImage(name string) (found []imageHolder, ref string, err e
 // ImageHolders returns the answering engines that should answer for an image, and the reference to
 // send to them. There is at least one engine if the error is nil.
 func (im *Images) ImageHolders(name string) (engines []*engine.Engine, ref string, err error) {
-	found, ref, err := im.findImage(name)
+	found, ref, err := im.meantHolders(name)
 	return enginesOf(im.mostTrusted(parseImageRef(name), found)), ref, err
 }
 
-// EnginesWith returns the answering engines that have an image which this reference may mean.
-func (im *Images) EnginesWith(name string) []*engine.Engine {
-	return enginesOf(im.holders(parseImageRef(name)))
+// EnginesWith returns the answering engines that have the meant image or, if the reference means
+// none, any image under it.
+func (im *Images) EnginesWith(m *Meaning) []*engine.Engine {
+	if m.named {
+		return enginesOf(holdersBy(im.cluster.Answering(), m.on))
+	}
+	return enginesOf(im.holders(m.ref))
 }
 
 func enginesOf(holders []imageHolder) (engines []*engine.Engine) {
@@ -164,7 +172,7 @@ func FamiliarName(name string) string { return parseImageRef(name).familiar }
 func (im *Images) HoldersOfAll(names []string) (engines []*engine.Engine, refs []string, err error) {
 	count := map[*engine.Engine]int{}
 	for _, name := range names {
-		found, ref, err := im.findImage(name)
+		found, ref, err := im.meantHolders(name)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return nil, nil, err
 		}
@@ -196,33 +204,51 @@ func (im *Images) PushHolders(name, tag string) ([]*engine.Engine, error) {
 	all := WithoutTag(pushed) == pushed && !strings.Contains(pushed, "@")
 	count := map[*engine.Engine]int{}
 	var engines []*engine.Engine
+	var outdated error // of the engine with most tags among those that would push an outdated image
+	mostOutdated := 0
 	for _, e := range im.cluster.Answering() {
-		count[e] = countNames(e.Images(), func(name string) bool {
+		tags := tagsOf(e.Images(), func(name string) bool {
 			return name == wanted || all && WithoutTag(name) == WithoutTag(wanted)
 		})
-		if count[e] > 0 {
-			engines = append(engines, e)
+		i := slices.IndexFunc(tags, func(tag string) bool { return !im.Meaning(tag).NameFits(e) })
+		switch {
+		case i >= 0 && len(tags) > mostOutdated:
+			outdated, mostOutdated = im.outdatedError(e, im.Meaning(tags[i])), len(tags)
+		case i < 0 && len(tags) > 0:
+			engines, count[e] = append(engines, e), len(tags)
 		}
 	}
 	if len(engines) == 0 || wanted == "" {
-		return nil, noSuchImage(pushed)
+		return nil, cmp.Or(outdated, noSuchImage(pushed))
 	}
 	slices.SortStableFunc(engines, func(a, b *engine.Engine) int { return count[b] - count[a] })
+	if !im.cluster.InSwarm() && count[engines[0]] < mostOutdated {
+		return nil, outdated // tags would be left out
+	}
 	if im.cluster.InSwarm() {
 		return im.pushTargets(engines, parseImageRef(pushed)), nil
 	}
 	return engines, nil
 }
 
-func countNames(set engine.ImageSet, is func(string) bool) (n int) {
+// outdatedError explains why an engine does not push its image of a name.
+func (im *Images) outdatedError(e *engine.Engine, m *Meaning) error {
+	if len(im.EnginesWith(m)) == 0 {
+		return cmp.Or(im.unreachable(m), noSuchImage(m.ref.given))
+	}
+	return state.Errorf(errdefs.ErrFailedPrecondition,
+		"node %s has an outdated image %s; run skep image copy %[2]s, and push again", e.Name(), m.ref.given)
+}
+
+func tagsOf(set engine.ImageSet, is func(string) bool) (tags []string) {
 	for _, img := range set.All {
 		for _, name := range img.RepoTags {
 			if is(name) {
-				n++
+				tags = append(tags, name)
 			}
 		}
 	}
-	return n
+	return tags
 }
 
 func noSuchImage(name string) error {
@@ -234,10 +260,14 @@ func noSuchImage(name string) error {
 func (im *Images) Descendants(names []string) map[string]bool {
 	ids := map[string]bool{}
 	for _, name := range names {
-		ref := parseImageRef(name)
+		m := im.Meaning(name)
+		find := m.ref.find
+		if m.named {
+			find = m.on
+		}
 		for _, e := range im.cluster.Engines() {
 			set := e.Images()
-			if img := ref.find(set); img != nil {
+			if img := find(set); img != nil {
 				addDescendants(set, img.ID, ids)
 			}
 		}

@@ -80,8 +80,8 @@ func TestHoldersOfAll_needOneEngineWithAll(t *testing.T) {
 
 func TestPushHolders_beginWithTheMostTags(t *testing.T) {
 	engines := enginetest.StartMany(t, 3)
-	engines[0].AddImage(enginetest.Image{Tags: []string{"web:1", "webber:1", "webber:2"}})
-	engines[1].AddImage(enginetest.Image{Tags: []string{"web:1", "web:2"}})
+	engines[0].AddImage(enginetest.Image{ID: imageID("1"), Tags: []string{"web:1", "webber:1", "webber:2"}})
+	engines[1].AddImage(enginetest.Image{ID: imageID("1"), Tags: []string{"web:1", "web:2"}})
 	engines[2].AddImage(enginetest.Image{Tags: []string{"r.io/web:1"}})
 	c := sorted(t, multiengine.Config{}, engines...)
 	for _, tc := range []struct{ name, tag, want string }{

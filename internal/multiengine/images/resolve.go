@@ -1,6 +1,11 @@
 package images
 
-import "context"
+import (
+	"context"
+	"slices"
+
+	"github.com/skep/skep/internal/docker/engine"
+)
 
 // Resolved is the image that a name means in the cluster: the one that `docker image inspect` shows.
 type Resolved struct {
@@ -17,20 +22,34 @@ type Resolved struct {
 // Resolve returns the image that a name means now. Its error is of kind errdefs.ErrNotFound if no
 // engine has one that counts.
 func (im *Images) Resolve(ctx context.Context, name string) (Resolved, error) {
-	ref := parseImageRef(name)
-	var r Resolved
-	for _, image := range im.accepted(ref) {
-		r.IDs = append(r.IDs, image.ID)
+	im.cluster.RefreshEach(ctx, "images", im.cluster.TrustedEngines(), (*engine.Engine).RefreshImages)
+	im.RecordChanges(ctx)
+	m := im.decide(parseImageRef(name))
+	if len(m.images) == 0 {
+		return Resolved{}, noSuchImage(name)
 	}
-	if len(r.IDs) == 0 {
-		return r, noSuchImage(name)
+	r := Resolved{IDs: m.ids(), Digest: m.digest}
+	switch {
+	case !m.named:
+		r.Local = r.Digest == "" // an ID
+	case m.record.isLocal():
+		r.Local = m.digest == m.record.Digest // a new digest is the trace of a push
+	case r.Digest == "":
+		r.Digest = im.manifestInRegistry(ctx, m)
+		// An image without a name does not show its store.
+		showsDigests := func(img *engine.Image) bool { return !idIsManifest(img) && shortTag(img.RepoTags) != "" }
+		r.Local = r.Digest == "" && !m.record.Pulled && slices.ContainsFunc(m.listed, showsDigests)
 	}
-	for _, h := range im.trusted(im.holders(ref)) {
-		digests := ref.registryDigests(h.image)
-		if len(digests) > 0 && (!idIsManifest(h.image) || im.origins.inRegistry(ctx, ref, h)) {
-			r.Digest = digests[0]
+	return r, nil
+}
+
+// manifestInRegistry returns the image's ID in containerd's store if it is known to be a digest in
+// the name's repository, else "".
+func (im *Images) manifestInRegistry(ctx context.Context, m *Meaning) string {
+	for _, h := range holdersBy(im.cluster.TrustedEngines(), m.on) {
+		if idIsManifest(h.image) && (m.record.Pulled || h.Answers() && im.origins.inRegistry(ctx, m.ref, h)) {
+			return h.image.ID
 		}
 	}
-	r.Local = r.Digest == ""
-	return r, nil
+	return ""
 }

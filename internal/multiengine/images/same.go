@@ -15,8 +15,19 @@ import (
 // time. Images without a name cannot be matched.
 
 // idIsManifest reports whether the ID of an image with a name is the digest of its manifest.
-func idIsManifest(img *engine.Image) bool {
-	return slices.ContainsFunc(img.RepoDigests, func(d string) bool { return strings.HasSuffix(d, "@"+img.ID) })
+func idIsManifest(img *engine.Image) bool { return hasDigest(img, img.ID) }
+
+// hasDigest reports whether an image has this digest in any repository.
+func hasDigest(img *engine.Image, digest string) bool {
+	return slices.ContainsFunc(img.RepoDigests, func(d string) bool { return strings.HasSuffix(d, "@"+digest) })
+}
+
+// sharesDigest reports whether a and b are one image of a registry, possibly for different platforms.
+func sharesDigest(a, b *engine.Image) bool {
+	return slices.ContainsFunc(a.RepoDigests, func(d string) bool {
+		_, digest, _ := strings.Cut(d, "@")
+		return strings.HasPrefix(digest, "sha256:") && hasDigest(b, digest)
+	})
 }
 
 // matchKeys returns the keys by which the same image is recognized under its other ID.
@@ -33,6 +44,11 @@ func matchKeys(img *engine.Image) (keys []string) {
 		}
 	}
 	return keys
+}
+
+// matchKeys is like the function, for the tags that are listed.
+func (i *mergedImage) matchKeys() []string {
+	return matchKeys(&engine.Image{RepoTags: i.tags, RepoDigests: i.RepoDigests, Created: i.Created})
 }
 
 // sameImage reports whether a and b are the same image, possibly with different IDs.
@@ -59,7 +75,7 @@ func joinSameImages(merged []*mergedImage) []*mergedImage {
 		if isManifest(m) {
 			continue
 		}
-		for _, key := range matchKeys(m.Image) {
+		for _, key := range m.matchKeys() {
 			if byKey[key] == nil {
 				byKey[key] = m
 			}
@@ -69,7 +85,7 @@ func joinSameImages(merged []*mergedImage) []*mergedImage {
 		if !isManifest(m) {
 			return false
 		}
-		for _, key := range matchKeys(m.Image) {
+		for _, key := range m.matchKeys() {
 			if twin := byKey[key]; twin != nil {
 				twin.tags, twin.digests = addNames(twin.tags, m.tags), addNames(twin.digests, m.digests)
 				twin.leaf = twin.leaf || m.leaf

@@ -32,11 +32,11 @@ func TestSameImage_isOneInListsAndForItsID(t *testing.T) {
 		if err := c.Images.TagImage(t.Context(), ref, url.Values{"repo": {"web"}, "tag": {"2"}}, apiversion.Version{}); err != nil {
 			t.Fatal(err)
 		}
-		if on := names(c.Images.EnginesWith("web:2")); on != "n1 n2" {
+		if on := names(c.Images.EnginesWith(c.Images.Meaning("web:2"))); on != "n1 n2" {
 			t.Errorf("%s: tagged on %s", ref, on)
 		}
 		removed, err := c.Images.RemoveImage(t.Context(), ref, url.Values{"force": {"1"}}, apiversion.Version{})
-		if on := names(c.Images.EnginesWith("web:1")); err != nil || on != "" || strings.Count(string(removed), `"web:1"`) != 1 {
+		if on := names(c.Images.EnginesWith(c.Images.Meaning("web:1"))); err != nil || on != "" || strings.Count(string(removed), `"web:1"`) != 1 {
 			t.Errorf("%s: still on %q, %v, removed %s", ref, on, err, removed)
 		}
 	}

@@ -35,31 +35,19 @@ type source struct {
 	image acceptedImage
 }
 
-// sources returns the engines from which to copy an image for a platform, the best first. All have
-// the same image, and there is at least one if the error is nil.
-func (im *Images) sources(ctx context.Context, name string, platform ocispec.Platform) ([]source, error) {
-	if !im.cluster.InSwarm() {
-		found, _, err := im.findImage(name)
-		if err != nil {
-			return nil, err
-		}
-		return []source{{found[0].Engine, acceptedImage{ID: found[0].image.ID}}}, nil
-	}
-	ref := parseImageRef(name)
-	return im.sourcesOf(ctx, ref, im.accepted(ref), platform)
-}
-
-// sourcesOf is like sources, for the first of some images that runs on the platform.
+// sourcesOf returns the engines from which to copy the first of some images that runs on a platform, the
+// best first. There is at least one if the error is nil.
 func (im *Images) sourcesOf(
-	ctx context.Context, ref imageRef, images []acceptedImage, platform ocispec.Platform,
+	ctx context.Context, m *Meaning, images []acceptedImage, platform ocispec.Platform,
 ) ([]source, error) {
 	var unsuitable error
 	for _, image := range images {
-		holders := holdersBy(im.cluster.Answering(), func(s engine.ImageSet) *engine.Image { return s.ByID(image.ID) })
-		holders = im.trustedFirst(holders)
+		holders := im.trustedFirst(holdersOfID(im.cluster.Answering(), image.ID))
 		var found []source
 		for _, h := range holders[:min(len(holders), maxSources)] {
-			if err := checkPlatform(ctx, h, platform); err != nil {
+			// Without a swarm, an image that is emulated on one engine may be on others like it.
+			alike := !im.cluster.InSwarm() && len(images) == 1 && samePlatform(platformOf(h.Engine, ""), platform)
+			if err := checkPlatform(ctx, h, platform); err != nil && !alike {
 				unsuitable = &sourceError{h.Name(), err}
 				continue
 			}
@@ -72,18 +60,23 @@ func (im *Images) sourcesOf(
 	if unsuitable != nil {
 		return nil, unsuitable
 	}
-	return nil, im.noSource(ctx, ref, images)
+	return nil, im.noSource(ctx, m)
 }
 
 // noSource returns the reason why no engine can provide an image.
-func (im *Images) noSource(ctx context.Context, ref imageRef, accepted []acceptedImage) error {
+func (im *Images) noSource(ctx context.Context, m *Meaning) error {
+	ref := m.ref
+	if m.named {
+		gone := state.Errorf(errdefs.ErrNotFound, "no node has image %s with the ID %s any more", ref.given, m.images[0].ID)
+		return cmp.Or(im.unreachable(m), gone)
+	}
 	holders := im.holders(ref)
 	if len(holders) == 0 {
 		return noSuchImage(ref.given)
 	}
 	h := holders[0]
 	text := fmt.Sprintf("image %s is not copied from worker %s, because no manager has accepted that image; ", ref.given, h.Name())
-	pulled := !idIsManifest(h.image) && len(ref.registryDigests(h.image)) > 0 || im.origins.inRegistry(ctx, ref, h)
+	pulled := im.wasPulled(ctx, ref, h)
 	if strings.Contains(ref.familiar, "@") {
 		return state.Errorf(errdefs.ErrFailedPrecondition, "%srun docker pull %s on a manager; without the registry, "+
 			"give the image a name with docker tag %s NAME, and use that", text, ref.given, h.image.ID)
@@ -92,10 +85,12 @@ func (im *Images) noSource(ctx context.Context, ref imageRef, accepted []accepte
 		return state.Errorf(errdefs.ErrFailedPrecondition,
 			"%srun docker pull %s on a manager, or skep image copy %[2]s", text, ref.given)
 	}
-	if len(accepted) > 0 {
-		return state.Errorf(errdefs.ErrUnavailable, "no node that answers has image %s with the ID %s", ref.given, accepted[0].ID)
-	}
 	return &unacceptedError{text + "to accept it, run: skep image copy " + ref.given}
+}
+
+// wasPulled reports whether an engine knows that its image is in the repository of a name.
+func (im *Images) wasPulled(ctx context.Context, ref imageRef, h imageHolder) bool {
+	return ref.provenDigest(h.image) != "" || im.origins.inRegistry(ctx, ref, h)
 }
 
 // unacceptedError is returned for an image that is only on workers, and in no registry.
@@ -120,6 +115,24 @@ func platformOf(e *engine.Engine, asked string) ocispec.Platform {
 		asked = id.Architecture
 	}
 	return imagearchive.ParsePlatform(id.OSType + "/" + asked)
+}
+
+func samePlatform(a, b ocispec.Platform) bool {
+	return a.OS == b.OS && a.Architecture == b.Architecture
+}
+
+// SamePlatform reports whether two engines run the same images. They may spell an architecture differently.
+func SamePlatform(a, b *engine.Engine) bool {
+	return samePlatform(platformOf(a, ""), platformOf(b, ""))
+}
+
+// isOtherPlatform reports whether a copy has failed because the image is for another platform.
+func isOtherPlatform(err error) bool {
+	refused, ok := errors.AsType[*sourceError](err)
+	if ok {
+		_, ok = errors.AsType[*imagearchive.PlatformError](refused.err)
+	}
+	return ok
 }
 
 // checkPlatform returns an error if an engine reports that its image does not run on a platform.

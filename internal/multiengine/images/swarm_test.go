@@ -177,7 +177,7 @@ func TestSwarm_copiesNoImageOfAnotherPlatform(t *testing.T) {
 			t.Errorf("n2 has loaded %q, %v", received(), err)
 		}
 	}
-	if _, err := c.Images.CopyTo(t.Context(), c.Engines()[1], "app:1", "linux/arm64"); err != nil {
+	if _, err := c.Images.CopyTo(t.Context(), c.Engines()[1], c.Images.Meaning("app:1"), "linux/arm64"); err != nil {
 		t.Errorf("with --platform: %v", err)
 	}
 }
@@ -191,11 +191,11 @@ func TestSwarm_aWorkersImageDecidesNothingElsewhere(t *testing.T) {
 	engines[2].AddImage(enginetest.Image{ID: app.ID()})
 	engines[2].Publish(enginetest.Image{Tags: []string{"nginx:latest"}, Digests: []string{"nginx@" + imageID("e")}})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	err := c.Images.PullOn(t.Context(), c.Engines()[2], "nginx", "", "")
+	_, err := c.Images.PullOn(t.Context(), c.Engines()[2], c.Images.Meaning("nginx"), "", "")
 	if got := engines[2].Requests("POST /images/create"); err != nil || len(got) != 1 || strings.Contains(got[0], "01d") {
 		t.Errorf("n3 received %q, %v", got, err)
 	}
-	if by, err := c.Images.LocalOnly(t.Context(), "redis"); by != nil || err != nil {
+	if by, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning("redis")); by != nil || err != nil {
 		t.Errorf("containers of redis must run on %v, %v", by, err)
 	}
 	if _, err := c.Images.RemoveImage(t.Context(), "mine:1", nil, c.APIVersion()); err != nil || !engines[2].HasImage(app.ID()) {
@@ -242,5 +242,39 @@ func TestSwarm_givesALoginOnlyToNodesThatNeedIt(t *testing.T) {
 	}
 	if searchers, err := c.AnyEngines(); err != nil || len(searchers) != 1 || searchers[0].Name() != "n1" {
 		t.Errorf("a search goes to %v, %v", searchers, err)
+	}
+}
+
+func TestBringImage_choosesAmongIDs(t *testing.T) {
+	arm := at.Image{Layer: "app", Architecture: "arm64"}
+	engines := enginetest.StartMany(t, 4)
+	hold(engines[0], named(arm, "app:1"), arm)
+	hold(engines[1], enginetest.Image{ID: app.ID()}, app)
+	hold(engines[3], named(forged, "app:1"), forged)
+	received := receive(engines[2])
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	got, err := c.Images.BringImage(t.Context(), engines[2].Address(), "app:1", []string{arm.ID(), app.ID()})
+	if err != nil || got != (images.Brought{ID: app.ID()}) || !isApp(received()) {
+		t.Errorf("for its platform, n3 got %+v, %v", got, err)
+	}
+	receive(engines[3])
+	got, err = c.Images.BringImage(t.Context(), engines[3].Address(), "app:1", []string{arm.ID()})
+	if err != nil || got != (images.Brought{ID: forged.ID(), Own: true}) {
+		t.Errorf("without an image for its platform, n4 got %+v, %v", got, err)
+	}
+	_, err = c.Images.BringImage(t.Context(), engines[3].Address(), "app:1", []string{imageID("e")})
+	if !errdefs.IsNotFound(err) || !strings.Contains(err.Error(), "app:1 with the ID "+imageID("e")) {
+		t.Errorf("an image that is gone: %v", err)
+	}
+}
+
+func TestBringImage_findsTheImageInTheOtherStore(t *testing.T) {
+	engines, twin := enginetest.StartMany(t, 2), imageID("c")
+	engines[0].AddImage(enginetest.Image{ID: app.ID(), Tags: []string{"app:1"}, Created: 7})
+	engines[1].AddImage(enginetest.Image{ID: twin, Tags: []string{"app:1"}, Created: 7, Digests: []string{"app@" + twin}})
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	got, err := c.Images.BringImage(t.Context(), engines[1].Address(), "app:1", []string{app.ID()})
+	if err != nil || got != (images.Brought{ID: twin}) || len(engines[0].Requests("GET /images/get")) > 0 {
+		t.Errorf("n2 got %+v, %v", got, err)
 	}
 }

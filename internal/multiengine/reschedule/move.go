@@ -165,6 +165,7 @@ func (s *Rescheduler) replacementRequest(of ContainerRecord) (*create.Request, e
 	if err != nil {
 		return nil, err
 	}
+	r.PinImage(of.Image)
 	return r, s.restrictToNetworks(r, of)
 }
 

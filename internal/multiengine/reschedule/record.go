@@ -1,6 +1,7 @@
 package reschedule
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/create"
+	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -35,6 +37,8 @@ type ContainerRecord struct {
 	// Body is the body of the create request. It is empty until the container has been
 	// inspected.
 	Body json.RawMessage
+	// Image is the one that the name in Body meant. It is zero if that is not known, or Body has no name.
+	Image images.Pin `json:",omitzero"`
 	// APIVersion and Platform are those of the create request; only set in a swarm.
 	APIVersion apiversion.Version `json:",omitzero"`
 	Platform   string             `json:",omitzero"`
@@ -65,6 +69,10 @@ func (r *ContainerRecord) update(e *engine.Engine, c *engine.Container) {
 	r.ID, r.SwarmID, r.Name, r.Created = c.ID, c.Labels[state.LabelSwarmID], c.Name(), c.Created
 	r.Generation = state.Generation(c.Labels)
 	r.observe(c)
+	if len(r.Image.IDs) == 0 {
+		requested, _ := images.Requested(c)
+		r.Image = images.PinOf(e, c, cmp.Or(requested, c.Image))
+	}
 	r.EngineName, r.EngineAddress = e.Name(), e.Address().String()
 	if id := e.Identity(); id != nil {
 		r.EngineID, r.EngineCPUs = id.ID, id.CPUs
@@ -177,7 +185,7 @@ func endpointSettings(shown, known map[string]json.RawMessage, own string, host 
 func newRecord(e *engine.Engine, id string, r *create.Request, sent *rawjson.Object) ContainerRecord {
 	rec := ContainerRecord{
 		ID: id, SwarmID: r.SwarmID, Name: r.Name, Generation: state.Generation(r.Labels),
-		EngineName: e.Name(), EngineAddress: e.Address().String(), Created: state.EngineNow(e),
+		EngineName: e.Name(), EngineAddress: e.Address().String(), Created: state.EngineNow(e), Image: r.Image(),
 	}
 	if identity := e.Identity(); identity != nil {
 		rec.EngineID, rec.EngineCPUs = identity.ID, identity.CPUs

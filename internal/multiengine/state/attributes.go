@@ -100,6 +100,7 @@ func (c *Cluster) NodeAttributesChanged(address string) {
 	}
 	m.view.objectsChanged()
 	c.roster.mark(m)
+	c.changes.Add(1) // its role decides whether its images count
 	m.SetMaintenance(at.Unschedulable)
 }
 

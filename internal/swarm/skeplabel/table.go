@@ -112,6 +112,7 @@ var table = []Label{
 
 	{Task, OnContainer, "a task's ID", "marks the containers of tasks that skep has created", nil},
 	{"skep.generation", OnContainer, "a number", "how often the container has moved to another engine", nil},
+	{"skep.image", OnContainer, "a name and two IDs", "the image that was asked for, if the engine knows it by another name", nil},
 	{Network, OnNetwork, "the ID of a network of the swarm", "marks the engine's network that implements it", nil},
 	{FormerOf, OnContent, "the ID of a config or secret",
 		"marks its [former content](services.md#secrets-and-configs)", nil},

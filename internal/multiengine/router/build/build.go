@@ -23,13 +23,14 @@ func (b *Router) build(w http.ResponseWriter, r *http.Request, _ map[string]stri
 			return b.cluster.Builds.PlaceBuildKit(r.Context(), query)
 		}
 	}
-	b.cluster.Builds.RefreshUntrackedBuilds(r.Context())
+	b.cluster.SyncImages(r.Context())
 	place, err := find(query)
 	if err != nil {
 		return err
 	}
 	defer place.Release()
 	answerWhileReading(w)
+	defer b.cluster.Images.BeginBuild(place.Engine)(r.Context())
 	return dockerapi.Forward(w, r, place.Engine, "/build", dockerapi.ForwardOptions{
 		Query:    place.Query,
 		BodyRead: func() { b.cluster.RefreshImages(r.Context(), place.Engine) },

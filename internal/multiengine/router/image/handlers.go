@@ -118,6 +118,7 @@ func (i *Router) push(w http.ResponseWriter, r *http.Request, vars map[string]st
 	if err != nil {
 		return err
 	}
+	defer i.cluster.Images.RecordChanges(r.Context())
 	return forwardFirst(w, r, engines, "/images/"+vars["name"]+"/push", r.URL.Query())
 }
 

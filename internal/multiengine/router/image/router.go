@@ -49,7 +49,7 @@ func (i *Router) Routes() []dockerapi.Route {
 // BuildKit clients.
 func (i *Router) withBuildResults(h dockerapi.Handler) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		i.cluster.Builds.RefreshUntrackedBuilds(r.Context())
+		i.cluster.SyncImages(r.Context())
 		return h(w, r, vars)
 	}
 }
