@@ -221,7 +221,8 @@ func TestCreate_runsTheMeantImageOnANodeWithAnother(t *testing.T) {
 			if kept, _ := engines[1].Image("web"); kept.ID != old || len(engines[1].Requests(how)) != 1 {
 				t.Errorf("n2 has %s as web, after %q", kept.ID, engines[1].Requests("POST /images"))
 			}
-			list, err := c.Containers.List(t.Context(), containers.ListOptions{All: true, Filters: apifilter.New("ancestor=web")})
+			descendants := containers.ListOptions{All: true, Filters: apifilter.New("ancestor=web")}
+			list, err := c.Containers.List(t.Context(), descendants)
 			var entries bytes.Buffer
 			if err != nil || list.Write(&entries) != nil || strings.Count(entries.String(), `"Image":"web"`) != 2 {
 				t.Errorf("listed as %s, %v", &entries, err)
@@ -248,7 +249,8 @@ func TestCreate_usesTheOwnImageOfAnotherPlatformWithAWarning(t *testing.T) {
 	engines[1].AddImage(enginetest.Image{ID: "sha256:" + clustertest.ID("a"), Tags: []string{"web:1"}, Created: 1})
 	engines[1].Say("/info", map[string]any{"Architecture": "aarch64"})
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	answer, err := c.Creator.Create(t.Context(), create.Options{Body: []byte(`{"Image":"web:1","Env":["constraint:node==n2"]}`)})
+	body := []byte(`{"Image":"web:1","Env":["constraint:node==n2"]}`)
+	answer, err := c.Creator.Create(t.Context(), create.Options{Body: body})
 	if err != nil || !strings.Contains(string(answer), "the node's own image") {
 		t.Errorf("%s, %v", answer, err)
 	}

@@ -76,7 +76,9 @@ func (im *Images) copyTargets(nodes []string) (to []*engine.Engine, err error) {
 
 // acceptForCopy returns the images that a user means by asking for a copy. If only workers have an
 // image of that name, it is accepted, unless they have different ones.
-func (im *Images) acceptForCopy(ctx context.Context, m *Meaning, found []imageHolder, emit Emit) ([]acceptedImage, error) {
+func (im *Images) acceptForCopy(
+	ctx context.Context, m *Meaning, found []imageHolder, emit Emit,
+) ([]acceptedImage, error) {
 	first, ref := found[0], m.ref
 	images := []acceptedImage{{ID: first.image.ID}}
 	if !im.cluster.InSwarm() {

@@ -71,7 +71,8 @@ func TestLocalOnly_followsChanges(t *testing.T) {
 		e.Down()
 	}
 	enginetest.WaitUnhealthy(t, c, 2)
-	if _, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning("web:1")); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "does not answer") {
+	_, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning("web:1"))
+	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "does not answer") {
 		t.Errorf("on no engine that answers: %v", err)
 	}
 }

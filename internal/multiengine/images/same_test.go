@@ -36,7 +36,8 @@ func TestSameImage_isOneInListsAndForItsID(t *testing.T) {
 			t.Errorf("%s: tagged on %s", ref, on)
 		}
 		removed, err := c.Images.RemoveImage(t.Context(), ref, url.Values{"force": {"1"}}, apiversion.Version{})
-		if on := names(c.Images.EnginesWith(c.Images.Meaning("web:1"))); err != nil || on != "" || strings.Count(string(removed), `"web:1"`) != 1 {
+		on := names(c.Images.EnginesWith(c.Images.Meaning("web:1")))
+		if err != nil || on != "" || strings.Count(string(removed), `"web:1"`) != 1 {
 			t.Errorf("%s: still on %q, %v, removed %s", ref, on, err, removed)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 
 // moveAfterANewRelease runs db on n2, gives its image's name to a new image everywhere, and lets n2 fail.
 func moveAfterANewRelease(s swarmTest, start func() *multiengine.Cluster) {
-	had := enginetest.Image{ID: "sha256:" + clustertest.ID("1"), Digests: []string{"busybox@sha256:" + clustertest.ID("d")}}
+	pinned := "busybox@sha256:" + clustertest.ID("d")
+	had := enginetest.Image{ID: "sha256:" + clustertest.ID("1"), Digests: []string{pinned}}
 	s.n3.Publish(had)
 	had.Tags = []string{"busybox:latest"}
 	s.n1.AddImage(had)
