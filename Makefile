@@ -99,7 +99,7 @@ test-unit: setup-tests build
 
 # The longest packages start first, and with them those that mostly wait for timeouts: at the end they
 # would leave the processors idle. TestSmoke is part of TestServices.
-INTEGRATION = ./test/virtualengine ./test/swarm ./test/ha ./test/stores ./test/volumes ./test/docs ./test/upgrade ./test/network \
+INTEGRATION = ./test/virtualengine ./test/swarm ./test/network ./test/docs ./test/upgrade ./test/ha ./test/stores ./test/volumes \
 	  $$($(GO) list ./test/... | grep -vE '/test/(ui|takeover)$$')
 test-integration: setup-tests build
 	$(WITH_ENGINE) $(GOTEST) -count=1 -p 4 -parallel 2 -timeout 30m -skip '^TestSmoke$$' $(INTEGRATION)

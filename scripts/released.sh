@@ -9,7 +9,8 @@ commit=$(git rev-parse --quiet --verify "$1^{commit}") || {
 	echo "skep: this clone has no commit $1; to get all of them: git fetch --unshallow --tags" >&2
 	exit 1
 }
-program=$PWD/bin/released/$commit/skep
+# Outside of the checkout, so that a new one need not build it again.
+program=${XDG_CACHE_HOME:-$HOME/.cache}/skep/released/$commit/skep
 if [ ! -x "$program" ]; then
 	source=$(mktemp -d)
 	trap 'rm -rf "$source"' EXIT

@@ -14,6 +14,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 const (
@@ -28,7 +29,7 @@ const (
 )
 
 func (c *cluster) enginesFail(t *testing.T) {
-	for _, f := range []struct {
+	for i, f := range []struct {
 		name          string
 		breaks, mends func(*lab.Lab, context.Context, ...string) error
 	}{
@@ -36,7 +37,12 @@ func (c *cluster) enginesFail(t *testing.T) {
 		{"an engine hangs", (*lab.Lab).Pause, (*lab.Lab).Unpause},
 		{"an engine is cut off", (*lab.Lab).Cut, (*lab.Lab).Reconnect},
 	} {
-		t.Run(f.name, func(t *testing.T) { c.loseEngine(t, f.breaks, f.mends) })
+		t.Run(f.name, func(t *testing.T) {
+			if i > 0 {
+				longtest.Only(t) // the usual run has these failures in test/virtualengine, with one manager
+			}
+			c.loseEngine(t, f.breaks, f.mends)
+		})
 	}
 }
 

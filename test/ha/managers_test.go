@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // TestManagers injects failures of managers and their stores, one after the other. Different stores
@@ -26,12 +27,14 @@ func TestManagers(t *testing.T) {
 		c.storeFails(t)
 	})
 	t.Run("zookeeper", func(t *testing.T) {
+		longtest.Only(t) // the usual run has TestZookeeper_conformance
 		t.Parallel()
 		c := s.newCluster(t, startZooKeeper(t), 2)
 		t.Run("kill -9 of the primary", c.killPrimary)
 		c.storeFails(t)
 	})
 	t.Run("consul", func(t *testing.T) {
+		longtest.Only(t) // the usual run has the tests of kvstore/consul
 		t.Parallel()
 		c := s.newCluster(t, startConsul(t), 2)
 		t.Run("kill -9 of the primary", c.killPrimary)

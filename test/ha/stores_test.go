@@ -13,16 +13,14 @@ import (
 )
 
 // storeFails stops the store in all ways. To the managers, a store that hangs and one behind a cut
-// network are alike, so the usual run tests one of them, and only with etcd.
+// network are alike, so the usual run tests one of them.
 func (c *cluster) storeFails(t *testing.T) {
 	t.Run("the store is killed and comes back", func(t *testing.T) {
 		c.loseStore(t, c.store.scheme == "etcd", func(*testing.T) { c.store.server.Kill() }, c.store.server.Start)
 	})
-	if longtest.Enabled() || c.store.scheme == "etcd" {
-		t.Run("the store hangs", func(t *testing.T) {
-			c.loseStore(t, false, c.store.server.Pause, c.store.server.Resume)
-		})
-	}
+	t.Run("the store hangs", func(t *testing.T) {
+		c.loseStore(t, false, c.store.server.Pause, c.store.server.Resume)
+	})
 	if longtest.Enabled() {
 		c.disconnectStore(t)
 	}

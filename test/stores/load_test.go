@@ -27,6 +27,7 @@ const (
 // Not parallel, because the load would disturb tests that depend on time.
 
 func TestEtcd_keepsHundredsOfEnginesDespiteFailures(t *testing.T) {
+	longtest.Only(t)
 	testLoad(t, storetest.StartEtcd(t), "etcd://")
 }
 
@@ -35,20 +36,15 @@ func TestZookeeper_keepsHundredsOfEnginesDespiteFailures(t *testing.T) {
 	testLoad(t, storetest.StartZooKeeper(t), "zk://")
 }
 
-// loadEngines returns the number of engines in one store, each with its own connection. One in five
+// loadEngines is the number of engines in one store, each with its own connection. One in five
 // repeatedly leaves and returns.
-func loadEngines() int {
-	if longtest.Enabled() {
-		return 500
-	}
-	return 200
-}
+const loadEngines = 500
 
 // testLoad suspends, disconnects and kills the store while hundreds of engines announce themselves.
 // A manager's list must always contain the stable ones, must be correct in the end, and no
 // connections may leak.
 func testLoad(t *testing.T, store *storetest.Server, scheme string) {
-	count := loadEngines()
+	count := loadEngines
 	way := storetest.StartRelay(t, store.Address)
 	url := scheme + way.Address() + "/load"
 	manager := watchEntries(t, url, discovery.Options{Heartbeat: 2 * loadBeat})

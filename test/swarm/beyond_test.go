@@ -13,6 +13,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // gpus is a CDI file with two harmless devices that stand for GPUs.
@@ -191,6 +192,7 @@ func (w serviceTest) startOrder(t *testing.T, cli labtest.CLI) {
 
 // lasting tests what takes its time, all at once.
 func (w serviceTest) lasting(t *testing.T, cli labtest.CLI) {
+	longtest.Only(t) // the usual run has the unit tests of each, in virtual time
 	w.docker(cli, "node", "update", "--availability", "drain", "n2").ok(t)
 	w.service(t, cli, "spread", "--replicas", "4", "--constraint", "node.hostname!=n3", "--label", "skep.rebalance=2", image, "tiny", "sleep")
 	w.service(t, cli, "grown", "--constraint", "node.hostname!=n3", "--limit-memory", "64m", "--label", "skep.autoscale=1-2 memory=1%", image, "tiny", "sleep")

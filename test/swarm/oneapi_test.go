@@ -293,6 +293,7 @@ volumes:
 
 // compose starts and removes a project with the distribution's docker-compose.
 func (n *node) compose(t *testing.T) {
+	longtest.Only(t) // the usual run has test/clients
 	exe, err := exec.LookPath("docker-compose")
 	if err != nil {
 		t.Skipf("this distribution has no docker-compose: %v", err)
@@ -314,12 +315,10 @@ func (n *node) compose(t *testing.T) {
 		return string(out)
 	}
 	run("up", "-d")
-	if longtest.Enabled() { // as with skep manage, which test/virtualengine tests
-		if out := run("ps"); !strings.Contains(out, "Up") || !strings.Contains(out, "project") {
-			t.Errorf("docker-compose ps: %s", out)
-		}
-		run("up", "-d") // a second time changes nothing
+	if out := run("ps"); !strings.Contains(out, "Up") || !strings.Contains(out, "project") {
+		t.Errorf("docker-compose ps: %s", out)
 	}
+	run("up", "-d") // a second time changes nothing
 	if out := run("exec", "-T", "db", "tiny", "get", "http://web/"); !strings.Contains(out, "hello from") {
 		t.Errorf("one service does not reach the other: %s", out)
 	}

@@ -5,14 +5,19 @@ package swarm_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // TestStockEngines lets a node of skep and a stock engine join each other's swarm.
 func TestStockEngines(t *testing.T) {
 	s := newCluster(t, 2)
 	skep, engine := s.newNode(t, 1), s.newStockNode(2)
-	t.Run("managers of skep", func(t *testing.T) { joinSkep(t, skep, engine) })
-	skep.docker("swarm", "leave", "--force").ok(t)
+	t.Run("managers of skep", func(t *testing.T) {
+		longtest.Only(t) // the usual run has TestServicesOnStockEngines
+		joinSkep(t, skep, engine)
+		skep.docker("swarm", "leave", "--force").ok(t)
+	})
 	t.Run("managers of Docker", func(t *testing.T) { joinDocker(t, engine, skep) })
 }
 

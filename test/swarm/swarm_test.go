@@ -6,6 +6,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 const (
@@ -105,6 +107,7 @@ func TestSwarm(t *testing.T) {
 	})
 
 	step("rotated join tokens replace the old ones", func(t *testing.T) {
+		longtest.Only(t) // the usual run has the tests of manager/issuer
 		old := n1.token(t, "worker")
 		if fresh := n2.docker("swarm", "join-token", "--rotate", "-q", "worker").ok(t); fresh == old || fresh != n3.token(t, "worker") {
 			t.Errorf("the token was %s and is %s", old, fresh)
@@ -161,6 +164,7 @@ func TestSwarm(t *testing.T) {
 	})
 
 	step("without a quorum a manager reports an error, and recovers with the quorum", func(t *testing.T) {
+		longtest.Only(t) // the usual run has TestContainersSurviveFailures
 		leader, others := leaderOf(t, n1, n2, n3)
 		for _, n := range []*node{leader, others[0]} {
 			n.kill(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/node/backup"
+	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -68,11 +69,17 @@ func TestMain(m *testing.M) {
 }
 
 // TestUpgrade upgrades what runs on three engines from each release, and downgrades it again. Its
-// parts wait for most of the time, so they run in parallel.
+// parts wait for most of the time, so they run in parallel. Of releases before the newest, the usual
+// run only opens the data.
 func TestUpgrade(t *testing.T) {
-	for _, release := range strings.Fields(cmp.Or(os.Getenv(releasedVar), releases)) {
+	all := strings.Fields(cmp.Or(os.Getenv(releasedVar), releases))
+	for i, release := range all {
 		t.Run("from "+release, func(t *testing.T) {
 			c := newCluster(t, release)
+			if i < len(all)-1 && !longtest.Enabled() {
+				t.Run("data", func(t *testing.T) { testData(t, c) })
+				return
+			}
 			t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
 			t.Run("manage", func(t *testing.T) { testManage(t, c) })
 		})

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 const composeFile = `version: "2.4"
@@ -33,6 +35,7 @@ volumes:
 // TestCompose runs a project of two services through the manager, with each
 // version of Compose on this machine.
 func TestCompose(t *testing.T) {
+	longtest.Only(t) // the usual run has test/clients
 	u := newUser(t)
 	kinds := map[string][]string{
 		"the plugin docker compose": {u.cli.Path, "compose"},

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 const (
@@ -49,7 +50,11 @@ func TestFailure(t *testing.T) {
 	crash := failure{"loses its power", (*lab.Lab).Crash, (*lab.Lab).Start, false}
 	cut := failure{"is cut off", (*lab.Lab).Cut, (*lab.Lab).Reconnect, true}
 	u := newUser(t)
-	for _, broken := range []map[string]failure{{"n2": hang, "n3": cut}, {"n2": kill, "n3": crash}} {
+	pairs := []map[string]failure{{"n2": hang, "n3": cut}}
+	if longtest.Enabled() {
+		pairs = append(pairs, map[string]failure{"n2": kill, "n3": crash})
+	}
+	for _, broken := range pairs {
 		u.sub(fmt.Sprintf("n2 %s and n3 %s", broken["n2"].name, broken["n3"].name), func(u *user) {
 			u.cleanUp()
 			for _, node := range []string{"n1", "n2", "n3"} {
@@ -177,6 +182,7 @@ func TestFailure_powerCutEndsPausedContainers(t *testing.T) {
 // TestFailure_events compares the events that a listener at the manager gets
 // from an engine with those that the engine itself sends.
 func TestFailure_events(t *testing.T) {
+	longtest.Only(t) // the usual run has TestEvents_resumeWithoutLossOrDuplicates
 	u := newUser(t)
 	local := u.onEngine("n2")
 	u.sub("no event is lost or duplicated when the engine is restarted", func(u *user) {
@@ -272,6 +278,7 @@ func (u *user) changeID(machine string, id []byte) {
 }
 
 func TestFailure_identity(t *testing.T) {
+	longtest.Only(t) // the usual run has TestIdentity_ofAnotherEngineAtTheAddress
 	u := newUser(t)
 	u.run("--name", "keeper", "-e", "constraint:node==n3", "--restart", "always", tiny, "tiny", "sleep")
 	u.run("--name", "other", "-e", "constraint:node==n1", tiny, "tiny", "sleep")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // nodesWith returns the nodes whose engines have the image.
@@ -412,6 +413,7 @@ func TestImage_registry(t *testing.T) {
 // A node that hangs accepts connections and does not answer. The manager detects
 // this while the other nodes are working.
 func TestImage_whileANodeHangs(t *testing.T) {
+	longtest.Only(t) // the usual run has TestLoad_reportsAFailedEngine
 	u := newUser(t)
 	path := filepath.Join(u.t.TempDir(), "tiny.tar")
 	u.docker("tag", tiny, "spread:1").ok()

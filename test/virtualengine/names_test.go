@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // pathWords are names of containers and images that are also parts of the API's
@@ -14,6 +16,7 @@ import (
 var pathWords = []string{"v1", "v1.41", "json", "containers", "create", "images", "exec", "start", "logs", "prune", "container", "archive", "n1", "attach"}
 
 func TestNames_containersLikePathWords(t *testing.T) {
+	longtest.Only(t) // the usual run has TestContainers_mayBeNamedLikePartsOfPaths
 	u := newUser(t)
 	// One container is renamed to each of the names in turn, because starting a
 	// container is slow.
@@ -54,6 +57,7 @@ func TestNames_containersLikePathWords(t *testing.T) {
 }
 
 func TestNames_imagesLikePathWords(t *testing.T) {
+	longtest.Only(t) // the usual run has TestInspectAndHistory_findTheImageByAnyOfItsNames
 	u := newUser(t)
 	for _, name := range []string{"json:1", "v1:json", "containers:create", "a/b:1", "a/b/json:1", "images/json:v1.41", "localhost:5000/x/y:1", "get:load", "push", "history/json", "10.99.0.1:5000/json/history:get"} {
 		u.sub(name, func(u *user) {

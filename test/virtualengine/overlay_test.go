@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // gossipTime is the time limit for engines to agree on the endpoints of a
@@ -91,6 +92,7 @@ func TestOverlay_isOneNetworkOfAllEngines(t *testing.T) {
 		}
 	})
 	u.sub("a rescheduled container stays in it", func(u *user) {
+		longtest.Only(u.t) // it waits for the engines' gossip
 		u.run("--network", "wide", "--network-alias", "wanderer", "-e", "reschedule:on-node-failure", "-e", "constraint:node==~n3", "--name", "mover", tiny, "tiny", "serve")
 		first := u.nodeOf("mover")
 		equal(u.t, "node", first, "n3")
@@ -105,7 +107,7 @@ func TestOverlay_isOneNetworkOfAllEngines(t *testing.T) {
 	})
 	u.sub("rm removes it", func(u *user) {
 		u.docker("network", "rm", "wide").wantStatus(1)
-		u.docker("rm", "-f", "on-n1", "on-n2", "mover").ok()
+		u.docker(append([]string{"rm", "-f"}, strings.Fields(u.output("ps", "-aq"))...)...).ok()
 		u.eventually(gossipTime, func() error { // the engines' swarm may list a removed container for some time
 			return u.docker("network", "rm", "wide").checkStdout("wide\n")
 		})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 const noNodeError = "Unable to find a node that satisfies the following conditions"
@@ -146,6 +147,7 @@ func TestPlacement_affinities(t *testing.T) {
 }
 
 func TestPlacement_badExpressions(t *testing.T) {
+	longtest.Only(t) // engines have no part in this
 	u := newUser(t)
 	for _, expression := range []string{
 		"constraint:node==/", "constraint:node==/(/", "constraint:node", "constraint:node=n1", "constraint:", "constraint:==x", "constraint:a b==c",
@@ -314,6 +316,7 @@ func TestPlacement_resources(t *testing.T) {
 }
 
 func TestPlacement_strategies(t *testing.T) {
+	longtest.Only(t) // the usual run has TestPlace_ordersByStrategy
 	u := newUser(t)
 	count := func(u *user, args ...string) map[string]int {
 		nodes := map[string]int{}

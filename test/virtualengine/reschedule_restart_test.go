@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // A manager must reschedule containers of an engine that failed while the
 // manager was down, although that engine does not answer. The policy of one of
 // them is a label.
 func TestReschedule_afterAnEngineFailedWhileTheManagerWasDown(t *testing.T) {
+	longtest.Only(t) // the usual run has this in test/upgrade
 	u := newUser(t)
 	u.run("--name", "byenv", "-e", "reschedule:on-node-failure", "-e", "constraint:node==~n3", tiny, "tiny", "sleep")
 	u.run("--name", "bylabel", "--label", `com.docker.swarm.reschedule-policies=["on-node-failure"]`, "--label", `com.docker.swarm.constraints=["node==~n3"]`, tiny, "tiny", "sleep")
