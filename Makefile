@@ -99,7 +99,8 @@ test-unit: setup-tests build
 
 # The longest packages start first, and with them those that mostly wait for timeouts: at the end they
 # would leave the processors idle. TestSmoke is part of TestServices.
-INTEGRATION = ./test/virtualengine ./test/swarm ./test/network ./test/docs ./test/upgrade ./test/ha ./test/stores ./test/volumes \
+INTEGRATION = ./test/virtualengine ./test/swarm ./test/network ./test/docs ./test/upgrade ./test/images ./test/ha \
+	  ./test/stores ./test/volumes \
 	  $$($(GO) list ./test/... | grep -vE '/test/(ui|takeover)$$')
 test-integration: setup-tests build
 	$(WITH_ENGINE) $(GOTEST) -count=1 -p 4 -parallel 2 -timeout 30m -skip '^TestSmoke$$' $(INTEGRATION)
@@ -126,14 +127,14 @@ test-packages: packages
 # are tested on it by TestVersions. It is left out where that one cannot be had, unless CI=true.
 test-oldest: setup-tests build
 	DOCKERD="$$(scripts/engine.sh 20.10)" || { [ "$$CI" != true ]; exit; }; export DOCKERD; \
-	  $(GOTEST) -count=1 -p 1 -parallel 2 -timeout 30m \
-	  -run '^(TestRun_options|TestRun_ports|TestImage_saveLoadImport|TestNetwork|TestTasks|TestPorts|TestTakeover)$$' \
-	  ./test/virtualengine ./test/executor ./test/swarm ./test/takeover
+	  $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \
+	  -run '^(TestRun_options|TestRun_ports|TestImage_saveLoadImport|TestNetwork|TestTasks|TestPorts|TestImages|TestTakeover)$$' \
+	  ./test/virtualengine ./test/executor ./test/swarm ./test/images ./test/takeover
 
 # Randomized tests with new seeds, and much more of them; and tests on real engines that the others
 # have no time for. Takes hours.
 test-long: setup-tests build
-	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/network ./test/stores ./test/swarm ./test/upgrade ./test/virtualengine ./test/volumes
+	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/images ./test/network ./test/stores ./test/swarm ./test/upgrade ./test/virtualengine ./test/volumes
 
 # The share of internal/ that the tests of make test execute.
 coverage: setup-tests

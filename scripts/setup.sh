@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs what skep's demo needs and this machine lacks: a Docker Engine and
 # its command line, from the distribution. With the argument "tests" also etcd,
-# ZooKeeper and PostgreSQL, which the tests start by themselves, systemd's tools,
+# ZooKeeper, PostgreSQL and a registry, which the tests start by themselves, systemd's tools,
 # promtool, Chromium (350 MB), and the headers for what engine.sh builds. An engine
 # that is there is neither touched nor restarted.
 set -eu
@@ -14,6 +14,7 @@ if [ "${1:-}" = tests ]; then
 	command -v etcd >/dev/null || need="$need etcd-server"
 	[ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
 	ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || need="$need postgresql"
+	command -v docker-registry >/dev/null || need="$need docker-registry"
 	command -v systemd-socket-activate >/dev/null || need="$need systemd"
 	command -v chromium >/dev/null || need="$need chromium"
 	command -v promtool >/dev/null || need="$need prometheus"
@@ -53,13 +54,13 @@ fi
 [ -z "$wish" ] || ! known "$wish" || need="$need $wish"
 case $need in
 # What is for tests alone is not to run as a service.
-*etcd-server* | *zookeeper* | *prometheus* | *postgresql*) export RUNLEVEL=1 ;;
+*etcd-server* | *zookeeper* | *prometheus* | *postgresql* | *docker-registry*) export RUNLEVEL=1 ;;
 esac
 echo "skep: installing$need"
 # shellcheck disable=SC2086 # a list of packages
 apt-get install -y -qq --no-install-recommends $need >/dev/null
 # systemd knows no runlevel.
-for service in etcd-server:etcd prometheus:prometheus postgresql:postgresql; do
+for service in etcd-server:etcd prometheus:prometheus postgresql:postgresql docker-registry:docker-registry; do
 	case $need in
 	*${service%:*}*) [ ! -d /run/systemd/system ] || systemctl --quiet disable --now "${service#*:}.service" ;;
 	esac

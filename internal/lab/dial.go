@@ -16,3 +16,12 @@ func (l *Lab) Dial(ctx context.Context, to netip.AddrPort) (conn net.Conn, err e
 	})
 	return conn, err
 }
+
+// Listen accepts TCP connections in the lab's LAN, for a server that its machines use.
+func (l *Lab) Listen(ctx context.Context, at netip.AddrPort) (listener net.Listener, err error) {
+	err = inNetns(l.netns(Hub), func() error {
+		listener, err = new(net.ListenConfig).Listen(ctx, "tcp", at.String())
+		return err
+	})
+	return listener, err
+}

@@ -1,0 +1,154 @@
+// Update measures for how long a service with one replica is unavailable in a stop-first update to an image that
+// is slow to pull, with skep and with Docker's swarm mode.
+//
+//	make setup-tests build; sudo go run ./bench/update
+//
+// For each of the two, it starts a lab with a manager that runs no tasks, a worker, and a registry whose responses
+// are throttled. A client in the LAN requests the published port on the manager every 10 ms, each time with a new
+// connection. "unavailable" is the longest time between two responses. "update" is the time from the command to
+// the first response of the new task, and includes the pull.
+//
+// The goal is less than 3 s with a pull of 20 s. The labs are removed at the end.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/skep/skep/test/registry"
+)
+
+const (
+	// layerSize is the size in bytes of the layer that each release adds.
+	layerSize = 4 << 20
+	port      = 8080
+)
+
+func main() {
+	var b bench
+	flag.IntVar(&b.runs, "runs", 3, "number of updates")
+	flag.DurationVar(&b.pull, "pull", 20*time.Second, "how long the pull of a release takes")
+	flag.StringVar(&b.exe, "skep", "bin/skep", "the skep executable to measure (make build)")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := b.run(ctx)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench/update:", err)
+		os.Exit(1)
+	}
+}
+
+type bench struct {
+	runs int
+	pull time.Duration
+	exe  string
+
+	dir   string
+	hello registry.Layer // the program of all releases
+}
+
+func (b *bench) run(ctx context.Context) (err error) {
+	if b.runs < 1 || b.pull <= 0 {
+		return errors.New("-runs and -pull must be positive")
+	}
+	b.exe, err = filepath.Abs(b.exe)
+	if err != nil {
+		return err
+	}
+	b.dir, err = os.MkdirTemp("", "bup")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(b.dir)
+	if err := b.buildProgram(ctx); err != nil {
+		return err
+	}
+	fmt.Println("| | unavailable | update |\n|---|---|---|")
+	for _, product := range []struct {
+		name     string
+		withSkep bool
+	}{{"skep", true}, {"Docker's swarm mode", false}} {
+		gaps, updates, err := b.measure(ctx, product.withSkep)
+		if err != nil {
+			return fmt.Errorf("%s: %w", product.name, err)
+		}
+		fmt.Printf("| %s | %s | %s |\n", product.name, summary(gaps), summary(updates))
+	}
+	return nil
+}
+
+func (b *bench) buildProgram(ctx context.Context) error {
+	exe := filepath.Join(b.dir, "hello")
+	build := exec.CommandContext(ctx, "go", "build", "-o", exe, "./demo/hello")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", build, err, out)
+	}
+	content, err := os.ReadFile(exe)
+	if err != nil {
+		return err
+	}
+	b.hello, err = registry.NewLayer("hello", content)
+	return err
+}
+
+// measure returns, for each update in a new swarm, the longest time without a response and its duration.
+func (b *bench) measure(ctx context.Context, withSkep bool) (gaps, updates []time.Duration, err error) {
+	s := &swarm{exe: b.exe, dir: filepath.Join(b.dir, strconv.FormatBool(withSkep)), withSkep: withSkep}
+	defer func() { err = errors.Join(err, s.remove()) }()
+	if err := s.start(ctx); err != nil {
+		return nil, nil, err
+	}
+	image, err := b.push(ctx, s, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, err = s.docker(ctx, "service", "create", "--detach", "--name", "web", "--with-registry-auth",
+		"--update-order", "stop-first", "--publish", fmt.Sprint(port, ":80"), image, "/hello")
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := s.registry.SetFault(ctx, registry.Fault{Rate: max(1, int(layerSize/b.pull.Seconds()))}); err != nil {
+		return nil, nil, err
+	}
+	for release := 1; release <= b.runs; release++ {
+		image, err := b.push(ctx, s, release)
+		if err != nil {
+			return nil, nil, err
+		}
+		gap, took, err := s.watchUpdate(ctx, image, b.pull+2*time.Minute)
+		if err != nil {
+			return nil, nil, err
+		}
+		gaps, updates = append(gaps, gap), append(updates, took)
+	}
+	return gaps, updates, nil
+}
+
+// push pushes a release and returns its name.
+func (b *bench) push(ctx context.Context, s *swarm, release int) (string, error) {
+	layer, err := registry.RandomLayer(layerSize)
+	if err != nil {
+		return "", err
+	}
+	tag, image := strconv.Itoa(release), registry.Image{Layers: []registry.Layer{b.hello, layer}}
+	return registry.Host + "/web:" + tag, s.registry.Push(ctx, "web", tag, image)
+}
+
+// summary returns the median, the shortest and the longest of the times.
+func summary(times []time.Duration) string {
+	slices.Sort(times)
+	median, longest := times[len(times)/2], times[len(times)-1]
+	return fmt.Sprintf("%.1f s (%.1f–%.1f)", median.Seconds(), times[0].Seconds(), longest.Seconds())
+}
