@@ -68,7 +68,7 @@ func (c *cluster) runCases(t *testing.T) {
 
 func (c *cluster) slowRegistry(t *testing.T) {
 	image := c.push(t, "slow:latest", "1")
-	c.create(t, "slow", "--mode", "global", "--update-parallelism", "0", "--with-registry-auth", "--no-resolve-image", image)
+	c.create(t, "slow", "--mode=global", "--update-parallelism=0", "--with-registry-auth", "--no-resolve-image", image)
 	c.waitForRelease(t, "slow", "1", 2)
 	c.push(t, "slow:latest", "2")
 	c.setFault(t, registry.Fault{Delay: 1500 * time.Millisecond})
@@ -151,7 +151,7 @@ func (c *cluster) localImage(t *testing.T) {
 	c.setFault(t, registry.Fault{Refuse: true})
 	c.create(t, "local", "--mode", "global", "--with-registry-auth", image)
 	c.waitForRelease(t, "local", "1", 2)
-	shown := c.docker(t, "service", "ps", "--no-trunc", "--filter", "desired-state=running", "--format", "{{.Error}}", "local")
+	shown := c.docker(t, "service", "ps", "--no-trunc", "--filter=desired-state=running", "--format={{.Error}}", "local")
 	if strings.Count(shown, "in place of the registry's") != 2 {
 		t.Errorf("the errors of the two running tasks are %q", shown)
 	}
