@@ -3,10 +3,11 @@
 //
 //	make setup-tests build; sudo go run ./bench/update
 //
-// For each of the two, it starts a lab with a manager that runs no tasks, a worker, and a registry whose responses
-// are throttled. A client in the LAN requests the published port on the manager every 10 ms, each time with a new
+// For each row, it starts a lab with a manager that runs no tasks, a worker, and a registry whose responses are
+// throttled. A client in the LAN requests the published port on the worker every 10 ms, each time with a new
 // connection. "unavailable" is the longest time between two responses. "update" is the time from the command to
-// the first response of the new task, and includes the pull.
+// the first response of the new task, and includes the pull. Docker's port is published in host mode only, since
+// its ingress needs IPVS, which not every kernel has.
 //
 // The goal is less than 3 s with a pull of 20 s. The labs are removed at the end.
 package main
@@ -58,6 +59,13 @@ type bench struct {
 	hello registry.Layer // the program of all releases
 }
 
+// row is one of the measured setups.
+type row struct {
+	name     string
+	mode     string // of the published port
+	withSkep bool
+}
+
 func (b *bench) run(ctx context.Context) (err error) {
 	if b.runs < 1 || b.pull <= 0 {
 		return errors.New("-runs and -pull must be positive")
@@ -74,16 +82,13 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := b.buildProgram(ctx); err != nil {
 		return err
 	}
-	fmt.Println("| | unavailable | update |\n|---|---|---|")
-	for _, product := range []struct {
-		name     string
-		withSkep bool
-	}{{"skep", true}, {"Docker's swarm mode", false}} {
-		gaps, updates, err := b.measure(ctx, product.withSkep)
+	fmt.Println("| | port | unavailable | update |\n|---|---|---|---|")
+	for _, r := range []row{{"skep", "ingress", true}, {"skep", "host", true}, {"Docker's swarm mode", "host", false}} {
+		gaps, updates, err := b.measure(ctx, r)
 		if err != nil {
-			return fmt.Errorf("%s: %w", product.name, err)
+			return fmt.Errorf("%s, mode=%s: %w", r.name, r.mode, err)
 		}
-		fmt.Printf("| %s | %s | %s |\n", product.name, summary(gaps), summary(updates))
+		fmt.Printf("| %s | %s | %s | %s |\n", r.name, r.mode, summary(gaps), summary(updates))
 	}
 	return nil
 }
@@ -104,8 +109,8 @@ func (b *bench) buildProgram(ctx context.Context) error {
 }
 
 // measure returns, for each update in a new swarm, the longest time without a response and its duration.
-func (b *bench) measure(ctx context.Context, withSkep bool) (gaps, updates []time.Duration, err error) {
-	s := &swarm{exe: b.exe, dir: filepath.Join(b.dir, strconv.FormatBool(withSkep)), withSkep: withSkep}
+func (b *bench) measure(ctx context.Context, r row) (gaps, updates []time.Duration, err error) {
+	s := &swarm{exe: b.exe, dir: filepath.Join(b.dir, fmt.Sprint(r.mode, r.withSkep)), withSkep: r.withSkep}
 	defer func() { err = errors.Join(err, s.remove()) }()
 	if err := s.start(ctx); err != nil {
 		return nil, nil, err
@@ -115,7 +120,8 @@ func (b *bench) measure(ctx context.Context, withSkep bool) (gaps, updates []tim
 		return nil, nil, err
 	}
 	_, err = s.docker(ctx, "service", "create", "--detach", "--name", "web", "--with-registry-auth",
-		"--update-order", "stop-first", "--publish", fmt.Sprint(port, ":80"), image, "/hello")
+		"--update-order", "stop-first", "--publish", fmt.Sprintf("mode=%s,published=%d,target=80", r.mode, port),
+		image, "/hello")
 	if err != nil {
 		return nil, nil, err
 	}
