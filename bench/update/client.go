@@ -56,7 +56,7 @@ func (s *swarm) watchUpdate(ctx context.Context, image string, limit time.Durati
 func (s *swarm) request(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	published := netip.AddrPortFrom(s.lab.Machines()[1].Addr, port)
+	published := netip.AddrPortFrom(s.lab.Machines()[s.entry].Addr, port)
 	dial := func(context.Context, string, string) (net.Conn, error) { return s.lab.Dial(ctx, published) }
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: dial}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+published.String(), nil)

@@ -4,7 +4,7 @@
 //	make setup-tests build; sudo go run ./bench/update
 //
 // For each row, it starts a lab with a manager that runs no tasks, a worker, and a registry whose responses are
-// throttled. A client in the LAN requests the published port on the worker every 10 ms, each time with a new
+// throttled. A client in the LAN requests the published port of one node every 10 ms, each time with a new
 // connection. "unavailable" is the longest time between two responses. "update" is the time from the command to
 // the first response of the new task, and includes the pull. Docker's port is published in host mode only, since
 // its ingress needs IPVS, which not every kernel has.
@@ -64,6 +64,7 @@ type row struct {
 	name     string
 	mode     string // of the published port
 	withSkep bool
+	entry    int // the machine that the client requests: 0 is the manager
 }
 
 func (b *bench) run(ctx context.Context) (err error) {
@@ -83,7 +84,12 @@ func (b *bench) run(ctx context.Context) (err error) {
 		return err
 	}
 	fmt.Println("| | port | unavailable | update |\n|---|---|---|---|")
-	for _, r := range []row{{"skep", "ingress", true}, {"skep", "host", true}, {"Docker's swarm mode", "host", false}} {
+	for _, r := range []row{
+		{"skep, through another node", "ingress", true, 0},
+		{"skep, at the task's node", "ingress", true, 1},
+		{"skep", "host", true, 1},
+		{"Docker's swarm mode", "host", false, 1},
+	} {
 		gaps, updates, err := b.measure(ctx, r)
 		if err != nil {
 			return fmt.Errorf("%s, mode=%s: %w", r.name, r.mode, err)
@@ -110,8 +116,8 @@ func (b *bench) buildProgram(ctx context.Context) error {
 
 // measure returns, for each update in a new swarm, the longest time without a response and its duration.
 func (b *bench) measure(ctx context.Context, r row) (gaps, updates []time.Duration, err error) {
-	s := &swarm{exe: b.exe, dir: filepath.Join(b.dir, fmt.Sprint(r.mode, r.withSkep)), withSkep: r.withSkep}
-	defer func() { err = errors.Join(err, s.remove()) }()
+	s := &swarm{exe: b.exe, dir: filepath.Join(b.dir, "swarm"), withSkep: r.withSkep, entry: r.entry}
+	defer func() { err = errors.Join(err, s.remove(), os.RemoveAll(s.dir)) }()
 	if err := s.start(ctx); err != nil {
 		return nil, nil, err
 	}

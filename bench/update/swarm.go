@@ -21,6 +21,7 @@ import (
 type swarm struct {
 	exe, dir string
 	withSkep bool // otherwise the engines form the swarm
+	entry    int  // the index of the machine that the client requests
 
 	lab      *lab.Lab
 	registry *registry.Registry
