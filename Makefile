@@ -134,7 +134,7 @@ test-oldest: setup-tests build
 # Randomized tests with new seeds, and much more of them; and tests on real engines that the others
 # have no time for. Takes hours.
 test-long: setup-tests build
-	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/images ./test/network ./test/stores ./test/swarm ./test/upgrade ./test/virtualengine ./test/volumes
+	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores ./test/swarm ./test/upgrade ./test/virtualengine ./test/volumes
 
 # The share of internal/ that the tests of make test execute.
 coverage: setup-tests

@@ -192,6 +192,16 @@ func (c *cluster) platforms(t *testing.T) {
 	c.dockerAt(t, c.nodes[0].Host(), "pull", "--platform", "linux/s390x", image)
 	c.create(t, "both", "--mode", "global", "--with-registry-auth", "--no-resolve-image", image)
 	c.waitForRelease(t, "both", "native", 2)
+
+	t.Log("with the digest that the command line adds")
+	c.update(t, "both", "--with-registry-auth", "--update-parallelism=0", "--image", image)
+	eventually(t, func() error {
+		if state := c.docker(t, "service", "inspect", "--format", "{{.UpdateStatus}}", "both"); !strings.Contains(state, "completed") {
+			return fmt.Errorf("the update is %s", state)
+		}
+		return nil
+	})
+	c.waitForRelease(t, "both", "native", 2)
 }
 
 func (c *cluster) badUpdates(t *testing.T) {

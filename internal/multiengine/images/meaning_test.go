@@ -1,6 +1,8 @@
 package images_test
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -202,4 +204,16 @@ func TestResolve_callsAnImageLocalOnlyIfThatIsKnown(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMeaning_readsARecordWithoutATime(t *testing.T) {
+	engines, swarm := enginetest.StartMany(t, 3), &clustertest.Swarm{}
+	engines[1].AddImage(release(1))
+	engines[2].AddImage(release(2))
+	key := fmt.Sprintf("%x", sha256.Sum256([]byte("app:latest")))
+	old := fmt.Appendf(nil, `{"Name":"app:latest","Images":[{"ID":%q,"Size":0}]}`, release(1).ID)
+	if err := swarm.UpdateRecord(t.Context(), "image", key, func([]byte) ([]byte, error) { return old, nil }); err != nil {
+		t.Fatal(err)
+	}
+	wantMeaning(t, swarm.Manage(t, multiengine.Config{}, engines...), release(1).ID)
 }

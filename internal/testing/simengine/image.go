@@ -315,11 +315,15 @@ func (e *Engine) pull(w http.ResponseWriter, query url.Values) {
 	i := e.addImage(published)
 	e.emit("image", "pull", ref, map[string]string{"name": ref})
 	w.Header().Set("Content-Type", "application/json")
+	digest := i.ID
+	if len(published.Digests) > 0 {
+		_, digest, _ = strings.Cut(published.Digests[0], "@")
+	}
 	for _, message := range []map[string]any{
 		{"status": "Pulling from " + from, "id": tag},
 		{"status": "Downloading", "id": "layer1", "progressDetail": map[string]int{"current": 1, "total": 2}, "progress": "[=> ]"},
 		{"status": "Pull complete", "id": "layer1", "progressDetail": map[string]int{}},
-		{"status": "Digest: " + i.ID},
+		{"status": "Digest: " + digest},
 		{"status": "Status: Downloaded newer image for " + ref},
 	} {
 		_ = json.NewEncoder(w).Encode(message) // errors only mean that the client has disconnected

@@ -84,6 +84,7 @@ type Executor struct {
 	networks     *networks
 	ingress      *ingress.Ingress
 	node         atomic.Pointer[string] // ID of this node; nil before Configure
+	architecture atomic.Pointer[string] // of the engine; nil until it is needed
 	socket       string                 // see ServeSocket
 	staleSockets bool                   // running containers may have mounted an earlier socket
 }

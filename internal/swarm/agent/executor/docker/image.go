@@ -27,6 +27,8 @@ type taskImage struct {
 	// id is set if ref is a tag that must still mean this image when the container is created.
 	id     string
 	notice string // see ImageNotice
+	// foreign is the image's architecture if that is not the engine's.
+	foreign string
 }
 
 // ImageNotice implements [executor.Executor].
@@ -48,7 +50,10 @@ func (e *Executor) createWithImage(ctx context.Context, t *swarmv1.Task, options
 		}
 		return e.createContainer(ctx, t, options)
 	}
-	resolved := extension.ResolvedImage(t.GetSpec().GetContainer())
+	resolved, err := e.exactImage(ctx, t.GetSpec().GetContainer())
+	if err != nil {
+		return err
+	}
 	if resolved == nil {
 		return e.createByName(ctx, t, create)
 	}
@@ -71,6 +76,20 @@ func (e *Executor) createWithImage(ctx context.Context, t *swarmv1.Task, options
 		return err
 	}
 	return create(taskImage{ref: image.id, notice: image.notice})
+}
+
+// exactImage returns the image that the managers have resolved, or nil if the engine can be given the name in the
+// spec. It cannot if a digest is that of an index, and the engine has the variant of another platform.
+func (e *Executor) exactImage(ctx context.Context, spec *swarmv1.ContainerSpec) (*swarmv1.ResolvedImage, error) {
+	name, digest, pinned := strings.Cut(spec.GetImage(), "@")
+	if resolved := extension.ResolvedImage(spec); resolved != nil || !pinned {
+		return resolved, nil
+	}
+	local, err := e.inspectImage(ctx, spec.GetImage())
+	if err != nil || local == nil || e.foreignArchitecture(ctx, local) == "" {
+		return nil, err
+	}
+	return &swarmv1.ResolvedImage{Name: name, Digest: digest}, nil
 }
 
 // createByName creates the container of a task for which the managers have resolved no name. Its spec has a
@@ -107,44 +126,68 @@ func (e *Executor) createByName(ctx context.Context, t *swarmv1.Task, create fun
 
 // getResolved gets exactly the resolved image to this node: from its registry, or else from another node.
 func (e *Executor) getResolved(ctx context.Context, t *swarmv1.Task, want *swarmv1.ResolvedImage) (taskImage, error) {
-	image, err := e.findResolved(ctx, want)
-	if err != nil || image.ref != "" {
-		return image, err
-	}
-	if want.GetDigest() == "" {
+	local, err := e.findResolved(ctx, want)
+	switch {
+	case err != nil, local.ref != "" && (local.foreign == "" || want.GetDigest() == ""):
+		return local, err
+	case want.GetDigest() == "":
 		return e.copyLocal(ctx, t, want)
 	}
-	if err := e.pullResolved(ctx, t, want); err != nil {
-		return e.copyAfterPull(ctx, t, err)
+	pulled, err := e.pullResolved(ctx, t, want)
+	switch {
+	case err == nil:
+		return pulled, nil
+	case local.ref != "": // it may run in an emulator
+		local.notice = extension.LocalImageNotice(fmt.Sprintf("it is for %s, and: %v", local.foreign, withRemedy(err, t)))
+		return local, nil
 	}
-	if image, err = e.findResolved(ctx, want); err == nil && image.ref == "" {
-		image.ref = extension.NameWithDigest(want) // the engine will say what is wrong
-	}
-	return image, err
+	return e.copyAfterPull(ctx, t, err)
 }
 
-// findResolved looks for a resolved image on this node. It prefers the name, which users then see in docker ps.
-// The result is empty if the node lacks the image.
-func (e *Executor) findResolved(ctx context.Context, want *swarmv1.ResolvedImage) (taskImage, error) {
-	tagged, err := e.inspectImage(ctx, want.GetName())
-	switch {
-	case err != nil:
-		return taskImage{}, err
-	case tagged != nil && isResolved(tagged, want):
-		return taskImage{ref: want.GetName(), id: tagged.ID}, nil
-	case tagged != nil && e.preferLocal && want.GetDigest() != "":
-		notice := extension.LocalImageNotice("this node has DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1")
-		return taskImage{ref: want.GetName(), notice: notice}, nil
-	}
-	for _, ref := range append([]string{extension.NameWithDigest(want)}, want.GetIds()...) {
-		if ref == "" {
-			continue
+// findResolved looks for a resolved image on this node. It prefers the engine's architecture, and then the name,
+// which users see in docker ps. The result is empty if the node lacks the image.
+func (e *Executor) findResolved(ctx context.Context, want *swarmv1.ResolvedImage) (best taskImage, _ error) {
+	refs := append([]string{want.GetName(), extension.NameWithDigest(want)}, want.GetIds()...)
+	for _, ref := range slices.DeleteFunc(refs, func(ref string) bool { return ref == "" }) {
+		found, err := e.inspectImage(ctx, ref)
+		if err != nil {
+			return taskImage{}, err
 		}
-		if found, err := e.inspectImage(ctx, ref); err != nil || found != nil {
-			return taskImage{ref: ref}, err
+		isName := ref == want.GetName()
+		switch {
+		case found == nil:
+		case !isName || isResolved(found, want):
+			image := taskImage{ref: ref, foreign: e.foreignArchitecture(ctx, found)}
+			if isName {
+				image.id = found.ID
+			}
+			if image.foreign == "" {
+				return image, nil
+			}
+			best = cmp.Or(best, image)
+		case e.preferLocal && want.GetDigest() != "":
+			notice := extension.LocalImageNotice("this node has DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1")
+			return taskImage{ref: ref, notice: notice}, nil
 		}
 	}
-	return taskImage{}, nil
+	return best, nil
+}
+
+// foreignArchitecture returns the architecture of an image if it is known not to be the engine's.
+func (e *Executor) foreignArchitecture(ctx context.Context, image *client.ImageInspectResult) string {
+	own := e.architecture.Load()
+	if own == nil {
+		version, err := e.engine.api().ServerVersion(ctx, client.ServerVersionOptions{})
+		if err != nil || version.Arch == "" {
+			return ""
+		}
+		own = &version.Arch
+		e.architecture.Store(own)
+	}
+	if image.Architecture == *own {
+		return ""
+	}
+	return image.Architecture
 }
 
 func isResolved(image *client.ImageInspectResult, want *swarmv1.ResolvedImage) bool {
@@ -154,27 +197,47 @@ func isResolved(image *client.ImageInspectResult, want *swarmv1.ResolvedImage) b
 
 // pullResolved pulls a resolved image. It tries the tag first, which usually still means that image: then the
 // node has it by name when the registry is down. It leaves alone a tag that a user may have made.
-func (e *Executor) pullResolved(ctx context.Context, t *swarmv1.Task, want *swarmv1.ResolvedImage) error {
+func (e *Executor) pullResolved(ctx context.Context, t *swarmv1.Task, want *swarmv1.ResolvedImage) (taskImage, error) {
 	began := time.Now()
 	tag, tagErr := reference.ParseNormalizedNamed(want.GetName())
 	exact, exactErr := reference.ParseNormalizedNamed(extension.NameWithDigest(want))
 	if err := cmp.Or(tagErr, exactErr); err != nil {
-		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("image %q: %v", want.GetName(), err))
+		return taskImage{}, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("image %q: %v", want.GetName(), err))
 	}
 	tagged, err := e.inspectImage(ctx, want.GetName())
 	if err != nil {
-		return err
+		return taskImage{}, err
 	}
 	if tagged == nil || wasPulled(tagged, tag) {
-		byTag := e.pulls.getOrStart(t, tag, began)
-		if err := byTag.wait(ctx); err != nil && !isAboutImage(err) {
-			return err
-		}
-		if image, err := e.findResolved(ctx, want); err != nil || image.ref != "" {
-			return err
+		if image, err := e.pullByTag(ctx, e.pulls.getOrStart(t, tag, began), want); err != nil || image.ref != "" {
+			return image, err
 		}
 	}
-	return e.pulls.getOrStart(t, exact, began).wait(ctx)
+	err = e.pulls.getOrStart(t, exact, began).wait(ctx)
+	if err != nil && strings.Contains(err.Error(), "cannot overwrite digest") {
+		// overlay2 keeps one image for a digest, and that is another platform's.
+		if image, tagErr := e.pullByTag(ctx, e.pulls.getOrStart(t, tag, began), want); tagErr == nil && image.ref != "" {
+			return image, nil
+		}
+	}
+	return taskImage{ref: extension.NameWithDigest(want)}, err
+}
+
+// pullByTag waits for the pull of a resolved image's tag. The result is empty if the tag means another image by
+// now, or none.
+func (e *Executor) pullByTag(ctx context.Context, byTag *pull, want *swarmv1.ResolvedImage) (taskImage, error) {
+	err := byTag.wait(ctx)
+	if err != nil && !isAboutImage(err) {
+		return taskImage{}, err
+	}
+	if err != nil || byTag.digest != want.GetDigest() {
+		return taskImage{}, nil
+	}
+	pulled, err := e.inspectImage(ctx, want.GetName())
+	if err != nil || pulled == nil {
+		return taskImage{}, err
+	}
+	return taskImage{ref: want.GetName(), id: pulled.ID}, nil
 }
 
 // isAboutImage reports whether a pull has failed because the registry lacks the image, or its platform.

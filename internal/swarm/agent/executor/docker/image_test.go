@@ -3,7 +3,9 @@ package docker_test
 import (
 	"context"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -53,15 +55,13 @@ func noticeOf(t *testing.T, e *docker.Executor, taskID string) string {
 }
 
 // onlyContainer returns the engine's container.
-func onlyContainer(t *testing.T, f *fake) (c enginetest.Container) {
+func onlyContainer(t *testing.T, f *fake) enginetest.Container {
 	t.Helper()
 	all := f.Containers()
 	if len(all) != 1 {
 		t.Fatalf("the engine has %d containers, want 1", len(all))
 	}
-	for _, c = range all {
-	}
-	return c
+	return slices.Collect(maps.Values(all))[0]
 }
 
 func TestPrepare_usesExactlyTheResolvedImage(t *testing.T) {

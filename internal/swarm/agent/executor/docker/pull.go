@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -58,8 +59,9 @@ type pull struct {
 	answered chan struct{} // closed when the registry has responded or the pull has ended
 	done     chan struct{} // closed when the pull has ended
 	// Only valid after done is closed.
-	err   error
-	ended time.Time
+	err    error
+	digest string // that the registry had for the name
+	ended  time.Time
 }
 
 func newPulls(e *engine, logins registryauth.Helpers, log *slog.Logger) *pulls {
@@ -111,7 +113,12 @@ func (p *pulls) fetch(ctx context.Context, pull *pull) {
 		}
 		defer progress.Close()
 		answered()
-		return awaitPull(pullCtx, progress, func() { idle.Reset(pullIdleTimeout) })
+		return awaitPull(pullCtx, progress, func(status string) {
+			idle.Reset(pullIdleTimeout)
+			if digest, ok := strings.CutPrefix(status, "Digest: "); ok {
+				pull.digest = digest
+			}
+		})
 	})
 	if err != nil && pullCtx.Err() != nil {
 		err = extension.PullStalledError(pull.image, pullIdleTimeout)
@@ -125,7 +132,7 @@ func (p *pulls) fetch(ctx context.Context, pull *pull) {
 }
 
 // awaitPull returns when a pull has ended. It calls progressed at each progress message.
-func awaitPull(ctx context.Context, progress client.ImagePullResponse, progressed func()) error {
+func awaitPull(ctx context.Context, progress client.ImagePullResponse, progressed func(status string)) error {
 	// The request's context already ends the read. With the same one, the client would also close the
 	// body during the read, which in Go 1.27 can stop the clock of a test in virtual time.
 	for message, err := range progress.JSONMessages(context.WithoutCancel(ctx)) {
@@ -135,7 +142,7 @@ func awaitPull(ctx context.Context, progress client.ImagePullResponse, progresse
 		if message.Error != nil {
 			return message.Error
 		}
-		progressed()
+		progressed(message.Status)
 	}
 	return nil
 }
