@@ -120,7 +120,7 @@ func (p *pulls) fetch(ctx context.Context, pull *pull) {
 			}
 		})
 	})
-	if err != nil && pullCtx.Err() != nil {
+	if pullCtx.Err() != nil { // the engine may have ended its response without an error
 		err = extension.PullStalledError(pull.image, pullIdleTimeout)
 	}
 	if pull.err = engineError(ctx, err); ctx.Err() != nil {
