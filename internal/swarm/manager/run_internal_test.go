@@ -75,6 +75,9 @@ func TestRun_endsWhenTheManagerIsRemoved(t *testing.T) {
 	removed := all[2]
 	id := removed.Members()["third"].GetRaftId()
 	until(t, "the leader has removed it", func() bool {
+		if removed.Leads() { // a busy machine causes elections
+			_ = removed.raft.Transfer(t.Context()) // tried again if it fails
+		}
 		l := leader(all[:2])
 		return l != nil && (l.raft.Remove(t.Context(), id) == nil || l.Members()["third"] == nil)
 	})
