@@ -214,7 +214,7 @@ func (e *Executor) pullResolved(ctx context.Context, t *swarmv1.Task, want *swar
 		}
 	}
 	err = e.pulls.getOrStart(t, exact, began).wait(ctx)
-	if err != nil && strings.Contains(err.Error(), "cannot overwrite digest") {
+	if err != nil && strings.Contains(strings.ToLower(err.Error()), "cannot overwrite digest") {
 		// overlay2 keeps one image for a digest, and that is another platform's.
 		if image, tagErr := e.pullByTag(ctx, e.pulls.getOrStart(t, tag, began), want); tagErr == nil && image.ref != "" {
 			return image, nil
