@@ -256,6 +256,11 @@ func (c *cluster) changedLogin(t *testing.T) {
 
 	c.update(t, "login", "--with-registry-auth")
 	c.waitForRelease(t, "login", "2", 1)
+
+	t.Log("the remedy has resolved the name")
+	c.push(t, "login:2", "3")
+	c.docker(t, "service", "scale", "--detach", "login=2")
+	c.waitForRelease(t, "login", "2", 2)
 }
 
 const helperFormat = `#!/bin/sh

@@ -30,6 +30,8 @@ type Identity struct {
 	Architecture    string
 	KernelVersion   string
 	StorageDriver   string
+	// ContainerdStore is set if the engine keeps its images in containerd.
+	ContainerdStore bool
 
 	// Skew is the engine's clock minus ours, 0 when less than two seconds.
 	Skew time.Duration
@@ -49,6 +51,7 @@ type infoAnswer struct {
 	Architecture    string
 	KernelVersion   string
 	Driver          string
+	DriverStatus    [][2]string
 	DockerRootDir   string
 	SystemTime      string
 }
@@ -124,6 +127,7 @@ func newIdentity(info infoAnswer, version versionAnswer) (*Identity, error) {
 		ServerVersion: info.ServerVersion, API: api, MinAPI: minAPI,
 		OSType: info.OSType, OperatingSystem: info.OperatingSystem, Architecture: info.Architecture,
 		KernelVersion: info.KernelVersion, StorageDriver: info.Driver,
+		ContainerdStore: slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}),
 	}
 	id.Labels, err = engineLabels(info)
 	return id, err

@@ -217,3 +217,17 @@ func TestMeaning_readsARecordWithoutATime(t *testing.T) {
 	}
 	wantMeaning(t, swarm.Manage(t, multiengine.Config{}, engines...), release(1).ID)
 }
+
+// containerd's store lists no digest for an image if its pull has skipped layers.
+func TestResolve_doesNotCallAnImageLocalBecauseContainerdListsNoDigest(t *testing.T) {
+	engines := enginetest.StartMany(t, 1)
+	engines[0].AddImage(release(1))
+	engines[0].Say("/info", map[string]any{
+		"ID": "n1", "Name": "n1", "NCPU": 1, "MemTotal": 1 << 30, "OSType": "linux",
+		"DriverStatus": [][]string{{"driver-type", "io.containerd.snapshotter.v1"}},
+	})
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	if r, err := c.Images.Resolve(t.Context(), "app"); err != nil || r.Local {
+		t.Errorf("%+v, %v", r, err)
+	}
+}

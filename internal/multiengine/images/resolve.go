@@ -36,11 +36,17 @@ func (im *Images) Resolve(ctx context.Context, name string) (Resolved, error) {
 		r.Local = m.digest == m.record.Digest // a new digest is the trace of a push
 	case r.Digest == "":
 		r.Digest = im.manifestInRegistry(ctx, m)
-		// An image without a name does not show its store.
-		showsDigests := func(img *engine.Image) bool { return !idIsManifest(img) && shortTag(img.RepoTags) != "" }
-		r.Local = r.Digest == "" && !m.record.Pulled && slices.ContainsFunc(m.listed, showsDigests)
+		r.Local = r.Digest == "" && !m.record.Pulled &&
+			slices.ContainsFunc(holdersBy(im.cluster.TrustedEngines(), m.underName), wouldShowDigest)
 	}
 	return r, nil
+}
+
+// wouldShowDigest reports whether an engine lists a digest for its image if, and only if, that is from a registry.
+// containerd's store lists one for each image, or none if a pull has skipped layers that the engine had.
+func wouldShowDigest(h imageHolder) bool {
+	id := h.Identity()
+	return id != nil && !id.ContainerdStore && !idIsManifest(h.image)
 }
 
 // manifestInRegistry returns the image's ID in containerd's store if it is known to be a digest in

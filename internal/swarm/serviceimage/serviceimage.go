@@ -52,7 +52,7 @@ type Request struct {
 	LookedUp bool
 	// WantsDigest is set for clients that leave it to the server to add the digest to the name.
 	WantsDigest bool
-	// HasRunningTasks is called at most once, and only for a service that exists.
+	// HasRunningTasks reports whether tasks of Old are running. It is called only for a service that exists.
 	HasRunningTasks func() bool
 }
 
@@ -225,7 +225,8 @@ func (r *Resolver) warnOfUnpushed(ctx context.Context, req Request, digest strin
 		return nil
 	}
 	return []string{fmt.Sprintf("the service gets the registry's %s, not the one that was built or loaded in the "+
-		"swarm; push that, or use --no-resolve-image (for a stack: --resolve-image never)", name)}
+		"swarm; push that, or run: docker service update --no-resolve-image --image %[1]s %[2]s",
+		name, req.Spec.GetAnnotations().GetName())}
 }
 
 func keepsImage(name string, err error) string {

@@ -3,6 +3,7 @@ package swarmapi
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -32,10 +33,13 @@ func (c call) renewed(r *http.Request) (_ call, cancel context.CancelFunc) {
 	return c, cancel
 }
 
-// mayHaveRunningTasks returns false if the managers say that no task of a service is running.
+// mayHaveRunningTasks returns false if the managers say that no task of a service's current version is running.
 func (c call) mayHaveRunningTasks(r *http.Request, serviceID string) bool {
 	c, cancel := c.renewed(r)
 	defer cancel()
-	counted, err := c.control.ListServiceStatuses(c.ctx, &swarmv1.ListServiceStatusesRequest{Services: []string{serviceID}})
-	return err != nil || len(counted.GetStatuses()) == 0 || counted.GetStatuses()[0].GetRunningTasks() > 0
+	filters := &swarmv1.ListTasksRequest_Filters{ServiceIds: []string{serviceID}, UpToDate: true}
+	found, err := c.control.ListTasks(c.ctx, &swarmv1.ListTasksRequest{Filters: filters})
+	return err != nil || slices.ContainsFunc(found.GetTasks(), func(t *swarmv1.Task) bool {
+		return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING
+	})
 }

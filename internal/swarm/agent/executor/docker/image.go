@@ -192,7 +192,9 @@ func (e *Executor) foreignArchitecture(ctx context.Context, image *client.ImageI
 
 func isResolved(image *client.ImageInspectResult, want *swarmv1.ResolvedImage) bool {
 	hasDigest := func(name string) bool { return strings.HasSuffix(name, "@"+want.GetDigest()) }
-	return slices.Contains(want.GetIds(), image.ID) || slices.ContainsFunc(image.RepoDigests, hasDigest)
+	// In containerd's store, the ID is the digest.
+	return image.ID == want.GetDigest() || slices.Contains(want.GetIds(), image.ID) ||
+		slices.ContainsFunc(image.RepoDigests, hasDigest)
 }
 
 // pullResolved pulls a resolved image. It tries the tag first, which usually still means that image: then the
