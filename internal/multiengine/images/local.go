@@ -41,6 +41,10 @@ func (im *Images) findLocalOnly(ctx context.Context, m *Meaning) ([]*engine.Engi
 	if everywhere || m.named && !m.record.isLocal() && im.origins.inRegistry(ctx, m.ref, holders[0]) {
 		return nil, nil
 	}
+	// Containers go where the user has put the name, as long as such an engine answers.
+	if named := holdersBy(im.cluster.Answering(), m.underName); len(named) > 0 {
+		return enginesOf(im.trustedFirst(named)), nil
+	}
 	return enginesOf(holders), nil
 }
 

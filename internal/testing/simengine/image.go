@@ -275,6 +275,22 @@ func (e *Engine) published(ref string) (Image, bool) {
 	return i, ok
 }
 
+// madeUpImage returns what a pull gets for a name that no test has published. Its digest is its ID backwards, so a
+// pull by that digest gets the same image.
+func madeUpImage(ref string) Image {
+	backwards := func(digest string) string {
+		digits := []byte(strings.TrimPrefix(digest, "sha256:"))
+		slices.Reverse(digits)
+		return "sha256:" + string(digits)
+	}
+	if _, digest, pinned := strings.Cut(ref, "@"); pinned {
+		return Image{ID: backwards(digest), Digests: []string{ref}, Created: imagesMade}
+	}
+	id := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(ref)))
+	repository := ref[:strings.LastIndexByte(ref, ':')]
+	return Image{ID: id, Tags: []string{ref}, Digests: []string{repository + "@" + backwards(id)}, Created: imagesMade}
+}
+
 // distribution returns the registry's information about an image.
 func (e *Engine) distribution(w http.ResponseWriter, ref string) {
 	e.mu.Lock()
@@ -311,6 +327,9 @@ func (e *Engine) pull(w http.ResponseWriter, query url.Values) {
 	if !ok {
 		fail(w, http.StatusNotFound, "pull access denied for "+from+", repository does not exist or may require 'docker login'")
 		return
+	}
+	if _, known := e.registry[ref]; !known {
+		published = madeUpImage(ref)
 	}
 	i := e.addImage(published)
 	e.emit("image", "pull", ref, map[string]string{"name": ref})
