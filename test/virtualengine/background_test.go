@@ -181,6 +181,18 @@ func (b *runningCommand) expect(text string, count ...int) {
 	})
 }
 
+// wholeLines returns the output as soon as it ends with a newline. The CLI writes that after the line's text.
+func (b *runningCommand) wholeLines() (out string) {
+	b.u.t.Helper()
+	b.u.eventually(commandTimeout, func() error {
+		if out = b.out.String(); !strings.HasSuffix(out, "\n") {
+			return fmt.Errorf("the last line does not end\n%s", b)
+		}
+		return nil
+	})
+	return out
+}
+
 func (b *runningCommand) signal(sig syscall.Signal) {
 	b.u.t.Helper()
 	if err := b.cmd.Process.Signal(sig); err != nil {

@@ -105,7 +105,7 @@ func TestEvents(t *testing.T) {
 	}
 	u.sub("arrive live and in order", func(u *user) {
 		live.expect(`"destroy"`, 3)
-		inOrder(u.t, "live events", eventTexts(readEvents(u.t, live.out.String())))
+		inOrder(u.t, "live events", eventTexts(readEvents(u.t, live.wholeLines())))
 	})
 	u.sub("past events arrive in order with --since and --until", func(u *user) {
 		inOrder(u.t, "past events", eventTexts(u.pastEvents(began), "container"))
@@ -162,7 +162,7 @@ func TestEvents(t *testing.T) {
 			u.docker("create", "--name", fmt.Sprint("later", i), tiny).ok()
 		}
 		b.expect("later4")
-		sameList(u.t, "events", eventTexts(readEvents(u.t, b.out.String())), []string{
+		sameList(u.t, "events", eventTexts(readEvents(u.t, b.wholeLines())), []string{
 			"container create one", "container create two", "container create three",
 			"container create later0", "container create later1", "container create later2", "container create later3", "container create later4",
 		})
