@@ -3,7 +3,7 @@
 //
 //	make setup-tests build; sudo go run ./bench/update
 //
-// For each row, it starts a lab with a manager that runs no tasks, a worker, and a registry whose responses are
+// For each row, it starts a lab with a manager that runs no tasks, a worker, and a registry. Its responses are
 // throttled. A client in the LAN requests the published port of one node every 10 ms, each time with a new
 // connection. "unavailable" is the longest time between two responses. "update" is the time from the command to
 // the first response of the new task, and includes the pull. Docker's port is published in host mode only, since

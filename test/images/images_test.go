@@ -182,7 +182,7 @@ func (c *cluster) builds(t *testing.T) {
 	c.waitForRelease(t, "built_app", "2", 2)
 }
 
-// platforms uses an index whose first variant is for another platform. All machines of a lab have the
+// platforms uses an index with another platform as its first variant. All machines of a lab have the
 // same platform, so the manager has that variant under the name, as one of that platform would.
 func (c *cluster) platforms(t *testing.T) {
 	foreign := c.image("foreign")

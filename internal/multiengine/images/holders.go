@@ -83,7 +83,7 @@ func imagesOf(holders []imageHolder) (images []acceptedImage) {
 	return images
 }
 
-// trusted returns the holders whose engines are trusted.
+// trusted returns the holders with trusted engines.
 func (im *Images) trusted(holders []imageHolder) []imageHolder {
 	return slices.DeleteFunc(slices.Clone(holders), func(h imageHolder) bool { return !im.cluster.Trusted(h.Engine) })
 }
