@@ -10,8 +10,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// States of TCP connections in conntrack.
+const (
+	tcpTimeWait = 7 // TCP_CONNTRACK_TIME_WAIT
+	tcpReset    = 8 // TCP_CONNTRACK_CLOSE
+)
+
 // endFlows deletes the conntrack entries for which gone returns true, so that their next
-// packet gets a new destination. end, if not nil, is called before each deletion.
+// packet gets a new destination. end, if not nil, is called before the deletion of an open connection.
+//
+// Entries are addressed by their ports, and a client may use the port of a closed connection again while this
+// function runs. So it must not act on closed ones without need.
 func endFlows(ns int, among conntrack.Filter, gone func(conntrack.Flow) bool, end func(conntrack.Flow)) error {
 	conn, err := conntrack.Dial(&netlink.Config{NetNS: ns})
 	if err != nil {
@@ -28,10 +37,11 @@ func endFlows(ns int, among conntrack.Filter, gone func(conntrack.Flow) bool, en
 	}
 	var failed error
 	for _, f := range flows {
-		if !gone(f) {
+		// The kernel replaces an entry in TIME_WAIT when its port is used again, but not always one that was reset.
+		if !gone(f) || hasTCPState(f, tcpTimeWait) {
 			continue
 		}
-		if end != nil {
+		if end != nil && !hasTCPState(f, tcpReset) {
 			end(f)
 		}
 		// The library derives the address family from both tuples.
@@ -41,6 +51,10 @@ func endFlows(ns int, among conntrack.Filter, gone func(conntrack.Flow) bool, en
 		}
 	}
 	return failed
+}
+
+func hasTCPState(f conntrack.Flow, state uint8) bool {
+	return f.ProtoInfo.TCP != nil && f.ProtoInfo.TCP.State == state
 }
 
 // abort closes a client's TCP socket with an error for the application. A failure is harmless:
