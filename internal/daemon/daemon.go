@@ -108,7 +108,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	}
 	return d.run(ctx, server, d.withImageGC(node.Components{
 		Describe: describer.Describe, Executor: d.executor, Networks: d.networks,
-		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records,
+		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
 }
 
@@ -147,7 +147,8 @@ func assemble(
 	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: rpc.NewPipe()}
 	tasks := docker.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),
-		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Login: cfg.Login, Logger: cfg.Logger,
+		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Resolve: d.node.ResolveImage,
+		Login: cfg.Login, Logger: cfg.Logger,
 	}
 	d.images, err = openImageGC(cfg, d.node, credentials.Dial)
 	if err != nil {

@@ -123,6 +123,113 @@ func (x *BringResponse) GetOwnImage() bool {
 	return false
 }
 
+type ResolveRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// Set if the caller has just pulled the name. Otherwise the managers do not wait for its registry.
+	Pulled        bool `protobuf:"varint,2,opt,name=pulled,proto3" json:"pulled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveRequest) Reset() {
+	*x = ResolveRequest{}
+	mi := &file_api_skep_v1_images_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveRequest) ProtoMessage() {}
+
+func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_images_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
+func (*ResolveRequest) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ResolveRequest) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *ResolveRequest) GetPulled() bool {
+	if x != nil {
+		return x.Pulled
+	}
+	return false
+}
+
+// Both fields are empty if the name stays unresolved.
+type ResolveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in docker.swarmkit.v1.ResolvedImage.
+	Digest        string   `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Ids           []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveResponse) Reset() {
+	*x = ResolveResponse{}
+	mi := &file_api_skep_v1_images_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveResponse) ProtoMessage() {}
+
+func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_images_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveResponse.ProtoReflect.Descriptor instead.
+func (*ResolveResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ResolveResponse) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ResolveResponse) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 type IsUnusedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID, tags and digests of one image, as the caller's engine shows them.
@@ -133,7 +240,7 @@ type IsUnusedRequest struct {
 
 func (x *IsUnusedRequest) Reset() {
 	*x = IsUnusedRequest{}
-	mi := &file_api_skep_v1_images_proto_msgTypes[2]
+	mi := &file_api_skep_v1_images_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -145,7 +252,7 @@ func (x *IsUnusedRequest) String() string {
 func (*IsUnusedRequest) ProtoMessage() {}
 
 func (x *IsUnusedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_images_proto_msgTypes[2]
+	mi := &file_api_skep_v1_images_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -158,7 +265,7 @@ func (x *IsUnusedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IsUnusedRequest.ProtoReflect.Descriptor instead.
 func (*IsUnusedRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{2}
+	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *IsUnusedRequest) GetReferences() []string {
@@ -178,7 +285,7 @@ type IsUnusedResponse struct {
 
 func (x *IsUnusedResponse) Reset() {
 	*x = IsUnusedResponse{}
-	mi := &file_api_skep_v1_images_proto_msgTypes[3]
+	mi := &file_api_skep_v1_images_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -190,7 +297,7 @@ func (x *IsUnusedResponse) String() string {
 func (*IsUnusedResponse) ProtoMessage() {}
 
 func (x *IsUnusedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_images_proto_msgTypes[3]
+	mi := &file_api_skep_v1_images_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -203,7 +310,7 @@ func (x *IsUnusedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IsUnusedResponse.ProtoReflect.Descriptor instead.
 func (*IsUnusedResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{3}
+	return file_api_skep_v1_images_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *IsUnusedResponse) GetUnused() bool {
@@ -222,15 +329,22 @@ const file_api_skep_v1_images_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"G\n" +
 	"\rBringResponse\x12\x19\n" +
 	"\bimage_id\x18\x01 \x01(\tR\aimageId\x12\x1b\n" +
-	"\town_image\x18\x02 \x01(\bR\bownImage\"1\n" +
+	"\town_image\x18\x02 \x01(\bR\bownImage\"A\n" +
+	"\x0eResolveRequest\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x16\n" +
+	"\x06pulled\x18\x02 \x01(\bR\x06pulled\";\n" +
+	"\x0fResolveResponse\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x10\n" +
+	"\x03ids\x18\x02 \x03(\tR\x03ids\"1\n" +
 	"\x0fIsUnusedRequest\x12\x1e\n" +
 	"\n" +
 	"references\x18\x01 \x03(\tR\n" +
 	"references\"*\n" +
 	"\x10IsUnusedResponse\x12\x16\n" +
-	"\x06unused\x18\x01 \x01(\bR\x06unused2\x81\x01\n" +
+	"\x06unused\x18\x01 \x01(\bR\x06unused2\xbf\x01\n" +
 	"\x06Images\x126\n" +
-	"\x05Bring\x12\x15.skep.v1.BringRequest\x1a\x16.skep.v1.BringResponse\x12?\n" +
+	"\x05Bring\x12\x15.skep.v1.BringRequest\x1a\x16.skep.v1.BringResponse\x12<\n" +
+	"\aResolve\x12\x17.skep.v1.ResolveRequest\x1a\x18.skep.v1.ResolveResponse\x12?\n" +
 	"\bIsUnused\x12\x18.skep.v1.IsUnusedRequest\x1a\x19.skep.v1.IsUnusedResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 
 var (
@@ -245,20 +359,24 @@ func file_api_skep_v1_images_proto_rawDescGZIP() []byte {
 	return file_api_skep_v1_images_proto_rawDescData
 }
 
-var file_api_skep_v1_images_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_api_skep_v1_images_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_api_skep_v1_images_proto_goTypes = []any{
 	(*BringRequest)(nil),     // 0: skep.v1.BringRequest
 	(*BringResponse)(nil),    // 1: skep.v1.BringResponse
-	(*IsUnusedRequest)(nil),  // 2: skep.v1.IsUnusedRequest
-	(*IsUnusedResponse)(nil), // 3: skep.v1.IsUnusedResponse
+	(*ResolveRequest)(nil),   // 2: skep.v1.ResolveRequest
+	(*ResolveResponse)(nil),  // 3: skep.v1.ResolveResponse
+	(*IsUnusedRequest)(nil),  // 4: skep.v1.IsUnusedRequest
+	(*IsUnusedResponse)(nil), // 5: skep.v1.IsUnusedResponse
 }
 var file_api_skep_v1_images_proto_depIdxs = []int32{
 	0, // 0: skep.v1.Images.Bring:input_type -> skep.v1.BringRequest
-	2, // 1: skep.v1.Images.IsUnused:input_type -> skep.v1.IsUnusedRequest
-	1, // 2: skep.v1.Images.Bring:output_type -> skep.v1.BringResponse
-	3, // 3: skep.v1.Images.IsUnused:output_type -> skep.v1.IsUnusedResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
+	2, // 1: skep.v1.Images.Resolve:input_type -> skep.v1.ResolveRequest
+	4, // 2: skep.v1.Images.IsUnused:input_type -> skep.v1.IsUnusedRequest
+	1, // 3: skep.v1.Images.Bring:output_type -> skep.v1.BringResponse
+	3, // 4: skep.v1.Images.Resolve:output_type -> skep.v1.ResolveResponse
+	5, // 5: skep.v1.Images.IsUnused:output_type -> skep.v1.IsUnusedResponse
+	3, // [3:6] is the sub-list for method output_type
+	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -275,7 +393,7 @@ func file_api_skep_v1_images_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_images_proto_rawDesc), len(file_api_skep_v1_images_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Images_Bring_FullMethodName    = "/skep.v1.Images/Bring"
+	Images_Resolve_FullMethodName  = "/skep.v1.Images/Resolve"
 	Images_IsUnused_FullMethodName = "/skep.v1.Images/IsUnused"
 )
 
@@ -34,6 +35,9 @@ type ImagesClient interface {
 	// Bring copies the image of one of the caller's tasks to it, from a node that has it.
 	// NOT_FOUND says that none has, UNIMPLEMENTED that the manager reaches no engines.
 	Bring(ctx context.Context, in *BringRequest, opts ...grpc.CallOption) (*BringResponse, error)
+	// Resolve returns the image for one of the caller's tasks, if the managers could not resolve its name
+	// when the service was stored. The first result holds for all tasks of that version of the service.
+	Resolve(ctx context.Context, in *ResolveRequest, opts ...grpc.CallOption) (*ResolveResponse, error)
 	// IsUnused reports whether the caller may remove an image, as far as services are concerned.
 	IsUnused(ctx context.Context, in *IsUnusedRequest, opts ...grpc.CallOption) (*IsUnusedResponse, error)
 }
@@ -50,6 +54,16 @@ func (c *imagesClient) Bring(ctx context.Context, in *BringRequest, opts ...grpc
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BringResponse)
 	err := c.cc.Invoke(ctx, Images_Bring_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *imagesClient) Resolve(ctx context.Context, in *ResolveRequest, opts ...grpc.CallOption) (*ResolveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveResponse)
+	err := c.cc.Invoke(ctx, Images_Resolve_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -75,6 +89,9 @@ type ImagesServer interface {
 	// Bring copies the image of one of the caller's tasks to it, from a node that has it.
 	// NOT_FOUND says that none has, UNIMPLEMENTED that the manager reaches no engines.
 	Bring(context.Context, *BringRequest) (*BringResponse, error)
+	// Resolve returns the image for one of the caller's tasks, if the managers could not resolve its name
+	// when the service was stored. The first result holds for all tasks of that version of the service.
+	Resolve(context.Context, *ResolveRequest) (*ResolveResponse, error)
 	// IsUnused reports whether the caller may remove an image, as far as services are concerned.
 	IsUnused(context.Context, *IsUnusedRequest) (*IsUnusedResponse, error)
 	mustEmbedUnimplementedImagesServer()
@@ -89,6 +106,9 @@ type UnimplementedImagesServer struct{}
 
 func (UnimplementedImagesServer) Bring(context.Context, *BringRequest) (*BringResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Bring not implemented")
+}
+func (UnimplementedImagesServer) Resolve(context.Context, *ResolveRequest) (*ResolveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Resolve not implemented")
 }
 func (UnimplementedImagesServer) IsUnused(context.Context, *IsUnusedRequest) (*IsUnusedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method IsUnused not implemented")
@@ -132,6 +152,24 @@ func _Images_Bring_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Images_Resolve_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImagesServer).Resolve(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Images_Resolve_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImagesServer).Resolve(ctx, req.(*ResolveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Images_IsUnused_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(IsUnusedRequest)
 	if err := dec(in); err != nil {
@@ -160,6 +198,10 @@ var Images_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Bring",
 			Handler:    _Images_Bring_Handler,
+		},
+		{
+			MethodName: "Resolve",
+			Handler:    _Images_Resolve_Handler,
 		},
 		{
 			MethodName: "IsUnused",

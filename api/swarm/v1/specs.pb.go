@@ -972,7 +972,7 @@ func (x *NetworkAttachmentSpec) GetContainerId() string {
 }
 
 // The image that a name without a digest meant when a version of a service was created. Only skep
-// has this message.
+// has this message. With the name alone, it says that the name is still to be resolved.
 type ResolvedImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name that was resolved. The message is void in a spec with another image.

@@ -49,6 +49,7 @@ type Config struct {
 type Proxy struct {
 	engine     *upstream
 	registries *registries
+	images     *serviceimage.Resolver
 	node       swarmapi.Node
 	swarm      *swarmapi.Router
 	feed       *swarmapi.Feed
@@ -75,8 +76,8 @@ func New(cfg Config) (*Proxy, error) {
 		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
 	}
 	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}
-	resolver := &serviceimage.Resolver{Registry: p.registries, Engines: cfg.Images, PreferLocal: cfg.PreferLocalImages}
-	p.swarm = swarmapi.New(cfg.Node, resolver)
+	p.images = &serviceimage.Resolver{Registry: p.registries, Engines: cfg.Images, PreferLocal: cfg.PreferLocalImages}
+	p.swarm = swarmapi.New(cfg.Node, p.images)
 	options := cfg.Options
 	options.APIVersion = p.apiVersion
 	options.Audit.TaskOf = upstream.taskOf
@@ -91,6 +92,9 @@ func New(cfg Config) (*Proxy, error) {
 	p.handler = mendAsPost(dockerapi.Guard(options, http.HandlerFunc(p.route)))
 	return p, nil
 }
+
+// Images returns the resolver for the images of services.
+func (p *Proxy) Images() *serviceimage.Resolver { return p.images }
 
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.handler.ServeHTTP(w, r) }
 

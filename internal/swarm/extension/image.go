@@ -8,14 +8,42 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// ResolvedImage returns the image that the name in a spec meant when the spec was stored, or nil if the name
-// was not resolved. A record for another name is void: gRPC clients send back fields that they do not know.
+// ResolvedImage returns the image that the name in a spec means, or nil if the name was not resolved.
 func ResolvedImage(c *swarmv1.ContainerSpec) *swarmv1.ResolvedImage {
+	if AwaitsImage(c) {
+		return nil
+	}
+	return ImageRecord(c)
+}
+
+// AwaitsImage reports whether the name in a spec could not be resolved when the spec was stored, and is to be
+// resolved when the first task gets an image.
+func AwaitsImage(c *swarmv1.ContainerSpec) bool {
+	r := ImageRecord(c)
+	return r != nil && r.GetDigest() == "" && len(r.GetIds()) == 0
+}
+
+// ImageRecord returns what is stored about the name in a spec, or nil. A record for another name is void: gRPC
+// clients send back fields that they do not know.
+func ImageRecord(c *swarmv1.ContainerSpec) *swarmv1.ResolvedImage {
 	r := c.GetPullOptions().GetResolved()
 	if r == nil || c.GetImage() != r.GetName() && c.GetImage() != NameWithDigest(r) {
 		return nil
 	}
 	return r
+}
+
+// WithImageRecord returns a copy of a container task's spec with another record about its image, or none.
+func WithImageRecord(spec *swarmv1.TaskSpec, r *swarmv1.ResolvedImage) *swarmv1.TaskSpec {
+	c := swarmv1.Shallow(spec.GetContainer())
+	c.PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: c.GetPullOptions().GetRegistryAuth()}
+	if r != nil {
+		c.PullOptions.Resolved = swarmv1.Shallow(r)
+		c.PullOptions.Resolved.Name = c.GetImage()
+	}
+	spec = swarmv1.Shallow(spec)
+	spec.Runtime = &swarmv1.TaskSpec_Container{Container: c}
+	return spec
 }
 
 // NameWithDigest returns the name under which a registry has exactly this image, or "" if none has it.

@@ -54,6 +54,7 @@ func accessTable() map[string]access {
 		"Dispatcher/UpdateVolumeStatus":   forNodes,
 		"Heartbeats/Exchange":             forNodes,
 		"Images/IsUnused":                 forNodes,
+		"Images/Resolve":                  forNodes,
 		"Images/Bring":                    forNodes,
 		"LogBroker/ListenSubscriptions":   forNodes,
 		"LogBroker/PublishLogs":           forNodes,

@@ -2,12 +2,15 @@ package manager
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -19,23 +22,35 @@ import (
 // not be copied, the kind is errdefs.ErrFailedPrecondition.
 type BringFunc func(ctx context.Context, nodeID, image string, ids []string) (*skepv1.BringResponse, error)
 
-// images copies images to nodes whose tasks need them. Nodes send the ID of a task, not the name of
+// images gets nodes the images that their tasks need. Nodes send the ID of a task, not the name of
 // an image, so they can only get images of their own tasks.
 type images struct {
 	skepv1.UnimplementedImagesServer
 	store     *store.Store
-	copyImage BringFunc // nil if managers can't connect to engines
+	copyImage BringFunc   // nil if managers can't connect to engines
+	resolve   ResolveFunc // nil if names are not resolved
+	lookups   singleflight.Group
+	log       *slog.Logger
+}
+
+// callersTask returns a task that has an image, and that the calling node is to run.
+func callersTask(ctx context.Context, view *store.View, id string) (*swarmv1.Task, error) {
+	t, node := view.Tasks.Get(id), rpc.CallerFrom(ctx).NodeID
+	if t == nil || !tasks.Occupies(t) || t.GetNodeId() != node || t.GetSpec().GetContainer().GetImage() == "" {
+		return nil, status.Errorf(codes.PermissionDenied, "node %s has no task %s with an image", node, id)
+	}
+	return t, nil
 }
 
 func (i *images) Bring(ctx context.Context, r *skepv1.BringRequest) (*skepv1.BringResponse, error) {
-	t := i.store.View().Tasks.Get(r.GetTaskId())
-	image := t.GetSpec().GetContainer().GetImage()
-	switch node := rpc.CallerFrom(ctx).NodeID; {
-	case t == nil || !tasks.Occupies(t) || t.GetNodeId() != node || image == "":
-		return nil, status.Errorf(codes.PermissionDenied, "node %s has no task %s with an image", node, r.GetTaskId())
-	case i.copyImage == nil:
+	t, err := callersTask(ctx, i.store.View(), r.GetTaskId())
+	if err != nil {
+		return nil, err
+	}
+	if i.copyImage == nil {
 		return i.UnimplementedImagesServer.Bring(ctx, r)
 	}
+	image := t.GetSpec().GetContainer().GetImage()
 	resolved := extension.ResolvedImage(t.GetSpec().GetContainer())
 	if resolved != nil && len(resolved.GetIds()) == 0 {
 		image = extension.NameWithDigest(resolved)

@@ -64,6 +64,8 @@ type Config struct {
 	// copies images to nodes that are in no registry; it may be nil.
 	Others scheduler.Others
 	Bring  BringFunc
+	// Resolve resolves the names of images that could not be resolved when their service was stored; may be nil.
+	Resolve ResolveFunc
 	// Measure returns the use of a task's container, by which services are scaled. Without it they are not.
 	Measure autoscaler.MeasureFunc
 	// Locked is called when the unlock key has changed. The node's own key must be replaced then,

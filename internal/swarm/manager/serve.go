@@ -91,6 +91,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 	d := &servers{local: rpc.NewLocalServer(cfg), ready: rpc.NewHealth(), nodes: tcp, listen: m.cfg.Listen}
 	cfg.Others = map[string]func(net.Conn, string){tunnel.Protocol: m.hub.HandleConn}
 	d.remote = rpc.NewServer(cfg)
+	taskImages := &images{store: m.store, copyImage: m.cfg.Bring, resolve: m.cfg.Resolve, log: m.log}
 	for _, server := range []*rpc.Server{d.remote, d.local} {
 		swarmv1.RegisterCAServer(server, s.issuer)
 		swarmv1.RegisterNodeCAServer(server, s.issuer)
@@ -101,7 +102,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterResourceAllocatorServer(server, s.allocator)
 		swarmv1.RegisterLogBrokerServer(server, s.logs)
 		swarmv1.RegisterLogsServer(server, s.logs)
-		skepv1.RegisterImagesServer(server, &images{store: m.store, copyImage: m.cfg.Bring})
+		skepv1.RegisterImagesServer(server, taskImages)
 		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines))
 		skepv1.RegisterNetworksServer(server, s.networks)
 		skepv1.RegisterAttachmentsServer(server, allocator.Attachments{Allocator: s.allocator})

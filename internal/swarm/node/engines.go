@@ -147,21 +147,6 @@ func (n *Node) runningManager() *manager.Manager {
 	return nil
 }
 
-// BringImage makes the managers copy the image of one of this node's tasks to its engine from
-// another node.
-func (n *Node) BringImage(ctx context.Context, t *swarmv1.Task) (*skepv1.BringResponse, error) {
-	m := n.membership()
-	if m == nil {
-		return nil, ErrNoSwarm
-	}
-	conn, done, err := m.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done(true) // a manager without the image is healthy nevertheless
-	return skepv1.NewImagesClient(conn).Bring(ctx, &skepv1.BringRequest{TaskId: t.GetId()})
-}
-
 // Store returns the state of the swarm as this node's manager has it, or nil without a manager.
 // Callers only read it.
 func (n *Node) Store() *store.Store {

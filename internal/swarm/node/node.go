@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/runoptions"
 )
@@ -70,6 +71,8 @@ type Components struct {
 	EngineAPI EngineAPI
 	Engines   Engines
 	Audit     *audit.Log // for the manager
+	// ResolveImage is for the manager; may be nil.
+	ResolveImage manager.ResolveFunc
 }
 
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous

@@ -70,6 +70,7 @@ var rules = map[string]rule{
 	skepv1.Backup_Read_FullMethodName:  {allowed: socket},
 	skepv1.Images_Bring_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
 
+	skepv1.Images_Resolve_FullMethodName:  {allowed: nodes, leader: true, idempotent: true},
 	skepv1.Images_IsUnused_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
 
 	skepv1.Volumes_List_FullMethodName:       {allowed: managers, leader: true, idempotent: true},

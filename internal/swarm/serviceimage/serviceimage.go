@@ -86,8 +86,9 @@ func (r *Resolver) resolveNew(ctx context.Context, req Request) []string {
 	}
 	name := req.Spec.GetTask().GetContainer().GetImage()
 	if found == nil {
-		return []string{fmt.Sprintf("unable to pin image %s to digest: %v. Each node takes what it finds by that name",
-			name, err)}
+		store(req, &swarmv1.ResolvedImage{}) // see ResolveAwaited
+		return []string{fmt.Sprintf("unable to pin image %s to digest: %v. The managers try again when a node has "+
+			"pulled it; if that fails too, each node takes what it finds by that name", name, err)}
 	}
 	store(req, found)
 	return []string{fmt.Sprintf("the service gets the swarm's image %s in place of the registry's: %v", name, err)}
@@ -125,7 +126,7 @@ func (r *Resolver) resolveAgain(ctx context.Context, req Request) []string {
 	case old == nil && replaces:
 		return r.resolveNew(ctx, req)
 	case old == nil:
-		r.resolveLate(ctx, req)
+		r.resolveUnresolved(ctx, req)
 		return nil
 	case !replaces && !req.LookedUp:
 		store(req, old)
@@ -148,9 +149,9 @@ func (r *Resolver) resolveAgain(ctx context.Context, req Request) []string {
 	return nil
 }
 
-// resolveLate handles a service that has tasks with an unresolved name: an older release has stored it, or
+// resolveUnresolved handles a service that has tasks with an unresolved name: an older release has stored it, or
 // the registry did not answer. To resolve it replaces those tasks, so there must be a reason.
-func (r *Resolver) resolveLate(ctx context.Context, req Request) {
+func (r *Resolver) resolveUnresolved(ctx context.Context, req Request) {
 	newLogin := loginOf(req.Spec) != loginOf(req.Old)
 	isJob := req.Spec.GetReplicatedJob() != nil || req.Spec.GetGlobalJob() != nil
 	if isJob || !req.LookedUp && !newLogin {
@@ -165,6 +166,17 @@ func (r *Resolver) resolveLate(ctx context.Context, req Request) {
 	if runsOther || !req.HasRunningTasks() {
 		store(req, found)
 	}
+}
+
+// ResolveAwaited returns the image for a stored spec that awaits one (see extension.AwaitsImage). Without
+// askRegistry, it returns only an image that a user has given the name in the swarm, or else nil.
+func (r *Resolver) ResolveAwaited(
+	ctx context.Context, spec *swarmv1.ServiceSpec, askRegistry bool,
+) (*swarmv1.ResolvedImage, error) {
+	if !askRegistry && !r.inSwarm(ctx, spec.GetTask().GetContainer().GetImage()).Local {
+		return nil, nil
+	}
+	return r.lookUp(ctx, Request{Spec: spec})
 }
 
 // lookUp returns the image that the spec's name means now: the one that a user has given that name in the swarm,

@@ -119,7 +119,7 @@ func TestResolve_ofANewService(t *testing.T) {
 		{"the registry has a newer one", "app", world{digest: "d2", held: pulled("i1", "d1")}, "d2", ""},
 		{"a build comes first", "app", world{digest: "d2", held: built("i1")}, "i1", ""},
 		{"the registry is down", "app", world{held: pulled("i1", "d1")}, "d1!", "in place of the registry's"},
-		{"nowhere", "app", world{}, "", "Each node takes what it finds"},
+		{"nowhere", "app", world{}, "", "each node takes what it finds"},
 		{"an ID", id, world{digest: "d2"}, "", ""},
 		{"a digest", "app:1@d1", world{digest: "d2"}, "@d1", ""},
 		{"a build that is not pushed", "app:1@d1", world{held: built("i1")}, "@d1", "not the one that was built"},
@@ -193,5 +193,29 @@ func TestResolve_ofAnUpdate(t *testing.T) {
 				t.Error("the stored spec was modified")
 			}
 		})
+	}
+}
+
+func TestResolveAwaited(t *testing.T) {
+	s := spec("app")
+	world{}.resolve(t, serviceimage.Request{Spec: s})
+	if !extension.AwaitsImage(s.GetTask().GetContainer()) {
+		t.Fatal("a name that could not be resolved does not await its image")
+	}
+	for _, c := range []struct {
+		name        string
+		world       world
+		askRegistry bool
+		want        string
+	}{
+		{"pushed", world{digest: "d1"}, true, "d1"},
+		{"pushed, but the node could not pull it", world{digest: "d1"}, false, ""},
+		{"built", world{held: built("i1")}, false, "i1"},
+	} {
+		r := serviceimage.Resolver{Registry: c.world, Engines: c.world}
+		image, err := r.ResolveAwaited(t.Context(), s, c.askRegistry)
+		if got := image.GetDigest() + strings.Join(image.GetIds(), ""); err != nil || got != c.want {
+			t.Errorf("%s: got %q, %v; want %q", c.name, got, err, c.want)
+		}
 	}
 }

@@ -125,17 +125,13 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	return nil
 }
 
-// keepResolvedImage gives a spec the image of the old one, if the client does not resolve images and the tasks
-// go on running. Managers of older releases are such clients.
+// keepResolvedImage gives a spec the old one's record about its image, if the client has not resolved the name
+// and the tasks go on running. Managers of older releases never resolve it.
 func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
-	container, resolved := spec.GetTask().GetContainer(), extension.ResolvedImage(old.GetTask().GetContainer())
-	if resolved == nil || extension.ResolvedImage(container) != nil || tasks.ReplacesTasks(old, spec) {
-		return
-	}
-	resolved = swarmv1.Shallow(resolved)
-	resolved.Name = container.GetImage() // it may be spelled differently
-	container.PullOptions = &swarmv1.ContainerSpec_PullOptions{
-		RegistryAuth: container.GetPullOptions().GetRegistryAuth(), Resolved: resolved,
+	record := extension.ImageRecord(old.GetTask().GetContainer())
+	isResolved := extension.ResolvedImage(spec.GetTask().GetContainer()) != nil
+	if record != nil && !isResolved && !tasks.ReplacesTasks(old, spec) {
+		spec.Task = extension.WithImageRecord(spec.GetTask(), record)
 	}
 }
 

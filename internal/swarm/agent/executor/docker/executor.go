@@ -32,6 +32,9 @@ type Config struct {
 	// Bring copies a task's image from another node. It is called when the image cannot be pulled
 	// from a registry; may be nil.
 	Bring func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
+	// Resolve asks the managers for the image of a task that awaits one (see [extension.AwaitsImage]). pulled is
+	// set if this node has just pulled its name. It may be nil.
+	Resolve func(ctx context.Context, t *swarmv1.Task, pulled bool) (*skepv1.ResolveResponse, error)
 	// Login has this machine's logins to registries; may be nil.
 	Login registryauth.Helpers
 	// Carrier provides overlay networks; nil if this node has none.
@@ -77,6 +80,7 @@ type Executor struct {
 	engine       *engine
 	log          *slog.Logger
 	preferLocal  bool // Config.PreferLocal
+	resolve      func(ctx context.Context, t *swarmv1.Task, pulled bool) (*skepv1.ResolveResponse, error)
 	bring        func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
 	watch        watch
 	files        files
@@ -102,7 +106,7 @@ func New(cfg Config) (*Executor, error) {
 		cfg.Ingress = ingress.New(ingress.Config{Logger: cfg.Logger})
 	}
 	e := &Executor{
-		engine: eng, log: cfg.Logger, preferLocal: cfg.PreferLocal, bring: cfg.Bring,
+		engine: eng, log: cfg.Logger, preferLocal: cfg.PreferLocal, bring: cfg.Bring, resolve: cfg.Resolve,
 		files:    files{dir: cfg.Files},
 		pulls:    newPulls(eng, cfg.Login, cfg.Logger),
 		networks: newNetworks(eng, cfg.Carrier),

@@ -54,9 +54,44 @@ func (e *Executor) createWithImage(ctx context.Context, t *swarmv1.Task, options
 	if err != nil {
 		return err
 	}
-	if resolved == nil {
-		return e.createByName(ctx, t, create)
+	if resolved != nil {
+		return e.createResolved(ctx, t, resolved, create)
 	}
+	return e.createByName(ctx, t, func(byName taskImage) error {
+		resolved, err := e.awaitedImage(ctx, t, byName.notice == "" && !e.preferLocal)
+		switch {
+		case err != nil:
+			return err
+		case resolved != nil:
+			return e.createResolved(ctx, t, resolved, create)
+		}
+		return create(byName)
+	})
+}
+
+// awaitedImage asks the managers for an image that they could not resolve when the service was stored. It
+// returns nil if the name stays unresolved.
+func (e *Executor) awaitedImage(ctx context.Context, t *swarmv1.Task, pulled bool) (*swarmv1.ResolvedImage, error) {
+	spec := t.GetSpec().GetContainer()
+	if e.resolve == nil || !extension.AwaitsImage(spec) {
+		return nil, nil
+	}
+	image, err := e.resolve(ctx, t, pulled)
+	switch {
+	case status.Code(err) == codes.Unimplemented: // the leader has an older release
+		return nil, nil
+	case err != nil:
+		return nil, errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("ask the managers about %s: %v", spec.GetImage(), err))
+	case image.GetDigest() == "" && len(image.GetIds()) == 0:
+		return nil, nil
+	}
+	return &swarmv1.ResolvedImage{Name: spec.GetImage(), Digest: image.GetDigest(), Ids: image.GetIds()}, nil
+}
+
+// createResolved creates a task's container with exactly the resolved image.
+func (e *Executor) createResolved(
+	ctx context.Context, t *swarmv1.Task, resolved *swarmv1.ResolvedImage, create func(taskImage) error,
+) error {
 	image, err := e.getResolved(ctx, t, resolved)
 	if err != nil {
 		return err
@@ -245,8 +280,8 @@ func (e *Executor) pullByTag(ctx context.Context, byTag *pull, want *swarmv1.Res
 // isAboutImage reports whether a pull has failed because the registry lacks the image, or its platform.
 func isAboutImage(err error) bool {
 	words := err.Error()
-	return !registryauth.Refused(err) &&
-		(errdefs.IsNotFound(err) || strings.Contains(words, "manifest unknown") || strings.Contains(words, "no matching manifest"))
+	lacksManifest := strings.Contains(words, "manifest unknown") || strings.Contains(words, "no matching manifest")
+	return !registryauth.Refused(err) && (errdefs.IsNotFound(err) || lacksManifest)
 }
 
 // wasPulled reports whether an image is known to be from a repository. containerd's store shows a digest
@@ -277,7 +312,8 @@ func (e *Executor) copyLocal(ctx context.Context, t *swarmv1.Task, want *swarmv1
 		return image, cmp.Or(ctx.Err(), err)
 	}
 	failure := status.Convert(err)
-	text := fmt.Sprintf("No such image: %s, as it was when the service was last updated: %s", want.GetName(), failure.Message())
+	text := fmt.Sprintf("No such image: %s, as it was when the service was last updated: %s",
+		want.GetName(), failure.Message())
 	if failure.Code() == codes.NotFound {
 		text += "; to get the image that has this name now, run: docker service update --force " + serviceName(t)
 	}

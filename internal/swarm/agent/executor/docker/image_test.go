@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -210,5 +211,45 @@ func TestPrepare_asksCredentialHelpersIfTheLoginIsRefused(t *testing.T) {
 	})
 	if err := e.Prepare(t.Context(), expired, nil); err != nil {
 		t.Errorf("with a helper, Prepare = %v", err)
+	}
+}
+
+func TestPrepare_asksTheManagersForAnAwaitedImage(t *testing.T) {
+	digestOf := func(digit string) string { return strings.TrimPrefix(release(digit).Digests[0], "app@") }
+	for _, c := range []struct {
+		name     string
+		response *skepv1.ResolveResponse
+		err      error
+		want     string // the digit of the container's image
+	}{
+		{"another task has got the earlier release", &skepv1.ResolveResponse{Digest: digestOf("1")}, nil, "1"},
+		{"the managers cannot reach the registry", &skepv1.ResolveResponse{}, nil, "2"},
+		{"the leader has an older release", nil, status.Error(codes.Unimplemented, "unknown method"), "2"},
+		{"there is no leader", nil, status.Error(codes.Unavailable, "no leader"), ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			engine := newFake(t)
+			engine.Publish(release("1"))
+			engine.Publish(release("2", "app:1"))
+			e := run(t, engine, func(cfg *docker.Config) {
+				cfg.Resolve = func(_ context.Context, _ *swarmv1.Task, pulled bool) (*skepv1.ResolveResponse, error) {
+					if !pulled {
+						t.Error("the managers are not told that the registry answers")
+					}
+					return c.response, c.err
+				}
+			})
+			awaits := &swarmv1.ContainerSpec_PullOptions{Resolved: &swarmv1.ResolvedImage{Name: "app:1"}}
+			err := e.Prepare(t.Context(), task("t1", &swarmv1.ContainerSpec{Image: "app:1", PullOptions: awaits}), nil)
+			switch {
+			case c.want == "" && !errdefs.IsUnavailable(err):
+				t.Errorf("got the error %v, want one after which the task tries again", err)
+			case c.want == "":
+			case err != nil:
+				t.Error(err)
+			case onlyContainer(t, engine).ImageID != release(c.want).ID:
+				t.Errorf("the container has the image %s", onlyContainer(t, engine).ImageID)
+			}
+		})
 	}
 }
