@@ -50,12 +50,14 @@ func (c *cluster) runCases(t *testing.T) {
 	}{
 		{"a slow registry is waited for", c.slowRegistry, false},
 		{"a version keeps its release when the tag moves", c.movingTag, false},
+		{"a tag that is pushed after the service is created is resolved once", c.latePush, false},
 		{"a registry that is down changes nothing", c.refusingRegistry, false},
 		{"a registry that hangs changes nothing", c.hangingRegistry, false},
 		{"a local image in place of the registry's is reported", c.localImage, true},
 		{"all nodes run the newest build", c.builds, true},
 		{"nodes run the variant for their platform", c.platforms, true},
 		{"an update that cannot start leaves the old task running", c.badUpdates, false},
+		{"a crash after such an update restarts the old release", c.crashAfterBadUpdate, false},
 		{"the old task runs while the new image is pulled", c.slowPull, false},
 		{"a refused login names the remedy", c.changedLogin, true},
 		{"nodes use credential helpers", c.credentialHelper, false}, // last: it changes the daemons' flags

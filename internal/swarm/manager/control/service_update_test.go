@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -30,6 +31,29 @@ func TestUpdateService_keepsThePreviousSpec(t *testing.T) {
 	}
 	if v := updated.GetSpecVersion().GetIndex(); v != paused.GetMeta().GetVersion().GetIndex() || updated.GetPreviousSpecVersion().GetIndex() != 0 {
 		t.Errorf("the spec has version %d and the previous one %d", v, updated.GetPreviousSpecVersion().GetIndex())
+	}
+}
+
+func TestUpdateService_afterAPauseKeepsTheOnlyVersionThatRuns(t *testing.T) {
+	for _, running := range []string{"busybox", "typo"} {
+		s := newSwarm(t)
+		versions := map[string]*swarmv1.Service{"busybox": s.service(t, webSpec("web"))}
+		id := versions["busybox"].GetId()
+		versions["typo"] = must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web", image("typo"))))
+		paused := store.Copy(versions["typo"])
+		paused.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED}
+		s.change(t, (*store.Tx).Update, []store.Object{paused})
+		for _, name := range []string{"busybox", running} {
+			task := tasks.Template(nil, versions[name], time.Now())
+			task.Slot, task.Status.State = 1, swarmv1.TaskState_RUNNING
+			tasks.SetID(task)
+			s.add(t, task)
+		}
+
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web", image("another-typo"))))
+		if got := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != running {
+			t.Errorf("with a task of %s, a rollback returns to %s", running, got)
+		}
 	}
 }
 

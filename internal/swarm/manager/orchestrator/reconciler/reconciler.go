@@ -95,7 +95,7 @@ type Reconciler struct {
 // planner is the state of one call of Reconcile.
 type planner struct {
 	Input
-	plan    Plan
+	plan    *Plan
 	buffers *buffers
 
 	job, global bool
@@ -115,18 +115,22 @@ type planner struct {
 	matchesSpec map[specKey]bool // caches isCurrent
 }
 
-// Reconcile returns the changes that move a service toward its spec.
-func (r *Reconciler) Reconcile(in Input) Plan {
-	p := &planner{Input: in, buffers: &r.buffers}
-	if in.Service == nil {
-		p.discardAll()
-		return p.plan
-	}
+func newPlanner(in Input, b *buffers, plan *Plan) *planner {
+	p := &planner{Input: in, buffers: b, plan: plan}
 	p.job, p.global = tasks.IsJob(in.Service), tasks.IsGlobal(in.Service)
 	// Invalid constraints match no node, and the scheduler reports them.
 	p.constraints, _ = constraint.Parse(in.Service.GetSpec().GetTask().GetPlacement().GetConstraints())
 	p.loadUpdate()
+	return p
+}
 
+// Reconcile returns the changes that move a service toward its spec.
+func (r *Reconciler) Reconcile(in Input) Plan {
+	p := newPlanner(in, &r.buffers, &Plan{})
+	if in.Service == nil {
+		p.discardAll()
+		return *p.plan
+	}
 	slots := p.groupBySlot()
 	var superseded bool
 	if p.job {
@@ -139,11 +143,11 @@ func (r *Reconciler) Reconcile(in Input) Plan {
 		return Plan{Service: p.plan.Service, RequeueAt: p.plan.RequeueAt, Hints: Hints{Updating: p.update.active}}
 	}
 	for i := range slots {
-		p.pruneHistory(&slots[i])
+		cmp.Or(slots[i].planner, p).pruneHistory(&slots[i])
 		p.add(slots[i].change)
 	}
 	p.plan.Hints = p.hints(slots)
-	return p.plan
+	return *p.plan
 }
 
 // reconcileService plans the slots of a service that is not a job, unless it rolls the service back.
@@ -157,8 +161,12 @@ func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
 			p.update.interrupted++
 		}
 	}
+	previous := p.previousPlanner()
 	for i := range slots {
-		p.reconcileSlot(&slots[i])
+		if p.keepsPreviousVersion(&slots[i], previous) {
+			previous.adopt(&slots[i])
+		}
+		cmp.Or(slots[i].planner, p).reconcileSlot(&slots[i])
 	}
 	p.continueUpdate(slots)
 	if p.needsMoreSlots {

@@ -22,7 +22,8 @@ type taskSlot struct {
 	last    *swarmv1.Task // the newest inactive task, preferring those not yet marked for shutdown
 	updated *swarmv1.Task // the first task that the latest update created here
 
-	change *Change // nil if the plan leaves the slot as it is
+	planner *planner // nil unless the slot keeps the previous version in a paused update
+	change  *Change  // nil if the plan leaves the slot as it is
 }
 
 // phase is the state of a slot. It selects the rule in reconcileSlot.

@@ -185,7 +185,7 @@ func TestUpdate_countsFailuresUntilThereAreTooMany(t *testing.T) {
 	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
 }
 
-func TestUpdate_thatIsPausedChangesNothingButReplacesWhatFails(t *testing.T) {
+func TestUpdate_thatIsPausedKeepsEachSlotsVersion(t *testing.T) {
 	w := newSwarm(t, updating(3, &swarmv1.UpdateConfig{Parallelism: 1}), "a")
 	w.work()
 	w.updateSpec(newImage)
@@ -200,8 +200,8 @@ func TestUpdate_thatIsPausedChangesNothingButReplacesWhatFails(t *testing.T) {
 	w.report(w.of(3), stateFailed)
 	w.pass(time.Minute)
 	w.work()
-	if w.countUpdated() != 2 {
-		t.Fatalf("%d tasks have the new spec, want 2:\n%s", w.countUpdated(), w)
+	if w.countUpdated() != 1 || !tasks.Running(w.of(3)) {
+		t.Fatalf("%d tasks have the new spec, want 1 and all running:\n%s", w.countUpdated(), w)
 	}
 	w.updateSpec(newImage) // continues with the next update
 	for range 5 {

@@ -1,0 +1,98 @@
+package reconciler
+
+import (
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// pausedSwarm returns a service with one running task on a, and an update that has paused because its task on b
+// was rejected.
+func pausedSwarm(t *testing.T, order swarmv1.UpdateConfig_UpdateOrder) *swarm {
+	w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{Parallelism: 1, Order: order}), "a", "b")
+	w.work()
+	w.updateSpec(newImage)
+	w.settle()
+	w.report(w.of(1), stateRejected).NodeId = "b"
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+	w.expect("1 a RUNNING/RUNNING", "1 b SHUTDOWN/REJECTED")
+	return w
+}
+
+func (w *swarm) expectPreviousVersion() {
+	w.t.Helper()
+	if t := w.of(1); !tasks.Running(t) || t.GetSpec() != w.service.GetPreviousSpec().GetTask() {
+		w.t.Fatalf("the slot does not run the previous version:\n%s", w)
+	}
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+}
+
+func TestPaused_replacesATaskWithThePreviousVersion(t *testing.T) {
+	orders := []swarmv1.UpdateConfig_UpdateOrder{swarmv1.UpdateConfig_STOP_FIRST, swarmv1.UpdateConfig_START_FIRST}
+	for name, fault := range map[string]func(*swarm){
+		"crash":     func(w *swarm) { w.report(w.of(1, "a"), stateFailed) },
+		"drain":     func(w *swarm) { w.changeNode("a", drain) },
+		"lost node": func(w *swarm) { w.changeNode("a", down) },
+	} {
+		for _, order := range orders {
+			t.Run(name+" "+order.String(), func(t *testing.T) {
+				w := pausedSwarm(t, order)
+				first := w.of(1, "a")
+				fault(w)
+				for range 3 {
+					w.work()
+					w.pass(time.Minute)
+				}
+				if !w.stopped(first) {
+					t.Fatalf("the first task was not replaced:\n%s", w)
+				}
+				w.expectPreviousVersion()
+			})
+		}
+	}
+}
+
+func TestPaused_restartsThePreviousVersionWithItsDelay(t *testing.T) {
+	w := pausedSwarm(t, swarmv1.UpdateConfig_STOP_FIRST)
+	running := w.of(1, "a")
+	for range 10 { // more than the history has
+		w.report(running, stateFailed)
+		w.work()
+		if tasks.Running(w.of(1)) {
+			t.Fatalf("a task was restarted without delay:\n%s", w)
+		}
+		w.pass(time.Minute)
+		w.work()
+		w.expectPreviousVersion()
+		running = w.of(1)
+	}
+}
+
+func TestPaused_returnsToATaskThatCrashedDuringThePull(t *testing.T) {
+	w := preparingSwarm(t, swarmv1.UpdateConfig_PAUSE)
+	w.report(w.of(1, "a"), stateFailed)
+	w.pass(time.Minute)
+	w.report(w.of(1), stateRejected)
+	w.pass(time.Minute)
+	w.work()
+	w.expectPreviousVersion()
+}
+
+// The new version may have migrated the data.
+func TestPaused_doesNotReturnAfterTheNewVersionHasRun(t *testing.T) {
+	w := preparingSwarm(t, swarmv1.UpdateConfig_PAUSE)
+	w.report(w.of(1, "a"), stateFailed)
+	w.pass(time.Minute)
+	w.report(w.of(1), stateRunning)
+	w.settle()
+	w.report(w.of(1), stateFailed)
+	w.pass(time.Minute)
+	w.work()
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+	if w.countUpdated() != 1 {
+		t.Fatalf("the slot does not have the new version:\n%s", w)
+	}
+}
