@@ -337,6 +337,9 @@ func (s *storage) decide(r *localvolume.Record) {
 	h.decisions++
 	h.initial, h.filledOn, h.mayBeNew, h.newSince = nil, nil, true, s.writes
 	maps.DeleteFunc(h.last, func(service string, _ *write) bool { return r.SeparateCopy(service) == nil })
+	for service := range h.last {
+		h.separate[service] = true // other services follow the user's decision
+	}
 	if d := s.disks[r.Node.ID]; d != nil {
 		for service, writes := range h.unprotected {
 			h.unprotected[service] = slices.DeleteFunc(writes, d.volumes[r.Name].includes)

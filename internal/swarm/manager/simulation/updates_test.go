@@ -65,6 +65,10 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 		switch {
 		case e.Action == store.Create:
 			before := stopped[p]
+			if before != nil && updatesInPause(s, before, t) {
+				broken = append(broken, fmt.Sprintf("%s is replaced by %s, which has the spec of a paused update",
+					taskName(before), taskName(t)))
+			}
 			if before != nil && (before.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex() || before.GetJobIteration().GetIndex() != t.GetJobIteration().GetIndex()) {
 				delete(r.restarts, p) // the slot gets another spec, or the job runs again
 				r.versions[p] = t.GetSpecVersion().GetIndex()
@@ -97,6 +101,14 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 		}
 	}
 	return broken
+}
+
+// updatesInPause reports whether next has the spec of a paused update, and replaces a task of the previous version.
+func updatesInPause(s *swarmv1.Service, before, next *swarmv1.Task) bool {
+	paused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
+	hadPrevious := s.GetPreviousSpec() != nil && before.GetSpecVersion().GetIndex() == s.GetPreviousSpecVersion().GetIndex()
+	hasCurrent := next.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex()
+	return paused && hadPrevious && hasCurrent && !tasks.UpToDate(s, before)
 }
 
 // successorOf returns the task that waits for the end of t, or nil.

@@ -29,18 +29,18 @@ func (p *planner) previousPlanner() *planner {
 }
 
 // keepsPreviousVersion reports whether the previous version still has a slot: the update has not stopped its
-// task, and no task of the new version has run since that ended.
+// task, and no task of a newer version has run since that ended.
 func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 	if previous == nil || slot.current != nil {
 		return false
 	}
-	newVersionRan := false
+	newerRan := false
 	for _, t := range slices.Backward(slot.tasks) {
-		if !p.isCurrent(t) {
-			return previous.isCurrent(t) && (tasks.Wanted(t) || tasks.EndedItself(t) && !newVersionRan)
+		if previous.isCurrent(t) && !p.isCurrent(t) {
+			return tasks.Wanted(t) || (tasks.EndedItself(t) && !newerRan)
 		}
 		neverRan := extension.NotesOf(t).Unstarted || t.GetStatus().GetState() == swarmv1.TaskState_REJECTED
-		newVersionRan = newVersionRan || !neverRan
+		newerRan = newerRan || !neverRan
 	}
 	return false
 }

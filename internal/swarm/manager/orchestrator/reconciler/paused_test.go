@@ -55,6 +55,20 @@ func TestPaused_replacesATaskWithThePreviousVersion(t *testing.T) {
 	}
 }
 
+func TestPaused_keepsThePreviousVersionAfterASecondAttempt(t *testing.T) {
+	w := pausedSwarm(t, swarmv1.UpdateConfig_STOP_FIRST)
+	spec, version := w.service.GetPreviousSpec(), w.service.GetPreviousSpecVersion()
+	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.GetTask().GetContainer().Image = "another-typo" })
+	w.service.PreviousSpec, w.service.PreviousSpecVersion = spec, version // as the control API does
+	w.settle()
+	w.report(w.of(1), stateRejected).NodeId = "b"
+	w.pass(time.Minute)
+	w.report(w.of(1, "a"), stateFailed)
+	w.pass(time.Minute)
+	w.work()
+	w.expectPreviousVersion()
+}
+
 func TestPaused_restartsThePreviousVersionWithItsDelay(t *testing.T) {
 	w := pausedSwarm(t, swarmv1.UpdateConfig_STOP_FIRST)
 	running := w.of(1, "a")
