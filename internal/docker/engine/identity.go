@@ -127,10 +127,15 @@ func newIdentity(info infoAnswer, version versionAnswer) (*Identity, error) {
 		ServerVersion: info.ServerVersion, API: api, MinAPI: minAPI,
 		OSType: info.OSType, OperatingSystem: info.OperatingSystem, Architecture: info.Architecture,
 		KernelVersion: info.KernelVersion, StorageDriver: info.Driver,
-		ContainerdStore: slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}),
+		ContainerdStore: IsContainerdStore(info.DriverStatus),
 	}
 	id.Labels, err = engineLabels(info)
 	return id, err
+}
+
+// IsContainerdStore reports whether the DriverStatus of an engine's info is that of containerd's image store.
+func IsContainerdStore(driverStatus [][2]string) bool {
+	return slices.Contains(driverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"})
 }
 
 // isManager reports whether a server version belongs to skep or standalone Swarm instead of an

@@ -104,18 +104,6 @@ type HostConfig struct {
 // PortBinding is a host address and port, or a range "8000-8010", or "".
 type PortBinding struct{ HostIp, HostPort string }
 
-// Image is an image as an engine listed it.
-type Image struct {
-	ID          string `json:"Id"`
-	ParentID    string `json:"ParentId"`
-	RepoTags    []string
-	RepoDigests []string
-	Created     int64 // seconds since the epoch
-	Size        int64 // bytes
-	Labels      map[string]string
-	Raw         json.RawMessage `json:"-"`
-}
-
 // Network is a network as an engine listed it.
 type Network struct {
 	ID     string `json:"Id"`

@@ -85,6 +85,10 @@ func (e *Engine) RefreshImages(ctx context.Context) error {
 
 func (e *Engine) readImages(ctx context.Context, seq uint64) error {
 	return e.list(ctx, "/images/json", url.Values{"all": {"1"}}, func(body []byte, sum uint64) error {
+		containerdStore := e.Identity().ContainerdStore
+		if containerdStore {
+			sum = ^sum // a list that was read before the identity showed a new store must be decoded again
+		}
 		if e.images.isCurrent(seq, sum) {
 			return nil
 		}
@@ -92,9 +96,9 @@ func (e *Engine) readImages(ctx context.Context, seq uint64) error {
 		if err != nil {
 			return err
 		}
-		images, err := decodeAll(raws, func(i *Image, raw json.RawMessage) { i.Raw = raw })
+		images, err := DecodeImages(raws, containerdStore)
 		if err == nil {
-			e.images.putSummed(seq, sum, NewImageSet(images))
+			e.images.putSummed(seq, sum, images)
 		}
 		return err
 	})

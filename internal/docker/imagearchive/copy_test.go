@@ -101,6 +101,9 @@ func TestCopy_refuses(t *testing.T) {
 		"more than 10000 files":     {at.Tar(many...), large},
 		"unexpected EOF":            {at.Tar(config, layer)[:600], amd64},
 		"is for linux/amd64, not for linux/arm64": {at.Tar(config, layer), want(app.ID(), "linux/aarch64")},
+		"lacks layers that a pull has skipped": {
+			at.Tar(at.Blob(app.Manifest()), at.Blob(index)), want(digest.FromString(index).String(), "linux/amd64"),
+		},
 		"not there for linux/arm64": {
 			at.Tar(append(app.Files("null"), at.Blob(index))...), want(digest.FromString(index).String(), "linux/aarch64"),
 		},

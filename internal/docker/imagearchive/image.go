@@ -3,6 +3,7 @@ package imagearchive
 import (
 	"archive/tar"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/distribution/reference"
@@ -69,24 +70,34 @@ func (bs blobs) imageOf(doc *document, platform ocispec.Platform) (*image, error
 		return bs.image(doc.Config.Digest, layers, platform)
 	}
 	// An engine has only some of the platforms of an index.
+	var refused error = &PlatformError{Want: platform}
 	for _, candidate := range runnable(platform) {
 		for _, m := range doc.Manifests {
 			if m.Platform != nil && !matches(*m.Platform, candidate) {
 				continue
 			}
 			// This ends: a document cannot contain its own digest.
-			if next, err := bs.document(m.Digest); err == nil {
-				if img, err := bs.imageOf(next, platform); err == nil {
-					return img, nil
-				}
+			next, err := bs.document(m.Digest)
+			if err != nil {
+				continue
+			}
+			img, err := bs.imageOf(next, platform)
+			if err == nil {
+				return img, nil
+			}
+			if _, other := errors.AsType[*PlatformError](err); m.Platform != nil && !other {
+				refused = err
 			}
 		}
 	}
-	return nil, &PlatformError{Want: platform}
+	return nil, refused
 }
 
 // image returns the image with this configuration and these layers.
 func (bs blobs) image(config digest.Digest, layers []digest.Digest, platform ocispec.Platform) (*image, error) {
+	if _, ok := bs[config]; !ok { // containerd's store exports only the manifest of an incomplete image
+		return nil, errors.New("the archive has only the image's manifest; its engine lacks layers that a pull has skipped")
+	}
 	doc, err := bs.document(config)
 	if err != nil {
 		return nil, err

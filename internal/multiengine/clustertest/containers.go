@@ -41,6 +41,13 @@ func NodeOf(t *testing.T, c *multiengine.Cluster, ref string) string {
 	return found.Engine.Name()
 }
 
+// UseContainerdStore makes engines report containerd's image store.
+func UseContainerdStore(engines ...*enginetest.Engine) {
+	for _, e := range engines {
+		e.Say("/info", map[string]any{"DriverStatus": [][]string{{"driver-type", "io.containerd.snapshotter.v1"}}})
+	}
+}
+
 // AddBusybox adds the image busybox:latest to engines.
 func AddBusybox(engines ...*enginetest.Engine) {
 	for _, e := range engines {

@@ -41,6 +41,7 @@ func imageOf(t *testing.T, e *enginetest.Engine, container string) string {
 
 func TestCreate_copiesLocalImageToTheRequiredNode(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
+	clustertest.UseContainerdStore(engines...)
 	mine := "sha256:" + clustertest.ID("feed")
 	engines[0].AddImage(enginetest.Image{ID: mine, Tags: []string{"web:1"}, Digests: []string{"web@" + mine}})
 	engines[1].Publish(enginetest.Image{ID: "sha256:" + clustertest.ID("bad"), Tags: []string{"web:1"}})
@@ -188,6 +189,7 @@ func TestCreate_pulledImageDoesNotRestrictPlacement(t *testing.T) {
 				enginetest.Start(t, enginetest.Config{Name: "n1", API: tc.api}),
 				enginetest.Start(t, enginetest.Config{Name: "n2", API: tc.api}),
 			}
+			clustertest.UseContainerdStore(engines...)
 			clustertest.AddContainers(engines[0], 3)
 			engines[0].AddImage(image)
 			tc.prepare(engines[0])

@@ -52,7 +52,11 @@ func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, em
 		if m.named && m.underName(found[0].Images()) == nil { // a copy cannot be saved with the name
 			return cmp.Or(im.unreachable(m), noSuchImage(name))
 		}
-		return im.distributeImage(ctx, source{found[0].Engine, images[0]}, tag, to, emit)
+		i := slices.IndexFunc(found, func(h imageHolder) bool { return canExport(h) && sameImage(h.image, found[0].image) })
+		if i < 0 {
+			return incompleteError(found[0].Engine, name)
+		}
+		return im.distributeImage(ctx, source{found[i].Engine, acceptedImage{ID: found[i].image.ID}}, tag, to, emit)
 	}
 	return im.distributeByPlatform(ctx, m, images, tag, to, emit)
 }

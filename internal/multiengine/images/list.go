@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"net/http"
 	"net/url"
@@ -115,7 +114,7 @@ func (im *Images) nameOnce(merged []*mergedImage) []*mergedImage {
 // untag removes a tag from the image.
 func (i *mergedImage) untag(tag string) {
 	i.tags = slices.DeleteFunc(slices.Clone(i.tags), func(t string) bool { return t == tag })
-	if len(i.tags) == 0 && idIsManifest(i.Image) {
+	if len(i.tags) == 0 && i.IDIsManifest {
 		i.digests = nil // they only repeat the ID
 	}
 }
@@ -136,7 +135,7 @@ func (im *Images) fetchImageLists(ctx context.Context, o ListOptions, engines []
 		if err != nil {
 			return engine.ImageSet{}, err
 		}
-		return decodeImages(body)
+		return decodeImages(body, e.Identity().ContainerdStore)
 	})
 	for i, r := range replies {
 		if r.Err != nil {
@@ -148,24 +147,17 @@ func (im *Images) fetchImageLists(ctx context.Context, o ListOptions, engines []
 	return known
 }
 
-func decodeImages(body []byte) (engine.ImageSet, error) {
+func decodeImages(body []byte, containerdStore bool) (engine.ImageSet, error) {
 	raws, err := rawjson.Split(body)
 	if err != nil {
 		return engine.ImageSet{}, err
 	}
-	images := make([]*engine.Image, len(raws))
-	for i, raw := range raws {
-		images[i] = &engine.Image{Raw: raw}
-		if err := json.Unmarshal(raw, images[i]); err != nil {
-			return engine.ImageSet{}, err
-		}
-	}
-	return engine.NewImageSet(images), nil
+	return engine.DecodeImages(raws, containerdStore)
 }
 
 // mergedImage is an image merged from the lists of all engines that have it.
 type mergedImage struct {
-	*engine.Image          // as the first engine lists it
+	*engine.Image          // as the first engine with all its layers lists it
 	tags, digests []string // from all engines, without <none>
 	// leaf reports whether at least one engine has no other image built from this one.
 	leaf bool
@@ -184,6 +176,9 @@ func mergeByID(sets []engine.ImageSet) []*mergedImage {
 			if m == nil {
 				m = &mergedImage{Image: img}
 				byID[img.ID] = m
+			}
+			if m.Incomplete && !img.Incomplete {
+				m.Image = img // it has the date, the size and the labels
 			}
 			m.tags = addNames(m.tags, img.RepoTags)
 			m.digests = addNames(m.digests, img.RepoDigests)

@@ -22,7 +22,7 @@ func listed(t testing.TB, entries ...string) engine.ImageSet {
 		}
 		body = append(body, e...)
 	}
-	set, err := decodeImages(append(body, ']'))
+	set, err := decodeImages(append(body, ']'), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -225,6 +225,7 @@ func TestMergeImages_ofDifferentStores(t *testing.T) {
 		"of one store, for two machines": {named("c", `"web@sha256:m"`, 5, `"web:1"`), named("d", `"web@sha256:m"`, 5, `"web:1"`), false},
 	} {
 		config, manifest := listed(t, tc.config), listed(t, tc.manifest)
+		manifest.All[0].IDIsManifest = manifest.All[0].ID == "sha256:m"
 		merged := mergeImages([]engine.ImageSet{manifest, config})
 		if one := len(merged) == 1; one != tc.one || one && merged[0].ID != "sha256:c" {
 			t.Errorf("%s: %d images, the first is %s", name, len(merged), merged[0].ID)

@@ -38,7 +38,11 @@ func (im *Images) findLocalOnly(ctx context.Context, m *Meaning) ([]*engine.Engi
 		img := m.ref.find(e.Images())
 		everywhere = everywhere && (inventoryID(e) == "" || e.Answers() && m.is(img))
 	}
-	if everywhere || m.named && !m.record.isLocal() && im.origins.inRegistry(ctx, m.ref, holders[0]) {
+	if everywhere {
+		return nil, nil
+	}
+	// An incomplete image is the trace of a pull, and only a pull can bring it to other engines.
+	if h := holders[0]; m.named && !m.record.isLocal() && (h.image.Incomplete || im.origins.inRegistry(ctx, m.ref, h)) {
 		return nil, nil
 	}
 	// Containers go where the user has put the name, as long as such an engine answers.
@@ -57,7 +61,7 @@ func (m *Meaning) pullDigest() string {
 		return m.digest
 	}
 	for _, img := range m.listed {
-		if idIsManifest(img) {
+		if img.IDIsManifest {
 			return img.ID
 		}
 	}

@@ -41,6 +41,9 @@ func TestLocalOnly_restrictsImagesThatNoRegistryHas(t *testing.T) {
 			if tc.digest != "" {
 				image.Digests = []string{tc.digest}
 			}
+			if tc.digest == "web@"+id {
+				clustertest.UseContainerdStore(engines[1])
+			}
 			engines[1].AddImage(image)
 			if tc.before != nil {
 				tc.before(engines[1])

@@ -182,6 +182,9 @@ func TestResolve_callsAnImageLocalOnlyIfThatIsKnown(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			engines := enginetest.StartMany(t, 1)
+			if tc.digest == id {
+				clustertest.UseContainerdStore(engines...)
+			}
 			c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
 			image := release(1)
 			if tc.digest != "" {

@@ -18,7 +18,7 @@ import (
 // provenDigest returns the digest that an image has in the repository of r, or "". An ID that is a
 // manifest's digest is listed as one, too, but does not mean that a registry has the image.
 func (r imageRef) provenDigest(img *engine.Image) string {
-	if idIsManifest(img) {
+	if img.IDIsManifest {
 		return ""
 	}
 	for _, d := range img.RepoDigests {
@@ -54,7 +54,7 @@ type imageName struct{ id, repository string }
 // inRegistry reports whether the engine has pulled the image from, or pushed it to, a
 // repository of this name. False can also mean that the engine no longer knows.
 func (o *imageOrigins) inRegistry(ctx context.Context, ref imageRef, h imageHolder) bool {
-	if !idIsManifest(h.image) {
+	if !h.image.IDIsManifest {
 		return false // the image list would show it
 	}
 	if o.isKnown(ref, h.image) {

@@ -43,17 +43,14 @@ func (im *Images) Resolve(ctx context.Context, name string) (Resolved, error) {
 }
 
 // wouldShowDigest reports whether an engine lists a digest for its image if, and only if, that is from a registry.
-// containerd's store lists one for each image, or none if a pull has skipped layers that the engine had.
-func wouldShowDigest(h imageHolder) bool {
-	id := h.Identity()
-	return id != nil && !id.ContainerdStore && !idIsManifest(h.image)
-}
+// containerd's store lists one for each image.
+func wouldShowDigest(h imageHolder) bool { return !h.image.IDIsManifest }
 
 // manifestInRegistry returns the image's ID in containerd's store if it is known to be a digest in
 // the name's repository, else "".
 func (im *Images) manifestInRegistry(ctx context.Context, m *Meaning) string {
 	for _, h := range holdersBy(im.cluster.TrustedEngines(), m.on) {
-		if idIsManifest(h.image) && (m.record.Pulled || h.Answers() && im.origins.inRegistry(ctx, m.ref, h)) {
+		if h.image.IDIsManifest && (m.record.Pulled || h.Answers() && im.origins.inRegistry(ctx, m.ref, h)) {
 			return h.image.ID
 		}
 	}

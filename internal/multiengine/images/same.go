@@ -14,9 +14,6 @@ import (
 // digest in a registry or, for an image that was never in a registry, the same tag and creation
 // time. Images without a name cannot be matched.
 
-// idIsManifest reports whether the ID of an image with a name is the digest of its manifest.
-func idIsManifest(img *engine.Image) bool { return hasDigest(img, img.ID) }
-
 // hasDigest reports whether an image has this digest in any repository.
 func hasDigest(img *engine.Image, digest string) bool {
 	return slices.ContainsFunc(img.RepoDigests, func(d string) bool { return strings.HasSuffix(d, "@"+digest) })
@@ -56,7 +53,7 @@ func sameImage(a, b *engine.Image) bool {
 	if a.ID == b.ID {
 		return true
 	}
-	if idIsManifest(a) == idIsManifest(b) {
+	if a.IDIsManifest == b.IDIsManifest {
 		return false
 	}
 	keys := matchKeys(a)
@@ -66,7 +63,7 @@ func sameImage(a, b *engine.Image) bool {
 // joinSameImages merges the two entries of an image that has two IDs. The result has the ID of
 // the configuration.
 func joinSameImages(merged []*mergedImage) []*mergedImage {
-	isManifest := func(m *mergedImage) bool { return idIsManifest(m.Image) }
+	isManifest := func(m *mergedImage) bool { return m.IDIsManifest }
 	if !slices.ContainsFunc(merged, isManifest) {
 		return merged
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
@@ -15,6 +16,7 @@ import (
 // its manifest, and one without it.
 func twoStores(t *testing.T) []*enginetest.Engine {
 	engines := enginetest.StartMany(t, 3)
+	clustertest.UseContainerdStore(engines[1])
 	for i, id := range []string{imageID("c0"), imageID("ab")} {
 		engines[i].AddImage(enginetest.Image{ID: id, Tags: []string{"web:1"}, Digests: []string{"web@" + imageID("ab")}, Created: 5})
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -43,6 +44,10 @@ func (im *Images) sourcesOf(
 	var unsuitable error
 	for _, image := range images {
 		holders := im.trustedFirst(holdersOfID(im.cluster.Answering(), image.ID))
+		if len(holders) > 0 && !slices.ContainsFunc(holders, canExport) {
+			unsuitable = incompleteError(holders[0].Engine, m.ref.given)
+		}
+		holders = slices.DeleteFunc(holders, func(h imageHolder) bool { return !canExport(h) })
 		var found []source
 		for _, h := range holders[:min(len(holders), maxSources)] {
 			// Without a swarm, an image that is emulated on one engine may be on others like it.
@@ -61,6 +66,15 @@ func (im *Images) sourcesOf(
 		return nil, unsuitable
 	}
 	return nil, im.noSource(ctx, m)
+}
+
+func canExport(h imageHolder) bool { return !h.image.Incomplete }
+
+// incompleteError explains why an engine does not provide an image that it runs.
+func incompleteError(e *engine.Engine, image string) error {
+	return &needsUserError{fmt.Sprintf("node %s cannot export image %s: containerd's store lacks layers that a pull "+
+		"has skipped, because they came from docker load or import; get the image from its registry with docker pull",
+		e.Name(), image)}
 }
 
 // noSource returns the reason why no engine can provide an image.
@@ -85,7 +99,7 @@ func (im *Images) noSource(ctx context.Context, m *Meaning) error {
 		return state.Errorf(errdefs.ErrFailedPrecondition,
 			"%srun docker pull %s on a manager, or skep image copy %[2]s", text, ref.given)
 	}
-	return &unacceptedError{text + "to accept it, run: skep image copy " + ref.given}
+	return &needsUserError{text + "to accept it, run: skep image copy " + ref.given}
 }
 
 // wasPulled reports whether an engine knows that its image is in the repository of a name.
@@ -93,16 +107,16 @@ func (im *Images) wasPulled(ctx context.Context, ref imageRef, h imageHolder) bo
 	return ref.provenDigest(h.image) != "" || im.origins.inRegistry(ctx, ref, h)
 }
 
-// unacceptedError is returned for an image that is only on workers, and in no registry.
-type unacceptedError struct{ text string }
+// needsUserError is returned for an image that is only on workers and in no registry, or is incomplete.
+type needsUserError struct{ text string }
 
-func (e *unacceptedError) Error() string { return e.text }
-func (e *unacceptedError) Unwrap() error { return errdefs.ErrFailedPrecondition }
+func (e *needsUserError) Error() string { return e.text }
+func (e *needsUserError) Unwrap() error { return errdefs.ErrFailedPrecondition }
 
-// NeedsUser reports whether a copy has failed for a reason that a pull would not remove.
+// NeedsUser reports whether a copy has failed for a reason that a client's own pull would hide.
 func NeedsUser(err error) bool {
-	_, unaccepted := errors.AsType[*unacceptedError](err)
-	return unaccepted
+	_, ok := errors.AsType[*needsUserError](err)
+	return ok
 }
 
 // platformOf returns the platform that a client has asked for, or else that of an engine.

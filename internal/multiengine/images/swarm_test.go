@@ -270,6 +270,7 @@ func TestBringImage_choosesAmongIDs(t *testing.T) {
 
 func TestBringImage_findsTheImageInTheOtherStore(t *testing.T) {
 	engines, twin := enginetest.StartMany(t, 2), imageID("c")
+	clustertest.UseContainerdStore(engines[1])
 	engines[0].AddImage(enginetest.Image{ID: app.ID(), Tags: []string{"app:1"}, Created: 7})
 	engines[1].AddImage(enginetest.Image{ID: twin, Tags: []string{"app:1"}, Created: 7, Digests: []string{"app@" + twin}})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
