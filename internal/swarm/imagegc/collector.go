@@ -15,6 +15,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 )
@@ -38,8 +39,8 @@ type Config struct {
 	Threshold int
 	// IsUnused asks the managers whether no service names the image with these references.
 	IsUnused func(ctx context.Context, references []string) (bool, error)
-	// Login returns this node's login for the registry of an image, or "". It may be nil.
-	Login  func(ctx context.Context, image string) (auth string, err error)
+	// Login has this node's logins. It may be nil.
+	Login  registryauth.Helpers
 	Logger *slog.Logger // nil discards
 }
 

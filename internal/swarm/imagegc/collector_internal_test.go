@@ -75,7 +75,7 @@ func TestCollector_keepsAnImage(t *testing.T) {
 	late := func(change func(*machine)) func(*machine) {
 		return func(m *machine) { m.edit(func() { m.before["distribution"] = func() { change(m) } }) }
 	}
-	use := func(m *machine) { m.edit(func() { m.containers[id] = true }) }
+	use := func(m *machine) { m.edit(func() { m.created = []container{{ImageID: id}} }) }
 	name := func(m *machine) { m.edit(func() { m.named = []string{pinned("a")} }) }
 	pull := func(m *machine) { m.pull("app:1", "a") }
 	tag := func(m *machine) { m.tag(events.ActionTag, "mine:1", "a") }
@@ -176,6 +176,28 @@ func TestCollector_recordsWithoutAThresholdAndAcrossRestarts(t *testing.T) {
 		m.want("a")
 		if got := m.Status().Warnings(); got != nil {
 			t.Errorf("got the warnings %q", got)
+		}
+	})
+}
+
+func TestCollector_namesTheTaskHistoryIfOnlyThatHoldsAnImage(t *testing.T) {
+	inBubble(t, func(t *testing.T, m *machine) {
+		task := map[string]string{labelTaskID: "1"}
+		m.edit(func() {
+			m.created = []container{
+				{idOf("a"), "exited", task}, {idOf("b"), "running", task}, {idOf("b"), "exited", task},
+				{idOf("c"), "exited", nil},
+			}
+		})
+		for _, content := range []string{"a", "b", "c"} {
+			m.fetch("app:"+content, content)
+		}
+		m.fill(90)
+		m.want("a", "b", "c")
+		kept, err := m.collect(t.Context())
+		named := strings.Contains(kept.String(), "docker swarm update --task-history-limit")
+		if err != nil || !named || kept[keptAsHistory] != 1 || kept[keptInUse] != 2 {
+			t.Errorf("%v, %v", kept, err)
 		}
 	})
 }

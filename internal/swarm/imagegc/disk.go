@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 
+	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/extension"
 )
 
@@ -107,7 +107,7 @@ func (c *Collector) findDirs(ctx context.Context) error {
 		return err
 	}
 	dirs := engineDirs{root: info.DockerRootDir, images: info.DockerRootDir}
-	if slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}) {
+	if engine.IsContainerdStore(info.DriverStatus) {
 		// An engine that starts a containerd of its own writes the configuration beside the socket.
 		socket := cmp.Or(info.Containerd.Address, "/run/docker/containerd/containerd.sock")
 		own := filepath.Join(filepath.Dir(socket), "containerd.toml")

@@ -25,8 +25,8 @@ type engineAPI interface {
 	// images returns all images, with only ID and ParentID.
 	images(ctx context.Context) ([]image, error)
 	inspect(ctx context.Context, ref string) (image, error)
-	// imagesOfContainers returns the IDs of the images of all containers, also of stopped ones.
-	imagesOfContainers(ctx context.Context) (map[string]bool, error)
+	// containers returns all containers, also stopped ones.
+	containers(ctx context.Context) ([]container, error)
 	// distribution returns nil if a registry has the manifest with this name.
 	distribution(ctx context.Context, name, auth string) error
 	// remove removes a name or an image, without force, and without the image's parents.
@@ -40,6 +40,15 @@ type engineInfo struct {
 	DriverStatus  [][2]string
 	Containerd    struct{ Address string }
 }
+
+type container struct {
+	ImageID, State string
+	Labels         map[string]string
+}
+
+const labelTaskID = "com.docker.swarm.task.id"
+
+func (c container) isStoppedTask() bool { return c.State == "exited" && c.Labels[labelTaskID] != "" }
 
 type image struct {
 	ID, ParentID          string
@@ -91,14 +100,9 @@ func (e engineClient) inspect(ctx context.Context, ref string) (img image, err e
 	return img, err
 }
 
-func (e engineClient) imagesOfContainers(ctx context.Context) (map[string]bool, error) {
-	var containers []struct{ ImageID string }
-	err := e.get(ctx, "/containers/json", url.Values{"all": {"1"}}, &containers)
-	ids := map[string]bool{}
-	for _, c := range containers {
-		ids[c.ImageID] = true
-	}
-	return ids, err
+func (e engineClient) containers(ctx context.Context) (all []container, err error) {
+	err = e.get(ctx, "/containers/json", url.Values{"all": {"1"}}, &all)
+	return all, err
 }
 
 func (e engineClient) distribution(ctx context.Context, name, auth string) error {

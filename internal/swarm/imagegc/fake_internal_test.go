@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -31,7 +30,7 @@ type machine struct {
 	containerd bool       // pulls change LastTagTime
 	other      float64    // percentage of the disk that is not images
 	stored     map[string]*image
-	containers map[string]bool
+	created    []container
 	named      []string          // by services
 	logins     map[string]string // that the registry wants, by name@digest
 	failures   map[string]error  // by method
@@ -46,7 +45,7 @@ func inBubble(t *testing.T, test func(*testing.T, *machine)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := &machine{
-					t: t, containerd: containerd, stored: map[string]*image{}, containers: map[string]bool{},
+					t: t, containerd: containerd, stored: map[string]*image{},
 					logins: map[string]string{}, failures: map[string]error{}, before: map[string]func(){},
 				}
 				m.cfg = Config{File: filepath.Join(t.TempDir(), "images.json"), Threshold: 50, IsUnused: m.isUnused}
@@ -210,17 +209,17 @@ func (m *machine) inspect(_ context.Context, ref string) (image, error) {
 	return image{}, errdefs.ErrNotFound
 }
 
-func (m *machine) imagesOfContainers(context.Context) (map[string]bool, error) {
+func (m *machine) containers(context.Context) ([]container, error) {
 	err := m.enter("containers")
 	defer m.mu.Unlock()
-	return maps.Clone(m.containers), err
+	return slices.Clone(m.created), err
 }
 
 func (m *machine) distribution(_ context.Context, name, auth string) error {
 	err := m.enter("distribution")
 	defer m.mu.Unlock()
 	if want, exists := m.logins[name]; !exists || auth != want {
-		return errdefs.ErrPermissionDenied
+		return errdefs.ErrUnauthenticated.WithMessage("unauthorized: authentication required")
 	}
 	return err
 }

@@ -25,6 +25,8 @@ type outcome string
 const (
 	gone          outcome = ""
 	keptInUse     outcome = "are used by containers or other images"
+	keptAsHistory outcome = "are used only by containers of stopped tasks " +
+		"(keep fewer with docker swarm update --task-history-limit)"
 	keptPreparing outcome = "are needed by starting tasks"
 	keptNamed     outcome = "are named by services"
 	keptOnlyCopy  outcome = "were not found in their registries"
@@ -61,8 +63,8 @@ func (c *Collector) collect(ctx context.Context) (keptImages, error) {
 	}
 	kept := keptImages{}
 	for _, id := range ids {
-		result := keptInUse
-		if !inUse[id] {
+		result, used := inUse[id]
+		if !used {
 			if result, err = c.collectImage(ctx, id); err != nil {
 				return nil, err
 			}
@@ -77,9 +79,9 @@ func (c *Collector) collect(ctx context.Context) (keptImages, error) {
 	return kept, nil
 }
 
-// imagesInUse returns the IDs of the images of all containers, and of those on which others were built.
-func (c *Collector) imagesInUse(ctx context.Context) (map[string]bool, error) {
-	inUse, err := c.engine.imagesOfContainers(ctx)
+// imagesInUse returns why the images of all containers, and those on which others were built, are kept, by ID.
+func (c *Collector) imagesInUse(ctx context.Context) (map[string]outcome, error) {
+	containers, err := c.engine.containers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
@@ -87,8 +89,16 @@ func (c *Collector) imagesInUse(ctx context.Context) (map[string]bool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
+	inUse := map[string]outcome{}
+	for _, user := range containers {
+		if user.isStoppedTask() && inUse[user.ImageID] != keptInUse {
+			inUse[user.ImageID] = keptAsHistory
+		} else {
+			inUse[user.ImageID] = keptInUse
+		}
+	}
 	for _, img := range all {
-		inUse[img.ParentID] = true
+		inUse[img.ParentID] = keptInUse
 	}
 	return inUse, nil
 }
@@ -161,7 +171,8 @@ func (c *Collector) isInRegistry(ctx context.Context, id string) bool {
 		if !hasDigest(name) {
 			continue // the tag may be that of another image by now
 		}
-		err := c.askRegistry(ctx, name, logins[repository(name)])
+		ask := func(auth string) error { return c.engine.distribution(ctx, name, auth) }
+		err := c.cfg.Login.Try(ctx, name, logins[repository(name)], ask)
 		if err == nil {
 			return true
 		}
@@ -172,19 +183,6 @@ func (c *Collector) isInRegistry(ctx context.Context, id string) bool {
 	defer c.mu.Unlock()
 	r.refused = time.Now()
 	return false
-}
-
-// askRegistry returns nil if a registry has an image. It tries a task's login, which may be "", then the node's.
-func (c *Collector) askRegistry(ctx context.Context, name, auth string) error {
-	err := c.engine.distribution(ctx, name, auth)
-	if err == nil || c.cfg.Login == nil {
-		return err
-	}
-	own, loginErr := c.cfg.Login(ctx, name)
-	if own == "" || own == auth {
-		return errors.Join(err, loginErr)
-	}
-	return c.engine.distribution(ctx, name, own)
 }
 
 // remove removes an image after a last check, during which no task begins to be prepared.
@@ -205,8 +203,8 @@ func (c *Collector) remove(ctx context.Context, img image) (outcome, error) {
 	if held {
 		return keptPreparing, nil
 	}
-	inUse, err := c.engine.imagesOfContainers(ctx)
-	if err != nil || inUse[img.ID] {
+	containers, err := c.engine.containers(ctx)
+	if err != nil || slices.ContainsFunc(containers, func(user container) bool { return user.ImageID == img.ID }) {
 		return keptInUse, err
 	}
 	now, result, err := c.inspectOwn(ctx, img.ID)
