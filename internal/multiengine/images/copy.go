@@ -30,7 +30,7 @@ type imageCopies struct {
 type engineCopies struct {
 	slot chan struct{} // has a capacity of one and is full while an image is copied to the engine
 	// ids maps the IDs of images, as the engines that they were copied from know them, to their
-	// IDs on this engine; guarded by slot.
+	// IDs on this engine; guarded by imageCopies.mu.
 	ids map[string]string
 }
 
@@ -46,6 +46,22 @@ func (c *imageCopies) of(e *engine.Engine) *engineCopies {
 		c.byEngine[e] = &engineCopies{slot: make(chan struct{}, 1), ids: map[string]string{}}
 	}
 	return c.byEngine[e]
+}
+
+// idOn returns the ID of an image's copy on an engine if that differs from the original's, else "".
+func (c *imageCopies) idOn(e *engine.Engine, original string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if on := c.byEngine[e]; on != nil {
+		return on.ids[original]
+	}
+	return ""
+}
+
+func (c *imageCopies) setID(on *engineCopies, original, id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	on.ids[original] = id
 }
 
 // Brought is an image on the engine that has asked for it.
@@ -99,7 +115,7 @@ func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, m *Meaning, pla
 		return img.ID, nil
 	}
 	for _, image := range m.images {
-		if id := copies.ids[image.ID]; to.Images().ByID(id) != nil {
+		if id := im.copies.idOn(to, image.ID); to.Images().ByID(id) != nil {
 			return id, nil
 		}
 	}
@@ -119,7 +135,7 @@ func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, m *Meaning, pla
 		id, err := im.copyFrom(ctx, sources, to, wanted)
 		if err == nil {
 			if id != sourceID {
-				copies.ids[sourceID] = id
+				im.copies.setID(copies, sourceID, id)
 			}
 			return id, nil
 		}

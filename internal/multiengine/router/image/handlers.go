@@ -134,6 +134,11 @@ func (i *Router) remove(w http.ResponseWriter, r *http.Request, vars map[string]
 	if strings.TrimSpace(vars["name"]) == "" {
 		return dockerapi.Invalid("image name cannot be blank")
 	}
+	if !dockerapi.Bool(r, "force") {
+		if err := i.cluster.Images.CheckUnused(r.Context(), vars["name"]); err != nil {
+			return err
+		}
+	}
 	removed, err := i.cluster.Images.RemoveImage(r.Context(), vars["name"], r.URL.Query(), dockerapi.VersionOf(r))
 	if err != nil {
 		return err

@@ -1,0 +1,66 @@
+package images
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// CheckUnused returns a conflict if removing a reference would delete an image that a container uses. Engines
+// cannot decide that: the container may run a copy without the name, on another node.
+func (im *Images) CheckUnused(ctx context.Context, name string) error {
+	m := im.Meaning(name)
+	byID := !m.named && !strings.Contains(name, "@")
+	if !byID && im.hasOtherTag(m) {
+		return nil // only the name is removed
+	}
+	for _, e := range im.cluster.Answering() {
+		for _, c := range e.Containers() {
+			if !im.isOrCopies(m, e, c.ImageID) {
+				continue
+			}
+			im.cluster.Refresh(ctx, e, c.ID) // it may have been removed a moment ago
+			if now := e.Container(c.ID); now != nil {
+				return inUseError(name, byID, e, now)
+			}
+		}
+	}
+	return nil
+}
+
+// hasOtherTag reports whether an engine has the meant image under a tag other than the reference.
+func (im *Images) hasOtherTag(m *Meaning) bool {
+	isOther := func(tag string) bool {
+		return tag != m.ref.familiar && !strings.HasPrefix(tag, "<none>") && !strings.Contains(tag, "@")
+	}
+	return slices.ContainsFunc(holdersBy(im.cluster.Answering(), m.on), func(h imageHolder) bool {
+		return slices.ContainsFunc(h.image.RepoTags, isOther)
+	})
+}
+
+// isOrCopies reports whether an engine's image is the meant one, or a copy of it that has got another ID.
+func (im *Images) isOrCopies(m *Meaning, e *engine.Engine, id string) bool {
+	isCopy := func(image acceptedImage) bool { return im.copies.idOn(e, image.ID) == id }
+	return id != "" && (m.is(e.Images().ByID(id)) || slices.ContainsFunc(m.images, isCopy))
+}
+
+// inUseError returns the error of an engine for an image that is in use, with the container's node.
+func inUseError(name string, byID bool, e *engine.Engine, c *engine.Container) error {
+	if !byID {
+		return state.Errorf(errdefs.ErrConflict, "conflict: unable to remove repository reference %q (must force) - "+
+			"container %.12s on node %s is using its referenced image %.12s",
+			name, c.ID, e.Name(), strings.TrimPrefix(c.ImageID, "sha256:"))
+	}
+	force, status := "must be forced", "stopped"
+	if c.State.Running {
+		force, status = "cannot be forced", "running"
+	}
+	return state.Errorf(errdefs.ErrConflict,
+		"conflict: unable to delete %.12s (%s) - image is being used by %s container %.12s on node %s",
+		strings.TrimPrefix(name, "sha256:"), force, status, c.ID, e.Name())
+}
