@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/registry"
 )
@@ -55,6 +56,7 @@ func (c *cluster) runCases(t *testing.T) {
 		{"a local image in place of the registry's is reported", c.localImage, true},
 		{"all nodes run the newest build", c.builds, true},
 		{"nodes run the variant for their platform", c.platforms, true},
+		{"a pull may skip layers that were loaded", c.skippedLayers, false},
 		{"an update that cannot start leaves the old task running", c.badUpdates, false},
 		{"the old task runs while the new image is pulled", c.slowPull, false},
 		{"a refused login names the remedy", c.changedLogin, true},
@@ -180,6 +182,54 @@ func (c *cluster) builds(t *testing.T) {
 	c.deploy(t, "built", "app")
 	c.waitForRelease(t, "built", "2", 2)
 	c.waitForRelease(t, "built_app", "2", 2)
+}
+
+// skippedLayers uses an image whose first layer the nodes have from docker load. containerd's store then does
+// not download that layer, and cannot export the image.
+func (c *cluster) skippedLayers(t *testing.T) {
+	longtest.Only(t)
+	base, err := registry.RandomLayer(1 << 10)
+	must(t, err)
+	archive, err := base.Archive("base:1")
+	must(t, err)
+	file := filepath.Join(t.TempDir(), "base.tar")
+	must(t, os.WriteFile(file, archive, 0o600))
+	c.docker(t, "load", "--input", file)
+	push := func(release string) {
+		image := c.image(release)
+		image.Layers = []registry.Layer{base, c.layer}
+		must(t, c.registry.Push(t.Context(), "skipped", "latest", image))
+	}
+	image, manager, worker := registry.Host+"/skipped:latest", c.nodes[0], c.nodes[1]
+	push("1")
+	c.dockerAt(t, manager.Host(), "pull", image)
+	eventually(t, func() error { return labtest.Get(manager.host, "/images/"+image+"/json", nil) })
+	push("2")
+
+	t.Log("a container on the other node, which has no login, does not get the newer release")
+	create := []string{"create", "--name=skipped", "--env=constraint:node==" + worker.Name, image, "tiny"}
+	_, err = c.cli.Output(manager.host, c.dir, create...)
+	switch incomplete := c.dockerAt(t, manager.Host(), "inspect", "--format={{.Os}}", image) == ""; {
+	case incomplete && (err == nil || !strings.Contains(err.Error(), "cannot export image")):
+		t.Errorf("with an incomplete image: %v", err)
+	case !incomplete:
+		must(t, err)
+		if got := c.docker(t, "inspect", "--format={{.Config.Labels.release}}", "skipped"); got != "1" {
+			t.Errorf("the container has release %q", got)
+		}
+		if _, err := c.cli.Output(manager.host, c.dir, "rmi", image); !strings.Contains(fmt.Sprint(err), "must force") {
+			t.Errorf("rmi of an image whose copy is used: %v", err)
+		}
+		c.docker(t, "rm", "skipped")
+	}
+
+	t.Log("a service follows the registry")
+	c.create(t, "skipped", "--mode=global", "--update-parallelism=0", "--with-registry-auth",
+		"--no-resolve-image", image)
+	c.waitForRelease(t, "skipped", "2", 2)
+	push("3")
+	c.update(t, "skipped", "--force")
+	c.waitForRelease(t, "skipped", "3", 2)
 }
 
 // platforms uses an index with another platform as its first variant. All machines of a lab have the

@@ -16,6 +16,7 @@ import (
 	"io"
 	"net/http"
 	"runtime"
+	"testing/fstest"
 
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
@@ -55,6 +56,30 @@ func RandomLayer(size int) (Layer, error) {
 		return Layer{}, err
 	}
 	return NewLayer("random", content)
+}
+
+// Archive returns an archive for docker load with an image that has only this layer. The layer is not
+// compressed, so its blob is not the registry's.
+func (l Layer) Archive(name string) ([]byte, error) {
+	unzip, err := gzip.NewReader(bytes.NewReader(l.compressed))
+	if err != nil {
+		return nil, err
+	}
+	layer, err := io.ReadAll(unzip)
+	if err != nil {
+		return nil, err
+	}
+	const config = `{"os":"linux","architecture":%q,"rootfs":{"type":"layers","diff_ids":[%q]}}`
+	const manifest = `[{"Config":"config.json","RepoTags":[%q],"Layers":["layer.tar"]}]`
+	var out bytes.Buffer
+	archive := tar.NewWriter(&out)
+	err = archive.AddFS(fstest.MapFS{
+		"layer.tar":     {Data: layer, Mode: 0o644},
+		"config.json":   {Data: fmt.Appendf(nil, config, runtime.GOARCH, l.diffID), Mode: 0o644},
+		"manifest.json": {Data: fmt.Appendf(nil, manifest, name), Mode: 0o644},
+	})
+	err = errors.Join(err, archive.Close())
+	return out.Bytes(), err
 }
 
 // Push stores an image under a tag, or an index if there are several. Faults do not affect it.

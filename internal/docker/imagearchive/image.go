@@ -96,7 +96,7 @@ func (bs blobs) imageOf(doc *document, platform ocispec.Platform) (*image, error
 // image returns the image with this configuration and these layers.
 func (bs blobs) image(config digest.Digest, layers []digest.Digest, platform ocispec.Platform) (*image, error) {
 	if _, ok := bs[config]; !ok { // containerd's store exports only the manifest of an incomplete image
-		return nil, errors.New("the archive has only the image's manifest; its engine lacks layers that a pull has skipped")
+		return nil, errors.New("the archive has only a manifest; its engine lacks layers that a pull has skipped")
 	}
 	doc, err := bs.document(config)
 	if err != nil {

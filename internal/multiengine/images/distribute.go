@@ -52,7 +52,8 @@ func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, em
 		if m.named && m.underName(found[0].Images()) == nil { // a copy cannot be saved with the name
 			return cmp.Or(im.unreachable(m), noSuchImage(name))
 		}
-		i := slices.IndexFunc(found, func(h imageHolder) bool { return canExport(h) && sameImage(h.image, found[0].image) })
+		isSource := func(h imageHolder) bool { return canExport(h) && sameImage(h.image, found[0].image) }
+		i := slices.IndexFunc(found, isSource)
 		if i < 0 {
 			return incompleteError(found[0].Engine, name)
 		}
