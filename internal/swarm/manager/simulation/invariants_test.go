@@ -34,6 +34,7 @@ type invariants struct {
 	allocated     map[string]string       // which task has an address or port
 	restarts      map[slotKey]uint64      // replacements of failed tasks under the current spec
 	followed      map[string]bool         // failed tasks that are counted in restarts
+	unstarted     map[string]bool         // successors that were stopped or removed before they were allowed to start
 	prepared      map[string]bool         // tasks that have been READY or RUNNING
 	versions      map[slotKey]uint64      // the spec version of the last task of a slot
 	updates       map[string]*updateState // by service
@@ -42,7 +43,7 @@ type invariants struct {
 func newInvariants(t *transcript) *invariants {
 	return &invariants{
 		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{}, stopRequested: map[string]time.Time{}, changed: map[string]time.Time{}, excluded: map[string]time.Time{},
-		prepared:  map[string]bool{},
+		prepared: map[string]bool{}, unstarted: map[string]bool{},
 		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{}, versions: map[slotKey]uint64{}, updates: map[string]*updateState{},
 	}
 }
@@ -122,15 +123,18 @@ func (r *invariants) onCommit(c *store.Commit) {
 
 // checkAllocations checks that no address or port is allocated twice at a time.
 func (r *invariants) checkAllocations(old, t *swarmv1.Task) (broken []string) {
+	if extension.Predecessor(old) != "" && !tasks.Wanted(t) {
+		r.unstarted[old.GetId()] = true
+	}
 	if tasks.Occupies(old) {
-		for what := range allocations(old) {
+		for what := range r.allocations(old) {
 			if r.allocated[what] == old.GetId() {
 				delete(r.allocated, what)
 			}
 		}
 	}
 	if tasks.Occupies(t) {
-		for what := range allocations(t) {
+		for what := range r.allocations(t) {
 			if other := r.allocated[what]; other != "" {
 				broken = append(broken, fmt.Sprintf("%s is given to %s while %s has it", what, taskName(t), other))
 			}
@@ -167,14 +171,14 @@ func reserved(t *swarmv1.Task) int64 {
 }
 
 // allocations returns the addresses and host ports of a task. A successor has its ports once it may start.
-func allocations(t *swarmv1.Task) map[string]bool {
+func (r *invariants) allocations(t *swarmv1.Task) map[string]bool {
 	all := map[string]bool{}
 	for _, a := range t.GetNetworks() {
 		for _, address := range a.GetAddresses() {
 			all[a.GetNetwork().GetId()+" "+address] = true
 		}
 	}
-	if extension.Predecessor(t) != "" || extension.NotesOf(t).Unstarted {
+	if extension.Predecessor(t) != "" || r.unstarted[t.GetId()] {
 		return all
 	}
 	for _, p := range t.GetEndpoint().GetPorts() {
