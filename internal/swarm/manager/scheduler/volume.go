@@ -173,6 +173,8 @@ func (cs *clusterState) explainVolumeNode(r *round, view *store.View, g *group, 
 			other, name, leave)
 	case !g.site.Allows(n.GetId()):
 		problem, remedy = "is not known to suit the replica's other volumes", "see skep volume ls, or "+move
+	case g.requirements.MissingPlugin(n) != "":
+		problem, remedy = "lacks the "+g.requirements.MissingPlugin(n), "install it there, or "+move
 	default:
 		why := cs.nodes.ExplainOn(g.requirements, n.GetId()).Reason()
 		problem, remedy = "cannot run the task ("+why+")", "make room there, or "+move

@@ -2,16 +2,19 @@ package scheduler_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 )
 
-// The services in this file have no mode, so their volumes have no records. The tests of package
+// Most services in this file have no mode, so their volumes have no records. The tests of package
 // volumecontroller cover those that have.
 
 func stoppedAfterRunning() *swarmv1.TaskStatus {
@@ -157,5 +160,32 @@ func TestRun_anEvictedReplicaWaitsForRoomOnTheNodeWithItsData(t *testing.T) {
 	s.create(all[1])
 	if task := s.settled().Tasks.Get("db.1"); task.GetNodeId() != "" {
 		t.Errorf("the replacement is on %s, without its data", task.GetNodeId())
+	}
+}
+
+func TestRun_namesThePluginThatTheNodeWithTheDataLacks(t *testing.T) {
+	spec := mounting("data", "")
+	other := mounting("backups", "ceph").GetContainer().GetMounts()[0]
+	other.Target = "/backups"
+	spec.GetContainer().Mounts = append(spec.GetContainer().Mounts, other)
+	all := service("db", 1, spec)
+	all[0].(*swarmv1.Service).Spec.Mode = &swarmv1.ServiceSpec_Replicated{
+		Replicated: &swarmv1.ReplicatedService{Replicas: 1},
+	}
+	home := ready("b", func(n *swarmv1.Node) {
+		n.Description.Engine = &swarmv1.EngineDescription{
+			Plugins: []*swarmv1.PluginDescription{{Type: "Volume", Name: "local"}},
+		}
+	})
+	s := newSwarm(t, ready("a"), home)
+	s.do(func(tx *store.Tx) error {
+		return volumes.Put(tx, &localvolume.Record{
+			Name: "data", State: localvolume.Placed, Node: localvolume.NodeOf(home), Created: true, Owner: "db",
+		})
+	})
+	s.create(all...)
+	const want = "data on b, which lacks the volume plugin ceph; install it there, or "
+	if got := s.settled().Tasks.Get("db.1").GetStatus().GetErr(); !strings.Contains(got, want) {
+		t.Errorf("the task waits with %q, want %q", got, want)
 	}
 }

@@ -208,7 +208,7 @@ func (s *Set) answer(g *Group, n *node) reason {
 
 func (g *Group) check(n *swarmv1.Node) reason {
 	switch {
-	case !g.hasPlugins(n.GetDescription().GetEngine()):
+	case g.missingPlugin(n.GetDescription().GetEngine()) != nil:
 		return plugins
 	case g.run && !extension.CapabilitiesOf(n.GetDescription()).RunOptions:
 		return runOptions
@@ -220,9 +220,10 @@ func (g *Group) check(n *swarmv1.Node) reason {
 	return fits
 }
 
-// hasPlugins assumes that a node has the required plugin if it reports no plugins of that type.
-func (g *Group) hasPlugins(engine *swarmv1.EngineDescription) bool {
-	for _, wanted := range g.plugins {
+// missingPlugin returns the first required plugin that an engine lacks, or nil. It assumes that an engine has a
+// plugin if it reports no plugins of that type.
+func (g *Group) missingPlugin(engine *swarmv1.EngineDescription) *plugin {
+	for i, wanted := range g.plugins {
 		found, tells := false, false
 		for _, p := range engine.GetPlugins() {
 			if p.GetType() == wanted.kind {
@@ -231,10 +232,10 @@ func (g *Group) hasPlugins(engine *swarmv1.EngineDescription) bool {
 			}
 		}
 		if tells && !found {
-			return false
+			return &g.plugins[i]
 		}
 	}
-	return true
+	return nil
 }
 
 func (g *Group) runsOn(has *swarmv1.Platform) bool {
@@ -245,4 +246,13 @@ func (g *Group) runsOn(has *swarmv1.Platform) bool {
 		}
 	}
 	return len(g.platforms) == 0
+}
+
+// MissingPlugin names a plugin that the group needs and a node lacks, like "log plugin loki", or returns "".
+func (g *Group) MissingPlugin(n *swarmv1.Node) string {
+	missing := g.missingPlugin(n.GetDescription().GetEngine())
+	if missing == nil {
+		return ""
+	}
+	return strings.ToLower(missing.kind) + " plugin " + missing.name
 }
