@@ -42,7 +42,7 @@ var folders = map[string][]string{
 // import none. Above all, the table keeps the components of a manager from calling each other.
 var inSwarm = map[string][]string{
 	"agent":                    {"agent/...", "rpc/remotes"},
-	"agent/executor/docker":    {"agent/executor", "agent/ingress"},
+	"agent/executor/docker":    {"agent/executor", "agent/executor/docker/...", "agent/ingress"},
 	"agent/executor/sim":       {"agent/executor"},
 	"ca":                       {"manager/raft/raftkeys"},
 	"ca/catest":                {"ca"},

@@ -37,7 +37,8 @@ func (e *Executor) Configure(ctx context.Context, n *swarmv1.Node) error {
 	return e.leaveEngineSwarm(ctx, n.GetSpec().GetAnnotations().GetLabels()[skeplabel.EngineLeaves])
 }
 
-// Prepare creates the task's container and everything that it needs.
+// Prepare creates the task's container and everything that it needs. If the task replaces a running one, it
+// also checks that the container can start.
 func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executor.File) error {
 	if t.GetSpec().GetAttachment() != nil {
 		return nil // a user runs the container
@@ -51,7 +52,10 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 		return err
 	}
 	serveSwarm(options.HostConfig.Mounts, e.socket, options.Config.Labels)
-	return e.createWithImage(ctx, t, options)
+	if err := e.createWithImage(ctx, t, options); err != nil {
+		return err
+	}
+	return e.checkSuccessor(ctx, t)
 }
 
 // createContainer creates the task's container with the local image, and connects it to its

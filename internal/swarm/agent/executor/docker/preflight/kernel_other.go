@@ -1,0 +1,9 @@
+//go:build !linux
+
+package preflight
+
+import "context"
+
+func kernelRelease() string { return "" }
+
+func kernelRejects(context.Context, []byte) bool { return false }

@@ -1,0 +1,49 @@
+package docker
+
+import (
+	"context"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// checkSuccessor returns why the created container of a task cannot start, if the task replaces a running one.
+// That one stops as soon as Prepare has succeeded. Other tasks lose nothing by failing in Start.
+func (e *Executor) checkSuccessor(ctx context.Context, t *swarmv1.Task) error {
+	if extension.Predecessor(t) == "" {
+		return nil
+	}
+	c, err := e.find(ctx, t)
+	if err != nil || c == nil || c.HostConfig == nil || c.State.Status != container.StateCreated {
+		return err
+	}
+	old, err := e.findRunning(ctx, extension.Predecessor(t))
+	if err != nil {
+		return err
+	}
+	return preflight.Check{
+		Engine: e.engine.api(), Container: c, Predecessor: old, Logger: e.log,
+		// No task has this ID, so Clean removes the probes that a crash has left.
+		ProbeLabels: map[string]string{skeplabel.Task: t.GetId() + "-check", labelNodeID: t.GetNodeId()},
+	}.Run(ctx)
+}
+
+// findRunning returns the running container of the task with an ID, or nil if this engine has none.
+func (e *Executor) findRunning(ctx context.Context, taskID string) (*container.InspectResponse, error) {
+	filters := client.Filters{}.Add("label", labelTaskID+"="+taskID)
+	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: filters})
+	if err != nil || len(running.Items) == 0 {
+		return nil, engineError(ctx, err)
+	}
+	found, err := e.engine.api().ContainerInspect(ctx, running.Items[0].ID, client.ContainerInspectOptions{})
+	if errdefs.IsNotFound(err) {
+		return nil, nil
+	}
+	return &found.Container, engineError(ctx, err)
+}
