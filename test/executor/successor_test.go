@@ -32,8 +32,9 @@ func importRelease(t *testing.T, s *testEngine, name string) {
 	w := tar.NewWriter(&layer)
 	for name, content := range map[string]string{
 		"usr/bin/tiny": string(program), "usr/bin/foreign": string(foreign),
-		"usr/bin/script": "#!/bin/tiny write\n", "usr/bin/dos": "#!/bin/tiny\r\n",
-		"etc/passwd": "app:x:7:7::/:/bin/tiny\n", "etc/group": "staff:x:8:\n", "srv/file": "",
+		"usr/bin/script": "#!/bin/tiny write\n", // overwrites itself, and succeeds
+		"usr/bin/dos":    "#!/bin/tiny\r\n", "etc/passwd": "app:x:7:7::/:/bin/tiny\n",
+		"etc/group": "staff:x:8:\n", "srv/file": "",
 	} {
 		header := &tar.Header{Name: name, Mode: 0o644, Size: int64(len(content))}
 		if strings.HasPrefix(name, "usr/") {
@@ -114,7 +115,7 @@ func TestPrepare_refusesOnlySuccessorsThatCannotStart(t *testing.T) {
 			volume("", "/memory", "", "type=tmpfs", "device=tmpfs"),
 		}},
 		{name: "a config over a file", secret: "/srv/file"},
-		{name: "a mount in a live volume", secret: "/data/nested", mounts: mounts{volume("live", "/data", "", onHost...)}},
+		{name: "a nested mount", secret: "/data/nested", mounts: mounts{volume("live", "/data", "", onHost...)}},
 		{name: "a subpath", mounts: mounts{volume("other", "/data", "sub", onHost...)}},
 		{name: "a subpath that the old task can create", mounts: mounts{volume("live", "/data", "later")}, late: true},
 

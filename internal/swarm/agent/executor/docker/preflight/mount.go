@@ -108,7 +108,8 @@ func (c Check) tryVolume(ctx context.Context, m mount.Mount) (kind, error) {
 	options := found.Volume.Options
 	flags := strings.Split(options["o"], ",")
 	plain := options["device"] == ""
-	onThisNode := plain || options["type"] == "tmpfs" || slices.Contains(flags, "bind") || slices.Contains(flags, "rbind")
+	isBind := slices.Contains(flags, "bind") || slices.Contains(flags, "rbind")
+	onThisNode := plain || isBind || options["type"] == "tmpfs"
 	shared := slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3"}, options["type"])
 	if found.Volume.Driver != "local" || (!onThisNode && !shared) {
 		return unknownKind, nil // a disk may bear only one mount, and the old task may hold it on another node

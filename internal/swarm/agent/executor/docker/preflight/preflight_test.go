@@ -138,7 +138,8 @@ func newSetup() *setup {
 	s.volume, s.kernel = volume.Volume{Driver: "local"}, preflight.KernelRelease()
 	s.files = map[string]imageFile{
 		"/": dir, "/usr": dir, "/usr/bin": dir, "/etc": dir,
-		"/bin": {fs.ModeSymlink, "usr/bin"}, "/current": {fs.ModeSymlink, "/data/v1"}, "/loop": {fs.ModeSymlink, "loop"},
+		"/bin": {fs.ModeSymlink, "usr/bin"}, "/current": {fs.ModeSymlink, "/data/v1"},
+		"/loop":        {fs.ModeSymlink, "loop"},
 		"/usr/bin/app": {0o755, "#! /bin/sh -e\n"}, "/usr/bin/sh": {0o755, "a binary"},
 		"/usr/bin/vax": program(elf.EM_VAX), // no machine has an emulator for it
 		"/etc/passwd":  {0o644, "root:x:0:0\n app:x:7:7"},
@@ -213,6 +214,27 @@ func TestRun_refusesAnotherProcessorOnlyIfThisKernelDoes(t *testing.T) {
 	s.c.Path = "vax"
 	s.wantRefusal(t, "exec format error: the program is for vax")
 	s.kernel = "that of a virtual machine"
+	s.wantRefusal(t, "")
+}
+
+func TestRun_refusesABinaryWithoutItsLoader(t *testing.T) {
+	machine, known := map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}[runtime.GOARCH]
+	if !known {
+		t.Skip("the processors of this machine are not known")
+	}
+	header := elf.Header64{Machine: uint16(machine), Phoff: 64, Phentsize: 56, Phnum: 2}
+	copy(header.Ident[:], elf.ELFMAG+"\x02\x01\x01")
+	content, err := binary.Append(nil, binary.LittleEndian, struct {
+		Header   elf.Header64
+		Segments [2]elf.Prog64
+	}{header, [2]elf.Prog64{{Type: uint32(elf.PT_PHDR)}, {Type: uint32(elf.PT_INTERP), Off: 64 + 2*56}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newSetup()
+	s.files["/usr/bin/sh"] = imageFile{0o755, string(content) + "/bin/ld.so\x00"}
+	s.wantRefusal(t, `"/bin/ld.so": executable file not found`)
+	s.files["/usr/bin/ld.so"] = program(machine)
 	s.wantRefusal(t, "")
 }
 

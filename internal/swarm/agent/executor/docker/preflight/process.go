@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -13,8 +14,9 @@ import (
 const (
 	// defaultPath is the PATH that engines give to containers without one.
 	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	// headSize is how much of a program Linux reads to recognize its format.
-	headSize = 256
+	// headSize is how much of a program is read, and maxScriptLine how much of a script Linux reads.
+	headSize      = 4096
+	maxScriptLine = 256
 	// maxInterpreters is how many scripts Linux accepts as interpreters of each other.
 	maxInterpreters = 4
 	// maxNamesFile is the size up to which /etc/passwd and /etc/group are searched.
@@ -102,7 +104,7 @@ func (c Check) absolute(name string) string {
 	return "/" + c.Container.Config.WorkingDir + "/" + name
 }
 
-// checkFormat follows the interpreters of a script to a binary, and checks the processor that it is for. The
+// checkFormat follows the interpreters of a program, and checks the processor that the last one is for. The
 // platform in an image's configuration is no proof: images for one are often built with the label of another.
 func (c Check) checkFormat(ctx context.Context, image *rootFS, program string) error {
 	for range maxInterpreters + 1 {
@@ -110,7 +112,7 @@ func (c Check) checkFormat(ctx context.Context, image *rootFS, program string) e
 		if err != nil {
 			return err
 		}
-		name := interpreterOf(head)
+		name := cmp.Or(interpreterOf(head), loaderOf(head))
 		if name == "" {
 			return c.checkProcessor(ctx, program, head)
 		}
@@ -119,7 +121,7 @@ func (c Check) checkFormat(ctx context.Context, image *rootFS, program string) e
 		case err != nil:
 			return err
 		case !found.exists:
-			return refuse("exec: %q: executable file not found in the image: it is the interpreter of %s", name, program)
+			return refuse("exec: %q: executable file not found in the image: the interpreter of %s", name, program)
 		case !found.mode.IsRegular():
 			return nil
 		}
@@ -131,7 +133,7 @@ func (c Check) checkFormat(ctx context.Context, image *rootFS, program string) e
 // interpreterOf returns the program in the first line of a script, or "". As in Linux, a carriage return is a
 // part of the name.
 func interpreterOf(head []byte) string {
-	line, isScript := bytes.CutPrefix(head, []byte("#!"))
+	line, isScript := bytes.CutPrefix(head[:min(len(head), maxScriptLine)], []byte("#!"))
 	line = bytes.TrimLeft(line, " \t")
 	end := bytes.IndexAny(line, " \t\n\x00")
 	if !isScript || end < 0 {

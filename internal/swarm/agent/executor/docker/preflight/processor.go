@@ -62,3 +62,27 @@ func (c Check) checkProcessor(ctx context.Context, program string, head []byte) 
 	return refuse("exec %s: exec format error: the program is for %s, and this node is %s and has no emulator for that",
 		program, strings.ToLower(strings.TrimPrefix(machine.String(), "EM_")), answer.Info.Architecture)
 }
+
+// loaderOf returns the dynamic loader of a 64-bit binary for this machine's processor, or "". An emulator may
+// have a loader of its own.
+func loaderOf(head []byte) string {
+	var header elf.Header64
+	_, err := binary.Decode(head, binary.LittleEndian, &header)
+	is64 := err == nil && bytes.HasPrefix(head, []byte(elf.ELFMAG)) && elf.Class(head[elf.EI_CLASS]) == elf.ELFCLASS64
+	if !is64 || !slices.Contains(nativeMachines(runtime.GOARCH), elf.Machine(header.Machine)) {
+		return ""
+	}
+	from := func(offset uint64) []byte { return head[min(offset, uint64(len(head))):] }
+	for i := range uint64(header.Phnum) {
+		var segment elf.Prog64
+		_, err := binary.Decode(from(header.Phoff+i*uint64(header.Phentsize)), binary.LittleEndian, &segment)
+		if err != nil {
+			break
+		}
+		name, _, complete := bytes.Cut(from(segment.Off), []byte{0})
+		if elf.ProgType(segment.Type) == elf.PT_INTERP && complete {
+			return string(name)
+		}
+	}
+	return ""
+}
