@@ -109,7 +109,7 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	keepResolvedImage(spec, service.GetSpec())
 	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
 	same := tasks.SameSpec(spec, old)
-	if !same {
+	if !same && !runsOnlyPrevious(view, service) {
 		setPrevious(service, service)
 	}
 	if !same || state != swarmv1.UpdateStatus_UPDATING && state != swarmv1.UpdateStatus_ROLLBACK_STARTED {
@@ -125,17 +125,34 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	return nil
 }
 
-// keepResolvedImage gives a spec the image of the old one, if the client does not resolve images and the tasks
-// go on running. Managers of older releases are such clients.
-func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
-	container, resolved := spec.GetTask().GetContainer(), extension.ResolvedImage(old.GetTask().GetContainer())
-	if resolved == nil || extension.ResolvedImage(container) != nil || tasks.ReplacesTasks(old, spec) {
-		return
+// runsOnlyPrevious reports whether an update has paused, and all running tasks still have the previous version.
+// That version must stay the one to roll back to, also after a second attempt or after scaling.
+func runsOnlyPrevious(view *store.View, service *swarmv1.Service) bool {
+	if service.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_PAUSED {
+		return false
 	}
-	resolved = swarmv1.Shallow(resolved)
-	resolved.Name = container.GetImage() // it may be spelled differently
-	container.PullOptions = &swarmv1.ContainerSpec_PullOptions{
-		RegistryAuth: container.GetPullOptions().GetRegistryAuth(), Resolved: resolved,
+	previous := swarmv1.Shallow(service)
+	previous.Spec, previous.SpecVersion = service.GetPreviousSpec(), service.GetPreviousSpecVersion()
+	runs := false
+	for t := range view.Tasks.ByService(service.GetId()) {
+		if !tasks.Running(t) {
+			continue
+		}
+		if !tasks.UpToDate(previous, t) {
+			return false
+		}
+		runs = true
+	}
+	return runs
+}
+
+// keepResolvedImage gives a spec the old one's record about its image, if the client has not resolved the name
+// and the tasks go on running. Managers of older releases never resolve it.
+func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
+	record := extension.ImageRecord(old.GetTask().GetContainer())
+	isResolved := extension.ResolvedImage(spec.GetTask().GetContainer()) != nil
+	if record != nil && !isResolved && !tasks.ReplacesTasks(old, spec) {
+		spec.Task = extension.WithImageRecord(spec.GetTask(), record)
 	}
 }
 
