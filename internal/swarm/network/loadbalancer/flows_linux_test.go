@@ -23,7 +23,7 @@ func TestEndFlows_sparesANewConnectionFromThePortOfAClosedOne(t *testing.T) {
 	if _, err := io.ReadAll(old); err != nil {
 		t.Fatal(err)
 	}
-	old.Close()
+	_ = old.Close()
 	s.set([]string{"10.0.0.12"}, []string{"10.0.0.11"})
 
 	var reused net.Conn
@@ -62,6 +62,6 @@ func (s *balancerLab) dialFrom(port int) *net.TCPConn {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(func() { conn.Close() })
+	s.t.Cleanup(func() { _ = conn.Close() })
 	return conn.(*net.TCPConn)
 }
