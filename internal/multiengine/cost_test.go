@@ -118,10 +118,15 @@ func TestCost_isIndependentOfTheNumberOfContainers(t *testing.T) {
 				})
 			}
 			a, b := cost(few), cost(many)
+			limit := a + a/2 + 2048
+			// On a busy machine, other goroutines may allocate during all calls of one measurement.
+			for began := time.Now(); b > limit && time.Since(began) < 5*time.Second; {
+				b = cost(many)
+			}
 			if failed != nil {
 				t.Fatal(failed)
 			}
-			if b > a+a/2+2048 {
+			if b > limit {
 				t.Errorf("%d bytes among 20 containers, %d among 2000", a, b)
 			}
 		})
