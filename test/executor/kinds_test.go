@@ -93,6 +93,7 @@ func secrets(t *testing.T, s *testEngine) {
 	files := []executor.File{
 		{Path: "/run/secrets/word", UID: "1000", GID: "1000", Mode: 0o400, Data: []byte(secret)},
 		{Path: "/etc/app/config", Mode: 0o444, Data: []byte("key=value")},
+		{Path: "/entry", Mode: 0o555, Data: []byte("#!/bin/tiny cat\n")},
 	}
 	reader := func(name string, path string) *swarmv1.Task {
 		task := task(name, "cat", path)
@@ -123,7 +124,12 @@ func secrets(t *testing.T, s *testEngine) {
 	if err := e.Wait(ctx, stranger); err == nil {
 		t.Error("other users can read the secret")
 	}
-	remove(t, e, quiet, config, stranger)
+	script := task("script")
+	script.Spec.GetContainer().Command, script.Spec.GetContainer().Args = []string{"/entry"}, nil
+	must(t, e.Prepare(ctx, script, files))
+	must(t, startError(e.Start(ctx, script)))
+	must(t, e.Wait(ctx, script))
+	remove(t, e, quiet, config, stranger, script)
 	if left := s.filesLeft(t); len(left) > 0 {
 		t.Errorf("files of removed tasks are left: %v", left)
 	}

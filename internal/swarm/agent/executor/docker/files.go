@@ -32,7 +32,9 @@ const partialSuffix = ".partial"
 type fileMount struct{ source, target string }
 
 func (m fileMount) mount() mount.Mount {
-	return mount.Mount{Type: mount.TypeBind, Source: m.source, Target: m.target, ReadOnly: true}
+	// A recursive read-only mount would keep the noexec of /run, and configs may be scripts.
+	options := &mount.BindOptions{ReadOnlyNonRecursive: true}
+	return mount.Mount{Type: mount.TypeBind, Source: m.source, Target: m.target, ReadOnly: true, BindOptions: options}
 }
 
 // write creates a task's files, unless an earlier call has completed this.
