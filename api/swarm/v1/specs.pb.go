@@ -983,6 +983,8 @@ type ResolvedImage struct {
 	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
 	// Why the registry could not say what the name means, if an image of the swarm took its place.
 	RegistryError string `protobuf:"bytes,4,opt,name=registry_error,json=registryError,proto3" json:"registry_error,omitempty"`
+	// Set if the name was resolved after the version was stored. Tasks that had started by then stay.
+	Late          bool `protobuf:"varint,5,opt,name=late,proto3" json:"late,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1043,6 +1045,13 @@ func (x *ResolvedImage) GetRegistryError() string {
 		return x.RegistryError
 	}
 	return ""
+}
+
+func (x *ResolvedImage) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
 }
 
 type ContainerSpec struct {
@@ -2075,12 +2084,13 @@ const file_api_swarm_v1_specs_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12.\n" +
 	"\apayload\x18\x02 \x01(\v2\x14.google.protobuf.AnyR\apayload\":\n" +
 	"\x15NetworkAttachmentSpec\x12!\n" +
-	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\"t\n" +
+	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\"\x88\x01\n" +
 	"\rResolvedImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\tR\x03ids\x12%\n" +
-	"\x0eregistry_error\x18\x04 \x01(\tR\rregistryError\"\xa3\x0e\n" +
+	"\x0eregistry_error\x18\x04 \x01(\tR\rregistryError\x12\x12\n" +
+	"\x04late\x18\x05 \x01(\bR\x04late\"\xa3\x0e\n" +
 	"\rContainerSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12E\n" +
 	"\x06labels\x18\x02 \x03(\v2-.docker.swarmkit.v1.ContainerSpec.LabelsEntryR\x06labels\x12\x18\n" +

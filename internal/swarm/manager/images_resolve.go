@@ -64,6 +64,8 @@ func (i *images) resolveService(ctx context.Context, s *swarmv1.Service, askRegi
 			"service", s.GetSpec().GetAnnotations().GetName(), "err", err)
 	case image == nil:
 		return nil
+	default:
+		image.Late = true
 	}
 	return i.store.Update(ctx, func(tx *store.Tx) error {
 		now := tx.Services.Get(s.GetId())

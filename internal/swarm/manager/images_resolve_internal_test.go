@@ -97,6 +97,18 @@ func TestResolve_givesAllTasksTheFirstImage(t *testing.T) {
 	}
 }
 
+func TestResolve_leavesTasksThatRunALocalImage(t *testing.T) {
+	s := newAwaitingService(t)
+	s.registry = "d1"
+	s.wantDigest("a", true, "d1")
+	service, running := store.Copy(s.store.View().Services.Get("web")), store.Copy(s.store.View().Tasks.Get("b"))
+	service.SpecVersion = &swarmv1.Version{Index: 3} // as after scaling
+	running.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}
+	if !tasks.UpToDate(service, running) {
+		t.Error("scaling would replace the task")
+	}
+}
+
 func TestResolve_asksOnceIfOnlyNodesReachTheRegistry(t *testing.T) {
 	s := newAwaitingService(t)
 	s.wantDigest("a", true, "")

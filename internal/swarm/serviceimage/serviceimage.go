@@ -143,7 +143,7 @@ func (r *Resolver) resolveAgain(ctx context.Context, req Request) []string {
 	}
 	if !replaces && extension.SameImage(found, old) {
 		found = swarmv1.Shallow(old)
-		found.RegistryError = ""
+		found.RegistryError, found.Late = "", false
 	}
 	store(req, found)
 	return nil

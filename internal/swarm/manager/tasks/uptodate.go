@@ -38,6 +38,9 @@ func UpToDate(s *swarmv1.Service, t *swarmv1.Task) bool {
 // returns true if that name was not resolved.
 func hasResolvedImage(has, wanted *swarmv1.TaskSpec) bool {
 	want := extension.ResolvedImage(wanted.GetContainer())
+	if want.GetLate() && extension.AwaitsImage(has.GetContainer()) {
+		return true // if such a task runs, its status says that it has a local image
+	}
 	return want == nil || extension.SameImage(extension.ResolvedImage(has.GetContainer()), want)
 }
 
