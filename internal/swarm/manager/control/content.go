@@ -6,7 +6,6 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -120,7 +119,7 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 			continue
 		}
 		service := store.Copy(old)
-		setPrevious(service, old)
+		setPrevious(tx.View, service, old)
 		service.PreviousSpec = c.redirect(service.GetPreviousSpec(), former)
 		service.Spec = swarmv1.Shallow(old.GetSpec())
 		service.Spec.Task = swarmv1.Shallow(old.GetSpec().GetTask())
@@ -132,19 +131,6 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 		}
 	}
 	return nil
-}
-
-// deployment is how long docker stack deploy may take from its first config to its last service. It
-// changes them one by one, and a rollback is to undo all of it.
-const deployment = 30 * time.Second
-
-// setPrevious makes the old spec of a service the one to which it can be rolled back, unless the
-// service is still being updated to new content of a config: then the spec before that remains.
-func setPrevious(service, old *swarmv1.Service) {
-	if since, ok := extension.ContentUpdate(old); ok && time.Since(since) < deployment {
-		return
-	}
-	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()
 }
 
 // redirect returns a copy of a spec with other references.

@@ -2,12 +2,14 @@ package control_test
 
 import (
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 // setConfig gives a config new data.
@@ -69,6 +71,28 @@ func TestUpdateConfig_updatesItsServices(t *testing.T) {
 	}
 	if listed := must[*swarmv1.ListConfigsResponse](t)(s.ListConfigs(t.Context(), &swarmv1.ListConfigsRequest{})).GetConfigs(); len(listed) != 1 {
 		t.Errorf("the list has the former content, too: %v", listed)
+	}
+}
+
+func TestUpdateConfig_duringAPausedUpdateKeepsTheVersionThatRuns(t *testing.T) {
+	s := newSwarm(t)
+	ids, use := s.withConfigs(t, "app.conf")
+	good := s.service(t, webSpec("web", use))
+	task := tasks.Template(nil, good, time.Now())
+	task.Slot, task.Status.State = 1, swarmv1.TaskState_RUNNING
+	tasks.SetID(task)
+	s.add(t, task)
+	update := func(name string) *swarmv1.Service {
+		return must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", use, image(name))))
+	}
+	paused := store.Copy(update("typo"))
+	paused.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED}
+	s.change(t, (*store.Tx).Update, []store.Object{paused})
+
+	s.setConfig(t, ids[0], "2")
+	previous := update("another-typo").GetPreviousSpec()
+	if name := previous.GetTask().GetContainer().GetImage(); name != "busybox" || s.configOf(previous) != "1" {
+		t.Errorf("a rollback returns to %s with the content %q", name, s.configOf(previous))
 	}
 }
 

@@ -109,8 +109,8 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	keepResolvedImage(spec, service.GetSpec())
 	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
 	same := tasks.SameSpec(spec, old)
-	if !same && !runsOnlyPrevious(view, service) {
-		setPrevious(service, service)
+	if !same {
+		setPrevious(view, service, service)
 	}
 	if !same || state != swarmv1.UpdateStatus_UPDATING && state != swarmv1.UpdateStatus_ROLLBACK_STARTED {
 		service.UpdateStatus = nil
@@ -123,27 +123,6 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 		service.Spec = spec
 	}
 	return nil
-}
-
-// runsOnlyPrevious reports whether an update has paused, and all running tasks still have the previous version.
-// That version must stay the one to roll back to, also after a second attempt or after scaling.
-func runsOnlyPrevious(view *store.View, service *swarmv1.Service) bool {
-	if service.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_PAUSED {
-		return false
-	}
-	previous := swarmv1.Shallow(service)
-	previous.Spec, previous.SpecVersion = service.GetPreviousSpec(), service.GetPreviousSpecVersion()
-	runs := false
-	for t := range view.Tasks.ByService(service.GetId()) {
-		if !tasks.Running(t) {
-			continue
-		}
-		if !tasks.UpToDate(previous, t) {
-			return false
-		}
-		runs = true
-	}
-	return runs
 }
 
 // keepResolvedImage gives a spec the old one's record about its image, if the client has not resolved the name

@@ -9,7 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// This file has the rule for a paused update: a slot that it has not taken over keeps the previous version, also
+// This file has the rules for a paused update. A slot that it has not taken over keeps the previous version, also
 // when its task crashes or has to move. Otherwise a release that cannot start would cost one replica after
 // the other. Such a slot is planned as if the service still had its previous spec.
 
@@ -28,21 +28,42 @@ func (p *planner) previousPlanner() *planner {
 	return previous
 }
 
-// keepsPreviousVersion reports whether the previous version still has a slot: the update has not stopped its
-// task, and no task of a newer version has run since that ended.
+// keepsPreviousVersion reports whether the update has not taken a slot over: the slot still has an outdated task,
+// or no task of the new version has run since the last one.
 func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 	if previous == nil || slot.current != nil {
 		return false
 	}
-	newerRan := false
+	if slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool { return tasks.Wanted(t) && !p.isCurrent(t) }) {
+		return true
+	}
 	for _, t := range slices.Backward(slot.tasks) {
-		if previous.isCurrent(t) && !p.isCurrent(t) {
-			return tasks.Wanted(t) || (tasks.EndedItself(t) && !newerRan)
+		if !p.isCurrent(t) {
+			return true
 		}
-		neverRan := extension.NotesOf(t).Unstarted || t.GetStatus().GetState() == swarmv1.TaskState_REJECTED
-		newerRan = newerRan || !neverRan
+		if !extension.NotesOf(t).Unstarted && t.GetStatus().GetState() != swarmv1.TaskState_REJECTED {
+			return false
+		}
 	}
 	return false
+}
+
+// isOnProbation reports whether a slot has failed with the current spec before, and has yet to show that it works.
+// An update that is resumed waits for that, or each attempt would cost one more replica. The wait ends, because the
+// next failure pauses the update.
+func (p *planner) isOnProbation(slot *taskSlot) bool {
+	config := p.update.config
+	if config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE || config.GetMaxFailureRatio() > 0 {
+		return false
+	}
+	if slot.phase == ended {
+		return slot.updated == nil && tasks.EndedItself(slot.last) && p.mayRestart(slot, slot.last)
+	}
+	decided := slot.updated != nil && slot.updated != slot.current
+	if decided || !tasks.Running(slot.current) || extension.NotesOf(slot.current).Restarts == 0 {
+		return false
+	}
+	return p.mustWaitUntil(p.monitorEnd(slot.current))
 }
 
 // adopt makes a slot one of this planner's version of the service.

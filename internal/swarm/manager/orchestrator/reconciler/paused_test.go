@@ -110,3 +110,56 @@ func TestPaused_doesNotReturnAfterTheNewVersionHasRun(t *testing.T) {
 		t.Fatalf("the slot does not have the new version:\n%s", w)
 	}
 }
+
+func TestPaused_givesANodeThePreviousVersionAfterADrain(t *testing.T) {
+	w := newSwarm(t, global(), "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.settle()
+	w.report(w.of(0), stateRejected)
+	w.pass(time.Minute)
+	for _, change := range []func(*swarmv1.Node){drain, activate} {
+		w.changeNode("a", change)
+		w.work()
+		w.pass(time.Minute)
+	}
+	if task := w.of(0); !tasks.Running(task) || task.GetSpec() != w.service.GetPreviousSpec().GetTask() {
+		t.Fatalf("the node does not run the previous version:\n%s", w)
+	}
+}
+
+func TestPaused_costsNoFurtherReplicaWhenItIsResumed(t *testing.T) {
+	w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1}), "a")
+	w.work()
+	stopped, good := w.of(1), w.of(2)
+	w.updateSpec(newImage)
+	w.prepare(1)
+	w.report(stopped, stateShutdown)
+	w.settle()
+	w.report(w.of(1), stateFailed)
+	w.settle()
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+
+	w.pass(time.Second)
+	w.service.UpdateStatus = nil // the same spec is deployed again
+	for range 3 {
+		w.pass(5 * time.Second)
+		w.work()
+		w.pass(2 * time.Second)
+		w.work()
+		w.report(w.of(1), stateFailed)
+		w.settle()
+	}
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+	if w.stopped(good) {
+		t.Fatalf("the last good task was stopped:\n%s", w)
+	}
+
+	w.pass(time.Second)
+	w.service.UpdateStatus = nil // and again, after the cause has gone
+	for range 5 {
+		w.pass(5 * time.Second)
+		w.work()
+	}
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "")
+}

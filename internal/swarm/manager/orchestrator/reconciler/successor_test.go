@@ -158,3 +158,10 @@ func TestSuccessor_thatWasRolledBackDoesNotCauseARestart(t *testing.T) {
 	w.pass(time.Minute)
 	w.expect("1 a SHUTDOWN/COMPLETE", "1 - SHUTDOWN/REJECTED")
 }
+
+func TestSuccessor_thatIsRejectedIsNamedWhenTheUpdateCompletes(t *testing.T) {
+	w := preparingSwarm(t, swarmv1.UpdateConfig_CONTINUE)
+	w.report(w.of(1), stateRejected)
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 1 of 1 tasks were not replaced")
+}

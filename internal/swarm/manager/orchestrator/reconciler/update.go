@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -190,11 +191,16 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		}
 	}
 	p.update.waiting = len(waiting)
+	for i := 0; i < len(slots) && len(waiting) > 0; i++ {
+		if p.isOnProbation(&slots[i]) && !p.isInFlight(&slots[i]) {
+			inFlight++
+		}
+	}
 	switch {
 	case len(waiting) > 0 && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
 	case len(waiting) == 0 && inFlight == 0 && p.update.active:
-		p.completeUpdate()
+		p.completeUpdate(slots)
 	}
 
 	// Slots without a running task come first: replacing them interrupts nothing.
@@ -259,14 +265,24 @@ func (p *planner) replace(slot *taskSlot) {
 }
 
 // completeUpdate ends the update when the monitor period of its last task is over.
-func (p *planner) completeUpdate() {
-	switch {
-	case p.mustWaitUntil(p.update.monitoredUntil):
-	case p.isRollingBack():
-		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_COMPLETED, "rollback completed")
-	default:
-		p.setUpdateStatus(swarmv1.UpdateStatus_COMPLETED, "update completed")
+func (p *planner) completeUpdate(slots []taskSlot) {
+	if p.mustWaitUntil(p.update.monitoredUntil) {
+		return
 	}
+	state, message := swarmv1.UpdateStatus_COMPLETED, "update completed"
+	if p.isRollingBack() {
+		state, message = swarmv1.UpdateStatus_ROLLBACK_COMPLETED, "rollback completed"
+	}
+	var left int
+	for i := range slots {
+		if old := slots[i].old; tasks.Running(old) && !slots[i].isStopping(old) {
+			left++
+		}
+	}
+	if left > 0 { // the update tolerates failures, or a node is paused
+		message += fmt.Sprintf(", but %d of %d tasks were not replaced; see docker service ps", left, len(slots))
+	}
+	p.setUpdateStatus(state, message)
 }
 
 // setUpdateStatus sets the status that `docker service update` shows. The messages are worded like Docker's.

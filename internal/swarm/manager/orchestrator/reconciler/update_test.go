@@ -188,8 +188,11 @@ func TestUpdate_countsFailuresUntilThereAreTooMany(t *testing.T) {
 func TestUpdate_thatIsPausedKeepsEachSlotsVersion(t *testing.T) {
 	w := newSwarm(t, updating(3, &swarmv1.UpdateConfig{Parallelism: 1}), "a")
 	w.work()
+	stopped := w.of(1)
 	w.updateSpec(newImage)
 	w.prepare(1)
+	w.report(stopped, stateShutdown)
+	w.settle()
 	w.report(w.of(1), stateFailed)
 	w.pass(time.Minute)
 	w.work()

@@ -1,0 +1,45 @@
+package control
+
+import (
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// deployment is how long docker stack deploy may take from its first config to its last service. It
+// changes them one by one, and a rollback is to undo all of it.
+const deployment = 30 * time.Second
+
+// setPrevious makes the old spec of a service the one to which it can be rolled back. The spec before that
+// remains if the service is still being updated to new content of a config, or if the old spec has failed.
+func setPrevious(view *store.View, service, old *swarmv1.Service) {
+	if since, ok := extension.ContentUpdate(old); ok && time.Since(since) < deployment {
+		return
+	}
+	if hasFailedEverywhere(view, old) {
+		return
+	}
+	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()
+}
+
+// hasFailedEverywhere reports whether an update has paused, outdated tasks are left, and no task of the new version
+// is running, other than between crashes.
+func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
+	if s.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_PAUSED || s.GetPreviousSpec() == nil {
+		return false
+	}
+	hasOutdated := false
+	for t := range view.Tasks.ByService(s.GetId()) {
+		switch {
+		case !tasks.Wanted(t):
+		case !tasks.UpToDate(s, t):
+			hasOutdated = true
+		case tasks.Running(t) && extension.NotesOf(t).EarlyEnds == 0:
+			return false
+		}
+	}
+	return hasOutdated
+}
