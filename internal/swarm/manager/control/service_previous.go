@@ -37,9 +37,14 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.Wanted(t):
 		case !tasks.UpToDate(s, t):
 			hasOutdated = true
-		case tasks.Running(t) && extension.NotesOf(t).EarlyEnds == 0:
+		case tasks.Running(t) && !isBetweenCrashes(t):
 			return false
 		}
 	}
 	return hasOutdated
+}
+
+// isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.
+func isBetweenCrashes(t *swarmv1.Task) bool {
+	return extension.NotesOf(t).EarlyEnds > 0 && time.Since(t.GetStatus().GetTimestamp().AsTime()) < time.Minute
 }

@@ -28,17 +28,21 @@ func (p *planner) previousPlanner() *planner {
 	return previous
 }
 
-// keepsPreviousVersion reports whether the update has not taken a slot over: the slot still has an outdated task,
-// or no task of the new version has run since the last one.
+// keepsPreviousVersion reports whether the slot still has a task of the previous version or an earlier one, or no
+// newer version has run since. A slot never returns from a newer version, which may have migrated its data.
 func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 	if previous == nil || slot.current != nil {
 		return false
 	}
-	if slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool { return tasks.Wanted(t) && !p.isCurrent(t) }) {
+	isOld := func(t *swarmv1.Task) bool {
+		earlier := t.GetSpecVersion().GetIndex() < previous.Service.GetSpecVersion().GetIndex()
+		return !p.isCurrent(t) && (earlier || previous.isCurrent(t))
+	}
+	if slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool { return tasks.Wanted(t) && isOld(t) }) {
 		return true
 	}
 	for _, t := range slices.Backward(slot.tasks) {
-		if !p.isCurrent(t) {
+		if isOld(t) {
 			return true
 		}
 		if !extension.NotesOf(t).Unstarted && t.GetStatus().GetState() != swarmv1.TaskState_REJECTED {
@@ -46,6 +50,16 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 		}
 	}
 	return false
+}
+
+// countOnProbation returns the number of slots that are on probation, and not in flight anyway.
+func (p *planner) countOnProbation(slots []taskSlot) (n uint64) {
+	for i := range slots {
+		if p.isOnProbation(&slots[i]) && !p.isInFlight(&slots[i]) {
+			n++
+		}
+	}
+	return n
 }
 
 // isOnProbation reports whether a slot has failed with the current spec before, and has yet to show that it works.

@@ -111,6 +111,25 @@ func TestPaused_doesNotReturnAfterTheNewVersionHasRun(t *testing.T) {
 	}
 }
 
+func TestPaused_doesNotReturnFromAnEarlierAttemptThatHasRun(t *testing.T) {
+	w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{Parallelism: 1}), "a", "b")
+	w.work()
+	w.updateSpec(newImage)
+	w.work()
+	w.pass(time.Second)
+	attempt, spec, version := w.of(1), w.service.GetPreviousSpec(), w.service.GetPreviousSpecVersion()
+	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.GetTask().GetContainer().Image = "typo" })
+	w.service.PreviousSpec, w.service.PreviousSpecVersion = spec, version
+	w.settle()
+	w.report(w.of(1), stateRejected).NodeId = "b"
+	w.pass(time.Minute)
+	w.report(attempt, stateFailed)
+	w.pass(time.Minute)
+	if w.expectUpdate(swarmv1.UpdateStatus_PAUSED, ""); w.of(1).GetSpec() == spec.GetTask() {
+		t.Fatalf("the slot has returned to the first version:\n%s", w)
+	}
+}
+
 func TestPaused_givesANodeThePreviousVersionAfterADrain(t *testing.T) {
 	w := newSwarm(t, global(), "a")
 	w.work()

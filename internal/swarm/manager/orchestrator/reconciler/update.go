@@ -191,10 +191,8 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		}
 	}
 	p.update.waiting = len(waiting)
-	for i := 0; i < len(slots) && len(waiting) > 0; i++ {
-		if p.isOnProbation(&slots[i]) && !p.isInFlight(&slots[i]) {
-			inFlight++
-		}
+	if len(waiting) > 0 {
+		inFlight += p.countOnProbation(slots)
 	}
 	switch {
 	case len(waiting) > 0 && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
