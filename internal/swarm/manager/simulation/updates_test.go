@@ -148,6 +148,10 @@ func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []str
 	if configOf(s).GetOrder() != swarmv1.UpdateConfig_START_FIRST || !serves(view, t) || hasPort(t) {
 		return nil
 	}
+	began := s.GetUpdateStatus().GetStartedAt().AsTime()
+	if next := successorOf(view, t); next != nil && next.GetMeta().GetCreatedAt().AsTime().Before(began) {
+		return nil // an earlier update to the same spec has begun to replace it, in its own order
+	}
 	if slices.ContainsFunc(mountsOf(t), func(m mount) bool { return isSoleWriter(s.GetSpec(), m) }) {
 		return nil
 	}

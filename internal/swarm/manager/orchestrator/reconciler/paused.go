@@ -38,18 +38,29 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 		earlier := t.GetSpecVersion().GetIndex() < previous.Service.GetSpecVersion().GetIndex()
 		return !p.isCurrent(t) && (earlier || previous.isCurrent(t))
 	}
-	if slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool { return tasks.Wanted(t) && isOld(t) }) {
+	isActive := func(t *swarmv1.Task) bool { return tasks.Wanted(t) && isOld(t) && !hasAlwaysFailed(t) }
+	if slices.ContainsFunc(slot.tasks, isActive) {
 		return true
 	}
 	for _, t := range slices.Backward(slot.tasks) {
 		if isOld(t) {
-			return true
+			return !hasAlwaysFailed(t)
 		}
 		if !extension.NotesOf(t).Unstarted && t.GetStatus().GetState() != swarmv1.TaskState_REJECTED {
 			return false
 		}
 	}
 	return false
+}
+
+// maxVainRestarts is how often a slot restarts a previous version that has never worked there. After that it gets
+// the new version, which may be the correction.
+const maxVainRestarts = 5
+
+// hasAlwaysFailed reports whether t has failed, after all earlier tasks of its version have ended early.
+func hasAlwaysFailed(t *swarmv1.Task) bool {
+	notes := extension.NotesOf(t)
+	return tasks.EndedItself(t) && notes.EarlyEnds >= maxVainRestarts && notes.EarlyEnds == notes.Restarts
 }
 
 // countOnProbation returns the number of slots that are on probation, and not in flight anyway.

@@ -85,6 +85,29 @@ func TestPaused_restartsThePreviousVersionWithItsDelay(t *testing.T) {
 	}
 }
 
+func TestPaused_givesUpAPreviousVersionThatHasNeverWorked(t *testing.T) {
+	for _, worked := range []bool{true, false} {
+		w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{Parallelism: 1}), "a", "b")
+		w.work()
+		first := w.of(1)
+		w.updateSpec(newImage)
+		w.settle()
+		w.report(w.of(1), stateRejected).NodeId = "b"
+		if w.settle(); worked {
+			w.pass(time.Minute)
+		}
+		w.report(first, stateFailed)
+		for range maxVainRestarts + 2 {
+			w.pass(6 * time.Second)
+			w.report(w.of(1), stateRejected)
+		}
+		w.pass(6 * time.Second)
+		if kept := w.of(1).GetSpec() == w.service.GetPreviousSpec().GetTask(); kept != worked {
+			t.Errorf("the previous version has worked: %t; it is kept: %t\n%s", worked, kept, w)
+		}
+	}
+}
+
 func TestPaused_returnsToATaskThatCrashedDuringThePull(t *testing.T) {
 	w := preparingSwarm(t, swarmv1.UpdateConfig_PAUSE)
 	w.report(w.of(1, "a"), stateFailed)

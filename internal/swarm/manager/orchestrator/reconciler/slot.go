@@ -213,6 +213,9 @@ func (p *planner) newTask(slot *taskSlot) *swarmv1.Task {
 
 // startIfDue starts a prepared task if its start time has come.
 func (p *planner) startIfDue(slot *taskSlot, t *swarmv1.Task) {
+	if p.global && tasks.NodeDown(slot.node) {
+		return // the node may return with the slot's earlier task still running
+	}
 	prepared := t.GetDesiredState() < swarmv1.TaskState_RUNNING
 	if prepared && !p.mustWaitUntil(p.startTime(slot, t)) {
 		slot.edit().Start = t

@@ -8,6 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 // prepare lets the newest task of a slot get a node and become READY.
@@ -164,4 +165,21 @@ func TestSuccessor_thatIsRejectedIsNamedWhenTheUpdateCompletes(t *testing.T) {
 	w.report(w.of(1), stateRejected)
 	w.pass(time.Minute)
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 1 of 1 tasks were not replaced")
+}
+
+func TestSuccessor_doesNotStartWhileItsNodeIsDown(t *testing.T) {
+	w := newSwarm(t, global(), "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.prepare(0)
+	w.changeNode("a", down)
+	w.pass(10 * time.Second)
+	w.changeNode("a", up)
+	w.settle()
+	if w.of(0).GetDesiredState() != stateReady {
+		t.Fatalf("the successor may start before its predecessor has ended:\n%s", w)
+	}
+	if w.work(); !tasks.Running(w.of(0)) {
+		t.Fatalf("the successor does not start:\n%s", w)
+	}
 }
