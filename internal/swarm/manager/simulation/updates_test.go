@@ -104,11 +104,14 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 }
 
 // updatesInPause reports whether next has the spec of a paused update, and replaces a task of the previous version.
+// That is right only if the previous version has failed six times, and never worked in the slot.
 func updatesInPause(s *swarmv1.Service, before, next *swarmv1.Task) bool {
 	paused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
 	hadPrevious := s.GetPreviousSpec() != nil && before.GetSpecVersion().GetIndex() == s.GetPreviousSpecVersion().GetIndex()
 	hasCurrent := next.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex()
-	return paused && hadPrevious && hasCurrent && !tasks.UpToDate(s, before)
+	notes := extension.NotesOf(before)
+	neverWorked := tasks.EndedItself(before) && notes.EarlyEnds >= 5 && notes.EarlyEnds == notes.Restarts
+	return paused && hadPrevious && hasCurrent && !tasks.UpToDate(s, before) && !neverWorked
 }
 
 // successorOf returns the task that waits for the end of t, or nil.
