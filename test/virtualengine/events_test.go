@@ -104,7 +104,7 @@ func TestEvents(t *testing.T) {
 		}
 	}
 	u.sub("arrive live and in order", func(u *user) {
-		live.expect(`"destroy"`, 3)
+		live.expect(`"Action":"destroy"`, 3) // older command lines print it as "status", too
 		inOrder(u.t, "live events", eventTexts(readEvents(u.t, live.wholeLines())))
 	})
 	u.sub("past events arrive in order with --since and --until", func(u *user) {
