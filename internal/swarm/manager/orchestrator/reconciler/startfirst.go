@@ -35,10 +35,11 @@ func (p *planner) requiresConnections(slot *taskSlot, next *swarmv1.Task) bool {
 	})
 }
 
-// startFirst starts the new task of a slot beside the old one. If the old one blocks it, a successor takes
-// its place.
+// startFirst starts the new task of a slot beside the old one. If the old one blocks it, or the order has become
+// stop-first, a successor takes its place.
 func (p *planner) startFirst(slot *taskSlot) {
-	if slot.isStopping(slot.old) || !p.blocksNewTask(slot) {
+	needsSuccessor := !slot.isStopping(slot.old) && (p.hasChangedOrder(slot) || p.blocksNewTask(slot))
+	if !needsSuccessor {
 		p.startIfDue(slot, slot.current)
 		return
 	}
@@ -49,10 +50,15 @@ func (p *planner) startFirst(slot *taskSlot) {
 // keepsOldTask reports whether slot.old is still needed: until an update replaces it, and with
 // start-first until its replacement is ready.
 func (p *planner) keepsOldTask(slot *taskSlot) bool {
-	if slot.phase != startingFirst {
+	if slot.phase != startingFirst || p.hasChangedOrder(slot) {
 		return true
 	}
 	return p.update.startFirst && !p.isReady(slot.current)
+}
+
+// hasChangedOrder reports whether the order has become stop-first while the slot's new task is not prepared yet.
+func (p *planner) hasChangedOrder(slot *taskSlot) bool {
+	return !p.update.startFirst && slot.acceptsTasks() && tasks.Running(slot.old) && !tasks.Prepared(slot.current)
 }
 
 // recheckBlocked is the polling interval for a new task that fits on no node. Resources on the old task's

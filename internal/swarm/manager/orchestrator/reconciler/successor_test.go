@@ -183,3 +183,21 @@ func TestSuccessor_doesNotStartWhileItsNodeIsDown(t *testing.T) {
 		t.Fatalf("the successor does not start:\n%s", w)
 	}
 }
+
+func TestSuccessor_replacesAnUnpreparedTaskWhenTheOrderBecomesStopFirst(t *testing.T) {
+	w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{Parallelism: 1, Order: swarmv1.UpdateConfig_START_FIRST}), "a")
+	w.work()
+	old := w.of(1)
+	w.updateSpec(newImage)
+	w.settle()
+	w.pass(time.Second)
+	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.Update.Order = swarmv1.UpdateConfig_STOP_FIRST })
+	if w.settle(); w.stopped(old) {
+		t.Fatalf("the old task stops before a new one is prepared:\n%s", w)
+	}
+	w.work()
+	w.pass(time.Minute)
+	if !w.stopped(old) || !tasks.Running(w.of(1)) {
+		t.Fatalf("the old task is not replaced:\n%s", w)
+	}
+}
