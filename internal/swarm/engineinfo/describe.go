@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"runtime"
@@ -141,30 +142,47 @@ func isGPU(r *swarmv1.GenericResource) bool {
 	return runoptions.IsGPU(r.GetNamedResourceSpec().GetKind()) || runoptions.IsGPU(r.GetDiscreteResourceSpec().GetKind())
 }
 
-// gpus returns the GPUs that the engine knows by CDI files. NVIDIA's files name each of them by its
-// number and by its UUID, and all of them together.
+// gpus returns the GPUs that the engine knows by CDI files. They are all of one vendor, because a task
+// cannot choose one, and a program for a graphics card must not get the processor's built-in GPU.
 func (i *engineInfo) gpus() (found []*swarmv1.GenericResource) {
-	var numbers, others []string
+	byClass := map[string][]string{}
 	for _, d := range i.DiscoveredDevices {
 		class, name, _ := strings.Cut(d.ID, "=")
-		if d.Source != "cdi" || !strings.HasSuffix(class, "/gpu") || name == "all" || name == "" {
-			continue
-		}
-		if name[0] >= '0' && name[0] <= '9' {
-			numbers = append(numbers, d.ID)
-		} else {
-			others = append(others, d.ID)
+		if d.Source == "cdi" && strings.HasSuffix(class, "/gpu") && name != "" {
+			byClass[class] = append(byClass[class], name)
 		}
 	}
-	if numbers == nil {
-		numbers = others
+	classes := append([]string{"nvidia.com/gpu", "amd.com/gpu"}, slices.Sorted(maps.Keys(byClass))...)
+	first := slices.IndexFunc(classes, func(class string) bool { return byClass[class] != nil })
+	if first < 0 {
+		return nil
 	}
-	slices.Sort(numbers)
-	for _, id := range numbers {
+	class := classes[first]
+	for _, name := range distinctGPUs(byClass[class]) {
 		found = append(found, &swarmv1.GenericResource{Resource: &swarmv1.GenericResource_NamedResourceSpec{
-			NamedResourceSpec: &swarmv1.NamedGenericResource{Kind: runoptions.GPUKind, Value: id}}})
+			NamedResourceSpec: &swarmv1.NamedGenericResource{Kind: runoptions.GPUKind, Value: class + "=" + name}}})
 	}
 	return found
+}
+
+// distinctGPUs returns one CDI name for each GPU, sorted. NVIDIA's files name each GPU by its number and by its
+// UUID, and all of them together as "all". On WSL 2, that is the only name.
+func distinctGPUs(names []string) []string {
+	var numbers, others []string
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		if name[0] >= '0' && name[0] <= '9' {
+			numbers = append(numbers, name)
+		} else if name != "all" {
+			others = append(others, name)
+		}
+	}
+	switch {
+	case numbers != nil:
+		return numbers
+	case others != nil:
+		return others
+	}
+	return []string{"all"}
 }
 
 // fallbackDescription returns the description of a machine whose engine has never answered.

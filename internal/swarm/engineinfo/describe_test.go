@@ -21,11 +21,20 @@ func describerOf(t *testing.T, server *httptest.Server) *Describer {
 }
 
 func TestDescription_hasTheGPUsOfCDIFiles(t *testing.T) {
+	cdi := func(ids ...string) string {
+		return `{"DiscoveredDevices":[{"Source":"cdi","ID":"` + strings.Join(ids, `"},{"Source":"cdi","ID":"`) + `"}]}`
+	}
 	for _, test := range []struct{ info, want string }{
 		{`{"DiscoveredDevices":[{"Source":"cdi","ID":"nvidia.com/gpu=1"},{"Source":"cdi","ID":"nvidia.com/gpu=0"},{"Source":"cdi","ID":"nvidia.com/gpu=GPU-45c"},
 			{"Source":"cdi","ID":"nvidia.com/gpu=all"},{"Source":"cdi","ID":"a.com/nic=0"}]}`, "gpu=nvidia.com/gpu=0 gpu=nvidia.com/gpu=1"},
 		{`{"DiscoveredDevices":[{"Source":"cdi","ID":"amd.com/gpu=card1"}]}`, "gpu=amd.com/gpu=card1"},
 		{`{"DiscoveredDevices":[{"Source":"cdi","ID":"nvidia.com/gpu=0"}],"GenericResources":[{"NamedResourceSpec":{"Kind":"NVIDIA-GPU","Value":"GPU-45c"}}]}`, "NVIDIA-GPU=GPU-45c"},
+		{cdi("nvidia.com/gpu=all"), "gpu=nvidia.com/gpu=all"},
+		{cdi("nvidia.com/gpu=all", "nvidia.com/gpu=GPU-45c"), "gpu=nvidia.com/gpu=GPU-45c"},
+		{cdi("amd.com/gpu=0", "nvidia.com/gpu=0", "intel.com/gpu=card1"), "gpu=nvidia.com/gpu=0"},
+		{cdi("amd.com/gpu=0", "nvidia.com/gpu=all"), "gpu=nvidia.com/gpu=all"},
+		{cdi("a.com/gpu=0", "amd.com/gpu=card1"), "gpu=amd.com/gpu=card1"},
+		{cdi("b.com/gpu=0", "a.com/gpu=1", "a.com/gpu="), "gpu=a.com/gpu=1"},
 		{`{}`, ""},
 	} {
 		var info engineInfo
