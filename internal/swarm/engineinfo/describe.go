@@ -1,4 +1,5 @@
-// Package engineinfo describes this machine to the swarm's managers, from the local engine's /info.
+// Package engineinfo describes this machine to the swarm's managers, from the local engine's /info and
+// /plugins.
 package engineinfo
 
 import (
@@ -25,8 +26,9 @@ import (
 type Describer struct {
 	engine *engine.Engine // only sends requests: it is never run
 
-	mu   sync.Mutex
-	last *swarmv1.NodeDescription // nil before the engine has answered; guarded by mu
+	mu      sync.Mutex
+	info    *engineInfo     // nil before the engine has answered; guarded by mu
+	plugins []managedPlugin // guarded by mu
 }
 
 // requestTimeout is short, because a node registers with its managers only after Describe.
@@ -43,16 +45,42 @@ func New(address string, dial engine.DialFunc) (*Describer, error) {
 // is still a node.
 func (d *Describer) Describe(ctx context.Context) (*swarmv1.NodeDescription, error) {
 	var info engineInfo
-	err := d.get(ctx, "/info", &info)
+	var plugins []managedPlugin
+	answered := d.get(ctx, "/info", &info) == nil
+	listed := answered && d.get(ctx, "/plugins", &plugins) == nil
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case err == nil:
-		d.last = info.description()
-	case d.last == nil:
+	if answered {
+		d.info = &info
+	}
+	if listed {
+		d.plugins = plugins
+	}
+	if d.info == nil {
 		return fallbackDescription(), nil
 	}
-	return d.last, nil
+	return d.info.description(d.plugins), nil
+}
+
+// managedPlugin is a plugin of `docker plugin install`. The engine's /info omits those for volumes and logs.
+type managedPlugin struct {
+	Name    string // with its tag; the alias, if it has one
+	Enabled bool
+	Config  struct{ Interface struct{ Types []string } }
+}
+
+// driversOf returns the names of the enabled plugins that implement an interface, such as docker.logdriver.
+func driversOf(plugins []managedPlugin, wanted string) (names []string) {
+	implements := func(versioned string) bool {
+		name, _, _ := strings.Cut(versioned, "/")
+		return strings.EqualFold(name, wanted)
+	}
+	for _, p := range plugins {
+		if p.Enabled && slices.ContainsFunc(p.Config.Interface.Types, implements) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }
 
 // engineInfo contains the fields of the engine's /info that managers need.
@@ -99,7 +127,7 @@ func (d *Describer) get(ctx context.Context, path string, answer any) error {
 	return d.engine.Call(ctx, engine.Request{Method: http.MethodGet, Path: path, Unversioned: true}, nil, answer)
 }
 
-func (i *engineInfo) description() *swarmv1.NodeDescription {
+func (i *engineInfo) description(plugins []managedPlugin) *swarmv1.NodeDescription {
 	d := &swarmv1.NodeDescription{
 		Hostname:  i.Name,
 		Platform:  &swarmv1.Platform{Architecture: i.Architecture, Os: i.OSType},
@@ -113,7 +141,11 @@ func (i *engineInfo) description() *swarmv1.NodeDescription {
 	// The engine's overlay driver only works in the engine's own swarm mode. Managers would send this
 	// node tasks on networks of stock engines, and each of them would fail.
 	networks := slices.DeleteFunc(slices.Clone(i.Plugins.Network), func(name string) bool { return name == "overlay" })
-	for kind, names := range map[string][]string{"Volume": i.Plugins.Volume, "Network": networks, "Authorization": i.Plugins.Authorization, "Log": i.Plugins.Log} {
+	for kind, names := range map[string][]string{
+		"Volume":  slices.Concat(i.Plugins.Volume, driversOf(plugins, "docker.volumedriver")),
+		"Log":     slices.Concat(i.Plugins.Log, driversOf(plugins, "docker.logdriver")),
+		"Network": networks, "Authorization": i.Plugins.Authorization,
+	} {
 		for _, name := range names {
 			d.Engine.Plugins = append(d.Engine.Plugins, &swarmv1.PluginDescription{Type: kind, Name: name})
 		}

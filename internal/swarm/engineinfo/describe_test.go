@@ -2,10 +2,12 @@ package engineinfo
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/skep/skep/internal/docker/engine"
@@ -42,7 +44,7 @@ func TestDescription_hasTheGPUsOfCDIFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, r := range info.description().GetResources().GetGeneric() {
+		for _, r := range info.description(nil).GetResources().GetGeneric() {
 			got = append(got, r.GetNamedResourceSpec().GetKind()+"="+r.GetNamedResourceSpec().GetValue())
 		}
 		if strings.Join(got, " ") != test.want {
@@ -84,6 +86,43 @@ func TestDescriber_remembersAnEngineThatIsDown(t *testing.T) {
 	up = false
 	if again, _ := describer.Describe(t.Context()); again.GetHostname() != "n1" {
 		t.Errorf("description after the engine went down: got %v, want the previous one", again)
+	}
+}
+
+func TestDescriber_listsEnabledPluginsForVolumesAndLogs(t *testing.T) {
+	plugin := func(name string, enabled bool, types string) string {
+		return fmt.Sprintf(`{"Name":%q,"Enabled":%t,"Config":{"Interface":{"Types":[%s]}}}`, name, enabled, types)
+	}
+	const volume, log = `"docker.volumedriver/1.0"`, `"docker.logdriver/1.0"`
+	var plugins atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch list := plugins.Load(); {
+		case r.URL.Path == "/info":
+			_, _ = fmt.Fprint(w, `{"Name":"n1","Plugins":{"Volume":["local"]}}`)
+		case list == "denied":
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			_, _ = fmt.Fprintf(w, "[%s]", list)
+		}
+	}))
+	defer server.Close()
+	describer := describerOf(t, server)
+	for _, step := range []struct{ plugins, want string }{
+		{"denied", "Volume/local"},
+		{plugin("a/b:2", true, volume+","+log), "Log/a/b:2 Volume/a/b:2 Volume/local"},
+		{plugin("loki:latest", true, `"docker.LogDriver/1.0"`), "Log/loki:latest Volume/local"},
+		{"denied", "Log/loki:latest Volume/local"},
+		{plugin("loki:latest", false, log) + "," + plugin("x:1", true, `"docker.authz/1.0"`), "Volume/local"},
+	} {
+		plugins.Store(step.plugins)
+		d, err := describer.Describe(t.Context())
+		var names []string
+		for _, p := range d.GetEngine().GetPlugins() {
+			names = append(names, p.GetType()+"/"+p.GetName())
+		}
+		if got := strings.Join(names, " "); got != step.want || err != nil {
+			t.Errorf("%s: got %q, %v; want %q", step.plugins, got, err, step.want)
+		}
 	}
 }
 
