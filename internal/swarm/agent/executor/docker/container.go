@@ -29,8 +29,8 @@ const (
 )
 
 // createOptions returns the engine's options for creating a task's container, without the swarm's
-// networks. It is PURE.
-func createOptions(t *swarmv1.Task, mounted []fileMount) (client.ContainerCreateOptions, error) {
+// networks, secrets and configs. It is PURE.
+func createOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
 	var none client.ContainerCreateOptions
 	spec := t.GetSpec().GetContainer()
 	if spec == nil {
@@ -39,9 +39,6 @@ func createOptions(t *swarmv1.Task, mounted []fileMount) (client.ContainerCreate
 	host, err := hostConfig(t, spec)
 	if err != nil {
 		return none, err
-	}
-	for _, file := range mounted {
-		host.Mounts = append(host.Mounts, file.mount())
 	}
 	if run := skeplabel.RunOf(t.GetServiceAnnotations()); run != nil {
 		if err := run.Apply(host, t.GetAssignedGenericResources()); err != nil {

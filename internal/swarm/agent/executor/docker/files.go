@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -28,20 +30,50 @@ type files struct {
 // partialSuffix marks the folder of a task whose files are still being written.
 const partialSuffix = ".partial"
 
-// fileMount is a file to be mounted into a container.
-type fileMount struct{ source, target string }
-
-func (m fileMount) mount() mount.Mount {
-	// A recursive read-only mount would keep the noexec of /run, and configs may be scripts.
-	options := &mount.BindOptions{ReadOnlyNonRecursive: true}
-	return mount.Mount{Type: mount.TypeBind, Source: m.source, Target: m.target, ReadOnly: true, BindOptions: options}
-}
-
-// write creates a task's files, unless an earlier call has completed this.
-func (f *files) write(t *swarmv1.Task, given []executor.File) ([]fileMount, error) {
+// writeFiles creates the files of a task whose container will have the configuration host, and returns their
+// mounts.
+func (e *Executor) writeFiles(
+	ctx context.Context, t *swarmv1.Task, given []executor.File, host *container.HostConfig,
+) ([]mount.Mount, error) {
 	if len(given) == 0 {
 		return nil, nil
 	}
+	ids, err := e.ownersOf(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	return e.files.write(t, given, ids)
+}
+
+// labelFiles gives mounted files the SELinux label of the task's created container, if it has one. Otherwise
+// the container could not open them.
+//
+// The engine does that only for Binds with the option Z. Those keep the noexec of /run, cannot have a colon in
+// their target, and become an empty directory if their source is missing.
+func (e *Executor) labelFiles(ctx context.Context, t *swarmv1.Task, mounted []mount.Mount) error {
+	if len(mounted) == 0 {
+		return nil
+	}
+	c, err := e.find(ctx, t)
+	if err != nil || c == nil || c.MountLabel == "" {
+		return err
+	}
+	for _, m := range mounted {
+		if err := setSELinuxLabel(m.Source, c.MountLabel); err != nil {
+			return fmt.Errorf("file %s: set the SELinux label %s: %w", m.Target, c.MountLabel, err)
+		}
+	}
+	return nil
+}
+
+func fileMount(source, target string) mount.Mount {
+	// A recursive read-only mount would keep the noexec of /run, and configs may be scripts.
+	options := &mount.BindOptions{ReadOnlyNonRecursive: true}
+	return mount.Mount{Type: mount.TypeBind, Source: source, Target: target, ReadOnly: true, BindOptions: options}
+}
+
+// write creates a task's files, unless an earlier call has completed this.
+func (f *files) write(t *swarmv1.Task, given []executor.File, ids owners) ([]mount.Mount, error) {
 	folder := folderOf(t)
 	if folder == "" {
 		return nil, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("%q is not a valid task ID", t.GetId()))
@@ -50,20 +82,20 @@ func (f *files) write(t *swarmv1.Task, given []executor.File) ([]fileMount, erro
 		return nil, fmt.Errorf("create the folder for secrets and configs: %w", err)
 	}
 	dir := filepath.Join(f.dir, folder)
-	all := make([]fileMount, len(given))
+	all := make([]mount.Mount, len(given))
 	for i, file := range given {
-		all[i] = fileMount{source: filepath.Join(dir, strconv.Itoa(i)), target: file.Path}
+		all[i] = fileMount(filepath.Join(dir, strconv.Itoa(i)), file.Path)
 	}
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return all, err
 	}
-	if err := writeAll(dir+partialSuffix, given); err != nil {
+	if err := writeAll(dir+partialSuffix, given, ids); err != nil {
 		return nil, err
 	}
 	return all, os.Rename(dir+partialSuffix, dir)
 }
 
-func writeAll(dir string, given []executor.File) error {
+func writeAll(dir string, given []executor.File, ids owners) error {
 	if err := os.RemoveAll(dir); err != nil {
 		return err
 	}
@@ -71,19 +103,19 @@ func writeAll(dir string, given []executor.File) error {
 		return err
 	}
 	for i, file := range given {
-		if err := writeFile(filepath.Join(dir, strconv.Itoa(i)), file); err != nil {
+		if err := writeFile(filepath.Join(dir, strconv.Itoa(i)), file, ids); err != nil {
 			return fmt.Errorf("file %s: %w", file.Path, err)
 		}
 	}
 	return nil
 }
 
-func writeFile(path string, file executor.File) error {
-	uid, err := owner(file.UID)
+func writeFile(path string, file executor.File, ids owners) error {
+	uid, err := ids.users.onMachine(file.UID)
 	if err != nil {
 		return err
 	}
-	gid, err := owner(file.GID)
+	gid, err := ids.groups.onMachine(file.GID)
 	if err != nil {
 		return err
 	}
@@ -101,17 +133,6 @@ func writeFile(path string, file executor.File) error {
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("it belongs to user %d:%d, and skep is not allowed to change owners here (CAP_CHOWN)", uid, gid))
 	}
 	return os.Chown(path, uid, gid)
-}
-
-func owner(id string) (int, error) {
-	if id == "" {
-		return 0, nil
-	}
-	n, err := strconv.ParseUint(id, 10, 31)
-	if err != nil {
-		return 0, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("the owner %q is not a number", id))
-	}
-	return int(n), nil
 }
 
 // prepare ensures that dir exists, is private and is in memory.

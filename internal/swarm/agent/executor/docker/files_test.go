@@ -4,6 +4,8 @@ package docker_test
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -87,5 +89,64 @@ func TestPrepare_rejectsFilesWithInvalidOwners(t *testing.T) {
 	err = e.Prepare(t.Context(), task("../t1", &swarmv1.ContainerSpec{Image: "app:1"}), []executor.File{{Path: "/x"}})
 	if err == nil || !strings.Contains(err.Error(), "is not a valid task ID") {
 		t.Errorf("Prepare = %v", err)
+	}
+}
+
+// prepareFile prepares a task with one file, and returns the file's path on this machine.
+func prepareFile(t *testing.T, engine *fake, given *swarmv1.Task, file executor.File) (string, error) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("only root sets owners and labels")
+	}
+	dir := memoryDir(t)
+	e := run(t, engine, func(c *docker.Config) { c.Files, c.PreferLocal = dir, true })
+	return filepath.Join(dir, "n1."+given.GetId(), "0"), e.Prepare(t.Context(), given, []executor.File{file})
+}
+
+func TestPrepare_mapsOwnersLikeTheEngine(t *testing.T) {
+	const remapped = "/var/lib/docker/700123.800123"
+	for _, test := range []struct{ name, security, root, run, uid, want string }{
+		{"no remapping", "name=seccomp", remapped, "", "5", "5:6"},
+		{"userns-remap", "name=userns", remapped, "", "5", "700128:800129"},
+		{"the default owner", "name=userns", remapped, "", "", "700123:800129"},
+		{"the machine's users", "name=userns", remapped, "--userns host", "5", "5:6"},
+		{"an owner out of range", "name=userns", remapped, "", "65536", "use one below 65536"},
+		{"an unknown mapping", "name=userns", "/var/lib/docker", "", "5", "is not named UID.GID"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			engine := newFake(t, "app:1")
+			engine.Say("/info", map[string]any{"SecurityOptions": []string{test.security}, "DockerRootDir": test.root})
+			given := task("t1", &swarmv1.ContainerSpec{Image: "app:1"})
+			if test.run != "" {
+				given.ServiceAnnotations.Labels["skep.run"] = test.run
+			}
+			path, err := prepareFile(t, engine, given, executor.File{Path: "/x", UID: test.uid, GID: "6", Mode: 0o400})
+			var stat unix.Stat_t
+			if err == nil {
+				err = unix.Stat(path, &stat)
+			}
+			got := fmt.Sprintf("%d:%d", stat.Uid, stat.Gid)
+			if got != test.want && (err == nil || !strings.HasSuffix(err.Error(), test.want)) {
+				t.Errorf("got the owner %s and the error %v, want %s", got, err, test.want)
+			}
+		})
+	}
+}
+
+func TestPrepare_givesFilesTheSELinuxLabelOfTheirContainer(t *testing.T) {
+	const label = "system_u:object_r:container_file_t:s0:c1,c2"
+	engine := newFake(t, "app:1")
+	engine.Say("/containers/{id}/json", map[string]any{"MountLabel": label})
+	given := task("t1", &swarmv1.ContainerSpec{Image: "app:1"})
+	path, err := prepareFile(t, engine, given, executor.File{Path: "/x", UID: "5", Mode: 0o400})
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skipf("this kernel stores no labels: %v", err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, 256)
+	n, err := unix.Getxattr(path, "security.selinux", got)
+	if err != nil || strings.TrimRight(string(got[:n]), "\x00") != label {
+		t.Errorf("got the label %q, %v; want %q", got[:max(n, 0)], err, label)
 	}
 }

@@ -27,7 +27,8 @@ func mountTmpfs(dir string) error {
 	if !capability.Have(unix.CAP_SYS_ADMIN) {
 		return unix.EPERM
 	}
-	const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+	// Without noexec: configs may be scripts, and a container in a user namespace cannot drop that flag.
+	const flags = unix.MS_NOSUID | unix.MS_NODEV
 	err := unix.Mount("skep", dir, "tmpfs", flags, "mode=0700,noswap")
 	if errors.Is(err, unix.EINVAL) { // Linux before 6.4 has no noswap: files may be swapped out
 		err = unix.Mount("skep", dir, "tmpfs", flags, "mode=0700")
@@ -37,6 +38,10 @@ func mountTmpfs(dir string) error {
 
 // canChown reports whether this process may change the owners of files.
 func canChown() bool { return capability.Have(unix.CAP_CHOWN) }
+
+func setSELinuxLabel(path, label string) error {
+	return unix.Lsetxattr(path, "security.selinux", []byte(label), 0)
+}
 
 // isMountPoint reports whether a file system is mounted at dir.
 func isMountPoint(dir string) bool {

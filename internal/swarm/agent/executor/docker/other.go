@@ -10,6 +10,8 @@ func ensureTmpfs(string) error {
 
 func canChown() bool { return true }
 
+func setSELinuxLabel(string, string) error { return errors.ErrUnsupported }
+
 func remountSocket(int, string) error {
 	return errors.New("containers have no mount namespaces on this system")
 }

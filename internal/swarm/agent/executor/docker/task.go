@@ -43,16 +43,20 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 	if t.GetSpec().GetAttachment() != nil {
 		return nil // a user runs the container
 	}
-	mounted, err := e.files.write(t, given)
+	options, err := createOptions(t)
 	if err != nil {
 		return err
 	}
-	options, err := createOptions(t, mounted)
+	mounted, err := e.writeFiles(ctx, t, given, options.HostConfig)
 	if err != nil {
 		return err
 	}
+	options.HostConfig.Mounts = append(options.HostConfig.Mounts, mounted...)
 	serveSwarm(options.HostConfig.Mounts, e.socket, options.Config.Labels)
 	if err := e.createWithImage(ctx, t, options); err != nil {
+		return err
+	}
+	if err := e.labelFiles(ctx, t, mounted); err != nil {
 		return err
 	}
 	return e.checkSuccessor(ctx, t)
