@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	api "github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
@@ -32,6 +33,7 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		checkEngines(v.engineManagers()),
 		checkToken(v.cluster.JoinTokens.Manager),
 		checkVolumes(ctx, v),
+		t.checkSecrets(ctx, v),
 	}
 	switch {
 	case v.skep != "" && own == nil:
@@ -128,6 +130,30 @@ func checkVolumes(ctx context.Context, v *view) error {
 		}
 	}
 	return nil
+}
+
+// checkSecrets returns an error if skep is to manage secrets that only Docker's managers can get from plugins.
+func (t *Takeover) checkSecrets(ctx context.Context, v *view) error {
+	if t.Back {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	all, err := v.through.SecretList(ctx, client.SecretListOptions{})
+	if err != nil {
+		return fmt.Errorf("list the secrets: %w", err)
+	}
+	var found []string
+	for _, s := range all.Items {
+		if s.Spec.Driver != nil {
+			found = append(found, fmt.Sprintf("%s (%s)", s.Spec.Name, s.Spec.Driver.Name))
+		}
+	}
+	if found == nil {
+		return nil
+	}
+	return errdefs.ErrInvalidArgument.WithMessage("skep does not support secret drivers, and these secrets have one: " +
+		strings.Join(found, ", ") + "; give their services secrets without a driver, and remove them")
 }
 
 // checkNetworks returns an error if the swarm has networks that engines cannot connect.

@@ -1,7 +1,9 @@
 package takeover
 
 import (
+	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -44,4 +46,40 @@ func TestCheck_waitsForAManagerThatHasJustJoined(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withSecretDriver is a Docker API whose swarm has one manager, and a secret with a driver.
+type withSecretDriver struct{}
+
+func (withSecretDriver) RoundTrip(r *http.Request) (*http.Response, error) {
+	if path.Base(r.URL.Path) != "secrets" {
+		return lateManager{}.RoundTrip(r)
+	}
+	w := httptest.NewRecorder()
+	_, err := w.WriteString(`[{"Spec":{"Name":"plain"}},{"Spec":{"Name":"pass","Driver":{"Name":"vault"}}}]`)
+	return w.Result(), err
+}
+
+func TestTakeover_refusesSecretDriversExceptOnTheWayBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New(client.WithHTTPClient(&http.Client{Transport: withSecretDriver{}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		refused := func(err error) bool { return err != nil && strings.Contains(err.Error(), ": pass (vault);") }
+		takeover := &Takeover{engine: c, skep: c, Out: io.Discard}
+		if _, err := takeover.Check(t.Context()); !refused(err) {
+			t.Errorf("Check = %v", err)
+		}
+		// With --join, Check has no manager to ask.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := takeover.Run(ctx); !refused(err) {
+			t.Errorf("Run = %v", err)
+		}
+		takeover.Back = true
+		if _, err := takeover.Check(t.Context()); refused(err) {
+			t.Errorf("Check of the way back = %v", err)
+		}
+	})
 }

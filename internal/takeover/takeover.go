@@ -108,8 +108,18 @@ func (t *Takeover) look(ctx context.Context) (*view, error) {
 
 // Run does one step after the other until the managers are as wanted.
 func (t *Takeover) Run(ctx context.Context) error {
+	// With --join, the secrets can be read only when this machine's skep has become a manager.
+	checked := false
+	read := func(ctx context.Context) (*view, error) {
+		v, err := t.look(ctx)
+		if err == nil && v.through != nil && !checked {
+			err = t.checkSecrets(ctx, v)
+			checked = err == nil
+		}
+		return v, err
+	}
 	l := loop.Loop[*view]{
-		Read:     t.look,
+		Read:     read,
 		Plan:     func(v *view) ([]loop.Step, error) { return t.next(v), nil },
 		Report:   func(sentence string) { _, _ = fmt.Fprintln(t.Out, sentence) },
 		Interval: pollInterval,

@@ -73,8 +73,10 @@ func (w *worker) payloads(t *swarmv1.Task) (secrets, configs []payload, err erro
 		if s == nil { // a secret that a driver generated for this task only
 			s = w.secrets[r.GetSecretId()+"."+t.GetId()]
 		}
-		if s == nil {
-			return nil, nil, fmt.Errorf("this node has not received the secret %s: check that it still exists", r.GetSecretName())
+		// Only a secret with a driver is stored without data. Leaders of earlier releases send it anyway.
+		if len(s.GetSpec().GetData()) == 0 {
+			return nil, nil, fmt.Errorf("this node has not received the secret %s: check that it still exists and "+
+				"has no driver; skep does not support secret drivers", r.GetSecretName())
 		}
 		secrets = append(secrets, payload{r.GetFile(), "/run/secrets", true, s.GetSpec().GetData(), isTemplate(s.GetSpec().GetTemplating())})
 	}

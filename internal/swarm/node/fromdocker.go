@@ -50,6 +50,9 @@ func RestoreFromDocker(r RestoreRequest, dir, unlockKey string) (*RestoredFromDo
 }
 
 func (r RestoreRequest) createFrom(from *dockerstate.Manager) (*RestoredFromDocker, error) {
+	if err := checkSecretDrivers(from.State.GetStore().GetSecrets()); err != nil {
+		return nil, err
+	}
 	r.Listen = cmp.Or(r.Listen, from.Addresses.ListenAddr)
 	r.Advertise = cmp.Or(r.Advertise, reachableAddr(from.Addr))
 	result := &RestoredFromDocker{From: from.NodeID, Term: from.Term, Index: from.Index, Torn: from.Torn, OldAddr: from.Addr}
@@ -68,6 +71,21 @@ func (r RestoreRequest) createFrom(from *dockerstate.Manager) (*RestoredFromDock
 	result.Restored = *restored
 	result.Here = restored.Advertise == from.Addr && isLocalAddress(hostOf(from.Addr), systemInterfaces)
 	return result, nil
+}
+
+// checkSecretDrivers returns an error if plugins provide secrets. The state does not have their data.
+func checkSecretDrivers(secrets []*swarmv1.Secret) error {
+	var found []string
+	for _, s := range secrets {
+		if driver := s.GetSpec().GetDriver(); driver != nil {
+			found = append(found, fmt.Sprintf("%s (%s)", s.GetSpec().GetAnnotations().GetName(), driver.GetName()))
+		}
+	}
+	if found == nil {
+		return nil
+	}
+	return fmt.Errorf("skep does not support secret drivers, and these secrets have one: %s; start Docker Engine "+
+		"there again, and recover the swarm with `docker swarm init --force-new-cluster`", strings.Join(found, ", "))
 }
 
 func readDocker(dir, unlockKey string) (*dockerstate.Manager, error) {

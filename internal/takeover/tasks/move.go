@@ -20,6 +20,7 @@ type API interface {
 	ServiceUpdate(context.Context, string, client.ServiceUpdateOptions) (client.ServiceUpdateResult, error)
 	TaskList(context.Context, client.TaskListOptions) (client.TaskListResult, error)
 	NetworkList(context.Context, client.NetworkListOptions) (client.NetworkListResult, error)
+	SecretList(context.Context, client.SecretListOptions) (client.SecretListResult, error)
 }
 
 // Options configures Move. The zero value is valid.

@@ -109,6 +109,12 @@ func TestMove_changesNothingIfTasksCannotMove(t *testing.T) {
 		{"a service on an engine's node ID", func(f *fakeSwarm) {
 			f.services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==engine0"}}
 		}, "no node of skep meets the constraints of service a (node.id==engine0)"},
+		{"a secret with a driver", func(f *fakeSwarm) {
+			f.secrets = []swarm.Secret{{ID: "s", Spec: swarm.SecretSpec{Driver: &swarm.Driver{Name: "vault"}}}}
+			f.services[0].Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+				Secrets: []*swarm.SecretReference{{SecretID: "s", SecretName: "pass"}, {SecretID: "plain"}},
+			}
+		}, "service a has the secret pass from the driver vault"},
 		{"an update that has stopped", func(f *fakeSwarm) {
 			f.services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 		}, "the last update of service a has stopped"},

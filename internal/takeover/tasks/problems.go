@@ -70,6 +70,9 @@ func immovable(s *state) (all []string) {
 		if len(on[service.ID]) > 0 && hasStopped(service) {
 			all = append(all, fmt.Sprintf("the last update of service %s has stopped: complete it, or roll it back", service.Spec.Name))
 		}
+		if len(on[service.ID]) > 0 {
+			all = append(all, secretProblems(s, service)...)
+		}
 		if len(on[service.ID]) == 0 || placement == nil {
 			continue
 		}
@@ -77,6 +80,22 @@ func immovable(s *state) (all []string) {
 		fits := func(e swarm.Node) bool { n := s.partner(e); return n != nil && set.Match(nodeOf(*n, e)) }
 		if err == nil && !slices.ContainsFunc(s.engines, fits) {
 			all = append(all, fmt.Sprintf("no node of skep meets the constraints of service %s (%s): change them", service.Spec.Name, strings.Join(placement.Constraints, ", ")))
+		}
+	}
+	return all
+}
+
+// secretProblems names the secrets of a service that have a driver. Its running tasks may have their data
+// from Docker's managers, but new ones would fail.
+func secretProblems(s *state, service swarm.Service) (all []string) {
+	container := service.Spec.TaskTemplate.ContainerSpec
+	if container == nil {
+		return nil
+	}
+	for _, r := range container.Secrets {
+		if driver, ok := s.drivers[r.SecretID]; ok {
+			all = append(all, fmt.Sprintf("service %s has the secret %s from the driver %s, and skep does not support "+
+				"secret drivers: give it a secret without one", service.Spec.Name, r.SecretName, driver))
 		}
 	}
 	return all

@@ -19,6 +19,7 @@ type state struct {
 	services []swarm.Service
 	tasks    []swarm.Task // those that are to run, or still do
 	networks []network.Summary
+	drivers  map[string]string // of the secrets that have one, by ID
 	waiting  map[string]string // why tasks get no node, by service
 }
 
@@ -43,8 +44,17 @@ func read(ctx context.Context, api API) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
+	secrets, err := api.SecretList(ctx, client.SecretListOptions{})
+	if err != nil {
+		return nil, err
+	}
 	s := &state{api: api, cluster: cluster.Swarm, services: services.Items, networks: networks.Items}
-	s.waiting = map[string]string{}
+	s.drivers, s.waiting = map[string]string{}, map[string]string{}
+	for _, secret := range secrets.Items {
+		if driver := secret.Spec.Driver; driver != nil {
+			s.drivers[secret.ID] = driver.Name
+		}
+	}
 	for _, n := range nodes.Items {
 		if isEngine(n) {
 			s.engines = append(s.engines, n)

@@ -24,6 +24,7 @@ type fakeSwarm struct {
 	services []swarm.Service
 	tasks    []swarm.Task
 	networks []network.Summary
+	secrets  []swarm.Secret
 
 	updating  []int    // indexes of services
 	atOnce    int      // the most services that were updated at a time
@@ -166,4 +167,8 @@ func (f *fakeSwarm) updates() (names []string) {
 		}
 	}
 	return names
+}
+
+func (f *fakeSwarm) SecretList(context.Context, client.SecretListOptions) (client.SecretListResult, error) {
+	return client.SecretListResult{Items: f.secrets}, nil
 }

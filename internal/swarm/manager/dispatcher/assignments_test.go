@@ -54,6 +54,8 @@ type worker struct {
 	tasks   map[string]*swarmv1.Task
 	secrets map[string]*swarmv1.Secret
 	configs map[string]*swarmv1.Config
+
+	withheld string // ID of a secret that need not arrive
 }
 
 // join starts a session and an assignments stream. The first message is not read yet.
@@ -112,7 +114,7 @@ func (a *worker) apply(m *swarmv1.AssignmentsMessage) {
 		take(a.t, a.tasks, c, c.GetAssignment().GetTask())
 		if t := c.GetAssignment().GetTask(); t != nil && c.GetAction() == swarmv1.AssignmentChange_UPDATE && t.GetStatus().GetState() <= running {
 			for _, s := range t.GetSpec().GetContainer().GetSecrets() {
-				if a.secrets[s.GetSecretId()] == nil {
+				if a.secrets[s.GetSecretId()] == nil && s.GetSecretId() != a.withheld {
 					a.t.Errorf("task %s arrived before its secret %s", t.GetId(), s.GetSecretId())
 				}
 			}
@@ -275,6 +277,20 @@ func TestAssignments_sendNewContentToTheNextTask(t *testing.T) {
 	}
 	if got := string(node.secrets["s"].GetSpec().GetData()); got != "new" {
 		t.Errorf("the second task gets the content %q", got)
+	}
+}
+
+// Docker Engines and earlier releases would give the task an empty file.
+func TestAssignments_withholdSecretsWithoutData(t *testing.T) {
+	s := swarmWithoutTimeouts(t)
+	spec := &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: "s"}, Driver: &swarmv1.Driver{Name: "vault"}}
+	create(t, s, &swarmv1.Secret{Id: "s", Spec: spec}, task("t1", "n0", assigned, "s"))
+	d, stop := lead(t, s)
+	defer stop()
+	node := join(t, d, "n0")
+	node.withheld = "s"
+	if node.next(); len(node.secrets) != 0 || node.tasks["t1"] == nil {
+		t.Errorf("got the secrets %v and the tasks %v, want only the task", node.secrets, node.tasks)
 	}
 }
 

@@ -189,10 +189,11 @@ func (n *sentState) updateDependencies(view *store.View, touched map[dependency]
 }
 
 // assignment returns the secret or config from view, with its version, or nil and 0 if it has been
-// deleted.
+// deleted. A secret without data counts as deleted: it had a driver under Docker's managers, and nodes would
+// give their tasks an empty file.
 func (w dependency) assignment(view *store.View) (*swarmv1.Assignment, uint64) {
 	if w.kind == store.KindSecret {
-		if s := view.Secrets.Get(w.id); s != nil {
+		if s := view.Secrets.Get(w.id); len(s.GetSpec().GetData()) > 0 {
 			return &swarmv1.Assignment{Item: &swarmv1.Assignment_Secret{Secret: s}}, s.GetMeta().GetVersion().GetIndex()
 		}
 	} else if c := view.Configs.Get(w.id); c != nil {
