@@ -422,8 +422,12 @@ type Member struct {
 	// Each of 4 or 16 bytes.
 	Addresses [][]byte `protobuf:"bytes,5,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// Of a task, what its container calls itself: its hostname, and its short ID.
-	Aliases       []string     `protobuf:"bytes,6,rep,name=aliases,proto3" json:"aliases,omitempty"`
-	State         Member_State `protobuf:"varint,7,opt,name=state,proto3,enum=skep.v1.Member_State" json:"state,omitempty"`
+	Aliases []string     `protobuf:"bytes,6,rep,name=aliases,proto3" json:"aliases,omitempty"`
+	State   Member_State `protobuf:"varint,7,opt,name=state,proto3,enum=skep.v1.Member_State" json:"state,omitempty"`
+	// With PRESENT: it is on its way to READY, and its peers may look for it.
+	Starting bool `protobuf:"varint,8,opt,name=starting,proto3" json:"starting,omitempty"`
+	// With READY: its ports accept no connections, so it gets them only if no other task does.
+	Closed        bool `protobuf:"varint,9,opt,name=closed,proto3" json:"closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +509,20 @@ func (x *Member) GetState() Member_State {
 		return x.State
 	}
 	return Member_PRESENT
+}
+
+func (x *Member) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
+}
+
+func (x *Member) GetClosed() bool {
+	if x != nil {
+		return x.Closed
+	}
+	return false
 }
 
 // Balanced is a service in a network.
@@ -955,7 +973,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\aoptions\x18\x06 \x03(\v2%.skep.v1.NetworkSettings.OptionsEntryR\aoptions\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x02\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -964,7 +982,9 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1c\n" +
 	"\taddresses\x18\x05 \x03(\fR\taddresses\x12\x18\n" +
 	"\aaliases\x18\x06 \x03(\tR\aaliases\x12+\n" +
-	"\x05state\x18\a \x01(\x0e2\x15.skep.v1.Member.StateR\x05state\"\x1f\n" +
+	"\x05state\x18\a \x01(\x0e2\x15.skep.v1.Member.StateR\x05state\x12\x1a\n" +
+	"\bstarting\x18\b \x01(\bR\bstarting\x12\x16\n" +
+	"\x06closed\x18\t \x01(\bR\x06closed\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
 	"\x05READY\x10\x01\"\xa2\x01\n" +

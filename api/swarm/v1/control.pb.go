@@ -698,8 +698,10 @@ func (x *ListTasksResponse) GetTasks() []*Task {
 }
 
 type CreateServiceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *ServiceSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  *ServiceSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Only skep has this field; see Deployment.
+	DeploymentId  string `protobuf:"bytes,1000,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -739,6 +741,13 @@ func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *CreateServiceRequest) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
 }
 
 type CreateServiceResponse struct {
@@ -887,8 +896,10 @@ type UpdateServiceRequest struct {
 	ServiceVersion *Version                      `protobuf:"bytes,2,opt,name=service_version,json=serviceVersion,proto3" json:"service_version,omitempty"`
 	Spec           *ServiceSpec                  `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Rollback       UpdateServiceRequest_Rollback `protobuf:"varint,4,opt,name=rollback,proto3,enum=docker.swarmkit.v1.UpdateServiceRequest_Rollback" json:"rollback,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Only skep has this field; see Deployment.
+	DeploymentId  string `protobuf:"bytes,1000,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateServiceRequest) Reset() {
@@ -947,6 +958,13 @@ func (x *UpdateServiceRequest) GetRollback() UpdateServiceRequest_Rollback {
 		return x.Rollback
 	}
 	return UpdateServiceRequest_NONE
+}
+
+func (x *UpdateServiceRequest) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
 }
 
 type UpdateServiceResponse struct {
@@ -4916,9 +4934,10 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +
 	"\x11ListTasksResponse\x12.\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x18.docker.swarmkit.v1.TaskR\x05tasks\"K\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x18.docker.swarmkit.v1.TaskR\x05tasks\"q\n" +
 	"\x14CreateServiceRequest\x123\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1f.docker.swarmkit.v1.ServiceSpecR\x04spec\"N\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1f.docker.swarmkit.v1.ServiceSpecR\x04spec\x12$\n" +
+	"\rdeployment_id\x18\xe8\a \x01(\tR\fdeploymentId\"N\n" +
 	"\x15CreateServiceResponse\x125\n" +
 	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"[\n" +
 	"\x11GetServiceRequest\x12\x1d\n" +
@@ -4926,13 +4945,14 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12'\n" +
 	"\x0finsert_defaults\x18\x02 \x01(\bR\x0einsertDefaults\"K\n" +
 	"\x12GetServiceResponse\x125\n" +
-	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"\xa3\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"\xc9\x02\n" +
 	"\x14UpdateServiceRequest\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12D\n" +
 	"\x0fservice_version\x18\x02 \x01(\v2\x1b.docker.swarmkit.v1.VersionR\x0eserviceVersion\x123\n" +
 	"\x04spec\x18\x03 \x01(\v2\x1f.docker.swarmkit.v1.ServiceSpecR\x04spec\x12M\n" +
-	"\brollback\x18\x04 \x01(\x0e21.docker.swarmkit.v1.UpdateServiceRequest.RollbackR\brollback\"\"\n" +
+	"\brollback\x18\x04 \x01(\x0e21.docker.swarmkit.v1.UpdateServiceRequest.RollbackR\brollback\x12$\n" +
+	"\rdeployment_id\x18\xe8\a \x01(\tR\fdeploymentId\"\"\n" +
 	"\bRollback\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bPREVIOUS\x10\x01\"N\n" +

@@ -49,3 +49,6 @@ func TaskPlace(t *Task) string {
 func IsManager(node *Node) bool {
 	return node.GetRole() == NodeRole_MANAGER && node.GetSpec().GetDesiredRole() == NodeRole_MANAGER
 }
+
+// LabelStack is the label by which docker stack deploy marks the objects of a stack.
+const LabelStack = "com.docker.stack.namespace"

@@ -196,7 +196,7 @@ func (w *worker) recordResult(c *taskState, s step, r stepResult) {
 func (w *worker) awaitReady(ctx context.Context, c *taskState, t *swarmv1.Task) {
 	filled, err := w.expandTemplates(t)
 	if err != nil || w.exec.AwaitReady(ctx, filled) != nil {
-		return // the managers wait no longer than the service's update configuration allows
+		return // the task is about to end
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

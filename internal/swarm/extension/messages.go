@@ -1,6 +1,7 @@
 package extension
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -27,7 +28,7 @@ const (
 	suffixContent    = " has changed"
 
 	phrasePublished     = "is published by service"
-	phraseNoConnections = "accepts no connections on its published ports"
+	phraseNoConnections = "accepts no connections on its "
 	phraseVolumeRefused = "refusing to mount the volume "
 	phrasePull          = "pulling the image"
 )
@@ -96,8 +97,19 @@ func PortPublishedError(port, service string) error {
 
 // NoConnectionsError returns the error of a task that did not meet TaskNotes.MustAnswer in time.
 func NoConnectionsError(after time.Duration) error {
-	return fmt.Errorf("the task %s after %s, but the task before it did: open them, or add a health check to the service",
-		phraseNoConnections, after)
+	return errors.New("the task " + NoConnectionsMessage(after))
+}
+
+// NoConnectionsMessage says that a task has exceeded TaskNotes.AnswerWithin, and what users can do.
+func NoConnectionsMessage(after time.Duration) string {
+	return fmt.Sprintf("%sports after %s, but the task before it did: raise --update-monitor if it needs longer, "+
+		"or add a health check to the service, or --no-healthcheck", phraseNoConnections, after)
+}
+
+// WaitsForOthers reports whether a task is pending with a WaitsForMessage.
+func WaitsForOthers(s *swarmv1.TaskStatus) bool {
+	waits := s.GetState() == swarmv1.TaskState_PENDING && strings.HasPrefix(s.GetErr(), prefixWaitsFor)
+	return waits && !LacksVolume(s)
 }
 
 // PullStalledError returns the error of a pull without progress.

@@ -7,16 +7,24 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
+// MinAnswerTime is the least TaskNotes.AnswerWithin. Released managers set only MustAnswer, and mean this time.
+const MinAnswerTime = 2 * time.Minute
+
 // TaskNotes are facts that managers store with a task, for its agent and for the next leader.
 type TaskNotes struct {
-	// MustAnswer is set if the task replaces one that accepts connections on its published ports. It
-	// fails unless it accepts connections too.
+	// AnswerWithin is set if the task replaces one that accepts connections. It is how long the task may take
+	// to accept them too.
+	AnswerWithin time.Duration
+	// MustAnswer is set if the replaced task runs on meanwhile. This task fails when AnswerWithin is over.
 	MustAnswer bool
-	// Replaces is the ID of a running task that rebalancing moves to this task's node.
+	// Replaces is the ID of a running task that stops when this one is ready: in a start-first update, a
+	// drain, or a move to another node.
 	Replaces string
 	// Succeeds is the ID of the running task that an update replaces with this one. That task stops when this
 	// one is prepared, and this one starts when that has ended, so both may reserve the same resources.
 	Succeeds string
+	// NeedsRoom is set if a task is a successor only because it fits on no node while its predecessor runs.
+	NeedsRoom bool
 	// StoppedAt is when a task that has a successor was told to stop, in UTC.
 	StoppedAt time.Time
 	// Unstarted is set if a successor was stopped before it was allowed to start.
@@ -38,6 +46,8 @@ type TaskNotes struct {
 
 const (
 	indexMustAnswer   = "skep.answered"
+	indexAnswerWithin = "skep.patience"
+	indexNeedsRoom    = "skep.room"
 	indexReplaces     = "skep.moves"
 	indexSucceeds     = "skep.succeeds"
 	indexStoppedAt    = "skep.stopped"
@@ -72,6 +82,10 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 	switch e.GetKey() {
 	case indexMustAnswer:
 		n.MustAnswer = true
+	case indexAnswerWithin:
+		n.AnswerWithin, _ = time.ParseDuration(e.GetVal())
+	case indexNeedsRoom:
+		n.NeedsRoom = true
 	case indexReplaces:
 		n.Replaces = e.GetVal()
 	case indexSucceeds:
@@ -121,6 +135,10 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	}
 	add(n.Unstarted, indexUnstarted, "yes")
 	add(n.MustAnswer, indexMustAnswer, "yes")
+	if n.AnswerWithin > 0 {
+		add(true, indexAnswerWithin, n.AnswerWithin.String())
+	}
+	add(n.NeedsRoom, indexNeedsRoom, "yes")
 	add(n.UpdateFailed, indexUpdateFailed, "failed")
 	add(n.SoleWriter, indexSoleWriter, "yes")
 	add(n.ExistingVolumes != "", indexVolumes, n.ExistingVolumes)

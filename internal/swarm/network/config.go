@@ -25,6 +25,7 @@ type Config struct {
 // Ports manages the published ports of this node. ingress.Ingress implements it.
 type Ports interface {
 	AddTask(ingress.Task)
+	SetClosed(taskID string, closed bool)
 	DrainTask(taskID string)
 	RemoveTask(taskID string)
 	SetInside(netip.Addr)

@@ -32,7 +32,9 @@ type container struct {
 	dnsPort  uint16                 // port of the DNS server in the container's namespace
 	moving   int                    // number of its networks that reachEngines has set up
 
-	networks []string // guarded by DataPlane.mu
+	// Guarded by DataPlane.mu.
+	networks  []string
+	addresses map[string]netip.Addr // by network
 }
 
 func (c *container) isIn(network string) bool { return slices.Contains(c.networks, network) }
@@ -52,7 +54,7 @@ func (p *DataPlane) attach(is driver.Container, inherited bool) {
 		c.ctx, c.cancel = context.WithCancel(p.ctx)
 		p.containers[is.Sandbox] = c
 	}
-	c.networks = networksOf(is)
+	c.networks, c.addresses = networksOf(is), addressesOf(is)
 	p.mu.Unlock()
 	if !fresh {
 		p.syncServices(c)
@@ -108,6 +110,16 @@ func networksOf(is driver.Container) []string {
 	var all []string
 	for _, e := range is.Endpoints {
 		all = append(all, e.Network)
+	}
+	return all
+}
+
+func addressesOf(is driver.Container) map[string]netip.Addr {
+	all := map[string]netip.Addr{}
+	for _, e := range is.Endpoints {
+		if len(e.Addresses) > 0 {
+			all[e.Network] = e.Addresses[0]
+		}
 	}
 	return all
 }
@@ -279,5 +291,5 @@ func (k containerNames) NameOf(a netip.Addr) string {
 
 // networks returns the container's networks. DataPlane.mu is held.
 func (k containerNames) networks() visibleNetworks {
-	return visibleNetworks{ids: k.container.networks, views: k.dataPlane.networks}
+	return visibleNetworks{ids: k.container.networks, views: k.dataPlane.networks, own: k.container.addresses}
 }

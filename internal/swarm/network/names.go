@@ -3,6 +3,7 @@
 package network
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -36,6 +37,7 @@ type nameOwner struct {
 type reverseName struct {
 	name       string
 	precedence precedence
+	member     string // empty for a virtual IP
 }
 
 // precedencesOf returns the precedence of a member's name, and that of its aliases.
@@ -60,6 +62,7 @@ func eachName(m *skepv1.Member, do func(name string, b nameOwner)) {
 type visibleNetworks struct {
 	ids   []string // in the order in which they are searched
 	views map[string]*networkView
+	own   map[string]netip.Addr // the container's address in each network
 }
 
 // resolve returns the addresses of a name in lower case, and whether the name exists. The name may be
@@ -81,10 +84,11 @@ func (v visibleNetworks) lookup(name string, p precedence) (found []netip.Addr, 
 		if r == nil {
 			continue
 		}
-		all, has := r.lookup(name, p)
+		asker := r.owners[v.own[id]].member
+		all, has := r.lookup(name, p, asker)
 		if !has {
 			if short, ok := strings.CutSuffix(name, "."+strings.ToLower(r.name)); ok {
-				all, has = r.lookup(short, p)
+				all, has = r.lookup(short, p, asker)
 			}
 		}
 		if len(all) > 0 {
@@ -130,8 +134,11 @@ func (r *networkView) removeName(name string, b nameOwner) {
 	}
 }
 
-// lookup returns the addresses of a name's owners with precedence p, and whether there are such owners.
-func (r *networkView) lookup(name string, p precedence) (all []netip.Addr, known bool) {
+// lookup returns the addresses of a name's owners with precedence p, and whether there are such owners. asker is
+// the ID of the member that wants to know.
+func (r *networkView) lookup(name string, p precedence, asker string) (all []netip.Addr, known bool) {
+	var members []*skepv1.Member
+	least := starting // a client of a single task gains nothing by not finding it
 	for _, b := range r.names[name] {
 		if b.precedence != p {
 			continue
@@ -140,21 +147,23 @@ func (r *networkView) lookup(name string, p precedence) (all []netip.Addr, known
 		s := r.services[b.service]
 		switch {
 		case s == nil:
-			all = appendReady(all, r.members[b.member])
+			members = append(members, r.members[b.member])
 		case !b.tasks && len(s.GetAddresses()) > 0:
 			all = append(all, parseAddrs(s.GetAddresses())...)
 		default:
-			for _, m := range r.tasks[b.service] {
-				all = appendReady(all, m)
-			}
+			members, least = slices.AppendSeq(members, maps.Values(r.tasks[b.service])), portsClosed
+		}
+	}
+	// The members of a cluster look for each other before they serve.
+	if slices.ContainsFunc(members, func(m *skepv1.Member) bool { return m.GetId() == asker }) {
+		least = starting
+	} else {
+		least = max(least, bestOf(slices.Values(members)))
+	}
+	for _, m := range members {
+		if readinessOf(m) >= least {
+			all = append(all, parseAddrs(m.GetAddresses())...)
 		}
 	}
 	return all, known
-}
-
-func appendReady(all []netip.Addr, m *skepv1.Member) []netip.Addr {
-	if m.GetState() != skepv1.Member_READY {
-		return all
-	}
-	return append(all, parseAddrs(m.GetAddresses())...)
 }

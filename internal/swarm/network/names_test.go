@@ -76,3 +76,47 @@ func TestNameOf_givesNoAttachmentTheNameOfAService(t *testing.T) {
 		}
 	}
 }
+
+func TestResolve_showsStartingTasksToTheirPeersButNotToClients(t *testing.T) {
+	task := func(id, service string, n byte, r readiness, hostname string) *skepv1.Member {
+		m := member(id, service, n, present, hostname)
+		m.Addresses, m.Starting, m.Closed = m.GetAddresses()[:1], r == starting, r == portsClosed
+		if r >= portsClosed {
+			m.State = ready
+		}
+		return m
+	}
+	n := networkWith(
+		virtual("db", 1, "cluster"), task("t1", "db", 1, portsOpen, "db-1"), task("t2", "db", 2, starting, "db-1"),
+		task("t3", "db", 3, portsClosed, "db-3"), task("t4", "db", 4, unusable, "db-4"),
+		virtual("arbiter", 0, "cluster"), task("t5", "arbiter", 5, starting, "judge"),
+		virtual("worker", 2), task("t6", "worker", 6, portsClosed, "worker-1"),
+	)
+	for _, c := range []struct {
+		asker      byte
+		name, want string
+	}{
+		{6, "tasks.name-of-db", "[10.0.0.1]"},
+		{1, "tasks.name-of-db", "[10.0.0.1 10.0.0.2 10.0.0.3]"},
+		{2, "tasks.name-of-db", "[10.0.0.1 10.0.0.2 10.0.0.3]"},
+		{5, "tasks.name-of-db", "[10.0.0.1]"},
+		{5, "tasks.cluster", "[10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.5]"},
+		{6, "tasks.cluster", "[10.0.0.1]"},
+		{6, "name-of-arbiter", "[]"},
+		{1, "judge", "[10.0.0.5]"},
+		{6, "db-1", "[10.0.0.1]"},
+		{6, "db-4", "[]"},
+		{1, "tasks.name-of-worker", "[10.0.0.6]"},
+	} {
+		v := visible(n)
+		v.own = map[string]netip.Addr{"Red": netip.AddrFrom4([4]byte{10, 0, 0, c.asker})}
+		if got := answer(v, c.name); got != c.want+" true" {
+			t.Errorf("t%d finds %s at %s, want %s", c.asker, c.name, got, c.want)
+		}
+	}
+	for virtualIP, want := range map[string]string{"10.0.1.1": "[10.0.0.1]", "10.0.1.2": "[10.0.0.6]"} {
+		if got := fmt.Sprint(viewOf(n).backends[netip.MustParseAddr(virtualIP)].Ready); got != want {
+			t.Errorf("%s leads to %s, want %s", virtualIP, got, want)
+		}
+	}
+}

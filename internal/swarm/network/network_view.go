@@ -115,7 +115,7 @@ func (r *networkView) addMember(m *skepv1.Member) {
 	eachName(m, r.addName)
 	ofName, _ := precedencesOf(m)
 	for _, a := range parseAddrs(m.GetAddresses()) {
-		r.owners[a] = reverseName{m.GetName(), ofName}
+		r.owners[a] = reverseName{name: m.GetName(), precedence: ofName, member: m.GetId()}
 	}
 	if id := m.GetServiceId(); id != "" {
 		if r.tasks[id] == nil {
@@ -147,7 +147,7 @@ func (r *networkView) addService(s *skepv1.Balanced) {
 		r.addName("tasks."+name, nameOwner{service: s.GetId(), tasks: true})
 	}
 	for _, a := range parseAddrs(s.GetAddresses()) {
-		r.owners[a] = reverseName{s.GetName(), serviceName}
+		r.owners[a] = reverseName{name: s.GetName(), precedence: serviceName}
 	}
 }
 
@@ -167,6 +167,7 @@ func (r *networkView) removeService(s *skepv1.Balanced) {
 
 // updateBackends computes the backends of a service's virtual IPs.
 func (r *networkView) updateBackends(s *skepv1.Balanced) {
+	serving := max(portsClosed, bestOf(maps.Values(r.tasks[s.GetId()])))
 	for _, virtual := range parseAddrs(s.GetAddresses()) {
 		var b loadbalancer.Backends
 		for _, id := range slices.Sorted(maps.Keys(r.tasks[s.GetId()])) {
@@ -174,7 +175,7 @@ func (r *networkView) updateBackends(s *skepv1.Balanced) {
 			for _, a := range parseAddrs(m.GetAddresses()) {
 				switch {
 				case a.Is4() != virtual.Is4():
-				case m.GetState() == skepv1.Member_READY:
+				case readinessOf(m) == serving:
 					b.Ready = append(b.Ready, a)
 				default:
 					b.Leaving = append(b.Leaving, a)

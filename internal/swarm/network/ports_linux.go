@@ -76,6 +76,7 @@ func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
 		if ready, known := p.remoteTasks[id]; known && !ready {
 			p.cfg.Ports.RemoveTask(id) // it was removed from load balancing, and is ready again
 		}
+		p.cfg.Ports.SetClosed(id, n.Members[id].GetClosed())
 		p.cfg.Ports.AddTask(t)
 		p.remoteTasks[id] = true
 	}

@@ -70,7 +70,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	warnings := append(c.resolveImage(r, spec, nil, ""), skeplabel.ServiceWarnings(spec)...)
 	c, cancel := c.renewed(r)
 	defer cancel()
-	made, err := createNamed(c, spec)
+	made, err := createNamed(c, spec, dockerapi.Deployment(r))
 	if err != nil {
 		return err
 	}
@@ -80,13 +80,13 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 
 // createNamed creates a service. If it has no name, createNamed gives it a random one and
 // retries when that is taken.
-func createNamed(c call, spec *swarmv1.ServiceSpec) (*swarmv1.Service, error) {
+func createNamed(c call, spec *swarmv1.ServiceSpec, deployment string) (*swarmv1.Service, error) {
 	unnamed := spec.GetAnnotations().GetName() == ""
 	for try := 0; ; try++ {
 		if unnamed {
 			spec.Annotations.Name = randomName()
 		}
-		made, err := c.control.CreateService(c.ctx, &swarmv1.CreateServiceRequest{Spec: spec})
+		made, err := c.control.CreateService(c.ctx, &swarmv1.CreateServiceRequest{Spec: spec, DeploymentId: deployment})
 		if unnamed && status.Code(err) == codes.AlreadyExists && try < 9 {
 			continue
 		}
@@ -107,7 +107,9 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	request := &swarmv1.UpdateServiceRequest{ServiceId: service.GetId(), ServiceVersion: version, Spec: service.GetSpec()}
+	request := &swarmv1.UpdateServiceRequest{
+		ServiceId: service.GetId(), ServiceVersion: version, Spec: service.GetSpec(), DeploymentId: dockerapi.Deployment(r),
+	}
 	var warnings []string
 	switch given := r.URL.Query().Get("rollback"); given {
 	case "previous": // the spec in the request is ignored

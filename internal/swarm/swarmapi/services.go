@@ -3,6 +3,7 @@ package swarmapi
 import (
 	"net/http"
 	"strconv"
+	"strings"
 
 	api "github.com/moby/moby/api/types/swarm"
 	"google.golang.org/grpc/codes"
@@ -11,6 +12,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -22,6 +24,11 @@ func listServices(c call, w http.ResponseWriter, r *http.Request) error {
 	counted, err := strictBool(r, "status")
 	if err != nil {
 		return err
+	}
+	// docker stack deploy lists the services of its stack before it sends the new ones. Other clients may keep
+	// a connection for days.
+	if labelFilter(f, "label")[swarmv1.LabelStack] != "" && strings.HasPrefix(r.UserAgent(), "Docker-Client/") {
+		dockerapi.SetDeployment(r, randomid.New())
 	}
 	all, err := c.control.ListServices(c.ctx, &swarmv1.ListServicesRequest{Filters: &swarmv1.ListServicesRequest_Filters{
 		IdPrefixes: f.Get("id"), NamePrefixes: f.Get("name"), Labels: labelFilter(f, "label"), Runtimes: runtimes(f),

@@ -42,7 +42,7 @@ type Executor interface {
 	// [*ExitError] or [ErrFinished].
 	Start(ctx context.Context, task *swarmv1.Task) (extension.Readiness, error)
 	// AwaitReady blocks until a task whose readiness was Awaited accepts connections. It returns
-	// an error if that cannot be determined, or takes too long.
+	// an error if that cannot be determined.
 	AwaitReady(ctx context.Context, task *swarmv1.Task) error
 	// Wait blocks until a started task has ended. It returns nil if the task succeeded, and an
 	// [*ExitError] if it failed.

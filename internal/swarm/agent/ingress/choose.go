@@ -28,16 +28,20 @@ func computeRouting(at Port, backends []*backend) (c routing) {
 			owner = m
 		}
 	}
+	someOpen := slices.ContainsFunc(backends, func(m *backend) bool {
+		return m.Service == owner.Service && !m.draining && !m.closed
+	})
 	var local, drainingLocal, remote []target
 	for _, m := range backends {
 		t := target{m.Ports[at], m}
+		avoid := m.draining || (m.closed && someOpen)
 		switch {
 		case m.Service != owner.Service:
-		case !m.Remote && !m.draining:
+		case !m.Remote && !avoid:
 			local = append(local, t)
 		case !m.Remote && !m.stopping:
 			drainingLocal = append(drainingLocal, t)
-		case !m.draining && owner.Mode != skeplabel.IngressLocal:
+		case !avoid && owner.Mode != skeplabel.IngressLocal:
 			remote = append(remote, t)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 
 func TestComputeRouting_selectsTheTargetsOfNewConnections(t *testing.T) {
 	at := Port{Network: "tcp", Number: 80}
-	// Each word is a task: its name, in capitals if it is on another node, and a sign if it is
-	// draining.
+	// Each word is a task: its name, in capitals if it is on another node, with - if it is draining,
+	// and with ? if its ports are closed.
 	for _, row := range []struct {
 		way                    skeplabel.IngressMode
 		tasks, outside, inside string
@@ -24,6 +24,10 @@ func TestComputeRouting_selectsTheTargetsOfNewConnections(t *testing.T) {
 		{"", "C D-", "C", ""},
 		{"", "a- C", "C", "a"},
 		{"", "a-", "a", "a"},
+		{"", "a? b", "b", "b"},
+		{"", "a? C", "C", "a"},
+		{"", "a? b- C?", "a", "a"},
+		{"", "C? D", "D", ""},
 		{"", "", "", ""},
 		{skeplabel.IngressLocal, "a C", "a", "a"},
 		{skeplabel.IngressLocal, "C", "", ""},
@@ -34,8 +38,8 @@ func TestComputeRouting_selectsTheTargetsOfNewConnections(t *testing.T) {
 		t.Run(fmt.Sprintf("%s %s", row.way, row.tasks), func(t *testing.T) {
 			var members []*backend
 			for _, word := range strings.Fields(row.tasks) {
-				name := strings.TrimSuffix(word, "-")
-				members = append(members, &backend{draining: name != word, Task: Task{
+				name := strings.TrimRight(word, "-?")
+				members = append(members, &backend{draining: word == name+"-", closed: word == name+"?", Task: Task{
 					ID: name, Service: "web", Mode: row.way, Remote: name == strings.ToUpper(name),
 					Ports: map[Port]netip.AddrPort{at: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, name[0]}), 80)},
 				}})

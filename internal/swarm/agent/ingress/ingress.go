@@ -68,15 +68,17 @@ type Ingress struct {
 
 	inside atomic.Pointer[netip.Addr] // see SetInside; nil if not set
 
-	mu    sync.Mutex // guards the fields below, and those of their elements
-	tasks map[string]*backend
-	ports map[Port]*port
+	mu     sync.Mutex // guards the fields below, and those of their elements
+	tasks  map[string]*backend
+	ports  map[Port]*port
+	closed map[string]bool // by task ID; see SetClosed
 }
 
 // backend is a task that has not ended.
 type backend struct {
 	Task
 	draining bool          // gets new connections only if there is no other backend
+	closed   bool          // like draining, until the task accepts connections
 	stopping bool          // gets no new connections
 	ended    chan struct{} // closed when the task has ended
 }
@@ -114,6 +116,7 @@ func New(cfg Config) *Ingress {
 	i := &Ingress{
 		log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), retry: cmp.Or(cfg.Retry, time.Second), idle: cmp.Or(cfg.Idle, 2*time.Minute),
 		forwardInKernel: cfg.Forward, awaitTasks: cfg.AwaitTasks, targetsChanged: wake.New(), openFailed: wake.New(), tasks: map[string]*backend{}, ports: map[Port]*port{},
+		closed: map[string]bool{},
 	}
 	i.ctx, i.cancel = context.WithCancel(context.Background())
 	return i
@@ -169,7 +172,7 @@ func (i *Ingress) AddTask(t Task) {
 	if i.ctx.Err() != nil || before != nil && (before.draining || before.Mode == t.Mode && maps.Equal(before.Ports, t.Ports)) {
 		return
 	}
-	m := &backend{Task: t, ended: make(chan struct{})}
+	m := &backend{Task: t, closed: i.closed[t.ID], ended: make(chan struct{})}
 	i.tasks[t.ID] = m
 	for at, to := range t.Ports {
 		if why := i.unsupported(at, to); why != "" {
@@ -202,6 +205,22 @@ func (i *Ingress) DrainTask(taskID string) {
 	i.updateTask(taskID, func(m *backend) { m.draining = true })
 }
 
+// SetClosed records whether a task refuses connections. It then gets them only if all other tasks do, too. The
+// task may be added later.
+func (i *Ingress) SetClosed(taskID string, closed bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if closed {
+		i.closed[taskID] = true
+	} else {
+		delete(i.closed, taskID)
+	}
+	if m := i.tasks[taskID]; m != nil && m.closed != closed {
+		m.closed = closed
+		i.updatePorts(m)
+	}
+}
+
 // BlockTask stops all new connections to a task, because it is about to be stopped.
 func (i *Ingress) BlockTask(taskID string) {
 	i.updateTask(taskID, func(m *backend) { m.draining, m.stopping = true, true })
@@ -223,6 +242,7 @@ func (i *Ingress) RemoveTask(taskID string) {
 	defer i.mu.Unlock()
 	i.removeBackend(i.tasks[taskID])
 	delete(i.tasks, taskID)
+	delete(i.closed, taskID)
 	i.reopen()
 }
 

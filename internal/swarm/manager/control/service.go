@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -12,6 +13,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -71,6 +73,7 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 		SpecVersion: &swarmv1.Version{},
 	}
 	keepReplicas(service.GetSpec(), nil)
+	service.Deployment = startorder.NewDeployment(service, req.GetDeploymentId(), time.Now())
 	if tasks.IsJob(service) {
 		service.JobStatus = &swarmv1.JobStatus{JobIteration: &swarmv1.Version{}}
 		if skeplabel.ScheduleOf(service.GetSpec()) == nil {

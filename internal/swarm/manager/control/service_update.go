@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -10,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -46,6 +48,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 			return err
 		}
 		s.preventForbiddenRollback(service)
+		service.Deployment = startorder.NewDeployment(service, req.GetDeploymentId(), time.Now())
 		if err := cmp.Or(checkDependencies(tx.View, service), checkStartOrder(tx.View, old, service)); err != nil {
 			return err
 		}

@@ -72,8 +72,12 @@ func memberOf(t *swarmv1.Task, at endpoint, on *swarmv1.Node) *skepv1.Member {
 	if t.GetSpec().GetAttachment() == nil { // otherwise the aliases are in the service
 		m.Aliases = hostnamesOf(t, on)
 	}
-	if reachable(on) && acceptsConnections(t) {
-		m.State = skepv1.Member_READY
+	switch {
+	case !reachable(on):
+	case acceptsConnections(t):
+		m.State, m.Closed = skepv1.Member_READY, extension.ReadinessOf(t.GetStatus()) == extension.Awaited
+	default:
+		m.Starting = tasks.Wanted(t) && t.GetDesiredState() > swarmv1.TaskState_READY
 	}
 	return m
 }

@@ -12,6 +12,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -245,5 +246,26 @@ func TestPack_startsCompleteUpdatesInTheFirstMessage(t *testing.T) {
 	}
 	if !knows.same((replica{}).catchUp(b, "n1", maxMessage)) {
 		t.Errorf("after all messages a node has the state %v, which differs from a complete one", knows)
+	}
+}
+
+func TestMemberOf_saysWhetherATaskStartsOrHasClosedPorts(t *testing.T) {
+	const ready, running = swarmv1.TaskState_READY, swarmv1.TaskState_RUNNING
+	for _, c := range []struct {
+		state, desired   swarmv1.TaskState
+		readiness        extension.Readiness
+		starting, closed bool
+	}{
+		{state: swarmv1.TaskState_STARTING, desired: running, starting: true},
+		{state: ready, desired: ready},
+		{state: running, desired: running, readiness: extension.Awaited, closed: true},
+		{state: running, desired: running, readiness: extension.Ready},
+		{state: running, desired: swarmv1.TaskState_SHUTDOWN, readiness: extension.Awaited},
+	} {
+		one := task("t1", "n1", c.state, "red")
+		one.DesiredState, one.Status.Message = c.desired, c.readiness.Message()
+		if m := memberOf(one, endpoint{}, node("n1")); m.GetStarting() != c.starting || m.GetClosed() != c.closed {
+			t.Errorf("%+v: got %v", c, m)
+		}
 	}
 }

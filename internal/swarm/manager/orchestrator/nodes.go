@@ -27,9 +27,6 @@ func (s *nodeSnapshot) Blocks(old, next *swarmv1.Task) bool {
 	}
 	drivers := tasks.NetworkDrivers(next, s.view.Services.Get(next.GetServiceId()), s.view.Networks.Find)
 	g := nodeset.NewGroup(next, drivers, nodeset.Spread) // the strategy does not matter for one node
-	if !g.MayConflict() {
-		return false
-	}
 	id, nodes := node.GetId(), nodeset.New()
 	nodes.Update(node)
 	if held := s.held[id]; held != nil {
@@ -40,7 +37,7 @@ func (s *nodeSnapshot) Blocks(old, next *swarmv1.Task) bool {
 			nodes.Allocate(id, nodeset.AllocationOf(t))
 		}
 	}
-	conflicts := nodes.Conflicts(g, id)
+	fitsBeside := nodes.Fits(g, id)
 	nodes.Release(id, nodeset.AllocationOf(old))
-	return conflicts && nodes.Fits(g, id)
+	return !fitsBeside && nodes.Fits(g, id)
 }

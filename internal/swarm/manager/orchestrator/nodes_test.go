@@ -8,7 +8,7 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-func TestBlocks_onlyIfStoppingTheOldTaskEndsAConflictAndMakesRoom(t *testing.T) {
+func TestBlocks_onlyIfStoppingTheOldTaskMakesRoom(t *testing.T) {
 	// task returns a task of web that reserves memory, and has a limit per node and host ports.
 	task := func(gigabytes int64, limit uint64, ports ...uint32) *swarmv1.Task {
 		t := &swarmv1.Task{
@@ -33,8 +33,9 @@ func TestBlocks_onlyIfStoppingTheOldTaskEndsAConflictAndMakesRoom(t *testing.T) 
 		{name: "the same port, and memory for one of them", old: task(3, 0, 80), next: task(3, 0, 80), want: true},
 		{name: "the limit is reached", old: task(0, 1), next: task(0, 1), want: true},
 		{name: "the update sets the limit", old: task(0, 0), next: task(0, 1), want: true},
-		{name: "another port, and memory for one of them", old: task(3, 0, 80), next: task(3, 0, 81)},
-		{name: "below the limit, and memory for one of them", old: task(3, 2), next: task(3, 2)},
+		{name: "another port, and memory for one of them", old: task(3, 0, 80), next: task(3, 0, 81), want: true},
+		{name: "below the limit, and memory for one of them", old: task(3, 2), next: task(3, 2), want: true},
+		{name: "memory for both", old: task(2, 0), next: task(2, 0)},
 		{name: "another task also reaches the limit", old: task(0, 2), next: task(0, 1), other: task(0, 2)},
 		{name: "another task has the second port", old: task(0, 0, 80), next: task(0, 0, 80, 81), other: task(0, 0, 81)},
 		{name: "another task has the memory", old: task(1, 0, 80), next: task(3, 0, 80), other: task(2, 0)},

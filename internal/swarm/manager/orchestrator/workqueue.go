@@ -146,7 +146,7 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 	case store.Create:
 		// Only tasks that the scheduler creates for rebalancing need a plan. The others come from a plan, or
 		// are network attachments.
-		needsPlan = extension.NotesOf(t).Replaces != ""
+		needsPlan = extension.NotesOf(t).Replaces != "" && t.GetNodeId() != ""
 	case store.Remove:
 		delete(q.runningSince, t.GetId())
 		// A new task may be waiting for one that was deleted before it had ended.

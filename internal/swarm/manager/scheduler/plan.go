@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -107,7 +108,10 @@ func (c *changedSet) has(id string) bool {
 // scheduleGroup places as many tasks of g as fit, and records why the others must wait. If no node
 // fit in an earlier round, it checks only the nodes that have changed since.
 func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
-	if reason := startorder.Reason(view, view.Services.Get(g.key.service)); reason != "" {
+	service := view.Services.Get(g.key.service)
+	reason, until := startorder.AwaitedDeployment(view, service, now)
+	r.recheckAt(until)
+	if reason = cmp.Or(reason, startorder.Reason(view, service)); reason != "" {
 		g.noNodeFits, g.site = false, nil // this round skips the changes, so check everything next time
 		cs.reportReason(r, g, 0, reason, func(known string) bool { return known == reason })
 		return

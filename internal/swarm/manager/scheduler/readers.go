@@ -29,7 +29,7 @@ func (cs *clusterState) readerMove(view *store.View, s *swarmv1.Service) (_ *mov
 			return nil, true
 		}
 		if found == nil && tasks.UpToDate(s, t) {
-			found = cs.moveToData(view, t)
+			found = cs.moveToData(view, s, t)
 		}
 	}
 	return found, false
@@ -37,7 +37,7 @@ func (cs *clusterState) readerMove(view *store.View, s *swarmv1.Service) (_ *mov
 
 // moveToData returns a move of a running reader to the current copy of its volume, or nil if it is there or
 // cannot run there.
-func (cs *clusterState) moveToData(view *store.View, t *swarmv1.Task) *move {
+func (cs *clusterState) moveToData(view *store.View, s *swarmv1.Service, t *swarmv1.Task) *move {
 	site := volumes.SiteOf(view, cs.volumeSettings, t)
 	home := site.Node
 	if home == "" || home == volumes.Successor(view, t.GetNodeId()) || !site.Allows(home) {
@@ -49,9 +49,7 @@ func (cs *clusterState) moveToData(view *store.View, t *swarmv1.Task) *move {
 			return nil
 		}
 	}
-	g := &group{key: groupKey{specKey: specKeyOf(t)}, tasks: []*swarmv1.Task{t}}
-	cs.setRequirements(view, g)
-	if !cs.nodes.Fits(g.requirements, home) {
+	if !cs.nodes.Fits(cs.groupOfNewTasks(view, s).requirements, home) {
 		return nil
 	}
 	return &move{t, home}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -36,8 +37,8 @@ func isOpen(n *swarmv1.Node) bool {
 }
 
 // rebalance chooses tasks to move once cs.rebalanceAt has passed. Rebalancing is planned when the scheduler
-// starts, a node becomes available, a volume gets another node, or a service enables it. It is repeated every
-// movePause while a service has moves or is changing.
+// starts, a node becomes available, a volume gets another node, or a service with the label changes. It is repeated
+// every movePause while a service has moves or is changing.
 func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	if cs.rebalanceAt.IsZero() {
 		return
@@ -48,6 +49,9 @@ func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	}
 	busy := false
 	for s := range view.Services.All() {
+		if isPaused(s) {
+			continue
+		}
 		if n := skeplabel.RebalanceOf(s.GetSpec()); n > 0 {
 			moves, changing := cs.movesOf(view, s, n, now)
 			r.moves = append(r.moves, moves...)
@@ -77,7 +81,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 	for t := range view.Tasks.ByService(s.GetId()) {
 		switch {
 		case !tasks.Wanted(t) && (!tasks.Occupies(t) || tasks.NodeDown(view.Nodes.Get(t.GetNodeId()))):
-		case !tasks.Serves(t):
+		case !tasks.Serves(t) && !neverListens(t, now):
 			return nil, true
 		case hasData(t):
 			return nil, false
@@ -95,14 +99,10 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 	}
 	var released []claim
 	var placed []nodeset.Placement
-	var g *group
+	g := cs.groupOfNewTasks(view, s)
 	for _, t := range running {
 		if len(moves) == limit {
 			break
-		}
-		if g == nil {
-			g = &group{key: groupKey{specKey: specKeyOf(t)}, tasks: []*swarmv1.Task{t}}
-			cs.setRequirements(view, g)
 		}
 		before := claim{t.GetNodeId(), nodeset.AllocationOf(t)}
 		cs.nodes.Release(before.node, before.Allocation)
@@ -122,13 +122,39 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 		cs.nodes.Allocate(before.node, before.Allocation)
 	}
 	// Undo the trial placements. The resources are allocated when the store's events for the new tasks arrive.
-	if g != nil {
-		cs.nodes.Undo(g.requirements, placed...)
-	}
+	cs.nodes.Undo(g.requirements, placed...)
 	for _, c := range released {
 		cs.nodes.Allocate(c.node, c.Allocation)
 	}
 	return moves, false
+}
+
+// neverListens reports whether a task has run for long without opening its ports, as a worker does whose image
+// exposes the port of a web server.
+func neverListens(t *swarmv1.Task, now time.Time) bool {
+	since := cmp.Or(t.GetStatus().GetAppliedAt(), t.GetStatus().GetTimestamp()).AsTime()
+	return tasks.Running(t) && tasks.Wanted(t) && now.Sub(since) > extension.MinAnswerTime
+}
+
+// groupOfNewTasks returns the requirements of a task with the service's current spec. A running task may have
+// other constraints and labels, because changing those replaces no task that may stay.
+func (cs *clusterState) groupOfNewTasks(view *store.View, s *swarmv1.Service) *group {
+	t := tasks.Template(nil, s, time.Time{})
+	g := &group{key: groupKey{specKey: specKeyOf(t)}, tasks: []*swarmv1.Task{t}}
+	cs.setRequirements(view, g)
+	return g
+}
+
+// isPaused reports whether an update of s has failed. No task is replaced then.
+func isPaused(s *swarmv1.Service) bool {
+	state := s.GetUpdateStatus().GetState()
+	return state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED
+}
+
+// mayNeedMoves reports whether a change of a service can make its tasks move.
+func mayNeedMoves(old, s *swarmv1.Service) bool {
+	changed := old.GetSpec() != s.GetSpec() || isPaused(old) != isPaused(s)
+	return changed && (skeplabel.RebalanceOf(s.GetSpec()) > 0 || (isPaused(old) && !isPaused(s)))
 }
 
 // hasData reports whether a task has a local volume or a bind mount.
@@ -147,13 +173,17 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 				break
 			}
 			service, from := tx.Services.Get(m.from.GetServiceId()), tx.Tasks.Get(m.from.GetId())
-			if service == nil || from == nil || !tasks.Wanted(from) || !tasks.Occupies(from) || !tasks.UpToDate(service, from) {
+			if service == nil || isPaused(service) || from == nil {
+				continue
+			}
+			if !tasks.Wanted(from) || !tasks.Occupies(from) || !tasks.UpToDate(service, from) {
 				continue
 			}
 			t := tasks.New(tx.Cluster(), service, from.GetSlot(), m.to, time.Now())
 			notes := extension.NotesOf(from) // the slot keeps its restart counts
-			notes.Succeeds = ""
-			notes.Replaces, notes.MustAnswer = from.GetId(), tasks.ShouldAnswer(t, from)
+			notes.Replaces, notes.Succeeds, notes.NeedsRoom = from.GetId(), "", false
+			notes.AnswerWithin = tasks.AnswerTime(t, from, service.GetSpec().GetUpdate())
+			notes.MustAnswer = notes.AnswerWithin > 0
 			extension.SetNotes(t, notes)
 			size += t.SizeVT()
 			if err := tx.Create(t); err != nil {

@@ -138,3 +138,36 @@ func TestStartMoves_staysWithinTheSizeOfATransaction(t *testing.T) {
 		t.Errorf("started %d moves: %v", started, err)
 	}
 }
+
+func TestRebalance_followsTheServiceAsItIsNow(t *testing.T) {
+	constrain := func(s *swarmv1.ServiceSpec) {
+		s.Task.Placement = &swarmv1.Placement{Constraints: []string{"node.id!=b"}}
+	}
+	for name, test := range map[string]struct {
+		was, is *swarmv1.ServiceSpec
+		state   swarmv1.UpdateStatus_UpdateState
+		says    extension.Readiness
+		moves   int
+	}{
+		"a new constraint":         {was: movable("1"), is: movable("1", constrain)},
+		"a removed constraint":     {was: movable("1", constrain), is: movable("1"), moves: 1},
+		"a paused update":          {was: movable("1"), is: movable("1"), state: swarmv1.UpdateStatus_PAUSED},
+		"a port that stays closed": {was: movable("1"), is: movable("1"), says: extension.Awaited, moves: 1},
+		"a new strategy": {was: movable("1"), is: movable("1", func(s *swarmv1.ServiceSpec) {
+			s.Annotations.Labels[skeplabel.Strategy] = "binpack"
+		})},
+	} {
+		objects := running(test.was, "a", "a")
+		for _, o := range objects[1:] {
+			o.(*swarmv1.Task).Status.Message = test.says.Message()
+		}
+		service := running(test.is, "a", "a")[0].(*swarmv1.Service)
+		service.SpecVersion.Index, service.UpdateStatus = 2, &swarmv1.UpdateStatus{State: test.state}
+		view := storeWith(t, append(objects[1:], service, openNode("a"), openNode("b"))...).View()
+		now := time.Now()
+		moves := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(time.Hour)).moves
+		if len(moves) != test.moves {
+			t.Errorf("%s: got %d moves, want %d", name, len(moves), test.moves)
+		}
+	}
+}

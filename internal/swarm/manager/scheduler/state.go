@@ -13,7 +13,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
-	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // clusterState is the scheduler's in-memory view of the cluster: the free resources of nodes, and the
@@ -30,7 +29,7 @@ type clusterState struct {
 	// changedNodes contains the nodes that evict must check, by ID. The value is the node before the
 	// change, or nil if this leader has not seen that version.
 	changedNodes map[string]*swarmv1.Node
-	// successions has the successors that may not start yet, by the ID of their predecessor.
+	// successions has the tasks that are about to replace another one, by the ID of that one.
 	// changedSuccessions has the keys that updateSuccessions must look at.
 	successions        map[string]*succession
 	changedSuccessions map[string]bool
@@ -156,8 +155,7 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 				cs.nodes.ForgetFailures(o.GetId())
 			}
 			old, _ := e.Old.(*swarmv1.Service)
-			was := skeplabel.RebalanceOf(old.GetSpec())
-			if is := skeplabel.RebalanceOf(o.GetSpec()); is > was && cs.rebalanceAt.IsZero() {
+			if cs.rebalanceAt.IsZero() && mayNeedMoves(old, o) {
 				cs.rebalanceAt = now
 			}
 			cs.networkChanged = true

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,8 +16,11 @@ import (
 // This file places successors: tasks that start only after their predecessor has ended (see
 // extension.TaskNotes). A successor may use the resources of its predecessor, and no other task may. If both
 // are on one node, the node reserves the larger amount of each resource, so either of them can be given up.
+//
+// A task that starts beside the one that it replaces gets none of its resources. In both cases the old task no
+// longer counts for spreading.
 
-// succession is a successor that may not start yet, and the allocation of its predecessor.
+// succession is a task that is about to replace another one, and the allocation of that one.
 type succession struct {
 	next *swarmv1.Task
 	// On node, reduced is allocated instead of full. node is empty if the allocation is not reduced.
@@ -30,6 +34,14 @@ func predecessorOf(t *swarmv1.Task) string {
 		return ""
 	}
 	return extension.Predecessor(t)
+}
+
+// replacedBy returns the ID of the task that t is meant to replace, or "". That task may be gone.
+func replacedBy(t *swarmv1.Task) string {
+	if !tasks.Wanted(t) || tasks.Ended(t) {
+		return ""
+	}
+	return cmp.Or(extension.Predecessor(t), extension.NotesOf(t).Replaces)
 }
 
 // competes reports whether t needs something that its predecessor may have. Other successors are placed in
@@ -47,12 +59,12 @@ func competes(t *swarmv1.Task) bool {
 // changes.
 func (cs *clusterState) trackSuccession(old, t *swarmv1.Task) {
 	cs.restore(old.GetId())
-	awaited := predecessorOf(old)
+	awaited := replacedBy(old)
 	if s := cs.successions[awaited]; s != nil && s.next.GetId() == old.GetId() {
 		cs.restore(awaited)
 		delete(cs.successions, awaited)
 	}
-	if id := predecessorOf(t); id != "" {
+	if id := replacedBy(t); id != "" {
 		cs.restore(id)
 		cs.successions[id] = &succession{next: t}
 		cs.changedSuccessions[id] = true
@@ -80,11 +92,12 @@ func (cs *clusterState) updateSuccessions(view *store.View) {
 		cs.restore(id)
 		s, old := cs.successions[id], view.Tasks.Get(id)
 		if s == nil || !tasks.Occupies(old) {
+			delete(cs.successions, id)
 			continue
 		}
 		full := nodeset.AllocationOf(old)
 		s.node, s.full, s.reduced = old.GetNodeId(), full, full
-		if tasks.Occupies(s.next) && s.next.GetNodeId() == s.node {
+		if predecessorOf(s.next) != "" && tasks.Occupies(s.next) && s.next.GetNodeId() == s.node {
 			cs.reduce(s, full.Beyond(nodeset.AllocationOf(s.next)))
 			continue
 		}

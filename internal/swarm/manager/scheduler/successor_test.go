@@ -140,3 +140,46 @@ func TestSuccessor_isPlacedEvenIfThereAreMoreThanARoundTakes(t *testing.T) {
 		t.Errorf("the tasks are on %s, want a:1000", got)
 	}
 }
+
+func TestReplacement_isSpreadAsIfTheOldTaskWereGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		zone := func(name string) func(*swarmv1.Node) {
+			return func(n *swarmv1.Node) {
+				n.Spec.Annotations = &swarmv1.Annotations{Labels: map[string]string{"zone": name}}
+			}
+		}
+		spec := &swarmv1.TaskSpec{Placement: &swarmv1.Placement{Preferences: []*swarmv1.PlacementPreference{{
+			Preference: &swarmv1.PlacementPreference_Spread{Spread: &swarmv1.SpreadOver{SpreadDescriptor: "node.labels.zone"}},
+		}}}}
+		s := newSwarm(t, ready("a1", zone("a")), ready("a2", zone("a")), ready("b1", zone("b")))
+		s.create(service("web", 2, spec)...)
+		current := []string{"web.1", "web.2"}
+		for i := range 6 {
+			synctest.Wait()
+			old := s.View().Tasks.Get(current[i%2])
+			next := s.successor(old.GetId(), spec)
+			next.DesiredState = swarmv1.TaskState_RUNNING
+			extension.SetNotes(next, extension.TaskNotes{Replaces: old.GetId()})
+			s.create(next)
+			synctest.Wait()
+			if to := s.View().Tasks.Get(next.GetId()).GetNodeId(); to == "" || to[0] != old.GetNodeId()[0] {
+				t.Fatalf("the task on %s is replaced on %q", old.GetNodeId(), to)
+			}
+			s.end(old.GetId())
+			current[i%2] = next.GetId()
+		}
+	})
+}
+
+func TestReplacement_getsNothingThatTheOldTaskStillUses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSwarm(t, ready("a"))
+		s.create(service("web", 1, reserving(8))...)
+		s.expectNode("web.1", "a")
+		next := s.successor("web.1", reserving(8))
+		next.DesiredState = swarmv1.TaskState_RUNNING
+		extension.SetNotes(next, extension.TaskNotes{Replaces: "web.1"})
+		s.create(next)
+		s.expectNode("web.1+", "")
+	})
+}

@@ -14,15 +14,16 @@ import (
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
-// stackLabel is the label by which docker stack deploy marks the services of a stack.
-const stackLabel = "com.docker.stack.namespace"
+func stackOf(s *swarmv1.Service) string {
+	return s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
+}
 
 func namesOf(s *swarmv1.Service) []string { return skeplabel.AfterOf(s.GetSpec().GetAnnotations()) }
 
 // find returns the service that a name in the label of s stands for: one of the same stack before one
 // of the swarm. It is nil if there is none yet.
 func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
-	if stack := s.GetSpec().GetAnnotations().GetLabels()[stackLabel]; stack != "" {
+	if stack := stackOf(s); stack != "" {
 		if found := view.Services.ByName(stack + "_" + name); found != nil {
 			return found
 		}
@@ -30,7 +31,7 @@ func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
 	return view.Services.ByName(name)
 }
 
-// Reason returns why the tasks of a service have to wait, or "" if they may start.
+// Reason returns why the tasks of a service have to wait, or "" if they may start. See also AwaitedDeployment.
 func Reason(view *store.View, s *swarmv1.Service) string {
 	for _, name := range namesOf(s) {
 		before := find(view, s, name)
@@ -38,21 +39,30 @@ func Reason(view *store.View, s *swarmv1.Service) string {
 		switch {
 		case before == nil:
 			return extension.WaitsForMessage("service " + name + ", which does not exist")
-		case tasks.IsJob(before) && !isComplete(view, before):
-			return extension.WaitsForMessage("job " + fullName + " to complete")
-		case !tasks.IsJob(before) && !hasReadyTask(view, before):
+		case tasks.IsJob(before):
+			if !isComplete(view, before) {
+				return extension.WaitsForMessage("job " + fullName + " to complete")
+			}
+		case !hasReadyTask(view, before, anyVersion):
 			return extension.WaitsForMessage("service " + fullName + ", which has no healthy task")
+		case wasRolledBack(before, s) && isNewVersion(view, s):
+			return extension.WaitsForMessage("the new version of service " + fullName + ", which was rolled back; " +
+				"deploy the stack again, or roll this service back")
+		case !hasReadyTask(view, before, tasks.UpToDate) && isNewVersion(view, s):
+			return extension.WaitsForMessage("the new version of service " + fullName + ", which has no healthy task")
 		}
 	}
 	return ""
 }
 
-// hasReadyTask reports whether a task of a service serves. One is enough: if a node fails, the
+func anyVersion(*swarmv1.Service, *swarmv1.Task) bool { return true }
+
+// hasReadyTask reports whether a task of a service serves, and counts. One is enough: if a node fails, the
 // services that need the others must still be able to start. A task does not count if an update is about
 // to stop it.
-func hasReadyTask(view *store.View, s *swarmv1.Service) bool {
+func hasReadyTask(view *store.View, s *swarmv1.Service, counts func(*swarmv1.Service, *swarmv1.Task) bool) bool {
 	for t := range view.Tasks.ByService(s.GetId()) {
-		if tasks.Serves(t) && !hasSuccessor(view, t) {
+		if tasks.Serves(t) && !hasSuccessor(view, t) && counts(s, t) {
 			return true
 		}
 	}
@@ -114,6 +124,6 @@ func Check(view *store.View, s *swarmv1.Service) error {
 // standsFor reports whether a name in the label of a service stands for a new service, which is not
 // stored yet.
 func standsFor(name string, from *swarmv1.Service, service string) bool {
-	stack := from.GetSpec().GetAnnotations().GetLabels()[stackLabel]
+	stack := stackOf(from)
 	return name == service || stack != "" && stack+"_"+name == service
 }

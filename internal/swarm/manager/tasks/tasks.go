@@ -131,13 +131,20 @@ func Occupies(t *swarmv1.Task) bool {
 // have run.
 func Prepared(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1.TaskState_READY }
 
-// ShouldAnswer reports whether a new task must accept connections to its published ports, because the
-// old one did. That is unknown if only one of them has this health check: a task is ready when its
-// check passes, and needs no connections then.
-func ShouldAnswer(next, old *swarmv1.Task) bool {
-	if !Running(old) || extension.ReadinessOf(old.GetStatus()) != extension.Ready {
-		return false
+// Answers reports whether a task is known to serve: its health check has passed, or it accepts connections.
+func Answers(t *swarmv1.Task) bool {
+	return Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Ready
+}
+
+// AnswerTime returns how long a new task may take to accept connections on its ports, because the old one
+// accepts them. It is zero if the new task need not. That is also so if only one of them has this health check:
+// a task is ready when its check passes, and needs no connections then.
+func AnswerTime(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
+	sameCheck := func() bool {
+		return proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck())
 	}
-	return len(old.GetEndpoint().GetSpec().GetPorts()) > 0 &&
-		proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck())
+	if !Answers(old) || !sameCheck() {
+		return 0
+	}
+	return max(extension.MinAnswerTime, config.GetMonitor().AsDuration())
 }

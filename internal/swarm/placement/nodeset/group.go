@@ -137,21 +137,6 @@ func (s *Set) conflict(g *Group, n *node) reason {
 	return fits
 }
 
-// Conflicts reports whether a host port of the group is in use on a node, or the node has reached
-// the service's limit of tasks per node.
-func (s *Set) Conflicts(g *Group, nodeID string) bool {
-	n := s.nodes[nodeID]
-	return n != nil && s.conflict(g, n) != fits
-}
-
-// MayConflict reports whether the group's tasks publish a host port or have a limit of tasks per node.
-func (g *Group) MayConflict() bool {
-	return g.most > 0 || slices.ContainsFunc(g.claim.Ports, func(p *swarmv1.PortConfig) bool {
-		_, ok := hostPort(p)
-		return ok
-	})
-}
-
 func (g *Group) hasRoom(n *node) bool {
 	lacksCPU := g.claim.CPU > 0 && g.claim.CPU > n.cpu-n.usedCPU
 	lacksMemory := g.claim.Memory > 0 && g.claim.Memory > n.memory-n.usedMemory

@@ -23,17 +23,14 @@ const (
 	// exposes may belong to another program in it.
 	publishedTimeout = 5 * time.Second
 	exposedTimeout   = 2 * time.Second
-	// replacementTimeout is how long a task may take to open its published ports if the task that
-	// it replaces had opened them. After this time it fails.
-	replacementTimeout = 2 * time.Minute
-	// lateTimeout is how long AwaitReady watches the ports of a task that was reported as
-	// running.
-	lateTimeout = 10 * time.Minute
 	// The interval between port checks grows from minPortCheck to maxPortCheck, and up to
-	// maxLateCheck once the task was reported as running.
+	// maxLateCheck once the task was reported as running. After lateTime it is rareCheck: the
+	// program probably never opens its ports.
 	minPortCheck = 5 * time.Millisecond
 	maxPortCheck = 100 * time.Millisecond
 	maxLateCheck = time.Second
+	lateTime     = 10 * time.Minute
+	rareCheck    = 15 * time.Second
 )
 
 // portProbe lists the ports that show whether a task without a health check is ready.
@@ -107,12 +104,18 @@ func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe)
 		if !c.State.Running {
 			return extension.Started, cmp.Or(exitResult(c.State, false), executor.ErrFinished)
 		}
-		if readiness == extension.Awaited && s.published && extension.NotesOf(t).MustAnswer {
-			return extension.Started, extension.NoConnectionsError(replacementTimeout)
+		if readiness == extension.Awaited && extension.NotesOf(t).MustAnswer {
+			return extension.Started, extension.NoConnectionsError(answerTime(t))
 		}
 	}
+	e.ingress.SetClosed(t.GetId(), readiness == extension.Awaited)
 	e.updateIngress(t, c)
 	return readiness, nil
+}
+
+// answerTime returns how long a task may take to open its ports while the task that it replaces still serves.
+func answerTime(t *swarmv1.Task) time.Duration {
+	return max(extension.NotesOf(t).AnswerWithin, extension.MinAnswerTime)
 }
 
 // awaitListening waits until enough ports accept connections or the time limit is over. It
@@ -122,8 +125,8 @@ func (e *Executor) awaitListening(ctx context.Context, t *swarmv1.Task, c *conta
 	defer forget()
 	limit := exposedTimeout
 	switch {
-	case s.published && extension.NotesOf(t).MustAnswer:
-		limit = replacementTimeout
+	case extension.NotesOf(t).MustAnswer:
+		limit = answerTime(t)
 	case s.published:
 		limit = publishedTimeout
 	}
@@ -155,8 +158,6 @@ func (e *Executor) awaitListening(ctx context.Context, t *swarmv1.Task, c *conta
 
 // AwaitReady implements [executor.Executor].
 func (e *Executor) AwaitReady(ctx context.Context, t *swarmv1.Task) error {
-	ctx, cancel := context.WithTimeout(ctx, lateTimeout)
-	defer cancel()
 	c, err := e.find(ctx, t)
 	if err != nil {
 		return err
@@ -165,12 +166,18 @@ func (e *Executor) AwaitReady(ctx context.Context, t *swarmv1.Task) error {
 		return errors.New("the task has no container")
 	}
 	probe := probeOf(t, c)
+	e.ingress.SetClosed(t.GetId(), true) // skep may have restarted
 	pause := backoff.Backoff{Min: maxPortCheck, Max: maxLateCheck}
-	for {
+	for began := time.Now(); ; {
 		if some, _, err := e.listening(c, probe); some || err != nil {
+			e.ingress.SetClosed(t.GetId(), false)
 			return err
 		}
-		if err := pause.Wait(ctx); err != nil {
+		delay := pause.Next()
+		if time.Since(began) > lateTime {
+			delay = rareCheck
+		}
+		if err := backoff.Sleep(ctx, delay); err != nil {
 			return err
 		}
 	}

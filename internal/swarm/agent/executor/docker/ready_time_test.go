@@ -1,7 +1,6 @@
 package docker_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -118,22 +117,37 @@ func TestStart_returnsTheResultOfATaskThatEndsBeforeItIsReady(t *testing.T) {
 }
 
 func TestStart_failsIfOnlyThePreviousTaskAcceptedConnections(t *testing.T) {
-	for opens, fails := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
+	for _, c := range []struct {
+		opens, within  time.Duration
+		exposed, fails bool
+	}{
+		{opens: time.Minute},
+		{opens: time.Hour, fails: true},
+		{opens: time.Minute, exposed: true},
+		{opens: time.Hour, exposed: true, fails: true},
+		{opens: 5 * time.Minute, within: 6 * time.Minute},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			engine := newFake(t, "app@"+digest)
 			began := time.Now()
 			e := run(t, engine, func(cfg *docker.Config) {
-				cfg.Carrier = carrier{open: func(string) map[uint16]bool { return map[uint16]bool{80: time.Since(began) >= opens} }}
+				cfg.Carrier = carrier{open: func(string) map[uint16]bool { return map[uint16]bool{80: time.Since(began) >= c.opens} }}
 			})
 			web := task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
-			web.Annotations = &swarmv1.Annotations{Indices: []*swarmv1.IndexEntry{{Key: "skep.answered"}}}
-			web.Endpoint = &swarmv1.Endpoint{Ports: []*swarmv1.PortConfig{{TargetPort: 80, PublishMode: swarmv1.PortConfig_HOST}}}
+			extension.SetNotes(web, extension.TaskNotes{MustAnswer: true, AnswerWithin: c.within})
+			if c.exposed {
+				engine.inspects(func(found *container.InspectResponse) {
+					found.Config.ExposedPorts = network.PortSet{network.MustParsePort("80/tcp"): {}}
+				})
+			} else {
+				web.Endpoint = &swarmv1.Endpoint{Ports: []*swarmv1.PortConfig{{TargetPort: 80, PublishMode: swarmv1.PortConfig_HOST}}}
+			}
 			if err := e.Prepare(t.Context(), web, nil); err != nil {
 				t.Fatal(err)
 			}
 			engine.SetState("web.3.t1", container.State{Status: container.StateRunning, Running: true})
-			if readiness, err := e.Start(t.Context(), web); (err != nil) != fails || !fails && readiness != extension.Ready {
-				t.Errorf("Start of a task that accepts connections after %s = %v, %v", opens, readiness, err)
+			if readiness, err := e.Start(t.Context(), web); (err != nil) != c.fails || !c.fails && readiness != extension.Ready {
+				t.Errorf("%+v: Start = %v, %v", c, readiness, err)
 			}
 		})
 	}
@@ -155,9 +169,9 @@ func TestAwaitReady_returnsWhenATaskAcceptsConnections(t *testing.T) {
 		if err := e.AwaitReady(t.Context(), web); err != nil || time.Since(began) < opens || time.Since(began) > opens+2*time.Second {
 			t.Errorf("AwaitReady = %v after %s, want after %s", err, time.Since(began), opens)
 		}
-		opens = 24 * time.Hour
-		if err := e.AwaitReady(t.Context(), web); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("AwaitReady of a task that accepts no connections = %v", err)
+		opens = time.Hour
+		if err := e.AwaitReady(t.Context(), web); err != nil || time.Since(began) < opens {
+			t.Errorf("AwaitReady = %v after %s, want after %s", err, time.Since(began), opens)
 		}
 	})
 }

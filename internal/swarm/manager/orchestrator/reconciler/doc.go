@@ -7,7 +7,7 @@
 //  1. Group the tasks by slot, add missing slots and remove surplus ones (scale.go).
 //  2. Determine the phase of each slot (slot.go).
 //  3. Pause or roll back a failing update (update.go), or begin a job's scheduled run (job.go).
-//  4. Apply the rule of each slot's phase (slot.go, with restart.go, successor.go and startfirst.go).
+//  4. Apply the rule of each slot's phase (slot.go, with restart.go, successor.go, startfirst.go and ready.go).
 //  5. Replace outdated tasks, as many as the update's parallelism allows (update.go).
 //  6. Delete old tasks (history.go).
 //

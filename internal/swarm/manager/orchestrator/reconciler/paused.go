@@ -73,11 +73,15 @@ func (p *planner) countOnProbation(slots []taskSlot) (n uint64) {
 	return n
 }
 
-// isOnProbation reports whether a slot has failed with the current spec before, and has yet to show that it works.
-// An update that is resumed waits for that, or each attempt would cost one more replica. The wait ends, because the
-// next failure pauses the update.
+// isOnProbation reports whether a slot has yet to show that it works: its task owes an answer, or it has failed with
+// the current spec before. An update that is resumed waits for that, or each attempt would cost one more replica.
+// The wait ends, because the next failure pauses the update.
 func (p *planner) isOnProbation(slot *taskSlot) bool {
 	config := p.update.config
+	begins := p.Service.GetUpdateStatus() == nil // only the next plan can pause it
+	if p.isAwaited(slot.current) || (begins && owesAnswer(slot.current)) {
+		return true
+	}
 	if config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE || config.GetMaxFailureRatio() > 0 {
 		return false
 	}

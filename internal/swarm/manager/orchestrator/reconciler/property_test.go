@@ -332,7 +332,8 @@ func TestUpdate_neverExceedsItsParallelism(t *testing.T) {
 		o := &randomSwarm{swarm: newSwarm(t, updating(uint64(n), config), "a", "b", "c"), rt: rt}
 		o.work()
 		o.updateSpec(newImage)
-		o.says = anyMessage(rt)
+		says := anyMessage(rt)
+		o.says = says
 		for range 2000 {
 			if o.service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_COMPLETED {
 				break
@@ -354,7 +355,11 @@ func TestUpdate_neverExceedsItsParallelism(t *testing.T) {
 			if missing > may {
 				rt.Fatalf("%d slots have no running task, want at most %d:\n%s", missing, may, o)
 			}
-			if t := o.anyTask(); !o.advance(t) {
+			if t := o.anyTask(); owesAnswer(t) {
+				o.says = extension.Ready.Message()
+				o.report(t, stateRunning)
+				o.says = says
+			} else if !o.advance(t) {
 				o.now = o.now.Add(time.Second / 2)
 			}
 		}

@@ -33,8 +33,7 @@ type Nodes interface {
 	// Get returns nil if the node does not exist.
 	Get(id string) *swarmv1.Node
 	All() iter.Seq[*swarmv1.Node]
-	// Blocks reports whether next conflicts with old over a host port or the limit of tasks per node, and
-	// would fit on the same node once old has stopped.
+	// Blocks reports whether next does not fit on the node of old, and would fit there once old has stopped.
 	Blocks(old, next *swarmv1.Task) bool
 }
 
@@ -157,7 +156,7 @@ func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
 		return true
 	}
 	for i := range slots {
-		if slots[i].isInterrupted() {
+		if p.isInterrupted(&slots[i]) {
 			p.update.interrupted++
 		}
 	}

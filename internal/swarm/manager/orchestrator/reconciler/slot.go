@@ -96,8 +96,9 @@ func (p *planner) classify(slot *taskSlot) {
 		switch {
 		case !tasks.Wanted(t):
 			// A task that is still wanted but has ended or lost its node is the one to replace, so it stays
-			// slot.last.
-			if slot.last == nil || (!tasks.Wanted(slot.last) && !p.isAbandoned(t)) {
+			// slot.last. A failed replacement of a drained task decides about the next attempt.
+			failedReplacement := tasks.EndedItself(t) && p.isCurrent(t) && p.mayOutlastDrain(slot.last)
+			if slot.last == nil || failedReplacement || (!tasks.Wanted(slot.last) && !p.isAbandoned(t)) {
 				slot.last = t
 			}
 		case tasks.Ended(t) || p.mustMove(t):
@@ -192,8 +193,10 @@ func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 func (p *planner) place(slot *taskSlot) {
 	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
-	notes.MustAnswer = p.requiresConnections(slot, t)
-	if tasks.Running(slot.old) && !p.update.startFirst {
+	notes.AnswerWithin = p.answerTime(slot, t)
+	if p.update.startFirst {
+		slot.overlap(&notes)
+	} else if tasks.Running(slot.old) {
 		slot.succeed(t, notes)
 		return
 	}

@@ -13,26 +13,14 @@ import (
 // This file has the rules for two tasks that overlap in a slot: in a start-first update, while a node is
 // drained, and while a task is rebalanced.
 
-// isReady reports whether a task can take over from the one that it replaces. If its agent does not
-// report it as ready, it counts as ready after the update's monitor period.
-func (p *planner) isReady(t *swarmv1.Task) bool {
-	if !tasks.Running(t) {
-		return false
+// overlap notes that a new task starts beside the running task of its slot, if there is one.
+func (slot *taskSlot) overlap(notes *extension.TaskNotes) {
+	notes.MustAnswer = notes.AnswerWithin > 0
+	for _, t := range slot.tasks {
+		if tasks.Running(t) && !slot.isStopping(t) {
+			notes.Replaces = t.GetId()
+		}
 	}
-	readiness := extension.ReadinessOf(t.GetStatus())
-	if readiness == extension.Ready || (readiness == extension.Started && p.update.skipMonitor) {
-		return true
-	}
-	return !p.mustWaitUntil(p.monitorEnd(t))
-}
-
-// requiresConnections reports whether next fails unless it accepts connections on its published ports. This
-// applies only to start-first services, when the slot has a ready task that publishes ports and has the same
-// health check as next.
-func (p *planner) requiresConnections(slot *taskSlot, next *swarmv1.Task) bool {
-	return p.update.startFirst && slices.ContainsFunc(slot.tasks, func(old *swarmv1.Task) bool {
-		return tasks.ShouldAnswer(next, old)
-	})
 }
 
 // startFirst starts the new task of a slot beside the old one. If the old one blocks it, or the order has become
@@ -44,7 +32,9 @@ func (p *planner) startFirst(slot *taskSlot) {
 		return
 	}
 	p.stop(slot, slot.current)
-	slot.succeed(p.newTask(slot), extension.NotesOf(slot.current))
+	notes := extension.NotesOf(slot.current)
+	notes.Replaces, notes.MustAnswer, notes.NeedsRoom = "", false, p.update.startFirst
+	slot.succeed(p.newTask(slot), notes)
 }
 
 // keepsOldTask reports whether slot.old is still needed: until an update replaces it, and with
@@ -65,17 +55,27 @@ func (p *planner) hasChangedOrder(slot *taskSlot) bool {
 // node may become free without any event for this service.
 const recheckBlocked = 3 * time.Second
 
-// blocksNewTask reports whether the new task can only be placed after the old one has stopped, for
-// example because both need the same host port.
+// blocksNewTask reports whether the new task can only be placed after the old one has stopped, because both need
+// the same host port, memory, GPU or the like.
 func (p *planner) blocksNewTask(slot *taskSlot) bool {
-	if !extension.Unschedulable(slot.current.GetStatus()) {
+	noAddress := needsAddressOf(slot.current, slot.old)
+	if !noAddress && !extension.Unschedulable(slot.current.GetStatus()) {
 		return false
 	}
-	if p.Nodes.Blocks(slot.old, slot.current) {
+	if !p.mayGetRoom(slot.current) && (noAddress || p.Nodes.Blocks(slot.old, slot.current)) {
 		return true
 	}
 	p.requeueAt(p.Now.Add(recheckBlocked))
 	return false
+}
+
+// mayGetRoom reports whether a task that the update has just replaced is still stopping. Its resources may be
+// all that next needs.
+func (p *planner) mayGetRoom(next *swarmv1.Task) bool {
+	return p.update.active && slices.ContainsFunc(p.Tasks, func(t *swarmv1.Task) bool {
+		stopping := !tasks.Wanted(t) && tasks.Occupies(t) && p.isWorthWaitingFor(t)
+		return stopping && p.Now.Before(p.deadline(created(next), stopTimeout(t)))
+	})
 }
 
 // isRebalancing reports whether t is starting on another node to replace the slot's running task.
@@ -88,14 +88,10 @@ func (p *planner) isRebalancing(slot *taskSlot, t *swarmv1.Task) bool {
 }
 
 // staysWhileDraining reports whether t keeps running on a drained node until its replacement is ready.
-// This applies to start-first services. If the replacement fails or fits on no node, t is stopped anyway,
-// because a drained node must become empty.
+// This applies to start-first services. A drained node must become empty, so t is stopped anyway if the
+// replacement fits on no node. If the replacement fails, t stays only if it answers and there is another attempt.
 func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
-	if !p.update.startFirst || !tasks.Running(t) || p.isDisplaced(t) {
-		return false
-	}
-	drained := p.mustMove(t) && !tasks.NodeDown(p.Nodes.Get(t.GetNodeId()))
-	if !drained {
+	if !p.mayOutlastDrain(t) {
 		return false
 	}
 	oldestRunning := slot.tasks[slices.IndexFunc(slot.tasks, func(t *swarmv1.Task) bool {
@@ -105,10 +101,17 @@ func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
 		return false // another task of the slot serves meanwhile
 	}
 	if next := cmp.Or(slot.current, slot.old); next != nil {
-		return !isPending(next) && !succeeds(next, t) && !p.isReady(next)
+		fitsNowhere := isPending(next) && !extension.WaitsForOthers(next.GetStatus())
+		return !fitsNowhere && !succeeds(next, t) && !p.isReady(next)
 	}
-	replacementFailed := slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool {
-		return tasks.Wanted(t) && tasks.EndedItself(t)
-	})
-	return !replacementFailed && p.mayRestart(slot, t)
+	replacementFailed := tasks.EndedItself(slot.last)
+	return (!replacementFailed || tasks.Answers(t)) && p.mayRestart(slot, slot.last)
+}
+
+// mayOutlastDrain reports whether t is a task of a start-first service that still runs on a drained node.
+func (p *planner) mayOutlastDrain(t *swarmv1.Task) bool {
+	if !p.update.startFirst || !tasks.Running(t) || p.isDisplaced(t) {
+		return false
+	}
+	return p.mustMove(t) && !tasks.NodeDown(p.Nodes.Get(t.GetNodeId()))
 }

@@ -31,7 +31,6 @@ func TestUpdate_stopsTheOldTaskOnceTheNewOneIsReady(t *testing.T) {
 		after      time.Duration
 	}{
 		{"it is ready", extension.Ready.Message(), 0},
-		{"its ports accept no connections", extension.Awaited.Message(), 7 * time.Second},
 		{"without a report of its readiness", extension.Started.Message(), 7 * time.Second},
 		{"with an agent that reports no readiness", "", 7 * time.Second},
 	} {
@@ -55,9 +54,9 @@ func TestUpdate_stopsTheOldTaskOnceTheNewOneIsReady(t *testing.T) {
 	}
 	t.Run("one task whose ports accept no connections says nothing about the next", func(t *testing.T) {
 		w := newSwarm(t, startFirst(3), "a", "b")
+		w.says = extension.Awaited.Message()
 		w.work()
 		good, began := w.tasks[:3:3], w.now
-		w.says = extension.Awaited.Message()
 		w.updateSpec(newImage)
 		w.work()
 		for slices.ContainsFunc(good, func(t *swarmv1.Task) bool { return !w.stopped(t) }) {
@@ -91,6 +90,24 @@ func TestUpdate_stopsTheOldTaskOnceTheNewOneIsReady(t *testing.T) {
 	})
 }
 
+// Released agents report such a task as running unless it publishes ports.
+func TestUpdate_keepsAnOldTaskThatAnswersIfTheNewOneNeverDoes(t *testing.T) {
+	spec := startFirst(1)
+	spec.Update.FailureAction = swarmv1.UpdateConfig_PAUSE
+	w := newSwarm(t, spec, "a", "b")
+	w.work()
+	w.says = extension.Awaited.Message()
+	w.updateSpec(newImage)
+	w.work()
+	for range 2 { // each deployment resumes the update
+		w.pass(time.Hour)
+		if w.stopped(w.tasks[0]) || w.service.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_PAUSED {
+			t.Fatalf("want a paused update and the old task, got %v:\n%s", w.service.GetUpdateStatus(), w)
+		}
+		w.service.UpdateStatus = nil
+	}
+}
+
 func TestUpdate_keepsOldTasksIfNewOnesNeverGetReady(t *testing.T) {
 	for _, says := range []string{extension.Awaited.Message(), extension.Started.Message(), ""} {
 		w := newSwarm(t, startFirst(2), "a", "b")
@@ -119,8 +136,8 @@ func TestUpdate_keepsOldTasksIfNewOnesNeverGetReady(t *testing.T) {
 	}
 }
 
-// Agents also fail such a task if it does not accept connections. With stop-first there is no
-// working task to protect.
+// Agents also fail such a task if it does not accept connections. With stop-first they
+// must not: it is the only task of its slot, and may be migrating its data.
 func TestCreateReplacement_recordsThatTheOldTaskAcceptsConnections(t *testing.T) {
 	for _, c := range []struct {
 		says  string
@@ -128,7 +145,7 @@ func TestCreateReplacement_recordsThatTheOldTaskAcceptsConnections(t *testing.T)
 		want  bool
 	}{
 		{extension.Ready.Message(), []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, true},
-		{extension.Ready.Message(), nil, false},
+		{extension.Ready.Message(), nil, true}, // the image exposes a port
 		{extension.Awaited.Message(), []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, false},
 		{extension.Started.Message(), []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}, false},
 	} {
@@ -206,7 +223,10 @@ func TestDrain_startsTheNextTaskFirstIfUpdatesDo(t *testing.T) {
 	}{
 		{"it starts", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), swarmv1.TaskState_STARTING) }, false},
 		{"it is ready", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), stateRunning) }, true},
-		{"it fails", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), stateFailed) }, true},
+		{"it fails", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), stateFailed) }, false},
+		{"it waits for another service", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) {
+			w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.WaitsForMessage("job migrate to complete")
+		}, false},
 		{"it finds no node", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), swarmv1.TaskState_PENDING) }, true},
 		{"the node fails", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.changeNode("a", down) }, true},
 		{"updates stop the old task first", swarmv1.UpdateConfig_STOP_FIRST, func(*swarm) {}, true},
@@ -241,4 +261,90 @@ func TestDrain_keepsOneTaskOfASlot(t *testing.T) {
 	w.changeNode("b", drain)
 	w.settle()
 	w.expect("1 a RUNNING/RUNNING", "1 b SHUTDOWN/RUNNING", "1 - READY/NEW")
+}
+
+func TestDrain_keepsATaskThatAnswersUntilTheLastAttemptHasFailed(t *testing.T) {
+	for says, attempts := range map[string]int{extension.Ready.Message(): 3, extension.Started.Message(): 1} {
+		spec := startFirst(1)
+		spec.Task.Restart = &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_ANY, MaxAttempts: 2, Delay: seconds(5)}
+		w := newSwarm(t, spec, "a", "b")
+		w.says = says
+		w.work()
+		good := w.tasks[0]
+		w.changeNode("a", drain)
+		w.settle()
+		for i := range attempts {
+			if w.stopped(good) || tasks.Ended(w.of(1)) {
+				t.Fatalf("%q: before attempt %d:\n%s", says, i+1, w)
+			}
+			w.advance(w.of(1))
+			failed := w.report(w.of(1), stateRejected)
+			if w.settle(); w.of(1).GetId() != failed.GetId() {
+				t.Fatalf("%q: the next attempt does not wait for the restart delay:\n%s", says, w)
+			}
+			w.pass(5 * time.Second)
+		}
+		if !w.stopped(good) {
+			t.Errorf("%q: the drained node keeps its task after %d attempts:\n%s", says, attempts, w)
+		}
+	}
+}
+
+func unschedulable(w *swarm, t *swarmv1.Task, why string) {
+	w.report(t, swarmv1.TaskState_PENDING).Status.Err = why
+}
+
+func TestUpdate_makesRoomOnlyIfNoStoppingTaskWill(t *testing.T) {
+	w := newSwarm(t, startFirst(2), "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.settle()
+	w.advance(w.of(1))
+	w.settle()
+	w.blocked = true
+	unschedulable(w, w.of(2), extension.NoSuitableNodeMessage(""))
+	w.pass(10 * time.Second)
+	w.expect("1 a SHUTDOWN/RUNNING", "1 a RUNNING/RUNNING", "2 a RUNNING/RUNNING", "2 - RUNNING/PENDING")
+
+	w.advance(w.tasks[0])
+	w.settle()
+	if notes := extension.NotesOf(w.of(2)); notes.Succeeds == "" || notes.MustAnswer {
+		t.Fatalf("the new task has the notes %+v, want those of a successor:\n%s", notes, w)
+	}
+	w.work()
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
+}
+
+func TestUpdate_givesTheNewTaskTheAddressOfTheOldOneInAFullNetwork(t *testing.T) {
+	w := newSwarm(t, startFirst(1), "a")
+	w.work()
+	network := &swarmv1.Network{Spec: &swarmv1.NetworkSpec{Annotations: &swarmv1.Annotations{Name: "small"}}}
+	old := w.tasks[0]
+	old.Networks = []*swarmv1.NetworkAttachment{{Network: network}}
+	w.updateSpec(newImage)
+	for range 2 { // the first task, and the successor
+		w.settle()
+		unschedulable(w, w.of(1), extension.NetworkFullMessage("small", "10.0.0.0/30"))
+	}
+	if w.settle(); !w.stopped(old) {
+		t.Errorf("the update waits for ever:\n%s", w)
+	}
+}
+
+func TestUpdate_startsFirstIfTheOrderChangesWhileASuccessorWaits(t *testing.T) {
+	spec := startFirst(1)
+	spec.Update.Order = swarmv1.UpdateConfig_STOP_FIRST
+	w := newSwarm(t, spec, "a", "b")
+	w.work()
+	old := w.tasks[0]
+	w.updateSpec(newImage)
+	w.settle()
+	w.advance(w.of(1))
+	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.Update.Order = swarmv1.UpdateConfig_START_FIRST })
+	w.says = extension.Awaited.Message()
+	w.work()
+	if w.stopped(old) || !tasks.Running(w.of(1)) {
+		t.Errorf("want both tasks to run:\n%s", w)
+	}
 }

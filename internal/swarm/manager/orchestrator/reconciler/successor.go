@@ -36,6 +36,11 @@ func (p *planner) handOver(slot *taskSlot) {
 		p.stop(slot, slot.current) // a paused update stops no further running task
 		return
 	}
+	if p.update.startFirst && !extension.NotesOf(slot.current).NeedsRoom && slot.acceptsTasks() {
+		p.stop(slot, slot.current) // the order has changed
+		p.place(slot)
+		return
+	}
 	p.update.handingOver = true
 	if !tasks.Prepared(slot.current) && !needsAddressOf(slot.current, slot.old) {
 		return
@@ -59,9 +64,9 @@ func needsAddressOf(next, old *swarmv1.Task) bool {
 	})
 }
 
-// isInterrupted reports whether the slot's predecessor is gone, and its successor does not run yet.
-func (slot *taskSlot) isInterrupted() bool {
-	starting := slot.phase == upToDate && !tasks.Running(slot.current)
+// isInterrupted reports whether the slot's predecessor is gone, and its successor does not serve yet.
+func (p *planner) isInterrupted(slot *taskSlot) bool {
+	starting := slot.phase == upToDate && (!tasks.Running(slot.current) || p.isAwaited(slot.current))
 	return starting && extension.NotesOf(slot.current).Succeeds != "" && slot.acceptsTasks()
 }
 

@@ -115,11 +115,14 @@ func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
 		}
 	}
 	config := p.update.config
-	if failed == 0 || config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE {
+	if config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE {
 		return false
 	}
-	if float32(failed)/float32(affected) > config.GetMaxFailureRatio() {
-		return p.failUpdate(lastFailed)
+	if failed > 0 && float32(failed)/float32(affected) > config.GetMaxFailureRatio() {
+		return p.failUpdate(" due to failure or early termination of task " + lastFailed.GetId())
+	}
+	if t := p.overdueTask(slots); t != nil {
+		return p.failUpdate(" because task " + t.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(t).AnswerWithin))
 	}
 	return false
 }
@@ -152,8 +155,7 @@ func (p *planner) countsAsFailure(t *swarmv1.Task) bool {
 }
 
 // failUpdate pauses the update or rolls it back, depending on its configuration.
-func (p *planner) failUpdate(failed *swarmv1.Task) (rolledBack bool) {
-	because := " due to failure or early termination of task " + failed.GetId()
+func (p *planner) failUpdate(because string) (rolledBack bool) {
 	switch {
 	case p.isRollingBack():
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_PAUSED, "rollback paused"+because)
@@ -182,7 +184,9 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 	var waiting []*taskSlot
 	var inFlight uint64
+	resumed := false // only a slot whose new task does not answer is left
 	for i := range slots {
+		resumed = resumed || (slots[i].old != nil && owesAnswer(slots[i].current))
 		switch slot := &slots[i]; {
 		case p.isInFlight(slot):
 			inFlight++
@@ -195,7 +199,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		inFlight += p.countOnProbation(slots)
 	}
 	switch {
-	case len(waiting) > 0 && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
+	case (len(waiting) > 0 || resumed) && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
 	case len(waiting) == 0 && inFlight == 0 && p.update.active:
 		p.completeUpdate(slots)

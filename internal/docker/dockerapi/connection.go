@@ -1,0 +1,46 @@
+package dockerapi
+
+import (
+	"context"
+	"net"
+	"net/http"
+)
+
+// connection is what earlier requests have left for later ones. A connection serves one request at a time.
+type connection struct {
+	// The images that the previous and the current request have asked a registry about.
+	previousImage, currentImage string
+	deployment                  string
+}
+
+type connectionKey struct{}
+
+func withConnection(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(withPeer(ctx, conn), connectionKey{}, new(connection))
+}
+
+func connectionOf(r *http.Request) *connection {
+	if c, ok := r.Context().Value(connectionKey{}).(*connection); ok {
+		return c
+	}
+	return new(connection)
+}
+
+// beginRequest must be called once for each request of a connection.
+func beginRequest(r *http.Request) {
+	c := connectionOf(r)
+	c.previousImage, c.currentImage = c.currentImage, ""
+}
+
+// SetLookedUpImage records that a request asks a registry about an image.
+func SetLookedUpImage(r *http.Request, image string) { connectionOf(r).currentImage = image }
+
+// LookedUpImage returns the image that the previous request on the same connection has asked a registry
+// about, or "".
+func LookedUpImage(r *http.Request) string { return connectionOf(r).previousImage }
+
+// SetDeployment records that the following requests on the same connection deploy one release of a stack.
+func SetDeployment(r *http.Request, id string) { connectionOf(r).deployment = id }
+
+// Deployment returns the last ID that SetDeployment has got for the request's connection, or "".
+func Deployment(r *http.Request) string { return connectionOf(r).deployment }

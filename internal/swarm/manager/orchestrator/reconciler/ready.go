@@ -1,0 +1,64 @@
+package reconciler
+
+import (
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// This file has the rules for readiness: a task that answers is not stopped for one that does not.
+
+// isReady reports whether a task can take over from the one that it replaces. If neither of them is known to
+// answer, it counts as ready after the update's monitor period.
+func (p *planner) isReady(t *swarmv1.Task) bool {
+	if !tasks.Running(t) {
+		return false
+	}
+	readiness := extension.ReadinessOf(t.GetStatus())
+	if readiness == extension.Ready || (readiness == extension.Started && p.update.skipMonitor) {
+		return true
+	}
+	if owesAnswer(t) {
+		return !p.isAwaited(t) && p.update.config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE
+	}
+	return !p.mustWaitUntil(p.monitorEnd(t))
+}
+
+// answerTime returns TaskNotes.AnswerWithin for the next task of a slot.
+func (p *planner) answerTime(slot *taskSlot, next *swarmv1.Task) (within time.Duration) {
+	for _, old := range slot.tasks {
+		within = max(within, tasks.AnswerTime(next, old, p.update.config))
+	}
+	return within
+}
+
+// owesAnswer reports whether a task runs and accepts no connections, although the task before it did.
+func owesAnswer(t *swarmv1.Task) bool {
+	closed := tasks.Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
+	return closed && extension.NotesOf(t).AnswerWithin > 0
+}
+
+// isAwaited reports whether a task owes an answer and still has time for it.
+func (p *planner) isAwaited(t *swarmv1.Task) bool {
+	return owesAnswer(t) && p.mustWaitUntil(p.deadline(stateSince(t), extension.NotesOf(t).AnswerWithin))
+}
+
+// overdueTask returns a new task that has not answered in time, if the update has yet to stop a task that
+// answers. The update must fail then. The new task runs on, because it may be migrating its data.
+func (p *planner) overdueTask(slots []taskSlot) *swarmv1.Task {
+	var overdue *swarmv1.Task
+	atRisk := false
+	for i := range slots {
+		slot := &slots[i]
+		atRisk = atRisk || tasks.Answers(slot.old)
+		if owesAnswer(slot.current) && !p.isAwaited(slot.current) {
+			overdue = slot.current
+		}
+	}
+	if !atRisk {
+		return nil
+	}
+	return overdue
+}

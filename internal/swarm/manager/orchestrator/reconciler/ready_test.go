@@ -1,0 +1,83 @@
+package reconciler
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// slowRelease returns a swarm in a stop-first update whose first new task runs, but accepts no connections.
+func slowRelease(t *testing.T, replicas uint64, config *swarmv1.UpdateConfig) *swarm {
+	config.Parallelism = 1
+	w := newSwarm(t, updating(replicas, config), "a", "b")
+	w.work()
+	w.says = extension.Awaited.Message()
+	w.updateSpec(newImage)
+	w.work()
+	return w
+}
+
+func (w *swarm) expectAnswering(want int) {
+	w.t.Helper()
+	w.work()
+	got := 0
+	for _, t := range w.tasks {
+		if tasks.Answers(t) && tasks.Wanted(t) {
+			got++
+		}
+	}
+	if got != want {
+		w.t.Fatalf("%d tasks answer, want %d:\n%s", got, want, w)
+	}
+}
+
+func TestUpdate_stopsNoFurtherTaskBeforeTheNewOneAnswers(t *testing.T) {
+	w := slowRelease(t, 3, &swarmv1.UpdateConfig{})
+	w.pass(time.Minute)
+	w.expectAnswering(2)
+
+	w.says = extension.Ready.Message()
+	w.report(w.of(1), stateRunning)
+	w.expectAnswering(3)
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
+}
+
+func TestUpdate_pausesIfTheNewTaskNeverAnswers(t *testing.T) {
+	for monitor, within := range map[int]time.Duration{5: 2 * time.Minute, 600: 10 * time.Minute} {
+		w := slowRelease(t, 3, &swarmv1.UpdateConfig{Monitor: seconds(monitor)})
+		w.pass(within - time.Second)
+		w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
+		for range 3 { // each deployment resumes the update
+			w.pass(time.Second)
+			w.expectAnswering(2)
+			status := w.service.GetUpdateStatus()
+			if status.GetState() != swarmv1.UpdateStatus_PAUSED || !strings.Contains(status.GetMessage(), "no connections") {
+				t.Fatalf("the status is %v, want a pause with its reason", status)
+			}
+			w.service.UpdateStatus = nil
+		}
+		if w.stopped(w.of(1)) {
+			t.Errorf("the slow task was stopped:\n%s", w)
+		}
+	}
+}
+
+func TestUpdate_completesWithoutAnAnswerIfNothingIsLostByIt(t *testing.T) {
+	for name, w := range map[string]*swarm{
+		"one replica":        slowRelease(t, 1, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_ROLLBACK}),
+		"failures tolerated": slowRelease(t, 2, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_CONTINUE}),
+	} {
+		for range 3 {
+			w.pass(extension.MinAnswerTime)
+			w.work()
+		}
+		if got := w.service.GetUpdateStatus(); got.GetState() != swarmv1.UpdateStatus_COMPLETED {
+			t.Errorf("%s: the status is %v", name, got)
+		}
+	}
+}

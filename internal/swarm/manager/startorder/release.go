@@ -1,0 +1,100 @@
+package startorder
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// This file makes the start order hold within a release. docker stack deploy sends the services of a stack one
+// by one, in random order, so a new version of a service may arrive before the one of its database.
+
+const (
+	// deployPause is the longest pause between two services of one docker stack deploy, which asks a registry
+	// about each image. It runs out only if the file lacks the awaited service.
+	deployPause = time.Minute
+	// otherPause is the same for clients whose requests cannot be told to belong together.
+	otherPause = 2 * time.Second
+)
+
+// NewDeployment returns Service.Deployment for a service that a user stores now.
+func NewDeployment(s *swarmv1.Service, id string, now time.Time) *swarmv1.Deployment {
+	if stackOf(s) == "" {
+		return nil
+	}
+	return &swarmv1.Deployment{Id: id, At: timestamppb.New(now)}
+}
+
+// AwaitedDeployment returns why the tasks of a new version have to wait for the rest of their stack, and until
+// when at the latest. The reason is empty if they need not.
+func AwaitedDeployment(view *store.View, s *swarmv1.Service, now time.Time) (reason string, until time.Time) {
+	if s.GetDeployment() == nil {
+		return "", until
+	}
+	for _, name := range namesOf(s) {
+		before := find(view, s, name)
+		if stackOf(before) != stackOf(s) || deployedTogether(before, s) || deployedAt(before).After(deployedAt(s)) {
+			continue
+		}
+		if until = deploymentEnd(view, s, now); now.Before(until) && isNewVersion(view, s) {
+			fullName := before.GetSpec().GetAnnotations().GetName()
+			return extension.WaitsForMessage("the rest of the stack, which may change service " + fullName), until
+		}
+		break
+	}
+	return "", time.Time{}
+}
+
+func deployedAt(s *swarmv1.Service) time.Time { return s.GetDeployment().GetAt().AsTime() }
+
+func deployedTogether(a, b *swarmv1.Service) bool {
+	return a.GetDeployment().GetId() != "" && a.GetDeployment().GetId() == b.GetDeployment().GetId()
+}
+
+// deploymentEnd returns when the deployment of s counts as complete, unless another service arrives.
+func deploymentEnd(view *store.View, s *swarmv1.Service, now time.Time) (end time.Time) {
+	id, pause := s.GetDeployment().GetId(), deployPause
+	if id == "" {
+		pause = otherPause
+	}
+	for other := range view.Services.All() {
+		at := deployedAt(other)
+		wrongClock := at.After(now.Add(deployPause)) // of an earlier leader
+		if stackOf(other) == stackOf(s) && other.GetDeployment().GetId() == id && !wrongClock && at.Add(pause).After(end) {
+			end = at.Add(pause)
+		}
+	}
+	return end
+}
+
+// wasRolledBack reports whether the update of before that came with the current version of s has failed.
+func wasRolledBack(before, s *swarmv1.Service) bool {
+	switch before.GetUpdateStatus().GetState() {
+	case swarmv1.UpdateStatus_ROLLBACK_STARTED, swarmv1.UpdateStatus_ROLLBACK_PAUSED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
+		// A rollback that was in progress before the deployment began is not its failure.
+		failedAt := before.GetUpdateStatus().GetStartedAt().AsTime()
+		return deployedTogether(before, s) && !failedAt.Before(deployedAt(before))
+	}
+	return false
+}
+
+// isNewVersion reports whether the current version of s has yet to get its first node. After that, its tasks
+// are replacements: they must start even if a later update of another service has failed.
+func isNewVersion(view *store.View, s *swarmv1.Service) bool {
+	if state := s.GetUpdateStatus().GetState(); state != swarmv1.UpdateStatus_UNKNOWN && state != swarmv1.UpdateStatus_UPDATING {
+		return false // the update is over, or is being rolled back
+	}
+	var newest *swarmv1.Task
+	for t := range view.Tasks.ByService(s.GetId()) {
+		isNewer := t.GetMeta().GetCreatedAt().AsTime().After(newest.GetMeta().GetCreatedAt().AsTime())
+		if tasks.WasAssigned(t) && (newest == nil || isNewer) {
+			newest = t
+		}
+	}
+	return newest == nil || !tasks.UpToDate(s, newest)
+}

@@ -1,0 +1,82 @@
+package startorder_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
+	"github.com/skep/skep/internal/swarm/manager/store"
+)
+
+func second(n int) time.Time { return time.Date(2026, 1, 1, 0, 0, n, 0, time.UTC) }
+
+func imageSpec(image string) *swarmv1.TaskSpec {
+	return &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Image: image}}}
+}
+
+// deployed returns a service of the stack shop that has arrived at some second.
+func deployed(name, after, image, deployment string, at int) *swarmv1.Service {
+	s := service("shop", name, after)
+	s.Spec.Task, s.Deployment = imageSpec(image), startorder.NewDeployment(s, deployment, second(at))
+	return s
+}
+
+func runningWith(name, image string) *swarmv1.Task {
+	t := task(name+image, "shop_"+name, swarmv1.TaskState_RUNNING, "")
+	t.Spec = imageSpec(image)
+	return t
+}
+
+func TestAwaitedDeployment(t *testing.T) {
+	oldDB := func() store.Object { return deployed("db", "", "v1", "first", -100) }
+	for name, test := range map[string]struct {
+		image, deployment string // of web, which arrives at second 0
+		others            []store.Object
+		until             int
+	}{
+		"db has yet to arrive":        {"v2", "second", []store.Object{oldDB()}, 60},
+		"another service has arrived": {"v2", "second", []store.Object{oldDB(), deployed("mail", "", "v2", "second", 1)}, 61},
+		"db came before":              {"v2", "second", []store.Object{deployed("db", "", "v2", "second", -30)}, 0},
+		"db came by another command":  {"v2", "second", []store.Object{deployed("db", "", "v2", "", 1)}, 0},
+		"another client":              {"v2", "", []store.Object{oldDB()}, 2},
+		"web is only scaled":          {"v1", "", []store.Object{oldDB()}, 0},
+		"db is not of the stack":      {"v2", "second", []store.Object{service("", "db", "")}, 0},
+	} {
+		web := deployed("web", "db", test.image, test.deployment, 0)
+		v := view(t, append(test.others, web, runningWith("web", "v1"))...)
+		reason, until := startorder.AwaitedDeployment(v, web, second(1))
+		if waits := test.until > 0; (reason != "") != waits || waits && !until.Equal(second(test.until)) {
+			t.Errorf("%s: got %q until %s, want a wait until second %d", name, reason, until, test.until)
+		}
+		if reason, _ := startorder.AwaitedDeployment(v, web, second(61)); reason != "" {
+			t.Errorf("%s: still %s", name, reason)
+		}
+	}
+}
+
+func TestReason_letsOnlyANewVersionWaitForTheNewVersionOfAnother(t *testing.T) {
+	const rolledBack = swarmv1.UpdateStatus_ROLLBACK_COMPLETED
+	for name, test := range map[string]struct {
+		dbRuns, webRuns   string
+		dbState, webState swarmv1.UpdateStatus_UpdateState
+		want              string
+	}{
+		"both are new":           {dbRuns: "v1", webRuns: "v1", want: "new version of service shop_db, which has no healthy task"},
+		"the new db is ready":    {dbRuns: "v2", webRuns: "v1"},
+		"a task of web restarts": {dbRuns: "v1", webRuns: "v2"},
+		"web is rolled back":     {dbRuns: "v1", webRuns: "v3", webState: swarmv1.UpdateStatus_ROLLBACK_STARTED},
+		"db was rolled back":     {dbRuns: "v2", webRuns: "v1", dbState: rolledBack, want: "shop_db, which was rolled back"},
+	} {
+		db, web := deployed("db", "", "v2", "second", 0), deployed("web", "db", "v2", "second", 0)
+		db.UpdateStatus = &swarmv1.UpdateStatus{State: test.dbState, StartedAt: timestamppb.New(second(5))}
+		web.UpdateStatus = &swarmv1.UpdateStatus{State: test.webState}
+		got := startorder.Reason(view(t, db, web, runningWith("db", test.dbRuns), runningWith("web", test.webRuns)), web)
+		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
