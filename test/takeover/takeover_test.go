@@ -42,9 +42,9 @@ func TestTakeover(t *testing.T) {
 			if way.back != "" {
 				host = s.nodes[1].Host()
 			}
-			s.docker(t, host, "service", "scale", "--detach", "shop_client=2")
+			s.scale(t, host, "shop_client=2")
 			s.waitForTasks(t, 5)
-			s.docker(t, host, "service", "scale", "--detach", "shop_client=1")
+			s.scale(t, host, "shop_client=1")
 			before = s.waitForTasks(t, 4)
 		})
 		if t.Failed() {
@@ -53,6 +53,15 @@ func TestTakeover(t *testing.T) {
 	}
 	requests.check(t)
 	writes.check(t, s.nodes[0].host)
+}
+
+// scale repeats docker service scale until it succeeds: on a busy machine, leaders change by themselves.
+func (s *swarm) scale(t *testing.T, host, replicas string) {
+	t.Helper()
+	labtest.Eventually(t, waitTimeout, func() error {
+		_, err := s.cli.Output(host, s.dir, "service", "scale", "--detach", replicas)
+		return err
+	})
 }
 
 // takeover runs skep takeover on all machines at the same time.

@@ -290,11 +290,10 @@ func serve(args []string) error {
 	if len(args) > 1 && args[1] == "proxied" {
 		listener = &proxyproto.Listener{Listener: listener}
 	}
-	context.AfterFunc(stop, func() { os.Exit(0) })
 	fmt.Println("serving on", addr)
 	all := pageHandlers()
 	all.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, "hello from %s\n", host) })
-	return http.Serve(listener, all)
+	return serveUntil(stop, listener, all)
 }
 
 // get prints the responses of HTTP servers, and stops at the first failure.

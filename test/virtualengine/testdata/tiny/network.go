@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,6 +42,31 @@ func pageHandlers() *http.ServeMux {
 		}
 	})
 	return all
+}
+
+// serveUntil serves until stop is done. Like a real server, it then answers the requests that have reached it: a
+// busy machine can stall a process for longer than a task is drained. Later connections are refused.
+func serveUntil(stop context.Context, listener net.Listener, handler http.Handler) error {
+	var busy atomic.Int64
+	server := &http.Server{Handler: handler, ConnState: func(_ net.Conn, state http.ConnState) {
+		switch state {
+		case http.StateNew:
+			busy.Add(1)
+		case http.StateClosed:
+			busy.Add(-1)
+		}
+	}}
+	context.AfterFunc(stop, func() {
+		_, _ = request("http://"+listener.Addr().String(), time.Second) // it queues behind the earlier ones
+		_ = listener.Close()
+	})
+	if err := server.Serve(listener); stop.Err() == nil {
+		return err
+	}
+	for i := 0; i < 100 && busy.Load() > 0; i++ {
+		time.Sleep(5 * time.Millisecond)
+	}
+	return nil
 }
 
 type zeros struct{}
@@ -150,7 +176,7 @@ func load(args []string) error {
 	)
 	ask := func(url string, since time.Duration) {
 		at := time.Now()
-		answer, err := request(url, 10*time.Second)
+		answer, err := request(url, 30*time.Second)
 		took := time.Since(at)
 		mu.Lock()
 		defer mu.Unlock()
