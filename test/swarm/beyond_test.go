@@ -39,6 +39,7 @@ func TestBeyondDocker(t *testing.T) {
 		{"each task gets its own GPU", w.gpus, false},
 		{"configs and secrets with new content", w.contents, false},
 		{"start order", w.startOrder, false},
+		{"a release waits for its migration", w.release, false},
 		{"schedules, autoscaling and new nodes", w.lasting, false},
 	})
 }

@@ -11,7 +11,7 @@ import (
 // notLabels are names that start with "skep." and are index entries of tasks, or options of networks.
 var notLabels = []string{
 	"skep.answered", "skep.moves", "skep.restarts", "skep.update", "skep.vain",
-	"skep.stopped", "skep.succeeds", "skep.unstarted",
+	"skep.patience", "skep.room", "skep.stopped", "skep.succeeds", "skep.unstarted",
 	"skep.carrier", "skep.subnet", "skep.vni",
 	"skep.volume", "skep.volumes", "skep.writer",
 }
