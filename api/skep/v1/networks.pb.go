@@ -536,7 +536,9 @@ type Balanced struct {
 	// Only in the ingress network.
 	Ports []*Published `protobuf:"bytes,5,rep,name=ports,proto3" json:"ports,omitempty"`
 	// The service's label skep.ingress.
-	Way           string `protobuf:"bytes,6,opt,name=way,proto3" json:"way,omitempty"`
+	Way string `protobuf:"bytes,6,opt,name=way,proto3" json:"way,omitempty"`
+	// The service's label skep.drain, or "" without it. Earlier managers do not set the field.
+	Drain         *string `protobuf:"bytes,7,opt,name=drain,proto3,oneof" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -609,6 +611,13 @@ func (x *Balanced) GetPorts() []*Published {
 func (x *Balanced) GetWay() string {
 	if x != nil {
 		return x.Way
+	}
+	return ""
+}
+
+func (x *Balanced) GetDrain() string {
+	if x != nil && x.Drain != nil {
+		return *x.Drain
 	}
 	return ""
 }
@@ -987,14 +996,16 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x06closed\x18\t \x01(\bR\x06closed\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
-	"\x05READY\x10\x01\"\xa2\x01\n" +
+	"\x05READY\x10\x01\"\xc7\x01\n" +
 	"\bBalanced\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aaliases\x18\x03 \x03(\tR\aaliases\x12\x1c\n" +
 	"\taddresses\x18\x04 \x03(\fR\taddresses\x12(\n" +
 	"\x05ports\x18\x05 \x03(\v2\x12.skep.v1.PublishedR\x05ports\x12\x10\n" +
-	"\x03way\x18\x06 \x01(\tR\x03way\"]\n" +
+	"\x03way\x18\x06 \x01(\tR\x03way\x12\x19\n" +
+	"\x05drain\x18\a \x01(\tH\x00R\x05drain\x88\x01\x01B\b\n" +
+	"\x06_drain\"]\n" +
 	"\tPublished\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\tR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x12\x16\n" +
@@ -1084,6 +1095,7 @@ func file_api_skep_v1_networks_proto_init() {
 	if File_api_skep_v1_networks_proto != nil {
 		return
 	}
+	file_api_skep_v1_networks_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

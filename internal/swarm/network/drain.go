@@ -25,32 +25,37 @@ const (
 // Drain blocks until a stopping task has received no new connections for the time that its
 // service sets, or ctx is done. It returns at once if the service has been removed.
 func (p *DataPlane) Drain(ctx context.Context, t *swarmv1.Task) {
-	if !p.isBackend(t) {
+	service := p.serviceOf(t)
+	if service == nil {
 		return
 	}
 	p.waitForNodes(ctx, t.GetId())
 	select {
-	case <-time.After(drainTime(t)):
+	case <-time.After(drainTime(t, service)):
 	case <-ctx.Done():
 	}
 }
 
-// isBackend reports whether the task's service is in a network of this node, so that the task
-// may get connections.
-func (p *DataPlane) isBackend(t *swarmv1.Task) bool {
+// serviceOf returns the task's service if that is in a network of this node, so that the task may get connections.
+func (p *DataPlane) serviceOf(t *swarmv1.Task) *skepv1.Balanced {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	for _, a := range t.GetNetworks() {
 		if r := p.networks[a.GetNetwork().GetId()]; r != nil && r.services[t.GetServiceId()] != nil {
-			return true
+			return r.services[t.GetServiceId()]
 		}
 	}
-	return false
+	return nil
 }
 
-// drainTime returns how long a task keeps running after its removal from load balancing.
-func drainTime(t *swarmv1.Task) time.Duration {
-	if given := skeplabel.DrainOf(t.GetServiceAnnotations()); given != nil {
+// drainTime returns how long a task keeps running after its removal from load balancing. The task's copy of the
+// label may be outdated, because a change of it replaces no task.
+func drainTime(t *swarmv1.Task, service *skepv1.Balanced) time.Duration {
+	labels := t.GetServiceAnnotations()
+	if service.Drain != nil {
+		labels = &swarmv1.Annotations{Labels: map[string]string{skeplabel.Drain: service.GetDrain()}}
+	}
+	if given := skeplabel.DrainOf(labels); given != nil {
 		return *given
 	}
 	if len(t.GetEndpoint().GetVirtualIps()) > 0 || len(t.GetEndpoint().GetPorts()) > 0 {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
@@ -36,7 +37,7 @@ func TestDrainTime_followsTheServiceLabel(t *testing.T) {
 			if row.label != "" {
 				task.ServiceAnnotations.Labels["skep.drain"] = row.label
 			}
-			if got := drainTime(task); got != row.want {
+			if got := drainTime(task, &skepv1.Balanced{}); got != row.want {
 				t.Errorf("the drain time is %s, want %s", got, row.want)
 			}
 		})
@@ -49,6 +50,8 @@ func TestDrain_waitsOnlyForTasksThatGetConnections(t *testing.T) {
 		Networks: []*swarmv1.NetworkAttachment{{Network: &swarmv1.Network{Id: "red"}}},
 	}
 	served := map[string]*networkView{"red": viewOf(networkWith(virtual("web", 1)))}
+	changed := virtual("web", 1)
+	changed.Drain = new("40")
 	for _, row := range []struct {
 		name     string
 		networks map[string]*networkView
@@ -56,6 +59,7 @@ func TestDrain_waitsOnlyForTasksThatGetConnections(t *testing.T) {
 		want     time.Duration
 	}{
 		{"a service that takes connections", served, time.Hour, 30 * time.Second},
+		{"a label that has changed", map[string]*networkView{"red": viewOf(networkWith(changed))}, time.Hour, 40 * time.Second},
 		{"a node that must stop earlier", served, time.Second, time.Second},
 		{"a service that was removed", map[string]*networkView{"red": newNetworkView()}, time.Hour, 0},
 		{"a network that this node has left", nil, time.Hour, 0},

@@ -133,8 +133,8 @@ func TestNetworkState_itemsAreComplete(t *testing.T) {
 		{"a container", red.items["t2"], &skepv1.Member{
 			Id: "t2", NodeId: "n1", Name: "c0ffee", Addresses: [][]byte{{10, 0, 1, 7}}, Aliases: also, State: skepv1.Member_READY,
 		}},
-		{"a service", red.items["web"], &skepv1.Balanced{Id: "web", Name: "web-name", Addresses: [][]byte{{10, 0, 1, 2}}, Aliases: also}},
-		{"a service without an address", red.items["db"], &skepv1.Balanced{Id: "db", Name: "db-name", Aliases: also}},
+		{"a service", red.items["web"], &skepv1.Balanced{Drain: new(""), Id: "web", Name: "web-name", Addresses: [][]byte{{10, 0, 1, 2}}, Aliases: also}},
+		{"a service without an address", red.items["db"], &skepv1.Balanced{Drain: new(""), Id: "db", Name: "db-name", Aliases: also}},
 		{"a service that publishes ports", mesh.items["web"], &skepv1.Balanced{
 			Id: "web", Name: "web-name", Addresses: [][]byte{{10, 0, 1, 2}}, Aliases: also, Way: "local",
 			Ports: []*skepv1.Published{{Protocol: "udp", Published: 8080, Target: 80}},
