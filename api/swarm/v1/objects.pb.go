@@ -228,8 +228,10 @@ type Service struct {
 	SpecVersion         *Version   `protobuf:"bytes,10,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	PreviousSpecVersion *Version   `protobuf:"bytes,11,opt,name=previous_spec_version,json=previousSpecVersion,proto3" json:"previous_spec_version,omitempty"`
 	JobStatus           *JobStatus `protobuf:"bytes,12,opt,name=job_status,json=jobStatus,proto3" json:"job_status,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Only skep has this field: the autoscaler's last change, unless a user has updated the service since.
+	LastScaling   *Scaling `protobuf:"bytes,1000,opt,name=last_scaling,json=lastScaling,proto3" json:"last_scaling,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -332,6 +334,66 @@ func (x *Service) GetJobStatus() *JobStatus {
 	return nil
 }
 
+func (x *Service) GetLastScaling() *Scaling {
+	if x != nil {
+		return x.LastScaling
+	}
+	return nil
+}
+
+type Scaling struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	// For users: the old and the new number of replicas, and the reason.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Scaling) Reset() {
+	*x = Scaling{}
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Scaling) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Scaling) ProtoMessage() {}
+
+func (x *Scaling) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Scaling.ProtoReflect.Descriptor instead.
+func (*Scaling) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Scaling) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *Scaling) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 type Endpoint struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *EndpointSpec          `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -343,7 +405,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -355,7 +417,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -368,7 +430,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{3}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Endpoint) GetSpec() *EndpointSpec {
@@ -419,7 +481,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -431,7 +493,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -444,7 +506,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{4}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Task) GetId() string {
@@ -579,7 +641,7 @@ type NetworkAttachment struct {
 
 func (x *NetworkAttachment) Reset() {
 	*x = NetworkAttachment{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -591,7 +653,7 @@ func (x *NetworkAttachment) String() string {
 func (*NetworkAttachment) ProtoMessage() {}
 
 func (x *NetworkAttachment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -604,7 +666,7 @@ func (x *NetworkAttachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAttachment.ProtoReflect.Descriptor instead.
 func (*NetworkAttachment) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{5}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NetworkAttachment) GetNetwork() *Network {
@@ -652,7 +714,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -664,7 +726,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -677,7 +739,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{6}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Network) GetId() string {
@@ -754,7 +816,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +828,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +841,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{7}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Cluster) GetId() string {
@@ -879,7 +941,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -891,7 +953,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -904,7 +966,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{8}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Secret) GetId() string {
@@ -946,7 +1008,7 @@ type Config struct {
 
 func (x *Config) Reset() {
 	*x = Config{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1020,7 @@ func (x *Config) String() string {
 func (*Config) ProtoMessage() {}
 
 func (x *Config) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1033,7 @@ func (x *Config) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Config.ProtoReflect.Descriptor instead.
 func (*Config) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{9}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Config) GetId() string {
@@ -1009,7 +1071,7 @@ type Resource struct {
 
 func (x *Resource) Reset() {
 	*x = Resource{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1083,7 @@ func (x *Resource) String() string {
 func (*Resource) ProtoMessage() {}
 
 func (x *Resource) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1096,7 @@ func (x *Resource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resource.ProtoReflect.Descriptor instead.
 func (*Resource) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{10}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Resource) GetId() string {
@@ -1085,7 +1147,7 @@ type Extension struct {
 
 func (x *Extension) Reset() {
 	*x = Extension{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1159,7 @@ func (x *Extension) String() string {
 func (*Extension) ProtoMessage() {}
 
 func (x *Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1172,7 @@ func (x *Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extension.ProtoReflect.Descriptor instead.
 func (*Extension) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{11}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Extension) GetId() string {
@@ -1155,7 +1217,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1229,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1242,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{12}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Volume) GetId() string {
@@ -1236,7 +1298,7 @@ type Endpoint_VirtualIP struct {
 
 func (x *Endpoint_VirtualIP) Reset() {
 	*x = Endpoint_VirtualIP{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1310,7 @@ func (x *Endpoint_VirtualIP) String() string {
 func (*Endpoint_VirtualIP) ProtoMessage() {}
 
 func (x *Endpoint_VirtualIP) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1323,7 @@ func (x *Endpoint_VirtualIP) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint_VirtualIP.ProtoReflect.Descriptor instead.
 func (*Endpoint_VirtualIP) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{3, 0}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{4, 0}
 }
 
 func (x *Endpoint_VirtualIP) GetNetworkId() string {
@@ -1303,7 +1365,7 @@ const file_api_swarm_v1_objects_proto_rawDesc = "" +
 	"\x04role\x18\t \x01(\x0e2\x1c.docker.swarmkit.v1.NodeRoleR\x04role\x12G\n" +
 	"\vattachments\x18\n" +
 	" \x03(\v2%.docker.swarmkit.v1.NetworkAttachmentR\vattachments\x12\"\n" +
-	"\fVXLANUDPPort\x18\v \x01(\rR\fVXLANUDPPort\"\xb9\x04\n" +
+	"\fVXLANUDPPort\x18\v \x01(\rR\fVXLANUDPPort\"\xfa\x04\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04meta\x18\x02 \x01(\v2\x18.docker.swarmkit.v1.MetaR\x04meta\x123\n" +
@@ -1316,7 +1378,11 @@ const file_api_swarm_v1_objects_proto_rawDesc = "" +
 	" \x01(\v2\x1b.docker.swarmkit.v1.VersionR\vspecVersion\x12O\n" +
 	"\x15previous_spec_version\x18\v \x01(\v2\x1b.docker.swarmkit.v1.VersionR\x13previousSpecVersion\x12<\n" +
 	"\n" +
-	"job_status\x18\f \x01(\v2\x1d.docker.swarmkit.v1.JobStatusR\tjobStatus\"\xff\x01\n" +
+	"job_status\x18\f \x01(\v2\x1d.docker.swarmkit.v1.JobStatusR\tjobStatus\x12?\n" +
+	"\flast_scaling\x18\xe8\a \x01(\v2\x1b.docker.swarmkit.v1.ScalingR\vlastScaling\"O\n" +
+	"\aScaling\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xff\x01\n" +
 	"\bEndpoint\x124\n" +
 	"\x04spec\x18\x01 \x01(\v2 .docker.swarmkit.v1.EndpointSpecR\x04spec\x124\n" +
 	"\x05ports\x18\x02 \x03(\v2\x1e.docker.swarmkit.v1.PortConfigR\x05ports\x12G\n" +
@@ -1424,126 +1490,129 @@ func file_api_swarm_v1_objects_proto_rawDescGZIP() []byte {
 	return file_api_swarm_v1_objects_proto_rawDescData
 }
 
-var file_api_swarm_v1_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_api_swarm_v1_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_api_swarm_v1_objects_proto_goTypes = []any{
 	(*Meta)(nil),                   // 0: docker.swarmkit.v1.Meta
 	(*Node)(nil),                   // 1: docker.swarmkit.v1.Node
 	(*Service)(nil),                // 2: docker.swarmkit.v1.Service
-	(*Endpoint)(nil),               // 3: docker.swarmkit.v1.Endpoint
-	(*Task)(nil),                   // 4: docker.swarmkit.v1.Task
-	(*NetworkAttachment)(nil),      // 5: docker.swarmkit.v1.NetworkAttachment
-	(*Network)(nil),                // 6: docker.swarmkit.v1.Network
-	(*Cluster)(nil),                // 7: docker.swarmkit.v1.Cluster
-	(*Secret)(nil),                 // 8: docker.swarmkit.v1.Secret
-	(*Config)(nil),                 // 9: docker.swarmkit.v1.Config
-	(*Resource)(nil),               // 10: docker.swarmkit.v1.Resource
-	(*Extension)(nil),              // 11: docker.swarmkit.v1.Extension
-	(*Volume)(nil),                 // 12: docker.swarmkit.v1.Volume
-	(*Endpoint_VirtualIP)(nil),     // 13: docker.swarmkit.v1.Endpoint.VirtualIP
-	nil,                            // 14: docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
-	nil,                            // 15: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
-	(*Version)(nil),                // 16: docker.swarmkit.v1.Version
-	(*timestamppb.Timestamp)(nil),  // 17: google.protobuf.Timestamp
-	(*NodeSpec)(nil),               // 18: docker.swarmkit.v1.NodeSpec
-	(*NodeDescription)(nil),        // 19: docker.swarmkit.v1.NodeDescription
-	(*NodeStatus)(nil),             // 20: docker.swarmkit.v1.NodeStatus
-	(*ManagerStatus)(nil),          // 21: docker.swarmkit.v1.ManagerStatus
-	(*Certificate)(nil),            // 22: docker.swarmkit.v1.Certificate
-	(NodeRole)(0),                  // 23: docker.swarmkit.v1.NodeRole
-	(*ServiceSpec)(nil),            // 24: docker.swarmkit.v1.ServiceSpec
-	(*UpdateStatus)(nil),           // 25: docker.swarmkit.v1.UpdateStatus
-	(*JobStatus)(nil),              // 26: docker.swarmkit.v1.JobStatus
-	(*EndpointSpec)(nil),           // 27: docker.swarmkit.v1.EndpointSpec
-	(*PortConfig)(nil),             // 28: docker.swarmkit.v1.PortConfig
-	(*TaskSpec)(nil),               // 29: docker.swarmkit.v1.TaskSpec
-	(*Annotations)(nil),            // 30: docker.swarmkit.v1.Annotations
-	(*TaskStatus)(nil),             // 31: docker.swarmkit.v1.TaskStatus
-	(TaskState)(0),                 // 32: docker.swarmkit.v1.TaskState
-	(*Driver)(nil),                 // 33: docker.swarmkit.v1.Driver
-	(*GenericResource)(nil),        // 34: docker.swarmkit.v1.GenericResource
-	(*VolumeAttachment)(nil),       // 35: docker.swarmkit.v1.VolumeAttachment
-	(*NetworkSpec)(nil),            // 36: docker.swarmkit.v1.NetworkSpec
-	(*IPAMOptions)(nil),            // 37: docker.swarmkit.v1.IPAMOptions
-	(*anypb.Any)(nil),              // 38: google.protobuf.Any
-	(*ClusterSpec)(nil),            // 39: docker.swarmkit.v1.ClusterSpec
-	(*RootCA)(nil),                 // 40: docker.swarmkit.v1.RootCA
-	(*EncryptionKey)(nil),          // 41: docker.swarmkit.v1.EncryptionKey
-	(*SecretSpec)(nil),             // 42: docker.swarmkit.v1.SecretSpec
-	(*ConfigSpec)(nil),             // 43: docker.swarmkit.v1.ConfigSpec
-	(*VolumeSpec)(nil),             // 44: docker.swarmkit.v1.VolumeSpec
-	(*VolumePublishStatus)(nil),    // 45: docker.swarmkit.v1.VolumePublishStatus
-	(*VolumeInfo)(nil),             // 46: docker.swarmkit.v1.VolumeInfo
-	(*BlacklistedCertificate)(nil), // 47: docker.swarmkit.v1.BlacklistedCertificate
+	(*Scaling)(nil),                // 3: docker.swarmkit.v1.Scaling
+	(*Endpoint)(nil),               // 4: docker.swarmkit.v1.Endpoint
+	(*Task)(nil),                   // 5: docker.swarmkit.v1.Task
+	(*NetworkAttachment)(nil),      // 6: docker.swarmkit.v1.NetworkAttachment
+	(*Network)(nil),                // 7: docker.swarmkit.v1.Network
+	(*Cluster)(nil),                // 8: docker.swarmkit.v1.Cluster
+	(*Secret)(nil),                 // 9: docker.swarmkit.v1.Secret
+	(*Config)(nil),                 // 10: docker.swarmkit.v1.Config
+	(*Resource)(nil),               // 11: docker.swarmkit.v1.Resource
+	(*Extension)(nil),              // 12: docker.swarmkit.v1.Extension
+	(*Volume)(nil),                 // 13: docker.swarmkit.v1.Volume
+	(*Endpoint_VirtualIP)(nil),     // 14: docker.swarmkit.v1.Endpoint.VirtualIP
+	nil,                            // 15: docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
+	nil,                            // 16: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
+	(*Version)(nil),                // 17: docker.swarmkit.v1.Version
+	(*timestamppb.Timestamp)(nil),  // 18: google.protobuf.Timestamp
+	(*NodeSpec)(nil),               // 19: docker.swarmkit.v1.NodeSpec
+	(*NodeDescription)(nil),        // 20: docker.swarmkit.v1.NodeDescription
+	(*NodeStatus)(nil),             // 21: docker.swarmkit.v1.NodeStatus
+	(*ManagerStatus)(nil),          // 22: docker.swarmkit.v1.ManagerStatus
+	(*Certificate)(nil),            // 23: docker.swarmkit.v1.Certificate
+	(NodeRole)(0),                  // 24: docker.swarmkit.v1.NodeRole
+	(*ServiceSpec)(nil),            // 25: docker.swarmkit.v1.ServiceSpec
+	(*UpdateStatus)(nil),           // 26: docker.swarmkit.v1.UpdateStatus
+	(*JobStatus)(nil),              // 27: docker.swarmkit.v1.JobStatus
+	(*EndpointSpec)(nil),           // 28: docker.swarmkit.v1.EndpointSpec
+	(*PortConfig)(nil),             // 29: docker.swarmkit.v1.PortConfig
+	(*TaskSpec)(nil),               // 30: docker.swarmkit.v1.TaskSpec
+	(*Annotations)(nil),            // 31: docker.swarmkit.v1.Annotations
+	(*TaskStatus)(nil),             // 32: docker.swarmkit.v1.TaskStatus
+	(TaskState)(0),                 // 33: docker.swarmkit.v1.TaskState
+	(*Driver)(nil),                 // 34: docker.swarmkit.v1.Driver
+	(*GenericResource)(nil),        // 35: docker.swarmkit.v1.GenericResource
+	(*VolumeAttachment)(nil),       // 36: docker.swarmkit.v1.VolumeAttachment
+	(*NetworkSpec)(nil),            // 37: docker.swarmkit.v1.NetworkSpec
+	(*IPAMOptions)(nil),            // 38: docker.swarmkit.v1.IPAMOptions
+	(*anypb.Any)(nil),              // 39: google.protobuf.Any
+	(*ClusterSpec)(nil),            // 40: docker.swarmkit.v1.ClusterSpec
+	(*RootCA)(nil),                 // 41: docker.swarmkit.v1.RootCA
+	(*EncryptionKey)(nil),          // 42: docker.swarmkit.v1.EncryptionKey
+	(*SecretSpec)(nil),             // 43: docker.swarmkit.v1.SecretSpec
+	(*ConfigSpec)(nil),             // 44: docker.swarmkit.v1.ConfigSpec
+	(*VolumeSpec)(nil),             // 45: docker.swarmkit.v1.VolumeSpec
+	(*VolumePublishStatus)(nil),    // 46: docker.swarmkit.v1.VolumePublishStatus
+	(*VolumeInfo)(nil),             // 47: docker.swarmkit.v1.VolumeInfo
+	(*BlacklistedCertificate)(nil), // 48: docker.swarmkit.v1.BlacklistedCertificate
 }
 var file_api_swarm_v1_objects_proto_depIdxs = []int32{
-	16, // 0: docker.swarmkit.v1.Meta.version:type_name -> docker.swarmkit.v1.Version
-	17, // 1: docker.swarmkit.v1.Meta.created_at:type_name -> google.protobuf.Timestamp
-	17, // 2: docker.swarmkit.v1.Meta.updated_at:type_name -> google.protobuf.Timestamp
+	17, // 0: docker.swarmkit.v1.Meta.version:type_name -> docker.swarmkit.v1.Version
+	18, // 1: docker.swarmkit.v1.Meta.created_at:type_name -> google.protobuf.Timestamp
+	18, // 2: docker.swarmkit.v1.Meta.updated_at:type_name -> google.protobuf.Timestamp
 	0,  // 3: docker.swarmkit.v1.Node.meta:type_name -> docker.swarmkit.v1.Meta
-	18, // 4: docker.swarmkit.v1.Node.spec:type_name -> docker.swarmkit.v1.NodeSpec
-	19, // 5: docker.swarmkit.v1.Node.description:type_name -> docker.swarmkit.v1.NodeDescription
-	20, // 6: docker.swarmkit.v1.Node.status:type_name -> docker.swarmkit.v1.NodeStatus
-	21, // 7: docker.swarmkit.v1.Node.manager_status:type_name -> docker.swarmkit.v1.ManagerStatus
-	5,  // 8: docker.swarmkit.v1.Node.attachment:type_name -> docker.swarmkit.v1.NetworkAttachment
-	22, // 9: docker.swarmkit.v1.Node.certificate:type_name -> docker.swarmkit.v1.Certificate
-	23, // 10: docker.swarmkit.v1.Node.role:type_name -> docker.swarmkit.v1.NodeRole
-	5,  // 11: docker.swarmkit.v1.Node.attachments:type_name -> docker.swarmkit.v1.NetworkAttachment
+	19, // 4: docker.swarmkit.v1.Node.spec:type_name -> docker.swarmkit.v1.NodeSpec
+	20, // 5: docker.swarmkit.v1.Node.description:type_name -> docker.swarmkit.v1.NodeDescription
+	21, // 6: docker.swarmkit.v1.Node.status:type_name -> docker.swarmkit.v1.NodeStatus
+	22, // 7: docker.swarmkit.v1.Node.manager_status:type_name -> docker.swarmkit.v1.ManagerStatus
+	6,  // 8: docker.swarmkit.v1.Node.attachment:type_name -> docker.swarmkit.v1.NetworkAttachment
+	23, // 9: docker.swarmkit.v1.Node.certificate:type_name -> docker.swarmkit.v1.Certificate
+	24, // 10: docker.swarmkit.v1.Node.role:type_name -> docker.swarmkit.v1.NodeRole
+	6,  // 11: docker.swarmkit.v1.Node.attachments:type_name -> docker.swarmkit.v1.NetworkAttachment
 	0,  // 12: docker.swarmkit.v1.Service.meta:type_name -> docker.swarmkit.v1.Meta
-	24, // 13: docker.swarmkit.v1.Service.spec:type_name -> docker.swarmkit.v1.ServiceSpec
-	3,  // 14: docker.swarmkit.v1.Service.endpoint:type_name -> docker.swarmkit.v1.Endpoint
-	25, // 15: docker.swarmkit.v1.Service.update_status:type_name -> docker.swarmkit.v1.UpdateStatus
-	24, // 16: docker.swarmkit.v1.Service.previous_spec:type_name -> docker.swarmkit.v1.ServiceSpec
-	16, // 17: docker.swarmkit.v1.Service.spec_version:type_name -> docker.swarmkit.v1.Version
-	16, // 18: docker.swarmkit.v1.Service.previous_spec_version:type_name -> docker.swarmkit.v1.Version
-	26, // 19: docker.swarmkit.v1.Service.job_status:type_name -> docker.swarmkit.v1.JobStatus
-	27, // 20: docker.swarmkit.v1.Endpoint.spec:type_name -> docker.swarmkit.v1.EndpointSpec
-	28, // 21: docker.swarmkit.v1.Endpoint.ports:type_name -> docker.swarmkit.v1.PortConfig
-	13, // 22: docker.swarmkit.v1.Endpoint.virtual_ips:type_name -> docker.swarmkit.v1.Endpoint.VirtualIP
-	0,  // 23: docker.swarmkit.v1.Task.meta:type_name -> docker.swarmkit.v1.Meta
-	29, // 24: docker.swarmkit.v1.Task.spec:type_name -> docker.swarmkit.v1.TaskSpec
-	30, // 25: docker.swarmkit.v1.Task.annotations:type_name -> docker.swarmkit.v1.Annotations
-	30, // 26: docker.swarmkit.v1.Task.service_annotations:type_name -> docker.swarmkit.v1.Annotations
-	31, // 27: docker.swarmkit.v1.Task.status:type_name -> docker.swarmkit.v1.TaskStatus
-	32, // 28: docker.swarmkit.v1.Task.desired_state:type_name -> docker.swarmkit.v1.TaskState
-	5,  // 29: docker.swarmkit.v1.Task.networks:type_name -> docker.swarmkit.v1.NetworkAttachment
-	3,  // 30: docker.swarmkit.v1.Task.endpoint:type_name -> docker.swarmkit.v1.Endpoint
-	33, // 31: docker.swarmkit.v1.Task.log_driver:type_name -> docker.swarmkit.v1.Driver
-	16, // 32: docker.swarmkit.v1.Task.spec_version:type_name -> docker.swarmkit.v1.Version
-	34, // 33: docker.swarmkit.v1.Task.assigned_generic_resources:type_name -> docker.swarmkit.v1.GenericResource
-	16, // 34: docker.swarmkit.v1.Task.job_iteration:type_name -> docker.swarmkit.v1.Version
-	35, // 35: docker.swarmkit.v1.Task.volumes:type_name -> docker.swarmkit.v1.VolumeAttachment
-	6,  // 36: docker.swarmkit.v1.NetworkAttachment.network:type_name -> docker.swarmkit.v1.Network
-	14, // 37: docker.swarmkit.v1.NetworkAttachment.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
-	0,  // 38: docker.swarmkit.v1.Network.meta:type_name -> docker.swarmkit.v1.Meta
-	36, // 39: docker.swarmkit.v1.Network.spec:type_name -> docker.swarmkit.v1.NetworkSpec
-	33, // 40: docker.swarmkit.v1.Network.driver_state:type_name -> docker.swarmkit.v1.Driver
-	37, // 41: docker.swarmkit.v1.Network.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
-	38, // 42: docker.swarmkit.v1.Network.extra:type_name -> google.protobuf.Any
-	0,  // 43: docker.swarmkit.v1.Cluster.meta:type_name -> docker.swarmkit.v1.Meta
-	39, // 44: docker.swarmkit.v1.Cluster.spec:type_name -> docker.swarmkit.v1.ClusterSpec
-	40, // 45: docker.swarmkit.v1.Cluster.root_ca:type_name -> docker.swarmkit.v1.RootCA
-	41, // 46: docker.swarmkit.v1.Cluster.network_bootstrap_keys:type_name -> docker.swarmkit.v1.EncryptionKey
-	15, // 47: docker.swarmkit.v1.Cluster.blacklisted_certificates:type_name -> docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
-	41, // 48: docker.swarmkit.v1.Cluster.unlock_keys:type_name -> docker.swarmkit.v1.EncryptionKey
-	0,  // 49: docker.swarmkit.v1.Secret.meta:type_name -> docker.swarmkit.v1.Meta
-	42, // 50: docker.swarmkit.v1.Secret.spec:type_name -> docker.swarmkit.v1.SecretSpec
-	0,  // 51: docker.swarmkit.v1.Config.meta:type_name -> docker.swarmkit.v1.Meta
-	43, // 52: docker.swarmkit.v1.Config.spec:type_name -> docker.swarmkit.v1.ConfigSpec
-	0,  // 53: docker.swarmkit.v1.Resource.meta:type_name -> docker.swarmkit.v1.Meta
-	30, // 54: docker.swarmkit.v1.Resource.annotations:type_name -> docker.swarmkit.v1.Annotations
-	38, // 55: docker.swarmkit.v1.Resource.payload:type_name -> google.protobuf.Any
-	0,  // 56: docker.swarmkit.v1.Extension.meta:type_name -> docker.swarmkit.v1.Meta
-	30, // 57: docker.swarmkit.v1.Extension.annotations:type_name -> docker.swarmkit.v1.Annotations
-	0,  // 58: docker.swarmkit.v1.Volume.meta:type_name -> docker.swarmkit.v1.Meta
-	44, // 59: docker.swarmkit.v1.Volume.spec:type_name -> docker.swarmkit.v1.VolumeSpec
-	45, // 60: docker.swarmkit.v1.Volume.publish_status:type_name -> docker.swarmkit.v1.VolumePublishStatus
-	46, // 61: docker.swarmkit.v1.Volume.volume_info:type_name -> docker.swarmkit.v1.VolumeInfo
-	47, // 62: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry.value:type_name -> docker.swarmkit.v1.BlacklistedCertificate
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	25, // 13: docker.swarmkit.v1.Service.spec:type_name -> docker.swarmkit.v1.ServiceSpec
+	4,  // 14: docker.swarmkit.v1.Service.endpoint:type_name -> docker.swarmkit.v1.Endpoint
+	26, // 15: docker.swarmkit.v1.Service.update_status:type_name -> docker.swarmkit.v1.UpdateStatus
+	25, // 16: docker.swarmkit.v1.Service.previous_spec:type_name -> docker.swarmkit.v1.ServiceSpec
+	17, // 17: docker.swarmkit.v1.Service.spec_version:type_name -> docker.swarmkit.v1.Version
+	17, // 18: docker.swarmkit.v1.Service.previous_spec_version:type_name -> docker.swarmkit.v1.Version
+	27, // 19: docker.swarmkit.v1.Service.job_status:type_name -> docker.swarmkit.v1.JobStatus
+	3,  // 20: docker.swarmkit.v1.Service.last_scaling:type_name -> docker.swarmkit.v1.Scaling
+	18, // 21: docker.swarmkit.v1.Scaling.at:type_name -> google.protobuf.Timestamp
+	28, // 22: docker.swarmkit.v1.Endpoint.spec:type_name -> docker.swarmkit.v1.EndpointSpec
+	29, // 23: docker.swarmkit.v1.Endpoint.ports:type_name -> docker.swarmkit.v1.PortConfig
+	14, // 24: docker.swarmkit.v1.Endpoint.virtual_ips:type_name -> docker.swarmkit.v1.Endpoint.VirtualIP
+	0,  // 25: docker.swarmkit.v1.Task.meta:type_name -> docker.swarmkit.v1.Meta
+	30, // 26: docker.swarmkit.v1.Task.spec:type_name -> docker.swarmkit.v1.TaskSpec
+	31, // 27: docker.swarmkit.v1.Task.annotations:type_name -> docker.swarmkit.v1.Annotations
+	31, // 28: docker.swarmkit.v1.Task.service_annotations:type_name -> docker.swarmkit.v1.Annotations
+	32, // 29: docker.swarmkit.v1.Task.status:type_name -> docker.swarmkit.v1.TaskStatus
+	33, // 30: docker.swarmkit.v1.Task.desired_state:type_name -> docker.swarmkit.v1.TaskState
+	6,  // 31: docker.swarmkit.v1.Task.networks:type_name -> docker.swarmkit.v1.NetworkAttachment
+	4,  // 32: docker.swarmkit.v1.Task.endpoint:type_name -> docker.swarmkit.v1.Endpoint
+	34, // 33: docker.swarmkit.v1.Task.log_driver:type_name -> docker.swarmkit.v1.Driver
+	17, // 34: docker.swarmkit.v1.Task.spec_version:type_name -> docker.swarmkit.v1.Version
+	35, // 35: docker.swarmkit.v1.Task.assigned_generic_resources:type_name -> docker.swarmkit.v1.GenericResource
+	17, // 36: docker.swarmkit.v1.Task.job_iteration:type_name -> docker.swarmkit.v1.Version
+	36, // 37: docker.swarmkit.v1.Task.volumes:type_name -> docker.swarmkit.v1.VolumeAttachment
+	7,  // 38: docker.swarmkit.v1.NetworkAttachment.network:type_name -> docker.swarmkit.v1.Network
+	15, // 39: docker.swarmkit.v1.NetworkAttachment.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
+	0,  // 40: docker.swarmkit.v1.Network.meta:type_name -> docker.swarmkit.v1.Meta
+	37, // 41: docker.swarmkit.v1.Network.spec:type_name -> docker.swarmkit.v1.NetworkSpec
+	34, // 42: docker.swarmkit.v1.Network.driver_state:type_name -> docker.swarmkit.v1.Driver
+	38, // 43: docker.swarmkit.v1.Network.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
+	39, // 44: docker.swarmkit.v1.Network.extra:type_name -> google.protobuf.Any
+	0,  // 45: docker.swarmkit.v1.Cluster.meta:type_name -> docker.swarmkit.v1.Meta
+	40, // 46: docker.swarmkit.v1.Cluster.spec:type_name -> docker.swarmkit.v1.ClusterSpec
+	41, // 47: docker.swarmkit.v1.Cluster.root_ca:type_name -> docker.swarmkit.v1.RootCA
+	42, // 48: docker.swarmkit.v1.Cluster.network_bootstrap_keys:type_name -> docker.swarmkit.v1.EncryptionKey
+	16, // 49: docker.swarmkit.v1.Cluster.blacklisted_certificates:type_name -> docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
+	42, // 50: docker.swarmkit.v1.Cluster.unlock_keys:type_name -> docker.swarmkit.v1.EncryptionKey
+	0,  // 51: docker.swarmkit.v1.Secret.meta:type_name -> docker.swarmkit.v1.Meta
+	43, // 52: docker.swarmkit.v1.Secret.spec:type_name -> docker.swarmkit.v1.SecretSpec
+	0,  // 53: docker.swarmkit.v1.Config.meta:type_name -> docker.swarmkit.v1.Meta
+	44, // 54: docker.swarmkit.v1.Config.spec:type_name -> docker.swarmkit.v1.ConfigSpec
+	0,  // 55: docker.swarmkit.v1.Resource.meta:type_name -> docker.swarmkit.v1.Meta
+	31, // 56: docker.swarmkit.v1.Resource.annotations:type_name -> docker.swarmkit.v1.Annotations
+	39, // 57: docker.swarmkit.v1.Resource.payload:type_name -> google.protobuf.Any
+	0,  // 58: docker.swarmkit.v1.Extension.meta:type_name -> docker.swarmkit.v1.Meta
+	31, // 59: docker.swarmkit.v1.Extension.annotations:type_name -> docker.swarmkit.v1.Annotations
+	0,  // 60: docker.swarmkit.v1.Volume.meta:type_name -> docker.swarmkit.v1.Meta
+	45, // 61: docker.swarmkit.v1.Volume.spec:type_name -> docker.swarmkit.v1.VolumeSpec
+	46, // 62: docker.swarmkit.v1.Volume.publish_status:type_name -> docker.swarmkit.v1.VolumePublishStatus
+	47, // 63: docker.swarmkit.v1.Volume.volume_info:type_name -> docker.swarmkit.v1.VolumeInfo
+	48, // 64: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry.value:type_name -> docker.swarmkit.v1.BlacklistedCertificate
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_objects_proto_init() }
@@ -1559,7 +1628,7 @@ func file_api_swarm_v1_objects_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_swarm_v1_objects_proto_rawDesc), len(file_api_swarm_v1_objects_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

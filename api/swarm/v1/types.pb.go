@@ -5019,6 +5019,11 @@ type JobStatus struct {
 	// Grows each time the job is run anew.
 	JobIteration  *Version               `protobuf:"bytes,1,opt,name=job_iteration,json=jobIteration,proto3" json:"job_iteration,omitempty"`
 	LastExecution *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_execution,json=lastExecution,proto3" json:"last_execution,omitempty"`
+	// Only skep has the following fields, for jobs with a schedule. Each run begins without them.
+	// When the schedule was added or changed. Earlier times are not due.
+	ScheduleChangedAt *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=schedule_changed_at,json=scheduleChangedAt,proto3" json:"schedule_changed_at,omitempty"`
+	// When the last task of the run ended. The run gets no more tasks then.
+	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,1001,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5063,6 +5068,20 @@ func (x *JobStatus) GetJobIteration() *Version {
 func (x *JobStatus) GetLastExecution() *timestamppb.Timestamp {
 	if x != nil {
 		return x.LastExecution
+	}
+	return nil
+}
+
+func (x *JobStatus) GetScheduleChangedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ScheduleChangedAt
+	}
+	return nil
+}
+
+func (x *JobStatus) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
 	}
 	return nil
 }
@@ -6983,10 +7002,12 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\x04mode\x18\x01 \x01(\x0e28.docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorModeR\x04mode\")\n" +
 	"\fAppArmorMode\x12\v\n" +
 	"\aDEFAULT\x10\x00\x12\f\n" +
-	"\bDISABLED\x10\x01\"\x90\x01\n" +
+	"\bDISABLED\x10\x01\"\x95\x02\n" +
 	"\tJobStatus\x12@\n" +
 	"\rjob_iteration\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.VersionR\fjobIteration\x12A\n" +
-	"\x0elast_execution\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\rlastExecution\"\xfe\x03\n" +
+	"\x0elast_execution\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\rlastExecution\x12K\n" +
+	"\x13schedule_changed_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\x11scheduleChangedAt\x126\n" +
+	"\bended_at\x18\xe9\a \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"\xfe\x03\n" +
 	"\x10VolumeAccessMode\x12@\n" +
 	"\x05scope\x18\x01 \x01(\x0e2*.docker.swarmkit.v1.VolumeAccessMode.ScopeR\x05scope\x12F\n" +
 	"\asharing\x18\x02 \x01(\x0e2,.docker.swarmkit.v1.VolumeAccessMode.SharingR\asharing\x12H\n" +
@@ -7334,38 +7355,40 @@ var file_api_swarm_v1_types_proto_depIdxs = []int32{
 	108, // 78: docker.swarmkit.v1.Privileges.apparmor:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts
 	25,  // 79: docker.swarmkit.v1.JobStatus.job_iteration:type_name -> docker.swarmkit.v1.Version
 	121, // 80: docker.swarmkit.v1.JobStatus.last_execution:type_name -> google.protobuf.Timestamp
-	21,  // 81: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
-	22,  // 82: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
-	109, // 83: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
-	110, // 84: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
-	23,  // 85: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
-	111, // 86: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
-	112, // 87: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
-	91,  // 88: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
-	52,  // 89: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
-	113, // 90: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
-	114, // 91: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
-	83,  // 92: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
-	84,  // 93: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
-	91,  // 94: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
-	91,  // 95: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
-	115, // 96: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
-	116, // 97: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
-	117, // 98: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
-	118, // 99: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
-	7,   // 100: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
-	98,  // 101: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
-	52,  // 102: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
-	2,   // 103: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
-	103, // 104: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
-	19,  // 105: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
-	20,  // 106: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
-	24,  // 107: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
-	108, // [108:108] is the sub-list for method output_type
-	108, // [108:108] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	121, // 81: docker.swarmkit.v1.JobStatus.schedule_changed_at:type_name -> google.protobuf.Timestamp
+	121, // 82: docker.swarmkit.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	21,  // 83: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
+	22,  // 84: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
+	109, // 85: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
+	110, // 86: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
+	23,  // 87: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
+	111, // 88: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
+	112, // 89: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
+	91,  // 90: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
+	52,  // 91: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
+	113, // 92: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
+	114, // 93: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
+	83,  // 94: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
+	84,  // 95: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
+	91,  // 96: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
+	91,  // 97: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
+	115, // 98: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
+	116, // 99: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
+	117, // 100: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
+	118, // 101: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
+	7,   // 102: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
+	98,  // 103: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
+	52,  // 104: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
+	2,   // 105: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
+	103, // 106: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
+	19,  // 107: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
+	20,  // 108: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
+	24,  // 109: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
+	110, // [110:110] is the sub-list for method output_type
+	110, // [110:110] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_types_proto_init() }
