@@ -99,6 +99,8 @@ func (s labelSet) warning(name string) string {
 			places = append(places, string(row.On))
 		case s.check(row) != nil:
 			return fmt.Sprintf("%v; correct or remove the label", s.check(row))
+		case name == Schedule:
+			return scheduleWarning(s.service)
 		default:
 			return ""
 		}

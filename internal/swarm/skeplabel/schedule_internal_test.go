@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 func TestJobSchedule_Next(t *testing.T) {
@@ -20,6 +22,9 @@ func TestJobSchedule_Next(t *testing.T) {
 		{"0 3 * * *", 48 * time.Hour, "2026-03-27 03:00"}, // missed
 		{"0 3 * * * missed=skip", 48 * time.Hour, "2026-03-29 03:00"},
 		{"0 12 * * * missed=skip", 24 * time.Hour, "2026-03-28 12:00"}, // just now
+		{"@every 90m", time.Hour, "2026-03-28 12:30"},
+		{"@every 90m missed=skip", 90 * time.Minute, "2026-03-28 12:00"},
+		{"@every 90m missed=skip", 4 * time.Hour, "2026-03-28 12:30"},
 	} {
 		s, err := parseSchedule(test.text)
 		if err != nil {
@@ -36,6 +41,12 @@ func TestParseSchedule_rejects(t *testing.T) {
 	for text, want := range map[string]string{
 		"3 o'clock":                   "want minute, hour, day, month and weekday",
 		"":                            "want minute, hour",
+		"@reboot":                     "a swarm does not reboot",
+		"0~30 3 * * *":                "random times",
+		"0 3 * * 8":                   "above maximum",
+		"0 3 * * 5-7/0":               "want minute",
+		"0 3 * * * /bin/backup":       "want minute",
+		", * * * *":                   "never comes",
 		"0 0 30 2 *":                  "never comes",
 		"0 3 * * * zone=Middle/Earth": `unknown time zone "Middle/Earth"`,
 		"0 3 * * * zone=Local":        `unknown time zone "Local"`,
@@ -60,9 +71,25 @@ func TestParseSchedule_readsOptions(t *testing.T) {
 	}
 }
 
+func TestServiceWarnings_nameALineThatCronReadsDifferently(t *testing.T) {
+	for text, want := range map[string]int{
+		"0 0 */2 * mon": 1, "0 0 1-7 * */7": 1,
+		"0 0 */2 * mon days=either": 0, "0 0 */2 * mon days=both": 0, "0 0 */2 * *": 0, "0 0 1 * mon": 0, "@weekly": 0,
+	} {
+		got := ServiceWarnings(&swarmv1.ServiceSpec{
+			Annotations: &swarmv1.Annotations{Labels: map[string]string{Schedule: text}},
+			Mode:        &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}},
+		})
+		if len(got) != want {
+			t.Errorf("%q: got %q, want %d warnings", text, got, want)
+		}
+	}
+}
+
 func FuzzParseSchedule(f *testing.F) {
 	f.Add("0 3 * * * zone=Asia/Tokyo running=replace missed=skip")
 	f.Add("CRON_TZ=UTC @every 1h30m")
+	f.Add("30 2 */2 March fri-7/2 days=both TZ=Australia/Lord_Howe")
 	f.Fuzz(func(t *testing.T, text string) {
 		if s, err := parseSchedule(text); err == nil {
 			now := time.Unix(1e9, 0)
