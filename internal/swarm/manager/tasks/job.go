@@ -4,11 +4,19 @@ import (
 	"iter"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // InRun reports whether a task belongs to the current run of its job.
 func InRun(job *swarmv1.Service, t *swarmv1.Task) bool {
 	return t.GetJobIteration().GetIndex() == job.GetJobStatus().GetJobIteration().GetIndex()
+}
+
+// BetweenRuns reports whether a job with a schedule waits for its first or its next run.
+func BetweenRuns(job *swarmv1.Service) bool {
+	status := job.GetJobStatus()
+	isIdle := status.GetLastExecution() == nil || status.GetEndedAt() != nil
+	return isIdle && IsJob(job) && skeplabel.ScheduleOf(job.GetSpec()) != nil
 }
 
 // JobFailed reports whether the current run of a job cannot complete: a task has failed, and the
