@@ -13,7 +13,8 @@ import (
 type ServiceCounts struct {
 	Name string
 	// Desired is the number of tasks that should run now. It excludes tasks that have completed and
-	// are not restarted, and tasks of global services on nodes that are down.
+	// are not restarted, and tasks of global services on nodes that are down. Between its runs, a job
+	// with a schedule lacks only the tasks that have failed.
 	Desired, Running int
 	// Pending has the tasks that should run and do not run yet. Failed has those that have failed in
 	// the last ten minutes or were not replaced. The keys are reasons such as "no_node".
@@ -69,6 +70,10 @@ func updateState(s *swarmv1.Service) (state string, since time.Time) {
 		since = u.GetStartedAt().AsTime()
 	case swarmv1.UpdateStatus_COMPLETED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
 		since = u.GetCompletedAt().AsTime()
+	default:
+		if s.GetLastScaling() != nil { // the time of the pause is lost, and the start is nearest to it
+			since = u.GetStartedAt().AsTime()
+		}
 	}
 	if since.Unix() <= 0 { // a paused service was last written when it was paused
 		since = s.GetMeta().GetUpdatedAt().AsTime()
@@ -141,6 +146,8 @@ func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 	switch job := c.service.GetSpec().GetReplicatedJob(); {
 	case c.global:
 		c.Desired = c.active + failed
+	case job != nil && tasks.BetweenRuns(c.service):
+		c.Desired = min(int(job.GetMaxConcurrent()), failed)
 	case job != nil:
 		c.Desired = min(int(job.GetMaxConcurrent()), int(job.GetTotalCompletions())-completed)
 	default:

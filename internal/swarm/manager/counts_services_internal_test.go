@@ -139,6 +139,34 @@ func TestCountServices(t *testing.T) {
 	}
 }
 
+func TestCountServices_wantsTasksOfAScheduledJobOnlyWhenItIsDue(t *testing.T) {
+	now := timestamppb.Now()
+	for _, c := range []struct {
+		name   string
+		status *swarmv1.JobStatus
+		failed bool
+		want   int
+	}{
+		{"before the first run", &swarmv1.JobStatus{}, false, 0},
+		{"in a run", &swarmv1.JobStatus{LastExecution: now}, false, 1},
+		{"after a run", &swarmv1.JobStatus{LastExecution: now, EndedAt: now}, false, 0},
+		{"after a failed run", &swarmv1.JobStatus{LastExecution: now, EndedAt: now}, true, 1},
+	} {
+		mode := &swarmv1.ReplicatedJob{MaxConcurrent: 1, TotalCompletions: 1}
+		job := service("job", &swarmv1.ServiceSpec{Mode: &swarmv1.ServiceSpec_ReplicatedJob{ReplicatedJob: mode}})
+		job.Spec.Annotations.Labels, job.JobStatus = map[string]string{"skep.schedule": "@daily"}, c.status
+		s := storetest.New(t)
+		create(t, s, job)
+		if c.failed {
+			status := &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+			create(t, s, &swarmv1.Task{Id: "t", ServiceId: "job", DesiredState: swarmv1.TaskState_SHUTDOWN, Status: status})
+		}
+		if got := count(s.View(), now.AsTime()).EachService[0].Desired; got != c.want {
+			t.Errorf("%s: got %d desired tasks, want %d", c.name, got, c.want)
+		}
+	}
+}
+
 func nodeOr(node, other string) string {
 	switch node {
 	case "":

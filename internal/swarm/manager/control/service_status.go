@@ -60,7 +60,9 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 	case *swarmv1.ServiceSpec_Replicated:
 		status.DesiredTasks = mode.Replicated.GetReplicas()
 	case *swarmv1.ServiceSpec_ReplicatedJob:
-		status.DesiredTasks = mode.ReplicatedJob.GetMaxConcurrent()
+		if !tasks.BetweenRuns(service) {
+			status.DesiredTasks = mode.ReplicatedJob.GetMaxConcurrent()
+		}
 	default:
 		status.DesiredTasks = counts.Running + counts.Complete + counts.Other - status.CompletedTasks // clients add the two numbers
 		if counts.Other > 0 {

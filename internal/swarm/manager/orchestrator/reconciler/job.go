@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -11,15 +12,22 @@ import (
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
+// maxScheduleSkew is how far the last run of a job may be in the future. A leader with a slow clock waits
+// that long, so that it does not repeat the runs of its predecessor.
+const maxScheduleSkew = time.Hour
+
 // reconcileJob plans the slots of a job, unless it begins the job's next scheduled run.
 func (p *planner) reconcileJob(slots []taskSlot) (newRun bool) {
 	times := skeplabel.ScheduleOf(p.Service.GetSpec())
-	if times != nil && p.isRunDue(times, slots) {
+	switch {
+	case times == nil:
+		p.continueRun(slots)
+	case p.isRunDue(times, slots):
 		p.beginRun()
 		return true
-	}
-	if times == nil || p.Service.GetJobStatus().GetLastExecution() != nil {
+	case !tasks.BetweenRuns(p.Service):
 		p.continueRun(slots)
+		p.endRunIfDone(slots)
 	}
 	p.prunePreviousRuns(slots)
 	return false
@@ -38,7 +46,13 @@ func (p *planner) continueRun(slots []taskSlot) {
 	}
 	for i := range slots {
 		slot := &slots[i]
-		if slot.hasActiveTask() || free > 0 {
+		switch {
+		case p.waitsWithOldSpec(slot):
+			p.stopSurplus(slot)
+			p.stop(slot, slot.current)
+			p.place(slot)
+			continue
+		case slot.hasActiveTask() || free > 0:
 			p.reconcileSlot(slot)
 		}
 		if slot.hasNewTask() {
@@ -50,20 +64,30 @@ func (p *planner) continueRun(slots []taskSlot) {
 	}
 }
 
+// waitsWithOldSpec reports whether the task of a slot is outdated, and has no node or may not start yet. It
+// could wait forever, for example with a mistyped constraint, and all later runs with it.
+func (p *planner) waitsWithOldSpec(slot *taskSlot) bool {
+	if slot.phase != upToDate || !slot.acceptsTasks() {
+		return false
+	}
+	t := slot.current
+	isWaiting := !tasks.WasAssigned(t) || t.GetDesiredState() < swarmv1.TaskState_RUNNING
+	return isWaiting && !tasks.UpToDate(p.Service, t)
+}
+
 // isRunDue reports whether the next scheduled run of a job should begin now.
 func (p *planner) isRunDue(times *skeplabel.JobSchedule, slots []taskSlot) bool {
-	after := p.Service.GetMeta().GetCreatedAt().AsTime()
-	if last := p.Service.GetJobStatus().GetLastExecution(); last != nil {
-		after = last.AsTime()
-		if !times.Replace {
-			end, over := p.runEnd(slots)
-			if !over {
-				return false // the job is reconciled again when its tasks end
-			}
-			after = later(after, end)
+	status := p.Service.GetJobStatus()
+	after := cmp.Or(status.GetLastExecution(), p.Service.GetMeta().GetCreatedAt()).AsTime()
+	after = later(after, status.GetScheduleChangedAt().AsTime())
+	if !times.Replace && status.GetLastExecution() != nil {
+		end, over := p.runEnd(slots)
+		if !over {
+			return false // the job is reconciled again when its tasks end
 		}
+		after = later(after, end)
 	}
-	if after.After(p.Now.Add(maxClockSkew)) {
+	if after.After(p.Now.Add(maxScheduleSkew)) {
 		return true // stored by a leader with a wrong clock; waiting for it could take years
 	}
 	return !p.mustWaitUntil(times.Next(after, p.Now))
@@ -71,28 +95,64 @@ func (p *planner) isRunDue(times *skeplabel.JobSchedule, slots []taskSlot) bool 
 
 // runEnd returns when the last task of the current run ended, and false if the run is not over.
 func (p *planner) runEnd(slots []taskSlot) (end time.Time, over bool) {
+	if stored := p.Service.GetJobStatus().GetEndedAt(); stored != nil {
+		return stored.AsTime(), true
+	}
 	for i := range slots {
 		if !p.isOver(&slots[i]) {
 			return time.Time{}, false
 		}
 		for _, t := range slots[i].tasks {
 			if tasks.Ended(t) {
-				end = later(end, stateSince(t))
+				end = later(end, endOf(t))
 			}
 		}
 	}
 	return end, true
 }
 
-// isOver reports whether a job need not wait for a slot any longer.
-func (p *planner) isOver(slot *taskSlot) bool {
+// endOf returns when a task ended. Its node's clock counts if it is earlier than the managers': without a leader
+// the report arrives late, and the runs that were due meanwhile would seem to overlap with the task.
+func endOf(t *swarmv1.Task) time.Time {
+	if reported := t.GetStatus().GetTimestamp(); reported != nil && reported.AsTime().Before(stateSince(t)) {
+		return reported.AsTime()
+	}
+	return stateSince(t)
+}
+
+// endRunIfDone stores the end of a scheduled run, so that updates and new nodes wait for the next one. A run
+// stays open for nodes that are down or paused.
+func (p *planner) endRunIfDone(slots []taskSlot) {
+	for i := range slots {
+		if !p.isDone(&slots[i]) {
+			return
+		}
+	}
+	if len(slots) == 0 {
+		return
+	}
+	end, _ := p.runEnd(slots)
+	status := swarmv1.Shallow(p.Service.GetJobStatus())
+	status.EndedAt = timestamppb.New(later(end, status.GetLastExecution().AsTime()))
+	p.plan.Service = swarmv1.Shallow(p.Service)
+	p.plan.Service.JobStatus = status
+}
+
+// isDone reports whether a slot of a job has succeeded, or has failed and gets no other attempt.
+func (p *planner) isDone(slot *taskSlot) bool {
 	switch slot.phase {
-	case complete, unavailable:
-		return true
+	case complete:
+		return !slot.hasActiveTask()
 	case ended:
 		return !p.mayRestart(slot, slot.last)
 	}
-	return p.global && tasks.NodeDown(slot.node)
+	return false
+}
+
+// isOver reports whether a job need not wait for a slot any longer.
+func (p *planner) isOver(slot *taskSlot) bool {
+	isAway := slot.phase == unavailable || p.global && tasks.NodeDown(slot.node)
+	return isAway || slot.phase == complete || p.isDone(slot)
 }
 
 // beginRun begins the next run. Its time is stored with the service, so that a new leader does not begin
