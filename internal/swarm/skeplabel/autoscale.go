@@ -28,6 +28,29 @@ func AutoscaleOf(spec *swarmv1.ServiceSpec) *ScalingPolicy {
 	return valueOf(spec.GetAnnotations(), Autoscale, parseAutoscale)
 }
 
+// KeepReplicas returns the spec that replaces old in an update or rollback. If both have a scaling policy, it has
+// the replicas of old. They are always within its own policy. old is nil for a new service.
+func KeepReplicas(spec, old *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
+	p := AutoscaleOf(spec)
+	if p == nil {
+		return spec
+	}
+	if AutoscaleOf(old) == nil {
+		old = spec
+	}
+	return WithReplicas(spec, p.Clamp(old.GetReplicated().GetReplicas()))
+}
+
+// WithReplicas returns a spec with n replicas. It does not modify its argument.
+func WithReplicas(spec *swarmv1.ServiceSpec, n uint64) *swarmv1.ServiceSpec {
+	if spec.GetReplicated().GetReplicas() == n {
+		return spec
+	}
+	spec = swarmv1.Shallow(spec)
+	spec.Mode = &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: n}}
+	return spec
+}
+
 // parseAutoscale parses a value such as "2-10 cpu=70%".
 func parseAutoscale(text string) (*ScalingPolicy, error) {
 	p := &ScalingPolicy{}

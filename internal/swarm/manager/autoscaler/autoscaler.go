@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,8 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -112,43 +111,44 @@ func (a *Autoscaler) scale(
 	replicas := s.GetSpec().GetReplicated().GetReplicas()
 	to, why := p.Clamp(replicas), "outside of the range "+s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Autoscale]
 	if to == replicas {
-		warm := a.warmTasks(s)
-		if warm == nil {
-			return nil // some tasks start or have failed, or it is being updated
-		}
-		cpu, memory, ok := a.measure(ctx, warm, samples)
+		c := takeCensus(s, a.cfg.Store.View().Tasks.ByService(s.GetId()), time.Now())
+		cpu, memory, ok := a.measure(ctx, s, c.sample(), samples)
 		if !ok {
 			return nil
 		}
-		task := s.GetSpec().GetTask()
-		cpu, memory = cpu/cpusOf(task), memory/max(1, float64(skeplabel.MemoryBase(task)))
-		to = h.decide(p, time.Now(), replicas, max(ratio(cpu, p.CPU), ratio(memory, p.Memory)))
+		use := max(ratio(cpu, p.CPU), ratio(memory, p.Memory))
+		to = h.decide(p, time.Now(), replicas, c.recommend(use))
 		why = reason(p, cpu, memory)
+		if c.broken > 0 {
+			why += fmt.Sprintf("; %d of the replicas failed or cannot start", c.broken)
+		}
 	}
 	if to == replicas {
 		return nil
 	}
-	message := fmt.Sprintf("scaled from %d to %d replicas: %s", replicas, to, why)
-	a.cfg.Logger.Info("service "+message, "service", s.GetSpec().GetAnnotations().GetName())
-	return a.cfg.Store.Update(ctx, func(tx *store.Tx) error {
-		now := tx.Services.Get(s.GetId())
-		if now.GetSpec() != s.GetSpec() {
-			return nil // it was updated meanwhile
-		}
-		service, stamp := store.Copy(now), timestamppb.Now()
-		service.Spec = withReplicas(now.GetSpec(), to)
-		if skeplabel.AutoscaleOf(now.GetPreviousSpec()) != nil { // a rollback must not undo this
-			service.PreviousSpec = withReplicas(now.GetPreviousSpec(), to)
-		}
-		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_COMPLETED, StartedAt: stamp, CompletedAt: stamp, Message: message}
-		return tx.Update(service)
-	})
+	return a.setReplicas(ctx, s, to, why)
 }
 
-func withReplicas(spec *swarmv1.ServiceSpec, n uint64) *swarmv1.ServiceSpec {
-	spec = swarmv1.Shallow(spec)
-	spec.Mode = &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: n}}
-	return spec
+// setReplicas stores a number of replicas and the reason for it, unless the service was updated meanwhile. The
+// status of its update, its previous spec and the versions of its specs belong to updates, and stay as they are.
+func (a *Autoscaler) setReplicas(ctx context.Context, s *swarmv1.Service, to uint64, why string) error {
+	message := extension.ScalingMessage(s.GetSpec().GetReplicated().GetReplicas(), to, why)
+	var changed bool
+	err := a.cfg.Store.Update(ctx, func(tx *store.Tx) error {
+		stored := tx.Services.Get(s.GetId())
+		changed = stored.GetSpec() == s.GetSpec()
+		if !changed {
+			return nil
+		}
+		service := store.Copy(stored)
+		service.Spec = skeplabel.WithReplicas(stored.GetSpec(), to)
+		service.LastScaling = &swarmv1.Scaling{At: timestamppb.Now(), Message: message}
+		return tx.Update(service)
+	})
+	if err == nil && changed {
+		a.cfg.Logger.Info("service "+message, "service", s.GetSpec().GetAnnotations().GetName())
+	}
+	return err
 }
 
 func ratio(use, wanted float64) float64 {
@@ -171,32 +171,11 @@ func reason(p *skeplabel.ScalingPolicy, cpu, memory float64) string {
 	return strings.Join(parts, "; ")
 }
 
-// warmTasks returns tasks of a service to measure. It returns nil unless all replicas have run for some
-// time: the use says little before.
-func (a *Autoscaler) warmTasks(s *swarmv1.Service) (warm []*swarmv1.Task) {
-	switch s.GetUpdateStatus().GetState() {
-	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
-		return nil
-	}
-	for t := range a.cfg.Store.View().Tasks.ByService(s.GetId()) {
-		if !tasks.Wanted(t) {
-			continue
-		}
-		if t.GetStatus().GetState() != swarmv1.TaskState_RUNNING || time.Since(t.GetStatus().GetAppliedAt().AsTime()) < warmUp {
-			return nil
-		}
-		warm = append(warm, t)
-	}
-	if uint64(len(warm)) != s.GetSpec().GetReplicated().GetReplicas() {
-		return nil
-	}
-	slices.SortFunc(warm, func(a, b *swarmv1.Task) int { return strings.Compare(a.GetId(), b.GetId()) }) // IDs are random
-	return warm[:min(len(warm), maxMeasured)]
-}
-
-// measure returns the mean use of tasks since their last measurement, in processors and bytes. It
+// measure returns the mean use of tasks since their last measurement, as shares of what each may use. It
 // returns false if too few of them can be compared.
-func (a *Autoscaler) measure(ctx context.Context, warm []*swarmv1.Task, samples map[string]sample) (cpu, memory float64, ok bool) {
+func (a *Autoscaler) measure(
+	ctx context.Context, s *swarmv1.Service, warm []*swarmv1.Task, samples map[string]sample,
+) (cpu, memory float64, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var mu sync.Mutex // guards what follows, and samples
@@ -217,8 +196,10 @@ func (a *Autoscaler) measure(ctx context.Context, warm []*swarmv1.Task, samples 
 			}
 			samples[t.GetId()] = sample{now, used.CPU}
 			if last, known := a.samples[t.GetId()]; known && used.CPU >= last.cpu {
-				cpu += float64(used.CPU-last.cpu) / float64(now.Sub(last.at))
-				memory += float64(used.Memory)
+				// During an update, a task may have other limits than its service.
+				base := cmp.Or(skeplabel.MemoryBase(t.GetSpec()), skeplabel.MemoryBase(s.GetSpec().GetTask()), 1)
+				cpu += float64(used.CPU-last.cpu) / float64(now.Sub(last.at)) / cpusOf(t.GetSpec())
+				memory += float64(max(used.Memory, 0)) / float64(base)
 				measured++
 			}
 		})

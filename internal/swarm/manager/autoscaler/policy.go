@@ -1,7 +1,6 @@
 package autoscaler
 
 import (
-	"math"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -38,16 +37,11 @@ type recommendation struct {
 	replicas uint64
 }
 
-// decide returns how many replicas a service gets, from its present number and the use of its tasks: 1 is
-// the wanted use. The number at most doubles in one step. It falls only to what was right for the whole
-// time of fewerAfter.
-func (h *history) decide(p *skeplabel.ScalingPolicy, now time.Time, replicas uint64, use float64) uint64 {
+// decide returns how many replicas a service gets, from its present number and the one that is right now. The
+// number falls only to what was right for the whole time of fewerAfter.
+func (h *history) decide(p *skeplabel.ScalingPolicy, now time.Time, replicas, want uint64) uint64 {
 	if len(h.right) == 0 || now.Sub(h.right[len(h.right)-1].at) > maxGap {
 		h.since = now
-	}
-	want := replicas
-	if math.Abs(use-1) > tolerance {
-		want = uint64(math.Ceil(float64(replicas) * min(use, 2)))
 	}
 	want = p.Clamp(want)
 	kept := h.right[:0]

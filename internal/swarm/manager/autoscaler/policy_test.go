@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -12,19 +13,17 @@ func TestDecide(t *testing.T) {
 	var h history
 	now := time.Unix(1e9, 0)
 	for i, step := range []struct {
-		minutes  int // with this use, measured each minute
+		minutes  int // with this recommendation, once each minute
 		replicas uint64
-		use      float64
+		right    uint64
 		want     uint64 // at the end
 	}{
-		{0, 3, 1, 3},
-		{0, 3, 1.09, 3}, // within the tolerance
-		{0, 3, 1.3, 4},
-		{0, 4, 9, 8},  // at most twice as many
-		{0, 8, 9, 10}, // at most the maximum
-		{4, 10, 0.5, 10},
-		{1, 10, 0.1, 5}, // 5 were right all the time since the peak
-		{4, 5, 0.01, 2}, // at least the minimum
+		{0, 3, 3, 3},
+		{0, 3, 4, 4},
+		{0, 8, 16, 10}, // at most the maximum
+		{4, 10, 5, 10},
+		{1, 10, 1, 5}, // 5 were right all the time since the peak
+		{4, 5, 1, 2},  // at least the minimum
 		{0, 1, 1, 2},
 	} {
 		got := uint64(0)
@@ -32,10 +31,22 @@ func TestDecide(t *testing.T) {
 			if minute > 0 {
 				now = now.Add(time.Minute)
 			}
-			got = h.decide(p, now, step.replicas, step.use)
+			got = h.decide(p, now, step.replicas, step.right)
 		}
 		if got != step.want {
-			t.Errorf("step %d: %d replicas with a use of %g: got %d, want %d", i, step.replicas, step.use, got, step.want)
+			t.Errorf("step %d: %d replicas with a recommendation of %d: got %d, want %d", i, step.replicas, step.right, got, step.want)
+		}
+	}
+}
+
+func TestCPUsOf_prefersTheLimitToTheReservation(t *testing.T) {
+	for want, r := range map[float64]*swarmv1.ResourceRequirements{
+		2:   {Limits: &swarmv1.Resources{NanoCpus: 2e9}, Reservations: &swarmv1.Resources{NanoCpus: 5e8}},
+		0.5: {Reservations: &swarmv1.Resources{NanoCpus: 5e8}},
+		1:   nil,
+	} {
+		if got := cpusOf(&swarmv1.TaskSpec{Resources: r}); got != want {
+			t.Errorf("%v: got %g, want %g", r, got, want)
 		}
 	}
 }

@@ -67,10 +67,9 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 	}
 	service := &swarmv1.Service{
 		Id:          randomid.New(),
-		Spec:        copySpec(spec),
+		Spec:        skeplabel.KeepReplicas(copySpec(spec), nil),
 		SpecVersion: &swarmv1.Version{},
 	}
-	keepReplicas(service.GetSpec(), nil)
 	if tasks.IsJob(service) {
 		service.JobStatus = &swarmv1.JobStatus{JobIteration: &swarmv1.Version{}}
 		if skeplabel.ScheduleOf(service.GetSpec()) == nil {
@@ -123,20 +122,6 @@ func (s *Server) allowRunOptions(old, spec *swarmv1.ServiceSpec) error {
 		return status.Errorf(codes.PermissionDenied, "label %s: %v", skeplabel.Run, err)
 	}
 	return nil
-}
-
-// keepReplicas sets the replicas of a new spec if the swarm scales the service. A stack that is deployed
-// again must not undo that.
-func keepReplicas(spec, old *swarmv1.ServiceSpec) {
-	p := skeplabel.AutoscaleOf(spec)
-	if p == nil {
-		return
-	}
-	n := spec.GetReplicated().GetReplicas()
-	if skeplabel.AutoscaleOf(old) != nil {
-		n = old.GetReplicated().GetReplicas()
-	}
-	spec.GetReplicated().Replicas = p.Clamp(n)
 }
 
 // copySpec returns a copy of the spec to store. Old clients set networks on the service instead of

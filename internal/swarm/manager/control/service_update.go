@@ -55,12 +55,8 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		}
 		if tasks.IsJob(service) {
 			service.UpdateStatus = nil // jobs run again instead of being updated
-			if runsAgain(tx.View, old, service.GetSpec()) {
-				service.JobStatus = &swarmv1.JobStatus{
-					JobIteration:  &swarmv1.Version{Index: old.GetJobStatus().GetJobIteration().GetIndex() + 1},
-					LastExecution: timestamppb.Now(),
-				}
-			}
+			isRollback := req.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS
+			service.JobStatus = nextJobStatus(tx.View, old, service.GetSpec(), isRollback)
 		}
 		if needsNoAllocation(service) {
 			service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
@@ -82,13 +78,33 @@ func (s *Server) preventForbiddenRollback(service *swarmv1.Service) {
 	}
 }
 
-// runsAgain reports whether an update with a new spec runs a job again. One with a schedule waits for its
-// time, unless it is forced.
-func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
-	if skeplabel.ScheduleOf(spec) != nil {
-		return spec.GetTask().GetForceUpdate() != job.GetSpec().GetTask().GetForceUpdate()
+// nextJobStatus returns the status of a job that gets a new spec.
+func nextJobStatus(
+	view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec, isRollback bool,
+) *swarmv1.JobStatus {
+	status := job.GetJobStatus()
+	if runsAgain(view, job, spec, isRollback) {
+		return &swarmv1.JobStatus{
+			JobIteration:  &swarmv1.Version{Index: status.GetJobIteration().GetIndex() + 1},
+			LastExecution: timestamppb.Now(),
+		}
 	}
-	return job.GetJobStatus().GetLastExecution() == nil || !tasks.SameRun(job.GetSpec(), spec) || tasks.JobFailed(job, view.Tasks.ByService(job.GetId()))
+	schedule := func(s *swarmv1.ServiceSpec) string { return s.GetAnnotations().GetLabels()[skeplabel.Schedule] }
+	if schedule(spec) != schedule(job.GetSpec()) {
+		status = swarmv1.Shallow(cmp.Or(status, &swarmv1.JobStatus{}))
+		status.ScheduleChangedAt = timestamppb.Now()
+	}
+	return status
+}
+
+// runsAgain reports whether an update with a new spec runs a job again. One with a schedule waits for its
+// time, unless it is forced. A rollback, or a client that resets the counter, does not force it.
+func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec, isRollback bool) bool {
+	if skeplabel.ScheduleOf(spec) != nil {
+		return !isRollback && spec.GetTask().GetForceUpdate() > job.GetSpec().GetTask().GetForceUpdate()
+	}
+	return job.GetJobStatus().GetLastExecution() == nil || !tasks.SameRun(job.GetSpec(), spec) ||
+		tasks.JobFailed(job, view.Tasks.ByService(job.GetId()))
 }
 
 // replaceSpec replaces the spec of a service. If the new spec has the same effect, for example
@@ -105,7 +121,7 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	if err := resolveNetworks(view, spec); err != nil {
 		return err
 	}
-	keepReplicas(spec, service.GetSpec())
+	spec = skeplabel.KeepReplicas(spec, service.GetSpec())
 	keepResolvedImage(spec, service.GetSpec())
 	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
 	same := tasks.SameSpec(spec, old)
@@ -114,6 +130,9 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	}
 	if !same || state != swarmv1.UpdateStatus_UPDATING && state != swarmv1.UpdateStatus_ROLLBACK_STARTED {
 		service.UpdateStatus = nil
+	}
+	if !same || state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED {
+		service.LastScaling = nil // clients would take it for the end of the update that begins now
 	}
 	if !same || !proto.Equal(spec.GetTask().GetContainer().GetPullOptions(), old.GetTask().GetContainer().GetPullOptions()) {
 		// Tasks that are not prepared yet need the new credentials.
@@ -141,7 +160,8 @@ func rollBack(service *swarmv1.Service) error {
 	if service.GetPreviousSpec() == nil {
 		return unmet("service %s does not have a previous spec", service.GetId())
 	}
-	service.Spec, service.PreviousSpec = service.GetPreviousSpec(), service.GetSpec()
+	spec := service.GetSpec()
+	service.Spec, service.PreviousSpec = skeplabel.KeepReplicas(service.GetPreviousSpec(), spec), spec
 	service.SpecVersion, service.PreviousSpecVersion = service.GetPreviousSpecVersion(), service.GetSpecVersion()
 	service.UpdateStatus = &swarmv1.UpdateStatus{
 		State: swarmv1.UpdateStatus_ROLLBACK_STARTED, StartedAt: timestamppb.Now(), Message: "manually requested rollback",

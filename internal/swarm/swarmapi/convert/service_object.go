@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 func Service(s *swarmv1.Service) api.Service {
@@ -15,7 +16,7 @@ func Service(s *swarmv1.Service) api.Service {
 		previous := serviceSpecOf(s.GetPreviousSpec())
 		out.PreviousSpec = &previous
 	}
-	if u := s.GetUpdateStatus(); u != nil {
+	if u := extension.ShownUpdateStatus(s); u != nil {
 		out.UpdateStatus = &api.UpdateStatus{
 			State: api.UpdateState(EnumName(u.GetState())), Message: u.GetMessage(),
 			StartedAt: optionalTimeOf(u.GetStartedAt()), CompletedAt: optionalTimeOf(u.GetCompletedAt()),
