@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 const (
@@ -160,7 +161,7 @@ func (p *planner) failUpdate(failed *swarmv1.Task) (rolledBack bool) {
 	case p.update.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK && p.Service.GetPreviousSpec() != nil:
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back"+because)
 		s := p.plan.Service
-		s.Spec, s.SpecVersion = s.GetPreviousSpec(), s.GetPreviousSpecVersion()
+		s.Spec, s.SpecVersion = skeplabel.KeepReplicas(s.GetPreviousSpec(), s.GetSpec()), s.GetPreviousSpecVersion()
 		s.PreviousSpec, s.PreviousSpecVersion = nil, nil
 		return true
 	default:
