@@ -159,7 +159,9 @@ func TestCountServices_wantsTasksOfAScheduledJobOnlyWhenItIsDue(t *testing.T) {
 		create(t, s, job)
 		if c.failed {
 			status := &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
-			create(t, s, &swarmv1.Task{Id: "t", ServiceId: "job", DesiredState: swarmv1.TaskState_SHUTDOWN, Status: status})
+			create(t, s, &swarmv1.Task{
+				Id: "t", ServiceId: "job", DesiredState: swarmv1.TaskState_SHUTDOWN, Status: status,
+			})
 		}
 		if got := count(s.View(), now.AsTime()).EachService[0].Desired; got != c.want {
 			t.Errorf("%s: got %d desired tasks, want %d", c.name, got, c.want)

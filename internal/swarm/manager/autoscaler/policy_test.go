@@ -34,7 +34,7 @@ func TestDecide(t *testing.T) {
 			got = h.decide(p, now, step.replicas, step.right)
 		}
 		if got != step.want {
-			t.Errorf("step %d: %d replicas with a recommendation of %d: got %d, want %d", i, step.replicas, step.right, got, step.want)
+			t.Errorf("step %d, %+v: got %d replicas", i, step, got)
 		}
 	}
 }
