@@ -136,7 +136,7 @@ func TestNetworkState_itemsAreComplete(t *testing.T) {
 		{"a service", red.items["web"], &skepv1.Balanced{Drain: new(""), Id: "web", Name: "web-name", Addresses: [][]byte{{10, 0, 1, 2}}, Aliases: also}},
 		{"a service without an address", red.items["db"], &skepv1.Balanced{Drain: new(""), Id: "db", Name: "db-name", Aliases: also}},
 		{"a service that publishes ports", mesh.items["web"], &skepv1.Balanced{
-			Id: "web", Name: "web-name", Addresses: [][]byte{{10, 0, 1, 2}}, Aliases: also, Way: "local",
+			Id: "web", Name: "web-name", Addresses: [][]byte{{10, 0, 1, 2}}, Aliases: also, Way: "local", Drain: new(""),
 			Ports: []*skepv1.Published{{Protocol: "udp", Published: 8080, Target: 80}},
 		}},
 		{"a node", red.items["n1"], &skepv1.Host{
