@@ -6,6 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -33,6 +34,9 @@ func (p *planner) previousPlanner() *planner {
 func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 	if previous == nil || slot.current != nil {
 		return false
+	}
+	if len(slot.tasks) == 0 { // the autoscaler has added it
+		return !p.global && localvolume.OwnVolume(p.Service) == ""
 	}
 	isOld := func(t *swarmv1.Task) bool {
 		earlier := t.GetSpecVersion().GetIndex() < previous.Service.GetSpecVersion().GetIndex()

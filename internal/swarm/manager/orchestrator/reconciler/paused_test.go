@@ -6,6 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // pausedSwarm returns a service with one running task on a, and an update that has paused because its task on b
@@ -204,4 +205,28 @@ func TestPaused_costsNoFurtherReplicaWhenItIsResumed(t *testing.T) {
 		w.work()
 	}
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "")
+}
+
+func TestPaused_scalesWithThePreviousVersion(t *testing.T) {
+	w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1, Delay: seconds(60)}), "a", "b", "c")
+	w.work()
+	w.updateSpec(newImage)
+	w.work()
+	w.report(w.of(1), stateFailed)
+	w.pass(10 * time.Second)
+	w.work() // the new version runs in slot 1 now
+	for _, replicas := range []uint64{4, 3} {
+		w.service.Spec = skeplabel.WithReplicas(w.service.GetSpec(), replicas) // as the autoscaler does
+		w.work()
+		w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+		previous := 0
+		for _, task := range w.tasks {
+			if tasks.Serves(task) && task.GetSpec() == w.service.GetPreviousSpec().GetTask() {
+				previous++
+			}
+		}
+		if previous != 3 {
+			t.Fatalf("%d of %d replicas have the previous version, want 3:\n%s", previous, replicas, w)
+		}
+	}
 }

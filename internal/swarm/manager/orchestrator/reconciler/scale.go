@@ -116,13 +116,13 @@ func (p *planner) scaleDown(slots []taskSlot, want int) []taskSlot {
 	return p.removeLeastUseful(slots, want)
 }
 
-// removeLeastUseful removes surplus slots: first those without a running task, then those on the nodes with
-// the most tasks of the service.
+// removeLeastUseful removes surplus slots: first the idlest ones, then those on the nodes with the
+// most tasks of the service.
 func (p *planner) removeLeastUseful(slots []taskSlot, want int) []taskSlot {
 	order := make([]rankedSlot, len(slots)) // the first ones stay
 	for i := range slots {
 		slot := &slots[i]
-		order[i] = rankedSlot{slot: slot, idleness: slot.idleness()}
+		order[i] = rankedSlot{slot: slot, idleness: p.idleness(slot)}
 		if slot.hasActiveTask() {
 			order[i].node = p.Nodes.Get(cmp.Or(slot.current, slot.old).GetNodeId())
 		}
@@ -152,15 +152,18 @@ type rankedSlot struct {
 	position int // within its group; see interleave
 }
 
-// idleness returns 0 for a slot with a running task, 1 with a starting task, and 2 with neither.
-func (slot *taskSlot) idleness() int {
+// idleness ranks a slot by how little it does for its service: 0 if it has a task that serves.
+func (p *planner) idleness(slot *taskSlot) int {
+	hasFailedVersion := p.update.paused && slot.old == nil
 	switch {
-	case slot.hasRunningTask():
+	case (tasks.Serves(slot.current) || tasks.Serves(slot.old)) && !hasFailedVersion:
 		return 0
-	case slot.hasActiveTask():
+	case slot.hasRunningTask():
 		return 1
+	case slot.hasActiveTask():
+		return 2
 	}
-	return 2
+	return 3
 }
 
 // interleave orders slots of equal idleness round-robin over groups of nodes: the first slot of each group,
