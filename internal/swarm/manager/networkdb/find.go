@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 // Find returns a network that containers can be attached to manually. Its errors have Docker's
@@ -18,11 +17,11 @@ func (s *Server) Find(ctx context.Context, r *skepv1.FindRequest) (*skepv1.FindR
 	}
 	n := s.cfg.Store.View().Networks.Find(r.GetName())
 	switch {
-	case n == nil || !swarmv1.SpansNodes(n.GetSpec()):
+	case n == nil:
 		return nil, status.Errorf(codes.NotFound, "network %s not found", r.GetName())
 	case !n.GetSpec().GetAttachable():
 		return nil, status.Errorf(codes.PermissionDenied, "network %s not manually attachable", r.GetName())
-	case !allocated(n):
+	case n.GetDriverState().GetName() == "":
 		return nil, status.Errorf(codes.Unavailable, "network %s has no subnet yet", r.GetName())
 	}
 	return &skepv1.FindResponse{Network: n}, nil

@@ -2,6 +2,7 @@ package networkdb
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -190,12 +191,13 @@ func TestFind(t *testing.T) {
 		says string
 	}{
 		{"red", codes.OK, ""}, {"red-name", codes.OK, ""},
-		{"re", codes.NotFound, "network re not found"}, {"local", codes.NotFound, "network local not found"},
+		{"re", codes.NotFound, "network re not found"}, {"local", codes.OK, ""},
 		{"blue", codes.PermissionDenied, "network blue not manually attachable"},
 		{"new", codes.Unavailable, "network new has no subnet yet"},
 	} {
 		r, err := m.api.Find(m.as("n1"), &skepv1.FindRequest{Name: c.name})
-		if s := status.Convert(err); s.Code() != c.code || s.Message() != c.says || err == nil && r.GetNetwork().GetId() != "red" {
+		id, _, _ := strings.Cut(c.name, "-")
+		if s := status.Convert(err); s.Code() != c.code || s.Message() != c.says || err == nil && r.GetNetwork().GetId() != id {
 			t.Errorf("%s: %v, %v", c.name, r, err)
 		}
 	}
