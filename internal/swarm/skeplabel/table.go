@@ -16,6 +16,7 @@ import (
 const (
 	After        = "skep.after"
 	Autoscale    = "skep.autoscale"
+	ConfigFrom   = "skep.config-from"
 	Drain        = "skep.drain"
 	Engine       = "skep.engine"
 	EngineLeaves = "skep.engine-leaves"
@@ -117,6 +118,8 @@ var table = []Label{
 	{"skep.image", OnContainer, "a name and two IDs",
 		"the image that was asked for, if the engine knows it by another name", nil},
 	{Network, OnNetwork, "the ID of a network of the swarm", "marks the engine's network that implements it", nil},
+	{ConfigFrom, OnNetwork, "the ID of a config-only network",
+		"the [source of its settings](networks.md#networks-of-the-machines) on this node", nil},
 	{FormerOf, OnContent, "the ID of a config or secret",
 		"marks its [former content](services.md#secrets-and-configs)", nil},
 	{EngineLeaves, OnNode, "the node ID of its engine",
