@@ -129,7 +129,7 @@ func swapSize(value string) (int64, error) {
 	return units.RAMInBytes(value)
 }
 
-var deviceClass = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*/[a-zA-Z0-9][a-zA-Z0-9_-]*=.+$`)
+var deviceClass = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*/[a-zA-Z0-9][a-zA-Z0-9._-]*=.+$`)
 
 // device parses HOST[:CONTAINER[:PERMISSIONS]], or a device's CDI name.
 func device(value string) (change, error) {

@@ -56,6 +56,7 @@ func TestParse_setsWhatDockerRunSets(t *testing.T) {
 		"--device /dev/kvm --shm-size 1g --pid host":                         `{"Devices":[{"PathOnHost":"/dev/kvm","PathInContainer":"/dev/kvm","CgroupPermissions":"rwm"}],"PidMode":"host","ShmSize":1073741824}`,
 		"--device=/dev/sda:/dev/xvda:r":                                      `{"Devices":[{"PathOnHost":"/dev/sda","PathInContainer":"/dev/xvda","CgroupPermissions":"r"}]}`,
 		"--device /dev/sda:rw":                                               `{"Devices":[{"PathOnHost":"/dev/sda","PathInContainer":"/dev/sda","CgroupPermissions":"rw"}]}`,
+		"--device a.com/b.c=all":                                             `{"DeviceRequests":[{"Driver":"cdi","Count":0,"DeviceIDs":["a.com/b.c=all"],"Capabilities":null,"Options":null}]}`,
 		"--device a.com/b=1 --device a.com/b=2":                              `{"DeviceRequests":[{"Driver":"cdi","Count":0,"DeviceIDs":["a.com/b=1","a.com/b=2"],"Capabilities":null,"Options":null}]}`,
 		`--device-cgroup-rule "c 189:* rwm"`:                                 `{"DeviceCgroupRules":["c 189:* rwm"]}`,
 		"--privileged":                                                       `{"Privileged":true}`,
