@@ -68,6 +68,8 @@ type Config struct {
 	// container is created on it there, and until release is called. An engine of a swarm
 	// knows only those networks of the swarm that it uses. Nil does nothing.
 	EnsureNetwork func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
+	// OwnNode returns the ID of this manager's node in a swarm. It may be nil.
+	OwnNode func() string
 	// OnRequest is passed to engine.Config.
 	OnRequest func(context.Context, *engine.Engine, *engine.Request, int, error)
 	// OnChange, if set, is called after the state or the inventory of an engine has changed. It must not block.
@@ -115,7 +117,9 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.Broker = events.New(c.Cluster)
 	c.Images = images.New(c.Cluster)
-	c.Networks = networks.New(c.Cluster, networks.Config{Attached: (*clusterObserver)(c).recordNetwork, Ensure: cfg.EnsureNetwork})
+	c.Networks = networks.New(c.Cluster, networks.Config{
+		Attached: (*clusterObserver)(c).recordNetwork, Ensure: cfg.EnsureNetwork, OwnNode: cfg.OwnNode,
+	})
 	c.Volumes = volumes.New(c.Cluster)
 	c.Builds = builds.New(c.Cluster, c.Networks)
 	c.Containers = containers.New(c.Cluster, c.Images, cfg.ListRefresh)

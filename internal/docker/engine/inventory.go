@@ -111,7 +111,9 @@ type Network struct {
 	Driver string
 	Scope  string // local, global or swarm
 	Labels map[string]string
-	Raw    json.RawMessage `json:"-"`
+	// ConfigOnly is set if it only holds settings for other networks.
+	ConfigOnly bool
+	Raw        json.RawMessage `json:"-"`
 }
 
 // Volume is a volume as an engine listed it.

@@ -18,6 +18,7 @@ type Swarm struct {
 	// Slots and Networks must not be changed while a cluster runs.
 	Slots    map[string][]state.Task // by each name of the tasks
 	Networks map[string]string       // names by ID
+	Configs  map[string]string       // names of config-only networks, by the name of a network
 	Managers []string                // besides n1
 	// Drained and ReadOnly are the names of such nodes.
 	Drained, ReadOnly string
@@ -109,6 +110,9 @@ func (s *Swarm) Network(ref string) (id, name string) {
 	}
 	return "", ""
 }
+
+// NetworkConfig implements state.Swarm.
+func (s *Swarm) NetworkConfig(ref string) string { return s.Configs[ref] }
 
 // SetVolume makes a volume the only one with a record.
 func (s *Swarm) SetVolume(name string, record *state.VolumeRecord) {

@@ -101,6 +101,9 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	if err := cr.readNetworks(r); err != nil {
 		return nil, err
 	}
+	if err := cr.restrictToNetworkConfigs(r); err != nil {
+		return nil, err
+	}
 	if err := cr.readVersionedFields(r); err != nil {
 		return nil, err
 	}
@@ -183,6 +186,21 @@ func (cr *Creator) readNetworks(r *Request) error {
 	if renamed {
 		rawjson.Must(networking.Set("EndpointsConfig", endpoints))
 		rawjson.Must(r.body.Set("NetworkingConfig", networking))
+	}
+	return nil
+}
+
+// restrictToNetworkConfigs restricts the container to engines that have the config-only networks which its
+// networks of the swarm need.
+func (cr *Creator) restrictToNetworkConfigs(r *Request) error {
+	for _, name := range r.networks {
+		config, on := cr.networks.FindConfig(name)
+		if config == "" {
+			continue
+		}
+		if err := r.Restrict(on, "the config-only network "+config+", which network "+name+" needs"); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -161,16 +161,24 @@ func (ns *Networks) attach(ctx context.Context, to *engine.Engine, n *Network, o
 	return err
 }
 
-// RemoveNetwork removes a network from its engine.
+// RemoveNetwork removes a network from its engine. In a swarm, the name of a config-only network stands for those
+// of all nodes.
 func (ns *Networks) RemoveNetwork(ctx context.Context, ref string) error {
 	found := findNetworks(ns.All(), ref)
 	if len(found) > 1 && isBuiltin(found[0].Name) {
 		return state.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be removed", found[0].Name)
 	}
+	if ns.sameConfig(found) {
+		return ns.removeConfigs(ctx, found)
+	}
 	n, err := uniqueNetwork(found, ref)
 	if err != nil {
 		return err
 	}
+	return ns.remove(ctx, n)
+}
+
+func (ns *Networks) remove(ctx context.Context, n *Network) error {
 	on, err := n.answering()
 	if err != nil {
 		return err

@@ -95,6 +95,13 @@ func (ns *Networks) parseNetworkRequest(body []byte) (*networkRequest, error) {
 	if r.name != given {
 		rawjson.Must(o.Set("Name", r.name))
 	}
+	var configOnly bool
+	if _, err := o.Decode("ConfigOnly", &configOnly); err != nil {
+		return nil, state.Invalidf("invalid JSON: %v", err)
+	}
+	if configOnly && r.node == "" {
+		r.node = ns.ownNode() // its settings are those of this machine
+	}
 	return r, ns.resolveConfigFrom(r)
 }
 

@@ -26,7 +26,7 @@ func (ns *Networks) InspectNetwork(ctx context.Context, ref string, query url.Va
 	if scope := query.Get("scope"); scope != "" {
 		found = slices.DeleteFunc(found, func(n *Network) bool { return n.Scope != scope })
 	}
-	n, err := uniqueNetwork(joinBuiltin(found), ref)
+	n, err := uniqueNetwork(joinBuiltin(ns.preferOwnConfig(found)), ref)
 	if err != nil {
 		return nil, err
 	}

@@ -24,6 +24,8 @@ type Swarm interface {
 	Tasks(ref string) []Task
 	// Network returns the swarm's network with this ID or name, or empty strings.
 	Network(ref string) (id, name string)
+	// NetworkConfig returns the name of the config-only network that the swarm's network ref needs, or "".
+	NetworkConfig(ref string) string
 	// Volume returns the record of a local volume, or nil if nothing stored restricts its containers.
 	Volume(name string) *VolumeRecord
 	// NeededVolumes returns the names of the volumes that a prune must keep on a node, because services or

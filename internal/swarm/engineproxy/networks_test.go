@@ -201,6 +201,10 @@ func TestNetworks_returnsDockersErrors(t *testing.T) {
 		{`{"Name":"x","Driver":"overlay","IPAM":{"Config":[{"Subnet":"ten"}]}}`, 400, "invalid subnet ten"},
 		{`{"Name":"x","Driver":"weave","Scope":"swarm"}`, 501, "network driver weave is not for networks of a swarm"},
 		{`{"Name":"x","Driver":"overlay","ConfigOnly":true}`, 400, "only holds a configuration"},
+		{`{"Name":"x","Driver":"overlay","ConfigFrom":{"Network":"c"}}`, 400, "create it without --config-from"},
+		{`{"Name":"x","Driver":"ipvlan","Scope":"swarm","ConfigFrom":{"Network":"n1/c"}}`, 400, "give the name alone"},
+		{`{"Name":"x","Driver":"ipvlan","Scope":"swarm","ConfigFrom":{"Network":"c"},"EnableIPv6":true}`,
+			400, "set them in c"},
 		{`{"Name":7,"Driver":"overlay"}`, 201, `{"Name":7`}, // the engine returns the error
 	} {
 		s.wants("POST", "/networks/create", c.body, c.status, c.sentence)

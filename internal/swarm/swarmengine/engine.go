@@ -80,7 +80,7 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	inventories := newInventories(func(address string) *engine.Engine { return e.cluster.EngineAt(address) })
 	e.cluster, err = multiengine.New(multiengine.Config{
 		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,
-		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork,
+		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork, OwnNode: func() string { return n.Local().NodeID },
 		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log), OnChange: inventories.markChanged,
 		// Only the leader reschedules containers of failed nodes.
 		Term: func(ctx context.Context) (context.Context, bool) { return ctx, e.node.Leads() },

@@ -59,6 +59,12 @@ func (s *State) Network(ref string) (id, name string) {
 	return id, name
 }
 
+// NetworkConfig implements state.Swarm.
+func (s *State) NetworkConfig(ref string) string {
+	id, _ := s.Network(ref)
+	return s.view().Networks.Get(id).GetSpec().GetNetwork()
+}
+
 // Tasks implements state.Swarm. Of a slot, it returns only the task that runs and is meant to, if
 // there is one; otherwise all, the newest first.
 func (s *State) Tasks(ref string) (found []state.Task) {

@@ -10,12 +10,14 @@ import (
 
 // Network is a network of an engine.
 type Network struct {
-	ID       string // generated if empty
-	Name     string
-	Driver   string // default bridge
-	Scope    string // default local
-	Internal bool
-	Labels   map[string]string
+	ID         string // generated if empty
+	Name       string
+	Driver     string // default bridge
+	Scope      string // default local
+	Internal   bool
+	Labels     map[string]string
+	ConfigOnly bool
+	Options    map[string]string
 
 	created time.Time
 }
@@ -28,7 +30,7 @@ func (n *Network) entry() map[string]any {
 		"Id": n.ID, "Name": n.Name, "Driver": n.Driver, "Scope": n.Scope, "Created": n.created.Format(time.RFC3339Nano),
 		"EnableIPv6": false, "Internal": n.Internal, "Attachable": false, "Ingress": false,
 		"IPAM":    map[string]any{"Driver": "default", "Options": nil, "Config": []any{}},
-		"Options": map[string]string{}, "Labels": orEmpty(n.Labels),
+		"Options": orEmpty(n.Options), "Labels": orEmpty(n.Labels), "ConfigOnly": n.ConfigOnly,
 	}
 }
 

@@ -205,20 +205,30 @@ func (n *networks) tryEnsure(ctx context.Context, needed []*swarmv1.NetworkAttac
 // create creates a network unless it exists, and returns its name in the engine. An older network
 // of the same name is removed; create returns a busyError if that has to wait.
 func (n *networks) create(ctx context.Context, nw *swarmv1.Network) (string, error) {
+	config, err := n.findConfig(ctx, nw)
+	if err != nil {
+		return "", err
+	}
 	// Engines before API 1.44 would create a second one with the same name.
 	existing, err := n.engine.api().NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("name", nw.GetSpec().GetAnnotations().GetName())})
 	if err != nil {
 		return "", engineError(ctx, err)
 	}
 	for _, other := range existing.Items { // the filter also matches parts of names
-		if other.Labels[skeplabel.Network] == nw.GetId() {
+		if other.Labels[skeplabel.Network] != nw.GetId() {
+			continue
+		}
+		if config == nil || config.ID == other.Labels[skeplabel.ConfigFrom] {
 			return other.Name, nil // also if it was created while its tasks moved
+		}
+		if err := n.removeOutdated(ctx, other, config.Name); err != nil {
+			return "", err
 		}
 	}
 	name := engineNetworkName(nw, existing.Items)
 	for _, other := range existing.Items {
 		switch {
-		case other.Name != name:
+		case other.Name != name, other.Labels[skeplabel.Network] == nw.GetId():
 		case other.Labels[skeplabel.Network] == "":
 			return "", errdefs.ErrConflict.WithMessage(fmt.Sprintf("this node has another network %s: remove it, or rename the swarm's network", name))
 		default:
@@ -233,6 +243,11 @@ func (n *networks) create(ctx context.Context, nw *swarmv1.Network) (string, err
 	}
 	if err != nil {
 		return "", err
+	}
+	if config != nil {
+		if err := n.applyConfig(ctx, nw, config, &options); err != nil {
+			return "", err
+		}
 	}
 	if _, err := n.engine.api().NetworkCreate(ctx, name, options); err != nil {
 		return "", fmt.Errorf("network %s: %w", name, engineError(ctx, err))

@@ -3,6 +3,7 @@ package validate
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -51,7 +52,28 @@ func Network(spec *swarmv1.NetworkSpec) error {
 	if err := driver(spec); err != nil {
 		return err
 	}
+	if err := configFrom(spec); err != nil {
+		return err
+	}
 	return ipam(spec.GetIpam())
+}
+
+// configFrom refuses settings that the config-only networks of the nodes would override.
+func configFrom(spec *swarmv1.NetworkSpec) error {
+	settings := len(spec.GetIpam().GetConfigs()) + len(spec.GetIpam().GetDriver().GetOptions()) +
+		len(spec.GetDriverConfig().GetOptions())
+	switch {
+	case spec.GetNetwork() == "":
+		return nil
+	case swarmv1.SpansNodes(spec):
+		return invalid("an overlay network has the same settings on all nodes: create it without --config-from")
+	case strings.Contains(spec.GetNetwork(), "/"):
+		return invalid("--config-from %s: each node uses its own network, so give the name alone", spec.GetNetwork())
+	case settings > 0 || spec.GetIpv6Enabled():
+		return invalid("a network with --config-from has no addresses or options of its own: set them in %s on each node",
+			spec.GetNetwork())
+	}
+	return nil
 }
 
 func driver(spec *swarmv1.NetworkSpec) error {
