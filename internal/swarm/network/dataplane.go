@@ -161,6 +161,9 @@ func (p *DataPlane) SetPort(wish uint32) {
 	p.portOnce.Do(func() { close(p.portKnown) })
 }
 
+// SetEngineRoot sets the engine's data directory.
+func (p *DataPlane) SetEngineRoot(dir string) error { return p.driver.SetEngineRoot(dir) }
+
 // Follow applies the state that the managers send until ctx is done. It blocks until the port
 // is known: with another port, existing tunnels would be replaced.
 func (p *DataPlane) Follow(ctx context.Context, m Member) {

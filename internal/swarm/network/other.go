@@ -24,6 +24,7 @@ func New(Config) (*DataPlane, error) { return nil, errNotLinux }
 func (*DataPlane) Run(context.Context) error                            { return errNotLinux }
 func (*DataPlane) SetPort(uint32)                                       {}
 func (*DataPlane) Follow(context.Context, Member)                       {}
+func (*DataPlane) SetEngineRoot(string) error                           { return nil }
 func (*DataPlane) Leave()                                               {}
 func (*DataPlane) Warnings() []string                                   { return nil }
 func (*DataPlane) AwaitTasks(context.Context)                           {}

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 )
 
 // Config configures a Driver. Logger may be nil.
@@ -61,6 +62,10 @@ type Endpoint struct {
 	Network   string // the swarm's ID
 	Addresses []netip.Addr
 	Sandbox   string // path of the container's network namespace; "" before it has joined
+	// Hosts are the paths of the hosts files in which its address was corrected.
+	Hosts []string `json:",omitempty"`
+
+	joined time.Time
 }
 
 // Container is a container with its network namespace and endpoints.
@@ -79,6 +84,7 @@ type Driver struct {
 	networks   map[string]*Network  // by the engine's ID
 	ingress    *Network             // the one that this machine itself has joined; nil before SetIngress
 	endpoints  map[string]*Endpoint // by ID
+	engine     engineRecord
 	closed     bool
 	tunnelsSet bool       // SetTunnels has set the two addresses below; existing tunnels stay unchanged until then
 	tunnel     netip.Addr // local address of unencrypted tunnels

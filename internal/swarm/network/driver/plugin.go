@@ -107,9 +107,7 @@ func (d *Driver) handler() http.Handler {
 	handle(d, mux, "/NetworkDriver.DeleteEndpoint", d.deleteEndpoint)
 	handle(d, mux, "/NetworkDriver.Join", d.join)
 	handle(d, mux, "/NetworkDriver.Leave", d.leave)
-	handle(d, mux, "/NetworkDriver.EndpointOperInfo", func(context.Context, *empty) (any, error) {
-		return network.InfoResponse{Value: map[string]string{}}, nil
-	})
+	handle(d, mux, "/NetworkDriver.EndpointOperInfo", d.endpointInfo)
 	for _, path := range []string{"DiscoverNew", "DiscoverDelete", "ProgramExternalConnectivity", "RevokeExternalConnectivity"} {
 		handle(d, mux, "/NetworkDriver."+path, func(context.Context, *empty) (any, error) { return empty{}, nil })
 	}
@@ -308,7 +306,7 @@ func (d *Driver) addInterface(r *network.JoinRequest) (string, Container, error)
 	if err != nil {
 		return "", Container{}, err
 	}
-	e.Sandbox = r.SandboxKey
+	e.Sandbox, e.joined = r.SandboxKey, time.Now()
 	return name, d.container(e.Sandbox), d.saveEndpoints()
 }
 
@@ -330,6 +328,7 @@ func (d *Driver) removeInterface(endpoint string) {
 	}
 	sandbox := e.Sandbox
 	e.Sandbox = ""
+	d.removeFromHosts(e)
 	if err := d.saveEndpoints(); err != nil {
 		d.log.Warn("cannot store that a container has left a network; it is repeated at the next start", "err", err)
 	}

@@ -16,11 +16,15 @@ import (
 const (
 	networksFile  = "networks.json"
 	endpointsFile = "endpoints.json"
+	engineFile    = "engine.json"
 )
 
 // load reads the stored networks and endpoints. Endpoints are stored in memory only (RunDir):
 // they do not survive a reboot.
 func (d *Driver) load() error {
+	if text, err := os.ReadFile(filepath.Join(d.cfg.Dir, engineFile)); err == nil {
+		_ = json.Unmarshal(text, &d.engine) // SetEngineRoot replaces a damaged file
+	}
 	if err := read(filepath.Join(d.cfg.Dir, networksFile), &d.networks); err != nil {
 		return err
 	}

@@ -25,6 +25,26 @@ func (e *Executor) expect(t *swarmv1.Task) {
 	}
 }
 
+// engineRootTimeout limits the request for the engine's data directory, which delays its events.
+const engineRootTimeout = 10 * time.Second
+
+// setEngineRoot passes the engine's data directory to the carrier.
+func (e *Executor) setEngineRoot(ctx context.Context) {
+	if e.networks.carrier == nil {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, engineRootTimeout)
+	defer cancel()
+	found, err := e.engine.api().Info(limited, client.InfoOptions{})
+	if err == nil {
+		err = e.networks.carrier.SetEngineRoot(found.Info.DockerRootDir)
+	}
+	if err != nil && ctx.Err() == nil {
+		e.log.Warn("cannot find the engine's data directory; "+
+			"with Docker Engine 28, /etc/hosts of containers may have IPv4-mapped addresses", "err", err)
+	}
+}
+
 const (
 	// attachedCheckInterval is the interval between checks whether a user's container is still
 	// attached to its swarm network. The managers may know a new attachment before the container

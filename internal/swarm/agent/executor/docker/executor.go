@@ -56,6 +56,8 @@ type Carrier interface {
 	// SetPort sets the UDP port for traffic between nodes. It is called before the first task is
 	// prepared, and when the port changes.
 	SetPort(uint32)
+	// SetEngineRoot sets the engine's data directory. It is called whenever the engine has started.
+	SetEngineRoot(dir string) error
 	// Expect is called before a task's container starts to use the task's addresses, and Forget
 	// when it no longer uses them.
 	Expect(*swarmv1.Task)

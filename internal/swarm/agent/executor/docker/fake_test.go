@@ -165,6 +165,7 @@ func (carrier) Options(n *swarmv1.Network) (string, map[string]string, map[strin
 	return "carrier", map[string]string{"carries": n.GetId()}, map[string]string{"gives": n.GetId()}, nil
 }
 func (carrier) SetPort(uint32)                       {}
+func (carrier) SetEngineRoot(string) error           { return nil }
 func (carrier) Expect(*swarmv1.Task)                 {}
 func (carrier) Forget(string)                        {}
 func (carrier) Drain(context.Context, *swarmv1.Task) {}

@@ -125,6 +125,7 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	default:
 	}
 	e.watch.notifyAll(nil)
+	e.setEngineRoot(ctx)
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for {
