@@ -99,6 +99,26 @@ type HostConfig struct {
 	PortBindings map[string][]PortBinding // by "80/tcp"
 	VolumesFrom  []string
 	Links        []string
+
+	Devices        []struct{ PathOnHost string }
+	DeviceRequests []DeviceRequest
+}
+
+// DeviceRequest is a --gpus option, or --device options with CDI names.
+type DeviceRequest struct {
+	Driver       string
+	Count        int // -1 for all
+	DeviceIDs    []string
+	Capabilities [][]string
+}
+
+// DriverCDI is the driver of a DeviceRequest with CDI names.
+const DriverCDI = "cdi"
+
+// ForGPUs reports whether d is a --gpus option.
+func (d DeviceRequest) ForGPUs() bool {
+	gpu := slices.ContainsFunc(d.Capabilities, func(all []string) bool { return slices.Contains(all, "gpu") })
+	return d.Driver != DriverCDI && (gpu || d.Driver == "nvidia")
 }
 
 // PortBinding is a host address and port, or a range "8000-8010", or "".

@@ -19,6 +19,7 @@ type Swarm struct {
 	Slots    map[string][]state.Task // by each name of the tasks
 	Networks map[string]string       // names by ID
 	Configs  map[string]string       // names of config-only networks, by the name of a network
+	GPUs     map[string][]state.GPU  // by node
 	Managers []string                // besides n1
 	// Drained and ReadOnly are the names of such nodes.
 	Drained, ReadOnly string
@@ -28,6 +29,7 @@ type Swarm struct {
 	leaderless bool
 	removed    string // a node
 	volumes    map[string]*state.VolumeRecord
+	taskGPUs   map[string]map[string]string // by node
 	managers   []*multiengine.Cluster
 }
 
@@ -42,6 +44,7 @@ func (s *Swarm) Config(cfg multiengine.Config, engines ...*enginetest.Engine) mu
 				readOnly := e.Name() == s.ReadOnly
 				return &state.NodeAttributes{
 					ID: e.Name(), Name: e.Name(), ReadOnly: readOnly, Unschedulable: readOnly || e.Name() == s.Drained,
+					GPUs: s.GPUs[e.Name()],
 				}
 			}
 		}
@@ -113,6 +116,20 @@ func (s *Swarm) Network(ref string) (id, name string) {
 
 // NetworkConfig implements state.Swarm.
 func (s *Swarm) NetworkConfig(ref string) string { return s.Configs[ref] }
+
+// SetTaskGPU makes a GPU the only one that a task has.
+func (s *Swarm) SetTaskGPU(nodeID, gpu, task string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.taskGPUs = map[string]map[string]string{nodeID: {gpu: task}}
+}
+
+// TaskGPUs implements state.Swarm.
+func (s *Swarm) TaskGPUs(nodeID string) map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.taskGPUs[nodeID]
+}
 
 // SetVolume makes a volume the only one with a record.
 func (s *Swarm) SetVolume(name string, record *state.VolumeRecord) {

@@ -79,7 +79,7 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 		return nil, err
 	}
 	chosen := res.Engine
-	r.tried[chosen] = true
+	r.tried[chosen], r.reservation = true, res
 	shown := true // false if the container exists but is not in the index yet
 	defer func() { cr.cluster.ReleaseAfterCreate(res, shown) }()
 	answer, err := cr.createOn(ctx, chosen, r)
@@ -108,7 +108,7 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 		}
 		answer = withWarning(answer, err.Error())
 	}
-	answer = addVolumeWarnings(answer, r, chosen)
+	answer = cr.addGPUWarning(addVolumeWarnings(answer, r, chosen), r)
 	return cr.addSharesWarning(answer, r, chosen), nil
 }
 
@@ -137,7 +137,10 @@ func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request,
 		}
 		defer release()
 	}
-	sent := cr.BodyFor(e, r)
+	if err := cr.cluster.CheckGPUs(r.reservation, &r.Request); err != nil { // a pull may have taken minutes
+		return nil, err
+	}
+	sent := withGPUs(cr.BodyFor(e, r), r)
 	if image != r.image {
 		sent = sent.Clone()
 		rawjson.Must(sent.Set("Image", image))

@@ -37,6 +37,8 @@ type Request struct {
 	networks []string                     // that the engine may lack, but can get through EnsureNetwork
 	drivers  map[string]volumespec.Driver // as requested, by volume
 	body     *rawjson.Object
+	// reservation is that of the current attempt.
+	reservation *state.Reservation
 	// copyImage makes an engine that lacks the image get it from another engine instead of a
 	// registry.
 	copyImage bool
@@ -93,6 +95,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 		rawjson.Must(body.Set("Env", rest))
 	}
 	r.CPU, r.Memory = cr.cluster.Shares().Requested(&r.host), max(r.host.Memory, 0)
+	r.GPUs = state.RequestedGPUs(&r.host)
 	r.HostNetwork, r.Ports = state.RequestedPorts(&r.host, exposed)
 	r.PortsLater = rescheduledID == "" // skep itself starts rescheduled containers
 	if err := cr.readDependencies(r); err != nil {
@@ -110,6 +113,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	if err := cr.resolveVolumes(r); err != nil {
 		return nil, err
 	}
+	r.Allowed = r.Only
 	return r, r.readDataVolumes()
 }
 

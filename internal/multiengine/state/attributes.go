@@ -2,6 +2,7 @@ package state
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/placement"
@@ -15,6 +16,8 @@ type NodeAttributes struct {
 	IP string
 	// Labels are additional labels for constraints. They take precedence over the engine's own.
 	Labels map[string]string
+	// GPUs are those that the node reports by name.
+	GPUs []GPU
 	// Unschedulable engines get no new containers.
 	Unschedulable bool
 	// ReadOnly engines refuse all changes.
@@ -28,6 +31,7 @@ type NodeAttributes struct {
 type Resources struct {
 	CPU, Memory int64 // nano-CPUs and bytes
 	Ports       []placement.Port
+	GPUs        []GPU // of containers; for those of tasks, see Swarm.TaskGPUs
 }
 
 // addTo adds the labels and reserved resources to the scheduler's view of the engine.
@@ -124,6 +128,7 @@ func (c *Cluster) ReservedResources() map[string]Resources {
 				held.CPU += res.cpu
 				held.Memory += res.memory
 				held.Ports = append(held.Ports[:len(held.Ports):len(held.Ports)], res.workload.Ports...)
+				held.GPUs = slices.Concat(held.GPUs, res.GPUs.GPUs)
 			}
 		}
 		all[m.Address().String()] = held

@@ -43,8 +43,11 @@ type nodeCache struct {
 	own Resources
 }
 
-// reservedSize is the CPU and memory that a container reserves, in nano-CPUs and bytes.
-type reservedSize struct{ cpu, memory int64 }
+// reservedSize is the CPU and memory that a container reserves, in nano-CPUs and bytes, and its GPUs.
+type reservedSize struct {
+	cpu, memory int64
+	gpus        *GPURequest
+}
 
 // maxChanged is the number of changed containers above which all are read again.
 const maxChanged = 64
@@ -164,6 +167,9 @@ func (v *nodeCache) build(e *engine.Engine, at *NodeAttributes) *placement.Node 
 	for i, size := range v.sizes {
 		v.own.CPU += size.cpu
 		v.own.Memory += size.memory
+		if at != nil {
+			v.own.GPUs = append(v.own.GPUs, size.gpus.held(at.GPUs)...)
+		}
 		if v.swarm && !hasTaskLabel(v.workloads[i].Labels) {
 			v.own.Ports = append(v.own.Ports, v.workloads[i].Ports...)
 		}
@@ -200,7 +206,7 @@ func (v *nodeCache) readContainers(e *engine.Engine, processors int) {
 	for _, c := range fresh {
 		var size reservedSize
 		if !v.swarm || !hasTaskLabel(c.Labels) { // see NodeAttributes.Reserved
-			size = reservedSize{v.shares.reserved(&c.Host, processors), max(c.Host.Memory, 0)}
+			size = reservedSize{v.shares.reserved(&c.Host, processors), max(c.Host.Memory, 0), RequestedGPUs(&c.Host)}
 		}
 		v.workloads, v.sizes = append(v.workloads, workloadOf(c)), append(v.sizes, size)
 	}

@@ -13,8 +13,13 @@ import (
 type Request struct {
 	placement.Request
 	Labels map[string]string
+	// GPUs is nil if the container has no devices.
+	GPUs *GPURequest
 	// Only, if not nil, are the engines to choose from.
 	Only map[*engine.Engine]bool
+	// Allowed is Only as far as it follows from the user's request. Attempts to create the container narrow Only
+	// further, such as to the engines that have its image.
+	Allowed map[*engine.Engine]bool
 	// Volumes are the named volumes whose data may be on one engine only. The container is
 	// placed where the data is.
 	Volumes []string

@@ -17,6 +17,7 @@ import (
 // for a rename. Placement and name checks include it until the container is in the index.
 type Reservation struct {
 	Engine *engine.Engine // nil for a rename
+	GPUs   GPUChoice
 
 	name     string  // "" if the engine chooses the name
 	swarmID  string  // "" for a rename
@@ -94,12 +95,7 @@ func (c *Cluster) Reserve(r *Request) (*Reservation, error) {
 	if err != nil {
 		return nil, err
 	}
-	var chosen *Member
-	if r.Replaced != nil {
-		chosen, err = c.bestForReplacement(r.Replaced, only, &r.Request)
-	} else {
-		chosen, err = c.best(c.Config.Policy, only, &r.Request)
-	}
+	chosen, gpus, err := c.place(r, only)
 	if err != nil {
 		if because != "" {
 			err = fmt.Errorf("%w\n%s; %s", err, because, withoutDataHint)
@@ -109,10 +105,33 @@ func (c *Cluster) Reserve(r *Request) (*Reservation, error) {
 	res := &Reservation{
 		Engine: chosen.Engine, name: r.Name, swarmID: r.SwarmID, member: chosen,
 		workload: r.workload(), cpu: r.CPU, memory: r.Memory,
-		volumes: r.Volumes, since: time.Now(),
+		volumes: r.Volumes, since: time.Now(), GPUs: gpus,
 	}
 	c.reserve(res)
 	return res, nil
+}
+
+// place chooses an engine, among only or else all, and GPUs there; c.scheduling must be held.
+func (c *Cluster) place(r *Request, only map[*engine.Engine]bool) (chosen *Member, gpus GPUChoice, err error) {
+	choices, err := c.chooseGPUs(r, only)
+	if err != nil {
+		return nil, gpus, err
+	}
+	if choices != nil {
+		only = enginesOf(choices)
+	}
+	if r.Replaced != nil {
+		chosen, err = c.bestForReplacement(r.Replaced, only, &r.Request)
+	} else {
+		chosen, err = c.best(c.Config.Policy, only, &r.Request)
+	}
+	switch {
+	case choices == nil:
+		return chosen, GPUChoice{Unknown: c.InSwarm() && r.GPUs != nil && r.GPUs.asks(nil)}, err
+	case err != nil:
+		return nil, gpus, fmt.Errorf("%w\nonly nodes that have the requested GPUs free were considered", err)
+	}
+	return chosen, choices[chosen.Engine], nil
 }
 
 // bestForReplacement checks that the engine of the replaced container is suitable once that

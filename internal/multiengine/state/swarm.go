@@ -22,6 +22,8 @@ type Swarm interface {
 	// Tasks returns the tasks that ref names: a task's ID, the name of its container, or
 	// SERVICE.SLOT. The first one that has a container is meant.
 	Tasks(ref string) []Task
+	// TaskGPUs returns the names of the tasks that have GPUs of a node, by the names of these GPUs.
+	TaskGPUs(nodeID string) map[string]string
 	// Network returns the swarm's network with this ID or name, or empty strings.
 	Network(ref string) (id, name string)
 	// NetworkConfig returns the name of the config-only network that the swarm's network ref needs, or "".

@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/runoptions"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -95,11 +96,16 @@ func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
 	now := &engineEntry{held: m.Reserved, NodeAttributes: state.NodeAttributes{
 		ID: m.ID, Name: m.Name, IP: m.Addr, Labels: m.Labels, ReadOnly: readOnly, Unschedulable: readOnly || !m.Active,
 	}}
+	for _, r := range m.Generic {
+		if gpu := r.GetNamedResourceSpec(); runoptions.IsGPU(gpu.GetKind()) {
+			now.GPUs = append(now.GPUs, state.GPU{Kind: gpu.GetKind(), Name: gpu.GetValue()})
+		}
+	}
 	if before != nil && before.held == now.held {
 		now.Reserved = before.Reserved
 		sameNode := before.ID == now.ID && before.Name == now.Name && before.IP == now.IP
 		sameAccess := before.Unschedulable == now.Unschedulable && before.ReadOnly == now.ReadOnly
-		if sameNode && sameAccess && maps.Equal(before.Labels, now.Labels) {
+		if sameNode && sameAccess && maps.Equal(before.Labels, now.Labels) && slices.Equal(before.GPUs, now.GPUs) {
 			return before
 		}
 		return now

@@ -63,11 +63,11 @@ func (r *reservations) update(held map[string]state.Resources, nodes map[string]
 	byNode, claims, same := map[string]*nodeReservation{}, map[string]*nodeset.Allocation{}, true
 	for address, now := range held {
 		id := nodes[address]
-		if id == "" || now.CPU == 0 && now.Memory == 0 && len(now.Ports) == 0 {
+		if id == "" || equalResources(&now, &state.Resources{}) {
 			continue
 		}
 		p := r.byNode[id]
-		if p == nil || p.held.CPU != now.CPU || p.held.Memory != now.Memory || !slices.Equal(p.held.Ports, now.Ports) {
+		if p == nil || !equalResources(&p.held, &now) {
 			p, same = &nodeReservation{now, toClaim(&now)}, false
 		}
 		byNode[id], claims[id] = p, p.claim
@@ -77,6 +77,10 @@ func (r *reservations) update(held map[string]state.Resources, nodes map[string]
 	}
 	r.byNode, r.claims = byNode, claims
 	r.changed.Notify()
+}
+
+func equalResources(a, b *state.Resources) bool {
+	return a.CPU == b.CPU && a.Memory == b.Memory && slices.Equal(a.Ports, b.Ports) && slices.Equal(a.GPUs, b.GPUs)
 }
 
 // toClaim converts reservations to the scheduler's type. A port published on one address of a
@@ -90,6 +94,11 @@ func toClaim(h *state.Resources) *nodeset.Allocation {
 		c.Ports = append(c.Ports, &swarmv1.PortConfig{
 			Protocol: protocolNamed(&p), PublishedPort: uint32(p.First), PublishMode: swarmv1.PortConfig_HOST,
 		})
+	}
+	for _, gpu := range h.GPUs {
+		c.Generic = append(c.Generic, &swarmv1.GenericResource{Resource: &swarmv1.GenericResource_NamedResourceSpec{
+			NamedResourceSpec: &swarmv1.NamedGenericResource{Kind: gpu.Kind, Value: gpu.Name},
+		}})
 	}
 	return c
 }

@@ -13,6 +13,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
 // Manager is the manager of this node.
@@ -48,6 +50,19 @@ func (s *State) HasNode(nodeID string) bool { return s.view().Nodes.Get(nodeID) 
 
 // IsManager implements state.Swarm.
 func (s *State) IsManager(nodeID string) bool { return swarmv1.IsManager(s.view().Nodes.Get(nodeID)) }
+
+// TaskGPUs implements state.Swarm.
+func (s *State) TaskGPUs(nodeID string) map[string]string {
+	users := map[string]string{}
+	for t := range s.view().Tasks.ByNode(nodeID) {
+		for _, r := range t.GetAssignedGenericResources() {
+			if gpu := r.GetNamedResourceSpec(); runoptions.IsGPU(gpu.GetKind()) && tasks.Occupies(t) {
+				users[gpu.GetValue()] = swarmv1.TaskName(t)
+			}
+		}
+	}
+	return users
+}
 
 // Network implements state.Swarm.
 func (s *State) Network(ref string) (id, name string) {

@@ -89,8 +89,8 @@ var inSwarm = map[string][]string{
 	"skeplabel":                {"runoptions"},
 	"swarmapi":                 {"node", "ca", "swarmapi/convert", "manager/control/validate", "serviceimage", "volumestatus"},
 	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/volumeapi", "manager/watchapi", "rpc"},
-	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "swarmstate", "volumecopy"},
-	"swarmstate":               {"manager/store", "manager/volumes"},
+	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "runoptions", "swarmstate", "volumecopy"},
+	"swarmstate":               {"manager/store", "manager/tasks", "manager/volumes", "runoptions"},
 	"volumecopy":               {"volumecopy/archive"},
 }
 

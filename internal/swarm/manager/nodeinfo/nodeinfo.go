@@ -28,6 +28,8 @@ type Node struct {
 	// to its engine: full, read or none.
 	Skep      bool
 	EngineAPI string
+	// Generic are the node's generic resources; they must not be modified.
+	Generic []*swarmv1.GenericResource
 	// Reserved is what tasks have reserved; nil means nothing. It is immutable.
 	Reserved *Reserved
 }
@@ -208,7 +210,8 @@ func machineOf(n *swarmv1.Node) Node {
 	return Node{
 		Skep: can.Skep, EngineAPI: can.EngineAPI,
 		ID: n.GetId(), Name: n.GetDescription().GetHostname(), Addr: n.GetStatus().GetAddr(),
-		Labels: n.GetSpec().GetAnnotations().GetLabels(),
-		Active: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE,
+		Labels:  n.GetSpec().GetAnnotations().GetLabels(),
+		Active:  n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE,
+		Generic: n.GetDescription().GetResources().GetGeneric(),
 	}
 }
