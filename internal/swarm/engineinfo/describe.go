@@ -1,10 +1,12 @@
-// Package engineinfo describes this machine to the swarm's managers, from the local engine's /info.
+// Package engineinfo describes this machine to the swarm's managers, from the local engine's /info and
+// /plugins.
 package engineinfo
 
 import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"runtime"
@@ -24,8 +26,9 @@ import (
 type Describer struct {
 	engine *engine.Engine // only sends requests: it is never run
 
-	mu   sync.Mutex
-	last *swarmv1.NodeDescription // nil before the engine has answered; guarded by mu
+	mu      sync.Mutex
+	info    *engineInfo     // nil before the engine has answered; guarded by mu
+	plugins []managedPlugin // guarded by mu
 }
 
 // requestTimeout is short, because a node registers with its managers only after Describe.
@@ -42,16 +45,42 @@ func New(address string, dial engine.DialFunc) (*Describer, error) {
 // is still a node.
 func (d *Describer) Describe(ctx context.Context) (*swarmv1.NodeDescription, error) {
 	var info engineInfo
-	err := d.get(ctx, "/info", &info)
+	var plugins []managedPlugin
+	answered := d.get(ctx, "/info", &info) == nil
+	listed := answered && d.get(ctx, "/plugins", &plugins) == nil
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case err == nil:
-		d.last = info.description()
-	case d.last == nil:
+	if answered {
+		d.info = &info
+	}
+	if listed {
+		d.plugins = plugins
+	}
+	if d.info == nil {
 		return fallbackDescription(), nil
 	}
-	return d.last, nil
+	return d.info.description(d.plugins), nil
+}
+
+// managedPlugin is a plugin of `docker plugin install`. The engine's /info omits those for volumes and logs.
+type managedPlugin struct {
+	Name    string // with its tag; the alias, if it has one
+	Enabled bool
+	Config  struct{ Interface struct{ Types []string } }
+}
+
+// driversOf returns the names of the enabled plugins that implement an interface, such as docker.logdriver.
+func driversOf(plugins []managedPlugin, wanted string) (names []string) {
+	implements := func(versioned string) bool {
+		name, _, _ := strings.Cut(versioned, "/")
+		return strings.EqualFold(name, wanted)
+	}
+	for _, p := range plugins {
+		if p.Enabled && slices.ContainsFunc(p.Config.Interface.Types, implements) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }
 
 // engineInfo contains the fields of the engine's /info that managers need.
@@ -98,7 +127,7 @@ func (d *Describer) get(ctx context.Context, path string, answer any) error {
 	return d.engine.Call(ctx, engine.Request{Method: http.MethodGet, Path: path, Unversioned: true}, nil, answer)
 }
 
-func (i *engineInfo) description() *swarmv1.NodeDescription {
+func (i *engineInfo) description(plugins []managedPlugin) *swarmv1.NodeDescription {
 	d := &swarmv1.NodeDescription{
 		Hostname:  i.Name,
 		Platform:  &swarmv1.Platform{Architecture: i.Architecture, Os: i.OSType},
@@ -112,7 +141,11 @@ func (i *engineInfo) description() *swarmv1.NodeDescription {
 	// The engine's overlay driver only works in the engine's own swarm mode. Managers would send this
 	// node tasks on networks of stock engines, and each of them would fail.
 	networks := slices.DeleteFunc(slices.Clone(i.Plugins.Network), func(name string) bool { return name == "overlay" })
-	for kind, names := range map[string][]string{"Volume": i.Plugins.Volume, "Network": networks, "Authorization": i.Plugins.Authorization, "Log": i.Plugins.Log} {
+	for kind, names := range map[string][]string{
+		"Volume":  slices.Concat(i.Plugins.Volume, driversOf(plugins, "docker.volumedriver")),
+		"Log":     slices.Concat(i.Plugins.Log, driversOf(plugins, "docker.logdriver")),
+		"Network": networks, "Authorization": i.Plugins.Authorization,
+	} {
 		for _, name := range names {
 			d.Engine.Plugins = append(d.Engine.Plugins, &swarmv1.PluginDescription{Type: kind, Name: name})
 		}
@@ -141,30 +174,47 @@ func isGPU(r *swarmv1.GenericResource) bool {
 	return runoptions.IsGPU(r.GetNamedResourceSpec().GetKind()) || runoptions.IsGPU(r.GetDiscreteResourceSpec().GetKind())
 }
 
-// gpus returns the GPUs that the engine knows by CDI files. NVIDIA's files name each of them by its
-// number and by its UUID, and all of them together.
+// gpus returns the GPUs that the engine knows by CDI files. They are all of one vendor, because a task
+// cannot choose one, and a program for a graphics card must not get the processor's built-in GPU.
 func (i *engineInfo) gpus() (found []*swarmv1.GenericResource) {
-	var numbers, others []string
+	byClass := map[string][]string{}
 	for _, d := range i.DiscoveredDevices {
 		class, name, _ := strings.Cut(d.ID, "=")
-		if d.Source != "cdi" || !strings.HasSuffix(class, "/gpu") || name == "all" || name == "" {
-			continue
-		}
-		if name[0] >= '0' && name[0] <= '9' {
-			numbers = append(numbers, d.ID)
-		} else {
-			others = append(others, d.ID)
+		if d.Source == "cdi" && strings.HasSuffix(class, "/gpu") && name != "" {
+			byClass[class] = append(byClass[class], name)
 		}
 	}
-	if numbers == nil {
-		numbers = others
+	classes := append([]string{"nvidia.com/gpu", "amd.com/gpu"}, slices.Sorted(maps.Keys(byClass))...)
+	first := slices.IndexFunc(classes, func(class string) bool { return byClass[class] != nil })
+	if first < 0 {
+		return nil
 	}
-	slices.Sort(numbers)
-	for _, id := range numbers {
+	class := classes[first]
+	for _, name := range distinctGPUs(byClass[class]) {
 		found = append(found, &swarmv1.GenericResource{Resource: &swarmv1.GenericResource_NamedResourceSpec{
-			NamedResourceSpec: &swarmv1.NamedGenericResource{Kind: runoptions.GPUKind, Value: id}}})
+			NamedResourceSpec: &swarmv1.NamedGenericResource{Kind: runoptions.GPUKind, Value: class + "=" + name}}})
 	}
 	return found
+}
+
+// distinctGPUs returns one CDI name for each GPU, sorted. NVIDIA's files name each GPU by its number and by its
+// UUID, and all of them together as "all". On WSL 2, that is the only name.
+func distinctGPUs(names []string) []string {
+	var numbers, others []string
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		if name[0] >= '0' && name[0] <= '9' {
+			numbers = append(numbers, name)
+		} else if name != "all" {
+			others = append(others, name)
+		}
+	}
+	switch {
+	case numbers != nil:
+		return numbers
+	case others != nil:
+		return others
+	}
+	return []string{"all"}
 }
 
 // fallbackDescription returns the description of a machine whose engine has never answered.

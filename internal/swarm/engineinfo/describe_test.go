@@ -2,10 +2,12 @@ package engineinfo
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/skep/skep/internal/docker/engine"
@@ -21,11 +23,20 @@ func describerOf(t *testing.T, server *httptest.Server) *Describer {
 }
 
 func TestDescription_hasTheGPUsOfCDIFiles(t *testing.T) {
+	cdi := func(ids ...string) string {
+		return `{"DiscoveredDevices":[{"Source":"cdi","ID":"` + strings.Join(ids, `"},{"Source":"cdi","ID":"`) + `"}]}`
+	}
 	for _, test := range []struct{ info, want string }{
 		{`{"DiscoveredDevices":[{"Source":"cdi","ID":"nvidia.com/gpu=1"},{"Source":"cdi","ID":"nvidia.com/gpu=0"},{"Source":"cdi","ID":"nvidia.com/gpu=GPU-45c"},
 			{"Source":"cdi","ID":"nvidia.com/gpu=all"},{"Source":"cdi","ID":"a.com/nic=0"}]}`, "gpu=nvidia.com/gpu=0 gpu=nvidia.com/gpu=1"},
 		{`{"DiscoveredDevices":[{"Source":"cdi","ID":"amd.com/gpu=card1"}]}`, "gpu=amd.com/gpu=card1"},
 		{`{"DiscoveredDevices":[{"Source":"cdi","ID":"nvidia.com/gpu=0"}],"GenericResources":[{"NamedResourceSpec":{"Kind":"NVIDIA-GPU","Value":"GPU-45c"}}]}`, "NVIDIA-GPU=GPU-45c"},
+		{cdi("nvidia.com/gpu=all"), "gpu=nvidia.com/gpu=all"},
+		{cdi("nvidia.com/gpu=all", "nvidia.com/gpu=GPU-45c"), "gpu=nvidia.com/gpu=GPU-45c"},
+		{cdi("amd.com/gpu=0", "nvidia.com/gpu=0", "intel.com/gpu=card1"), "gpu=nvidia.com/gpu=0"},
+		{cdi("amd.com/gpu=0", "nvidia.com/gpu=all"), "gpu=nvidia.com/gpu=all"},
+		{cdi("a.com/gpu=0", "amd.com/gpu=card1"), "gpu=amd.com/gpu=card1"},
+		{cdi("b.com/gpu=0", "a.com/gpu=1", "a.com/gpu="), "gpu=a.com/gpu=1"},
 		{`{}`, ""},
 	} {
 		var info engineInfo
@@ -33,7 +44,7 @@ func TestDescription_hasTheGPUsOfCDIFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, r := range info.description().GetResources().GetGeneric() {
+		for _, r := range info.description(nil).GetResources().GetGeneric() {
 			got = append(got, r.GetNamedResourceSpec().GetKind()+"="+r.GetNamedResourceSpec().GetValue())
 		}
 		if strings.Join(got, " ") != test.want {
@@ -75,6 +86,43 @@ func TestDescriber_remembersAnEngineThatIsDown(t *testing.T) {
 	up = false
 	if again, _ := describer.Describe(t.Context()); again.GetHostname() != "n1" {
 		t.Errorf("description after the engine went down: got %v, want the previous one", again)
+	}
+}
+
+func TestDescriber_listsEnabledPluginsForVolumesAndLogs(t *testing.T) {
+	plugin := func(name string, enabled bool, types string) string {
+		return fmt.Sprintf(`{"Name":%q,"Enabled":%t,"Config":{"Interface":{"Types":[%s]}}}`, name, enabled, types)
+	}
+	const volume, log = `"docker.volumedriver/1.0"`, `"docker.logdriver/1.0"`
+	var plugins atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch list := plugins.Load(); {
+		case r.URL.Path == "/info":
+			_, _ = fmt.Fprint(w, `{"Name":"n1","Plugins":{"Volume":["local"]}}`)
+		case list == "denied":
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			_, _ = fmt.Fprintf(w, "[%s]", list)
+		}
+	}))
+	defer server.Close()
+	describer := describerOf(t, server)
+	for _, step := range []struct{ plugins, want string }{
+		{"denied", "Volume/local"},
+		{plugin("a/b:2", true, volume+","+log), "Log/a/b:2 Volume/a/b:2 Volume/local"},
+		{plugin("loki:latest", true, `"docker.LogDriver/1.0"`), "Log/loki:latest Volume/local"},
+		{"denied", "Log/loki:latest Volume/local"},
+		{plugin("loki:latest", false, log) + "," + plugin("x:1", true, `"docker.authz/1.0"`), "Volume/local"},
+	} {
+		plugins.Store(step.plugins)
+		d, err := describer.Describe(t.Context())
+		var names []string
+		for _, p := range d.GetEngine().GetPlugins() {
+			names = append(names, p.GetType()+"/"+p.GetName())
+		}
+		if got := strings.Join(names, " "); got != step.want || err != nil {
+			t.Errorf("%s: got %q, %v; want %q", step.plugins, got, err, step.want)
+		}
 	}
 }
 
