@@ -37,6 +37,8 @@ type Request struct {
 	networks []string                     // that the engine may lack, but can get through EnsureNetwork
 	drivers  map[string]volumespec.Driver // as requested, by volume
 	body     *rawjson.Object
+	// reservation is that of the current attempt.
+	reservation *state.Reservation
 	// copyImage makes an engine that lacks the image get it from another engine instead of a
 	// registry.
 	copyImage bool
@@ -93,6 +95,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 		rawjson.Must(body.Set("Env", rest))
 	}
 	r.CPU, r.Memory = cr.cluster.Shares().Requested(&r.host), max(r.host.Memory, 0)
+	r.GPUs = state.RequestedGPUs(&r.host)
 	r.HostNetwork, r.Ports = state.RequestedPorts(&r.host, exposed)
 	r.PortsLater = rescheduledID == "" // skep itself starts rescheduled containers
 	if err := cr.readDependencies(r); err != nil {
@@ -101,12 +104,16 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	if err := cr.readNetworks(r); err != nil {
 		return nil, err
 	}
+	if err := cr.restrictToNetworkConfigs(r); err != nil {
+		return nil, err
+	}
 	if err := cr.readVersionedFields(r); err != nil {
 		return nil, err
 	}
 	if err := cr.resolveVolumes(r); err != nil {
 		return nil, err
 	}
+	r.Allowed = r.Only
 	return r, r.readDataVolumes()
 }
 
@@ -183,6 +190,21 @@ func (cr *Creator) readNetworks(r *Request) error {
 	if renamed {
 		rawjson.Must(networking.Set("EndpointsConfig", endpoints))
 		rawjson.Must(r.body.Set("NetworkingConfig", networking))
+	}
+	return nil
+}
+
+// restrictToNetworkConfigs restricts the container to engines that have the config-only networks which its
+// networks of the swarm need.
+func (cr *Creator) restrictToNetworkConfigs(r *Request) error {
+	for _, name := range r.networks {
+		config, on := cr.networks.FindConfig(name)
+		if config == "" {
+			continue
+		}
+		if err := r.Restrict(on, "the config-only network "+config+", which network "+name+" needs"); err != nil {
+			return err
+		}
 	}
 	return nil
 }

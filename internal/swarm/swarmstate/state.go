@@ -13,6 +13,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
 // Manager is the manager of this node.
@@ -49,6 +51,19 @@ func (s *State) HasNode(nodeID string) bool { return s.view().Nodes.Get(nodeID) 
 // IsManager implements state.Swarm.
 func (s *State) IsManager(nodeID string) bool { return swarmv1.IsManager(s.view().Nodes.Get(nodeID)) }
 
+// TaskGPUs implements state.Swarm.
+func (s *State) TaskGPUs(nodeID string) map[string]string {
+	users := map[string]string{}
+	for t := range s.view().Tasks.ByNode(nodeID) {
+		for _, r := range t.GetAssignedGenericResources() {
+			if gpu := r.GetNamedResourceSpec(); runoptions.IsGPU(gpu.GetKind()) && tasks.Occupies(t) {
+				users[gpu.GetValue()] = swarmv1.TaskName(t)
+			}
+		}
+	}
+	return users
+}
+
 // Network implements state.Swarm.
 func (s *State) Network(ref string) (id, name string) {
 	n := s.view().Networks.Find(ref)
@@ -57,6 +72,12 @@ func (s *State) Network(ref string) (id, name string) {
 		return "", "" // engines, unlike the store, distinguish upper and lower case
 	}
 	return id, name
+}
+
+// NetworkConfig implements state.Swarm.
+func (s *State) NetworkConfig(ref string) string {
+	id, _ := s.Network(ref)
+	return s.view().Networks.Get(id).GetSpec().GetNetwork()
 }
 
 // Tasks implements state.Swarm. Of a slot, it returns only the task that runs and is meant to, if
