@@ -122,7 +122,10 @@ func (d DeviceRequest) ForGPUs() bool {
 }
 
 // PortBinding is a host address and port, or a range "8000-8010", or "".
-type PortBinding struct{ HostIp, HostPort string }
+type PortBinding struct {
+	HostIP   string `json:"HostIp"`
+	HostPort string
+}
 
 // Network is a network as an engine listed it.
 type Network struct {

@@ -42,7 +42,7 @@ func (c *Cluster) chooseGPUs(r *Request, only map[*engine.Engine]bool) (map[*eng
 		}
 	}
 	if len(candidates) == 0 || !r.GPUs.asks(gpus) {
-		return nil, nil // engines before version 28.3 report only the GPUs in their daemon.json
+		return nil, nil // older engines report only the GPUs in their daemon.json
 	}
 	someExact := slices.ContainsFunc(candidates, func(m *Member) bool {
 		_, exact := r.GPUs.named(m.gpus())

@@ -273,7 +273,7 @@ func RequestedPorts(h *engine.HostConfig, exposed []string) (hostNetwork bool, p
 			if !ok {
 				continue // no port requested, or an invalid one that the engine will reject
 			}
-			ports = append(ports, placement.Port{HostIP: plainIP(b.HostIp), First: first, Last: last, Protocol: strings.ToLower(protocol)})
+			ports = append(ports, placement.Port{HostIP: plainIP(b.HostIP), First: first, Last: last, Protocol: strings.ToLower(protocol)})
 		}
 	}
 	return false, ports
