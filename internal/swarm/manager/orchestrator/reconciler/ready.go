@@ -12,8 +12,8 @@ import (
 
 // isReady reports whether a task can take over from the one that it replaces. If neither of them is known to
 // answer, it counts as ready after the update's monitor period.
-func (p *planner) isReady(t *swarmv1.Task) bool {
-	if !tasks.Running(t) {
+func (p *planner) isReady(slot *taskSlot, t *swarmv1.Task) bool {
+	if !tasks.Running(t) || p.isOvertaken(slot, t) {
 		return false
 	}
 	readiness := extension.ReadinessOf(t.GetStatus())
@@ -36,8 +36,17 @@ func (p *planner) answerTime(slot *taskSlot, next *swarmv1.Task) (within time.Du
 
 // owesAnswer reports whether a task runs and accepts no connections, although the task before it did.
 func owesAnswer(t *swarmv1.Task) bool {
-	closed := tasks.Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
-	return closed && extension.NotesOf(t).AnswerWithin > 0
+	return isClosed(t) && extension.NotesOf(t).AnswerWithin > 0
+}
+
+func isClosed(t *swarmv1.Task) bool {
+	return tasks.Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
+}
+
+// isOvertaken reports whether t runs and accepts no connections, while the task before it has begun to accept them
+// since t was created. The agent of t does not know that t has to answer.
+func (p *planner) isOvertaken(slot *taskSlot, t *swarmv1.Task) bool {
+	return isClosed(t) && !owesAnswer(t) && p.answerTime(slot, t) > 0
 }
 
 // isAwaited reports whether a task owes an answer and still has time for it.

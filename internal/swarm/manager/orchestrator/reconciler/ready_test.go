@@ -81,3 +81,31 @@ func TestUpdate_completesWithoutAnAnswerIfNothingIsLostByIt(t *testing.T) {
 		}
 	}
 }
+
+func TestStartFirst_keepsAnOldTaskThatBeginsToAnswerDuringTheUpdate(t *testing.T) {
+	w := newSwarm(t, startFirst(1), "a", "b")
+	w.says = extension.Awaited.Message()
+	w.work()
+	old := w.of(1)
+	w.updateSpec(newImage)
+	w.work()
+	w.says = extension.Ready.Message()
+	w.report(old, stateRunning)
+	w.settle()
+
+	first := w.of(1)
+	if w.pass(extension.MinAnswerTime - time.Second); w.stopped(old) || w.stopped(first) {
+		t.Fatalf("want both tasks to run:\n%s", w)
+	}
+	w.pass(time.Second)
+	if w.stopped(old) || !w.stopped(first) || !extension.NotesOf(w.of(1)).MustAnswer {
+		t.Errorf("want another attempt that has to answer, beside the old task:\n%s", w)
+	}
+}
+
+func TestStartFirst_keepsTheOldTaskIfTheOrderChangesWhileTheNewOneStarts(t *testing.T) {
+	w := slowRelease(t, 1, &swarmv1.UpdateConfig{Order: swarmv1.UpdateConfig_START_FIRST})
+	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.Update.Order = swarmv1.UpdateConfig_STOP_FIRST })
+	w.pass(time.Minute)
+	w.expectAnswering(1)
+}

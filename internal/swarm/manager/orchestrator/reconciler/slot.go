@@ -104,9 +104,9 @@ func (p *planner) classify(slot *taskSlot) {
 		case tasks.Ended(t) || p.mustMove(t):
 			slot.last = t
 		case p.isCurrent(t):
-			slot.current = p.furtherAlong(slot.current, t)
+			slot.current = p.furtherAlong(slot, slot.current, t)
 		default:
-			slot.old = p.furtherAlong(slot.old, t)
+			slot.old = p.furtherAlong(slot, slot.old, t)
 		}
 	}
 	slot.updated = p.findUpdatedTask(slot)
@@ -149,12 +149,12 @@ func (p *planner) phaseWithOldTask(slot *taskSlot) phase {
 
 // furtherAlong returns the task in the later state. In the same state the newer one wins, unless it is
 // running but not ready.
-func (p *planner) furtherAlong(older, newer *swarmv1.Task) *swarmv1.Task {
+func (p *planner) furtherAlong(slot *taskSlot, older, newer *swarmv1.Task) *swarmv1.Task {
 	a, b := older.GetStatus().GetState(), newer.GetStatus().GetState()
 	switch {
 	case older == nil, b > a:
 		return newer
-	case b < a, tasks.Running(newer) && !p.isReady(newer):
+	case b < a, tasks.Running(newer) && !p.isReady(slot, newer):
 		return older
 	}
 	return newer

@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -26,12 +27,22 @@ func (slot *taskSlot) overlap(notes *extension.TaskNotes) {
 // startFirst starts the new task of a slot beside the old one. If the old one blocks it, or the order has become
 // stop-first, a successor takes its place.
 func (p *planner) startFirst(slot *taskSlot) {
+	if t := slot.current; p.isOvertaken(slot, t) && !p.update.paused {
+		if !p.mustWaitUntil(p.deadline(stateSince(t), p.answerTime(slot, t))) {
+			p.stop(slot, t)
+			p.place(slot) // this one fails unless it answers
+		}
+		return
+	}
 	needsSuccessor := !slot.isStopping(slot.old) && (p.hasChangedOrder(slot) || p.blocksNewTask(slot))
 	if !needsSuccessor {
 		p.startIfDue(slot, slot.current)
 		return
 	}
 	p.stop(slot, slot.current)
+	if p.update.paused {
+		return
+	}
 	notes := extension.NotesOf(slot.current)
 	notes.Replaces, notes.MustAnswer, notes.NeedsRoom = "", false, p.update.startFirst
 	slot.succeed(p.newTask(slot), notes)
@@ -43,12 +54,18 @@ func (p *planner) keepsOldTask(slot *taskSlot) bool {
 	if slot.phase != startingFirst || p.hasChangedOrder(slot) {
 		return true
 	}
-	return p.update.startFirst && !p.isReady(slot.current)
+	// A task that was told to start keeps the order that it had then.
+	overlaps := p.update.startFirst || (mayRunAlready(slot.current) && localvolume.OwnVolume(p.Service) == "")
+	return overlaps && !p.isReady(slot, slot.current)
 }
 
-// hasChangedOrder reports whether the order has become stop-first while the slot's new task is not prepared yet.
+// hasChangedOrder reports whether the order has become stop-first before the slot's new task could start.
 func (p *planner) hasChangedOrder(slot *taskSlot) bool {
-	return !p.update.startFirst && slot.acceptsTasks() && tasks.Running(slot.old) && !tasks.Prepared(slot.current)
+	return !p.update.startFirst && slot.acceptsTasks() && tasks.Running(slot.old) && !mayRunAlready(slot.current)
+}
+
+func mayRunAlready(t *swarmv1.Task) bool {
+	return tasks.Prepared(t) && t.GetDesiredState() >= swarmv1.TaskState_RUNNING
 }
 
 // recheckBlocked is the polling interval for a new task that fits on no node. Resources on the old task's
@@ -97,12 +114,12 @@ func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
 	oldestRunning := slot.tasks[slices.IndexFunc(slot.tasks, func(t *swarmv1.Task) bool {
 		return tasks.Wanted(t) && tasks.Running(t)
 	})]
-	if t != oldestRunning || tasks.Running(slot.old) {
+	if t != oldestRunning || p.isReady(slot, slot.old) {
 		return false // another task of the slot serves meanwhile
 	}
 	if next := cmp.Or(slot.current, slot.old); next != nil {
 		fitsNowhere := isPending(next) && !extension.WaitsForOthers(next.GetStatus())
-		return !fitsNowhere && !succeeds(next, t) && !p.isReady(next)
+		return !fitsNowhere && !succeeds(next, t) && !p.isReady(slot, next)
 	}
 	replacementFailed := tasks.EndedItself(slot.last)
 	return (!replacementFailed || tasks.Answers(t)) && p.mayRestart(slot, slot.last)

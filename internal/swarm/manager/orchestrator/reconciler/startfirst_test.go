@@ -263,6 +263,19 @@ func TestDrain_keepsOneTaskOfASlot(t *testing.T) {
 	w.expect("1 a RUNNING/RUNNING", "1 b SHUTDOWN/RUNNING", "1 - READY/NEW")
 }
 
+func TestDrain_keepsATaskThatAnswersIfAnUpdateOvertakesItsReplacement(t *testing.T) {
+	w := newSwarm(t, startFirst(1), "a", "b")
+	w.work()
+	good := w.tasks[0]
+	w.changeNode("a", drain)
+	w.says = extension.Awaited.Message()
+	w.work()
+	w.updateSpec(newImage)
+	if w.work(); w.stopped(good) {
+		t.Errorf("the only task that answers is stopped:\n%s", w)
+	}
+}
+
 func TestDrain_keepsATaskThatAnswersUntilTheLastAttemptHasFailed(t *testing.T) {
 	for says, attempts := range map[string]int{extension.Ready.Message(): 3, extension.Started.Message(): 1} {
 		spec := startFirst(1)
