@@ -6,7 +6,6 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -66,6 +65,9 @@ func (w *simulatedSwarm) unfinished(view *store.View) string {
 
 // missing returns what a service still lacks.
 func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
+	if w.rules.isOverdue(s) {
+		return "its schedule is overdue"
+	}
 	for t := range view.Tasks.ByService(s.GetId()) {
 		if t.GetStatus().GetState() == swarmv1.TaskState_PENDING && tasks.Wanted(t) && noNodeFits(view, t) {
 			return "" // the service asks for more than the swarm has
@@ -98,7 +100,7 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 		want = int(j.GetTotalCompletions())
 	}
 	does := behaviour(&swarmv1.Task{Spec: s.GetSpec().GetTask()})
-	fails := does == broken || does == missing || does == frail
+	fails := does == broken || does == missing || does == frail || does == deaf
 	policy := s.GetSpec().GetTask().GetRestart()
 	places, good := map[slotKey]*swarmv1.Task{}, map[slotKey]bool{}
 	for t := range view.Tasks.ByService(s.GetId()) {
@@ -135,8 +137,10 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 	if len(places) != want && !(fails && tasks.IsJob(s)) {
 		return fmt.Sprintf("it has %d places of %d", len(places), want)
 	}
-	if _, scales := s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Autoscale]; scales && !fails && !paused && want != fullReplicas {
-		return fmt.Sprintf("it has %d replicas, but work for %d", want, fullReplicas)
+	if p := skeplabel.AutoscaleOf(s.GetSpec()); p != nil && scalesItself(s.GetSpec()) && !fails && !paused {
+		if needed := p.Clamp(fullReplicas); uint64(want) != needed {
+			return fmt.Sprintf("it has %d replicas, but work for %d", want, needed)
+		}
 	}
 	for p, last := range places {
 		if !fails && !good[p] && !w.attemptsUsedUp(view, s, last) {
@@ -146,31 +150,68 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 	return ""
 }
 
-// noNodeFits reports whether no node has the memory and the host port that a task needs, or its
-// preassigned node has not. An old task of the same slot must give way if it has the port.
+// noNodeFits reports whether no suitable node has room for a task, or its preassigned node has not.
 func noNodeFits(view *store.View, t *swarmv1.Task) bool {
 	for n := range view.Nodes.All() {
-		if t.GetNodeId() != "" && t.GetNodeId() != n.GetId() {
-			continue
-		}
-		if hasRoom(view, t, n) {
+		if fits(view, t, n) {
 			return false
 		}
 	}
 	return true
 }
 
-// hasRoom reports whether a node has the memory and the host port that a task needs.
+// hasRoom reports whether a node has the memory, the GPUs, the host port and the place that a task needs. Other
+// tasks of the same slot must give way.
 func hasRoom(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool {
-	free, portFree := int64(nodeMemory), true
+	memory, gpus, siblings := int64(nodeMemory), nodeGPUs, uint64(0)
 	for other := range view.Tasks.ByNode(n.GetId()) {
-		samePort := hasPort(t) && hasPort(other) && other.GetServiceId() == t.GetServiceId()
-		givesWay := (samePort && slotKeyOf(other) == slotKeyOf(t)) || extension.Predecessor(t) == other.GetId()
-		if tasks.Occupies(other) && !givesWay {
-			free, portFree = free-reserved(other), portFree && !samePort
+		if !tasks.Occupies(other) || slotKeyOf(other) == slotKeyOf(t) {
+			continue
+		}
+		memory, gpus = memory-reserved(other), gpus-gpusOf(other)
+		if other.GetServiceId() == t.GetServiceId() {
+			siblings++
 		}
 	}
-	return free >= reserved(t) && portFree
+	limit := t.GetSpec().GetPlacement().GetMaxReplicas()
+	if hasPort(t) {
+		limit = 1
+	}
+	return memory >= reserved(t) && gpus >= gpusOf(t) && (limit == 0 || siblings < limit)
+}
+
+func gpusOf(t *swarmv1.Task) int {
+	return map[string]int{"--gpus 1": 1, "--gpus 2": 2}[t.GetServiceAnnotations().GetLabels()[skeplabel.Run]]
+}
+
+// unbalanced returns a service with skep.rebalance that has two tasks more on one node than on another.
+func unbalanced(view *store.View) string {
+	for s := range view.Services.All() {
+		template := tasks.Template(nil, s, time.Time{})
+		labels, placement := s.GetSpec().GetAnnotations().GetLabels(), template.GetSpec().GetPlacement()
+		spreadsEvenly := labels[skeplabel.Strategy] == "" && len(placement.GetPreferences()) == 0 && !isScarce(template)
+		if labels[skeplabel.Rebalance] == "" || !spreadsEvenly || len(mountsOf(template)) > 0 || isPaused(s) {
+			continue
+		}
+		count, serving := map[string]int{}, uint64(0)
+		for t := range view.Tasks.ByService(s.GetId()) {
+			if tasks.Serves(t) && tasks.UpToDate(s, t) {
+				count[t.GetNodeId()]++
+				serving++
+			}
+		}
+		if serving != s.GetSpec().GetReplicated().GetReplicas() || startorder.Reason(view, s) != "" {
+			continue
+		}
+		for n := range view.Nodes.All() {
+			for _, most := range count {
+				if meetsConstraints(template, n) && most > count[n.GetId()]+1 {
+					return fmt.Sprintf("%s has too few tasks on %s", s.GetSpec().GetAnnotations().GetName(), n.GetId())
+				}
+			}
+		}
+	}
+	return ""
 }
 
 // attemptsUsedUp reports whether the restart policy allows no further attempt.

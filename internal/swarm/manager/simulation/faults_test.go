@@ -32,6 +32,14 @@ func (w *simulatedSwarm) injectFaults(d time.Duration) {
 		{1, w.switchOff}, {3, w.availability}, {4, w.endTask}, {1, w.failEngine}, {2, w.repairEngine},
 		{1, w.slowDown}, {1, w.resetConnections}, {1, w.removeTask}, {2, w.changeZone}, {1, w.replaceNode},
 	}
+	if w.combined {
+		events = append(events, w.combinedEvents()...)
+		for range 2 {
+			w.createService()
+		}
+		time.Sleep(w.upTo(20 * time.Second))
+		d *= 3
+	}
 	if w.hasVolumes {
 		events = append(events, w.volumeEvents()...)
 		time.Sleep(time.Second) // the nodes join
@@ -177,7 +185,11 @@ func (w *simulatedSwarm) spec(name string) *swarmv1.ServiceSpec {
 	}
 	w.needs(s)
 	w.image(s)
-	w.labels(s)
+	if w.combined {
+		w.combine(s)
+	} else {
+		w.labels(s)
+	}
 	return s
 }
 
@@ -239,6 +251,10 @@ func pick[T any](w *simulatedSwarm, all ...T) T { return all[w.rng.IntN(len(all)
 
 // image sets another image, which may be a broken one.
 func (w *simulatedSwarm) image(s *swarmv1.ServiceSpec) {
+	if w.combined {
+		w.release(s)
+		return
+	}
 	does := pick(w, lasting, lasting, lasting, lasting, frail, broken, missing)
 	if tasks.IsJob(&swarmv1.Service{Spec: s}) {
 		does = pick(w, diligent, diligent, diligent, broken)
@@ -257,6 +273,8 @@ func (w *simulatedSwarm) changeService(s *swarmv1.Service, what string, f func(s
 	}
 	spec := proto.CloneOf(s.GetSpec())
 	f(spec)
+	w.rules.onUpdateRequest(s)
+	w.rules.forgetDeployment()
 	_ = w.request(what+" "+spec.GetAnnotations().GetName(), func(ctx context.Context, m *manager) error {
 		_, err := m.control.UpdateService(ctx, &swarmv1.UpdateServiceRequest{ServiceId: s.GetId(), ServiceVersion: s.GetMeta().GetVersion(), Spec: spec})
 		return err
@@ -281,6 +299,8 @@ func (w *simulatedSwarm) rollBack() {
 	if s == nil {
 		return
 	}
+	w.rules.onUpdateRequest(s)
+	w.rules.forgetDeployment()
 	_ = w.request("roll back "+s.GetSpec().GetAnnotations().GetName(), func(ctx context.Context, m *manager) error {
 		_, err := m.control.UpdateService(ctx, &swarmv1.UpdateServiceRequest{
 			ServiceId: s.GetId(), ServiceVersion: s.GetMeta().GetVersion(), Spec: s.GetSpec(), Rollback: swarmv1.UpdateServiceRequest_PREVIOUS,
@@ -296,6 +316,7 @@ func (w *simulatedSwarm) removeService() {
 }
 
 func (w *simulatedSwarm) remove(s *swarmv1.Service) {
+	w.rules.forgetDeployment()
 	_ = w.request("remove "+s.GetSpec().GetAnnotations().GetName(), func(ctx context.Context, m *manager) error {
 		_, err := m.control.RemoveService(ctx, &swarmv1.RemoveServiceRequest{ServiceId: s.GetId()})
 		return err

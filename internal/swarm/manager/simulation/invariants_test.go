@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,7 +13,6 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
-	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // invariants checks what must always hold. It is called for every transaction as it is committed,
@@ -38,13 +38,24 @@ type invariants struct {
 	prepared      map[string]bool         // tasks that have been READY or RUNNING
 	versions      map[slotKey]uint64      // the spec version of the last task of a slot
 	updates       map[string]*updateState // by service
+	served        map[string]bool         // tasks that have run without being known to refuse connections
+	requested     map[serviceVersion]bool // versions that a user has asked to replace
+	updatedAt     map[string]time.Time    // when a service last got another spec
+	clocks        map[string]clock        // by job
+	order         orderState
+	before        *store.View    // as of the previous transaction
+	counts        map[string]int // how often the situations of some checks have occurred
 }
 
 func newInvariants(t *transcript) *invariants {
 	return &invariants{
-		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{}, stopRequested: map[string]time.Time{}, changed: map[string]time.Time{}, excluded: map[string]time.Time{},
-		prepared: map[string]bool{}, unstarted: map[string]bool{},
-		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{}, versions: map[slotKey]uint64{}, updates: map[string]*updateState{},
+		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{},
+		stopRequested: map[string]time.Time{}, changed: map[string]time.Time{}, excluded: map[string]time.Time{},
+		prepared: map[string]bool{}, unstarted: map[string]bool{}, served: map[string]bool{},
+		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{},
+		versions: map[slotKey]uint64{}, updates: map[string]*updateState{}, requested: map[serviceVersion]bool{},
+		updatedAt: map[string]time.Time{}, clocks: map[string]clock{}, counts: map[string]int{},
+		order: orderState{ready: map[string]bool{}, readyAt: map[string]time.Time{}},
 	}
 }
 
@@ -69,6 +80,9 @@ func (r *invariants) onCommit(c *store.Commit) {
 	r.storage.onCommit(view, c)
 	var broken []string
 	r.mu.Lock()
+	r.order.noteReady(cmp.Or(r.before, view))
+	r.order.noteReady(view)
+	r.before = view
 	for _, e := range c.Events {
 		switch o := e.Object.(type) {
 		case *swarmv1.Node:
@@ -82,14 +96,9 @@ func (r *invariants) onCommit(c *store.Commit) {
 				}
 			}
 		case *swarmv1.Service:
-			old, _ := e.Old.(*swarmv1.Service)
-			resumed := old.GetUpdateStatus() != nil && o.GetUpdateStatus() == nil
-			if resumed || old.GetSpecVersion().GetIndex() != o.GetSpecVersion().GetIndex() { // a user has requested another attempt
-				maps.DeleteFunc(r.restarts, func(p slotKey, _ uint64) bool { return p.service == o.GetId() })
-			}
-			if was, is := old.GetJobStatus(), o.GetJobStatus(); e.Action == store.Update && was.GetLastExecution() != nil && was.GetJobIteration().GetIndex() != is.GetJobIteration().GetIndex() &&
-				skeplabel.ScheduleOf(o.GetSpec()) != nil && was.GetLastExecution().AsTime().Truncate(time.Minute).Equal(is.GetLastExecution().AsTime().Truncate(time.Minute)) {
-				broken = append(broken, fmt.Sprintf("%s runs twice in a minute", o.GetSpec().GetAnnotations().GetName()))
+			if e.Action != store.Remove {
+				old, _ := e.Old.(*swarmv1.Service)
+				broken = append(broken, r.checkService(old, o)...)
 			}
 		case *swarmv1.Task:
 			old, _ := e.Old.(*swarmv1.Task)
@@ -102,6 +111,9 @@ func (r *invariants) onCommit(c *store.Commit) {
 			if tasks.Prepared(o) && !tasks.Ended(o) {
 				r.prepared[o.GetId()] = true
 			}
+			if tasks.Running(o) && extension.ReadinessOf(o.GetStatus()) != extension.Awaited {
+				r.served[o.GetId()] = true
+			}
 			if o.GetDesiredState() == swarmv1.TaskState_REMOVE {
 				delete(r.restarts, slotKeyOf(o)) // a slot that was removed starts counting at zero
 			}
@@ -111,6 +123,7 @@ func (r *invariants) onCommit(c *store.Commit) {
 			broken = append(broken, r.checkAllocations(old, o)...)
 			if o.GetStatus().GetState() == swarmv1.TaskState_ASSIGNED && old.GetStatus().GetState() < swarmv1.TaskState_ASSIGNED {
 				broken = append(broken, overcommitted(view, o)...)
+				broken = append(broken, r.checkStartOrder(view, o)...)
 			}
 		}
 	}
@@ -119,6 +132,31 @@ func (r *invariants) onCommit(c *store.Commit) {
 	for _, b := range broken {
 		r.violation("%s", b)
 	}
+}
+
+// checkService checks a change of a service. old is nil for a new one.
+func (r *invariants) checkService(old, s *swarmv1.Service) (broken []string) {
+	resumed := old.GetUpdateStatus() != nil && s.GetUpdateStatus() == nil
+	newSpec := old.GetSpecVersion().GetIndex() != s.GetSpecVersion().GetIndex()
+	if resumed || newSpec { // a user has requested another attempt
+		maps.DeleteFunc(r.restarts, func(p slotKey, _ uint64) bool { return p.service == s.GetId() })
+	}
+	if newSpec {
+		r.updatedAt[s.GetId()] = time.Now()
+	}
+	requested := old == nil || r.requested[versionOf(old)]
+	if !requested {
+		broken = r.checkUnrequested(old, s)
+	}
+	if tasks.IsJob(s) {
+		broken = append(broken, r.checkSchedule(old, s, requested)...)
+	}
+	return broken
+}
+
+// wasJustExcluded reports whether a plan may be from before the node of a task came back.
+func (r *invariants) wasJustExcluded(t *swarmv1.Task) bool {
+	return time.Since(r.excluded[t.GetNodeId()]) < time.Second
 }
 
 // checkAllocations checks that no address or port is allocated twice at a time.
@@ -213,7 +251,9 @@ func (r *invariants) onStart(at *engine, t *swarmv1.Task) {
 	view := r.truth()
 	r.mu.Lock()
 	allowed := 0
-	if s := view.Services.Get(t.GetServiceId()); s == nil || startsFirst(s.GetSpec()) || startsFirst(s.GetPreviousSpec()) || moves(t) || slices.ContainsFunc(beside, moves) {
+	s := view.Services.Get(t.GetServiceId())
+	mayStartFirst := s == nil || startsFirst(s.GetSpec()) || startsFirst(s.GetPreviousSpec())
+	if mayStartFirst || moves(t) || slices.ContainsFunc(beside, moves) {
 		allowed = 1
 	}
 	text := ""
@@ -234,9 +274,7 @@ func (r *invariants) onStart(at *engine, t *swarmv1.Task) {
 }
 
 // moves reports whether a task was started to take the place of one on another node.
-func moves(t *swarmv1.Task) bool {
-	return slices.ContainsFunc(t.GetAnnotations().GetIndices(), func(e *swarmv1.IndexEntry) bool { return e.GetKey() == "skep.moves" })
-}
+func moves(t *swarmv1.Task) bool { return extension.NotesOf(t).Replaces != "" }
 
 // stopTimeout is how long a new task waits for the previous one to stop.
 const stopTimeout = time.Minute

@@ -34,6 +34,7 @@ type engine struct {
 	fails   bool                       // every request fails
 	created map[string]*swarmv1.Task   // tasks with a container
 	files   map[string][]executor.File // that tasks have got
+	opens   map[string]time.Time       // when the containers of tasks open their ports
 }
 
 // Behaviors of images.
@@ -43,10 +44,16 @@ const (
 	broken   = "broken"   // fails soon after the start
 	frail    = "frail"    // ends at a random time
 	diligent = "diligent" // completes its work and ends
+	server   = "server"   // accepts connections within seconds
+	slow     = "slow"     // accepts connections after up to 100 seconds
+	deaf     = "deaf"     // runs, and never opens its port
 )
 
 func newEngine(node string, rng *rand.Rand, r *invariants) *engine {
-	e := &engine{node: node, rules: r, rng: rng, created: map[string]*swarmv1.Task{}, files: map[string][]executor.File{}}
+	e := &engine{
+		node: node, rules: r, rng: rng,
+		created: map[string]*swarmv1.Task{}, files: map[string][]executor.File{}, opens: map[string]time.Time{},
+	}
 	e.Executor = sim.New(sim.Timing{
 		Prepare: func() time.Duration { return e.randomDelay(500 * time.Millisecond) },
 		Start:   func() time.Duration { return e.randomDelay(300 * time.Millisecond) },
@@ -110,8 +117,10 @@ func (e *engine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.
 		}
 		return fmt.Errorf("no such image: %s", t.GetSpec().GetContainer().GetImage())
 	}
-	if err := e.pull(ctx); err != nil {
-		return err
+	if e.containers()[t.GetId()] == nil { // else an earlier agent has pulled it
+		if err := e.pull(ctx); err != nil {
+			return err
+		}
 	}
 	if err := e.Executor.Prepare(ctx, t, files); err != nil {
 		return err
@@ -169,6 +178,9 @@ func (e *engine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readines
 	}
 	e.rules.onStart(e, t)
 	e.rules.storage.onStart(e.node, t)
+	if hasListener(t) {
+		return e.awaitPort(ctx, t)
+	}
 	return readiness, nil
 }
 
@@ -177,8 +189,12 @@ func (e *engine) AwaitReady(ctx context.Context, t *swarmv1.Task) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}
+	delay := e.randomDelay(10 * time.Second)
+	if hasListener(t) {
+		delay = time.Until(e.answersAt(t))
+	}
 	select {
-	case <-time.After(e.randomDelay(10 * time.Second)):
+	case <-time.After(delay):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

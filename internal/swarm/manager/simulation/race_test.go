@@ -6,7 +6,7 @@ import "testing"
 // TestSwarm_keepsInvariantsAndConverges, which simulates many, without it.
 func TestSwarm_hasNoDataRaces(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
-		for _, breach := range simulate(t, life{seed, seed%3 == 0}).breaches {
+		for _, breach := range simulate(t, life{seed, seed%3 == 0, seed%2 == 0}).breaches {
 			t.Errorf("seed %d: %s", seed, breach)
 		}
 	}

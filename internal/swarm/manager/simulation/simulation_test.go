@@ -20,19 +20,18 @@ import (
 var (
 	replay      = flag.Uint64("seed", 0, "live this one life and print its transcript")
 	withVolumes = flag.Bool("volumes", true, "with -seed: whether services have volumes")
-	newLives    = flag.Uint64("lives", 0, "live this many lives with volumes, and none of those in testdata")
+	combined    = flag.Bool("combined", true, "with -seed or -lives: whether services draw all labels and settings")
+	newLives    = flag.Uint64("lives", 0, "live this many new lives, and none of those in testdata")
 )
 
 // maxViolations limits how many failures are reported.
 const maxViolations = 20
 
-// usualVolumeLives is how many of the usual seeds have volumes. In the long run, all do.
-const usualVolumeLives = 10
-
 // life determines the events of one simulation.
 type life struct {
-	seed    uint64
-	volumes bool
+	seed     uint64
+	volumes  bool
+	combined bool
 }
 
 // outcome is the result of one simulation.
@@ -44,14 +43,18 @@ type outcome struct {
 
 func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 	if *replay != 0 {
-		result := simulate(t, life{*replay, *withVolumes})
+		result := simulate(t, life{*replay, *withVolumes, *combined})
 		fmt.Print(result.transcript)
 		for _, b := range result.breaches {
 			t.Error(b)
 		}
 		return
 	}
-	lives := slices.Concat(savedLives(t, "seeds-without-volumes", false), savedLives(t, "seeds", true))
+	lives := slices.Concat(
+		savedLives(t, "seeds-without-volumes", life{}), savedLives(t, "seeds", life{volumes: true}),
+		savedLives(t, "seeds-combined", life{combined: true}),
+		savedLives(t, "seeds-combined-with-volumes", life{volumes: true, combined: true}),
+	)
 	first, count := longtest.Seed(), uint64(50)
 	if longtest.Enabled() {
 		count = 10_000
@@ -60,8 +63,8 @@ func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 		lives, count = nil, *newLives
 	}
 	for i := range count {
-		// A life with volumes takes twice as long.
-		lives = append(lives, life{first + i, i < usualVolumeLives || longtest.Enabled() || *newLives > 0})
+		seed := first + i
+		lives = append(lives, life{seed, seed%3 == 0, *combined && seed%6 != 0})
 	}
 	failures, counts := 0, map[string]int{}
 	for _, l := range lives {
@@ -76,8 +79,8 @@ func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 		if err := os.WriteFile(path, []byte(result.transcript), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		t.Errorf("-seed %d -volumes=%v: %s\nthe transcript is in %s; after the fix, add the seed to testdata/seeds",
-			l.seed, l.volumes, result.breaches[0], path)
+		t.Errorf("-seed %d -volumes=%v -combined=%v: %s\nthe transcript is in %s; after the fix, add the seed to testdata",
+			l.seed, l.volumes, l.combined, result.breaches[0], path)
 		if failures++; failures == maxViolations {
 			break
 		}
@@ -106,7 +109,7 @@ func checkCoverage(t *testing.T, counts map[string]int) {
 }
 
 // savedLives returns the lives in a file of testdata, which have found a fault before.
-func savedLives(t *testing.T, file string, volumes bool) (lives []life) {
+func savedLives(t *testing.T, file string, kind life) (lives []life) {
 	f, err := os.Open(filepath.Join("testdata", file))
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +121,8 @@ func savedLives(t *testing.T, file string, volumes bool) (lives []life) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lives = append(lives, life{seed, volumes})
+		kind.seed = seed
+		lives = append(lives, kind)
 	}
 	return lives
 }
@@ -127,7 +131,7 @@ func savedLives(t *testing.T, file string, volumes bool) (lives []life) {
 func simulate(t *testing.T, l life) (result outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimulatedSwarm(l.seed, t.TempDir)
-		w.hasVolumes = l.volumes
+		w.hasVolumes, w.combined = l.volumes, l.combined
 		w.rules.unreliablePulls.Store(true)
 		w.injectFaults(time.Duration(15+w.rng.IntN(60)) * time.Second)
 		w.rules.unreliablePulls.Store(false)
@@ -151,6 +155,7 @@ func simulate(t *testing.T, l life) (result outcome) {
 			w.rules.violation("something is left of removed services: %s", why)
 		}
 		w.stop()
+		maps.Copy(w.storage.counts, w.rules.counts)
 		result = outcome{breaches: w.rules.breaches, counts: w.storage.counts}
 		if len(result.breaches) > 0 || *replay != 0 {
 			result.transcript = w.transcript.String()

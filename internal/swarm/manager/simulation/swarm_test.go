@@ -19,6 +19,7 @@ import (
 const (
 	clusterID  = "cluster"
 	nodeMemory = 8 << 30
+	nodeGPUs   = 2
 	// minNodes is the smallest number of nodes of a swarm.
 	minNodes = 3
 )
@@ -42,6 +43,9 @@ type simulatedSwarm struct {
 	removed    []*node // nodes that were removed from the swarm
 	services   int     // created so far
 	machine    func(id, hostname string, writes bool) *node
+
+	combined bool // services draw all labels and settings, and users deploy a stack
+	releases int  // images that combined services have had
 
 	hasVolumes bool // users create services with volumes
 	storage    *storage

@@ -35,6 +35,7 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			}
 			broken = append(broken, r.checkOrder(view, old)...)
 			broken = append(broken, r.checkPrepared(view, old)...)
+			broken = append(broken, r.checkAnswers(view, old)...)
 		}
 	}
 	for _, e := range c.Events {
@@ -64,6 +65,7 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 		old, _ := e.Old.(*swarmv1.Task)
 		switch {
 		case e.Action == store.Create:
+			broken = append(broken, r.checkPaused(view, s, t)...)
 			before := stopped[p]
 			if before != nil && updatesInPause(s, before, t) {
 				broken = append(broken, fmt.Sprintf("%s is replaced by %s, which has the spec of a paused update",
@@ -77,12 +79,12 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			}
 		case e.Action == store.Update && stopped[p] == old && successorOf(view, old) != nil && serves(view, old):
 			before, t := old, successorOf(view, old)
-			if time.Since(r.excluded[before.GetNodeId()]) < time.Second {
-				continue // the plan may be from before the node came back
+			if r.wasJustExcluded(before) {
+				continue
 			}
 			u.pending[p] = t.GetId()
-			if state := s.GetUpdateStatus().GetState(); state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED {
-				broken = append(broken, fmt.Sprintf("%s is replaced by %s though the update is %v", taskName(before), taskName(t), state))
+			if isPaused(s) {
+				broken = append(broken, fmt.Sprintf("%s is replaced by %s though the update is paused", taskName(before), taskName(t)))
 			}
 			constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
 			for p, id := range u.pending {
@@ -148,12 +150,16 @@ func serves(view *store.View, t *swarmv1.Task) bool {
 // to stop. The new one may have ended since.
 func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []string) {
 	s := view.Services.Get(t.GetServiceId())
-	if configOf(s).GetOrder() != swarmv1.UpdateConfig_START_FIRST || !serves(view, t) || hasPort(t) {
+	if configOf(s).GetOrder() != swarmv1.UpdateConfig_START_FIRST || !serves(view, t) {
 		return nil
 	}
-	began := s.GetUpdateStatus().GetStartedAt().AsTime()
-	if next := successorOf(view, t); next != nil && next.GetMeta().GetCreatedAt().AsTime().Before(began) {
+	next := successorOf(view, t)
+	if next != nil && next.GetMeta().GetCreatedAt().AsTime().Before(s.GetUpdateStatus().GetStartedAt().AsTime()) {
 		return nil // an earlier update to the same spec has begun to replace it, in its own order
+	}
+	if extension.NotesOf(next).NeedsRoom && (isScarce(t) || isScarce(next)) {
+		r.counts["tasks that made room for their successor"]++
+		return nil
 	}
 	if slices.ContainsFunc(mountsOf(t), func(m mount) bool { return isSoleWriter(s.GetSpec(), m) }) {
 		return nil
@@ -192,8 +198,12 @@ func (r *invariants) checkPrepared(view *store.View, t *swarmv1.Task) (broken []
 	return []string{fmt.Sprintf("%s is to stop, and no task is prepared in its place", taskName(t))}
 }
 
-// hasPort reports whether a task has a host port. Its replacement may have to wait for the port,
-// and then cannot start first.
+// isScarce reports whether a task needs something that a node can run out of.
+func isScarce(t *swarmv1.Task) bool {
+	return hasPort(t) || reserved(t) > 0 || gpusOf(t) > 0 || t.GetSpec().GetPlacement().GetMaxReplicas() > 0
+}
+
+// hasPort reports whether a task has a host port.
 func hasPort(t *swarmv1.Task) bool {
 	return slices.ContainsFunc(t.GetEndpoint().GetSpec().GetPorts(), func(p *swarmv1.PortConfig) bool {
 		return p.GetPublishMode() == swarmv1.PortConfig_HOST

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -28,7 +29,7 @@ func (w *simulatedSwarm) unsettled(view *store.View) string {
 	if time.Since(changed) < quietPeriod {
 		return "the records of volumes keep changing"
 	}
-	return w.unfinished(view)
+	return cmp.Or(w.unfinished(view), unbalanced(view))
 }
 
 // unfinishedVolumes returns a move that goes on, or a task with volumes that waits without a true reason.
