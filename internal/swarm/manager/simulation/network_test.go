@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,11 +33,11 @@ type network struct {
 	rng   *rand.Rand
 	delay time.Duration // the longest time that a message takes
 	cut   map[[2]string]bool
-	lines map[*connection]bool
+	lines []*connection // in a map, their order would depend on their addresses
 }
 
 func newNetwork(rng *rand.Rand) *network {
-	return &network{rng: rng, delay: usualLatency, cut: map[[2]string]bool{}, lines: map[*connection]bool{}}
+	return &network{rng: rng, delay: usualLatency, cut: map[[2]string]bool{}}
 }
 
 // connected reports whether two machines can communicate.
@@ -81,12 +82,15 @@ func (n *network) reset(which func(*connection) bool) {
 }
 
 func (n *network) kill(which func(*connection) bool, notify bool) {
-	for l := range n.lines {
+	var kept []*connection
+	for _, l := range n.lines {
 		if which(l) {
-			delete(n.lines, l)
 			l.fail(notify)
+		} else {
+			kept = append(kept, l)
 		}
 	}
+	n.lines = kept
 }
 
 func (n *network) latency() time.Duration {
@@ -129,7 +133,7 @@ func (n *network) dial(node, manager string, via func() (servers, string, <-chan
 	l := &connection{network: n, node: node, to: manager, via: via, broken: make(chan struct{})}
 	l.serving, l.hangUp = context.WithCancel(context.Background())
 	n.mu.Lock()
-	n.lines[l] = true
+	n.lines = append(n.lines, l)
 	l.silent = !n.open(node, manager)
 	n.mu.Unlock()
 	// The interceptors never call the next handler, so no real connection is made.
@@ -158,7 +162,7 @@ func (l *connection) uses(a, b string) bool {
 func (l *connection) close() {
 	l.network.mu.Lock()
 	defer l.network.mu.Unlock()
-	delete(l.network.lines, l)
+	l.network.lines = slices.DeleteFunc(l.network.lines, func(other *connection) bool { return other == l })
 	l.fail(true)
 }
 

@@ -73,9 +73,10 @@ func change(e store.Event) string {
 		name := o.GetSpec().GetAnnotations().GetName()
 		switch {
 		case e.Action != store.Update:
-			return fmt.Sprintf("%s %s: %v", name, verb(e.Action), o.GetSpec())
+			return fmt.Sprintf("%s %s: %v", name, verb(e.Action), specText(o))
 		case old.GetSpecVersion().GetIndex() != o.GetSpecVersion().GetIndex():
-			return fmt.Sprintf("%s gets spec %d, update %v: %v", name, o.GetSpecVersion().GetIndex(), o.GetUpdateStatus().GetState(), o.GetSpec())
+			return fmt.Sprintf("%s gets spec %d, update %v: %v",
+				name, o.GetSpecVersion().GetIndex(), o.GetUpdateStatus().GetState(), specText(o))
 		case old.GetUpdateStatus().GetState() != o.GetUpdateStatus().GetState():
 			return fmt.Sprintf("%s: %v, %s", name, o.GetUpdateStatus().GetState(), o.GetUpdateStatus().GetMessage())
 		}
@@ -88,6 +89,11 @@ func change(e store.Event) string {
 		}
 	}
 	return ""
+}
+
+// specText returns the spec of a service without the spaces that protobuf adds in some builds and not in others.
+func specText(s *swarmv1.Service) string {
+	return strings.ReplaceAll(s.GetSpec().String(), "  ", " ")
 }
 
 func changeOfTask(action store.Action, old, t *swarmv1.Task) string {
