@@ -14,7 +14,7 @@ export SKEP_BIN ?= $(CURDIR)/bin/skep
 GOTESTSUM = $(GO) tool gotestsum --format pkgname --format-hide-empty-pkg --jsonfile-timing-events bin/$@.json
 GOTEST = $(GOTESTSUM) -- -vet=off
 
-.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-randomized test-integration test-oldest test-clients test-tools test-packages test-long coverage durations bench bench-check fuzz clean
+.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-randomized test-simulation simulate test-integration test-oldest test-clients test-tools test-packages test-long coverage durations bench bench-check fuzz clean
 
 # Go gives its output a new time each time, also if it is the same. bin/skep keeps its own: the
 # results of tests that use it are cached with it.
@@ -84,9 +84,28 @@ test: test-unit test-randomized test-integration
 RANDOMIZED = TestSwarm_keepsInvariantsAndConverges|TestUpToDate_|TestReconcile_convergesAfterRandomEvents
 RANDOMIZED := $(RANDOMIZED)|TestUpdate_neverExceedsItsParallelism|TestLog_survivesAn?(PowerCut|Error)AtEveryOperation
 RANDOMIZED := $(RANDOMIZED)|TestRead_noticesEveryFlippedBit
-test-randomized:
+test-randomized: test-simulation
 	$(GOTEST) -run '^($(RANDOMIZED))' \
-	  $$(grep -rlE '^func ($(RANDOMIZED))' ./api ./bench ./cmd ./demo ./internal | sed 's|/[^/]*$$||' | sort -u)
+	  $$(grep -rlE '^func ($(RANDOMIZED))' ./api ./bench ./cmd ./demo ./internal | sed 's|/[^/]*$$||' | sort -u | \
+	  grep -vFx $(SIMULATION))
+
+# With this overlay of Go's runtime, a seed gives the same run each time: see internal/testing/repeatable.
+SIMULATION = ./internal/swarm/manager/simulation
+OVERLAY = bin/overlay/overlay.json
+$(OVERLAY): FORCE
+	@$(GO) run ./internal/testing/repeatable/overlay $(@D)
+
+test-simulation: $(OVERLAY)
+	$(GOTEST) -overlay $(OVERLAY) -timeout 10m \
+	  -run '^TestSwarm_(keepsInvariantsAndConverges|livesTheSameLifeForTheSameSeed)$$' $(SIMULATION)
+
+# One life with its transcript, or many: make simulate ARGS='-seed 5', make simulate ARGS='-lives 500'
+simulate: bin/simulation.test
+	@cd $(SIMULATION) && "$(CURDIR)/$<" -test.run '^TestSwarm_keepsInvariantsAndConverges$$' -test.timeout 10h $(ARGS)
+
+# Without -seed, run it in the folder of the simulation, where its testdata is.
+bin/simulation.test: $(OVERLAY)
+	@$(GO) test -c -vet=off -overlay $(OVERLAY) -o $@ $(SIMULATION)
 
 # With -race, Go 1.26 crashes now and then when two timers of a test in virtual time are due at once.
 test-unit: export GOTOOLCHAIN = $(shell GOTOOLCHAIN=go1.27.4 $(GO) version >/dev/null 2>&1 && echo go1.27.4 || echo local)
@@ -133,8 +152,13 @@ test-oldest: setup-tests build
 
 # Randomized tests with new seeds, and much more of them; and tests on real engines that the others
 # have no time for. Takes hours.
-test-long: setup-tests build
-	$(WITH_ENGINE) SKEP_TEST_LONG=1 $(GOTEST) -count=1 -timeout 10h ./api/... ./internal/... ./test/crash ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores ./test/swarm ./test/upgrade ./test/virtualengine ./test/volumes
+test-long: setup-tests build $(OVERLAY)
+	export SKEP_TEST_LONG=1; status=0; \
+	  $(GO) test -vet=off -overlay $(OVERLAY) -count=1 -timeout 10h $(SIMULATION) || status=1; \
+	  $(WITH_ENGINE) $(GOTEST) -count=1 -timeout 10h ./api/... \
+	  $$($(GO) list ./internal/... | grep -v /manager/simulation$$) \
+	  ./test/crash ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores ./test/swarm ./test/upgrade \
+	  ./test/virtualengine ./test/volumes && exit $$status
 
 # The share of internal/ that the tests of make test execute.
 coverage: setup-tests

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/testing/longtest"
+	"github.com/skep/skep/internal/testing/repeatable"
 )
 
 var (
@@ -125,6 +126,7 @@ func savedLives(t *testing.T, file string, volumes bool) (lives []life) {
 
 // simulate runs one swarm.
 func simulate(t *testing.T, l life) (result outcome) {
+	defer repeatable.Start(t, l.seed)()
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimulatedSwarm(l.seed, t.TempDir)
 		w.hasVolumes = l.volumes
