@@ -5,6 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
@@ -14,12 +15,13 @@ import (
 const deployment = 30 * time.Second
 
 // setPrevious makes the old spec of a service the one to which it can be rolled back. The spec before that
-// remains if the service is still being updated to new content of a config, or if the old spec has failed.
+// remains if the service is still being updated to new content of a config, or if the old spec has failed
+// or could not start.
 func setPrevious(view *store.View, service, old *swarmv1.Service) {
 	if since, ok := extension.ContentUpdate(old); ok && time.Since(since) < deployment {
 		return
 	}
-	if hasFailedEverywhere(view, old) {
+	if hasFailedEverywhere(view, old) || startorder.HoldsBack(view, old, time.Now()) {
 		return
 	}
 	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()

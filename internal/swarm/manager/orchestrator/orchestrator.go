@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
@@ -112,6 +113,7 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 			break
 		}
 		in.Now, in.Service = time.Now(), view.Services.Get(id)
+		in.HeldBack = startorder.HoldsBack(view, in.Service, in.Now)
 		plan := planner.plan(view, q, id, in)
 		if status := plan.Service.GetUpdateStatus(); status != nil {
 			o.log.Info("service update status changed", "service", id, "state", status.GetMessage())

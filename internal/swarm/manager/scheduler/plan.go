@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -109,9 +108,9 @@ func (c *changedSet) has(id string) bool {
 // fit in an earlier round, it checks only the nodes that have changed since.
 func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
 	service := view.Services.Get(g.key.service)
-	reason, until := startorder.AwaitedDeployment(view, service, now)
+	reason, until := startorder.TaskReason(view, service, g.first(), now)
 	r.recheckAt(until)
-	if reason = cmp.Or(reason, startorder.Reason(view, service)); reason != "" {
+	if reason != "" {
 		g.noNodeFits, g.site = false, nil // this round skips the changes, so check everything next time
 		cs.reportReason(r, g, 0, reason, func(known string) bool { return known == reason })
 		return
@@ -253,7 +252,7 @@ func (cs *clusterState) reportReason(r *round, g *group, rest int, reason string
 
 // setRequirements computes g.requirements from the first waiting task of g, or takes them from the cache.
 func (cs *clusterState) setRequirements(view *store.View, g *group) {
-	t := g.tasks[slices.IndexFunc(g.tasks, func(t *swarmv1.Task) bool { return t != nil })]
+	t := g.first()
 	drivers := tasks.NetworkDrivers(t, view.Services.Get(t.GetServiceId()), view.Networks.Find)
 	g.needsNetwork = len(drivers) > 0 || len(t.GetEndpoint().GetSpec().GetPorts()) > 0
 	g.requirements = cs.requirements[g.key.specKey]

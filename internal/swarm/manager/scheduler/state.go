@@ -293,6 +293,11 @@ func (cs *clusterState) compact(g *group) {
 	g.tasks, g.reported = kept, reported
 }
 
+// first returns the first waiting task of a group that has some.
+func (g *group) first() *swarmv1.Task {
+	return g.tasks[slices.IndexFunc(g.tasks, func(t *swarmv1.Task) bool { return t != nil })]
+}
+
 func specKeyOf(t *swarmv1.Task) specKey {
 	key := specKey{service: t.GetServiceId(), version: t.GetSpecVersion().GetIndex()}
 	if t.GetSpecVersion() == nil {

@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -21,6 +22,8 @@ type orderState struct {
 	ready map[string]bool
 	// readyAt is when a service was last seen ready, by its name.
 	readyAt map[string]time.Time
+	// started has the images of which a task has got a node.
+	started map[string]bool
 }
 
 func imageOf(spec *swarmv1.TaskSpec) string { return spec.GetContainer().GetImage() }
@@ -76,13 +79,17 @@ func (o *orderState) noteReady(view *store.View) {
 // checkStartOrder checks a task that has just got its node.
 func (r *invariants) checkStartOrder(view *store.View, t *swarmv1.Task) (broken []string) {
 	s := view.Services.Get(t.GetServiceId())
-	// The scheduler may have decided just before a change.
-	if time.Since(r.updatedAt[s.GetId()]) > time.Second {
-		for _, name := range skeplabel.AfterOf(s.GetSpec().GetAnnotations()) {
-			r.counts["tasks that wait for a service"]++
-			if time.Since(r.order.readyAt[name]) > time.Second {
-				broken = append(broken, fmt.Sprintf("%s may start, and %s is not ready", taskName(t), name))
-			}
+	isReplacement := r.order.started[imageOf(t.GetSpec())] && !tasks.IsJob(s)
+	r.order.started[imageOf(t.GetSpec())] = true
+	justUpdated := time.Since(r.updatedAt[s.GetId()]) < time.Second // the scheduler may have decided before
+	for _, name := range skeplabel.AfterOf(s.GetSpec().GetAnnotations()) {
+		hadName := slices.Contains(skeplabel.AfterOf(t.GetServiceAnnotations()), name)
+		if justUpdated || (isReplacement && (!hadName || tasks.IsJob(view.Services.ByName(name)))) {
+			continue
+		}
+		r.counts["tasks that wait for a service"]++
+		if time.Since(r.order.readyAt[name]) > time.Second {
+			broken = append(broken, fmt.Sprintf("%s may start, and %s is not ready", taskName(t), name))
 		}
 	}
 	for _, image := range r.order.awaited[imageOf(t.GetSpec())] {
@@ -92,4 +99,26 @@ func (r *invariants) checkStartOrder(view *store.View, t *swarmv1.Task) (broken 
 		}
 	}
 	return broken
+}
+
+// starved returns a task that waits for a job although its service has run, and has no task left in that slot.
+func starved(view *store.View) string {
+	for t := range view.Tasks.All() {
+		s := view.Services.Get(t.GetServiceId())
+		if tasks.IsJob(s) || !strings.HasPrefix(t.GetStatus().GetErr(), "waits for job") {
+			continue
+		}
+		hasServed, serves := false, false
+		for other := range view.Tasks.ByService(s.GetId()) {
+			if slotKeyOf(other) == slotKeyOf(t) && other.GetId() != t.GetId() {
+				isPrevious := other.GetSpecVersion().GetIndex() == s.GetPreviousSpecVersion().GetIndex()
+				hasServed = hasServed || (isPrevious && behaviour(other) == server && tasks.EndedItself(other))
+				serves = serves || tasks.Wanted(other)
+			}
+		}
+		if hasServed && !serves {
+			return taskName(t) + " waits for a job, and the previous version does not serve meanwhile"
+		}
+	}
+	return ""
 }

@@ -22,7 +22,7 @@ func TestSwarm_livesTheSameLifeForTheSameSeed(t *testing.T) {
 		t.Skip("-seed asks for one life")
 	}
 	for seed := range longtest.Seeds(t, *repeats, 200) {
-		l := life{seed: seed, volumes: seed%3 != 0}
+		l := life{seed: seed, volumes: seed%3 != 0, combined: true}
 		first := transcriptOf(t, l)
 		if diff := firstDifference(first, transcriptOf(t, l)); diff != "" {
 			t.Errorf("-seed %d -volumes=%v differs the second time, %s", l.seed, l.volumes, diff)

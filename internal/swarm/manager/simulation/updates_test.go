@@ -89,7 +89,8 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
 			for p, id := range u.pending {
 				// The slot is updated when its node is back, or the service no longer uses it.
-				if r.unreachable[id] || p.node != "" && !wantsNode(constraints, view.Nodes.Get(p.node)) {
+				n := view.Nodes.Get(p.node)
+				if r.unreachable[id] || p.node != "" && !wantsNode(constraints, n) {
 					delete(u.pending, p)
 				}
 			}
@@ -126,9 +127,9 @@ func successorOf(view *store.View, t *swarmv1.Task) *swarmv1.Task {
 	return nil
 }
 
-// wantsNode reports whether a global service should have a task on a node.
+// wantsNode reports whether a global service should have a task on a node, and may start one there.
 func wantsNode(constraints constraint.Set, n *swarmv1.Node) bool {
-	return constraints.Match(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
+	return constraints.Match(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
 }
 
 func configOf(s *swarmv1.Service) *swarmv1.UpdateConfig {

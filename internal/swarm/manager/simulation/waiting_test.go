@@ -29,7 +29,7 @@ func (w *simulatedSwarm) unsettled(view *store.View) string {
 	if time.Since(changed) < quietPeriod {
 		return "the records of volumes keep changing"
 	}
-	return cmp.Or(w.unfinished(view), unbalanced(view))
+	return cmp.Or(w.unfinished(view), unbalanced(view), starved(view))
 }
 
 // unfinishedVolumes returns a move that goes on, or a task with volumes that waits without a true reason.

@@ -50,6 +50,34 @@ func AwaitedDeployment(view *store.View, s *swarmv1.Service, now time.Time) (rea
 	return "", time.Time{}
 }
 
+// HoldsBack reports whether the new version of a service has to wait, and its previous version has run. That one
+// has to serve meanwhile. s may be nil.
+func HoldsBack(view *store.View, s *swarmv1.Service, now time.Time) bool {
+	if namesOf(s) == nil || tasks.IsJob(s) || !isNewVersion(view, s) || !hasRun(view, previousVersion(s)) {
+		return false
+	}
+	reason, _ := AwaitedDeployment(view, s, now)
+	return reason != "" || reasonOf(view, s, true) != ""
+}
+
+// previousVersion returns s as it was before its latest update. Without such an update, its spec is nil.
+func previousVersion(s *swarmv1.Service) *swarmv1.Service {
+	return &swarmv1.Service{Id: s.GetId(), Spec: s.GetPreviousSpec(), SpecVersion: s.GetPreviousSpecVersion()}
+}
+
+// hasRun reports whether a task of this version of a service has got a node.
+func hasRun(view *store.View, version *swarmv1.Service) bool {
+	if version.GetSpec() == nil {
+		return false
+	}
+	for t := range view.Tasks.ByService(version.GetId()) {
+		if wasLetThrough(t) && tasks.UpToDate(version, t) {
+			return true
+		}
+	}
+	return false
+}
+
 func deployedAt(s *swarmv1.Service) time.Time { return s.GetDeployment().GetAt().AsTime() }
 
 func deployedTogether(a, b *swarmv1.Service) bool {
@@ -92,9 +120,15 @@ func isNewVersion(view *store.View, s *swarmv1.Service) bool {
 	var newest *swarmv1.Task
 	for t := range view.Tasks.ByService(s.GetId()) {
 		isNewer := t.GetMeta().GetCreatedAt().AsTime().After(newest.GetMeta().GetCreatedAt().AsTime())
-		if tasks.WasAssigned(t) && (newest == nil || isNewer) {
+		if wasLetThrough(t) && (newest == nil || isNewer) {
 			newest = t
 		}
 	}
 	return newest == nil || !tasks.UpToDate(s, newest)
+}
+
+// wasLetThrough reports whether the scheduler has given a task its node. A waiting task of a global service becomes
+// ORPHANED without that, when its node is removed.
+func wasLetThrough(t *swarmv1.Task) bool {
+	return tasks.WasAssigned(t) && t.GetStatus().GetState() != swarmv1.TaskState_ORPHANED
 }

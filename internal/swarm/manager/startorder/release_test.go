@@ -80,3 +80,31 @@ func TestReason_letsOnlyANewVersionWaitForTheNewVersionOfAnother(t *testing.T) {
 		}
 	}
 }
+
+func TestTaskReason_letsThePreviousVersionRunWhileTheNewOneWaitsForItsJob(t *testing.T) {
+	waiting := func(image string) *swarmv1.Task { return &swarmv1.Task{Spec: imageSpec(image)} }
+	orphaned := runningWith("web", "v2")
+	orphaned.Status.State = swarmv1.TaskState_ORPHANED
+	for name, test := range map[string]struct {
+		tasks            []store.Object
+		oldWaits, isHeld bool
+		newWaits         bool
+	}{
+		"v1 has run":                  {tasks: []store.Object{runningWith("web", "v1")}, newWaits: true, isHeld: true},
+		"nothing has run":             {oldWaits: true, newWaits: true},
+		"v2 has run":                  {tasks: []store.Object{runningWith("web", "v2")}},
+		"a node left while v2 waited": {tasks: []store.Object{orphaned}, oldWaits: true, newWaits: true},
+	} {
+		web := deployed("web", "migrate", "v2", "", -100)
+		web.PreviousSpec = deployed("web", "migrate", "v1", "", -200).GetSpec()
+		v := view(t, append(test.tasks, web, job("migrate", 1))...)
+		for image, want := range map[string]bool{"v1": test.oldWaits, "v2": test.newWaits} {
+			if reason, _ := startorder.TaskReason(v, web, waiting(image), second(0)); (reason != "") != want {
+				t.Errorf("%s: a task of %s has the reason %q", name, image, reason)
+			}
+		}
+		if got := startorder.HoldsBack(v, web, second(0)); got != test.isHeld {
+			t.Errorf("%s: HoldsBack is %v", name, got)
+		}
+	}
+}

@@ -3,9 +3,11 @@
 package startorder
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -31,8 +33,27 @@ func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
 	return view.Services.ByName(name)
 }
 
-// Reason returns why the tasks of a service have to wait, or "" if they may start. See also AwaitedDeployment.
+// TaskReason returns why a task of s has to wait, or "" if it may start. If until is set, the reason ends then
+// at the latest.
+func TaskReason(view *store.View, s *swarmv1.Service, t *swarmv1.Task, now time.Time) (reason string, until time.Time) {
+	if namesOf(s) == nil {
+		return "", until
+	}
+	if previous := previousVersion(s); !tasks.UpToDate(s, t) && tasks.UpToDate(previous, t) && hasRun(view, previous) {
+		return reasonOf(view, previous, false), until
+	}
+	reason, until = AwaitedDeployment(view, s, now)
+	return cmp.Or(reason, Reason(view, s)), until
+}
+
+// Reason returns why the tasks of a service's current version have to wait for another service, or "".
 func Reason(view *store.View, s *swarmv1.Service) string {
+	return reasonOf(view, s, namesOf(s) != nil && isNewVersion(view, s))
+}
+
+// reasonOf is Reason for a version that is new, or one that has run before. The latter only replaces tasks, so it
+// takes any version of another service, and does not wait for another run of a job.
+func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
 	for _, name := range namesOf(s) {
 		before := find(view, s, name)
 		fullName := before.GetSpec().GetAnnotations().GetName()
@@ -40,15 +61,15 @@ func Reason(view *store.View, s *swarmv1.Service) string {
 		case before == nil:
 			return extension.WaitsForMessage("service " + name + ", which does not exist")
 		case tasks.IsJob(before):
-			if !isComplete(view, before) {
+			if (isNew || tasks.IsJob(s)) && !isComplete(view, before) {
 				return extension.WaitsForMessage("job " + fullName + " to complete")
 			}
 		case !hasReadyTask(view, before, anyVersion):
 			return extension.WaitsForMessage("service " + fullName + ", which has no healthy task")
-		case wasRolledBack(before, s) && isNewVersion(view, s):
+		case isNew && wasRolledBack(before, s):
 			return extension.WaitsForMessage("the new version of service " + fullName + ", which was rolled back; " +
 				"deploy the stack again, or roll this service back")
-		case !hasReadyTask(view, before, tasks.UpToDate) && isNewVersion(view, s):
+		case isNew && !hasReadyTask(view, before, tasks.UpToDate):
 			return extension.WaitsForMessage("the new version of service " + fullName + ", which has no healthy task")
 		}
 	}

@@ -32,7 +32,7 @@ type Omitted struct {
 // hints derives the hints from the planned slots. A new rule that compares slots with each other must
 // clear Independent; checkHints in the tests finds a rule that does not.
 func (p *planner) hints(slots []taskSlot) Hints {
-	h := Hints{Updating: p.update.active || p.update.waiting > 0 || p.update.handingOver}
+	h := Hints{Updating: p.update.active || p.update.waiting > 0 || p.update.handingOver || p.HeldBack}
 	replicated := !p.job && !p.global
 	h.Independent = replicated && !h.Updating && !p.update.paused && !p.needsMoreSlots
 	if !h.Independent || p.plan.RequeueAt.IsZero() {

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -13,17 +14,29 @@ import (
 // This file has the rules for a paused update. A slot that it has not taken over keeps the previous version, also
 // when its task crashes or has to move. Otherwise a release that cannot start would cost one replica after
 // the other. Such a slot is planned as if the service still had its previous spec.
+//
+// The same holds while a new version is held back by the start order, for example because its migration has failed.
 
-// previousPlanner returns a planner for the service's previous version, or nil unless an update is paused.
+// recheckHeldBack is the polling interval while a new version is held back. The service that it waits for may get
+// ready without any event for this one.
+const recheckHeldBack = 3 * time.Second
+
+// previousPlanner returns a planner for the service's previous version, or nil unless an update is paused
+// or held back.
 func (p *planner) previousPlanner() *planner {
 	s := cmp.Or(p.plan.Service, p.Service) // this plan may pause it
-	if s.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_PAUSED || s.GetPreviousSpec() == nil {
+	paused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
+	if !(paused || p.HeldBack) || s.GetPreviousSpec() == nil {
 		return nil
+	}
+	if !paused {
+		p.requeueAt(p.Now.Add(recheckHeldBack))
 	}
 	in := p.Input
 	in.Service = swarmv1.Shallow(s)
 	in.Service.Spec, in.Service.SpecVersion = s.GetPreviousSpec(), s.GetPreviousSpecVersion()
 	previous := newPlanner(in, p.buffers, p.plan)
+	previous.update.paused, previous.update.active, previous.update.tracked = true, false, false
 	previous.stopping, previous.discardedAt = p.stopping, p.discardedAt
 	previous.update.newFailures = p.update.newFailures
 	return previous
@@ -32,7 +45,13 @@ func (p *planner) previousPlanner() *planner {
 // keepsPreviousVersion reports whether the slot still has a task of the previous version or an earlier one, or no
 // newer version has run since. A slot never returns from a newer version, which may have migrated its data.
 func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
-	if previous == nil || slot.current != nil {
+	if previous == nil {
+		return false
+	}
+	if !p.update.paused && tasks.Running(slot.old) {
+		return false // the new version waits beside it
+	}
+	if slot.current != nil && (p.update.paused || tasks.WasAssigned(slot.current)) {
 		return false
 	}
 	if len(slot.tasks) == 0 { // the autoscaler has added it
@@ -50,7 +69,8 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 		if isOld(t) {
 			return !hasAlwaysFailed(t)
 		}
-		if !extension.NotesOf(t).Unstarted && t.GetStatus().GetState() != swarmv1.TaskState_REJECTED {
+		neverRan := extension.NotesOf(t).Unstarted || t.GetStatus().GetState() == swarmv1.TaskState_REJECTED
+		if !neverRan && tasks.WasAssigned(t) {
 			return false
 		}
 	}
@@ -101,6 +121,11 @@ func (p *planner) isOnProbation(slot *taskSlot) bool {
 
 // adopt makes a slot one of this planner's version of the service.
 func (p *planner) adopt(slot *taskSlot) {
-	*slot = taskSlot{number: slot.number, node: slot.node, tasks: slot.tasks, planner: p, change: slot.change}
+	kept := slot.tasks
+	if held := slot.current; held != nil { // it has no node
+		p.stop(slot, held)
+		kept = slices.DeleteFunc(slices.Clone(kept), func(t *swarmv1.Task) bool { return t == held })
+	}
+	*slot = taskSlot{number: slot.number, node: slot.node, tasks: kept, planner: p, change: slot.change}
 	p.classify(slot)
 }

@@ -230,3 +230,33 @@ func TestPaused_scalesWithThePreviousVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestHeldBack_replacesCrashedTasksWithThePreviousVersionUntilTheNewOneMayStart(t *testing.T) {
+	orders := []swarmv1.UpdateConfig_UpdateOrder{swarmv1.UpdateConfig_STOP_FIRST, swarmv1.UpdateConfig_START_FIRST}
+	for _, order := range orders {
+		w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1, Order: order}), "a")
+		w.work()
+		w.updateSpec(newImage)
+		w.heldBack = true
+		w.settle()
+		w.report(w.tasks[0], stateFailed)
+		w.report(w.tasks[1], stateFailed)
+		w.pass(time.Minute)
+		for slot := range uint64(2) {
+			if w.of(slot+1).GetSpec() != w.service.GetPreviousSpec().GetTask() {
+				t.Fatalf("%v: slot %d does not get the previous version:\n%s", order, slot+1, w)
+			}
+		}
+		w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
+
+		w.heldBack = false
+		for range 3 {
+			w.pass(time.Minute)
+			w.work()
+		}
+		w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
+		if w.countUpdated() != 2 {
+			t.Errorf("%v: the new version does not follow:\n%s", order, w)
+		}
+	}
+}

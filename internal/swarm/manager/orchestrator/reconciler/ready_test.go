@@ -109,3 +109,18 @@ func TestStartFirst_keepsTheOldTaskIfTheOrderChangesWhileTheNewOneStarts(t *test
 	w.pass(time.Minute)
 	w.expectAnswering(1)
 }
+
+func TestUpdate_goesOnWhileAToleratedFailureIsRetried(t *testing.T) {
+	spec := startFirst(2)
+	spec.Update.FailureAction = swarmv1.UpdateConfig_CONTINUE
+	w := newSwarm(t, spec, "a")
+	w.work()
+	second := w.of(2)
+	w.updateSpec(newImage)
+	w.settle()
+	w.now = w.now.Add(extension.MinAnswerTime)
+	w.report(w.of(1), stateFailed)
+	if w.plan(); w.of(2) == second {
+		t.Errorf("the plan that retries the first slot does not update the second:\n%s", w)
+	}
+}

@@ -24,6 +24,9 @@ type Input struct {
 	RunningSince map[string]time.Time
 	// Displaced reports whether a task must stop because a volume that it mounts is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool
+	// HeldBack is set while the start order keeps the service's new version from starting, if its previous
+	// version has run.
+	HeldBack bool
 	// Omitted is zero unless Tasks has only some slots of the service.
 	Omitted Omitted
 }

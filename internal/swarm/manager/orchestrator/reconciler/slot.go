@@ -22,7 +22,7 @@ type taskSlot struct {
 	last    *swarmv1.Task // the newest inactive task, preferring those not yet marked for shutdown
 	updated *swarmv1.Task // the first task that the latest update created here
 
-	planner *planner // nil unless the slot keeps the previous version in a paused update
+	planner *planner // nil unless the slot keeps the previous version; see paused.go
 	change  *Change  // nil if the plan leaves the slot as it is
 }
 

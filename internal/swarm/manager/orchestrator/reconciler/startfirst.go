@@ -86,12 +86,20 @@ func (p *planner) blocksNewTask(slot *taskSlot) bool {
 	return false
 }
 
-// mayGetRoom reports whether a task that the update has just replaced is still stopping. Its resources may be
-// all that next needs.
+// placementTime is how long the scheduler may take to use the resources of a task that has ended.
+const placementTime = time.Second
+
+// mayGetRoom reports whether a task that the update has replaced is still stopping, or has just ended. Its resources
+// may be all that next needs.
 func (p *planner) mayGetRoom(next *swarmv1.Task) bool {
 	return p.update.active && slices.ContainsFunc(p.Tasks, func(t *swarmv1.Task) bool {
-		stopping := !tasks.Wanted(t) && tasks.Occupies(t) && p.isWorthWaitingFor(t)
-		return stopping && p.Now.Before(p.deadline(created(next), stopTimeout(t)))
+		if tasks.Wanted(t) {
+			return false
+		}
+		if t.GetStatus().GetState() == swarmv1.TaskState_SHUTDOWN && stateSince(t).After(created(next)) {
+			return p.mustWaitUntil(p.deadline(stateSince(t), placementTime))
+		}
+		return tasks.Occupies(t) && p.isWorthWaitingFor(t) && p.mustWaitUntil(p.deadline(created(next), stopTimeout(t)))
 	})
 }
 
@@ -118,7 +126,7 @@ func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
 		return false // another task of the slot serves meanwhile
 	}
 	if next := cmp.Or(slot.current, slot.old); next != nil {
-		fitsNowhere := isPending(next) && !extension.WaitsForOthers(next.GetStatus())
+		fitsNowhere := isPending(next) && !extension.WaitsForOthers(next.GetStatus()) && !p.mayGetRoom(next)
 		return !fitsNowhere && !succeeds(next, t) && !p.isReady(slot, next)
 	}
 	replacementFailed := tasks.EndedItself(slot.last)

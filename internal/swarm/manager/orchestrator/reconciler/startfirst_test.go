@@ -321,6 +321,10 @@ func TestUpdate_makesRoomOnlyIfNoStoppingTaskWill(t *testing.T) {
 
 	w.advance(w.tasks[0])
 	w.settle()
+	if extension.NotesOf(w.of(2)).Succeeds != "" {
+		t.Fatalf("the scheduler gets no time to use the room:\n%s", w)
+	}
+	w.pass(placementTime)
 	if notes := extension.NotesOf(w.of(2)); notes.Succeeds == "" || notes.MustAnswer {
 		t.Fatalf("the new task has the notes %+v, want those of a successor:\n%s", notes, w)
 	}

@@ -46,7 +46,9 @@ type swarm struct {
 	// says is the status message of running tasks.
 	says string
 	// blocked is whether an old task blocks the next one.
-	blocked    bool
+	blocked bool
+	// heldBack is whether the start order keeps the new version from starting.
+	heldBack   bool
 	reconciler Reconciler
 }
 
@@ -104,7 +106,10 @@ func (w *swarm) All() iter.Seq[*swarmv1.Node]   { return slices.Values(w.nodes) 
 func (w *swarm) Blocks(_, _ *swarmv1.Task) bool { return w.blocked }
 
 func (w *swarm) input() Input {
-	return Input{Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, RunningSince: w.ran}
+	return Input{
+		Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, RunningSince: w.ran,
+		HeldBack: w.heldBack,
+	}
 }
 
 // reconcile returns the plan without applying it.

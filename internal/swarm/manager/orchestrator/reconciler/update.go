@@ -185,10 +185,13 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 	var waiting []*taskSlot
 	var inFlight uint64
+	heldBack := false
 	resumed := false // only a slot whose new task does not answer is left
 	for i := range slots {
 		resumed = resumed || (slots[i].old != nil && owesAnswer(slots[i].current))
 		switch slot := &slots[i]; {
+		case slot.planner != nil:
+			heldBack = true
 		case p.isInFlight(slot):
 			inFlight++
 		case slot.needsUpdate():
@@ -200,9 +203,9 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		inFlight += p.countOnProbation(slots)
 	}
 	switch {
-	case (len(waiting) > 0 || resumed) && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
+	case (len(waiting) > 0 || resumed || heldBack) && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
-	case len(waiting) == 0 && inFlight == 0 && p.update.active:
+	case len(waiting) == 0 && inFlight == 0 && !heldBack && p.update.active:
 		p.completeUpdate(slots)
 	}
 
@@ -235,7 +238,7 @@ func (p *planner) isInFlight(slot *taskSlot) bool {
 	}
 	switch {
 	case slot.hasNewTask():
-		return true
+		return slot.updated == nil // else it is another attempt after a failure that the update tolerates
 	case slot.current == nil:
 		return false
 	case tasks.Running(slot.current):
@@ -261,7 +264,9 @@ func (p *planner) batchSize(waiting int, inFlight uint64) int {
 
 // replace creates a task with the current spec in an outdated slot. A running task is stopped later.
 func (p *planner) replace(slot *taskSlot) {
-	if slot.old != nil && !tasks.Running(slot.old) {
+	// If a task on a drained node still runs, slot.old is a replacement that has not got ready.
+	outlastsDrain := func(t *swarmv1.Task) bool { return !slot.isStopping(t) && p.mayOutlastDrain(t) }
+	if slot.old != nil && (!tasks.Running(slot.old) || slices.ContainsFunc(slot.tasks, outlastsDrain)) {
 		p.stop(slot, slot.old)
 	}
 	p.place(slot)
