@@ -7,13 +7,21 @@
 // A seed determines the events: users create, change, scale, roll back and remove services with
 // good and bad images; nodes are drained, disconnected, switched off and come back; agents and
 // engines stop; pulls are slow or fail; tasks fail; leaders change. Then the faults stop, and the swarm must reach
-// its desired state, and finally be empty. The same seed leads to nearly the same run: only the
-// order of simultaneous events is random. If the set of possible events changes, each seed leads
-// to another run.
+// its desired state, and finally be empty.
 //
-//	go test ./internal/swarm/manager/simulation                 the first 50 seeds, and those in testdata
-//	go test ./internal/swarm/manager/simulation -seed 2403 -v   one run, with its transcript
-//	SKEP_TEST_LONG=1 go test ./internal/swarm/manager/simulation -timeout 3h   10,000 new runs
+// With the overlay of internal/testing/repeatable, which the Makefile uses, a seed leads to the same run each
+// time, alone or among others. With plain go test, it leads to nearly the same run. If the code or the version
+// of Go changes, a seed may lead to another run.
+//
+//	make test-simulation              the first 50 seeds, and those in testdata
+//	make simulate ARGS='-seed 2403'   one run, with its transcript
+//	SKEP_TEST_LONG=1 make simulate    10,000 new runs
+//
+// # Combinations
+//
+// In combined lives, each service draws all labels, update settings and scarce resources independently, and users
+// change them at any time. Images answer at once, late or never. Users deploy a stack, and its services arrive in any
+// order. Sometimes nothing happens for a minute, so that services scale, tasks move and jobs become due.
 //
 // # Volumes
 //
@@ -26,8 +34,8 @@
 // remove nodes that later return. Power cuts of the source, the target and the leader are aimed at each phase
 // of a move; with -v, the test prints how often they hit.
 //
-// The seeds in testdata/seeds-without-volumes run without these events, so that they keep their meaning.
-// So do most of the first 50, to save time. Repeat them with -volumes=false.
+// A third of the new lives have these events. The files in testdata have the seeds that have found faults, each for
+// one kind of life. Repeat them with -volumes and -combined.
 //
 // # Invariants
 //
@@ -46,10 +54,19 @@
 //
 // An update never replaces more working tasks at a time than its parallelism allows, and none while
 // it is paused. With start-first, the new task has been running before the old one is asked to stop,
-// unless the old one has a host port that the new one needs, or a volume of its own. A slot no longer
+// unless the old one has something scarce that the new one needs, or a volume of its own. A slot no longer
 // counts as being updated once a user has removed its old task.
 //
 // An update stops a running task only when another task of its slot is prepared, or the task must leave its node.
+//
+// A task that answers is not stopped for one that does not: in a start-first update, in a drain of a start-first
+// service, or in a move. A start-first update ends unless its task fits nowhere even without the old one.
+//
+// A paused update stays paused until a user changes the service. The autoscaler changes only the number of replicas,
+// and reaches the number that the load needs. A service with skep.rebalance ends up spread evenly.
+//
+// A job runs once for each due time, and at no other. No task gets a node before what it waits for is ready, and
+// after a deployment that means the new version. The previous version serves while the new one waits for its job.
 //
 // A failed task is replaced no more often than its restart policy allows, even if the leader
 // changes. The count starts at zero with a new spec, and in a slot that was removed and comes back.

@@ -79,7 +79,8 @@ func (o *orderState) noteReady(view *store.View) {
 // checkStartOrder checks a task that has just got its node.
 func (r *invariants) checkStartOrder(view *store.View, t *swarmv1.Task) (broken []string) {
 	s := view.Services.Get(t.GetServiceId())
-	isReplacement := r.order.started[imageOf(t.GetSpec())] && !tasks.IsJob(s)
+	isRollback := strings.HasPrefix(s.GetUpdateStatus().GetState().String(), "ROLLBACK")
+	isReplacement := (r.order.started[imageOf(t.GetSpec())] || isRollback) && !tasks.IsJob(s)
 	r.order.started[imageOf(t.GetSpec())] = true
 	justUpdated := time.Since(r.updatedAt[s.GetId()]) < time.Second // the scheduler may have decided before
 	for _, name := range skeplabel.AfterOf(s.GetSpec().GetAnnotations()) {

@@ -114,8 +114,11 @@ func wasRolledBack(before, s *swarmv1.Service) bool {
 // isNewVersion reports whether the current version of s has yet to get its first node. After that, its tasks
 // are replacements: they must start even if a later update of another service has failed.
 func isNewVersion(view *store.View, s *swarmv1.Service) bool {
-	if state := s.GetUpdateStatus().GetState(); state != swarmv1.UpdateStatus_UNKNOWN && state != swarmv1.UpdateStatus_UPDATING {
-		return false // the update is over, or is being rolled back
+	switch s.GetUpdateStatus().GetState() {
+	case swarmv1.UpdateStatus_UNKNOWN, swarmv1.UpdateStatus_UPDATING:
+	case swarmv1.UpdateStatus_COMPLETED: // an update of a global service does not wait for nodes that are down
+	default:
+		return false // the update has failed
 	}
 	var newest *swarmv1.Task
 	for t := range view.Tasks.ByService(s.GetId()) {

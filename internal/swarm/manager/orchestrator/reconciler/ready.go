@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"slices"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -21,7 +22,8 @@ func (p *planner) isReady(slot *taskSlot, t *swarmv1.Task) bool {
 		return true
 	}
 	if owesAnswer(t) {
-		return !p.isAwaited(t) && p.update.config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE
+		tolerated := p.update.config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE
+		return !p.isAwaited(t) && (tolerated || !slices.ContainsFunc(slot.tasks, tasks.Answers))
 	}
 	return !p.mustWaitUntil(p.monitorEnd(t))
 }

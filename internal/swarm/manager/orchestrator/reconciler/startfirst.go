@@ -27,11 +27,8 @@ func (slot *taskSlot) overlap(notes *extension.TaskNotes) {
 // startFirst starts the new task of a slot beside the old one. If the old one blocks it, or the order has become
 // stop-first, a successor takes its place.
 func (p *planner) startFirst(slot *taskSlot) {
-	if t := slot.current; p.isOvertaken(slot, t) && !p.update.paused {
-		if !p.mustWaitUntil(p.deadline(stateSince(t), p.answerTime(slot, t))) {
-			p.stop(slot, t)
-			p.place(slot) // this one fails unless it answers
-		}
+	if p.isOvertaken(slot, slot.current) {
+		p.retryIfOverdue(slot)
 		return
 	}
 	needsSuccessor := !slot.isStopping(slot.old) && (p.hasChangedOrder(slot) || p.blocksNewTask(slot))
@@ -48,6 +45,18 @@ func (p *planner) startFirst(slot *taskSlot) {
 	slot.succeed(p.newTask(slot), notes)
 }
 
+// retryIfOverdue stops an overtaken task that has not answered in time. The next one fails unless it answers.
+func (p *planner) retryIfOverdue(slot *taskSlot) {
+	t := slot.current
+	if p.mustWaitUntil(p.deadline(stateSince(t), p.answerTime(slot, t))) {
+		return
+	}
+	p.stop(slot, t)
+	if !p.update.paused {
+		p.place(slot)
+	}
+}
+
 // keepsOldTask reports whether slot.old is still needed: until an update replaces it, and with
 // start-first until its replacement is ready.
 func (p *planner) keepsOldTask(slot *taskSlot) bool {
@@ -55,8 +64,8 @@ func (p *planner) keepsOldTask(slot *taskSlot) bool {
 		return true
 	}
 	// A task that was told to start keeps the order that it had then.
-	overlaps := p.update.startFirst || (mayRunAlready(slot.current) && localvolume.OwnVolume(p.Service) == "")
-	return overlaps && !p.isReady(slot, slot.current)
+	keptOrder := tasks.Running(slot.old) && mayRunAlready(slot.current) && localvolume.OwnVolume(p.Service) == ""
+	return (p.update.startFirst || keptOrder) && !p.isReady(slot, slot.current)
 }
 
 // hasChangedOrder reports whether the order has become stop-first before the slot's new task could start.
