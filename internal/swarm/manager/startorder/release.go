@@ -65,6 +65,15 @@ func previousVersion(s *swarmv1.Service) *swarmv1.Service {
 	return &swarmv1.Service{Id: s.GetId(), Spec: s.GetPreviousSpec(), SpecVersion: s.GetPreviousSpecVersion()}
 }
 
+// versionOf returns s as it was when t was created.
+func versionOf(s *swarmv1.Service, t *swarmv1.Task) *swarmv1.Service {
+	spec := &swarmv1.ServiceSpec{
+		Annotations: t.GetServiceAnnotations(), Task: t.GetSpec(), Endpoint: t.GetEndpoint().GetSpec(),
+		Mode: s.GetSpec().GetMode(),
+	}
+	return &swarmv1.Service{Id: s.GetId(), Spec: spec, SpecVersion: t.GetSpecVersion()}
+}
+
 // hasRun reports whether a task of this version of a service has got a node.
 func hasRun(view *store.View, version *swarmv1.Service) bool {
 	if version.GetSpec() == nil {

@@ -92,7 +92,7 @@ func TestTaskReason_letsThePreviousVersionRunWhileTheNewOneWaitsForItsJob(t *tes
 	}{
 		"v1 has run":                  {tasks: []store.Object{runningWith("web", "v1")}, newWaits: true, isHeld: true},
 		"nothing has run":             {oldWaits: true, newWaits: true},
-		"v2 has run":                  {tasks: []store.Object{runningWith("web", "v2")}},
+		"v2 has run, but never v1":    {tasks: []store.Object{runningWith("web", "v2")}, oldWaits: true},
 		"a node left while v2 waited": {tasks: []store.Object{orphaned}, oldWaits: true, newWaits: true},
 	} {
 		web := deployed("web", "migrate", "v2", "", -100)

@@ -39,11 +39,12 @@ func TaskReason(view *store.View, s *swarmv1.Service, t *swarmv1.Task, now time.
 	if namesOf(s) == nil {
 		return "", until
 	}
-	if previous := previousVersion(s); !tasks.UpToDate(s, t) && tasks.UpToDate(previous, t) && hasRun(view, previous) {
-		return reasonOf(view, previous, false), until
+	isCurrent := tasks.UpToDate(s, t)
+	if earlier := versionOf(s, t); !isCurrent && hasRun(view, earlier) {
+		return reasonOf(view, earlier, false), until
 	}
 	reason, until = AwaitedDeployment(view, s, now)
-	return cmp.Or(reason, Reason(view, s)), until
+	return cmp.Or(reason, reasonOf(view, s, !isCurrent || isNewVersion(view, s))), until
 }
 
 // Reason returns why the tasks of a service's current version have to wait for another service, or "".
