@@ -26,6 +26,7 @@ services:
     healthcheck: {test: [CMD, tiny, get, "http://tasks.app/"], interval: 500ms, retries: 100}
     deploy:
       labels: [skep.after=migrate, skep.drain=0]
+      restart_policy: {delay: 1s}
       placement: {constraints: [node.role==manager]}
 `
 	releaseJob = `  migrate:
@@ -64,7 +65,29 @@ func (w serviceTest) release(t *testing.T, cli labtest.CLI) {
 	waitForApp("waits for the rest of the stack")
 	deploy(fmt.Sprintf(releaseApp+releaseJob, 2, "sleep"))
 	waitForApp("waits for job release_migrate to complete")
+
+	// The previous version comes back after a crash, although the job has not completed.
+	running := func() string {
+		filters := []string{"--filter", "name=release_app", "--filter", "health=healthy"}
+		return strings.TrimSpace(w.docker(cli, append([]string{"ps", "--quiet"}, filters...)...).out)
+	}
+	crashed := running()
+	w.docker(cli, "kill", crashed).ok(t)
+	eventually(t, func() error {
+		id := running()
+		env := w.docker(cli, "inspect", "--format", "{{.Config.Env}}", id)
+		if id == crashed || !strings.Contains(env.out, "RELEASE=1") {
+			return errors.New(env.String())
+		}
+		return nil
+	})
 	deploy(fmt.Sprintf(releaseApp+releaseJob, 2, "echo 2"))
-	waitForApp("Shutdown")
+	eventually(t, func() error {
+		env := w.docker(cli, "inspect", "--format", "{{.Config.Env}}", running())
+		if !strings.Contains(env.out, "RELEASE=2") {
+			return errors.New(env.String())
+		}
+		return nil
+	})
 	w.docker(cli, "stack", "rm", "release").ok(t)
 }
