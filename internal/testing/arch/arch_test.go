@@ -63,7 +63,7 @@ var inSwarm = map[string][]string{
 	"manager/logbroker":        {"manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
 	"manager/networkdb":        {"agent/template", "manager/store", "manager/tasks", "rpc"},
 	"manager/nodeinfo":         {"manager/store", "manager/tasks", "placement/nodeset"},
-	"manager/orchestrator":     {"manager/orchestrator/...", "manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "placement/nodeset"},
+	"manager/orchestrator":     {"manager/orchestrator/...", "manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "placement/..."},
 	"manager/orchestrator/...": {"manager/tasks", "placement/constraint"},
 	"manager/raft":             {"manager/raft/raftlog", "manager/raft/transport", "manager/store", "rpc"},
 	"manager/raft/raftlog":     {"manager/raft/raftkeys"},

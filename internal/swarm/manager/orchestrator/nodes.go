@@ -6,6 +6,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
@@ -25,8 +26,63 @@ func (s *nodeSnapshot) Blocks(old, next *swarmv1.Task) bool {
 	if node == nil || !tasks.Occupies(old) {
 		return false
 	}
-	drivers := tasks.NetworkDrivers(next, s.view.Services.Get(next.GetServiceId()), s.view.Networks.Find)
-	g := nodeset.NewGroup(next, drivers, nodeset.Spread) // the strategy does not matter for one node
+	g, nodes := s.groupOf(next), s.allocated(node)
+	fitsBeside := nodes.Fits(g, node.GetId())
+	nodes.Release(node.GetId(), nodeset.AllocationOf(old))
+	return !fitsBeside && nodes.Fits(g, node.GetId())
+}
+
+// BlocksZone implements reconciler.Nodes.
+func (s *nodeSnapshot) BlocksZone(old, next *swarmv1.Task) bool {
+	preferences := next.GetSpec().GetPlacement().GetPreferences()
+	if len(preferences) == 0 {
+		return false
+	}
+	zoneOf := constraint.Label(preferences[0].GetSpread().GetSpreadDescriptor())
+	if zoneOf == nil || !s.Blocks(old, next) {
+		return false
+	}
+	count := s.countByZone(old, zoneOf)
+	own, g := count[zoneOf(s.Get(old.GetNodeId()))], s.groupOf(next)
+	fitsInFullerZone := false
+	for n := range s.All() {
+		isFuller := count[zoneOf(n)] > own
+		if (isFuller && fitsInFullerZone) || !s.allocated(n).Fits(g, n.GetId()) {
+			continue
+		}
+		if !isFuller {
+			return false
+		}
+		fitsInFullerZone = true
+	}
+	return fitsInFullerZone
+}
+
+// countByZone returns how many other slots of the service of old each zone has. A slot that is being replaced counts
+// where its newest task is.
+func (s *nodeSnapshot) countByZone(old *swarmv1.Task, zoneOf func(*swarmv1.Node) string) map[string]int {
+	newest := map[uint64]*swarmv1.Task{}
+	for t := range s.view.Tasks.ByService(old.GetServiceId()) {
+		other := newest[t.GetSlot()]
+		isNewer := other == nil || t.GetMeta().GetCreatedAt().AsTime().After(other.GetMeta().GetCreatedAt().AsTime())
+		if t.GetSlot() != old.GetSlot() && tasks.Wanted(t) && tasks.Occupies(t) && isNewer {
+			newest[t.GetSlot()] = t
+		}
+	}
+	count := map[string]int{}
+	for _, t := range newest {
+		count[zoneOf(s.Get(t.GetNodeId()))]++
+	}
+	return count
+}
+
+func (s *nodeSnapshot) groupOf(t *swarmv1.Task) *nodeset.Group {
+	drivers := tasks.NetworkDrivers(t, s.view.Services.Get(t.GetServiceId()), s.view.Networks.Find)
+	return nodeset.NewGroup(t, drivers, nodeset.Spread) // the strategy does not matter for one node
+}
+
+// allocated returns a set of one node, with the allocations of its tasks and containers.
+func (s *nodeSnapshot) allocated(node *swarmv1.Node) *nodeset.Set {
 	id, nodes := node.GetId(), nodeset.New()
 	nodes.Update(node)
 	if held := s.held[id]; held != nil {
@@ -37,7 +93,5 @@ func (s *nodeSnapshot) Blocks(old, next *swarmv1.Task) bool {
 			nodes.Allocate(id, nodeset.AllocationOf(t))
 		}
 	}
-	fitsBeside := nodes.Fits(g, id)
-	nodes.Release(id, nodeset.AllocationOf(old))
-	return !fitsBeside && nodes.Fits(g, id)
+	return nodes
 }

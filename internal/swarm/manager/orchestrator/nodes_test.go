@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"strconv"
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -58,5 +59,42 @@ func TestBlocks_onlyIfStoppingTheOldTaskMakesRoom(t *testing.T) {
 				t.Errorf("Blocks() = %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+func TestBlocksZone_onlyIfTheNewTaskWouldUnbalanceTheZones(t *testing.T) {
+	for name, c := range map[string]struct {
+		zones, occupied string // a letter for each node; the old task is on the first
+		want            bool
+	}{
+		"only a fuller zone has room": {"baa", "xx-", true},
+		"its own zone has room":       {"bbaa", "x-x-", false},
+		"an empty zone has room":      {"baac", "xx--", false},
+		"one replica":                 {"ba", "x-", false},
+		"no node has room":            {"ba", "xx", false},
+	} {
+		s := storetest.New(t)
+		spread := &swarmv1.PlacementPreference_Spread{Spread: &swarmv1.SpreadOver{SpreadDescriptor: "node.labels.zone"}}
+		spec := &swarmv1.TaskSpec{
+			Resources: &swarmv1.ResourceRequirements{Reservations: &swarmv1.Resources{MemoryBytes: 3 << 30}},
+			Placement: &swarmv1.Placement{Preferences: []*swarmv1.PlacementPreference{{Preference: spread}}},
+		}
+		for i, zone := range c.zones {
+			id := strconv.Itoa(i)
+			node := readyNode(id)
+			node.Spec = &swarmv1.NodeSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{"zone": string(zone)}}}
+			node.Description = &swarmv1.NodeDescription{Resources: &swarmv1.Resources{MemoryBytes: 4 << 30}}
+			create(t, s, node)
+			if c.occupied[i] == 'x' {
+				create(t, s, &swarmv1.Task{
+					Id: "task" + id, ServiceId: "web", Slot: uint64(i + 1), NodeId: id, Spec: spec,
+					DesiredState: swarmv1.TaskState_RUNNING, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING},
+				})
+			}
+		}
+		nodes := &nodeSnapshot{view: s.View()}
+		if got := nodes.BlocksZone(s.View().Tasks.Get("task0"), &swarmv1.Task{ServiceId: "web", Spec: spec}); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
 	}
 }

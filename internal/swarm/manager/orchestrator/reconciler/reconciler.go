@@ -38,6 +38,9 @@ type Nodes interface {
 	All() iter.Seq[*swarmv1.Node]
 	// Blocks reports whether next does not fit on the node of old, and would fit there once old has stopped.
 	Blocks(old, next *swarmv1.Task) bool
+	// BlocksZone is like Blocks, if next fits meanwhile only in zones that have more tasks of its service than
+	// the zone of old. The zones are those of the first placement preference.
+	BlocksZone(old, next *swarmv1.Task) bool
 }
 
 // Plan has the changes that move a service toward its spec.

@@ -194,7 +194,8 @@ func (p *planner) place(slot *taskSlot) {
 	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
 	notes.AnswerWithin = p.answerTime(slot, t)
-	if p.update.startFirst {
+	notes.NeedsRoom = p.update.startFirst && !p.global && tasks.Running(slot.old) && p.Nodes.BlocksZone(slot.old, t)
+	if p.update.startFirst && !notes.NeedsRoom {
 		slot.overlap(&notes)
 	} else if tasks.Running(slot.old) {
 		slot.succeed(t, notes)

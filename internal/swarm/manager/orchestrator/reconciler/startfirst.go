@@ -117,8 +117,9 @@ func (p *planner) isRebalancing(slot *taskSlot, t *swarmv1.Task) bool {
 	if !tasks.Running(slot.current) || extension.NotesOf(t).Replaces != slot.current.GetId() {
 		return false
 	}
-	canStart := !tasks.Ended(t) && !isPending(t) && !p.mustMove(t)
-	return canStart && p.isCurrent(t)
+	// A task that is only prepared was meant for a drain that has ended since.
+	canStart := t.GetDesiredState() == swarmv1.TaskState_RUNNING && !tasks.Ended(t) && !isPending(t)
+	return canStart && !p.mustMove(t) && p.isCurrent(t)
 }
 
 // staysWhileDraining reports whether t keeps running on a drained node until its replacement is ready.

@@ -307,6 +307,43 @@ func unschedulable(w *swarm, t *swarmv1.Task, why string) {
 	w.report(t, swarmv1.TaskState_PENDING).Status.Err = why
 }
 
+func TestUpdate_makesRoomRatherThanLeaveTheZone(t *testing.T) {
+	w := newSwarm(t, startFirst(1), "a", "b")
+	w.work()
+	old := w.of(1)
+	w.zoneBlocked = true
+	w.updateSpec(newImage)
+	if w.settle(); !succeeds(w.of(1), old) {
+		t.Fatalf("want a successor:\n%s", w)
+	}
+	w.work()
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
+}
+
+func TestDrain_leavesNoPreparedTaskWhenItIsUndone(t *testing.T) {
+	spec := startFirst(1)
+	spec.Task.Restart = &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_ANY, Delay: seconds(5)}
+	w := newSwarm(t, spec, "a", "b")
+	w.work()
+	w.says = extension.Awaited.Message()
+	w.changeNode("a", drain)
+	w.settle()
+	w.advance(w.of(1))
+	w.pass(4 * time.Second)
+	w.report(w.of(1), stateFailed)
+	w.pass(2 * time.Second)
+	prepared := w.of(1)
+	w.changeNode("a", func(n *swarmv1.Node) { n.Spec.Availability = swarmv1.NodeSpec_ACTIVE })
+	w.work()
+	w.pass(time.Minute)
+	for _, task := range w.tasks {
+		if task.GetId() == prepared.GetId() && tasks.Wanted(task) {
+			t.Errorf("the replacement is left:\n%s", w)
+		}
+	}
+}
+
 func TestUpdate_makesRoomOnlyIfNoStoppingTaskWill(t *testing.T) {
 	w := newSwarm(t, startFirst(2), "a")
 	w.work()

@@ -47,6 +47,8 @@ type swarm struct {
 	says string
 	// blocked is whether an old task blocks the next one.
 	blocked bool
+	// zoneBlocked is whether the next task fits only in another zone meanwhile.
+	zoneBlocked bool
 	// heldBack is whether the start order keeps the new version from starting.
 	heldBack   bool
 	reconciler Reconciler
@@ -104,6 +106,8 @@ func (w *swarm) node(id string) *swarmv1.Node {
 func (w *swarm) Get(id string) *swarmv1.Node    { return w.node(id) }
 func (w *swarm) All() iter.Seq[*swarmv1.Node]   { return slices.Values(w.nodes) }
 func (w *swarm) Blocks(_, _ *swarmv1.Task) bool { return w.blocked }
+
+func (w *swarm) BlocksZone(_, _ *swarmv1.Task) bool { return w.zoneBlocked }
 
 func (w *swarm) input() Input {
 	return Input{
