@@ -109,6 +109,7 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 		answer = withWarning(answer, err.Error())
 	}
 	answer = cr.addGPUWarning(addVolumeWarnings(answer, r, chosen), r)
+	answer = cr.addPluginVolumeWarnings(answer, r, chosen)
 	return cr.addSharesWarning(answer, r, chosen), nil
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/docker/volumespec"
 	"github.com/skep/skep/internal/multiengine/state"
-	"github.com/skep/skep/internal/multiengine/volumes"
 )
 
 // readDataVolumes records the named volumes whose data may exist on one engine only.
@@ -23,9 +22,10 @@ func (r *Request) readDataVolumes() error {
 	}
 	names := NamedVolumes(host)
 	r.drivers = volumeDrivers(host.Bytes())
-	for name, driver := range r.drivers {
-		if driver.Name != "" && driver.Name != volumes.LocalDriver {
-			delete(names, name)
+	r.VolumePlugins = map[string]string{}
+	for name := range names {
+		if driver := r.drivers[name].Name; state.IsPlugin(driver) {
+			r.VolumePlugins[name] = driver
 		}
 	}
 	r.Volumes = slices.Sorted(maps.Keys(names))
@@ -82,6 +82,22 @@ func addVolumeWarnings(answer []byte, r *Request, e *engine.Engine) []byte {
 		if original := volumespec.Original(v.Name); slices.Contains(r.Volumes, original) {
 			answer = withWarning(answer, fmt.Sprintf("tasks on node %s mount %s in place of the volume %s, "+
 				"because its driver options are not those of their service", e.Name(), v.Name, original))
+		}
+	}
+	return answer
+}
+
+// addPluginVolumeWarnings adds a warning to the answer to a create for each volume that is a plugin's on other
+// engines, but not on the container's.
+func (cr *Creator) addPluginVolumeWarnings(answer []byte, r *Request, e *engine.Engine) []byte {
+	for _, name := range r.Volumes {
+		isPlugins := func(v *engine.Volume) bool { return v.Name == name && state.IsPlugin(v.Driver) }
+		if r.drivers[name].Name != "" || slices.ContainsFunc(e.Volumes(), isPlugins) {
+			continue
+		}
+		if v, other := cr.cluster.PluginVolume(name); v != nil {
+			answer = withWarning(answer, fmt.Sprintf("volume %s of the plugin %.100s is on node %s; "+
+				"this container has a local volume of that name on node %s", name, v.Driver, other.Name(), e.Name()))
 		}
 	}
 	return answer

@@ -38,7 +38,7 @@ func TestCreate_choosesEngineWithTheVolume(t *testing.T) {
 		{"a mount", withDataMount, "n2"},
 		{"a volume that nobody has", `{"Image":"busybox","HostConfig":{"Binds":["new:/data"]}}`, "n1"},
 		{"a path", `{"Image":"busybox","HostConfig":{"Binds":["/data:/data"]}}`, "n1"},
-		{"a volume that engines share", `{"Image":"busybox","HostConfig":{"Binds":["shared:/data"]}}`, "n1"},
+		{"a volume that engines share", `{"Image":"busybox","HostConfig":{"Binds":["shared:/data"]}}`, "n3"},
 		{"a constraint wins", `{"Image":"busybox","Env":["constraint:node==n3"],"HostConfig":{"Binds":["data:/data"]}}`, "n3"},
 		{"a whitelist wins", `{"Image":"busybox","Env":["whitelist:node==n1|n3"],"HostConfig":{"Binds":["data:/data"]}}`, "n1"},
 		{"a wish does not", `{"Image":"busybox","Env":["constraint:node==~n3"],"HostConfig":{"Binds":["data:/data"]}}`, "n2"},

@@ -65,10 +65,13 @@ type volumeHolder struct {
 }
 
 // volumeHolders returns the engines that have a volume's data; c.scheduling must be held.
-func (c *Cluster) volumeHolders(name string) (holders []volumeHolder) {
+func (c *Cluster) volumeHolders(name string, listed volumeListing) (holders []volumeHolder) {
+	lists := map[*Member]bool{}
+	for _, m := range slices.Concat(listed.local, listed.plugin) {
+		lists[m] = true
+	}
 	for _, m := range c.Members() {
-		h := volumeHolder{on: m}
-		has := slices.ContainsFunc(m.Volumes(), func(v *engine.Volume) bool { return v.Name == name && keepsData(v) })
+		h, has := volumeHolder{on: m}, lists[m]
 		for res := range m.reservations {
 			if slices.Contains(res.volumes, name) && !res.expired() {
 				has, h.used = true, lastUse{true, res.since}
@@ -105,10 +108,13 @@ func (c *Cluster) volumeHolders(name string) (holders []volumeHolder) {
 func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reason string, err error) {
 	only = r.Only
 	for _, name := range r.Volumes {
-		record := c.recordOf(name)
+		var record *VolumeRecord
+		if r.VolumePlugins[name] == "" {
+			record = c.recordOf(name)
+		}
 		holders, err := c.recordedHolder(r, name, record)
-		if err == nil && len(holders) == 0 && r.RescheduledID == "" { // otherwise it must leave its failed engine
-			holders, err = c.allowedHolders(r, r.namedHolders(name, c.volumeHolders(name)))
+		if err == nil && len(holders) == 0 {
+			holders, err = c.allowedHolders(r, r.namedHolders(name, c.holdersFor(r, name)))
 		}
 		if err != nil {
 			return nil, "", err

@@ -23,6 +23,8 @@ type Request struct {
 	// Volumes are the named volumes whose data may be on one engine only. The container is
 	// placed where the data is.
 	Volumes []string
+	// VolumePlugins has the plugins that the request names as drivers, by volume.
+	VolumePlugins map[string]string
 	// VolumesWithNode are the volumes that the user has named as NODE/name.
 	VolumesWithNode []string
 	// Replaced is the container on the same engine that this one replaces and whose ports and

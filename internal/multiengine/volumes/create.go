@@ -38,7 +38,7 @@ type volumeRequest struct {
 
 // CreateVolume creates a volume on all answering engines, so that a container finds it wherever
 // it is placed. NODE/name creates it on that node only, and the whitelist label restricts it to
-// the nodes listed. If an engine fails, the volume is removed again from the engines that did
+// the nodes listed. If an engine fails, a local volume is removed again from the engines that did
 // not have it before. The response (status 201) is an engine's own, with the name as requested.
 func (vs *Volumes) CreateVolume(ctx context.Context, body []byte, v apiversion.Version) ([]byte, error) {
 	r, err := vs.parseVolumeRequest(body)
@@ -50,7 +50,10 @@ func (vs *Volumes) CreateVolume(ctx context.Context, body []byte, v apiversion.V
 	ctx = context.WithoutCancel(ctx)
 	replies := fanout.Ask(ctx, r.members, volumeTimeout, r.createOn)
 	defer vs.cluster.RefreshEach(ctx, "volumes", r.members, (*engine.Engine).RefreshVolumes)
-	if _, failed := fanout.Split(replies); len(failed) > 0 {
+	if done, failed := fanout.Split(replies); len(failed) > 0 {
+		if state.IsPlugin(r.driver) { // no rollback: it may be older than the request, and in use by others
+			return nil, fanout.PartialError(failed, fanout.Names(done), "the volume exists")
+		}
 		vs.rollbackVolumes(ctx, r, replies)
 		return nil, fanout.PartialError(failed, nil, "")
 	}
@@ -97,12 +100,8 @@ func (r *volumeRequest) createOn(ctx context.Context, e *engine.Engine) (volumeC
 	return created, err
 }
 
-// rollbackVolumes removes the volumes created by a request that failed on another engine.
-// Volumes of shared drivers are kept: they may be older than the request and in use by others.
+// rollbackVolumes removes the local volumes created by a request that failed on another engine.
 func (vs *Volumes) rollbackVolumes(ctx context.Context, r *volumeRequest, replies []fanout.Reply[volumeCreated]) {
-	if r.driver != "" && r.driver != LocalDriver {
-		return
-	}
 	var made []*engine.Engine
 	for _, reply := range replies {
 		// If the engine did not respond, it may have created the volume nevertheless.

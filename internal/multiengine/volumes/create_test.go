@@ -102,8 +102,9 @@ func TestCreateVolume_doesNotRollBackSharedVolumes(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	engines[1].Fail("POST", "/volumes/create", http.StatusInternalServerError, "no such plugin")
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	if _, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"data","Driver":"netapp"}`), apiversion.Max); err == nil {
-		t.Fatal("no error")
+	_, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"data","Driver":"netapp"}`), apiversion.Max)
+	if want := "n2: no such plugin; the volume exists on n1"; clustertest.ErrText(err) != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 	if _, stays := engines[0].Volumes()["data"]; !stays {
 		t.Error("the volume was removed")

@@ -1,0 +1,77 @@
+package create_test
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/create"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+const withPluginData = `{"Image":"busybox","HostConfig":{"Binds":["data:/data"],"VolumeDriver":"acme/vol"}}`
+
+func TestCreate_followsVolumesOfPlugins(t *testing.T) {
+	// The strategy prefers n1, then n2. A container on n3 has used the volume, if n3 lists it.
+	for _, tc := range []struct {
+		name, scope, listedBy, body, want string
+		rescheduled                       bool
+	}{
+		{name: "on one node", scope: "local", listedBy: "n2", body: withData, want: "n2"},
+		{name: "with its driver", scope: "local", listedBy: "n2", body: withPluginData, want: "n2"},
+		{name: "to its last use", scope: "local", listedBy: "n2 n3", body: withDataMount, want: "n3"},
+		{name: "on all nodes", scope: "local", listedBy: "n1 n2 n3", body: withData, want: "n1"},
+		{name: "global", scope: "global", listedBy: "n2 n3", body: withData, want: "n2"},
+		{name: "global with its driver", scope: "global", listedBy: "n3", body: withPluginData, want: "n1"},
+		{name: "rescheduled", scope: "global", listedBy: "n2 n3", body: withData, want: "n2", rescheduled: true},
+		{name: "rescheduled, local", scope: "local", listedBy: "n2 n3", body: withData, want: "n2", rescheduled: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			engines := enginetest.StartMany(t, 3)
+			clustertest.AddBusybox(engines...)
+			clustertest.AddContainers(engines[1], 2)
+			clustertest.AddContainers(engines[2], 4)
+			for _, e := range engines {
+				if !strings.Contains(tc.listedBy, e.Name()) {
+					continue
+				}
+				e.AddVolume(enginetest.Volume{Name: "data", Driver: "acme/vol:latest", Scope: tc.scope})
+				if e.Name() == "n3" {
+					e.AddContainer(enginetest.Container{Name: "db", Image: "busybox", Mounts: volumeAt("data")})
+				}
+			}
+			c := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
+			var replaced string
+			if tc.rescheduled {
+				replaced = "gone"
+			}
+			r, err := c.Creator.Parse(create.Options{Query: url.Values{"name": {"new"}}, Body: []byte(tc.body)}, replaced)
+			if err != nil {
+				t.Fatal(err)
+			}
+			res, err := c.Reserve(&r.Request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if on := res.Engine.Name(); on != tc.want {
+				t.Errorf("on %s, want %s", on, tc.want)
+			}
+		})
+	}
+}
+
+func TestCreate_warnsIfALocalVolumeStandsInForThatOfAPlugin(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	clustertest.AddBusybox(engines...)
+	engines[1].AddVolume(enginetest.Volume{Name: "data", Driver: "acme/vol:latest"})
+	c := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
+	const warning = "volume data of the plugin acme/vol:latest is on node n2; this container has a local volume"
+	for node, want := range map[string]bool{"n1": true, "n2": false} {
+		body := `{"Image":"busybox","Env":["constraint:node==` + node + `"],"HostConfig":{"Binds":["data:/data"]}}`
+		answer, err := c.Creator.Create(t.Context(), create.Options{Body: []byte(body)})
+		if err != nil || strings.Contains(string(answer), warning) != want {
+			t.Errorf("on %s: got %s, %v; want a warning: %v", node, answer, err, want)
+		}
+	}
+}
