@@ -205,6 +205,10 @@ func TestNetworks_returnsDockersErrors(t *testing.T) {
 		{`{"Name":"x","Driver":"ipvlan","Scope":"swarm","ConfigFrom":{"Network":"n1/c"}}`, 400, "give the name alone"},
 		{`{"Name":"x","Driver":"ipvlan","Scope":"swarm","ConfigFrom":{"Network":"c"},"EnableIPv6":true}`,
 			400, "set them in c"},
+		{`{"Name":"x","Driver":"macvlan","Scope":"swarm","Options":{"parent":"eth0"}}`, 400, "--config-from"},
+		{`{"Name":"x","Driver":"ipvlan","Scope":"swarm","Options":{"parent":"eth0"}}`, 400, "the same addresses"},
+		{`{"Name":"x","Driver":"bridge","Scope":"swarm","IPAM":{"Config":[{"Subnet":"10.7.0.0/24"}]}}`,
+			400, "would ignore the subnet 10.7.0.0/24"},
 		{`{"Name":7,"Driver":"overlay"}`, 201, `{"Name":7`}, // the engine returns the error
 	} {
 		s.wants("POST", "/networks/create", c.body, c.status, c.sentence)

@@ -8,7 +8,30 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
 )
+
+// networkWarnings returns the warnings about the networks of a stored service: problems that are not certain, and
+// those that an earlier release has accepted.
+func (c call) networkWarnings(spec *swarmv1.ServiceSpec) []string {
+	var all []string
+	var networks []*swarmv1.NetworkSpec
+	for _, a := range spec.GetTask().GetNetworks() {
+		found, err := c.control.GetNetwork(c.ctx, &swarmv1.GetNetworkRequest{NetworkId: a.GetTarget()})
+		if err != nil {
+			return append(all, fmt.Sprintf("the service is stored, but its networks were not checked: %v", err))
+		}
+		network := found.GetNetwork().GetSpec()
+		networks = append(networks, network)
+		if problem := validate.AddressProblem(network); problem != "" {
+			all = append(all, fmt.Sprintf("network %s: %s", network.GetAnnotations().GetName(), problem))
+		}
+	}
+	if problem, _ := validate.PortProblem(networks); problem != "" && len(spec.GetEndpoint().GetPorts()) > 0 {
+		all = append(all, "published ports may not work: "+problem)
+	}
+	return all
+}
 
 // dataWarnings returns the warnings about what a service's spec means for its data. old is nil for a new
 // service.

@@ -52,10 +52,8 @@ func TestCreateNetwork_rejectsOverlappingSubnets(t *testing.T) {
 	}
 	wantError(t, create("a", "overlay", "10.0.0.0/16"), codes.InvalidArgument, "invalid pool request: Pool overlaps with other one on this address space: subnet 10.0.0.0/16 overlaps 10.0.1.0/24 of network given: choose another one")
 	wantError(t, create("a", "overlay", "10.5.0.0/24", "10.5.0.0/16"), codes.InvalidArgument, "invalid pool request: Pool overlaps with other one on this address space: subnet 10.5.0.0/16 overlaps another one of the same network")
-	for _, err := range []error{create("b", "overlay", "10.5.0.0/24"), create("c", "macvlan", "10.5.0.0/24")} {
-		if err != nil {
-			t.Error(err)
-		}
+	if err := create("b", "overlay", "10.5.0.0/24"); err != nil {
+		t.Error(err)
 	}
 	wantError(t, create("d", "overlay", "10.5.0.0/24"), codes.InvalidArgument, "invalid pool request: Pool overlaps with other one on this address space: subnet 10.5.0.0/24 overlaps 10.5.0.0/24 of network b: choose another one")
 }

@@ -59,10 +59,27 @@ func checkStartOrder(view *store.View, old, service *swarmv1.Service) error {
 	return invalid("%s", err)
 }
 
-// checkPublishedPorts returns an error for published ports that cannot work for tasks on the host
+// checkPublishedPorts returns an error for published ports that cannot work on the service's networks.
+func checkPublishedPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
+	ports := spec.GetEndpoint().GetPorts()
+	if len(ports) == 0 {
+		return nil
+	}
+	var networks []*swarmv1.NetworkSpec
+	for _, a := range spec.GetTask().GetNetworks() {
+		networks = append(networks, view.Networks.Get(a.GetTarget()).GetSpec())
+	}
+	if problem, certain := validate.PortProblem(networks); certain {
+		return invalid("port %d cannot be published: %s",
+			cmp.Or(ports[0].GetPublishedPort(), ports[0].GetTargetPort()), problem)
+	}
+	return checkHostNetworkPorts(view, spec)
+}
+
+// checkHostNetworkPorts returns an error for published ports that cannot work for tasks on the host
 // network. Such a task listens directly on its node, so a port can only be published in host mode
 // and with the same number.
-func checkPublishedPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
+func checkHostNetworkPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
 	networks := spec.GetTask().GetNetworks()
 	if len(networks) != 1 || view.Networks.Get(networks[0].GetTarget()).GetSpec().GetDriverConfig().GetName() != "host" {
 		return nil

@@ -55,7 +55,13 @@ func Network(spec *swarmv1.NetworkSpec) error {
 	if err := configFrom(spec); err != nil {
 		return err
 	}
-	return ipam(spec.GetIpam())
+	if err := ipam(spec.GetIpam()); err != nil {
+		return err
+	}
+	if problem := AddressProblem(spec); problem != "" {
+		return invalid("network %s: %s", spec.GetAnnotations().GetName(), problem)
+	}
+	return nil
 }
 
 // configFrom refuses settings that the config-only networks of the nodes would override.
