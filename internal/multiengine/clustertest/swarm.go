@@ -16,11 +16,12 @@ import (
 // Swarm is a state.Swarm in memory. Its nodes have their names as IDs, and n1 is a manager.
 type Swarm struct {
 	// Slots and Networks must not be changed while a cluster runs.
-	Slots    map[string][]state.Task // by each name of the tasks
-	Networks map[string]string       // names by ID
-	Configs  map[string]string       // names of config-only networks, by the name of a network
-	GPUs     map[string][]state.GPU  // by node
-	Managers []string                // besides n1
+	Slots    map[string][]state.Task   // by each name of the tasks
+	Networks map[string]string         // names by ID
+	Configs  map[string]string         // names of config-only networks, by the name of a network
+	GPUs     map[string][]state.GPU    // by node
+	Plugins  map[string][]state.Plugin // by node
+	Managers []string                  // besides n1
 	// Drained and ReadOnly are the names of such nodes.
 	Drained, ReadOnly string
 
@@ -44,7 +45,7 @@ func (s *Swarm) Config(cfg multiengine.Config, engines ...*enginetest.Engine) mu
 				readOnly := e.Name() == s.ReadOnly
 				return &state.NodeAttributes{
 					ID: e.Name(), Name: e.Name(), ReadOnly: readOnly, Unschedulable: readOnly || e.Name() == s.Drained,
-					GPUs: s.GPUs[e.Name()],
+					GPUs: s.GPUs[e.Name()], Plugins: s.Plugins[e.Name()],
 				}
 			}
 		}

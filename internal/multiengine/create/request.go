@@ -36,6 +36,7 @@ type Request struct {
 	host     engine.HostConfig
 	networks []string                     // that the engine may lack, but can get through EnsureNetwork
 	drivers  map[string]volumespec.Driver // as requested, by volume
+	plugins  []state.Plugin               // that only some engines have
 	body     *rawjson.Object
 	// reservation is that of the current attempt.
 	reservation *state.Reservation
@@ -111,6 +112,9 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 		return nil, err
 	}
 	if err := cr.resolveVolumes(r); err != nil {
+		return nil, err
+	}
+	if err := cr.restrictToPlugins(r); err != nil {
 		return nil, err
 	}
 	r.Allowed = r.Only

@@ -18,6 +18,8 @@ type NodeAttributes struct {
 	Labels map[string]string
 	// GPUs are those that the node reports by name.
 	GPUs []GPU
+	// Plugins are the volume and log drivers that the node reports.
+	Plugins []Plugin
 	// Unschedulable engines get no new containers.
 	Unschedulable bool
 	// ReadOnly engines refuse all changes.

@@ -158,7 +158,8 @@ func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reaso
 		}
 		if len(home) == 0 {
 			// If the image is what is missing there, the caller copies it.
-			return nil, "", &placement.UnplaceableError{Summary: reason + ", where the container cannot run because of its networks, image or other volumes; move the data, or " + withoutDataHint}
+			return nil, "", &placement.UnplaceableError{Summary: reason + ", where the container cannot run " +
+				"because of its networks, image, plugins or other volumes; move the data, or " + withoutDataHint}
 		}
 		only = home
 	}

@@ -38,7 +38,9 @@ type volumeRequest struct {
 
 // CreateVolume creates a volume on all answering engines, so that a container finds it wherever
 // it is placed. NODE/name creates it on that node only, and the whitelist label restricts it to
-// the nodes listed. If an engine fails, a local volume is removed again from the engines that did
+// the nodes listed. Nodes without its plugin are left out.
+//
+// If an engine fails, a local volume is removed again from the engines that did
 // not have it before. The response (status 201) is an engine's own, with the name as requested.
 func (vs *Volumes) CreateVolume(ctx context.Context, body []byte, v apiversion.Version) ([]byte, error) {
 	r, err := vs.parseVolumeRequest(body)
@@ -176,6 +178,11 @@ func (vs *Volumes) volumeNodes(r *volumeRequest, labels map[string]string) (to [
 	if to = vs.cluster.Writable(); len(to) == 0 {
 		return nil, "", state.NoHealthyNode()
 	}
+	if state.IsPlugin(r.driver) {
+		if to, err = vs.withPlugin(to, r.driver); err != nil {
+			return nil, "", err
+		}
+	}
 	whitelists, err := parseWhitelists(labels[state.LabelWhitelists])
 	if err != nil {
 		return nil, "", err
@@ -187,6 +194,20 @@ func (vs *Volumes) volumeNodes(r *volumeRequest, labels map[string]string) (to [
 		return nil, "", state.Errorf(errdefs.ErrInvalidArgument, "create %s: no node that answers is in the whitelist %s", r.requestedName, labels[state.LabelWhitelists])
 	}
 	return to, name, nil
+}
+
+// withPlugin returns those of the engines that have a volume plugin, or an error if none has.
+func (vs *Volumes) withPlugin(engines []*engine.Engine, name string) ([]*engine.Engine, error) {
+	plugin := state.Plugin{Kind: state.VolumePlugin, Name: name}
+	having, err := vs.cluster.EnginesWithPlugin(plugin)
+	if err != nil {
+		return nil, fmt.Errorf("%w; to try a node all the same, name the volume NODE/NAME", err)
+	}
+	engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !slices.Contains(having, e) })
+	if len(engines) == 0 {
+		return nil, state.Errorf(errdefs.ErrUnavailable, "no node with %s answers and accepts changes", plugin)
+	}
+	return engines, nil
 }
 
 // parseWhitelists parses the whitelist label, a JSON list of KEY==a|b. For each expression it

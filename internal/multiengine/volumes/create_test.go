@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
@@ -162,4 +163,22 @@ func TestCreateVolume_refusesWhatEnginesWouldIgnore(t *testing.T) {
 	if left := engines[0].Volumes(); len(left) > 0 {
 		t.Errorf("the refused requests have left %v", left)
 	}
+}
+
+func TestCreateVolume_leavesOutNodesWithoutThePlugin(t *testing.T) {
+	local := state.Plugin{Kind: state.VolumePlugin, Name: "local"}
+	swarm := &clustertest.Swarm{Plugins: map[string][]state.Plugin{
+		"n1": {local}, "n2": {local, {Kind: state.VolumePlugin, Name: "acme/vol:latest"}},
+	}}
+	engines := enginetest.StartMany(t, 2)
+	c := swarm.Manage(t, multiengine.Config{}, engines...)
+	createVolume(t, c, `{"Name":"data","Driver":"acme/vol"}`)
+	if n1, n2 := engines[0].Volumes(), engines[1].Volumes(); len(n1) != 0 || len(n2) != 1 {
+		t.Errorf("n1 has %v, and n2 %v; want the volume on n2 only", n1, n2)
+	}
+	_, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"new","Driver":"other"}`), apiversion.Max)
+	if !strings.Contains(clustertest.ErrText(err), "no node has the volume plugin other enabled") {
+		t.Errorf("a plugin that no node has: %v", err)
+	}
+	createVolume(t, c, `{"Name":"n1/new","Driver":"other"}`) // its engine decides
 }

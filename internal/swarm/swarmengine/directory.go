@@ -89,6 +89,9 @@ func addressOf(m *node.Machine) (string, error) {
 	}
 }
 
+// pluginKinds has the kinds of plugins that containers can ask for, by their types in a node's description.
+var pluginKinds = map[string]state.PluginKind{"Volume": state.VolumePlugin, "Log": state.LogPlugin}
+
 // newEngineEntry returns the entry of a node. It returns before itself if nothing has changed,
 // so that callers can compare pointers.
 func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
@@ -101,11 +104,17 @@ func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
 			now.GPUs = append(now.GPUs, state.GPU{Kind: gpu.GetKind(), Name: gpu.GetValue()})
 		}
 	}
+	for _, p := range m.Plugins {
+		if kind, ok := pluginKinds[p.GetType()]; ok {
+			now.Plugins = append(now.Plugins, state.Plugin{Kind: kind, Name: p.GetName()})
+		}
+	}
 	if before != nil && before.held == now.held {
 		now.Reserved = before.Reserved
 		sameNode := before.ID == now.ID && before.Name == now.Name && before.IP == now.IP
 		sameAccess := before.Unschedulable == now.Unschedulable && before.ReadOnly == now.ReadOnly
-		if sameNode && sameAccess && maps.Equal(before.Labels, now.Labels) && slices.Equal(before.GPUs, now.GPUs) {
+		sameEquipment := slices.Equal(before.GPUs, now.GPUs) && slices.Equal(before.Plugins, now.Plugins)
+		if sameNode && sameAccess && sameEquipment && maps.Equal(before.Labels, now.Labels) {
 			return before
 		}
 		return now

@@ -94,3 +94,17 @@ func TestDirectory_aHostnameDoesNotStandForAnotherNodesID(t *testing.T) {
 		t.Errorf("the nodes are called %s and %s", a, b)
 	}
 }
+
+func TestDirectory_followsThePluginsOfNodes(t *testing.T) {
+	all := []node.Machine{{ID: "a", Name: "n1", Skep: true, EngineAPI: "full"}}
+	var p directory
+	p.update(all)
+	all[0].Plugins = []*swarmv1.PluginDescription{
+		{Type: "Log", Name: "loki"}, {Type: "Network", Name: "bridge"}, {Type: "Volume", Name: "local"},
+	}
+	_, _, changed := p.update(all)
+	want := []state.Plugin{{Kind: state.LogPlugin, Name: "loki"}, {Kind: state.VolumePlugin, Name: "local"}}
+	if got := p.attributes("node://a").Plugins; len(changed) != 1 || !slices.Equal(got, want) {
+		t.Errorf("got %v, and changes of %v; want %v, and one change", got, changed, want)
+	}
+}

@@ -30,6 +30,8 @@ type Node struct {
 	EngineAPI string
 	// Generic are the node's generic resources; they must not be modified.
 	Generic []*swarmv1.GenericResource
+	// Plugins are those of the node's engine; they must not be modified.
+	Plugins []*swarmv1.PluginDescription
 	// Reserved is what tasks have reserved; nil means nothing. It is immutable.
 	Reserved *Reserved
 }
@@ -213,5 +215,6 @@ func machineOf(n *swarmv1.Node) Node {
 		Labels:  n.GetSpec().GetAnnotations().GetLabels(),
 		Active:  n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE,
 		Generic: n.GetDescription().GetResources().GetGeneric(),
+		Plugins: n.GetDescription().GetEngine().GetPlugins(),
 	}
 }
