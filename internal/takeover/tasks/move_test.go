@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -115,6 +116,12 @@ func TestMove_changesNothingIfTasksCannotMove(t *testing.T) {
 				Secrets: []*swarm.SecretReference{{SecretID: "s", SecretName: "pass"}, {SecretID: "plain"}},
 			}
 		}, "service a has the secret pass from the driver vault"},
+		{"a network with --config-from", func(f *fakeSwarm) {
+			var lan swarm.Network
+			lan.Spec.Name, lan.Spec.ConfigFrom = "lan", &network.ConfigReference{Network: "conf"}
+			f.tasks[0].NetworksAttachments = []swarm.NetworkAttachment{{}, {Network: lan}}
+			f.tasks[1].NetworksAttachments = f.tasks[0].NetworksAttachments
+		}, "service a is in the network lan"},
 		{"an update that has stopped", func(f *fakeSwarm) {
 			f.services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 		}, "the last update of service a has stopped"},

@@ -72,6 +72,7 @@ func immovable(s *state) (all []string) {
 		}
 		if len(on[service.ID]) > 0 {
 			all = append(all, secretProblems(s, service)...)
+			all = append(all, networkProblems(service, on[service.ID])...)
 		}
 		if len(on[service.ID]) == 0 || placement == nil {
 			continue
@@ -83,6 +84,21 @@ func immovable(s *state) (all []string) {
 		}
 	}
 	return all
+}
+
+// networkProblems names a network with --config-from that the tasks of a service use. skep rejects new tasks there
+// while the engine has containers in it, because both would get the same addresses.
+func networkProblems(service swarm.Service, onEngines []swarm.Task) []string {
+	for _, t := range onEngines {
+		for _, a := range t.NetworksAttachments {
+			if from := a.Network.Spec.ConfigFrom; from != nil && from.Network != "" {
+				return []string{fmt.Sprintf("service %s is in the network %s, where skep and an engine would give out "+
+					"the same addresses: scale it to 0 for the move, or remove it if it is global",
+					service.Spec.Name, a.Network.Spec.Name)}
+			}
+		}
+	}
+	return nil
 }
 
 // secretProblems names the secrets of a service that have a driver. Its running tasks may have their data
