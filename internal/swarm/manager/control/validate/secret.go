@@ -25,7 +25,8 @@ func Secret(spec *swarmv1.SecretSpec) error {
 		if driver.GetName() == "" {
 			return invalid("secret driver must have a name")
 		}
-		return invalid("secret driver %s not found: this swarm keeps the data of its secrets itself", driver.GetName())
+		return invalid("skep does not support secret drivers: create the secret with its data, without --driver %s",
+			driver.GetName())
 	}
 	if size := len(spec.GetData()); size == 0 || size >= MaxSecretSize {
 		return tooLarge("secret", MaxSecretSize)

@@ -76,7 +76,7 @@ func TestSecret(t *testing.T) {
 		{name: "no data is refused", err: secret(0, nil), want: size},
 		{name: "a driver needs a name", err: secret(0, &swarmv1.Driver{}), want: "secret driver must have a name"},
 		{name: "no driver is known", err: secret(0, &swarmv1.Driver{Name: "vault"}),
-			want: "secret driver vault not found: this swarm keeps the data of its secrets itself"},
+			want: "skep does not support secret drivers: create the secret with its data, without --driver vault"},
 		{name: "a name is needed", err: validate.Secret(&swarmv1.SecretSpec{Data: []byte("x")}), want: "name must be provided"},
 		{name: "a spec is needed", err: validate.Secret(nil), want: "a spec must be provided"},
 	})
