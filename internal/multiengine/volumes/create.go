@@ -38,7 +38,9 @@ type volumeRequest struct {
 
 // CreateVolume creates a volume on all answering engines, so that a container finds it wherever
 // it is placed. NODE/name creates it on that node only, and the whitelist label restricts it to
-// the nodes listed. If an engine fails, the volume is removed again from the engines that did
+// the nodes listed. Nodes without its plugin are left out.
+//
+// If an engine fails, a local volume is removed again from the engines that did
 // not have it before. The response (status 201) is an engine's own, with the name as requested.
 func (vs *Volumes) CreateVolume(ctx context.Context, body []byte, v apiversion.Version) ([]byte, error) {
 	r, err := vs.parseVolumeRequest(body)
@@ -50,7 +52,10 @@ func (vs *Volumes) CreateVolume(ctx context.Context, body []byte, v apiversion.V
 	ctx = context.WithoutCancel(ctx)
 	replies := fanout.Ask(ctx, r.members, volumeTimeout, r.createOn)
 	defer vs.cluster.RefreshEach(ctx, "volumes", r.members, (*engine.Engine).RefreshVolumes)
-	if _, failed := fanout.Split(replies); len(failed) > 0 {
+	if done, failed := fanout.Split(replies); len(failed) > 0 {
+		if state.IsPlugin(r.driver) { // no rollback: it may be older than the request, and in use by others
+			return nil, fanout.PartialError(failed, fanout.Names(done), "the volume exists")
+		}
 		vs.rollbackVolumes(ctx, r, replies)
 		return nil, fanout.PartialError(failed, nil, "")
 	}
@@ -97,12 +102,8 @@ func (r *volumeRequest) createOn(ctx context.Context, e *engine.Engine) (volumeC
 	return created, err
 }
 
-// rollbackVolumes removes the volumes created by a request that failed on another engine.
-// Volumes of shared drivers are kept: they may be older than the request and in use by others.
+// rollbackVolumes removes the local volumes created by a request that failed on another engine.
 func (vs *Volumes) rollbackVolumes(ctx context.Context, r *volumeRequest, replies []fanout.Reply[volumeCreated]) {
-	if r.driver != "" && r.driver != LocalDriver {
-		return
-	}
 	var made []*engine.Engine
 	for _, reply := range replies {
 		// If the engine did not respond, it may have created the volume nevertheless.
@@ -177,6 +178,11 @@ func (vs *Volumes) volumeNodes(r *volumeRequest, labels map[string]string) (to [
 	if to = vs.cluster.Writable(); len(to) == 0 {
 		return nil, "", state.NoHealthyNode()
 	}
+	if state.IsPlugin(r.driver) {
+		if to, err = vs.withPlugin(to, r.driver); err != nil {
+			return nil, "", err
+		}
+	}
 	whitelists, err := parseWhitelists(labels[state.LabelWhitelists])
 	if err != nil {
 		return nil, "", err
@@ -188,6 +194,20 @@ func (vs *Volumes) volumeNodes(r *volumeRequest, labels map[string]string) (to [
 		return nil, "", state.Errorf(errdefs.ErrInvalidArgument, "create %s: no node that answers is in the whitelist %s", r.requestedName, labels[state.LabelWhitelists])
 	}
 	return to, name, nil
+}
+
+// withPlugin returns those of the engines that have a volume plugin, or an error if none has.
+func (vs *Volumes) withPlugin(engines []*engine.Engine, name string) ([]*engine.Engine, error) {
+	plugin := state.Plugin{Kind: state.VolumePlugin, Name: name}
+	having, err := vs.cluster.EnginesWithPlugin(plugin)
+	if err != nil {
+		return nil, fmt.Errorf("%w; to try a node all the same, name the volume NODE/NAME", err)
+	}
+	engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !slices.Contains(having, e) })
+	if len(engines) == 0 {
+		return nil, state.Errorf(errdefs.ErrUnavailable, "no node with %s answers and accepts changes", plugin)
+	}
+	return engines, nil
 }
 
 // parseWhitelists parses the whitelist label, a JSON list of KEY==a|b. For each expression it
