@@ -26,7 +26,7 @@ const recheckHeldBack = 3 * time.Second
 func (p *planner) previousPlanner() *planner {
 	s := cmp.Or(p.plan.Service, p.Service) // this plan may pause it
 	paused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
-	if !(paused || p.HeldBack) || s.GetPreviousSpec() == nil {
+	if (!paused && !p.HeldBack) || s.GetPreviousSpec() == nil {
 		return nil
 	}
 	if !paused {
@@ -55,7 +55,7 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 		return false
 	}
 	if len(slot.tasks) == 0 { // the autoscaler has added it
-		return !p.global && localvolume.OwnVolume(p.Service) == ""
+		return !p.global && !p.update.proven && localvolume.OwnVolume(p.Service) == ""
 	}
 	isOld := func(t *swarmv1.Task) bool {
 		earlier := t.GetSpecVersion().GetIndex() < previous.Service.GetSpecVersion().GetIndex()
@@ -75,6 +75,11 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 		}
 	}
 	return false
+}
+
+// hasProvenTask reports whether a slot of a paused update serves with the new version, and is not between crashes.
+func (p *planner) hasProvenTask(slot *taskSlot) bool {
+	return p.update.paused && tasks.Serves(slot.current) && p.Now.Sub(stateSince(slot.current)) >= minUptime
 }
 
 // maxVainRestarts is how often a slot restarts a previous version that has never worked there. After that it gets

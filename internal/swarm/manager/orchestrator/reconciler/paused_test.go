@@ -214,7 +214,7 @@ func TestPaused_scalesWithThePreviousVersion(t *testing.T) {
 	w.work()
 	w.report(w.of(1), stateFailed)
 	w.pass(10 * time.Second)
-	w.work() // the new version runs in slot 1 now
+	w.work() // the new version has just started again in slot 1
 	for _, replicas := range []uint64{4, 3} {
 		w.service.Spec = skeplabel.WithReplicas(w.service.GetSpec(), replicas) // as the autoscaler does
 		w.work()
@@ -228,6 +228,24 @@ func TestPaused_scalesWithThePreviousVersion(t *testing.T) {
 		if previous != 3 {
 			t.Fatalf("%d of %d replicas have the previous version, want 3:\n%s", previous, replicas, w)
 		}
+	}
+}
+
+func TestPaused_scalesWithTheNewVersionOnceThatServes(t *testing.T) {
+	w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1, Delay: seconds(60)}), "a", "b", "c")
+	w.work()
+	kept := w.of(2)
+	w.updateSpec(newImage)
+	w.work()
+	w.report(w.of(1), stateFailed)
+	w.pass(10 * time.Second)
+	w.work()
+	w.pass(minUptime)
+	w.service.Spec = skeplabel.WithReplicas(w.service.GetSpec(), 3)
+	w.work()
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+	if w.of(3).GetSpec() != w.service.GetSpec().GetTask() || w.stopped(kept) {
+		t.Errorf("want the new version in the new slot only:\n%s", w)
 	}
 }
 

@@ -165,6 +165,7 @@ func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
 		if p.isInterrupted(&slots[i]) {
 			p.update.interrupted++
 		}
+		p.update.proven = p.update.proven || p.hasProvenTask(&slots[i])
 	}
 	previous := p.previousPlanner()
 	for i := range slots {

@@ -37,7 +37,7 @@ func (p *planner) startFirst(slot *taskSlot) {
 		return
 	}
 	p.stop(slot, slot.current)
-	if p.update.paused {
+	if p.update.paused || !slot.acceptsTasks() {
 		return
 	}
 	notes := extension.NotesOf(slot.current)
@@ -70,7 +70,7 @@ func (p *planner) keepsOldTask(slot *taskSlot) bool {
 
 // hasChangedOrder reports whether the order has become stop-first before the slot's new task could start.
 func (p *planner) hasChangedOrder(slot *taskSlot) bool {
-	return !p.update.startFirst && slot.acceptsTasks() && tasks.Running(slot.old) && !mayRunAlready(slot.current)
+	return !p.update.startFirst && tasks.Running(slot.old) && !mayRunAlready(slot.current)
 }
 
 func mayRunAlready(t *swarmv1.Task) bool {

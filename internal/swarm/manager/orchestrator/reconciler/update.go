@@ -44,6 +44,8 @@ type update struct {
 	interrupted uint64
 	// handingOver is set if a running task has a successor.
 	handingOver bool
+	// proven is set if the update is paused, and a replica has been serving with the new version for a while.
+	proven bool
 }
 
 // loadUpdate reads the service's update status, and selects the update or rollback configuration.
