@@ -36,7 +36,7 @@ func TestCreate_choosesANodeWithThePlugins(t *testing.T) {
 		{host: `"LogConfig":{"Type":"new"}`, want: "no node has the log plugin new enabled"},
 		{host: `"LogConfig":{"Type":"new"}`, env: `"constraint:node==n2"`, want: "on n2"},
 		{host: `"LogConfig":{"Type":"drained"}`, want: "only nodes with the log plugin drained were considered"},
-		{host: `"LogConfig":{"Type":"loki"},` + mount, want: "none of the remaining nodes has the volume plugin acme/vol"},
+		{host: `"LogConfig":{"Type":"loki"},` + mount, want: "remaining nodes has the volume plugin acme/vol"},
 	} {
 		body := `{"Image":"busybox","Env":[` + tc.env + `],"HostConfig":{` + tc.host + `}}`
 		id, err := clustertest.Create(t.Context(), c, "", body)

@@ -46,7 +46,8 @@ func TestCreate_followsVolumesOfPlugins(t *testing.T) {
 			if tc.rescheduled {
 				replaced = "gone"
 			}
-			r, err := c.Creator.Parse(create.Options{Query: url.Values{"name": {"new"}}, Body: []byte(tc.body)}, replaced)
+			options := create.Options{Query: url.Values{"name": {"new"}}, Body: []byte(tc.body)}
+			r, err := c.Creator.Parse(options, replaced)
 			if err != nil {
 				t.Fatal(err)
 			}
