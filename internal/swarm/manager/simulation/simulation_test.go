@@ -89,13 +89,19 @@ func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 	checkCoverage(t, counts)
 }
 
-// checkCoverage logs what has happened to volumes, and fails if the events have missed their aim.
+// checkCoverage logs how often some situations have occurred, and fails if the events have missed their aim.
 func checkCoverage(t *testing.T, counts map[string]int) {
 	for _, what := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%7d %s", counts[what], what)
 	}
-	if counts["moves finished"] == 0 {
-		t.Error("no move has finished")
+	usual := []string{
+		"moves finished", "runs by the clock", "tasks that wait for a service", "tasks that wait for a release",
+		"tasks that made room for their successor",
+	}
+	for _, what := range usual {
+		if counts[what] == 0 && *combined {
+			t.Errorf("there were no %s", what)
+		}
 	}
 	if !longtest.Enabled() {
 		return

@@ -219,6 +219,9 @@ func (r *invariants) checkRestarts(view *store.View, s *swarmv1.Service, t *swar
 	}
 	var before *swarmv1.Task
 	for other := range view.Tasks.ByService(s.GetId()) {
+		if other.GetJobIteration().GetIndex() != t.GetJobIteration().GetIndex() {
+			continue // each run of a job has its own attempts
+		}
 		if slotKeyOf(other) == slotKeyOf(t) && other.GetStatus().GetState() == swarmv1.TaskState_RUNNING && !serves(view, other) {
 			return nil // it replaces a task of the old spec, which has to leave its node
 		}
@@ -230,7 +233,7 @@ func (r *invariants) checkRestarts(view *store.View, s *swarmv1.Service, t *swar
 	p := slotKeyOf(t)
 	last := r.versions[p] // its task may be removed already
 	r.versions[p] = t.GetSpecVersion().GetIndex()
-	if before == nil || last != r.versions[p] || before.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex() || before.GetJobIteration().GetIndex() != t.GetJobIteration().GetIndex() {
+	if before == nil || last != r.versions[p] || before.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex() {
 		delete(r.restarts, p)
 		return nil
 	}

@@ -67,6 +67,16 @@ func TestUpdate_pausesIfTheNewTaskNeverAnswers(t *testing.T) {
 	}
 }
 
+// A change of the update status alone does not wake the orchestrator.
+func TestUpdate_asksForAnotherPlanWhenItResumesWithAnOverdueTask(t *testing.T) {
+	w := slowRelease(t, 3, &swarmv1.UpdateConfig{})
+	w.pass(extension.MinAnswerTime)
+	w.service.UpdateStatus = nil
+	if plan := w.reconcile(); !plan.RequeueAt.Equal(w.now) {
+		t.Errorf("the next plan is due at %v, want %v", plan.RequeueAt, w.now)
+	}
+}
+
 func TestUpdate_completesWithoutAnAnswerIfNothingIsLostByIt(t *testing.T) {
 	for name, w := range map[string]*swarm{
 		"one replica":        slowRelease(t, 1, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_ROLLBACK}),

@@ -207,6 +207,9 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	switch {
 	case (len(waiting) > 0 || resumed || heldBack) && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
+		if p.overdueTask(slots) != nil {
+			p.requeueAt(p.Now) // the next plan fails the update again
+		}
 	case len(waiting) == 0 && inFlight == 0 && !heldBack && p.update.active:
 		p.completeUpdate(slots)
 	}
