@@ -24,6 +24,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 	"github.com/skep/skep/internal/swarm/engineinfo"
 	"github.com/skep/skep/internal/swarm/engineproxy"
+	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/imagegc"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/node"
@@ -144,6 +145,7 @@ type nodeDaemon struct {
 func assemble(
 	cfg DaemonConfig, local engine.Address, credentials *apiserver.Credentials, options dockerapi.Options,
 ) (_ *nodeDaemon, err error) {
+	cfg.Node.Findings = &finding.Set{}
 	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: rpc.NewPipe()}
 	tasks := docker.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),

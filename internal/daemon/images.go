@@ -64,6 +64,9 @@ func (d *nodeDaemon) warnings() []string {
 	if d.dataPlane != nil {
 		all = append(all, d.dataPlane.Warnings()...)
 	}
+	for _, f := range d.cfg.Node.Findings.List() {
+		all = append(all, "WARNING: "+f.Cause+" "+f.Remedy)
+	}
 	return all
 }
 

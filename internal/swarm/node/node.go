@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
@@ -57,7 +58,9 @@ type Config struct {
 	Ephemeral bool
 	// DialOptions are added to those of the agent's connections to managers.
 	DialOptions []grpc.DialOption
-	Logger      *slog.Logger // nil discards
+	// Findings gets the problems of the node and its manager; nil discards them.
+	Findings *finding.Set
+	Logger   *slog.Logger // nil discards
 }
 
 // Components are the parts of the daemon that a node uses. They are passed to Run and not to New,

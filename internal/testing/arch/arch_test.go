@@ -37,7 +37,7 @@ var folders = map[string][]string{
 	"testing":     {"multiengine", "docker"},
 }
 
-// inSwarm maps the packages of internal/swarm to those that they may import there, besides extension,
+// inSwarm maps the packages of internal/swarm to those that they may import there, besides extension, finding,
 // localvolume and skeplabel. A path that ends in /... stands for all packages below it, and a package without a row may
 // import none. Above all, the table keeps the components of a manager from calling each other.
 var inSwarm = map[string][]string{
@@ -158,7 +158,7 @@ func TestImports_followThePicture(t *testing.T) {
 func TestImports_inSwarmFollowTheTable(t *testing.T) {
 	for _, p := range packages(t, "./internal/swarm/...") {
 		_, from, _ := folderOf(p.ImportPath)
-		allowed := append(rowOf(from), "extension", "localvolume", "skeplabel")
+		allowed := append(rowOf(from), "extension", "finding", "localvolume", "skeplabel")
 		for _, imported := range p.Imports {
 			folder, to, _ := folderOf(imported)
 			if folder == "swarm" && !slices.ContainsFunc(allowed, func(rule string) bool { return covers(rule, to) }) {

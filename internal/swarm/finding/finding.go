@@ -1,0 +1,79 @@
+// Package finding describes problems that an operator has to know about, each with its cause and a remedy.
+// Components keep their current problems in a Set. The package detects nothing itself.
+package finding
+
+import (
+	"maps"
+	"slices"
+	"sync"
+)
+
+// Finding is one problem.
+type Finding struct {
+	Check Check
+	// Node is the hostname of the node that has the problem; empty for the whole swarm. In a Set, empty
+	// means the Set's own node.
+	Node string `json:",omitempty"`
+	// Peer is the hostname of the other node, if the problem is between two.
+	Peer string `json:",omitempty"`
+	// Cause says what is wrong, and Remedy what to do about it. Both are whole sentences.
+	Cause, Remedy string
+}
+
+// Check is the kind of a finding. Programs and metrics may rely on these values.
+type Check string
+
+// The kinds of findings.
+const (
+	Address     Check = "address"     // a stored address is not one of the machine's
+	Backup      Check = "backup"      // the last backup is old
+	Certificate Check = "certificate" // a certificate has expired, or will soon
+	Clock       Check = "clock"       // clocks differ
+	Container   Check = "container"   // a container cannot be restarted, or is left over from another swarm
+	Disk        Check = "disk"        // a disk is full, or nearly so
+	Engine      Check = "engine"      // an engine does not answer, or has joined without its skep
+	Firewall    Check = "firewall"    // rules are missing, or block the swarm's traffic
+	Identity    Check = "identity"    // two machines claim to be the same node
+	Network     Check = "network"     // the kernel's configuration is wrong, or subnets overlap
+	Node        Check = "node"        // a node is down, locked or does not answer
+	Path        Check = "path"        // packets between two nodes are lost
+	Quorum      Check = "quorum"      // there is no leader, or a manager is missing
+	RaftLog     Check = "raft-log"    // a manager's log is damaged, or lacks entries
+	Replicas    Check = "replicas"    // a service lacks replicas
+	Version     Check = "version"     // versions differ
+)
+
+// Set has the current findings of a node's components. It is safe for concurrent use. The zero value is
+// empty, and a nil Set discards all findings.
+type Set struct {
+	mu       sync.Mutex
+	bySource map[string][]Finding
+}
+
+// Replace makes findings the current ones of a source, which is the name of a component. Without findings, it
+// clears the source.
+func (s *Set) Replace(source string, findings ...Finding) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.bySource == nil {
+		s.bySource = make(map[string][]Finding)
+	}
+	s.bySource[source] = slices.Clone(findings)
+}
+
+// List returns all current findings, in the order of their sources' names.
+func (s *Set) List() []Finding {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var all []Finding
+	for _, source := range slices.Sorted(maps.Keys(s.bySource)) {
+		all = append(all, s.bySource[source]...)
+	}
+	return all
+}
