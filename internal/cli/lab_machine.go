@@ -17,6 +17,8 @@ type labVerb struct {
 var labVerbs = []labVerb{
 	{"crash", "Power off machines without a shutdown", `Power off machines without a shutdown: all processes are killed and the network
 stops at once. Only the disk is kept. "skep lab start" boots the machines again.`, (*lab.Lab).Crash},
+	{"boot", "Boot machines without their engines", `Boot machines that are off, but not their engines, so that "skep lab exec" can run
+programs in them first. "skep lab start" starts the engines.`, (*lab.Lab).Boot},
 	{"start", "Start machines and engines that are not running", `Start machines and engines that are not running, and wait until the engines
 respond.`, (*lab.Lab).Start},
 	{"stop", "Stop engines gracefully (SIGTERM)", `Stop engines and their containers gracefully (SIGTERM), and wait until they have

@@ -113,10 +113,20 @@ func TestLab(t *testing.T) {
 		if body, err := getOnLAN(t, l, "http://"+n1.TCP()+"/_ping"); err == nil {
 			t.Errorf("a machine that is powered off responded with %q", body)
 		}
+		if err := l.Boot(ctx, "n1"); err != nil {
+			t.Fatal(err)
+		}
+		wantState(t, l, "n1", lab.StateStopped)
+		if out, err := l.Command(ctx, "n1", "touch", "/run/before-the-engine").CombinedOutput(); err != nil {
+			t.Fatalf("a program doesn't run before the engine: %v: %s", err, out)
+		}
 		if err := l.Start(ctx, "n1"); err != nil {
 			t.Fatal(err)
 		}
 		wantState(t, l, "n1", lab.StateRunning)
+		if err := l.Command(ctx, "n1", "test", "-e", "/run/before-the-engine").Run(); err != nil {
+			t.Errorf("Start has booted the machine again: %v", err)
+		}
 		for _, m := range l.Machines() {
 			if _, err := engine(m, "/images/"+ref+"/json", answerTimeout); err != nil {
 				t.Errorf("%s: %v", m.Name, err)

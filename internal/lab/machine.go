@@ -36,20 +36,27 @@ func (x *session) ensure(ctx context.Context, m *machineState) error {
 	return x.portOn(ctx, m.Name)
 }
 
-// power boots a machine that is off, and starts its engine if it is not running.
-func (x *session) power(ctx context.Context, m *machineState) error {
+// powerOn boots a machine that is off, without its engine.
+func (x *session) powerOn(ctx context.Context, m *machineState) error {
 	wired, err := x.isPlugged(m.Name)
 	if err != nil {
 		return err
 	}
-	if !m.Init.alive() || !wired {
-		// This also removes what an interrupted command has left.
-		if err := x.powerOff(ctx, m); err != nil {
-			return err
-		}
-		if err := x.boot(ctx, m); err != nil {
-			return err
-		}
+	if m.Init.alive() && wired {
+		return nil
+	}
+	// This also removes what an interrupted command has left.
+	if err := x.powerOff(ctx, m); err != nil {
+		return err
+	}
+	return x.boot(ctx, m)
+}
+
+// power boots a machine that is off, and starts its engine if it is not running.
+func (x *session) power(ctx context.Context, m *machineState) error {
+	err := x.powerOn(ctx, m)
+	if err != nil {
+		return err
 	}
 	addr := machineAddr(x.state.Subnet, m.Index)
 	if !m.Engine.alive() {
@@ -144,6 +151,12 @@ func (l *Lab) endNetns(ctx context.Context, name string) error {
 // Start boots them again.
 func (l *Lab) Crash(ctx context.Context, names ...string) error {
 	return l.edit(ctx, names, func(_ *session, m *machineState) error { return l.powerOff(ctx, m) })
+}
+
+// Boot boots machines that are off, but not their engines, so that programs can run in them first.
+// Start starts the engines.
+func (l *Lab) Boot(ctx context.Context, names ...string) error {
+	return l.edit(ctx, names, func(x *session, m *machineState) error { return x.powerOn(ctx, m) })
 }
 
 // Start boots machines that are off, starts stopped engines, and waits until they respond.

@@ -58,7 +58,7 @@ func ensureNetns(path, mark string) error {
 	if err := dropNetns(path); err != nil { // a stale name
 		return err
 	}
-	if err := os.MkdirAll(netnsDir, 0o755); err != nil {
+	if err := ensureNetnsDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("make network namespace: %w", err)
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDONLY, 0o444)
@@ -82,6 +82,34 @@ func ensureNetns(path, mark string) error {
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("make network namespace %s: %w", path, err), os.Remove(path))
+	}
+	return nil
+}
+
+// ensureNetnsDir makes dir a shared mount point, as ip-netns(8) expects it. Otherwise the first
+// "ip netns add" mounts the directory over itself, and the mounts that this hides cannot be removed.
+func ensureNetnsDir(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	// Other labs and ip take the same lock, so the directory is mounted only once.
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", dir, err)
+	}
+	share := func() error { return unix.Mount("", dir, "", unix.MS_SHARED|unix.MS_REC, "") }
+	err = share()
+	if errors.Is(err, unix.EINVAL) { // not a mount point yet
+		if err = unix.Mount(dir, dir, "", unix.MS_BIND|unix.MS_REC, ""); err == nil {
+			err = share()
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("mount %s: %w", dir, err)
 	}
 	return nil
 }

@@ -33,6 +33,7 @@ func (*Lab) Up(context.Context, int) error                  { return errNotLinux
 func (*Lab) Down(context.Context, ...string) error          { return errNotLinux }
 func (*Lab) Load(context.Context, string, ...string) error  { return errNotLinux }
 func (*Lab) Crash(context.Context, ...string) error         { return errNotLinux }
+func (*Lab) Boot(context.Context, ...string) error          { return errNotLinux }
 func (*Lab) Start(context.Context, ...string) error         { return errNotLinux }
 func (*Lab) Stop(context.Context, ...string) error          { return errNotLinux }
 func (*Lab) Kill(context.Context, ...string) error          { return errNotLinux }
