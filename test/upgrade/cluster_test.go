@@ -33,23 +33,6 @@ const (
 //go:embed released.txt
 var releases string
 
-// releasedProgram returns the path of a released skep. If this clone does not have its commit,
-// the test is skipped; with CI=true it fails.
-func releasedProgram(t *testing.T, release string) string {
-	t.Helper()
-	var complaint strings.Builder
-	script := exec.Command("../../scripts/released.sh", release)
-	script.Stderr = &complaint
-	path, err := script.Output()
-	if err != nil && os.Getenv("CI") != "true" {
-		t.Skipf("no released skep here: %v\n%s", err, complaint.String())
-	}
-	if err != nil {
-		t.Fatalf("released skep: %v\n%s", err, complaint.String())
-	}
-	return strings.TrimSpace(string(path))
-}
-
 // testCluster is three machines with an engine each, and both versions of skep.
 type testCluster struct {
 	lab           *lab.Lab
@@ -99,7 +82,7 @@ func newCluster(t *testing.T, release string) *testCluster {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	c := &testCluster{
-		dir: dir, released: releasedProgram(t, release), new: labtest.Binary(t),
+		dir: dir, released: labtest.Released(t, release), new: labtest.Binary(t),
 		tiny: programs.Tiny(t), cli: clis[0], key: filepath.Join(dir, "backup.key"),
 	}
 	if err := os.WriteFile(c.key, []byte(backup.NewKey().Text()), 0o600); err != nil {

@@ -3,12 +3,8 @@
 package volumes_test
 
 import (
-	"bufio"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -17,6 +13,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/test/postgres"
 )
 
 const (
@@ -26,64 +23,15 @@ const (
 	insertPause  = 20 * time.Millisecond
 )
 
-// connection is a session with PostgreSQL, in its simple query protocol and without a password. Starting
-// psql for each attempt would take the processor time that the engines need.
-type connection struct {
-	net.Conn
-	in *bufio.Reader
-}
-
 // connect opens a session from the lab's LAN.
-func (s *swarm) connect(ctx context.Context, n *node) (*connection, error) {
+func (s *swarm) connect(ctx context.Context, n *node) (*postgres.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	conn, err := s.lab.Dial(ctx, netip.AddrPortFrom(n.Addr, postgresPort))
 	if err != nil {
 		return nil, err
 	}
-	c := &connection{conn, bufio.NewReader(conn)}
-	const version3 = "\x00\x03\x00\x00"
-	if _, err := c.exchange("", version3+"user\x00postgres\x00\x00"); err != nil {
-		_ = c.Close() // the first error counts
-		return nil, err
-	}
-	return c, nil
-}
-
-// query runs a statement, and returns the values of its only column. If it succeeds, it was committed.
-func (c *connection) query(sql string) ([]string, error) { return c.exchange("Q", sql+"\x00") }
-
-// exchange sends a message, and reads until the server is ready for the next one.
-func (c *connection) exchange(kind, body string) (values []string, err error) {
-	if err := c.SetDeadline(time.Now().Add(queryTimeout)); err != nil {
-		return nil, err
-	}
-	const lengthSize = 4 // a message's length includes this field
-	message := binary.BigEndian.AppendUint32([]byte(kind), uint32(lengthSize+len(body)))
-	if _, err := c.Write(append(message, body...)); err != nil {
-		return nil, err
-	}
-	for {
-		var header struct {
-			Kind   byte
-			Length uint32
-		}
-		if err := binary.Read(c.in, binary.BigEndian, &header); err != nil {
-			return nil, err
-		}
-		payload := make([]byte, header.Length-lengthSize)
-		if _, err := io.ReadFull(c.in, payload); err != nil {
-			return nil, err
-		}
-		switch header.Kind {
-		case 'D': // a row: the number of columns, the length of the first, and its text
-			values = append(values, string(payload[2+lengthSize:]))
-		case 'E':
-			return nil, fmt.Errorf("PostgreSQL reports %q", payload)
-		case 'Z':
-			return values, nil
-		}
-	}
+	return postgres.Open(conn, queryTimeout)
 }
 
 // inserter inserts numbered rows into every server that it can reach on any node. So a second server, or
@@ -113,12 +61,12 @@ func (s *swarm) startInserts(t *testing.T) *inserter {
 	return in
 }
 
-func (in *inserter) insertUntilError(ctx context.Context, c *connection) {
+func (in *inserter) insertUntilError(ctx context.Context, c *postgres.Conn) {
 	defer c.Close()
-	_, err := c.query("create table if not exists numbers (n int primary key)")
+	_, err := c.Query("create table if not exists numbers (n int primary key)")
 	for err == nil && backoff.Sleep(ctx, insertPause) == nil {
 		err = in.insert(func(sql string) error {
-			_, err := c.query(sql)
+			_, err := c.Query(sql)
 			return err
 		})
 	}

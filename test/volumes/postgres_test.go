@@ -7,7 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/programs"
 )
+
+const postgresImage = "postgres:debian"
 
 // TestVolumes runs two stories on one swarm. Only the database may use n2, which has all the failures.
 func TestVolumes(t *testing.T) {
@@ -31,8 +36,8 @@ type database struct {
 // testPostgres inserts rows all the time, while the server's node is rebooted, cut off and drained, and
 // while its volume is moved back. n1 has the image and could run the server at any time.
 func testPostgres(t *testing.T, s *swarm) {
-	bin := postgresPrograms(t)
-	must(t, s.lab.Load(t.Context(), buildPostgresImage(t, bin), "n1", "n2"))
+	bin := programs.PostgresDir(t)
+	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t)), "n1", "n2"))
 	// SIGINT is the fast shutdown, as in the official image. After SIGTERM, the server waits for its clients.
 	s.docker(t, createArgs("db", "rows", "--network", "host", "--stop-signal", "SIGINT", "--env", "TZ=GMT",
 		"--constraint", "node.hostname!=n3", "--constraint", "node.hostname!=n1", postgresImage, "/start")...)
@@ -96,7 +101,7 @@ func (db database) check(t *testing.T, n *node) {
 		}
 		defer c.Close()
 		acknowledged = db.rows()
-		stored, err = c.query("select n from numbers")
+		stored, err = c.Query("select n from numbers")
 		return err
 	})
 	lost := slices.DeleteFunc(acknowledged, func(row string) bool { return slices.Contains(stored, row) })

@@ -49,19 +49,32 @@ func Binary(tb testing.TB) string {
 // fails.
 func Engine(tb testing.TB, version string) string {
 	tb.Helper()
+	return provide(tb, "engine.sh", "Docker Engine", version)
+}
+
+// Released returns the path of a released skep, named by its commit or tag. If this clone does not have that,
+// the test is skipped; with CI=true it fails.
+func Released(tb testing.TB, release string) string {
+	tb.Helper()
+	return provide(tb, "released.sh", "skep", release)
+}
+
+// provide runs a script of the source tree that prints the path of a program in some version.
+func provide(tb testing.TB, name, program, version string) string {
+	tb.Helper()
 	module, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		tb.Fatalf("find the source tree: %v", err)
 	}
 	var complaint strings.Builder
-	script := exec.Command(filepath.Join(filepath.Dir(string(module)), "scripts", "engine.sh"), version)
+	script := exec.Command(filepath.Join(filepath.Dir(string(module)), "scripts", name), version)
 	script.Stderr = &complaint
 	path, err := script.Output()
 	if err != nil && os.Getenv("CI") != "true" {
-		tb.Skipf("no Docker Engine %s here: %v\n%s", version, err, complaint.String())
+		tb.Skipf("no %s %s here: %v\n%s", program, version, err, complaint.String())
 	}
 	if err != nil {
-		tb.Fatalf("Docker Engine %s: %v\n%s", version, err, complaint.String())
+		tb.Fatalf("%s %s: %v\n%s", program, version, err, complaint.String())
 	}
 	return strings.TrimSpace(string(path))
 }

@@ -1,0 +1,87 @@
+package programs
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// postgresScript starts the server. Like the official image, it creates a new database in an empty volume.
+// The server does not run as root, and refuses a directory with another owner or mode.
+const postgresScript = `#!/bin/sh
+set -e
+install -d -o 70 -g 70 -m 700 /data/postgres
+as_postgres="chroot --userspec=70:70 --groups=70 /"
+if [ ! -e /data/postgres/PG_VERSION ]; then
+	$as_postgres BIN/initdb --no-sync --no-locale --auth=trust --wal-segsize=1 /data/postgres
+	echo "host all all all trust" >>/data/postgres/pg_hba.conf
+fi
+exec $as_postgres BIN/postgres -D /data/postgres -h 0.0.0.0 -k "" -c shared_buffers=16MB
+`
+
+// PostgresDir returns the directory with the programs of Debian's PostgreSQL. Without one, the test is
+// skipped; with CI=true it fails.
+func PostgresDir(tb testing.TB) string {
+	tb.Helper()
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // fails only for an invalid pattern
+	if len(found) > 0 {
+		return filepath.Dir(found[len(found)-1])
+	}
+	const missing = "PostgreSQL is not installed; make setup-tests installs it"
+	if os.Getenv("CI") == "true" {
+		tb.Fatal(missing)
+	}
+	tb.Skip(missing)
+	return ""
+}
+
+// PostgresFiles returns the files of an image of the installed PostgreSQL. Its command is /start, and it keeps
+// its data in /data.
+func PostgresFiles(tb testing.TB) map[string][]byte {
+	tb.Helper()
+	bin := PostgresDir(tb)
+	paths, err := postgresPaths(bin)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	files := map[string][]byte{
+		"start":                     []byte(strings.ReplaceAll(postgresScript, "BIN", bin)),
+		"etc/passwd":                []byte("postgres:x:70:70::/:/bin/sh\n"),
+		"usr/share/zoneinfo/.empty": nil, // the server needs the directory, and has GMT built in
+	}
+	for _, path := range paths {
+		files[strings.TrimPrefix(path, "/")], err = os.ReadFile(path)
+		if err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return files
+}
+
+// postgresPaths returns the files of this machine that postgresScript needs.
+func postgresPaths(bin string) ([]string, error) {
+	home := filepath.Dir(bin)
+	paths := []string{bin + "/postgres", bin + "/initdb", home + "/lib/plpgsql.so", home + "/lib/dict_snowball.so",
+		"/bin/sh", "/usr/bin/install", "/usr/sbin/chroot"}
+	libraries, err := exec.Command("ldd", paths...).Output()
+	if err != nil {
+		return nil, err
+	}
+	for _, match := range regexp.MustCompile(`\s(/\S+) \(0x`).FindAllSubmatch(libraries, -1) {
+		paths = append(paths, string(match[1]))
+	}
+	shared := filepath.Join("/usr/share/postgresql", filepath.Base(home))
+	err = filepath.WalkDir(shared, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			paths = append(paths, path)
+		}
+		return err
+	})
+	slices.Sort(paths)
+	return slices.Compact(paths), err
+}
