@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -47,8 +48,14 @@ backups, provide a key with --key-file or $SKEP_BACKUP_KEY.`,
 			} else {
 				err = writeAtomically(args[0], write)
 			}
-			if err != nil || !made {
+			if err != nil {
 				return err
+			}
+			if err := node.RecordBackup(cmd.Context(), socket, time.Now()); err != nil {
+				fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the backup is complete, but skep doctor will not know of it: %v\n", err)
+			}
+			if !made {
+				return nil
 			}
 			_, err = fmt.Fprintf(cmd.ErrOrStderr(), "The backup is encrypted with this key, which is shown only once. Store it separately from the\nbackup; without the key, the backup cannot be restored:\n\n    %s\n", key.Text())
 			return err

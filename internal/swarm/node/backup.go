@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
@@ -26,11 +27,7 @@ import (
 // Backup writes the swarm's state, read from a running manager through its control socket, encrypted
 // with key. The output is unusable if an error is returned.
 func Backup(ctx context.Context, controlSocket string, to io.Writer, key backup.Key) error {
-	if _, err := os.Stat(controlSocket); err != nil {
-		return fmt.Errorf("no manager runs here (%w): run skep backup on a manager, and pass --control-socket if its socket is not the default one", err)
-	}
-	// The file mode of the socket protects it, so there is no certificate to verify.
-	conn, err := rpc.Dial("unix:"+controlSocket, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}, MinVersion: tls.VersionTLS12})
+	conn, err := dialControl(controlSocket)
 	if err != nil {
 		return err
 	}
@@ -67,6 +64,17 @@ func Backup(ctx context.Context, controlSocket string, to io.Writer, key backup.
 			return file.Close()
 		}
 	}
+}
+
+// dialControl connects to the control socket of a manager.
+func dialControl(path string) (*grpc.ClientConn, error) {
+	if _, err := os.Stat(path); err != nil {
+		return nil, fmt.Errorf("no manager runs here (%w): run skep backup on a manager that is started and unlocked, "+
+			"and pass --control-socket if its socket is not the default one", err)
+	}
+	// The file mode of the socket protects it, so there is no certificate to verify.
+	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}, MinVersion: tls.VersionTLS12}
+	return rpc.Dial("unix:"+path, config)
 }
 
 // RestoreRequest configures the manager that Restore creates.

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// The last backup is recorded in one of SwarmKit's resources, which older releases keep without reading it.
+const (
+	backupKind   = "skep.backup"
+	backupRecord = backupKind + "/last"
+	// recordAttempts is how often the record is written while other managers write it too.
+	recordAttempts = 5
+)
+
+// lastBackup is the payload of the record, in JSON.
+type lastBackup struct {
+	At time.Time
+}
+
+// LastBackup returns when a backup of the swarm was last completed, on any manager. It returns the zero time
+// if none is recorded, or if this node runs no manager. It needs no leader.
+func (n *Node) LastBackup() time.Time {
+	replica := n.Store()
+	if replica == nil {
+		return time.Time{}
+	}
+	var last lastBackup
+	if json.Unmarshal(replica.View().Resources.ByName(backupRecord).GetPayload().GetValue(), &last) != nil {
+		return time.Time{}
+	}
+	return last.At
+}
+
+// RecordBackup stores the time that [Node.LastBackup] returns, through the control socket of a manager. Call it
+// when the output of [Backup] is stored safely.
+func RecordBackup(ctx context.Context, controlSocket string, at time.Time) error {
+	conn, err := dialControl(controlSocket)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	value, err := json.Marshal(lastBackup{At: at.UTC()})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for range recordAttempts {
+		err = writeBackupRecord(ctx, swarmv1.NewControlClient(conn), &anypb.Any{TypeUrl: "skep/json", Value: value})
+		if err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("record the time of the backup: %s", status.Convert(err).Message())
+}
+
+func writeBackupRecord(ctx context.Context, control swarmv1.ControlClient, payload *anypb.Any) error {
+	filters := &swarmv1.ListResourcesRequest_Filters{Names: []string{backupRecord}}
+	found, err := control.ListResources(ctx, &swarmv1.ListResourcesRequest{Filters: filters})
+	if err != nil {
+		return err
+	}
+	if old := found.GetResources(); len(old) > 0 {
+		_, err = control.UpdateResource(ctx, &swarmv1.UpdateResourceRequest{
+			ResourceId: old[0].GetId(), ResourceVersion: old[0].GetMeta().GetVersion(), Payload: payload,
+		})
+		return err
+	}
+	kind := &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: backupKind}}
+	if _, err := control.CreateExtension(ctx, kind); err != nil && status.Code(err) != codes.AlreadyExists {
+		return err
+	}
+	_, err = control.CreateResource(ctx, &swarmv1.CreateResourceRequest{
+		Annotations: &swarmv1.Annotations{Name: backupRecord}, Kind: backupKind, Payload: payload,
+	})
+	return err
+}
