@@ -53,6 +53,15 @@ for file in /usr/share/zsh/site-functions/_skep /usr/share/fish/vendor_completio
 	[ -s $file ] || fail "$file is missing"
 done
 
+step "backups by the clock"
+! systemctl is-enabled --quiet skep-backup.timer || fail "the timer is enabled by default"
+/usr/bin/skep backup --create-key /etc/skep/backup.key
+systemctl enable --now skep-backup.timer
+systemctl start skep-backup || fail "$(journalctl --no-pager -u skep-backup)"
+! journalctl --no-pager -u skep-backup | grep SKEPKEY || fail "the key is in the journal"
+/usr/bin/skep restore --state-dir /tmp/restored --advertise-addr 192.0.2.1 --key-file /etc/skep/backup.key \
+	/var/backups/skep/swarm-*.backup
+
 step "upgrade"
 before=$(containers)
 pid=$(systemctl show -P MainPID skep-daemon)

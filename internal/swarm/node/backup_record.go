@@ -3,7 +3,10 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -83,4 +86,30 @@ func writeBackupRecord(ctx context.Context, control swarmv1.ControlClient, paylo
 		Annotations: &swarmv1.Annotations{Name: backupRecord}, Kind: backupKind, Payload: payload,
 	})
 	return err
+}
+
+// SwarmID returns the ID of the swarm of the manager at a control socket.
+func SwarmID(ctx context.Context, controlSocket string) (string, error) {
+	conn, err := dialControl(controlSocket)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	found, err := swarmv1.NewControlClient(conn).ListClusters(ctx, &swarmv1.ListClustersRequest{})
+	if err != nil {
+		return "", fmt.Errorf("request the swarm's ID: %s", status.Convert(err).Message())
+	}
+	if len(found.GetClusters()) == 0 {
+		return "", ErrNotReady
+	}
+	return found.GetClusters()[0].GetId(), nil
+}
+
+// IsWorker reports whether dir is the state directory of a member of a swarm that has no manager's state.
+func IsWorker(dir string) bool {
+	set, err := folder(dir).settings()
+	_, missing := os.Stat(folder(dir).path(raftFolder))
+	return err == nil && set != nil && errors.Is(missing, fs.ErrNotExist)
 }
