@@ -14,7 +14,7 @@ export SKEP_BIN ?= $(CURDIR)/bin/skep
 GOTESTSUM = $(GO) tool gotestsum --format pkgname --format-hide-empty-pkg --jsonfile-timing-events bin/$@.json
 GOTEST = $(GOTESTSUM) -- -vet=off
 
-.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-randomized test-simulation simulate test-integration test-oldest test-clients test-tools test-packages test-long coverage durations bench bench-check fuzz clean
+.PHONY: FORCE build packages docs generate setup setup-tests engine demo demo-down check quick test test-unit test-randomized test-simulation simulate test-integration test-oldest test-clients test-tools test-chaos test-packages test-long coverage durations bench bench-check fuzz clean
 
 # Go gives its output a new time each time, also if it is the same. bin/skep keeps its own: the
 # results of tests that use it are cached with it.
@@ -76,7 +76,7 @@ quick: check setup-tests build
 	$(WITH_ENGINE) packages=$$(scripts/changed.sh | grep -v '^./test/'); [ -z "$$packages" ] || $(GO) test -vet=off $$packages
 	$(WITH_ENGINE) $(GO) test -vet=off -count=1 -run '^TestSmoke$$' ./test/swarm
 
-# CI also runs test-clients, test-oldest and test-tools.
+# CI also runs test-clients, test-oldest, test-tools and test-chaos.
 test: test-unit test-randomized test-integration
 
 # These try hundreds of cases, and the race detector makes them several times slower. All but the
@@ -120,7 +120,7 @@ test-unit: setup-tests build
 # would leave the processors idle. TestSmoke is part of TestServices.
 INTEGRATION = ./test/virtualengine ./test/swarm ./test/network ./test/docs ./test/upgrade ./test/images ./test/ha \
 	  ./test/stores ./test/volumes \
-	  $$($(GO) list ./test/... | grep -vE '/test/(ui|takeover)$$')
+	  $$($(GO) list ./test/... | grep -vE '/test/(ui|takeover|chaos)$$')
 test-integration: setup-tests build
 	$(WITH_ENGINE) $(GOTEST) -count=1 -p 4 -parallel 2 -timeout 30m -skip '^TestSmoke$$' $(INTEGRATION)
 
@@ -137,6 +137,10 @@ test-clients: setup-tests build
 test-tools: setup-tests build
 	GOOS=darwin $(GO) build ./internal/cli # skep ui runs there; without the main package, nothing is linked
 	$(WITH_ENGINE) $(GOTEST) -count=1 -p 2 -parallel 2 -timeout 20m ./test/takeover ./test/ui
+
+# Five real engines under faults. One fixed seed, or others: make test-chaos ARGS='-seed 7 -faults 300'
+test-chaos: setup-tests build
+	$(WITH_ENGINE) $(GOTEST) -count=1 -timeout 10h ./test/chaos $(ARGS)
 
 # The packages of the last commit on a machine with systemd, from installation to removal.
 test-packages: packages
@@ -157,7 +161,7 @@ test-long: setup-tests build $(OVERLAY)
 	  $(GO) test -vet=off -overlay $(OVERLAY) -count=1 -timeout 10h $(SIMULATION) || status=1; \
 	  $(WITH_ENGINE) $(GOTEST) -count=1 -timeout 10h ./api/... \
 	  $$($(GO) list ./internal/... | grep -v /manager/simulation$$) \
-	  ./test/crash ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores ./test/swarm ./test/upgrade \
+	  ./test/chaos ./test/crash ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores ./test/swarm ./test/upgrade \
 	  ./test/virtualengine ./test/volumes && exit $$status
 
 # The share of internal/ that the tests of make test execute.

@@ -1,0 +1,11 @@
+// Package chaos runs a stack on five real engines under a client, while a seed draws faults and operations.
+//
+// A run has rounds. In each, up to two operations and two faults overlap, and skep doctor must name the faults.
+// Then they end, and the swarm must recover without help: see checkRecovery for what that means, and
+// recoveryLimit for how long it may take.
+//
+//	go test -timeout 3h ./test/chaos -v -seed 7 -faults 300
+//
+// A seed fixes what is drawn, but not the timing of the engines. A power cut in the lab keeps the page cache,
+// so this test cannot find a missing fsync.
+package chaos

@@ -1,0 +1,165 @@
+//go:build linux
+
+package chaos_test
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
+)
+
+// machine is a node of the swarm. Its method Host returns the address of the engine.
+type machine struct {
+	lab.Machine
+	lab    *lab.Lab
+	daemon *labtest.Process
+	api    string // the daemon's address, in the form of DOCKER_HOST
+	disk   string // a small file system with skep's state
+	// current is its address now. Machine.Addr is the one that it boots with.
+	current atomic.Pointer[netip.Addr]
+	// manager is its role as the test has set it.
+	manager bool
+}
+
+// newMachine prepares a machine of a lab that is up. disks has a mounted directory for it.
+func newMachine(t *testing.T, l *lab.Lab, of lab.Machine, exe, disks string) *machine {
+	base := filepath.Join(l.Dir(), "skep-"+of.Name)
+	m := &machine{Machine: of, lab: l, api: "unix://" + base + ".sock", disk: filepath.Join(disks, of.Name)}
+	m.current.Store(&of.Addr)
+	m.daemon = &labtest.Process{
+		Lab: l, In: m.Name, Exe: exe, Log: base + ".log",
+		Args: []string{"daemon", "--state-dir", filepath.Join(m.disk, "state"), "-H", m.api},
+	}
+	t.Cleanup(func() {
+		m.daemon.Stop(t)
+		if t.Failed() {
+			t.Logf("last log lines of %s:\n%s", m.Name, m.daemon.Tail(4000))
+		}
+	})
+	return m
+}
+
+// mountDisks returns a directory with a file system for each of n machines. Machines see only the mounts that
+// are older than their boot.
+func mountDisks(t *testing.T, n int) string {
+	dir := t.TempDir()
+	for i := range n {
+		disk := filepath.Join(dir, fmt.Sprint("n", i+1))
+		must(t, os.Mkdir(disk, 0o700))
+		must(t, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=256m"))
+		t.Cleanup(func() { must(t, syscall.Unmount(disk, syscall.MNT_DETACH)) })
+	}
+	return dir
+}
+
+func (m *machine) address() netip.Addr { return *m.current.Load() }
+
+// shell runs a script in the machine.
+func (m *machine) shell(t *testing.T, script string) {
+	t.Helper()
+	out, err := m.lab.Command(t.Context(), m.Name, "sh", "-ec", script).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s on %s: %v\n%s", script, m.Name, err, out)
+	}
+}
+
+// setAddress replaces the machine's address. Its engine can still bind the first one.
+func (m *machine) setAddress(t *testing.T, to netip.Addr) {
+	t.Helper()
+	m.shell(t, `echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
+		route=$(ip -4 route show default)
+		ip -4 addr flush dev eth0
+		ip addr add `+to.String()+`/24 dev eth0
+		[ -z "$route" ] || ip route replace $route`)
+	m.current.Store(&to)
+}
+
+// otherAddress returns the address that the machine does not have now, of the two that it alternates between.
+func (m *machine) otherAddress() netip.Addr {
+	if m.address() != m.Addr {
+		return m.Addr
+	}
+	other := m.Addr.As4()
+	other[3] += 100
+	return netip.AddrFrom4(other)
+}
+
+// drop discards the incoming packets that match an nftables expression, until the returned function is called.
+func (m *machine) drop(t *testing.T, match string) (end func()) {
+	t.Helper()
+	m.shell(t, `nft 'add table inet chaos
+		add chain inet chaos in { type filter hook prerouting priority -400; }
+		add rule inet chaos in iifname eth0 `+match+` drop'`)
+	return func() { m.shell(t, "nft delete table inet chaos") }
+}
+
+// fillDisk takes all free space of the disk, until the returned function is called.
+func (m *machine) fillDisk(t *testing.T) (end func()) {
+	t.Helper()
+	filler, err := os.Create(filepath.Join(m.disk, "filler"))
+	must(t, err)
+	defer filler.Close()
+	for block := make([]byte, 1<<20); err == nil; {
+		_, err = filler.Write(block)
+	}
+	if !errors.Is(err, syscall.ENOSPC) {
+		t.Fatal(err)
+	}
+	return func() { must(t, os.Remove(filler.Name())) }
+}
+
+// pid returns the process ID of the running daemon.
+func (m *machine) pid(t *testing.T) int {
+	t.Helper()
+	pid, err := labtest.ServerOf(strings.TrimPrefix(m.api, "unix://"))
+	must(t, err)
+	return pid
+}
+
+// bootOrder says when skep starts: a negative value is that long before the engine, a positive one after it.
+type bootOrder time.Duration
+
+func (o bootOrder) String() string {
+	if o < 0 {
+		return fmt.Sprintf("skep %s before the engine", -time.Duration(o))
+	}
+	return fmt.Sprintf("skep %s after the engine", time.Duration(o))
+}
+
+// boot starts a machine that is off. The returned channel gets the result when the engine answers, which may
+// need skep and the other machines.
+func (m *machine) boot(t *testing.T, order bootOrder) <-chan error {
+	t.Helper()
+	must(t, m.lab.Boot(t.Context(), m.Name))
+	if m.address() != m.Addr {
+		m.setAddress(t, m.address())
+	}
+	if order < 0 {
+		m.daemon.Start(t)
+		time.Sleep(-time.Duration(order))
+	}
+	started := make(chan error, 1)
+	go func() { started <- m.lab.Start(t.Context(), m.Name) }()
+	if order >= 0 {
+		time.Sleep(time.Duration(order))
+		m.daemon.Start(t)
+	}
+	return started
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
