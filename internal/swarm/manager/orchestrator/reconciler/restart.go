@@ -141,6 +141,9 @@ func (p *planner) startTime(slot *taskSlot, next *swarmv1.Task) time.Time {
 	since := p.Now
 	if next != nil {
 		since = later(created(next), p.discardedAt[extension.Predecessor(next)])
+		// A global task stays on a node that is down, and cannot stop meanwhile, so its time counts from the
+		// node's return. The last change of the node is no earlier than that, and the next leader knows it too.
+		since = later(since, slot.node.GetMeta().GetUpdatedAt().AsTime())
 	}
 	start := p.deadline(since, p.stopping[slot.key()])
 	var previous *swarmv1.Task

@@ -184,6 +184,20 @@ func TestSuccessor_doesNotStartWhileItsNodeIsDown(t *testing.T) {
 	}
 }
 
+func TestSuccessor_waitsForTheStopHoweverLongItsNodeWasDown(t *testing.T) {
+	w := newSwarm(t, global(), "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.prepare(0)
+	w.changeNode("a", down)
+	w.pass(time.Hour)
+	w.changeNode("a", up)
+	w.pass(stopTimeoutMargin - time.Second)
+	w.expect("0 a SHUTDOWN/RUNNING", "0 a READY/READY")
+	w.pass(time.Second)
+	w.expect("0 a SHUTDOWN/RUNNING", "0 a RUNNING/READY")
+}
+
 func TestSuccessor_replacesAnUnpreparedTaskWhenTheOrderBecomesStopFirst(t *testing.T) {
 	w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{Parallelism: 1, Order: swarmv1.UpdateConfig_START_FIRST}), "a")
 	w.work()

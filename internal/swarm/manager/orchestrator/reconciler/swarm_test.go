@@ -355,6 +355,7 @@ func (w *swarm) changeNode(id string, change func(*swarmv1.Node)) {
 		return
 	}
 	w.nodes[i] = proto.Clone(w.nodes[i]).(*swarmv1.Node)
+	w.nodes[i].Meta = &swarmv1.Meta{UpdatedAt: timestamppb.New(w.now)}
 	change(w.nodes[i])
 }
 
