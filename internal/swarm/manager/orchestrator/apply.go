@@ -176,6 +176,7 @@ func sameTask(stored, planned *swarmv1.Task) bool {
 	if stored == nil {
 		return false
 	}
-	return stored.GetDesiredState() == planned.GetDesiredState() && stored.GetNodeId() == planned.GetNodeId() &&
-		stageOf(stored) == stageOf(planned)
+	sameStatus := stageOf(stored) == stageOf(planned) && tasks.Answers(stored) == tasks.Answers(planned)
+	sameNode := stored.GetNodeId() == planned.GetNodeId()
+	return sameStatus && sameNode && stored.GetDesiredState() == planned.GetDesiredState()
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
@@ -162,6 +163,29 @@ func TestApply_skipsStepsIfTheUpdateHasBecomeARollback(t *testing.T) {
 	})
 	if n := s.View().Tasks.Len(); err != nil || !stale["web"] || n > 0 {
 		t.Errorf("got %d tasks, the stale services %v and the error %v; want no task, and web", n, stale, err)
+	}
+}
+
+// A task that answers is not stopped for one that does not, and the plan took it for one that does not.
+func TestApply_keepsATaskThatHasBegunToAnswerAfterThePlan(t *testing.T) {
+	s := storetest.New(t)
+	planned := &swarmv1.Task{
+		Id: "old", ServiceId: "web", DesiredState: swarmv1.TaskState_RUNNING,
+		Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Message: extension.Awaited.Message()},
+	}
+	create(t, s, service("web", replicated(1)), planned)
+	write(t, s, func(tx *store.Tx) error {
+		answering := store.Copy(tx.Tasks.Get("old"))
+		answering.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Message: extension.Ready.Message()}
+		return tx.Update(answering)
+	})
+	stop := &reconciler.Change{Stop: []reconciler.Stop{{Task: planned}}}
+	stale, err := New(Config{Store: s}).apply(t.Context(), []action{
+		{serviceID: "web", expected: s.View().Services.Get("web"), change: stop},
+	})
+	state := s.View().Tasks.Get("old").GetDesiredState()
+	if err != nil || !stale["web"] || state != swarmv1.TaskState_RUNNING {
+		t.Errorf("got the desired state %v, the stale services %v and the error %v; want RUNNING, and web", state, stale, err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 // transcript records the events of a simulation for people. Most transcripts are never read, so
@@ -110,6 +111,9 @@ func changeOfTask(action store.Action, old, t *swarmv1.Task) string {
 	}
 	if old.GetStatus().GetState() != t.GetStatus().GetState() || old.GetStatus().GetErr() != t.GetStatus().GetErr() {
 		text += fmt.Sprintf(" is %v %s", t.GetStatus().GetState(), t.GetStatus().GetErr())
+	}
+	if tasks.Running(t) && old.GetStatus().GetMessage() != t.GetStatus().GetMessage() {
+		text += " (" + t.GetStatus().GetMessage() + ")"
 	}
 	if text == "" {
 		return ""
