@@ -55,7 +55,10 @@ func newInvariants(t *transcript) *invariants {
 		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{},
 		versions: map[slotKey]uint64{}, updates: map[string]*updateState{}, requested: map[serviceVersion]bool{},
 		updatedAt: map[string]time.Time{}, clocks: map[string]clock{}, counts: map[string]int{},
-		order: orderState{ready: map[string]bool{}, readyAt: map[string]time.Time{}, started: map[string]bool{}},
+		order: orderState{
+			ready: map[string]bool{}, readyAt: map[string]time.Time{}, jobAt: map[string]time.Time{},
+			started: map[string]bool{},
+		},
 	}
 }
 

@@ -22,6 +22,8 @@ type orderState struct {
 	ready map[string]bool
 	// readyAt is when a service was last seen ready, by its name.
 	readyAt map[string]time.Time
+	// jobAt is when a job was last seen, by its name. The scheduler may have decided just before its removal.
+	jobAt map[string]time.Time
 	// started has the images of which a task has got a node.
 	started map[string]bool
 }
@@ -54,9 +56,13 @@ func (r *invariants) forgetDeployment() {
 	r.order.awaited = nil
 }
 
-// noteReady records the services that are ready. It is called with the view before each transaction and after it.
+// noteReady records the jobs, and the services that are ready. It is called with the view before each transaction
+// and after it.
 func (o *orderState) noteReady(view *store.View) {
 	for s := range view.Services.All() {
+		if tasks.IsJob(s) {
+			o.jobAt[s.GetSpec().GetAnnotations().GetName()] = time.Now()
+		}
 		var complete uint64
 		isOpen := false
 		for t := range view.Tasks.ByService(s.GetId()) {
@@ -85,7 +91,8 @@ func (r *invariants) checkStartOrder(view *store.View, t *swarmv1.Task) (broken 
 	justUpdated := time.Since(r.updatedAt[s.GetId()]) < time.Second // the scheduler may have decided before
 	for _, name := range skeplabel.AfterOf(s.GetSpec().GetAnnotations()) {
 		hadName := slices.Contains(skeplabel.AfterOf(t.GetServiceAnnotations()), name)
-		if justUpdated || (isReplacement && (!hadName || tasks.IsJob(view.Services.ByName(name)))) {
+		isJob := time.Since(r.order.jobAt[name]) < time.Second
+		if justUpdated || (isReplacement && (!hadName || isJob)) {
 			continue
 		}
 		r.counts["tasks that wait for a service"]++

@@ -144,7 +144,7 @@ func simulate(t *testing.T, l life) (result outcome) {
 		w.injectFaults(time.Duration(15+w.rng.IntN(60)) * time.Second)
 		w.rules.unreliablePulls.Store(false)
 		w.stopFaults()
-		if why := w.until(15*time.Minute, w.unfinished); why != "" {
+		if why := w.until(w.convergenceLimit(), w.unfinished); why != "" {
 			w.rules.violation("the swarm does not become what it should be: %s", why)
 		}
 		// Tasks move to other nodes now, and the leader changes meanwhile.

@@ -237,6 +237,9 @@ func (r *invariants) checkRestarts(view *store.View, s *swarmv1.Service, t *swar
 		delete(r.restarts, p)
 		return nil
 	}
+	if from := view.Tasks.Get(extension.NotesOf(t).Replaces); tasks.Running(from) && tasks.UpToDate(s, from) {
+		return nil // another attempt to move a running task is no restart
+	}
 	// If a user removes the replacement, another one replaces the same failed task.
 	if tasks.EndedItself(before) && !r.followed[before.GetId()] {
 		r.followed[before.GetId()] = true

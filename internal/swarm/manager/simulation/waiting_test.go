@@ -21,6 +21,21 @@ import (
 // intervals, which soon exceed this.
 const quietPeriod = 45 * time.Second
 
+// maxRetryDelay is the longest of these intervals, according to docs/volumes.md.
+const maxRetryDelay = 16 * time.Minute
+
+// convergenceLimit returns how long the swarm may take to reach its desired state. That is longer if a move has failed
+// so often that its next attempt comes later: until then, the task shows the last failure.
+func (w *simulatedSwarm) convergenceLimit() time.Duration {
+	limit := 15 * time.Minute
+	for r := range volumes.All(w.log.committedStore.View()) {
+		if at := volumes.RetryAt(r, time.Now()); !at.IsZero() {
+			limit = max(limit, min(time.Until(at), maxRetryDelay)+time.Minute)
+		}
+	}
+	return limit
+}
+
 // unsettled is like unfinished, and also requires that the records of volumes have stopped changing.
 func (w *simulatedSwarm) unsettled(view *store.View) string {
 	w.storage.mu.Lock()
