@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -39,7 +40,7 @@ const (
 	maxRefusals = 6
 )
 
-// Config configures an agent. All fields before Executor are required.
+// Config configures an agent. All fields before Race are required.
 type Config struct {
 	// Connect opens a connection to a manager; on a manager, to the manager itself. done closes
 	// the connection and is called exactly once; good reports whether the manager responded
@@ -51,6 +52,9 @@ type Config struct {
 	// Messages is called with each session message, in order: this node's object, the managers,
 	// the network keys, the root certificates. It must not block for long.
 	Messages func(*swarmv1.SessionMessage)
+	// Race makes a call through all managers at once, and returns when one has succeeded or all have
+	// failed. Connect then prefers the manager that succeeded. It may be nil.
+	Race func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error)
 	// Executor runs the node's tasks; nil for a node that runs none.
 	Executor executor.Executor
 	// Replaceable reports whether another node could run the node's tasks; nil if that is unknown.
@@ -68,6 +72,7 @@ type Agent struct {
 	cfg     Config
 	refresh wake.Signal
 	worker  *worker // nil without an executor
+	contact lastContact
 
 	// The fields below are used only by Run.
 	sessionID        string
@@ -81,6 +86,7 @@ type Agent struct {
 func New(cfg Config) *Agent {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	a := &Agent{cfg: cfg, refresh: wake.New(), sessionTimeout: initialSessionTimeout, heartbeatTimeout: minHeartbeatTimeout}
+	a.contact.changed = wake.New()
 	if cfg.Executor != nil {
 		a.worker = newWorker(cfg)
 	}
@@ -110,6 +116,14 @@ func (a *Agent) Run(ctx context.Context) error {
 }
 
 func (a *Agent) maintainSession(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var fallback sync.WaitGroup
+	defer fallback.Wait()
+	defer cancel()
+	a.contact.record(contact{at: time.Now(), period: unknownPeriod, sessionID: a.sessionID, swarmSize: a.swarmSize})
+	if a.cfg.Race != nil {
+		fallback.Go(func() { a.sendFallbackHeartbeats(ctx) })
+	}
 	var pause time.Duration
 	refused := 0
 	for {

@@ -31,6 +31,7 @@ func (a *Agent) sendHeartbeats(ctx context.Context, conn grpc.ClientConnInterfac
 		}
 		a.swarmSize = cmp.Or(int(answer.GetNodes()), a.swarmSize)
 		period := max(time.Duration(answer.GetPeriodNanoseconds()), minHeartbeatPeriod)
+		a.contact.record(contact{at: time.Now(), period: period, sessionID: sessionID, swarmSize: a.swarmSize})
 		if err := backoff.Sleep(ctx, period); err != nil {
 			return err
 		}

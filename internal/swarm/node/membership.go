@@ -48,6 +48,7 @@ type membership struct {
 	userWaiting bool              // a request waits for the move to active, and gets the error instead of a retry
 	removed     bool              // the manager was removed from the quorum, and not promoted since
 	skipOwn     bool              // the last connection to the own manager failed: try another one next
+	proven      provenManager
 }
 
 // start starts a membership and makes it the node's current one.
@@ -110,7 +111,7 @@ func (m *membership) run(ctx context.Context) {
 		taskDir = ""
 	}
 	worker := agent.New(agent.Config{
-		Connect: m.connect, Describe: m.describeNode, Messages: m.onSessionMessage,
+		Connect: m.connect, Race: m.race, Describe: m.describeNode, Messages: m.onSessionMessage,
 		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
 	})
 
@@ -196,7 +197,8 @@ func (m *membership) saveCertificate(joined *enroll.Joined) (*ca.Identity, error
 	return identity, nil
 }
 
-// connect returns a connection to a manager, preferring this node's own.
+// connect returns a connection to a manager, preferring one that has just reached the leader, and then
+// this node's own.
 func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good bool), error) {
 	for {
 		changed := m.node.Changed()
@@ -206,6 +208,10 @@ func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good b
 			return nil, nil, remotes.ErrNone
 		}
 		own, role := m.manager, m.identity.Subject().Role
+		if proven := m.proven; time.Now().Before(proven.until) {
+			m.node.mu.Unlock()
+			return m.connectTo(proven.peer)
+		}
 		if m.skipOwn && len(m.remotes.List()) > 1 {
 			own, m.skipOwn = nil, false
 		}
@@ -256,6 +262,9 @@ func (m *membership) connectTo(peer *swarmv1.Peer) (*grpc.ClientConn, func(good 
 		m.conns.remove(watched)
 		conn.Close()
 		m.remotes.Observe(peer, good)
+		if !good {
+			m.onManagerFailed(peer)
+		}
 	}, nil
 }
 

@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
+)
+
+const (
+	// unknownPeriod stands for the heartbeat period until a manager has sent one.
+	unknownPeriod = 2 * time.Second
+	// fallbackLimit is how long fallback heartbeats may keep a node up. One that gets no session for
+	// longer receives no assignments either, and must not count as ready.
+	fallbackLimit = 30 * time.Second
+	// fallbackTimeout bounds one round of fallback heartbeats.
+	fallbackTimeout = 2 * time.Second
+)
+
+// contact describes the last heartbeat that was answered in a session.
+type contact struct {
+	at        time.Time
+	period    time.Duration
+	sessionID string
+	swarmSize int
+}
+
+// lastContact passes the latest contact from sessions to sendFallbackHeartbeats.
+type lastContact struct {
+	changed wake.Signal
+
+	mu   sync.Mutex // guards last
+	last contact
+}
+
+func (l *lastContact) record(c contact) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.last = c
+	l.changed.Notify()
+}
+
+func (l *lastContact) get() contact {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.last
+}
+
+// sendFallbackHeartbeats sends heartbeats through all managers while those of the session are overdue.
+// Trying one manager after the other takes longer than the leader waits: each may be unreachable,
+// frozen, or cut off from the leader. Large swarms do without, because the handshakes of all their
+// nodes would delay an election.
+func (a *Agent) sendFallbackHeartbeats(ctx context.Context) {
+	for ctx.Err() == nil {
+		last := a.contact.get()
+		var overdue <-chan time.Time
+		if last.swarmSize < skepv1.LargeSwarm && time.Since(last.at) < fallbackLimit {
+			overdue = time.After(time.Until(last.at.Add(last.period * 3 / 2)))
+		}
+		select {
+		case <-overdue:
+			next := time.Now().Add(last.period / 2)
+			a.raceHeartbeat(ctx, last.sessionID)
+			_ = backoff.Sleep(ctx, time.Until(next))
+		case <-a.contact.changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (a *Agent) raceHeartbeat(ctx context.Context, sessionID string) {
+	ctx, cancel := context.WithTimeout(ctx, fallbackTimeout)
+	defer cancel()
+	a.cfg.Race(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := swarmv1.NewDispatcherClient(conn).Heartbeat(ctx, &swarmv1.HeartbeatRequest{SessionId: sessionID})
+		if code := status.Code(err); code == codes.NotFound || code == codes.InvalidArgument {
+			return nil // the leader does not know the session, but has heard from the node
+		}
+		return err
+	})
+}
