@@ -102,6 +102,7 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 		newBackupCommand(),
 		newRestoreCommand(),
 		newRecoverCommand(),
+		newReconnectCommand(),
 		newTakeoverCommand(),
 		newImageCommand(), newNetCommand(), newVolumeCommand(),
 		newJoinCommand(),

@@ -123,7 +123,9 @@ type SessionRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Description *NodeDescription       `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
 	// Of the session to be gone on with, if any.
-	SessionId     string `protobuf:"bytes,2,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	SessionId string `protobuf:"bytes,2,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// Only skep has this field: a random ID of the node's process, which tells a copy of a machine from the original.
+	Instance      string `protobuf:"bytes,1000,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +170,13 @@ func (x *SessionRequest) GetDescription() *NodeDescription {
 func (x *SessionRequest) GetSessionId() string {
 	if x != nil {
 		return x.SessionId
+	}
+	return ""
+}
+
+func (x *SessionRequest) GetInstance() string {
+	if x != nil {
+		return x.Instance
 	}
 	return ""
 }
@@ -990,11 +999,12 @@ var File_api_swarm_v1_dispatcher_proto protoreflect.FileDescriptor
 
 const file_api_swarm_v1_dispatcher_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/swarm/v1/dispatcher.proto\x12\x12docker.swarmkit.v1\x1a\x1aapi/swarm/v1/objects.proto\x1a\x18api/swarm/v1/types.proto\x1a\x1egoogle/protobuf/duration.proto\"v\n" +
+	"\x1dapi/swarm/v1/dispatcher.proto\x12\x12docker.swarmkit.v1\x1a\x1aapi/swarm/v1/objects.proto\x1a\x18api/swarm/v1/types.proto\x1a\x1egoogle/protobuf/duration.proto\"\x93\x01\n" +
 	"\x0eSessionRequest\x12E\n" +
 	"\vdescription\x18\x01 \x01(\v2#.docker.swarmkit.v1.NodeDescriptionR\vdescription\x12\x1d\n" +
 	"\n" +
-	"session_id\x18\x02 \x01(\tR\tsessionId\"\x8c\x02\n" +
+	"session_id\x18\x02 \x01(\tR\tsessionId\x12\x1b\n" +
+	"\binstance\x18\xe8\a \x01(\tR\binstance\"\x8c\x02\n" +
 	"\x0eSessionMessage\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12,\n" +

@@ -23,6 +23,9 @@ import (
 // swarm. The node can only leave, and join again.
 var ErrRemoved = errors.New("this node was removed from the swarm: run \"docker swarm leave --force\" here, and join again if it should be part of it")
 
+// ErrClone is returned by Run when the managers report that another machine has this node's session.
+var ErrClone = errors.New("this machine is a clone of another node of the swarm")
+
 const (
 	// The delay before the next session attempt grows from firstPause to maxPause. It is
 	// randomized to half of that on average, so that nodes which lost a manager together
@@ -55,6 +58,8 @@ type Config struct {
 	// Race makes a call through all managers at once, and returns when one has succeeded or all have
 	// failed. Connect then prefers the manager that succeeded. It may be nil.
 	Race func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error)
+	// Instance is a random ID of this process, by which managers recognize clones; may be empty.
+	Instance string
 	// Executor runs the node's tasks; nil for a node that runs none.
 	Executor executor.Executor
 	// Replaceable reports whether another node could run the node's tasks; nil if that is unknown.
@@ -134,6 +139,9 @@ func (a *Agent) maintainSession(ctx context.Context) error {
 		}
 		if errors.Is(err, errRefresh) {
 			continue
+		}
+		if !begun && status.Code(err) == codes.AlreadyExists {
+			return ErrClone
 		}
 		var turn time.Duration
 		if begun {

@@ -94,7 +94,8 @@ func (a *Agent) runSession(ctx context.Context) (begun bool, err error) {
 }
 
 func (a *Agent) openSession(ctx context.Context, client swarmv1.DispatcherClient) (grpc.ServerStreamingClient[swarmv1.SessionMessage], *swarmv1.SessionMessage, error) {
-	stream, err := client.Session(ctx, &swarmv1.SessionRequest{Description: a.description, SessionId: a.sessionID})
+	request := &swarmv1.SessionRequest{Description: a.description, SessionId: a.sessionID, Instance: a.cfg.Instance}
+	stream, err := client.Session(ctx, request)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -39,6 +39,8 @@ type Config struct {
 	Listen, Advertise string
 	// ControlSocket is the path of a unix socket for local programs; "" means none.
 	ControlSocket string
+	// Protocols handle connections of nodes that are not gRPC's; see [rpc.ServerConfig.Others].
+	Protocols map[string]func(conn net.Conn, nodeID string)
 	// Audit receives the changes that arrive by gRPC; nil for none.
 	Audit *audit.Log
 

@@ -110,3 +110,18 @@ func (m *Manager) withdraw(ctx context.Context, n *raft.Node, old string) {
 		m.log.Warn("the managers have not confirmed the old address of this one yet", "address", old, "err", err)
 	}
 }
+
+// Addresses returns the addresses of the managers by node ID, including those that are not committed yet.
+func (m *Manager) Addresses() map[string]string {
+	if n := m.raft.node.Load(); n != nil {
+		return n.Addrs()
+	}
+	return nil
+}
+
+// LearnAddress makes this manager look for another one at addr. The caller has checked that it is there.
+func (m *Manager) LearnAddress(nodeID, addr string) {
+	if n := m.raft.node.Load(); n != nil {
+		n.LearnAddr(nodeID, addr)
+	}
+}

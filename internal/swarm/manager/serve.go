@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"sync"
@@ -90,6 +91,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 	}
 	d := &servers{local: rpc.NewLocalServer(cfg), ready: rpc.NewHealth(), nodes: tcp, listen: m.cfg.Listen}
 	cfg.Others = map[string]func(net.Conn, string){tunnel.Protocol: m.hub.HandleConn}
+	maps.Copy(cfg.Others, m.cfg.Protocols)
 	d.remote = rpc.NewServer(cfg)
 	taskImages := &images{store: m.store, copyImage: m.cfg.Bring, resolve: m.cfg.Resolve, log: m.log}
 	for _, server := range []*rpc.Server{d.remote, d.local} {

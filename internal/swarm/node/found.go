@@ -114,6 +114,7 @@ func (n *Node) resolveAddresses(listen, advertise, dataPath string) (*settings, 
 	}
 	set.Local = hostOf(set.Advertise)
 	set.Follows = advertise == "" && isUnspecified(hostOf(set.Listen))
+	n.recordInterfaces(set)
 	return set, nil
 }
 

@@ -41,6 +41,7 @@ func (n *Node) Join(ctx context.Context, r JoinRequest) error {
 	if err != nil {
 		return err
 	}
+	n.recordInterfaces(set)
 	if err := n.folder.saveSettings(set); err != nil {
 		return err
 	}

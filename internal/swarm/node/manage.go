@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 )
@@ -143,6 +145,14 @@ func (m *membership) removeManagerState() error {
 func (m *membership) runManager(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if m.hasTwin(ctx) {
+		m.refuse(agent.ErrClone)
+		return nil
+	}
+	select {
+	case <-m.addressChanged: // the settings below have the change
+	default:
+	}
 	m.node.mu.Lock()
 	set, found := m.settings, m.founding
 	m.node.mu.Unlock()
@@ -158,7 +168,8 @@ func (m *membership) runManager(ctx context.Context) error {
 	cfg := manager.Config{
 		Dir: log, Files: m.files, Identity: m.identity,
 		Listen: set.Listen, Advertise: set.Advertise, ControlSocket: m.node.cfg.ControlSocket,
-		Founding: found, Join: m.connect, Audit: m.node.components.Audit,
+		Protocols: map[string]func(net.Conn, string){announceProtocol: m.queueAnnouncement},
+		Founding:  found, Join: m.connect, Audit: m.node.components.Audit,
 		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions,
 		Volumes: m.node.cfg.Volumes, Resolve: m.node.components.ResolveImage,
 		Tick: m.node.cfg.Tick, ElectionTicks: m.node.cfg.ElectionTicks, Logger: m.log,
@@ -170,6 +181,15 @@ func (m *membership) runManager(ctx context.Context) error {
 	it := manager.New(cfg)
 	var supervising sync.WaitGroup
 	supervising.Go(func() { m.superviseManager(ctx, cancel, it) })
+	supervising.Go(func() { m.announceMoves(ctx, it) })
+	supervising.Go(func() { m.postClones(ctx) })
+	supervising.Go(func() {
+		select {
+		case <-m.addressChanged: // its listener and all its connections have the former address
+			cancel()
+		case <-ctx.Done():
+		}
+	})
 	err := it.Run(ctx)
 	cancel()
 	supervising.Wait()
@@ -222,6 +242,8 @@ func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *man
 // saveObservedAddress saves the address at which the other managers see this one, if none was
 // configured.
 func (m *membership) saveObservedAddress(it *manager.Manager) {
+	m.savingAddresses.Lock()
+	defer m.savingAddresses.Unlock()
 	m.node.mu.Lock()
 	now := *m.settings
 	m.node.mu.Unlock()
@@ -231,6 +253,7 @@ func (m *membership) saveObservedAddress(it *manager.Manager) {
 	}
 	now.Advertise, now.Local = seen, hostOf(seen)
 	now.Follows = isLocalAddress(now.Local, m.node.ifaces) // else it is the address of a NAT router
+	m.node.recordInterfaces(&now)
 	if err := m.node.folder.saveSettings(&now); err != nil {
 		m.log.Warn("cannot save this node's address; it will be detected again at the next start", "err", err)
 		return

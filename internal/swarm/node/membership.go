@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -37,7 +38,13 @@ type membership struct {
 	remotes *remotes.Remotes
 
 	conns          managerConns
-	managerChanged wake.Signal // wakes the manager loop
+	managerChanged wake.Signal   // wakes the manager loop
+	addressChanged wake.Signal   // restarts the manager
+	incoming       chan incoming // announcements that wait for a handler
+	clones         cloneReports
+	refuse         context.CancelCauseFunc // ends the participation of a clone; set before the goroutines start
+
+	savingAddresses sync.Mutex // serializes changes of the settings that no operation makes
 
 	// Guarded by node.mu.
 	settings    *settings         // as on disk; immutable
@@ -49,6 +56,7 @@ type membership struct {
 	removed     bool              // the manager was removed from the quorum, and not promoted since
 	skipOwn     bool              // the last connection to the own manager failed: try another one next
 	proven      provenManager
+	contactLost bool // a connection to a manager has failed since the last session message
 }
 
 // start starts a membership and makes it the node's current one.
@@ -57,6 +65,7 @@ func (n *Node) start(set *settings, files *ca.Files, identity *ca.Identity, foun
 	m := &membership{
 		node: n, log: n.log, files: files, founding: found, cancel: cancel,
 		done: make(chan struct{}), ready: make(chan struct{}), managerChanged: wake.New(),
+		addressChanged: wake.New(), incoming: make(chan incoming, maxAnnouncing),
 		settings: set, identity: identity, userWaiting: isClosed(n.loaded),
 	}
 	first := registering
@@ -106,6 +115,15 @@ func (m *membership) run(ctx context.Context) {
 	m.remotes = remotes.New(peers...)
 	m.renewer = enroll.NewRenewer(enroll.Config{Identity: identity, Files: m.files, Connect: m.connect, Logger: m.log})
 	m.node.mu.Unlock()
+	if m.node.folder.isClone() || m.participate(ctx, identity) {
+		m.standDown(ctx)
+	}
+}
+
+// participate runs the node's components until ctx is done, or the machine is refused as a clone.
+func (m *membership) participate(ctx context.Context, identity *ca.Identity) (refused bool) {
+	ctx, m.refuse = context.WithCancelCause(ctx)
+	defer m.refuse(nil)
 	taskDir := m.node.cfg.Dir
 	if m.node.cfg.Ephemeral {
 		taskDir = ""
@@ -113,6 +131,7 @@ func (m *membership) run(ctx context.Context) {
 	worker := agent.New(agent.Config{
 		Connect: m.connect, Race: m.race, Describe: m.describeNode, Messages: m.onSessionMessage,
 		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
+		Instance: m.node.instance,
 	})
 
 	var wg sync.WaitGroup
@@ -120,7 +139,11 @@ func (m *membership) run(ctx context.Context) {
 		"agent": worker.Run, "renewal of the certificate": m.renewer.Run,
 	} {
 		wg.Go(func() {
-			if err := run(ctx); err != nil && ctx.Err() == nil {
+			err := run(ctx)
+			if errors.Is(err, agent.ErrClone) {
+				m.refuse(err)
+			}
+			if err != nil && ctx.Err() == nil {
 				m.log.Error("component stopped", "part", what, "err", err)
 				m.node.fail(err)
 			}
@@ -143,7 +166,13 @@ func (m *membership) run(ctx context.Context) {
 	wg.Go(func() { m.serveEngine(ctx) })
 	wg.Go(func() { m.followNetworks(ctx) })
 	wg.Go(func() { m.manage(ctx) })
+	wg.Go(func() { m.receiveAnnouncements(ctx) })
+	if !m.node.cfg.Ephemeral {
+		wg.Go(func() { m.watchAddresses(ctx, worker.Refresh) })
+		wg.Go(func() { m.listenWhileLost(ctx) })
+	}
 	wg.Wait()
+	return wasRefused(ctx)
 }
 
 // enrolRetryDelay is the delay between attempts to get a certificate in the background.
@@ -352,6 +381,7 @@ func (m *membership) onSessionMessage(msg *swarmv1.SessionMessage) {
 		m.renewer.Renew()
 	}
 	m.node.mu.Lock()
+	m.contactLost = false
 	if m.node.state == registering {
 		m.node.moveTo(starting, m.node.err)
 	}

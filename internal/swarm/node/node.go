@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"sync"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
@@ -86,6 +86,8 @@ type Node struct {
 	folder folder
 	ifaces ifaces
 	now    func() time.Time
+	// instance is a random ID of this process. Unlike all that is on disk, a clone does not share it.
+	instance string
 
 	operation chan struct{} // semaphore: one operation at a time
 	loaded    chan struct{} // closed by Run when the previous state is loaded
@@ -111,7 +113,7 @@ func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,
 		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
-		state: inactive,
+		state: inactive, instance: randomid.New(),
 	}
 }
 
@@ -223,30 +225,13 @@ func (n *Node) applyAddresses(set *settings) (*settings, error) {
 			return set, err
 		}
 	}
-	switch {
-	case advertise != "":
+	if advertise != "" {
 		if now.Advertise, err = advertiseAddress(advertise, now.Listen, n.ifaces); err != nil {
 			return set, err
 		}
-		now.Follows = false
-	case now.Follows && !isLocalAddress(hostOf(now.Advertise), n.ifaces):
-		ip, err := onlyAddress(n.ifaces)
-		if err != nil {
-			// It may appear later: networks are often up after skep.
-			n.log.Warn("this machine no longer has its advertised address; if it has changed, set --advertise-addr", "address", hostOf(now.Advertise), "err", err)
-			break
-		}
-		_, port, _ := net.SplitHostPort(now.Advertise)
-		now.Advertise = net.JoinHostPort(ip.String(), port)
-		n.log.Info("address of this machine has changed; advertising the new one", "address", now.Advertise)
+		now.Local, now.Follows = hostOf(now.Advertise), false
 	}
-	if now == *set {
-		return set, nil
-	}
-	if host := hostOf(now.Advertise); !isUnspecified(host) {
-		now.Local = host
-	}
-	return &now, n.folder.saveSettings(&now)
+	return n.followAddresses(set, now)
 }
 
 // load reads the node's identity, which is nil if the node has no certificate yet.

@@ -63,4 +63,8 @@ func (m *membership) onManagerFailed(peer *swarmv1.Peer) {
 	if m.proven.peer.GetAddr() == peer.GetAddr() {
 		m.proven = provenManager{}
 	}
+	if !m.contactLost {
+		m.contactLost = true
+		m.node.changed.Notify()
+	}
 }

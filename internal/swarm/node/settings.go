@@ -44,6 +44,10 @@ type settings struct {
 	DataPath string `json:"data_path_addr,omitempty"`
 	// Local is this node's IP address, as shown in info.
 	Local string `json:"local_addr,omitempty"`
+	// Interfaces has the interface on which each address was last seen.
+	Interfaces map[string]string `json:"interfaces,omitempty"`
+	// Moved is set once the host in Advertise has changed: workers may still know only the former one.
+	Moved bool `json:"moved,omitempty"`
 	// ReplacedListen and ReplacedAdvertise are the addresses in the configuration that Node.Listen has
 	// replaced. They are ignored until the configuration has others.
 	ReplacedListen    string      `json:"replaced_listen_addr,omitempty"`
@@ -64,6 +68,7 @@ type folder string
 const (
 	settingsFile = "config"
 	remotesFile  = "state.json"
+	cloneFile    = "clone" // exists if this machine was refused as a clone
 	raftFolder   = "raft"
 	// oldRaftFolder is being deleted.
 	oldRaftFolder = "raft.old"
@@ -115,7 +120,10 @@ func (f folder) saveStep(s *settings, step phase) (*settings, error) {
 // removeAll deletes all state of a swarm. The settings are deleted last: as long as they exist, the
 // next start resumes the deletion.
 func (f folder) removeAll() error {
-	for _, name := range []string{raftFolder, oldRaftFolder, certFolder, workerFolder, enginesFolder, remotesFile, settingsFile} {
+	names := []string{
+		raftFolder, oldRaftFolder, certFolder, workerFolder, enginesFolder, remotesFile, cloneFile, settingsFile,
+	}
+	for _, name := range names {
 		if err := os.RemoveAll(f.path(name)); err != nil {
 			return fmt.Errorf("remove the swarm's state: %w", err)
 		}

@@ -167,3 +167,12 @@ func (s *Router) listen(_ http.ResponseWriter, r *http.Request, _ map[string]str
 	}
 	return s.node.Listen(r.Context(), req.ListenAddr, req.AdvertiseAddr)
 }
+
+// reconnect handles POST /swarm/reconnect, a route that engines don't have.
+func (s *Router) reconnect(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+	silent, err := s.node.Reconnect(r.Context(), r.URL.Query()["addr"])
+	if err != nil {
+		return err
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, struct{ Silent []string }{silent})
+}

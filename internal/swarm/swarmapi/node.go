@@ -27,6 +27,8 @@ type Node interface {
 	// Listen moves this node's manager to another address without a restart. An empty
 	// advertise keeps the advertised host.
 	Listen(ctx context.Context, listen, advertise string) error
+	// Reconnect passes the managers' addresses to the nodes at addrs, and returns those without an answer.
+	Reconnect(ctx context.Context, addrs []string) (silent []string, err error)
 
 	// Control, Watch, Logs, CA and Volumes return clients of this node's manager, or an error that
 	// says why there is none.

@@ -58,6 +58,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: get, Path: "/swarm/unlockkey", Handler: s.unlockKey},
 		{Method: post, Path: "/swarm/unlock", Handler: s.unlock},
 		{Method: post, Path: "/swarm/listen", Handler: s.listen},
+		{Method: post, Path: "/swarm/reconnect", Handler: s.reconnect},
 
 		{Method: get, Path: "/nodes", Handler: s.withManager(listNodes)},
 		{Method: get, Path: "/nodes/{id}", Handler: s.withManager(inspect(findNode, convert.Node))},

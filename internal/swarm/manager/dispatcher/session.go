@@ -38,6 +38,12 @@ func (d *Dispatcher) Session(request *swarmv1.SessionRequest, stream grpc.Server
 	case r.shared.Load() == nil:
 		return errNotReady
 	}
+	if len(request.GetInstance()) > maxSessionID {
+		return status.Errorf(codes.InvalidArgument, "the instance has more than %d bytes", maxSessionID)
+	}
+	if err := r.sessions.admit(caller.NodeID, request.GetInstance(), time.Now(), r.period()); err != nil {
+		return err
+	}
 	if err := r.checkDescription(node, request.GetDescription()); err != nil {
 		return err
 	}

@@ -48,6 +48,7 @@ type nodeSession struct {
 	nodeID    string
 	sessionID string
 	signal    *signal
+	holder    holder
 	managerID string // of the manager that forwards the session; "" if none does
 	// lastSeen is zero if the node has never connected. The deadline of a node that is down is the
 	// time at which it went down.
@@ -131,6 +132,9 @@ func (r *sessionTracker) heartbeat(nodeID, sessionID string, now time.Time, peri
 		a.period = period
 	}
 	a.lastSeen = now
+	if a.check(sessionID) == nil {
+		a.holder.confirmed = now
+	}
 	if deadline := now.Add(missedHeartbeats * a.period); a.sessionID != "" || deadline.After(a.deadline) {
 		r.setDeadline(a, deadline)
 	}
@@ -145,6 +149,7 @@ func (r *sessionTracker) disconnect(nodeID string, signal *signal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if a := r.nodes[nodeID]; a != nil && a.signal == signal && a.index >= 0 {
+		a.holder.closed = true
 		r.setDeadline(a, later(a.deadline, a.lastSeen.Add(restartTimeout)))
 	}
 }

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"time"
@@ -66,6 +67,25 @@ func (n *Node) updatePeers(next *configuration) {
 			addr = hint
 		}
 		n.transport.AddPeers(transport.Peer{ID: id, Addr: addr})
+	}
+}
+
+// Addrs returns the addresses in use for all members, by node ID.
+func (n *Node) Addrs() map[string]string {
+	all := map[string]string{}
+	for id, m := range n.status.Load().config.members {
+		all[m.GetNodeId()] = cmp.Or(n.transport.Addr(id), m.GetAddr())
+	}
+	if own := n.transport.Announced(); own != "" {
+		all[n.cfg.Me.GetNodeId()] = own
+	}
+	return all
+}
+
+// LearnAddr records the address of another member, as if that had announced it.
+func (n *Node) LearnAddr(nodeID, addr string) {
+	if m := n.status.Load().config.byNode(nodeID); m != nil {
+		n.learnAddr(m.GetRaftId(), addr)
 	}
 }
 

@@ -80,6 +80,7 @@ type Node struct {
 	leadership         *leadership
 	leader             leaderConn
 	unverified         senders
+	instances          instances
 	membersLock        chan struct{} // holds an element while the members are being changed
 	snapshots          sync.WaitGroup
 	savingSnapshot     atomic.Bool

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
@@ -37,8 +38,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 func (s *Server) Attach(n *Node) { s.node.Store(n) }
 
 // Hello identifies a manager of skep, as opposed to Docker's.
-func (s *Server) Hello(context.Context, *skepv1.HelloRequest) (*skepv1.HelloResponse, error) {
+func (s *Server) Hello(ctx context.Context, _ *skepv1.HelloRequest) (*skepv1.HelloResponse, error) {
 	if n := s.node.Load(); n != nil {
+		_ = grpc.SetHeader(ctx, metadata.Pairs(transport.InstanceKey, n.transport.Instance())) // fails if the call has ended
 		return &skepv1.HelloResponse{RaftId: n.cfg.Me.GetRaftId()}, nil
 	}
 	return &skepv1.HelloResponse{}, nil
@@ -145,6 +147,9 @@ func (r *receiver) Admit(ctx context.Context, from, to uint64, addr string) erro
 		return transport.ErrRemoved
 	}
 	if err := n.checkSender(ctx, s, from); err != nil {
+		return err
+	}
+	if err := n.checkInstance(ctx, from, addr); err != nil {
 		return err
 	}
 	n.learnAddr(from, addr)

@@ -79,6 +79,16 @@ func (r *Remotes) Observe(peer *swarmv1.Peer, good bool) {
 	}
 }
 
+// Move replaces the address of a known manager.
+func (r *Remotes) Move(peer *swarmv1.Peer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.known[key(peer)] != nil {
+		r.known[key(peer)] = &remote{peer: peer, weight: 1}
+		r.changed.Notify()
+	}
+}
+
 // Remove removes a manager.
 func (r *Remotes) Remove(peer *swarmv1.Peer) {
 	r.mu.Lock()

@@ -244,6 +244,9 @@ func (n *Node) Unlock(_ context.Context, key string) error {
 	return n.managerError()
 }
 
+// Reconnect implements swarm.Node. No address answers.
+func (n *Node) Reconnect(_ context.Context, addrs []string) ([]string, error) { return addrs, nil }
+
 // Listen implements swarm.Node.
 func (n *Node) Listen(_ context.Context, listen, advertise string) error {
 	n.Moved = [2]string{listen, advertise}

@@ -11,6 +11,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/skep/skep/internal/lib/randomid"
 )
 
 // Peer is another member and its last known address.
@@ -49,10 +52,11 @@ type Config struct {
 
 // Transport sends messages to all peers. Its Send methods never block.
 type Transport struct {
-	cfg    Config
-	ctx    context.Context
-	cancel context.CancelFunc
-	work   sync.WaitGroup
+	cfg      Config
+	instance string
+	ctx      context.Context
+	cancel   context.CancelFunc
+	work     sync.WaitGroup
 
 	mu     sync.Mutex // guards the fields below; work grows only while closed is false
 	closed bool
@@ -66,9 +70,16 @@ func New(cfg Config) *Transport {
 	cfg.SilenceLimit = cmp.Or(cfg.SilenceLimit, 4*time.Second)
 	cfg.Retry = cmp.Or(cfg.Retry, 50*time.Millisecond)
 	cfg.Farewell = cmp.Or(cfg.Farewell, 3*time.Second)
-	ctx, cancel := context.WithCancel(context.Background())
-	return &Transport{cfg: cfg, ctx: ctx, cancel: cancel, peers: map[uint64]*peer{}}
+	instance := randomid.New()
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(context.Background(), InstanceKey, instance))
+	return &Transport{cfg: cfg, instance: instance, ctx: ctx, cancel: cancel, peers: map[uint64]*peer{}}
 }
+
+// InstanceKey is the key of the sender's [Transport.Instance] in the metadata of each call.
+const InstanceKey = "skep-instance"
+
+// Instance returns a random ID of this transport, which tells a member from its clone.
+func (t *Transport) Instance() string { return t.instance }
 
 // Announce sets the address of this member that is sent to peers.
 func (t *Transport) Announce(addr string) {
@@ -77,7 +88,8 @@ func (t *Transport) Announce(addr string) {
 	t.self = addr
 }
 
-func (t *Transport) announced() string {
+// Announced returns the address that was last passed to Announce.
+func (t *Transport) Announced() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.self

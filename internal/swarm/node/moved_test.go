@@ -1,0 +1,79 @@
+package node_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/node"
+)
+
+func TestReconnect_joinsASwarmInWhichAllAddressesHaveChanged(t *testing.T) {
+	a, b, c, w := newMachine(t, "a"), newMachine(t, "b"), newMachine(t, "c"), newMachine(t, "w")
+	a.initSwarm()
+	b.join(a, swarmv1.NodeRole_MANAGER)
+	c.join(a, swarmv1.NodeRole_MANAGER)
+	w.join(a, swarmv1.NodeRole_WORKER)
+	a.untilManagers(a, b, c)
+	all := []*machine{a, b, c, w}
+	concurrently(all, (*machine).stop)
+	for _, m := range all {
+		m.addr = newAddr()
+		m.start()
+	}
+	until(t, "all nodes answer", func() bool {
+		silent, err := a.Reconnect(a.ctx(), []string{b.addr, c.addr, w.addr})
+		return err == nil && len(silent) == 0 || w.Local().State == node.Active
+	})
+	concurrently(all, func(m *machine) { m.untilState(node.Active) })
+	until(t, "the new addresses are committed", func() bool {
+		nodes := a.nodes()
+		return len(nodes) == len(all) && !slices.ContainsFunc(all[:3], func(m *machine) bool {
+			return nodes[m.name].GetManagerStatus().GetAddr() != m.addr
+		})
+	})
+}
+
+func TestClone_isRefusedAndNamed(t *testing.T) {
+	for _, role := range []swarmv1.NodeRole{swarmv1.NodeRole_WORKER, swarmv1.NodeRole_MANAGER} {
+		t.Run(role.String(), func(t *testing.T) {
+			leader, original := newMachine(t, "leader"), newMachine(t, "original")
+			onLeader, onClone := &finding.Set{}, &finding.Set{}
+			leader.cfg = func(c *machineConfig) { c.Findings = onLeader }
+			leader.restart()
+			leader.initSwarm()
+			original.join(leader, role)
+			original.stop()
+			clone := &machine{t: t, name: original.name, dir: filepath.Join(t.TempDir(), "clone"), addr: newAddr()}
+			if err := os.CopyFS(clone.dir, os.DirFS(original.dir)); err != nil {
+				t.Fatal(err)
+			}
+			original.start()
+			original.untilState(node.Active)
+
+			clone.cfg = func(c *machineConfig) { c.Findings = onClone }
+			clone.start()
+			t.Cleanup(clone.stop)
+			isIdentity := func(f finding.Finding) bool { return f.Check == finding.Identity }
+			until(t, "both name the clone", func() bool {
+				return slices.ContainsFunc(onClone.List(), isIdentity) && slices.ContainsFunc(onLeader.List(), isIdentity)
+			})
+			original.stop()
+			clone.restart()
+			clone.untilState(node.Failed) // also without the original
+			original.start()
+			original.untilState(node.Active)
+			if err := clone.Leave(clone.ctx(), true); err != nil {
+				t.Fatal(err)
+			}
+			until(t, "the original keeps its role", func() bool {
+				n := leader.nodes()[original.name]
+				return n != nil && n.GetSpec().GetDesiredRole() == role
+			})
+			clone.join(leader, swarmv1.NodeRole_WORKER)
+		})
+	}
+}
