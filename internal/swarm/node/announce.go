@@ -165,6 +165,10 @@ func (m *membership) adoptAddresses(ctx context.Context, managers []peer) {
 			if own := m.ownManager(); own != nil {
 				own.LearnAddress(p.NodeID, p.Addr)
 			}
+			m.conns.closeIf(func(c managerConn) bool { // they would take long to time out
+				server, _ := ca.PeerSubject(*c.state)
+				return server.NodeID == p.NodeID
+			})
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/swarm/agent"
+	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/finding"
 )
 
@@ -65,7 +66,7 @@ func (m *membership) standDown(ctx context.Context) {
 	})
 	for managers := m.remotes.List(); ctx.Err() == nil; {
 		forEach(len(managers), func(i int) {
-			_, _ = m.announce(ctx, managers[i].GetAddr(), managers[i].GetNodeId(), announcement{Clone: true}) // repeated
+			_, _ = m.announce(ctx, managers[i].GetAddr(), ca.ManagerName, announcement{Clone: true}) // repeated
 		})
 		_ = backoff.Sleep(ctx, cloneInterval)
 	}
