@@ -107,6 +107,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	if err := server.Open(); err != nil {
 		return err
 	}
+	d.checkEngine = describer.AwaitVersion
 	return d.run(ctx, server, d.withImageGC(node.Components{
 		Describe: describer.Describe, Executor: d.executor, Networks: d.networks,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
@@ -138,6 +139,8 @@ type nodeDaemon struct {
 	// taskHandler serves the swarm API, but only the containers of this machine, as a manager of
 	// Docker's swarm mode does. Programs that run on every node rely on that.
 	taskHandler *engineproxy.Proxy
+	// checkEngine returns an error if an engine that starts after skep is too old.
+	checkEngine func(context.Context) error
 }
 
 // assemble creates each component from those before it. The node comes first, and gets the others
@@ -163,6 +166,7 @@ func assemble(
 	tasks.Ingress, d.dataPlane = openNetworks(cfg)
 	if plane := d.dataPlane; plane != nil {
 		tasks.Carrier, d.networks = plane, networks{plane}
+		tasks.Recovery = &docker.RecoveryConfig{Node: d.node, Plugin: plane, Findings: cfg.Node.Findings}
 		doctor.Examine = func(ctx context.Context, mend bool) any { return plane.Examine(ctx, mend) }
 	}
 	d.executor, err = docker.New(tasks)
@@ -269,7 +273,8 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 		answering.Go(func() { server.ServeTasks(ctx, d.taskHandler, socket) })
 	}
 	runNode := func(ctx context.Context) error { return d.node.Run(ctx, components) }
-	for _, run := range []func(context.Context) error{runNode, d.handler.Run, d.taskHandler.Run, d.executor.Run} {
+	parts := []func(context.Context) error{runNode, d.handler.Run, d.taskHandler.Run, d.executor.Run, d.checkEngine}
+	for _, run := range parts {
 		running.Go(func() {
 			if err := run(serving); err != nil {
 				stop(err)

@@ -225,6 +225,121 @@ func (*NameResponse) Descriptor() ([]byte, []int) {
 	return file_api_skep_v1_attachments_proto_rawDescGZIP(), []int{3}
 }
 
+type CheckRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	// The container's labels com.docker.swarm.id and skep.generation.
+	SwarmId       string `protobuf:"bytes,2,opt,name=swarm_id,json=swarmId,proto3" json:"swarm_id,omitempty"`
+	Generation    int64  `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRequest) Reset() {
+	*x = CheckRequest{}
+	mi := &file_api_skep_v1_attachments_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRequest) ProtoMessage() {}
+
+func (x *CheckRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_attachments_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
+func (*CheckRequest) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_attachments_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CheckRequest) GetContainerId() string {
+	if x != nil {
+		return x.ContainerId
+	}
+	return ""
+}
+
+func (x *CheckRequest) GetSwarmId() string {
+	if x != nil {
+		return x.SwarmId
+	}
+	return ""
+}
+
+func (x *CheckRequest) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+type CheckResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The container must not start: another one takes its place, or has done so and was removed.
+	Replaced bool `protobuf:"varint,1,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// The swarm has the container's record for the caller's node, so the leader stops a replaced one.
+	Recorded      bool `protobuf:"varint,2,opt,name=recorded,proto3" json:"recorded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckResponse) Reset() {
+	*x = CheckResponse{}
+	mi := &file_api_skep_v1_attachments_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckResponse) ProtoMessage() {}
+
+func (x *CheckResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_attachments_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckResponse.ProtoReflect.Descriptor instead.
+func (*CheckResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_attachments_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CheckResponse) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
+func (x *CheckResponse) GetRecorded() bool {
+	if x != nil {
+		return x.Recorded
+	}
+	return false
+}
+
 var File_api_skep_v1_attachments_proto protoreflect.FileDescriptor
 
 const file_api_skep_v1_attachments_proto_rawDesc = "" +
@@ -241,10 +356,20 @@ const file_api_skep_v1_attachments_proto_rawDesc = "" +
 	"\rattachment_id\x18\x01 \x01(\tR\fattachmentId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aaliases\x18\x03 \x03(\tR\aaliases\"\x0e\n" +
-	"\fNameResponse2}\n" +
+	"\fNameResponse\"l\n" +
+	"\fCheckRequest\x12!\n" +
+	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x19\n" +
+	"\bswarm_id\x18\x02 \x01(\tR\aswarmId\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x03R\n" +
+	"generation\"G\n" +
+	"\rCheckResponse\x12\x1a\n" +
+	"\breplaced\x18\x01 \x01(\bR\breplaced\x12\x1a\n" +
+	"\brecorded\x18\x02 \x01(\bR\brecorded2\xb5\x01\n" +
 	"\vAttachments\x129\n" +
 	"\x06Attach\x12\x16.skep.v1.AttachRequest\x1a\x17.skep.v1.AttachResponse\x123\n" +
-	"\x04Name\x12\x14.skep.v1.NameRequest\x1a\x15.skep.v1.NameResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
+	"\x04Name\x12\x14.skep.v1.NameRequest\x1a\x15.skep.v1.NameResponse\x126\n" +
+	"\x05Check\x12\x15.skep.v1.CheckRequest\x1a\x16.skep.v1.CheckResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 
 var (
 	file_api_skep_v1_attachments_proto_rawDescOnce sync.Once
@@ -258,20 +383,24 @@ func file_api_skep_v1_attachments_proto_rawDescGZIP() []byte {
 	return file_api_skep_v1_attachments_proto_rawDescData
 }
 
-var file_api_skep_v1_attachments_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_api_skep_v1_attachments_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_api_skep_v1_attachments_proto_goTypes = []any{
 	(*AttachRequest)(nil),  // 0: skep.v1.AttachRequest
 	(*AttachResponse)(nil), // 1: skep.v1.AttachResponse
 	(*NameRequest)(nil),    // 2: skep.v1.NameRequest
 	(*NameResponse)(nil),   // 3: skep.v1.NameResponse
+	(*CheckRequest)(nil),   // 4: skep.v1.CheckRequest
+	(*CheckResponse)(nil),  // 5: skep.v1.CheckResponse
 }
 var file_api_skep_v1_attachments_proto_depIdxs = []int32{
 	0, // 0: skep.v1.Attachments.Attach:input_type -> skep.v1.AttachRequest
 	2, // 1: skep.v1.Attachments.Name:input_type -> skep.v1.NameRequest
-	1, // 2: skep.v1.Attachments.Attach:output_type -> skep.v1.AttachResponse
-	3, // 3: skep.v1.Attachments.Name:output_type -> skep.v1.NameResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
+	4, // 2: skep.v1.Attachments.Check:input_type -> skep.v1.CheckRequest
+	1, // 3: skep.v1.Attachments.Attach:output_type -> skep.v1.AttachResponse
+	3, // 4: skep.v1.Attachments.Name:output_type -> skep.v1.NameResponse
+	5, // 5: skep.v1.Attachments.Check:output_type -> skep.v1.CheckResponse
+	3, // [3:6] is the sub-list for method output_type
+	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -288,7 +417,7 @@ func file_api_skep_v1_attachments_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_attachments_proto_rawDesc), len(file_api_skep_v1_attachments_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

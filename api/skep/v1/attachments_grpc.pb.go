@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Attachments_Attach_FullMethodName = "/skep.v1.Attachments/Attach"
 	Attachments_Name_FullMethodName   = "/skep.v1.Attachments/Name"
+	Attachments_Check_FullMethodName  = "/skep.v1.Attachments/Check"
 )
 
 // AttachmentsClient is the client API for Attachments service.
@@ -36,6 +37,8 @@ type AttachmentsClient interface {
 	Attach(ctx context.Context, in *AttachRequest, opts ...grpc.CallOption) (*AttachResponse, error)
 	// Name says what others find the container by.
 	Name(ctx context.Context, in *NameRequest, opts ...grpc.CallOption) (*NameResponse, error)
+	// Check tells whether a container of the caller that moves when its node fails is still the current one.
+	Check(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (*CheckResponse, error)
 }
 
 type attachmentsClient struct {
@@ -66,6 +69,16 @@ func (c *attachmentsClient) Name(ctx context.Context, in *NameRequest, opts ...g
 	return out, nil
 }
 
+func (c *attachmentsClient) Check(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (*CheckResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckResponse)
+	err := c.cc.Invoke(ctx, Attachments_Check_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AttachmentsServer is the server API for Attachments service.
 // All implementations must embed UnimplementedAttachmentsServer
 // for forward compatibility.
@@ -77,6 +90,8 @@ type AttachmentsServer interface {
 	Attach(context.Context, *AttachRequest) (*AttachResponse, error)
 	// Name says what others find the container by.
 	Name(context.Context, *NameRequest) (*NameResponse, error)
+	// Check tells whether a container of the caller that moves when its node fails is still the current one.
+	Check(context.Context, *CheckRequest) (*CheckResponse, error)
 	mustEmbedUnimplementedAttachmentsServer()
 }
 
@@ -92,6 +107,9 @@ func (UnimplementedAttachmentsServer) Attach(context.Context, *AttachRequest) (*
 }
 func (UnimplementedAttachmentsServer) Name(context.Context, *NameRequest) (*NameResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Name not implemented")
+}
+func (UnimplementedAttachmentsServer) Check(context.Context, *CheckRequest) (*CheckResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
 }
 func (UnimplementedAttachmentsServer) mustEmbedUnimplementedAttachmentsServer() {}
 func (UnimplementedAttachmentsServer) testEmbeddedByValue()                     {}
@@ -150,6 +168,24 @@ func _Attachments_Name_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Attachments_Check_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AttachmentsServer).Check(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Attachments_Check_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AttachmentsServer).Check(ctx, req.(*CheckRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Attachments_ServiceDesc is the grpc.ServiceDesc for Attachments service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -164,6 +200,10 @@ var Attachments_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Name",
 			Handler:    _Attachments_Name_Handler,
+		},
+		{
+			MethodName: "Check",
+			Handler:    _Attachments_Check_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

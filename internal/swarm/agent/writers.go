@@ -129,7 +129,7 @@ func (w *worker) setWaitReason(c *taskState, why string) {
 
 // awaitForeignWriters blocks until no task of another node writes to the volumes of t on this engine. It
 // returns an error only if ctx is canceled. Such tasks are left when a machine loses its state and joins
-// again. They are not stopped, because they may belong to another swarm.
+// again. The executor stops them, unless they may belong to another skep.
 func (w *worker) awaitForeignWriters(ctx context.Context, c *taskState, t *swarmv1.Task) error {
 	pause := backoff.Backoff{Min: firstRetry, Max: maxRetry}
 	for {

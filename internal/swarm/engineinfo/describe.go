@@ -18,6 +18,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/runoptions"
 )
 
@@ -103,21 +104,39 @@ type engineInfo struct {
 // CheckVersion returns an error if the engine answers and its version is too old. An engine that
 // does not answer is accepted, because it may start later.
 func (d *Describer) CheckVersion(ctx context.Context) error {
+	_, err := d.checkVersion(ctx)
+	return err
+}
+
+// versionInterval is the pause between the requests of AwaitVersion.
+const versionInterval = time.Second
+
+// AwaitVersion is like CheckVersion, but blocks until the engine answers. It returns nil when ctx is done.
+func (d *Describer) AwaitVersion(ctx context.Context) error {
+	for {
+		answered, err := d.checkVersion(ctx)
+		if answered || backoff.Sleep(ctx, versionInterval) != nil {
+			return err
+		}
+	}
+}
+
+func (d *Describer) checkVersion(ctx context.Context) (answered bool, _ error) {
 	var found struct {
 		Version string
 		API     string `json:"ApiVersion"`
 	}
 	if err := d.get(ctx, "/version", &found); err != nil {
-		return nil
+		return false, nil
 	}
 	api, err := apiversion.Parse(found.API)
 	if err == nil {
 		err = apiversion.CheckEngine(found.Version, api)
 	}
 	if err != nil {
-		return fmt.Errorf("this machine's engine: %w", err)
+		return true, fmt.Errorf("this machine's engine: %w", err)
 	}
-	return nil
+	return true, nil
 }
 
 // get decodes the engine's response to a GET request into answer.

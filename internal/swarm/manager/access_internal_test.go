@@ -45,6 +45,7 @@ func accessTable() map[string]access {
 		"NodeCA/NodeCertificateStatus": forAnyone,
 
 		"Attachments/Attach":              forNodes,
+		"Attachments/Check":               forNodes,
 		"Attachments/Name":                forNodes,
 		"Dispatcher/Assignments":          forNodes,
 		"Dispatcher/Heartbeat":            forNodes,

@@ -37,6 +37,7 @@ type networkAddr struct {
 type attachment struct {
 	ID        string
 	Places    []networkAddr
+	Node      string // the ID that this node had when it was allocated; "" in files of older releases
 	Freed     bool   // the container has left, and the addresses are to be released
 	releasing bool   // a release request is in progress
 	refusal   string // why the managers have refused the container's names; "" if they have not
@@ -49,8 +50,12 @@ type addressStore struct {
 	path  string
 	log   *slog.Logger
 	freed wake.Signal // notified when an attachment is to be released
+	// refused is notified when a container did not get an address.
+	refused wake.Signal
 
 	mu          sync.Mutex // guards all below
+	node        string     // this node's ID
+	taking      int        // the number of allocations in progress
 	connect     func(context.Context) (*grpc.ClientConn, func(bool), error)
 	tasks       map[networkAddr]string // task IDs
 	attachments map[string]*attachment
@@ -59,7 +64,10 @@ type addressStore struct {
 var _ driver.Addresses = (*addressStore)(nil)
 
 func openAddressStore(path string, log *slog.Logger) (*addressStore, error) {
-	s := &addressStore{path: path, log: log, freed: wake.New(), tasks: map[networkAddr]string{}, attachments: map[string]*attachment{}}
+	s := &addressStore{
+		path: path, log: log, freed: wake.New(), refused: wake.New(),
+		tasks: map[networkAddr]string{}, attachments: map[string]*attachment{},
+	}
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -127,53 +135,75 @@ func (s *addressStore) findAttachment(p networkAddr) *attachment {
 // attachTimeout is shorter than the engine's timeout for plugins.
 const attachTimeout = 12 * time.Second
 
+// errNoManagers is returned while this node cannot call managers.
+var errNoManagers = errors.New("this node is locked, still starting, or part of no swarm")
+
 // Take implements driver.Addresses.
 func (s *addressStore) Take(ctx context.Context, network string, wish netip.Addr) ([]netip.Addr, error) {
-	s.mu.Lock()
-	connect := s.connect
-	s.mu.Unlock()
-	if connect == nil {
-		return nil, errors.New("this node is part of no swarm, and no manager can allocate an address")
-	}
+	var wishes []string
 	if wish.IsValid() {
 		if all := s.reuse(networkAddr{network, wish}); all != nil {
 			return all, nil
 		}
+		wishes = []string{wish.String()}
+	}
+	var all []netip.Addr
+	err := s.allocate(ctx, network, wishes, func(a *attachment) {
+		for _, p := range a.Places {
+			all = append(all, p.Addr)
+		}
+	})
+	if err != nil {
+		s.refused.Notify()
+		return nil, fmt.Errorf("allocate an address: %s", status.Convert(err).Message())
+	}
+	return all, nil
+}
+
+// allocate requests an attachment from a manager and stores it. It calls added before that, while s.mu is held.
+func (s *addressStore) allocate(ctx context.Context, network string, wishes []string, added func(*attachment)) error {
+	s.mu.Lock()
+	connect, node := s.connect, s.node
+	s.taking++
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.taking--
+	}()
+	if connect == nil {
+		return errNoManagers
 	}
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	conn, done, err := connect(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("allocate an address: %w", err)
+		return err
 	}
-	r := &skepv1.AttachRequest{NetworkId: network}
-	if wish.IsValid() {
-		r.Addresses = []string{wish.String()}
-	}
+	r := &skepv1.AttachRequest{NetworkId: network, Addresses: wishes}
 	answer, err := skepv1.NewAttachmentsClient(conn).Attach(ctx, r)
 	done(err == nil || status.Code(err) != codes.Unavailable && status.Code(err) != codes.DeadlineExceeded)
 	if err != nil {
-		return nil, fmt.Errorf("allocate an address: %s", status.Convert(err).Message())
+		return err
 	}
-	a := &attachment{ID: answer.GetAttachmentId()}
-	var all []netip.Addr
+	a := &attachment{ID: answer.GetAttachmentId(), Node: node}
 	for _, text := range answer.GetAddresses() {
 		p, err := netip.ParsePrefix(text)
 		if err != nil {
-			return nil, fmt.Errorf("a manager allocated %q, which is not an address", text)
+			return fmt.Errorf("a manager allocated %q, which is not an address", text)
 		}
-		all = append(all, p.Addr())
 		a.Places = append(a.Places, networkAddr{network, p.Addr()})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.attachments[a.ID] = a
+	added(a)
 	if err := s.save(); err != nil {
 		a.Freed = true
 		s.freed.Notify()
-		return nil, err
+		return err
 	}
-	return all, nil
+	return nil
 }
 
 // reuse returns the addresses of an attachment that was freed but not released yet, or nil: a
@@ -183,7 +213,7 @@ func (s *addressStore) reuse(p networkAddr) []netip.Addr {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.attachments {
-		if !a.Freed || a.releasing || !slices.Contains(a.Places, p) {
+		if !a.Freed || a.releasing || a.isFormer(s.node) || !slices.Contains(a.Places, p) {
 			continue
 		}
 		a.Freed = false
@@ -265,12 +295,12 @@ func (s *addressStore) warnings() (all []string) {
 	return slices.Compact(all)
 }
 
-// isAttached reports whether an attachment exists and its container has not left.
-func (s *addressStore) isAttached(attachmentID string) bool {
+// holds reports whether an attachment must stay. One that was freed stays until it is released, because it may be
+// reused. An unknown one may be the result of an allocation in progress.
+func (s *addressStore) holds(attachmentID string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := s.attachments[attachmentID]
-	return a != nil && !a.Freed
+	return s.attachments[attachmentID] != nil || s.taking > 0
 }
 
 // save writes the attachments to the file. s.mu is held.

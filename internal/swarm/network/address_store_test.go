@@ -135,14 +135,14 @@ func TestAddressStore_allocatesAddressesAndReleasesThemOnce(t *testing.T) {
 	g.setConnect(m.connect)
 	all, err := g.Take(t.Context(), "red", four)
 	must(t, err)
-	if !slices.Equal(all, []netip.Addr{four, six}) || !slices.Equal(asked, []string{"red 10.0.0.5"}) || !g.isAttached("a1") {
+	if !slices.Equal(all, []netip.Addr{four, six}) || !slices.Equal(asked, []string{"red 10.0.0.5"}) || !g.holds("a1") {
 		t.Errorf("got requests %q and addresses %v, want one request and a pair of addresses", asked, all)
 	}
 	stop := startRelease(t, g)
 	g.Free("red", netip.MustParseAddr("10.0.0.1")) // a gateway, which has no attachment
 	g.Free("red", four)
 	g.Free("red", six)
-	if got := <-m.released; got != "a1" || g.isAttached("a1") || g.Known("red", six) {
+	if got := <-m.released; got != "a1" || g.Known("red", six) {
 		t.Errorf("got the released attachment %q, want a1", got)
 	}
 	stop()
@@ -189,13 +189,13 @@ func TestAddressStore_releasesFreedAddressesAfterARestart(t *testing.T) {
 	g.setConnect(m.connect)
 	_, err := g.Take(t.Context(), "red", netip.Addr{})
 	must(t, err)
-	if g = open(t, path); !g.isAttached("a1") || g.Known("red", six) {
+	if g = open(t, path); !g.holds("a1") || g.Known("red", six) {
 		t.Error("after a restart: the container's addresses are missing or belong to a task")
 	}
 	g.setConnect(m.connect)
 	g.Free("red", four)
 	// A container that restarts requests its previous address.
-	if again, err := g.Take(t.Context(), "red", four); err != nil || !slices.Equal(again, []netip.Addr{four, six}) || !g.isAttached("a1") {
+	if again, err := g.Take(t.Context(), "red", four); err != nil || !slices.Equal(again, []netip.Addr{four, six}) || !g.holds("a1") {
 		t.Errorf("Take of the previous address: got %v, %v", again, err)
 	}
 	g.Free("red", four)
@@ -216,7 +216,7 @@ func TestOpenAddressStore_readsVersion1(t *testing.T) {
 	s, err := openAddressStore("testdata/v1.json", slog.New(slog.DiscardHandler))
 	must(t, err)
 	a := s.findAttachment(networkAddr{"1x3twb9mcao1tz1b5qu4s6n17", netip.MustParseAddr("10.20.0.99")})
-	if a == nil || a.ID != "pz4lga6agy1ozf1te7jh32lqc" || !s.isAttached(a.ID) {
+	if a == nil || a.ID != "pz4lga6agy1ozf1te7jh32lqc" || !s.holds(a.ID) {
 		t.Errorf("found %+v", a)
 	}
 }

@@ -5,10 +5,13 @@ package network
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -52,6 +55,8 @@ type DataPlane struct {
 	portKnown  chan struct{} // closed by the first SetPort
 	portOnce   sync.Once     // closes portKnown
 	firstSync  chan struct{} // closed when a manager has sent its whole state for the first time
+	listened   chan struct{} // closed when Run has opened the plugin's socket, or failed to
+	serves     bool          // it has opened it; written before listened is closed
 	syncOnce   sync.Once     // closes firstSync
 
 	// Used by Follow alone: the ID of the ingress network, and the tasks on other nodes to
@@ -80,7 +85,7 @@ type DataPlane struct {
 func New(cfg Config) (_ *DataPlane, err error) {
 	p := &DataPlane{
 		cfg: cfg, log: cfg.Logger, remoteTasks: map[string]bool{}, portKnown: make(chan struct{}), firstSync: make(chan struct{}), networks: map[string]*networkView{}, containers: map[string]*container{},
-		portRules: portRules{needed: make(chan struct{})},
+		listened: make(chan struct{}), portRules: portRules{needed: make(chan struct{})},
 	}
 	p.log = cmp.Or(p.log, slog.New(slog.DiscardHandler))
 	p.cfg.Plugins = cmp.Or(cfg.Plugins, "/run/docker/plugins")
@@ -105,13 +110,19 @@ func New(cfg Config) (_ *DataPlane, err error) {
 	if p.addresses, err = openAddressStore(filepath.Join(cfg.RunDir, "attachments.json"), p.log); err != nil {
 		return nil, err
 	}
-	if p.encryption, err = newEncryption(filepath.Join(cfg.Dir, "wire.key")); err != nil {
+	keyFile := filepath.Join(cfg.Dir, "wire.key")
+	_, err = os.Stat(keyFile)
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if p.encryption, err = newEncryption(keyFile); err != nil {
 		return nil, err
 	}
 	p.driver, err = driver.New(driver.Config{
 		Dir: cfg.Dir, RunDir: cfg.RunDir,
 		Addresses: p.addresses, Joined: p.onJoin, Left: p.onLeave, Logger: p.log,
 	})
+	if err == nil && isNew {
+		p.disconnectFormerSwarm()
+	}
 	return p, err
 }
 
@@ -124,6 +135,8 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	defer p.background.Wait()
 	defer p.cancel()
 	l, err := driver.Listen(p.cfg.Plugins)
+	p.serves = err == nil
+	close(p.listened)
 	if err != nil {
 		return err
 	}
@@ -178,6 +191,7 @@ func (p *DataPlane) Follow(ctx context.Context, m Member) {
 	if err := p.driver.SetTunnels(m.Address, netip.IPv6Unspecified()); err != nil {
 		p.log.Error("cannot set up tunnels; containers do not reach other nodes", "err", err)
 	}
+	p.addresses.setNode(m.NodeID)
 	p.addresses.setConnect(m.Connect) // from now on containers can attach
 	networkclient.New(networkclient.Config{Connect: m.Connect, Apply: p.applyState, Current: p.onSynced, Heard: p.onMessage, Path: filepath.Join(p.cfg.RunDir, membersFile), Logger: p.log}).Run(ctx)
 }

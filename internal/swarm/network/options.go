@@ -51,5 +51,5 @@ func (p *DataPlane) Name(ctx context.Context, attachmentID, name string, aliases
 	return p.addresses.setName(ctx, &skepv1.NameRequest{AttachmentId: attachmentID, Name: name, Aliases: aliases})
 }
 
-// Holds reports whether an attachment exists and its container has not left.
-func (p *DataPlane) Holds(attachmentID string) bool { return p.addresses.isAttached(attachmentID) }
+// Holds reports whether a container uses an attachment, or may do so soon.
+func (p *DataPlane) Holds(attachmentID string) bool { return p.addresses.holds(attachmentID) }

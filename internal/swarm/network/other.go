@@ -7,6 +7,8 @@ import (
 	"errors"
 	"net/netip"
 
+	enginenetwork "github.com/moby/moby/api/types/network"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 )
@@ -40,4 +42,12 @@ func (*DataPlane) Name(context.Context, string, string, []string) error { return
 func (*DataPlane) Listening(string, string) (map[uint16]bool, error)    { return nil, errNotLinux }
 func (*DataPlane) Options(*swarmv1.Network) (name string, options, ipam map[string]string, err error) {
 	return "", nil, nil, errNotLinux
+}
+
+func (*DataPlane) Serves(context.Context) bool       { return false }
+func (*DataPlane) Adopt(enginenetwork.Network) error { return errNotLinux }
+func (*DataPlane) Driver() string                    { return "" }
+func (*DataPlane) Refused() <-chan struct{}          { return nil }
+func (*DataPlane) Reattach(context.Context, string) (gone []string, err error) {
+	return nil, errNotLinux
 }

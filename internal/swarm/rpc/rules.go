@@ -86,6 +86,7 @@ var rules = map[string]rule{
 	skepv1.Networks_Settle_FullMethodName:    {allowed: nodes},
 	skepv1.Networks_Find_FullMethodName:      {allowed: nodes},
 	skepv1.Attachments_Attach_FullMethodName: {allowed: nodes, leader: true},
+	skepv1.Attachments_Check_FullMethodName:  {allowed: nodes, leader: true, idempotent: true},
 	skepv1.Attachments_Name_FullMethodName:   {allowed: nodes, leader: true, idempotent: true},
 
 	// A member that joins again gets its existing Raft ID.

@@ -23,6 +23,9 @@ var _ skepv1.AttachmentsServer = Attachments{}
 
 // Attach implements skepv1.AttachmentsServer.
 func (a Attachments) Attach(ctx context.Context, r *skepv1.AttachRequest) (*skepv1.AttachResponse, error) {
+	if err := a.reclaim(ctx, r); err != nil {
+		return nil, explain(err)
+	}
 	t, err := a.attachContainer(ctx, &swarmv1.NetworkAttachmentConfig{Target: r.GetNetworkId(), Addresses: r.GetAddresses()}, "")
 	if err != nil {
 		return nil, err

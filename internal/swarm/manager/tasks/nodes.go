@@ -12,6 +12,13 @@ func NodeDown(n *swarmv1.Node) bool {
 	return n == nil || n.GetStatus().GetState() == swarmv1.NodeStatus_DOWN
 }
 
+// SameHost reports whether two nodes, which may be nil, have the same hostname and address.
+func SameHost(a, b *swarmv1.Node) bool {
+	address := a.GetStatus().GetAddr()
+	return address != "" && address == b.GetStatus().GetAddr() &&
+		a.GetDescription().GetHostname() == b.GetDescription().GetHostname()
+}
+
 // NodeKeepsTasks reports whether replicated tasks may stay on a node: it is neither down nor drained.
 func NodeKeepsTasks(n *swarmv1.Node) bool {
 	return !NodeDown(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN

@@ -1,6 +1,7 @@
 package volumecontroller
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -109,7 +110,21 @@ func (v *volume) updateNode(r *localvolume.Record) {
 		r.GiveUp(v.now)
 		return
 	}
-	r.Node = localvolume.NodeOf(n)
+	r.Node = localvolume.NodeOf(cmp.Or(v.rejoinedAs(n, r), n))
+}
+
+// rejoinedAs returns the node that has the engine of n now, if n is down and its machine has joined again or was
+// restored, or else nil. The ID of the engine is not enough: clones have it too, and workers can claim any.
+func (v *volume) rejoinedAs(n *swarmv1.Node, r *localvolume.Record) *swarmv1.Node {
+	if r.Engine == "" || !tasks.NodeDown(n) {
+		return nil
+	}
+	for other := range v.view.Nodes.ByHostname(n.GetDescription().GetHostname()) {
+		if !tasks.NodeDown(other) && tasks.SameHost(n, other) && v.probe.inventories()[other.GetId()].Engine == r.Engine {
+			return other
+		}
+	}
+	return nil
 }
 
 // soleWriters returns the users with a replica that alone writes to the volume. With waiting, it returns only
@@ -135,7 +150,7 @@ func (v *volume) followWriters(r *localvolume.Record) {
 		case own != nil && own.Node.ID == n.GetId():
 		case own != nil:
 			own.Origin, own.Service = localvolume.Abandoned, "" // the next pass records the new one
-		case r.State == localvolume.Placed && volumes.SameHost(n, v.view.Nodes.Get(r.Node.ID)):
+		case r.State == localvolume.Placed && tasks.SameHost(n, v.view.Nodes.Get(r.Node.ID)):
 			r.Node = localvolume.NodeOf(n)
 		case r.Owner == "" || r.Owner == u.Name() || (waits && !ownerWaits):
 			r.GiveUp(v.now)

@@ -20,18 +20,11 @@ func Successor(v *store.View, nodeID string) string {
 	tasksMove := extension.MovesTasks(v.Cluster())
 	for other := range v.Nodes.ByHostname(n.GetDescription().GetHostname()) {
 		takesOver := tasksMove || other.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
-		if takesOver && SameHost(n, other) && extension.CapabilitiesOf(other.GetDescription()).Skep {
+		if takesOver && tasks.SameHost(n, other) && extension.CapabilitiesOf(other.GetDescription()).Skep {
 			return other.GetId()
 		}
 	}
 	return nodeID
-}
-
-// SameHost reports whether two nodes, which may be nil, have the same hostname and address.
-func SameHost(a, b *swarmv1.Node) bool {
-	address := a.GetStatus().GetAddr()
-	return address != "" && address == b.GetStatus().GetAddr() &&
-		a.GetDescription().GetHostname() == b.GetDescription().GetHostname()
 }
 
 // HasRejoined reports whether n is down while a node that is up has its hostname, as after a machine has left

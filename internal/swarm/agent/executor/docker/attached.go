@@ -47,8 +47,7 @@ func (e *Executor) setEngineRoot(ctx context.Context) {
 
 const (
 	// attachedCheckInterval is the interval between checks whether a user's container is still
-	// attached to its swarm network. The managers may know a new attachment before the container
-	// exists.
+	// attached to its swarm network.
 	attachedCheckInterval = 10 * time.Second
 	// The container of a new attachment is first looked up after firstNameRetry, and then less
 	// and less often: it starts quickly or not at all.
@@ -62,29 +61,22 @@ type attached struct {
 }
 
 // waitAttached reports the names of an attached user's container to the managers. It returns when
-// the container has been detached for some time. Usually the attachment is released before that,
-// but not if the machine lost power.
+// the container has been detached. Usually the attachment is released before that, but not
+// if the machine lost power.
 func (e *Executor) waitAttached(ctx context.Context, t *swarmv1.Task) error {
 	c := e.networks.carrier
-	look := time.NewTicker(attachedCheckInterval)
-	defer look.Stop()
 	pause := backoff.Backoff{Min: firstNameRetry, Max: attachedCheckInterval}
-	name := time.NewTimer(pause.Next())
-	defer name.Stop()
 	of := &attached{names: attachedNames(t)}
 	for {
-		select {
-		case <-name.C:
-			if next := pause.Next(); c != nil && len(of.names) == 0 && !e.nameAttached(ctx, t, of) && next < attachedCheckInterval {
-				name.Reset(next)
-			}
-		case <-look.C:
-			if c == nil || !c.Holds(t.GetId()) {
-				return nil
-			}
-			e.nameAttached(ctx, t, of) // it may have been renamed
-		case <-ctx.Done():
-			return ctx.Err()
+		next := pause.Next()
+		if err := backoff.Sleep(ctx, next); err != nil {
+			return err
+		}
+		if c == nil || !c.Holds(t.GetId()) {
+			return nil
+		}
+		if len(of.names) == 0 || next == attachedCheckInterval { // it may have been renamed
+			e.nameAttached(ctx, t, of)
 		}
 	}
 }
@@ -97,19 +89,18 @@ func attachedNames(t *swarmv1.Task) []string {
 	return append([]string{t.GetAnnotations().GetName()}, t.GetNetworks()[0].GetAliases()...)
 }
 
-// nameAttached reports the container's names to the managers if they have changed. It returns
-// whether the managers have the current names.
-func (e *Executor) nameAttached(ctx context.Context, t *swarmv1.Task, of *attached) bool {
+// nameAttached reports the container's names to the managers if they have changed.
+func (e *Executor) nameAttached(ctx context.Context, t *swarmv1.Task, of *attached) {
 	if of.id == "" {
 		of.id = e.findAttached(ctx, t)
 	}
 	if of.id == "" {
-		return false
+		return
 	}
 	found, err := e.engine.api().ContainerInspect(ctx, of.id, client.ContainerInspectOptions{})
 	if err != nil {
 		of.id = "" // while a container starts, its network lists it under another ID
-		return false
+		return
 	}
 	c := found.Container
 	names := []string{strings.TrimPrefix(c.Name, "/"), of.id[:min(12, len(of.id))]}
@@ -122,13 +113,11 @@ func (e *Executor) nameAttached(ctx context.Context, t *swarmv1.Task, of *attach
 		}
 	}
 	if slices.Equal(names, of.names) {
-		return true
+		return
 	}
-	if e.networks.carrier.Name(ctx, t.GetId(), names[0], names[1:]) != nil {
-		return false
+	if e.networks.carrier.Name(ctx, t.GetId(), names[0], names[1:]) == nil {
+		of.names = names
 	}
-	of.names = names
-	return true
 }
 
 // findAttached returns the ID of the container that has an address of the attachment, or "" if

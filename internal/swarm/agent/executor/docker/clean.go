@@ -21,8 +21,8 @@ import (
 const removeTimeout = time.Minute
 
 // Clean removes the containers, files and networks that skep has created on this node for other
-// tasks. Those with another node's ID are left: they belong to another skep that uses this
-// engine, or to this node's previous identity.
+// tasks. Those with another node's ID are left to clearLeftovers, because they may belong to
+// another skep that uses this engine.
 func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 	node := e.node.Load()
 	if node == nil {
@@ -37,11 +37,12 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 		return engineError(ctx, err)
 	}
 	own := slices.DeleteFunc(slices.Clone(existing.Items), func(c container.Summary) bool { return c.Labels[labelNodeID] != *node })
-	if foreign := len(existing.Items) - len(own); foreign > 0 {
+	if foreign := len(existing.Items) - len(own); foreign > 0 && !e.recovers(ctx) {
 		e.log.Warn("ignoring containers of another node's tasks on this engine: if no other skep uses this engine, remove them by hand",
 			"containers", foreign, "this node", *node, "label", labelNodeID)
 	}
-	return errors.Join(e.removeAll(ctx, own, keep), e.files.clean(*node, keep), e.networks.removeUnused(ctx))
+	unwanted := func(nodeID, taskID string) bool { return nodeID == *node && !keep[taskID] }
+	return errors.Join(e.removeAll(ctx, own, keep), e.files.clean(unwanted), e.networks.removeUnused(ctx))
 }
 
 // removeAll removes the containers of all tasks except those in but. It continues after errors.

@@ -43,6 +43,8 @@ type Config struct {
 	Pulling func(ctx context.Context, image, auth string) (done func(error))
 	// Ingress forwards the swarm's published ports; nil creates one. The executor runs it.
 	Ingress *ingress.Ingress
+	// Recovery makes the executor repair what boots and lost state leave in the engine; may be nil.
+	Recovery *RecoveryConfig
 	// Logger may be nil.
 	Logger *slog.Logger
 }
@@ -89,6 +91,7 @@ type Executor struct {
 	pulls        *pulls
 	networks     *networks
 	ingress      *ingress.Ingress
+	recovery     *recovery              // nil without Config.Recovery
 	node         atomic.Pointer[string] // ID of this node; nil before Configure
 	architecture atomic.Pointer[string] // of the engine; nil until it is needed
 	socket       string                 // see ServeSocket
@@ -115,6 +118,9 @@ func New(cfg Config) (*Executor, error) {
 		ingress:  cfg.Ingress,
 	}
 	e.pulls.pulling = cfg.Pulling
+	if cfg.Recovery != nil {
+		e.recovery = newRecovery(e, *cfg.Recovery)
+	}
 	return e, nil
 }
 
@@ -130,6 +136,9 @@ func (e *Executor) Run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	parts.Go(func() { e.watchEvents(ctx) })
 	parts.Go(func() { e.pulls.run(ctx) })
+	if e.recovery != nil {
+		parts.Go(func() { e.recovery.run(ctx) })
+	}
 	if e.staleSockets {
 		parts.Go(func() { e.renewSockets(ctx) })
 	}

@@ -167,8 +167,8 @@ func (f *files) remove(t *swarmv1.Task) error {
 	return errors.Join(os.RemoveAll(filepath.Join(f.dir, folder)), os.RemoveAll(filepath.Join(f.dir, folder+partialSuffix)))
 }
 
-// clean removes the files of a node's tasks, except those in keep.
-func (f *files) clean(nodeID string, keep map[string]bool) error {
+// clean removes the files of unwanted tasks.
+func (f *files) clean(unwanted func(nodeID, taskID string) bool) error {
 	if f.dir == "" {
 		return nil
 	}
@@ -178,8 +178,8 @@ func (f *files) clean(nodeID string, keep map[string]bool) error {
 	}
 	errs := []error{err}
 	for _, entry := range entries {
-		taskID, own := strings.CutPrefix(strings.TrimSuffix(entry.Name(), partialSuffix), nodeID+".")
-		if own && !keep[taskID] {
+		nodeID, taskID, ok := strings.Cut(strings.TrimSuffix(entry.Name(), partialSuffix), ".")
+		if ok && unwanted(nodeID, taskID) {
 			errs = append(errs, os.RemoveAll(filepath.Join(f.dir, entry.Name())))
 		}
 	}

@@ -43,6 +43,9 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 	if t.GetSpec().GetAttachment() != nil {
 		return nil // a user runs the container
 	}
+	if err := e.awaitLeftovers(ctx); err != nil {
+		return err
+	}
 	options, err := createOptions(t)
 	if err != nil {
 		return err

@@ -126,6 +126,9 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	}
 	e.watch.notifyAll(nil)
 	e.setEngineRoot(ctx)
+	if e.recovery != nil {
+		e.recovery.engineStarted.Notify()
+	}
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for {

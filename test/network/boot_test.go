@@ -1,0 +1,168 @@
+//go:build linux
+
+package network_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/testing/longtest"
+)
+
+// powerCycle cuts the power of a machine, and boots it without skep and the engine.
+func (n *node) powerCycle(t *testing.T) {
+	t.Helper()
+	if err := n.cluster.lab.Crash(t.Context(), n.name); err != nil {
+		t.Fatal(err)
+	}
+	<-n.daemon.Done()
+	if err := n.cluster.lab.Boot(t.Context(), n.name); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (n *node) startEngine(t *testing.T) {
+	t.Helper()
+	if err := n.cluster.lab.Start(t.Context(), n.name); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// loseState restarts skep with an empty state directory.
+func (n *node) loseState(t *testing.T) {
+	t.Helper()
+	n.daemon.Stop(t)
+	if err := os.RemoveAll(filepath.Join(n.cluster.dir, n.name)); err != nil {
+		t.Fatal(err)
+	}
+	n.daemon.Start(t)
+}
+
+// awaitOutput waits until a command succeeds and prints want.
+func awaitOutput(t *testing.T, want string, command func(...string) result, args ...string) {
+	t.Helper()
+	eventually(t, func() error {
+		r := command(args...)
+		if r.asError() != nil || !strings.Contains(r.out, want) {
+			return fmt.Errorf("want %q: %s", want, r)
+		}
+		return nil
+	})
+}
+
+func (n *node) runIdle(t *testing.T, name string, flags ...string) {
+	t.Helper()
+	line := append([]string{"run", "-d", "--name", name, "--stop-timeout", "1", "-e", "constraint:node==" + n.name}, flags...)
+	n.docker(append(line, image, "tiny", "sleep")...).ok(t)
+}
+
+func (n *node) awaitAddress(t *testing.T, container, prefix string) {
+	t.Helper()
+	const format = "{{.State.Status}} {{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
+	awaitOutput(t, "running "+prefix, n.engine, "inspect", "-f", format, container)
+}
+
+func TestBoot_restartsContainersWhenTheManagerIsUnlocked(t *testing.T) {
+	s := newCluster(t, 1, 1, "--autolock")
+	n := s.nodes[0]
+	key := n.docker("swarm", "unlock-key", "-q").ok(t)
+	n.docker("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net").ok(t)
+	n.runIdle(t, "fixed", "--network", "net", "--restart", "always", "--ip", "10.7.0.77")
+	n.runIdle(t, "failing", "--network", "net", "--restart", "on-failure")
+	n.runIdle(t, "sidecar", "--network", "container:fixed", "--restart", "unless-stopped")
+	n.runIdle(t, "stopped", "--network", "net", "--restart", "unless-stopped")
+	n.docker("stop", "stopped").ok(t)
+
+	n.powerCycle(t)
+	n.daemon.Start(t)
+	n.startEngine(t)
+	awaitOutput(t, "The container fixed cannot be restarted", n.docker, "info", "-f", "{{.Warnings}}")
+	n.shell("echo " + key + " | " + s.cli + " -H " + n.host + " swarm unlock").ok(t)
+	n.awaitAddress(t, "fixed", "10.7.0.77")
+	n.awaitAddress(t, "failing", "10.7.0.")
+	n.awaitAddress(t, "sidecar", "")
+	n.engine("inspect", "-f", "{{.State.Status}}", "stopped").wantOutput(t, "exited")
+}
+
+func TestBoot_restartsContainersIfSkepIsMinutesLate(t *testing.T) {
+	longtest.Only(t)
+	n := newCluster(t, 1, 1).nodes[0]
+	n.docker("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net").ok(t)
+	n.runIdle(t, "fixed", "--network", "net", "--restart", "always", "--ip", "10.7.0.77")
+	n.powerCycle(t)
+	n.startEngine(t) // it answers when it has given up on skep
+	n.daemon.Start(t)
+	n.awaitAddress(t, "fixed", "10.7.0.77")
+}
+
+func TestLostState_adoptsContainersAndVolumesAndRemovesTasks(t *testing.T) {
+	longtest.Only(t)
+	s := newCluster(t, 2, 1)
+	mgr, n := s.nodes[0], s.nodes[1]
+	create := []string{"network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net"}
+	mgr.docker(create...).ok(t)
+	flags := []string{"--network", "net", "--mount", "source=data,target=/data", "--constraint", "node.hostname==" + n.name}
+	mgr.docker(serviceLine("db", false, []string{"serve"}, flags...)...).ok(t)
+	n.runIdle(t, n.containerName("solo"), "--network", "net", "--ip", "10.7.0.77")
+	mgr.runIdle(t, mgr.containerName("probe"), "--network", "net")
+	old := n.engine("ps", "-q", "-f", "name=db").ok(t)
+	reach := func(from *node, container string) {
+		t.Helper()
+		in := func(args ...string) result { return from.in(container, args...) }
+		awaitOutput(t, "hello from db.1", in, "get", "http://db/")
+	}
+
+	n.loseState(t)
+	eventually(t, func() error {
+		if n.engine("inspect", old).asError() == nil {
+			return fmt.Errorf("the task %s of the former node is still there", old)
+		}
+		return nil
+	})
+	token := mgr.docker("swarm", "join-token", "-q", "worker").ok(t)
+	n.docker("swarm", "join", "--advertise-addr", n.addr, "--token", token, mgr.addr+":2377").ok(t)
+	reach(mgr, "probe")
+	reach(n, "solo")
+	n.awaitAddress(t, n.containerName("solo"), "10.7.0.77")
+
+	// A swarm of its own has another network of that name.
+	n.loseState(t)
+	awaitOutput(t, "", n.docker, "swarm", "init", "--advertise-addr", n.addr)
+	n.docker(create...).ok(t)
+	n.docker(serviceLine("db", false, []string{"serve"}, flags...)...).ok(t)
+	reach(n, "solo")
+}
+
+func TestMovedContainer_keepsItsAddressAndIsNotRestarted(t *testing.T) {
+	longtest.Only(t)
+	s := newCluster(t, 2, 1)
+	mgr, n := s.nodes[0], s.nodes[1]
+	mgr.docker("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net").ok(t)
+	mgr.docker("run", "-d", "--name", "cache", "--network", "net", "--ip", "10.7.0.77", "--restart", "always",
+		"-e", "reschedule:on-node-failure", "-e", "constraint:node==~"+n.name, image, "tiny", "sleep").ok(t)
+	mgr.runIdle(t, mgr.containerName("probe"), "--network", "net")
+	n.awaitAddress(t, "cache", "10.7.0.77")
+	eventually(t, func() error { // the managers know the attachment's name
+		found, err := mgr.resolve("probe", 1, "cache")
+		if err == nil && !strings.Contains(fmt.Sprint(found), "10.7.0.77") {
+			err = fmt.Errorf("cache resolves to %v", found)
+		}
+		return err
+	})
+	n.powerCycle(t)
+	mgr.awaitAddress(t, "cache", "10.7.0.77")
+	n.daemon.Start(t)
+	n.startEngine(t)
+	eventually(t, func() error {
+		if running := n.engine("ps", "-q").ok(t); running != "" {
+			t.Fatalf("the replaced container %s runs again", running)
+		}
+		if n.engine("inspect", "cache").asError() == nil {
+			return fmt.Errorf("the replaced container still has its name")
+		}
+		return nil
+	})
+}
