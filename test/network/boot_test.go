@@ -83,7 +83,7 @@ func TestBoot_restartsContainersWhenTheManagerIsUnlocked(t *testing.T) {
 	n.shell("echo " + key + " | " + s.cli + " -H " + n.host + " swarm unlock").ok(t)
 	n.awaitAddress(t, "fixed", "10.7.0.77")
 	n.awaitAddress(t, "failing", "10.7.0.")
-	n.awaitAddress(t, "sidecar", "")
+	awaitOutput(t, "running", n.engine, "inspect", "-f", "{{.State.Status}}", "sidecar")
 	n.engine("inspect", "-f", "{{.State.Status}}", "stopped").wantOutput(t, "exited")
 }
 

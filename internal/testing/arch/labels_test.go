@@ -13,7 +13,7 @@ var notLabels = []string{
 	"skep.answered", "skep.moves", "skep.restarts", "skep.update", "skep.vain",
 	"skep.patience", "skep.room", "skep.stopped", "skep.succeeds", "skep.unstarted",
 	"skep.carrier", "skep.subnet", "skep.vni",
-	"skep.backup", "skep.volume", "skep.volumes", "skep.writer",
+	"skep.backup", "skep.container", "skep.volume", "skep.volumes", "skep.writer",
 }
 
 func TestLabels_areAllInTheTable(t *testing.T) {
