@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -37,7 +38,13 @@ type membership struct {
 	remotes *remotes.Remotes
 
 	conns          managerConns
-	managerChanged wake.Signal // wakes the manager loop
+	managerChanged wake.Signal   // wakes the manager loop
+	addressChanged wake.Signal   // restarts the manager
+	incoming       chan incoming // announcements that wait for a handler
+	clones         cloneReports
+	refuse         context.CancelCauseFunc // ends the participation of a clone; set before the goroutines start
+
+	savingAddresses sync.Mutex // serializes changes of the settings that no operation makes
 
 	// Guarded by node.mu.
 	settings    *settings         // as on disk; immutable
@@ -48,6 +55,8 @@ type membership struct {
 	userWaiting bool              // a request waits for the move to active, and gets the error instead of a retry
 	removed     bool              // the manager was removed from the quorum, and not promoted since
 	skipOwn     bool              // the last connection to the own manager failed: try another one next
+	proven      provenManager
+	contactLost bool // a connection to a manager has failed since the last session message
 }
 
 // start starts a membership and makes it the node's current one.
@@ -56,6 +65,7 @@ func (n *Node) start(set *settings, files *ca.Files, identity *ca.Identity, foun
 	m := &membership{
 		node: n, log: n.log, files: files, founding: found, cancel: cancel,
 		done: make(chan struct{}), ready: make(chan struct{}), managerChanged: wake.New(),
+		addressChanged: wake.New(), incoming: make(chan incoming, maxAnnouncing),
 		settings: set, identity: identity, userWaiting: isClosed(n.loaded),
 	}
 	first := registering
@@ -105,13 +115,23 @@ func (m *membership) run(ctx context.Context) {
 	m.remotes = remotes.New(peers...)
 	m.renewer = enroll.NewRenewer(enroll.Config{Identity: identity, Files: m.files, Connect: m.connect, Logger: m.log})
 	m.node.mu.Unlock()
+	if m.node.folder.isClone() || m.participate(ctx, identity) {
+		m.standDown(ctx)
+	}
+}
+
+// participate runs the node's components until ctx is done, or the machine is refused as a clone.
+func (m *membership) participate(ctx context.Context, identity *ca.Identity) (refused bool) {
+	ctx, m.refuse = context.WithCancelCause(ctx)
+	defer m.refuse(nil)
 	taskDir := m.node.cfg.Dir
 	if m.node.cfg.Ephemeral {
 		taskDir = ""
 	}
 	worker := agent.New(agent.Config{
-		Connect: m.connect, Describe: m.describeNode, Messages: m.onSessionMessage,
+		Connect: m.connect, Race: m.race, Describe: m.describeNode, Messages: m.onSessionMessage,
 		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
+		Instance: m.node.instance,
 	})
 
 	var wg sync.WaitGroup
@@ -119,7 +139,11 @@ func (m *membership) run(ctx context.Context) {
 		"agent": worker.Run, "renewal of the certificate": m.renewer.Run,
 	} {
 		wg.Go(func() {
-			if err := run(ctx); err != nil && ctx.Err() == nil {
+			err := run(ctx)
+			if errors.Is(err, agent.ErrClone) {
+				m.refuse(err)
+			}
+			if err != nil && ctx.Err() == nil {
 				m.log.Error("component stopped", "part", what, "err", err)
 				m.node.fail(err)
 			}
@@ -142,7 +166,13 @@ func (m *membership) run(ctx context.Context) {
 	wg.Go(func() { m.serveEngine(ctx) })
 	wg.Go(func() { m.followNetworks(ctx) })
 	wg.Go(func() { m.manage(ctx) })
+	wg.Go(func() { m.receiveAnnouncements(ctx) })
+	if !m.node.cfg.Ephemeral {
+		wg.Go(func() { m.watchAddresses(ctx, worker.Refresh) })
+		wg.Go(func() { m.listenWhileLost(ctx) })
+	}
 	wg.Wait()
+	return wasRefused(ctx)
 }
 
 // enrolRetryDelay is the delay between attempts to get a certificate in the background.
@@ -196,7 +226,8 @@ func (m *membership) saveCertificate(joined *enroll.Joined) (*ca.Identity, error
 	return identity, nil
 }
 
-// connect returns a connection to a manager, preferring this node's own.
+// connect returns a connection to a manager, preferring one that has just reached the leader, and then
+// this node's own.
 func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good bool), error) {
 	for {
 		changed := m.node.Changed()
@@ -206,6 +237,10 @@ func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good b
 			return nil, nil, remotes.ErrNone
 		}
 		own, role := m.manager, m.identity.Subject().Role
+		if proven := m.proven; time.Now().Before(proven.until) {
+			m.node.mu.Unlock()
+			return m.connectTo(proven.peer)
+		}
 		if m.skipOwn && len(m.remotes.List()) > 1 {
 			own, m.skipOwn = nil, false
 		}
@@ -256,6 +291,9 @@ func (m *membership) connectTo(peer *swarmv1.Peer) (*grpc.ClientConn, func(good 
 		m.conns.remove(watched)
 		conn.Close()
 		m.remotes.Observe(peer, good)
+		if !good {
+			m.onManagerFailed(peer)
+		}
 	}, nil
 }
 
@@ -343,6 +381,7 @@ func (m *membership) onSessionMessage(msg *swarmv1.SessionMessage) {
 		m.renewer.Renew()
 	}
 	m.node.mu.Lock()
+	m.contactLost = false
 	if m.node.state == registering {
 		m.node.moveTo(starting, m.node.err)
 	}
