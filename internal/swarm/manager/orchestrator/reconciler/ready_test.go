@@ -120,6 +120,27 @@ func TestStartFirst_keepsTheOldTaskIfTheOrderChangesWhileTheNewOneStarts(t *test
 	w.expectAnswering(1)
 }
 
+func TestDrain_waitsForTheRoomOfAStoppingTaskWhileTheUpdateIsPaused(t *testing.T) {
+	w := newSwarm(t, startFirst(1), "a", "b")
+	w.work()
+	old := w.of(1)
+	w.updateSpec(newImage)
+	w.settle()
+	w.service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED}
+	stopping := w.report(w.of(1), stateRunning)
+	stopping.NodeId, stopping.DesiredState = "b", stateShutdown
+	w.changeNode("a", drain)
+	w.pass(time.Second)
+	w.report(w.of(1), swarmv1.TaskState_PENDING)
+	if w.pass(time.Second); w.stopped(old) {
+		t.Fatalf("the task that answers stops although its replacement may still get room:\n%s", w)
+	}
+	w.report(stopping, stateShutdown)
+	if w.pass(placementTime); !w.stopped(old) {
+		t.Errorf("the drained node does not become empty:\n%s", w)
+	}
+}
+
 func TestUpdate_goesOnWhileAToleratedFailureIsRetried(t *testing.T) {
 	spec := startFirst(2)
 	spec.Update.FailureAction = swarmv1.UpdateConfig_CONTINUE

@@ -101,7 +101,8 @@ const placementTime = time.Second
 // mayGetRoom reports whether a task that the update has replaced is still stopping, or has just ended. Its resources
 // may be all that next needs.
 func (p *planner) mayGetRoom(next *swarmv1.Task) bool {
-	return p.update.active && slices.ContainsFunc(p.Tasks, func(t *swarmv1.Task) bool {
+	unfinished := p.update.active || p.update.paused // a version that is held back counts as paused
+	return unfinished && slices.ContainsFunc(p.Tasks, func(t *swarmv1.Task) bool {
 		if tasks.Wanted(t) {
 			return false
 		}
