@@ -78,8 +78,11 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		case !m.Writes && m.Exclusive && r.State == localvolume.Placed:
 			read = append(read, r)
 		}
-		if preferred == "" {
-			preferred = preferredNode(v, service, t, m, r)
+		if mayUse(v, t, preferred) {
+			continue
+		}
+		if node := preferredNode(v, service, t, m, r); preferred == "" || mayUse(v, t, node) {
+			preferred = node
 			// Replicas that follow another service's volume may never all fit on its node.
 			site.WaitsForRoom = preferred != "" && (m.Exclusive || preferred == lastNode(v, t)) && !overlaps(v, t)
 		}
@@ -241,6 +244,15 @@ func preferredNode(
 		return last
 	}
 	return r.Node.ID
+}
+
+// mayUse reports whether a node is up, is not drained, and meets the constraints of t.
+func mayUse(v *store.View, t *swarmv1.Task, nodeID string) bool {
+	if nodeID == "" {
+		return false
+	}
+	n := v.Nodes.Get(Successor(v, nodeID))
+	return tasks.NodeKeepsTasks(n) && MeetsConstraints(t.GetSpec(), n)
 }
 
 // lastNode returns the node of the newest started task with volumes in the slot of t, or "".
