@@ -20,8 +20,8 @@ var (
 	ErrDisk = errors.New("cannot write the raft log to this manager's disk")
 	// ErrInconsistent is returned by Run when this member's state contradicts the other members'
 	// state. Continuing could corrupt the swarm's state.
-	ErrInconsistent = errors.New("this manager's copy of the swarm's state does not fit the others': its disk may have been restored from an " +
-		"older copy; remove the manager from the swarm (docker node demote, docker node rm) and let it join again")
+	ErrInconsistent = errors.New("this manager's copy of the swarm's state does not fit the others': " +
+		"its disk may have been restored from an older copy")
 	// ErrManagedByDocker is returned to a manager that tries to join managers of Docker's swarm
 	// mode.
 	ErrManagedByDocker error = &kindError{"Docker Engines manage this swarm, and skep cannot be one of its managers: join with the token of " +

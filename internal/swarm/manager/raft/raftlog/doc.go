@@ -9,6 +9,7 @@
 // # On disk
 //
 //	raft/lock                                     held while a Log is open
+//	raft/progress                                 how far the log was written
 //	raft/wal-v3-encrypted/SEQ-INDEX.wal           segments in the format of etcd's wal
 //	raft/snap-v3-encrypted/TERM-INDEX.snap        the newest snapshot
 //
@@ -28,7 +29,7 @@
 // It was not acknowledged, so it is truncated. A damaged disk can look the same, but truncating
 // there would lose acknowledged entries. Therefore the nonce of each entry includes the number of
 // its write: an intact later write after the bad position proves that the data there was complete
-// once. See tail.go.
+// once. See tail.go. A lost end leaves no such proof in the log, so a second file has it. See progress.go.
 //
 // # Keys
 //

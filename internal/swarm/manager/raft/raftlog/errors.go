@@ -12,6 +12,9 @@ var (
 	ErrInUse = errors.New("the raft log is in use: stop the manager that runs on it first")
 	// ErrDamaged is returned if the disk no longer holds the data that was written.
 	ErrDamaged = errors.New("the raft log is damaged")
+	// ErrIncomplete is the kind of ErrDamaged for a log that is valid, but has lost its end. NewRecovery
+	// accepts such a log.
+	ErrIncomplete = fmt.Errorf("%w: it lacks data that this manager has acknowledged", ErrDamaged)
 	// ErrWrongKey is returned if the log was encrypted with a key that the node does not have.
 	ErrWrongKey = errors.New("the raft log cannot be decrypted with this node's key")
 	// ErrFailed is returned by every call after the disk has once returned an error or lost data.
@@ -19,7 +22,7 @@ var (
 )
 
 func damaged(path string, err error) error {
-	return fmt.Errorf("%w (%s: %w): its disk may be failing. If other managers are well, remove this node from the swarm and join it anew with an empty state directory; else restore a backup with `skep restore`", ErrDamaged, path, err)
+	return fmt.Errorf("%w (%s: %w)", ErrDamaged, path, err)
 }
 
 func wrongKey(path string) error {

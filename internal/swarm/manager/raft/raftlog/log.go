@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 
@@ -20,9 +21,10 @@ import (
 )
 
 const (
-	walDir   = "wal-v3-encrypted"
-	snapDir  = "snap-v3-encrypted"
-	lockFile = "lock"
+	walDir       = "wal-v3-encrypted"
+	snapDir      = "snap-v3-encrypted"
+	lockFile     = "lock"
+	progressFile = "progress"
 )
 
 // maxBuffer is the most bytes that a log keeps for its next write.
@@ -54,22 +56,24 @@ type Log struct {
 	store  raftkeys.KeyStore
 	logger *slog.Logger
 	lock   *fileutil.LockedFile
+	loss   error // what the log lacked when it was opened for a recovery; may be nil
 
 	// snapshots serializes the writing of snapshots. It must be locked before mu.
 	snapshots sync.Mutex
 
 	// mu serializes writes and is held while they are synced: each must be durable before the next
 	// one starts. It guards the fields below.
-	mu      sync.Mutex
-	keys    keyring
-	wal     *wal.WAL
-	log     image  // the current content; the entries are shared with raft's storage
-	recent  recent // tracks which entries have their data in memory
-	seq     uint64 // sequence number of the base
-	write   uint64 // number of the last write with entries
-	failure error
-	saving  bool   // a snapshot is being written: the entries after it must stay in memory
-	buffer  []byte // for the encrypted entries of a write
+	mu       sync.Mutex
+	keys     keyring
+	wal      *wal.WAL
+	progress *os.File // see the type progress
+	log      image    // the current content; the entries are shared with raft's storage
+	recent   recent   // tracks which entries have their data in memory
+	seq      uint64   // sequence number of the base
+	write    uint64   // number of the last write with entries
+	failure  error
+	saving   bool   // a snapshot is being written: the entries after it must stay in memory
+	buffer   []byte // for the encrypted entries of a write
 
 	// Saved without sync: in log, but not on disk.
 	waiting []*raftpb.Entry
@@ -138,13 +142,13 @@ func (l *Log) flush() error {
 		return l.fail(err)
 	}
 	l.waiting, l.stale = nil, false
-	return nil
+	return l.saveProgress()
 }
 
 // fail makes an error permanent. The caller must hold mu.
 func (l *Log) fail(err error) error {
 	if l.failure == nil {
-		l.failure = fmt.Errorf("%w (%s: %w): free space on it or replace it, then start the manager again", ErrFailed, l.dir, err)
+		l.failure = fmt.Errorf("%w (%s: %w)", ErrFailed, l.dir, err)
 	}
 	return l.failure
 }
@@ -266,6 +270,9 @@ func (l *Log) replace(next image, write func(seq uint64, log image) error) error
 	l.log, l.seq, l.write, l.waiting, l.stale = next, seq, 0, nil, false
 	l.recent = recent{limit: l.recent.limit}
 	l.recent.added(next.entries, len(next.entries), false)
+	if err := l.saveProgress(); err != nil {
+		return err
+	}
 	if err := l.closeWAL(); err != nil {
 		return l.fail(err)
 	}
@@ -392,6 +399,13 @@ func (l *Log) Close() error {
 		err = l.flush()
 	}
 	err = errors.Join(err, l.closeWAL())
+	if l.progress != nil {
+		if l.failure == nil {
+			err = errors.Join(err, l.progress.Sync())
+		}
+		err = errors.Join(err, l.progress.Close())
+		l.progress = nil
+	}
 	if l.failure == nil {
 		l.failure = errors.New("the raft log is closed")
 	}

@@ -33,6 +33,9 @@ func Read(cfg Config) (*State, error) {
 	for attempt, before := 0, ""; ; attempt++ {
 		found, err := read(cfg.Dir, keys)
 		if err == nil {
+			err = found.loss
+		}
+		if err == nil {
 			return &State{Member: found.me, HardState: found.hard, Snapshot: found.snapshot, Entries: found.entries}, nil
 		} else if err.Error() == before || attempt == 100 {
 			return nil, err

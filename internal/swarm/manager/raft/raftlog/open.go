@@ -20,10 +20,14 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
 )
 
-// Exists reports whether dir holds a log.
+// Exists reports whether dir holds a log, or has held one whose segments are lost.
 func Exists(dir string) bool {
-	all, err := segments(filepath.Join(dir, walDir))
-	return err == nil && len(all) > 0
+	all, _ := segments(filepath.Join(dir, walDir))
+	if len(all) > 0 {
+		return true
+	}
+	was, _ := readProgress(dir)
+	return was.Last > 0
 }
 
 // Create creates an empty log for a new member, and its key. If there is a log already, the error
@@ -100,7 +104,10 @@ func startOf(meta *raftpb.SnapshotMetadata) *walpb.Snapshot {
 
 // Open opens an existing log and returns its content. It truncates a write that was torn by a power
 // cut, and completes an interrupted key rotation.
-func Open(cfg Config) (*Log, *State, error) {
+func Open(cfg Config) (*Log, *State, error) { return openLog(cfg, false) }
+
+// openLog is Open. With acceptLoss it also opens a log that has lost its end, which the next write makes final.
+func openLog(cfg Config, acceptLoss bool) (*Log, *State, error) {
 	l := &Log{dir: cfg.Dir, store: cfg.Keys, logger: cfg.Logger}
 	if l.logger == nil {
 		l.logger = slog.Default()
@@ -118,8 +125,9 @@ func Open(cfg Config) (*Log, *State, error) {
 	if l.lock, err = lockDir(cfg.Dir); err != nil {
 		return nil, nil, err
 	}
-	state, err := l.open()
-	if err == nil && (len(stored.Pending) > 0 || stored.NeedsRotation) {
+	state, err := l.open(acceptLoss)
+	rotate := len(stored.Pending) > 0 || stored.NeedsRotation
+	if err == nil && rotate && l.loss == nil {
 		err = l.RotateKey()
 	}
 	if err != nil {
@@ -129,10 +137,20 @@ func Open(cfg Config) (*Log, *State, error) {
 	return l, state, nil
 }
 
-func (l *Log) open() (*State, error) {
+func (l *Log) open(acceptLoss bool) (*State, error) {
 	found, err := read(l.dir, l.keys)
 	if err != nil {
 		return nil, err
+	}
+	if found.loss != nil {
+		if !acceptLoss {
+			return nil, found.loss
+		}
+		l.loss, found.hard = found.loss, found.was.restoreVote(covering(found.hard, found.start))
+	}
+	l.progress, err = os.OpenFile(filepath.Join(l.dir, progressFile), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("open the raft log: %w", err)
 	}
 	last := found.segments[len(found.segments)-1]
 	if found.torn {

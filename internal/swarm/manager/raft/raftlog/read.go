@@ -28,12 +28,26 @@ type contents struct {
 	old      []segment // no longer needed
 	end      int64     // end of the valid data in the last segment; a torn write may follow
 	torn     bool
+
+	was  progress // as stored beside the log
+	loss error    // of the kind ErrIncomplete if the log is behind was
 }
 
-// read reads a log without changing it.
+// read reads a log without changing it. The caller must check the field loss.
 func read(dir string, keys keyring) (*contents, error) {
+	was, err := readProgress(dir) // first, because a manager may be writing
+	if err != nil {
+		return nil, err
+	}
 	c, err := readEntries(dir, keys)
-	if err == nil && c.start.GetIndex() > 0 {
+	if err != nil {
+		return nil, err
+	}
+	c.was = was
+	if loss := progressOf(c.segments[0].seq, c.write, c.image).lossSince(was); loss != nil {
+		c.loss = fmt.Errorf("%w (%s: %w)", ErrIncomplete, dir, loss)
+	}
+	if c.start.GetIndex() > 0 {
 		c.snapshot, err = readSnapshot(snapshotPath(filepath.Join(dir, snapDir), c.start), c.start, keys)
 	}
 	return c, err

@@ -16,7 +16,7 @@ import (
 //
 // All entries of the log are kept, even those that may not have reached a majority: the lost leader
 // may have acknowledged them to clients. So an entry that was never acknowledged may take effect,
-// as it may after any timeout.
+// as it may after any timeout. A log that has lost its end is accepted, and String says so.
 type Recovery struct {
 	Report  *Report
 	Removed []*swarmv1.RaftMember // managers that are removed from the cluster
@@ -28,7 +28,7 @@ type Recovery struct {
 // NewRecovery prepares a recovery from the log of a stopped manager. addr is the manager's new
 // address; empty keeps the old one. The log stays locked until Close.
 func NewRecovery(cfg Config, addr string) (*Recovery, error) {
-	log, state, err := Open(cfg)
+	log, state, err := openLog(cfg, true)
 	if err != nil {
 		return nil, err
 	}
@@ -104,6 +104,10 @@ func (r *Recovery) String() string {
 	fmt.Fprintf(&b, "%s\nThis manager (%s) continues as the only manager, with all %d entries of its log.\n", r.Report, r.Report.Me.GetNodeId(), r.Report.Last)
 	if r.Report.Unconfirmed > 0 {
 		fmt.Fprintf(&b, "This includes the last %d, which may not have reached a majority: the lost managers may have acknowledged them to clients.\n", r.Report.Unconfirmed)
+	}
+	if r.log.loss != nil {
+		fmt.Fprintf(&b, "Warning: %v. These changes are lost for good. Prefer another manager, or a newer backup.\n",
+			r.log.loss)
 	}
 	for _, member := range r.Removed {
 		fmt.Fprintf(&b, "%s (%s) is removed from the managers. Do not start it again with its old state.\n", member.GetNodeId(), member.GetAddr())

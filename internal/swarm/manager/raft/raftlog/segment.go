@@ -78,7 +78,7 @@ func (s segment) base() (*walpb.Snapshot, error) {
 // over from a crash.
 func current(dir string) (start *walpb.Snapshot, live, old []segment, err error) {
 	all, err := segments(dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, nil, err
 	}
 	for i := len(all) - 1; i >= 0; i-- {
@@ -92,9 +92,6 @@ func current(dir string) (start *walpb.Snapshot, live, old []segment, err error)
 		if i > 0 && all[i-1].seq != all[i].seq-1 {
 			break
 		}
-	}
-	if len(all) == 0 {
-		return nil, nil, nil, fmt.Errorf("%s holds no log: %w", dir, os.ErrNotExist)
 	}
 	return nil, nil, nil, damaged(dir, errors.New("its first segments are missing"))
 }

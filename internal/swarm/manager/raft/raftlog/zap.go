@@ -66,7 +66,11 @@ func attributes(fields []zapcore.Field) []any {
 // guard converts a panic of etcd's wal, which it uses for some disk errors, to an error.
 func guard(call func() error) (err error) {
 	defer func() {
-		if p := recover(); p != nil {
+		switch p := recover().(type) {
+		case nil:
+		case error:
+			err = fmt.Errorf("etcd's wal: %w", p)
+		default:
 			err = fmt.Errorf("etcd's wal: %v", p)
 		}
 	}()
