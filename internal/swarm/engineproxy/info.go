@@ -16,27 +16,13 @@ import (
 	"github.com/skep/skep/internal/swarm/node"
 )
 
-// ping returns the engine's response with the state of skep's swarm in place of the
-// engine's own.
-func (p *Proxy) ping(w http.ResponseWriter, r *http.Request) error {
-	if p.servesAllEngines() {
-		p.awaitEngines(r)
-	}
-	resp, err := p.askOwn(p.engine.outgoing(r))
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	resp.Header.Set("Swarm", p.swarm.Status())
-	rawstream.Relay(w, resp)
-	return nil
-}
-
 // info returns the engine's response with skep's swarm in place of the engine's own. On a
 // node of a swarm whose engine is unavailable, it returns the swarm's part only: clients
 // need it to list nodes or to unlock a manager.
 func (p *Proxy) info(w http.ResponseWriter, r *http.Request) error {
-	err := p.edit(w, r, p.askOwn, func(body []byte) ([]byte, error) {
+	ask, stop := p.askOwnUnlessFrozen(r.Context())
+	defer stop()
+	err := p.edit(w, r, ask, func(body []byte) ([]byte, error) {
 		info, err := rawjson.ParseObject(body)
 		if err != nil {
 			return nil, err
@@ -62,9 +48,8 @@ func (p *Proxy) info(w http.ResponseWriter, r *http.Request) error {
 	if node.State(ours.LocalNodeState) == node.Inactive {
 		return err
 	}
-	return dockerapi.WriteJSON(w, http.StatusOK, map[string]any{
-		"OSType": "linux", "Swarm": ours, "Warnings": append([]string{"WARNING: " + away.Error()}, ours.Warnings...),
-	})
+	warnings := slices.Concat([]string{"WARNING: " + away.Error()}, ours.Warnings, p.warnings())
+	return dockerapi.WriteJSON(w, http.StatusOK, map[string]any{"OSType": "linux", "Swarm": ours, "Warnings": warnings})
 }
 
 // engineSwarmWarning returns a warning if the engine itself is in another swarm. After a takeover, it is

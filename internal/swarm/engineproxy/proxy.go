@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
@@ -59,8 +60,9 @@ type Proxy struct {
 	examiner   Doctor
 	volumes    http.Handler
 	auditLog   *audit.Log
-	handler    http.Handler // all routes, with middleware
-	routes     http.Handler // the swarm's routes only
+	lastPing   atomic.Pointer[http.Header] // of the engine's last response to a ping; nil before
+	handler    http.Handler                // all routes, with middleware
+	routes     http.Handler                // the swarm's routes only
 }
 
 // New returns a Proxy. Its Run method must run for clients to receive swarm events.

@@ -97,6 +97,8 @@ func (g *registries) lookUp(ctx context.Context, image, stored string) (body []b
 }
 
 func (g *registries) askEngine(ctx context.Context, image, auth string) ([]byte, error) {
+	ctx, stop := g.engine.whileResponsive(ctx)
+	defer stop()
 	to := url.URL{Scheme: "http", Host: "engine", Path: "/distribution/" + image + "/json"}
 	out, err := http.NewRequestWithContext(ctx, http.MethodGet, to.String(), http.NoBody)
 	if err != nil {

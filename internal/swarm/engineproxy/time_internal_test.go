@@ -11,11 +11,18 @@ import (
 	"testing/synctest"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/swarmapi"
 )
+
+// inactiveNode is a node in no swarm.
+type inactiveNode struct{ swarmapi.Node }
+
+func (inactiveNode) Local() node.Local { return node.Local{State: node.Inactive} }
 
 func TestProxy_reportsHangingEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, err := New(Config{Engine: "unix:///engine.sock", Options: dockerapi.Options{Server: "skep"}})
+		f, err := New(Config{Engine: "unix:///engine.sock", Node: inactiveNode{}, Options: dockerapi.Options{Server: "skep"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -26,7 +33,7 @@ func TestProxy_reportsHangingEngine(t *testing.T) {
 		}
 		w := httptest.NewRecorder()
 		f.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/info", nil))
-		if w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "the engine at unix:///engine.sock did not respond") {
+		if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "engine.sock does not respond") {
 			t.Errorf("got %d %s", w.Code, w.Body)
 		}
 	})

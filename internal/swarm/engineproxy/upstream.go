@@ -92,13 +92,16 @@ func (u *upstream) recordVersion(resp *http.Response) {
 }
 
 // unavailableError is returned if no connection to the engine could be opened, so the request
-// was not sent.
+// was not sent, or if the engine is frozen and the request changes nothing.
 type unavailableError struct {
 	address engine.Address
 	cause   error
 }
 
 func (e *unavailableError) Error() string {
+	if errors.Is(e.cause, errFrozen) {
+		return fmt.Sprintf("the engine at %s does not respond. If that lasts, restart it", e.address)
+	}
 	return fmt.Sprintf("the engine at %s cannot be reached: %v. Start it, or set its address with --engine", e.address, e.cause)
 }
 func (*unavailableError) Unwrap() error { return errdefs.ErrUnavailable }
@@ -156,6 +159,9 @@ func (u *upstream) ask(out *http.Request) (*http.Response, error) {
 func (u *upstream) explain(ctx context.Context, err error) error {
 	if away, ok := errors.AsType[*unavailableError](err); ok {
 		return away
+	}
+	if frozen, ok := errors.AsType[*unavailableError](context.Cause(ctx)); ok {
+		return frozen
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()

@@ -3,13 +3,19 @@ package engineproxy
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/system"
+
 	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/lib/version"
 )
 
 // Clients request the API version once and then keep using it. Managers advertise the
@@ -70,13 +76,18 @@ func (p *Proxy) setVersion(resp *http.Response) {
 	}
 }
 
-// version handles GET /version, from which some clients read the API version.
+// version handles GET /version, from which some clients read the API version. A manager responds
+// without its engine if that is unavailable.
 func (p *Proxy) version(w http.ResponseWriter, r *http.Request) error {
-	if !p.servesAllEngines() {
-		return p.forwardToEngine(w, r)
+	if p.servesAllEngines() {
+		p.awaitEngines(r)
 	}
-	p.awaitEngines(r)
-	return p.edit(w, r, p.askOwn, func(body []byte) ([]byte, error) {
+	ask, stop := p.askOwnUnlessFrozen(r.Context())
+	defer stop()
+	err := p.edit(w, r, ask, func(body []byte) ([]byte, error) {
+		if !p.servesAllEngines() {
+			return body, nil
+		}
 		answer, err := rawjson.ParseObject(body)
 		if err != nil {
 			return nil, err
@@ -101,6 +112,16 @@ func (p *Proxy) version(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 		return append(answer.Bytes(), '\n'), nil
+	})
+	away, ok := errors.AsType[*unavailableError](err)
+	if !ok || !p.swarm.Manages() {
+		return err
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, system.VersionResponse{
+		APIVersion: p.apiVersion().String(), MinAPIVersion: apiversion.Min.String(), Os: "linux", Arch: runtime.GOARCH,
+		Components: []system.ComponentVersion{{
+			Name: "skep", Version: version.Version, Details: map[string]string{"Error": away.Error()},
+		}},
 	})
 }
 
