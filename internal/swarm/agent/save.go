@@ -14,7 +14,7 @@ const saveInterval = time.Second
 
 // queueSave queues a task to be written to the task database. w.mu is held.
 func (w *worker) queueSave(c *taskState) {
-	if w.db == nil {
+	if w.dir == "" {
 		return
 	}
 	if !c.savePending {
@@ -45,11 +45,24 @@ func (w *worker) runSaver(ctx context.Context) {
 }
 
 func (w *worker) save() error {
+	if w.db == nil {
+		db, err := openTaskDB(w.dir, w.log)
+		if err != nil {
+			w.saveWake.Notify()
+			return err
+		}
+		w.db = db
+	}
 	node, changed, entries := w.takeSaves()
 	if node == nil && len(entries) == 0 {
 		return nil
 	}
-	err := w.db.write(node, entries)
+	// Tasks that restore has not taken are from before a late opening. The current ones are written after them.
+	var outdated []taskRecord
+	for _, t := range w.db.tasks {
+		outdated = append(outdated, taskRecord{id: t.GetId(), removed: true})
+	}
+	err := w.db.write(node, append(outdated, entries...))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil {
@@ -59,6 +72,7 @@ func (w *worker) save() error {
 		w.saveWake.Notify()
 		return err
 	}
+	w.db.tasks = nil
 	if node != nil {
 		w.savedNode = node
 	}

@@ -19,7 +19,8 @@ import (
 type worker struct {
 	exec executor.Executor
 	log  *slog.Logger
-	db   *taskDB // nil if nothing is stored
+	dir  string  // of the task database; "" if nothing is stored
+	db   *taskDB // nil until the disk has allowed to open it; used only by open and save
 
 	ctx          context.Context // canceled when the agent ends; set by open
 	runningSteps sync.WaitGroup  // all steps that are running
@@ -80,12 +81,12 @@ func newWorker(cfg Config) *worker {
 // open loads the tasks of the node's previous agent, and starts the worker's goroutines. close
 // must be called once ctx is canceled; it returns when they have ended.
 func (w *worker) open(ctx context.Context, dir string) (close func(), err error) {
-	w.ctx = ctx
+	w.ctx, w.dir = ctx, dir
 	if dir != "" {
 		w.db, err = openTaskDB(dir, w.log)
 		switch {
 		case isDiskError(err): // running containers without a database is better than not running them
-			w.log.Error("cannot write the task database; continuing without it. After a restart, skep does not know its tasks until it reaches a manager. Repair the disk and restart skep", "err", err)
+			w.log.Error("cannot open the task database; tasks run without it until the disk works again", "err", err)
 		case err != nil:
 			return nil, err
 		default:
@@ -94,7 +95,7 @@ func (w *worker) open(ctx context.Context, dir string) (close func(), err error)
 	}
 	var goroutines sync.WaitGroup
 	goroutines.Go(func() { w.setUpExecutor(ctx) })
-	if w.db != nil {
+	if dir != "" {
 		goroutines.Go(func() { w.runSaver(ctx) })
 	}
 	return func() {

@@ -46,6 +46,9 @@ func managerClient[C any](n *Node, newClient func(grpc.ClientConnInterface) C) (
 
 // managerConn returns the connection to this node's manager, or why none serves requests.
 func (n *Node) managerConn() (*grpc.ClientConn, error) {
+	if err := n.leaderlessByExpiry(); err != nil {
+		return nil, err
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	m := n.member
@@ -56,6 +59,8 @@ func (n *Node) managerConn() (*grpc.ClientConn, error) {
 		return nil, ErrNoSwarm
 	case m.client != nil:
 		return m.client, nil
+	case m.managerErr != nil:
+		return nil, m.managerErr
 	case m.identity == nil || m.identity.Subject().Role == swarmv1.NodeRole_MANAGER:
 		return nil, ErrNotReady
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,7 +41,7 @@ func TestLoad_refusesAWorkersExpiredCertificate(t *testing.T) {
 	if _, err := n.Control(t.Context()); !errors.Is(err, ErrExpired) {
 		t.Errorf("Control with an expired certificate: got error %v, want ErrExpired", err)
 	}
-	if l := n.Local(); l.State != Failed || l.Error != ErrExpired.Error() {
+	if l := n.Local(); l.State != Failed || !strings.HasPrefix(l.Error, "Swarm certificates have expired.") {
 		t.Errorf("local state is %+v, want state Failed with the error ErrExpired", l)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 )
 
 // Leave removes the node from its swarm and deletes the swarm's local state. On managers it fails
@@ -33,8 +35,9 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 			return err
 		}
 	}
-	if m != nil {
-		m.leaveQuorum(ctx)
+	stays := n.countsInQuorum()
+	if m != nil && m.leaveQuorum(ctx) {
+		stays = false
 	}
 	if set == nil {
 		set = &settings{}
@@ -42,7 +45,24 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	if _, err := n.folder.saveStep(set, leaving); err != nil {
 		return err
 	}
+	if stays {
+		n.problems.replace(leaveSource, finding.Finding{
+			Check: finding.Quorum,
+			Cause: "This node has left its swarm, but could not tell the other managers, which may still count it.",
+			Remedy: "If docker node ls lists it there, run docker node demote and docker node rm for it. If they " +
+				"have no leader without it, run docker swarm init --force-new-cluster on one of them first.",
+		})
+	}
 	return n.resetMembership()
+}
+
+// countsInQuorum reports whether this node is one of several managers, also if its manager is locked or stopped.
+func (n *Node) countsInQuorum() bool {
+	if it := n.runningManager(); it != nil {
+		return len(it.Members()) > 1
+	}
+	known, _ := n.folder.remotes() // without the list, no other manager is known
+	return len(known) > 1 && raftlog.Exists(n.folder.path(raftFolder))
 }
 
 // checkLeave returns the warnings that engines give to managers, which should be demoted first.
@@ -76,13 +96,13 @@ func (m *membership) checkLeave() error {
 const demoteRetryDelay = 500 * time.Millisecond
 
 // leaveQuorum has the other managers remove this one from the quorum, if they can. Otherwise they
-// would keep counting it. A forced leave goes on without it.
-func (m *membership) leaveQuorum(ctx context.Context) {
+// would keep counting it. A forced leave goes on without it. It reports whether they have.
+func (m *membership) leaveQuorum(ctx context.Context) bool {
 	m.node.mu.Lock()
 	it, client := m.manager, m.client
 	m.node.mu.Unlock()
-	if it == nil || len(it.Members()) < 2 {
-		return
+	if it == nil || len(it.Members()) < 2 || m.node.leaderlessByExpiry() != nil {
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.node.cfg.JoinTimeout/2)
 	defer cancel()
@@ -97,8 +117,9 @@ func (m *membership) leaveQuorum(ctx context.Context) {
 		err = m.node.waitUntil(ctx, func() bool { return m.ownManager() == nil })
 	}
 	if err != nil {
-		m.log.Warn("this manager is still part of the quorum: demote and remove its node on another manager", "err", err)
+		m.log.Warn("cannot leave the quorum", "err", err)
 	}
+	return err == nil
 }
 
 // demoteSelf sets the desired role of this node to worker.

@@ -55,7 +55,7 @@ func (n *Node) Local() Local {
 	l.NodeID, l.SwarmID = subject.NodeID, subject.ClusterID
 	shown, err := n.state.shown(n.err, subject.Role)
 	if err == nil && identity != nil && n.expired(identity) {
-		err = ErrExpired
+		err = expiredError{ownExpiry(identity)}
 	}
 	l.State = shown
 	if err != nil {

@@ -23,9 +23,11 @@ const (
 // manage runs a manager whenever this node's role is manager. It returns when ctx is done.
 func (m *membership) manage(ctx context.Context) {
 	pause := backoff.Backoff{Min: minManagerBackoff, Max: maxManagerBackoff}
+	defer m.node.problems.replace(managerSource)
 	for ctx.Err() == nil {
 		changed := m.identity.Changed()
 		if !m.isManager() {
+			m.clearManagerError()
 			if err := m.removeManagerState(); err != nil {
 				m.log.Error("cannot remove the state of the former manager", "err", err)
 			}
@@ -55,13 +57,6 @@ func (m *membership) manage(ctx context.Context) {
 				m.log.Error("cannot remove the state of this manager", "err", err)
 			}
 			continue
-		case errors.Is(err, manager.ErrDisk), errors.Is(err, manager.ErrInconsistent):
-			// Permanent: the log must not be read again before an operator has looked at it.
-			err = fmt.Errorf("this node's manager has stopped and needs a restart of skep: %w", err)
-			m.log.Error("manager failed permanently", "err", err)
-			m.node.fail(err)
-			<-ctx.Done()
-			return
 		}
 		refused := errors.Is(err, manager.ErrManagedByDocker) && m.isUserWaiting()
 		if refused {
@@ -76,9 +71,7 @@ func (m *membership) manage(ctx context.Context) {
 			pause.Reset()
 		}
 		next := pause.Next()
-		m.log.Warn("manager failed; restarting", "err", err, "in", next)
-		m.node.setRetryError(err)
-		_ = backoff.Sleep(ctx, next)
+		m.node.runWhile(ctx, m.isManager, func(ctx context.Context) { m.awaitRestart(ctx, err, next) })
 	}
 }
 
@@ -198,7 +191,7 @@ func (m *membership) saveKnownManagers(managers map[string]*swarmv1.ManagerStatu
 func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *manager.Manager) {
 	select {
 	case <-mgr.Ready():
-		m.node.setRetryError(nil)
+		m.clearManagerError()
 		m.saveObservedAddress(mgr)
 		m.setManager(mgr)
 	case <-ctx.Done():

@@ -47,6 +47,7 @@ type membership struct {
 	client      *grpc.ClientConn  // connected to manager
 	userWaiting bool              // a request waits for the move to active, and gets the error instead of a retry
 	removed     bool              // the manager was removed from the quorum, and not promoted since
+	managerErr  error             // why the manager has stopped, if its log is the cause
 	skipOwn     bool              // the last connection to the own manager failed: try another one next
 }
 
@@ -62,6 +63,7 @@ func (n *Node) start(set *settings, files *ca.Files, identity *ca.Identity, foun
 	if identity == nil {
 		first = enrolling
 	}
+	n.problems.replace(leaveSource)
 	n.mu.Lock()
 	n.member, n.settings = m, set
 	n.moveTo(first, nil)
@@ -265,19 +267,26 @@ func (m *membership) persistRemotes(ctx context.Context) {
 	var written []*swarmv1.Peer
 	for {
 		changed := m.remotes.Changed()
+		var retry <-chan time.Time
 		if now := m.remotes.List(); len(now) > 0 && !samePeers(now, written) {
 			if m.saveRemotes(now) {
 				written = now
+			} else {
+				retry = time.After(saveRetryDelay)
 			}
 			m.node.changed.Notify()
 		}
 		select {
 		case <-changed:
+		case <-retry:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
+
+// saveRetryDelay is the delay between attempts to save the known managers, such as on a full disk.
+const saveRetryDelay = 30 * time.Second
 
 // saveRemotes saves the known managers and reports whether it succeeded. It logs the error.
 func (m *membership) saveRemotes(all []*swarmv1.Peer) bool {

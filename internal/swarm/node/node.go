@@ -15,6 +15,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/diskspace"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
@@ -81,11 +82,12 @@ type Components struct {
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous
 // state, and fail after Run has ended.
 type Node struct {
-	cfg    Config
-	log    *slog.Logger
-	folder folder
-	ifaces ifaces
-	now    func() time.Time
+	cfg       Config
+	log       *slog.Logger
+	folder    folder
+	ifaces    ifaces
+	now       func() time.Time
+	freeSpace func(dir string) (int64, error)
 
 	operation chan struct{} // semaphore: one operation at a time
 	loaded    chan struct{} // closed by Run when the previous state is loaded
@@ -95,7 +97,8 @@ type Node struct {
 	runCtx     context.Context
 	components Components
 
-	changed wake.Broadcast // see Changed
+	changed  wake.Broadcast // see Changed
+	problems problems
 
 	mu       sync.Mutex  // guards the fields below, and those of member that say so
 	state    state       // changed only by moveTo
@@ -111,7 +114,7 @@ func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,
 		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
-		state: inactive,
+		state: inactive, freeSpace: diskspace.Free, problems: problems{set: cfg.Findings, log: cfg.Logger},
 	}
 }
 
@@ -133,6 +136,11 @@ func (n *Node) Run(ctx context.Context, components Components) error {
 		return err
 	}
 	close(n.loaded)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	if !n.cfg.Ephemeral {
+		watching.Go(func() { n.watchHealth(ctx) })
+	}
 	if n.cfg.Join != nil {
 		n.joinAtStart(ctx)
 	}
@@ -266,7 +274,7 @@ func (n *Node) load(set *settings, kek []byte) (*ca.Files, *ca.Identity, error) 
 	}
 	// A manager can renew its own expired certificate once it leads.
 	if n.expired(identity) && !raftlog.Exists(n.folder.path(raftFolder)) {
-		return nil, nil, ErrExpired
+		return nil, nil, expiredError{ownExpiry(identity)}
 	}
 	return files, identity, nil
 }

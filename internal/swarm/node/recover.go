@@ -55,6 +55,9 @@ func (r *Recovery) prepare(unlockKey, advertise string) error {
 		r.set = &now
 	}
 	r.plan, err = raftlog.NewRecovery(raftlog.Config{Dir: r.folder.path(raftFolder), Keys: files}, reachableAddr(r.set.Advertise))
+	if errors.Is(err, raftlog.ErrDamaged) {
+		return fmt.Errorf("%w: recover on another manager, or move %s away and use skep restore", err, r.folder)
+	}
 	return err
 }
 

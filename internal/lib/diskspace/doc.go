@@ -1,0 +1,2 @@
+// Package diskspace measures the free space of file systems.
+package diskspace
