@@ -14,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/diskspace"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
@@ -81,11 +82,12 @@ type Components struct {
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous
 // state, and fail after Run has ended.
 type Node struct {
-	cfg    Config
-	log    *slog.Logger
-	folder folder
-	ifaces ifaces
-	now    func() time.Time
+	cfg       Config
+	log       *slog.Logger
+	folder    folder
+	ifaces    ifaces
+	now       func() time.Time
+	freeSpace func(dir string) (int64, error)
 	// instance is a random ID of this process. Unlike all that is on disk, a clone does not share it.
 	instance string
 
@@ -97,7 +99,8 @@ type Node struct {
 	runCtx     context.Context
 	components Components
 
-	changed wake.Broadcast // see Changed
+	changed  wake.Broadcast // see Changed
+	problems problems
 
 	mu       sync.Mutex  // guards the fields below, and those of member that say so
 	state    state       // changed only by moveTo
@@ -113,7 +116,8 @@ func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,
 		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
-		state: inactive, instance: randomid.New(),
+		state: inactive, instance: randomid.New(), freeSpace: diskspace.Free,
+		problems: problems{set: cfg.Findings, log: cfg.Logger},
 	}
 }
 
@@ -135,6 +139,11 @@ func (n *Node) Run(ctx context.Context, components Components) error {
 		return err
 	}
 	close(n.loaded)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	if !n.cfg.Ephemeral {
+		watching.Go(func() { n.watchHealth(ctx) })
+	}
 	if n.cfg.Join != nil {
 		n.joinAtStart(ctx)
 	}
@@ -251,7 +260,7 @@ func (n *Node) load(set *settings, kek []byte) (*ca.Files, *ca.Identity, error) 
 	}
 	// A manager can renew its own expired certificate once it leads.
 	if n.expired(identity) && !raftlog.Exists(n.folder.path(raftFolder)) {
-		return nil, nil, ErrExpired
+		return nil, nil, expiredError{ownExpiry(identity)}
 	}
 	return files, identity, nil
 }
