@@ -12,6 +12,7 @@ description: |
 license: Apache-2.0
 recommends:
   - docker.io | docker-ce | moby-engine
+  - nftables # a purge removes skep's tables with it
 overrides:
   rpm:
     recommends:

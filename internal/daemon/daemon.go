@@ -212,7 +212,7 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 	}
 	plane, err := network.New(network.Config{
 		Dir: filepath.Join(cfg.Node.Dir, "network"), RunDir: filepath.Join(cfg.RunDir, "network"),
-		Ports: ports, Logger: cfg.Logger,
+		Ports: ports, Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if err != nil {
 		cfg.Logger.Warn("overlay networks are disabled on this node", "err", err)

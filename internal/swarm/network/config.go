@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/finding"
 )
 
 // Config configures a DataPlane. Logger may be nil.
@@ -18,8 +19,10 @@ type Config struct {
 	// /run/docker/plugins.
 	Plugins string
 	// Ports manages the ports that the swarm publishes on this node.
-	Ports  Ports
-	Logger *slog.Logger
+	Ports Ports
+	// Findings gets the problems of this node's networks; nil discards them.
+	Findings *finding.Set
+	Logger   *slog.Logger
 }
 
 // Ports manages the published ports of this node. ingress.Ingress implements it.

@@ -80,7 +80,6 @@ type DataPlane struct {
 func New(cfg Config) (_ *DataPlane, err error) {
 	p := &DataPlane{
 		cfg: cfg, log: cfg.Logger, remoteTasks: map[string]bool{}, portKnown: make(chan struct{}), firstSync: make(chan struct{}), networks: map[string]*networkView{}, containers: map[string]*container{},
-		portRules: portRules{needed: make(chan struct{})},
 	}
 	p.log = cmp.Or(p.log, slog.New(slog.DiscardHandler))
 	p.cfg.Plugins = cmp.Or(cfg.Plugins, "/run/docker/plugins")
@@ -134,6 +133,9 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	p.background.Go(p.watchFirewall)
 	p.background.Go(func() {
 		for backoff.Sleep(p.ctx, repairInterval) == nil {
+			if err := p.driver.RepairRoutes(); err != nil {
+				p.log.Error("cannot repair the routes to other nodes in the ingress network", "err", err)
+			}
 			if err := p.encryption.repair(); err != nil {
 				p.log.Error("cannot repair the encrypted tunnels to other nodes", "err", err)
 			}
@@ -178,6 +180,7 @@ func (p *DataPlane) Follow(ctx context.Context, m Member) {
 	if err := p.driver.SetTunnels(m.Address, netip.IPv6Unspecified()); err != nil {
 		p.log.Error("cannot set up tunnels; containers do not reach other nodes", "err", err)
 	}
+	p.resumePortRules()
 	p.addresses.setConnect(m.Connect) // from now on containers can attach
 	networkclient.New(networkclient.Config{Connect: m.Connect, Apply: p.applyState, Current: p.onSynced, Heard: p.onMessage, Path: filepath.Join(p.cfg.RunDir, membersFile), Logger: p.log}).Run(ctx)
 }
@@ -226,6 +229,7 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 				p.log.Error("cannot join the ingress network", "err", err)
 			}
 			p.ingressErr = err
+			p.reportIngress(err)
 			p.setRemoteTasks(n)
 		case n == nil && id == p.ingressID:
 			p.leaveIngress()

@@ -122,6 +122,40 @@ func (s *encryption) repair() error {
 	return s.setPeersLocked()
 }
 
+// repairGuard restores the rules that drop unencrypted packets, and reports whether they were damaged.
+func (s *encryption) repairGuard() (damaged bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.link == nil {
+		return false, nil
+	}
+	here, err := netns.Get()
+	if err != nil {
+		return false, err
+	}
+	defer here.Close()
+	if guarded, err := wireguard.Guarded(here); guarded || err != nil {
+		return false, err
+	}
+	return true, wireguard.Guard(here, wireguardInterface, s.vxlanPort)
+}
+
+// remove removes the interface and the rules. No VXLAN of an encrypted network may be left.
+func (s *encryption) remove() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	here, err := netns.Get()
+	if err != nil {
+		return err
+	}
+	defer here.Close()
+	if s.link != nil {
+		err = s.link.Remove()
+	}
+	s.link, s.peers = nil, nil
+	return errors.Join(err, wireguard.Unguard(here))
+}
+
 func (s *encryption) setPeersLocked() error {
 	peers := s.peers
 	if s.link == nil && len(peers) == 0 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,7 +22,9 @@ func (p *DataPlane) Leave() {
 	all := slices.Collect(maps.Values(p.containers))
 	p.mu.Unlock()
 	p.addresses.setConnect(nil)
-	p.encryption.close()
+	if err := errors.Join(p.removeTunnels(), p.removePortRules()); err != nil {
+		p.log.Warn("cannot remove all tunnels and firewall rules; they go with the next reboot", "err", err)
+	}
 	if err := p.encryption.renewKey(); err != nil {
 		p.log.Warn("cannot replace the key of encrypted networks; this node keeps its key", "err", err)
 	}
@@ -40,6 +43,16 @@ func (p *DataPlane) Leave() {
 	}
 }
 
+// removeTunnels removes the tunnels to other nodes. The rules of encrypted networks go last: without them,
+// their tunnels would accept unencrypted packets.
+func (p *DataPlane) removeTunnels() error {
+	if err := p.driver.SetTunnels(netip.Addr{}, netip.Addr{}); err != nil {
+		p.encryption.close()
+		return err
+	}
+	return p.encryption.remove()
+}
+
 // removeServices removes all services from the container's load balancer.
 func (c *container) removeServices() error {
 	c.rulesMu.Lock()
@@ -53,6 +66,7 @@ func (c *container) removeServices() error {
 // leaveIngress limits published ports to the tasks of this node.
 func (p *DataPlane) leaveIngress() {
 	p.ingressID = ""
+	p.reportIngress(nil)
 	for id := range p.remoteTasks {
 		p.cfg.Ports.RemoveTask(id)
 		delete(p.remoteTasks, id)

@@ -18,13 +18,11 @@ import (
 
 // portRules is the state of the kernel's rules for published ports.
 type portRules struct {
-	needed chan struct{} // closed when a port is published, or an earlier process has published some
-	once   sync.Once     // closes needed
-
 	mu    sync.Mutex                  // held while the kernel's rules change; guards all below
 	table *loadbalancer.PortForwarder // nil before it is needed
 	ports map[loadbalancer.Port]loadbalancer.PortTargets
 	err   error // why the kernel does not forward them; nil if it does
+	left  bool  // this node has left its swarm, and has no rules
 }
 
 // ForwardPorts sets the targets of published ports in the kernel. It is for ingress.Config.
@@ -52,6 +50,9 @@ func targets(all []ingress.Target) []loadbalancer.Target {
 // is held.
 func (p *DataPlane) setPortRules() {
 	g := &p.portRules
+	if g.left {
+		return
+	}
 	err := p.openPortRules(len(g.ports) > 0 || p.hasStoredPortRules())
 	if err == nil && g.table != nil {
 		ports := g.ports
@@ -95,7 +96,6 @@ func (p *DataPlane) openPortRules(needed bool) error {
 	if p.portRules.table != nil || !needed {
 		return nil
 	}
-	p.portRules.once.Do(func() { close(p.portRules.needed) })
 	here, err := netns.Get()
 	if err != nil {
 		return err
@@ -113,30 +113,49 @@ func (p *DataPlane) openPortRules(needed bool) error {
 	return err
 }
 
-// watchFirewall restores the firewall rules for published ports whenever the engine or another
-// program changes them. It starts when there are published ports, and ends with the DataPlane.
-func (p *DataPlane) watchFirewall() {
-	if p.hasStoredPortRules() { // the engine may have started while skep did not run
-		p.portRules.once.Do(func() { close(p.portRules.needed) })
+// repairPortRules restores the table and the firewall rule for published ports, and reports whether one
+// of them was damaged.
+func (p *DataPlane) repairPortRules(ctx context.Context) (repaired bool, err error) {
+	g := &p.portRules
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.left || !p.hasStoredPortRules() {
+		return false, nil
 	}
-	select {
-	case <-p.portRules.needed:
-	case <-p.ctx.Done():
-		return
+	repaired, err = firewall.Admit(ctx)
+	if g.table != nil {
+		damaged, failed := g.table.Verify()
+		repaired, err = repaired || damaged, errors.Join(err, failed)
 	}
-	err := firewall.Watch(p.ctx, func() (repaired bool) {
-		p.portRules.mu.Lock()
-		defer p.portRules.mu.Unlock()
-		repaired, err := firewall.Admit(p.ctx)
-		if err != nil && p.ctx.Err() == nil {
-			p.log.Error("cannot admit published ports through the firewall; other machines may not reach them", "err", err)
-		}
-		if p.portRules.ports != nil { // nil until they are known
-			p.setPortRules()
-		}
-		return repaired
-	})
-	if err != nil {
-		p.log.Error("cannot watch the firewall; other machines may not reach published ports after a restart of the engine", "err", err)
+	if g.ports != nil { // nil until they are known
+		p.setPortRules()
+	}
+	return repaired, errors.Join(err, g.err)
+}
+
+// removePortRules removes the table and the firewall rule, until resumePortRules is called.
+func (p *DataPlane) removePortRules() error {
+	g := &p.portRules
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.left, g.err = true, nil
+	if !p.hasStoredPortRules() {
+		return nil
+	}
+	if err := p.openPortRules(true); err != nil {
+		return err
+	}
+	err := errors.Join(g.table.Remove(), g.table.Close(), firewall.Revoke(context.Background()))
+	g.table = nil
+	return errors.Join(err, os.Remove(filepath.Join(p.cfg.RunDir, gateFile)))
+}
+
+// resumePortRules lets the kernel forward published ports again, after removePortRules.
+func (p *DataPlane) resumePortRules() {
+	p.portRules.mu.Lock()
+	defer p.portRules.mu.Unlock()
+	if p.portRules.left {
+		p.portRules.left = false
+		p.setPortRules()
 	}
 }

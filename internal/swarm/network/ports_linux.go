@@ -12,6 +12,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -37,6 +38,19 @@ func (p *DataPlane) joinIngress(id string, n *networkclient.Network) error {
 		p.cfg.Ports.SetInside(own)
 	}
 	return nil
+}
+
+// reportIngress posts the result of joinIngress as a finding.
+func (p *DataPlane) reportIngress(err error) {
+	if err == nil {
+		p.cfg.Findings.Replace("ingress")
+		return
+	}
+	p.cfg.Findings.Replace("ingress", finding.Finding{
+		Check:  finding.Network,
+		Cause:  fmt.Sprintf("This node cannot join the ingress network: %v.", err),
+		Remedy: "Remove the cause, and restart skep on this node.",
+	})
 }
 
 // setRemoteTasks makes published ports forward to tasks on other nodes.

@@ -80,6 +80,8 @@ var inSwarm = map[string][]string{
 	"network":                  {"agent/ingress", "network/..."},
 	"network/driver":           {"network/wireguard"},
 	"network/firewall":         {"network/loadbalancer"},
+	"network/loadbalancer":     {"network/nftrules"},
+	"network/wireguard":        {"network/nftrules"},
 	"network/networkclient":    {"rpc"},
 	"node":                     {"agent", "agent/executor", "ca", "ca/enroll", "manager", "manager/...", "node/...", "rpc", "rpc/...", "runoptions"},
 	"node/dockerstate":         {"ca", "manager/raft/raftkeys", "manager/store"},

@@ -212,7 +212,26 @@ func (d *Driver) SetIngress(n Network, own netip.Prefix) error {
 	if err := d.build(&n); err != nil {
 		return err
 	}
-	return d.kernel.joinHost(&n, own)
+	if err := d.kernel.joinHost(&n, own); err != nil {
+		return err
+	}
+	return d.routeIngress()
+}
+
+// RepairRoutes restores the routes to other nodes in the ingress network.
+func (d *Driver) RepairRoutes() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.routeIngress()
+}
+
+// routeIngress sets the routes to other nodes in the ingress network. Until its neighbors are known, those
+// of an earlier process stay. d.mu is held.
+func (d *Driver) routeIngress() error {
+	if d.closed || d.ingress == nil || d.neighbours[d.ingress.ID] == nil {
+		return nil
+	}
+	return d.kernel.routeHost(d.neighbours[d.ingress.ID])
 }
 
 // LeaveIngress disconnects this machine from the ingress network.
@@ -354,9 +373,14 @@ func (d *Driver) SetNeighbours(network string, all map[netip.Addr]Neighbour) err
 		d.neighbours[network] = all
 	}
 	for _, n := range d.all() {
-		if n.ID == network {
-			return d.kernel.setNeighbours(n, all)
+		if n.ID != network {
+			continue
 		}
+		err := d.kernel.setNeighbours(n, all)
+		if n == d.ingress {
+			err = errors.Join(err, d.routeIngress())
+		}
+		return err
 	}
 	return nil
 }

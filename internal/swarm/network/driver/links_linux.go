@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/vishvananda/netlink"
@@ -19,6 +20,7 @@ const (
 	// The size of VXLAN's encapsulation, with an outer header of IPv4 and of IPv6.
 	overhead4, overhead6 = 50, 70
 	minMTU, maxMTU       = 576, 65535
+	minMTU6              = 1280
 	defaultMTU           = 1500
 )
 
@@ -164,6 +166,10 @@ func (w *links) mtu(n *Network, local netip.Addr) int {
 	if n.MTU != 0 {
 		return n.MTU
 	}
+	if slices.ContainsFunc(n.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() }) {
+		// Linux switches IPv6 off on smaller interfaces. The outer packets are fragmented instead.
+		return max(w.mtu(&Network{Sealed: n.Sealed}, local), minMTU6)
+	}
 	if n.Sealed { // encrypted packets take the same path as unencrypted ones, and are larger
 		return wireguard.InnerMTU(w.mtu(&Network{}, w.plain) + w.overhead(w.plain))
 	}
@@ -305,70 +311,6 @@ func (w *links) addVeth(n *Network, name, portName string, addresses []netip.Add
 			_ = w.host.LinkDel(made)
 		}
 		return fmt.Errorf("connect an interface: %w", err)
-	}
-	return nil
-}
-
-// joinHost connects this machine itself to a network.
-func (w *links) joinHost(n *Network, own netip.Prefix) error {
-	link, err := find(w.host, HostInterface)
-	if err != nil {
-		return err
-	}
-	addr := &netlink.Addr{IPNet: &net.IPNet{IP: own.Addr().AsSlice(), Mask: net.CIDRMask(own.Bits(), own.Addr().BitLen())}}
-	if link != nil {
-		has, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(link, netlink.FAMILY_V4) })
-		if err != nil {
-			return err
-		}
-		bridge, _ := find(w.inner, bridgeName(n.VNI))
-		port, _ := find(w.inner, hostPort)
-		if len(has) == 1 && has[0].IPNet.String() == addr.IPNet.String() && bridge != nil && port != nil && port.Attrs().MasterIndex == bridge.Attrs().Index {
-			return nil
-		}
-		if err := w.host.LinkDel(link); err != nil {
-			return fmt.Errorf("replace %s: %w", HostInterface, err)
-		}
-	}
-	if err := w.checkRoutes(own); err != nil {
-		return err
-	}
-	if err := w.addVeth(n, HostInterface, hostPort, []netip.Addr{own.Addr()}); err != nil {
-		return err
-	}
-	if link, err = w.host.LinkByName(HostInterface); err != nil {
-		return err
-	}
-	mac := MACOf([]netip.Addr{own.Addr()})
-	return errors.Join(w.host.LinkSetHardwareAddr(link, mac[:]), w.host.AddrAdd(link, addr), w.host.LinkSetUp(link))
-}
-
-// leaveHost disconnects this machine from its network.
-func (w *links) leaveHost() error {
-	link, err := find(w.host, HostInterface)
-	if err != nil || link == nil {
-		return err
-	}
-	return w.host.LinkDel(link)
-}
-
-// hostPort is the bridge port of HostInterface.
-const hostPort = "skphost"
-
-// checkRoutes returns an error if this machine has a route to the subnet already.
-func (w *links) checkRoutes(subnet netip.Prefix) error {
-	routes, err := list(func() ([]netlink.Route, error) { return w.host.RouteList(nil, netlink.FAMILY_V4) })
-	if err != nil {
-		return err
-	}
-	for _, r := range routes {
-		if r.Dst == nil {
-			continue
-		}
-		to, ok := netip.AddrFromSlice(r.Dst.IP)
-		if bits, _ := r.Dst.Mask.Size(); ok && bits > 0 && netip.PrefixFrom(to.Unmap(), bits).Overlaps(subnet) {
-			return fmt.Errorf("this machine has a route to %s, which overlaps with the ingress network's subnet %s: create the ingress network again with another --subnet", r.Dst, subnet.Masked())
-		}
 	}
 	return nil
 }

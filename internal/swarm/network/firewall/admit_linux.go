@@ -41,6 +41,41 @@ func Admit(ctx context.Context) (changed bool, err error) {
 	return changed, fmt.Errorf("admit published ports through the firewall: %w", err)
 }
 
+// Revoke removes the rule of Admit.
+func Revoke(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	listing, err := iptables(ctx, "-S", "FORWARD")
+	if errors.Is(err, exec.ErrNotFound) {
+		return nil
+	}
+	for range strings.Count(listing, comment) {
+		if _, err := iptables(ctx, append([]string{"-D", "FORWARD"}, rule()...)...); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// HasEngineRules reports whether the engine's rules for forwarding and address translation are in effect.
+func HasEngineRules(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	if chains, _, err := engineChains(); err != nil || len(chains) > 0 {
+		return err == nil, err
+	}
+	for _, args := range [][]string{{"-S", "FORWARD"}, {"-t", "nat", "-S", "PREROUTING"}} {
+		listing, err := iptables(ctx, args...)
+		if errors.Is(err, exec.ErrNotFound) {
+			return false, nil
+		}
+		if err != nil || !strings.Contains(listing, "-j DOCKER") {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
 // Check returns an error if connections to published ports do not pass, though Admit was
 // called. With mend it calls Admit again.
 func Check(ctx context.Context, mend bool) error {

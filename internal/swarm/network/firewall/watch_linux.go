@@ -16,19 +16,22 @@ import (
 )
 
 const (
-	// legacyInterval is how often Watch calls check with legacy iptables: the kernel reports
-	// changes of nftables alone.
-	legacyInterval = 10 * time.Second
+	// interval is how often Watch calls check without a change: the kernel does not report those of
+	// legacy iptables, and a repair may have failed.
+	interval = 5 * time.Second
 
 	// Watch pauses after a repair, and longer after each further one in a row: another
 	// program may insist on an order of its own.
-	minPause, maxPause = 50 * time.Millisecond, 10 * time.Second
+	minPause, maxPause = 50 * time.Millisecond, 3 * time.Second
+
+	// ownPrefix begins the names of skep's tables.
+	ownPrefix = "skep"
 
 	groupNFTables = 7 // the kernel's NFNLGRP_NFTABLES
 )
 
-// Watch calls check at once, and then whenever rules have changed that Admit and Refused
-// depend on, until ctx is done. Check reports whether it has repaired something.
+// Watch calls check at once, then periodically, and whenever skep's tables or the rules that Admit and
+// Refused depend on have changed, until ctx is done. Check reports whether it has repaired something.
 func Watch(ctx context.Context, check func() (repaired bool)) error {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
@@ -39,10 +42,6 @@ func Watch(ctx context.Context, check func() (repaired bool)) error {
 	if err := conn.JoinGroup(groupNFTables); err != nil {
 		return fmt.Errorf("watch nftables: %w", err)
 	}
-	var limit time.Duration // 0 for none
-	if version, err := iptables(ctx, "--version"); err == nil && !strings.Contains(version, "nf_tables") {
-		limit = legacyInterval
-	}
 	pause := backoff.Backoff{Min: minPause, Max: maxPause}
 	for ctx.Err() == nil {
 		if check() {
@@ -50,19 +49,17 @@ func Watch(ctx context.Context, check func() (repaired bool)) error {
 		} else {
 			pause.Reset()
 		}
-		if err := wait(conn, limit); err != nil && ctx.Err() == nil {
+		if err := wait(conn); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("watch nftables: %w", err)
 		}
 	}
 	return nil
 }
 
-// wait blocks until relevant rules have changed, or until the limit.
-func wait(conn *netlink.Conn, limit time.Duration) error {
-	if limit > 0 {
-		if err := conn.SetReadDeadline(time.Now().Add(limit)); err != nil {
-			return err
-		}
+// wait blocks until relevant rules have changed, or for the interval.
+func wait(conn *netlink.Conn) error {
+	if err := conn.SetReadDeadline(time.Now().Add(interval)); err != nil {
+		return err
 	}
 	for {
 		messages, err := conn.Receive()
@@ -76,10 +73,10 @@ func wait(conn *netlink.Conn, limit time.Duration) error {
 }
 
 // isRelevant reports whether a message is about a rule of the chain FORWARD of iptables, or
-// one of the engine's own table, or about that table as a whole.
+// one of the engine's own table, or about that table as a whole, or about a removal from a table of skep.
 func isRelevant(m netlink.Message) bool {
 	const familySize = 4 // of the header before the attributes
-	if len(m.Data) < familySize || m.Data[0] != unix.NFPROTO_IPV4 {
+	if len(m.Data) < familySize {
 		return false
 	}
 	var names [2]string // of the table and, for a rule, of the chain
@@ -92,7 +89,14 @@ func isRelevant(m netlink.Message) bool {
 			names[t-unix.NFTA_RULE_TABLE] = attributes.String()
 		}
 	}
-	switch uint16(m.Header.Type) & 0xff {
+	kind := uint16(m.Header.Type) & 0xff
+	if strings.HasPrefix(names[0], ownPrefix) {
+		return kind == unix.NFT_MSG_DELRULE || kind == unix.NFT_MSG_DELTABLE
+	}
+	if m.Data[0] != unix.NFPROTO_IPV4 {
+		return false
+	}
+	switch kind {
 	case unix.NFT_MSG_NEWRULE, unix.NFT_MSG_DELRULE:
 		return names == [2]string{"filter", "FORWARD"} || names[0] == engineTable
 	case unix.NFT_MSG_NEWTABLE, unix.NFT_MSG_DELTABLE:

@@ -48,6 +48,15 @@ func (g *PortForwarder) Remove() error {
 	return g.tables.remove()
 }
 
+// Verify reports whether another program has removed or added rules, or deleted the table. The next Set then
+// writes all that is missing.
+func (g *PortForwarder) Verify() (damaged bool, err error) {
+	if damaged, err = g.tables.damaged(); damaged {
+		g.tables.reset()
+	}
+	return damaged, err
+}
+
 func (g *PortForwarder) open() error {
 	return g.tables.open(
 		func() { g.current = map[Port]PortTargets{} },

@@ -27,12 +27,14 @@ type table struct {
 	nft       *nftables.Table
 	sets      map[string]*nftables.Set
 	selectors map[string]*selectorRules // by the set whose numbers stand for jumps
+	rules     map[string]int            // how many this process has added, by chain
 }
 
 // openTable creates the table if it is missing, replaces its rules by those of this process,
 // and returns the elements of its sets.
 func openTable(conn *nftables.Conn, family nftables.TableFamily, lay func(*table) error) (*table, []element, error) {
 	t := &table{conn: conn, nft: &nftables.Table{Name: tableName, Family: family}, sets: map[string]*nftables.Set{}, selectors: map[string]*selectorRules{}}
+	t.rules = map[string]int{}
 	conn.AddTable(t.nft)
 	if err := lay(t); err != nil {
 		return nil, nil, fmt.Errorf("declare nftables table %s: %w", tableName, err)
@@ -91,6 +93,7 @@ func (t *table) addHook(name string, kind nftables.ChainType, hook *nftables.Cha
 func (t *table) addEmptyChain(chain *nftables.Chain) *nftables.Chain {
 	t.conn.AddChain(chain)
 	t.conn.FlushChain(chain)
+	delete(t.rules, chain.Name)
 	return chain
 }
 
@@ -100,6 +103,7 @@ func (t *table) addRule(chain *nftables.Chain, parts ...[]expr.Any) {
 		rule.Exprs = append(rule.Exprs, part...)
 	}
 	t.conn.AddRule(rule)
+	t.rules[chain.Name]++
 }
 
 // read returns the elements of all sets.

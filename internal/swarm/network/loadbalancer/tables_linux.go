@@ -3,12 +3,15 @@ package loadbalancer
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/swarm/network/nftrules"
 )
 
 // A whole transaction must fit into the socket's buffer.
@@ -120,6 +123,23 @@ func (ts *tables) remove() error {
 		return fmt.Errorf("remove nftables table %s: %w", tableName, err)
 	}
 	return nil
+}
+
+// damaged reports whether the kernel's rules differ from those that this process has added.
+func (ts *tables) damaged() (bool, error) {
+	for _, t := range []*table{ts.v4, ts.v6} {
+		if t == nil {
+			continue
+		}
+		found, err := nftrules.Count(ts.ns, t.nft)
+		if err != nil {
+			return false, err
+		}
+		if !maps.Equal(found, t.rules) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // reset closes the connection and drops the cached state. The kernel's tables stay in place.

@@ -3,12 +3,15 @@ package wireguard
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/swarm/network/nftrules"
 )
 
 // guardTable is the name of the nftables table. There is one per namespace.
@@ -58,6 +61,17 @@ func Guard(ns netns.NsHandle, name string, vxlanPort uint16) error {
 			},
 		})
 	})
+}
+
+// Guarded reports whether the rules of Guard are in place.
+func Guarded(ns netns.NsHandle) (bool, error) {
+	found, err := nftrules.Count(int(ns), &nftables.Table{Name: guardTable, Family: nftables.TableFamilyINet})
+	return maps.Equal(found, map[string]int{"arriving": 1, "leaving": 1}), err
+}
+
+// Unguard removes the rules of Guard. Call it when no VXLAN uses their port any more.
+func Unguard(ns netns.NsHandle) error {
+	return changeGuard(ns, func(*nftables.Conn, *nftables.Table) {})
 }
 
 // changeGuard replaces the table in one transaction, so that no packet passes in between.

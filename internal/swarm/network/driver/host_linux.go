@@ -1,0 +1,127 @@
+package driver
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+)
+
+// joinHost connects this machine itself to a network. Its address has no subnet, so it adds no route: see
+// routeHost.
+func (w *links) joinHost(n *Network, own netip.Prefix) error {
+	link, err := find(w.host, HostInterface)
+	if err != nil {
+		return err
+	}
+	addr := &netlink.Addr{IPNet: single(own.Addr())}
+	if link != nil {
+		has, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(link, netlink.FAMILY_V4) })
+		if err != nil {
+			return err
+		}
+		bridge, _ := find(w.inner, bridgeName(n.VNI))
+		port, _ := find(w.inner, hostPort)
+		attached := bridge != nil && port != nil && port.Attrs().MasterIndex == bridge.Attrs().Index
+		foreign := slices.ContainsFunc(has, func(a netlink.Addr) bool { return !a.IP.Equal(addr.IP) })
+		if attached && len(has) > 0 && !foreign {
+			// Earlier releases gave the address a subnet. That one stays, as its removal would end open
+			// connections. With the second address, those releases replace the interface and its routes.
+			return w.host.AddrReplace(link, addr)
+		}
+		if err := w.host.LinkDel(link); err != nil {
+			return fmt.Errorf("replace %s: %w", HostInterface, err)
+		}
+	}
+	if err := w.checkRoutes(own); err != nil {
+		return err
+	}
+	if err := w.addVeth(n, HostInterface, hostPort, []netip.Addr{own.Addr()}); err != nil {
+		return err
+	}
+	if link, err = w.host.LinkByName(HostInterface); err != nil {
+		return err
+	}
+	mac := MACOf([]netip.Addr{own.Addr()})
+	return errors.Join(w.host.LinkSetHardwareAddr(link, mac[:]), w.host.AddrAdd(link, addr), w.host.LinkSetUp(link))
+}
+
+// leaveHost disconnects this machine from its network.
+func (w *links) leaveHost() error {
+	link, err := find(w.host, HostInterface)
+	if err != nil || link == nil {
+		return err
+	}
+	return w.host.LinkDel(link)
+}
+
+// hostPort is the bridge port of HostInterface.
+const hostPort = "skphost"
+
+// checkRoutes returns an error if this machine has a route to the subnet already.
+func (w *links) checkRoutes(subnet netip.Prefix) error {
+	routes, err := list(func() ([]netlink.Route, error) { return w.host.RouteList(nil, netlink.FAMILY_V4) })
+	if err != nil {
+		return err
+	}
+	for _, r := range routes {
+		// VPNs replace the default route by its two halves.
+		if to := destination(r); to.Bits() > 1 && to.Overlaps(subnet) {
+			return fmt.Errorf("this machine has a route to %s, which overlaps with the ingress network's subnet %s: create the ingress network again with another --subnet", r.Dst, subnet.Masked())
+		}
+	}
+	return nil
+}
+
+// routeHost makes the addresses of peers the only destinations that this machine routes to HostInterface.
+// The rest of the network's subnet stays with the machine's own routes.
+func (w *links) routeHost(peers map[netip.Addr]Neighbour) error {
+	link, err := find(w.host, HostInterface)
+	if err != nil || link == nil {
+		return err
+	}
+	routes, err := list(func() ([]netlink.Route, error) { return w.host.RouteList(link, netlink.FAMILY_V4) })
+	if err != nil {
+		return fmt.Errorf("list the routes of %s: %w", HostInterface, err)
+	}
+	missing := maps.Clone(peers)
+	var extra []netlink.Route
+	for _, r := range routes {
+		to := destination(r)
+		if _, wanted := peers[to.Addr()]; wanted && to.IsSingleIP() {
+			delete(missing, to.Addr())
+		} else {
+			extra = append(extra, r)
+		}
+	}
+	var errs []error
+	for peer := range missing { // first: an extra route to the whole subnet may be in use
+		route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: single(peer), Scope: netlink.SCOPE_LINK}
+		errs = append(errs, w.host.RouteAdd(route))
+	}
+	for _, r := range extra {
+		errs = append(errs, w.host.RouteDel(&r))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("set the routes of %s: %w", HostInterface, err)
+	}
+	return nil
+}
+
+// destination returns the destination of a route. It may be invalid for a default route.
+func destination(r netlink.Route) netip.Prefix {
+	if r.Dst == nil {
+		return netip.Prefix{}
+	}
+	to, _ := netip.AddrFromSlice(r.Dst.IP)
+	bits, _ := r.Dst.Mask.Size()
+	return netip.PrefixFrom(to.Unmap(), bits)
+}
+
+func single(a netip.Addr) *net.IPNet {
+	return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
+}

@@ -1,0 +1,52 @@
+package driver
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+)
+
+func TestSetIngress_routesOnlyTheAddressesOfOtherNodes(t *testing.T) {
+	a, b := newNodePair(t, 1500)
+	in, own := Network{ID: "ingress", VNI: 4096}, netip.MustParsePrefix("10.255.0.2/16")
+	setPeer := func(text string) {
+		peer := netip.MustParseAddr(text)
+		must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}))
+	}
+	wantRoutes := func(when string, want ...string) {
+		t.Helper()
+		routes, err := a.links.RouteList(a.link(HostInterface), netlink.FAMILY_V4)
+		must(t, err)
+		var got []string
+		for _, r := range routes {
+			got = append(got, r.Dst.String())
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("routes %s: got %v, want %v", when, got, want)
+		}
+	}
+	must(t, a.SetIngress(in, own))
+	wantRoutes("without other nodes")
+	setPeer("10.255.0.3")
+	setPeer("10.255.0.4")
+	wantRoutes("after a change of nodes", "10.255.0.4/32")
+
+	// Earlier releases gave the interface its address with the subnet.
+	link := a.link(HostInterface)
+	old, err := netlink.ParseAddr(own.String())
+	must(t, err)
+	must(t, a.links.AddrDel(link, &netlink.Addr{IPNet: single(own.Addr())}))
+	must(t, a.links.AddrAdd(link, old))
+	must(t, a.SetIngress(in, own))
+	wantRoutes("after an upgrade", "10.255.0.4/32")
+	if a.link(HostInterface).Attrs().Index != link.Attrs().Index {
+		t.Error("the upgrade replaced the interface")
+	}
+
+	must(t, a.links.LinkSetDown(link))
+	must(t, a.links.LinkSetUp(link))
+	must(t, a.RepairRoutes())
+	wantRoutes("after a repair", "10.255.0.4/32")
+}

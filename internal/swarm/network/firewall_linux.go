@@ -1,0 +1,120 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/network/firewall"
+)
+
+const (
+	// engineRulesFile exists if the engine has had firewall rules since the machine's start. An engine may be
+	// configured to have none.
+	engineRulesFile = "engine-rules"
+	// engineRulesGrace is how long the engine's rules may be missing: it replaces them when it starts.
+	engineRulesGrace = 3 * time.Second
+)
+
+// firewallWatch is the state of watchFirewall.
+type firewallWatch struct {
+	plane        *DataPlane
+	missingSince time.Time // of the engine's rules; zero if they are not missing
+	reported     []finding.Finding
+}
+
+// watchFirewall restores skep's rules in the machine's namespace whenever another program changes them, and
+// reports what it cannot restore. It starts when this node is in a swarm, and ends with the DataPlane.
+func (p *DataPlane) watchFirewall() {
+	if !p.hasStoredPortRules() { // with them, the engine may have started while skep did not run
+		select {
+		case <-p.portKnown:
+		case <-p.ctx.Done():
+			return
+		}
+	}
+	w := &firewallWatch{plane: p}
+	if err := firewall.Watch(p.ctx, w.check); err != nil {
+		w.report([]finding.Finding{{
+			Check:  finding.Firewall,
+			Cause:  fmt.Sprintf("skep cannot watch the firewall, so its rules do not return after a reload: %v.", err),
+			Remedy: "Restart skep.",
+		}})
+	}
+}
+
+// check repairs skep's rules, and reports whether some were damaged.
+func (w *firewallWatch) check() (repaired bool) {
+	p := w.plane
+	var found []finding.Finding
+	record := func(rules string, damaged bool, err error) {
+		repaired = repaired || damaged
+		switch {
+		case errors.Is(err, firewall.ErrRefused):
+			found = append(found, finding.Finding{
+				Check:  finding.Firewall,
+				Cause:  "The engine's firewall drops connections to published ports, so skep forwards them itself.",
+				Remedy: "Start the engine with --bridge-accept-fwmark=0x1000/0x1000.",
+			})
+		case err != nil:
+			found = append(found, finding.Finding{
+				Check:  finding.Firewall,
+				Cause:  fmt.Sprintf("The firewall rules for %s cannot be written: %v.", rules, err),
+				Remedy: "Check that iptables and nft work on this machine, and stop programs that remove skep's rules.",
+			})
+		case damaged:
+			p.log.Warn("another program has changed skep's firewall rules; restored them", "rules", rules)
+		}
+	}
+	damaged, err := p.encryption.repairGuard()
+	record("encrypted networks", damaged, err)
+	damaged, err = p.repairPortRules(p.ctx)
+	record("published ports", damaged, err)
+	if w.engineLostRules() {
+		found = append(found, finding.Finding{
+			Check: finding.Firewall,
+			Cause: "Another program has removed the engine's firewall rules, so containers do not reach " +
+				"addresses outside of the swarm, and the engine cannot publish ports.",
+			Remedy: "Restart the engine (systemctl restart docker), and take `flush ruleset` and `iptables -F` " +
+				"out of the firewall's configuration.",
+		})
+	}
+	if p.ctx.Err() == nil {
+		w.report(found)
+	}
+	return repaired
+}
+
+// engineLostRules reports whether the engine had firewall rules, and has lacked them for a while.
+func (w *firewallWatch) engineLostRules() bool {
+	marker := filepath.Join(w.plane.cfg.RunDir, engineRulesFile)
+	_, err := os.Stat(marker)
+	had := err == nil
+	has, err := firewall.HasEngineRules(w.plane.ctx)
+	switch {
+	case err != nil: // the last result stays
+	case has:
+		w.missingSince = time.Time{}
+		if !had {
+			_ = os.WriteFile(marker, nil, 0o600) // repeated at the next check
+		}
+	case had && w.missingSince.IsZero():
+		w.missingSince = time.Now()
+	}
+	return !w.missingSince.IsZero() && time.Since(w.missingSince) > engineRulesGrace
+}
+
+// report makes found the current findings, and logs the new ones.
+func (w *firewallWatch) report(found []finding.Finding) {
+	for _, f := range found {
+		if !slices.Contains(w.reported, f) {
+			w.plane.log.Error("the firewall has a problem", "cause", f.Cause, "remedy", f.Remedy)
+		}
+	}
+	w.reported = found
+	w.plane.cfg.Findings.Replace("firewall", found...)
+}
