@@ -27,6 +27,7 @@ import (
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/imagegc"
 	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/network/hostnet"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/swarmengine"
@@ -108,7 +109,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 		return err
 	}
 	return d.run(ctx, server, d.withImageGC(node.Components{
-		Describe: describer.Describe, Executor: d.executor, Networks: d.networks,
+		Describe: describer.Describe, Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,8 @@ type Config struct {
 	// Files stores the keys of the log. Identity is this manager's certificate.
 	Files    *ca.Files
 	Identity *ca.Identity
+	// Subnets returns the subnets that this machine uses; may be nil.
+	Subnets func() []netip.Prefix
 
 	// Listen is the address for nodes and other managers, host:port. Advertise is the address that
 	// they connect to; if its host is unspecified, they use the source address of this manager's

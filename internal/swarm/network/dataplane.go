@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/network/dns"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
@@ -132,7 +133,9 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	p.background.Go(func() { p.addresses.run(p.ctx) })
 	p.background.Go(p.watchFirewall)
 	p.background.Go(func() {
+		var overlapping []finding.Finding
 		for backoff.Sleep(p.ctx, repairInterval) == nil {
+			overlapping = p.checkOverlaps(overlapping)
 			if err := p.driver.RepairRoutes(); err != nil {
 				p.log.Error("cannot repair the routes to other nodes in the ingress network", "err", err)
 			}

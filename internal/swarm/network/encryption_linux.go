@@ -3,6 +3,7 @@ package network
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/netip"
 	"slices"
@@ -30,6 +31,7 @@ type encryption struct {
 	// otherKey is the next key before a rotation, or the previous one after it; zero for none.
 	otherKey wgtypes.Key
 	link     *wireguard.Link
+	held     io.Closer        // see wireguard.Hold; nil without it
 	peers    []wireguard.Peer // the last ones that were set
 	// port is the UDP port of WireGuard, vxlanPort that of VXLAN inside the tunnel.
 	port, vxlanPort uint16
@@ -79,6 +81,9 @@ func (s *encryption) openLocked() error {
 	if err := wireguard.Guard(here, wireguardInterface, s.vxlanPort); err != nil {
 		return err
 	}
+	s.releaseHeld()
+	// On older kernels this fails, and a flush leaves a gap until repairGuard.
+	s.held, _ = wireguard.Hold(here, wireguardInterface, s.vxlanPort)
 	link, err := wireguard.Open(here, wireguard.Config{Name: wireguardInterface, Port: s.port, Key: s.key})
 	if err != nil {
 		return err
@@ -87,9 +92,18 @@ func (s *encryption) openLocked() error {
 	return nil
 }
 
+// releaseHeld removes the copy of the guard. s.mu is held.
+func (s *encryption) releaseHeld() {
+	if s.held != nil {
+		_ = s.held.Close()
+		s.held = nil
+	}
+}
+
 func (s *encryption) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.releaseHeld()
 	if s.link != nil {
 		_ = s.link.Close()
 		s.link = nil
@@ -153,6 +167,7 @@ func (s *encryption) remove() error {
 		err = s.link.Remove()
 	}
 	s.link, s.peers = nil, nil
+	s.releaseHeld()
 	return errors.Join(err, wireguard.Unguard(here))
 }
 

@@ -24,6 +24,7 @@ type networkView struct {
 	names    map[string][]nameOwner               // in lower case
 	owners   map[netip.Addr]reverseName           // for reverse lookups
 	backends map[netip.Addr]loadbalancer.Backends
+	subnets  []string
 	// Set while tasks move from engines to skep: the subnets of tasks on skep's nodes and of those on
 	// engines.
 	skep, engines netip.Prefix
@@ -47,6 +48,7 @@ type backendChanges struct {
 // members and services must be the same objects as before.
 func (r *networkView) update(n *networkclient.Network) backendChanges {
 	r.name, r.hosts = n.Settings.GetName(), maps.Clone(n.Hosts)
+	r.subnets = n.Settings.GetSubnets()
 	r.skep, r.engines = movingSubnets(n.Settings)
 	stirred, moved := map[string]bool{}, map[netip.Addr]bool{}
 	for id, was := range r.members {

@@ -160,7 +160,7 @@ func (m *membership) runManager(ctx context.Context) error {
 		Listen: set.Listen, Advertise: set.Advertise, ControlSocket: m.node.cfg.ControlSocket,
 		Founding: found, Join: m.connect, Audit: m.node.components.Audit,
 		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions,
-		Volumes: m.node.cfg.Volumes, Resolve: m.node.components.ResolveImage,
+		Volumes: m.node.cfg.Volumes, Resolve: m.node.components.ResolveImage, Subnets: m.machineSubnets,
 		Tick: m.node.cfg.Tick, ElectionTicks: m.node.cfg.ElectionTicks, Logger: m.log,
 	}
 	if engines := m.node.components.Engines; engines != nil {

@@ -308,6 +308,7 @@ func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription
 		can.Key, can.OtherKey = networks.Keys()
 	}
 	d.Engine.Plugins = append(d.Engine.Plugins, can.Plugins()...)
+	d.Engine.Plugins = append(d.Engine.Plugins, extension.SubnetPlugins(m.machineSubnets())...)
 	return d, err
 }
 

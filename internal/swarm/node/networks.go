@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -94,6 +95,18 @@ func (m *membership) dataPathAddress() string {
 	m.node.mu.Lock()
 	defer m.node.mu.Unlock()
 	return cmp.Or(m.settings.DataPath, m.settings.Local)
+}
+
+// machineSubnets returns the subnets that this machine uses, or none if they are unknown.
+func (m *membership) machineSubnets() []netip.Prefix {
+	if m.node.components.Subnets == nil {
+		return nil
+	}
+	subnets, err := m.node.components.Subnets()
+	if err != nil {
+		m.log.Warn("cannot list this machine's subnets; new networks may overlap them", "err", err)
+	}
+	return subnets
 }
 
 // FindNetwork looks up an attachable network on the managers.

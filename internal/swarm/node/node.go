@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"sync"
 	"time"
@@ -76,6 +77,8 @@ type Components struct {
 	Audit     *audit.Log // for the manager
 	// ResolveImage is for the manager; may be nil.
 	ResolveImage manager.ResolveFunc
+	// Subnets returns the subnets that the machine uses, which new networks avoid.
+	Subnets func() ([]netip.Prefix, error)
 }
 
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous

@@ -32,7 +32,8 @@ type allocations struct {
 	leases   map[string]*lease                     // by task ID
 	failures map[string]error                      // why the allocation for an object failed, by its ID
 	// Unused attachments of nodes, the longest unused first. Some may be in use again.
-	idle []idleAttachment
+	idle       []idleAttachment
+	ownSubnets func() []netip.Prefix // see Config.Subnets
 	// stale is set when the store still has resources that were released here.
 	stale atomic.Bool
 }

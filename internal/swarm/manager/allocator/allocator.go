@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -15,17 +16,21 @@ import (
 
 // Config configures an [Allocator]. Logger is optional.
 type Config struct {
-	Store  *store.Store
-	Logger *slog.Logger
+	Store *store.Store
+	// Subnets returns the subnets that this machine uses; may be nil. The ingress network is allocated before
+	// any node has reported its own.
+	Subnets func() []netip.Prefix
+	Logger  *slog.Logger
 }
 
 // Allocator allocates network resources while this manager leads.
 type Allocator struct {
 	swarmv1.UnimplementedResourceAllocatorServer
 
-	store *store.Store
-	log   *slog.Logger
-	now   func() time.Time
+	store   *store.Store
+	log     *slog.Logger
+	now     func() time.Time
+	subnets func() []netip.Prefix
 	// writes limits how fast nodes create and rename attachments.
 	writes reported.Limiter
 
@@ -38,7 +43,7 @@ var _ swarmv1.ResourceAllocatorServer = (*Allocator)(nil)
 
 // New returns an allocator. Call Run to start it.
 func New(cfg Config) *Allocator {
-	a := &Allocator{store: cfg.Store, log: cfg.Logger, now: time.Now}
+	a := &Allocator{store: cfg.Store, log: cfg.Logger, now: time.Now, subnets: cfg.Subnets}
 	a.log = cmp.Or(a.log, slog.New(slog.DiscardHandler))
 	return a
 }
@@ -83,6 +88,7 @@ func (a *Allocator) load(view *store.View) {
 	if err != nil {
 		a.log.Error("networks of the swarm overlap, and some cannot run tasks: remove and recreate them", "err", err)
 	}
+	al.ownSubnets = a.subnets
 	a.allocations = al
 }
 

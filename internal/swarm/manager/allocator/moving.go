@@ -115,6 +115,7 @@ func (al *allocations) changeCarrier(view *store.View, n *swarmv1.Network) (*swa
 	n.DriverState.Options[extension.OptionCarrier] = next
 	if next == extension.CarrierBoth {
 		if len(entry.skep) == 0 { // otherwise an earlier transaction was lost
+			al.avoidMachines(view)
 			if err := al.allocateSkepSubnet(entry); err != nil {
 				return nil, err
 			}

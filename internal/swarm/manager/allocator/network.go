@@ -32,7 +32,7 @@ func (al *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*s
 	entry := al.networks[n.GetId()] // set if an earlier transaction was lost
 	if entry == nil {
 		var err error
-		if entry, err = al.newNetwork(n); err != nil {
+		if entry, err = al.newNetwork(view, n); err != nil {
 			return nil, err
 		}
 		if entry.driver.Options[extension.OptionCarrier] == "" {
@@ -53,7 +53,7 @@ func carrier(view *store.View) string {
 }
 
 // newNetwork allocates subnets and VXLAN IDs: those in the network's spec, else any.
-func (al *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
+func (al *allocations) newNetwork(view *store.View, n *swarmv1.Network) (*network, error) {
 	options := map[string]string{}
 	maps.Copy(options, n.GetSpec().GetDriverConfig().GetOptions())
 	delete(options, extension.OptionSubnet) // only changeCarrier sets these two
@@ -72,6 +72,7 @@ func (al *allocations) newNetwork(n *swarmv1.Network) (*network, error) {
 	if !slices.ContainsFunc(configs, func(c *swarmv1.IPAMConfig) bool { return !strings.Contains(c.GetSubnet(), ":") }) {
 		configs = append([]*swarmv1.IPAMConfig{{}}, configs...)
 	}
+	al.avoidMachines(view)
 	entry, err := al.register(n, configs, vnis)
 	if err != nil {
 		return nil, err

@@ -24,42 +24,46 @@ const guardTable = "skep-wire"
 func Guard(ns netns.NsHandle, name string, vxlanPort uint16) error {
 	return changeGuard(ns, func(c *nftables.Conn, table *nftables.Table) {
 		c.AddTable(table)
-		c.AddRule(&nftables.Rule{
-			Table: table,
-			Chain: c.AddChain(&nftables.Chain{
-				Name: "arriving", Table: table, Type: nftables.ChainTypeFilter,
-				Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityRaw,
-			}),
-			Exprs: []expr.Any{
-				&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
-				&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{unix.IPPROTO_UDP}},
-				&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
-				&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.BigEndian.PutUint16(vxlanPort)},
-				&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1},
-				&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: padded(name)},
-				&expr.Counter{},
-				&expr.Verdict{Kind: expr.VerdictDrop},
-			},
-		})
-		inner := innerNetwork().Addr().AsSlice()[:innerNetwork().Bits()/8]
-		c.AddRule(&nftables.Rule{
-			Table: table,
-			Chain: c.AddChain(&nftables.Chain{
-				Name: "leaving", Table: table, Type: nftables.ChainTypeFilter,
-				Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityRaw,
-			}),
-			Exprs: []expr.Any{
-				&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1},
-				&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{unix.NFPROTO_IPV6}},
-				&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 24, Len: uint32(len(inner))},
-				&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: inner},
-				&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: 1},
-				&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: padded(name)},
-				&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: padded("lo")}, // traffic of the node to itself
-				&expr.Counter{},
-				&expr.Verdict{Kind: expr.VerdictDrop},
-			},
-		})
+		addGuardRules(c, table, name, vxlanPort)
+	})
+}
+
+func addGuardRules(c *nftables.Conn, table *nftables.Table, name string, vxlanPort uint16) {
+	c.AddRule(&nftables.Rule{
+		Table: table,
+		Chain: c.AddChain(&nftables.Chain{
+			Name: "arriving", Table: table, Type: nftables.ChainTypeFilter,
+			Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityRaw,
+		}),
+		Exprs: []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{unix.IPPROTO_UDP}},
+			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.BigEndian.PutUint16(vxlanPort)},
+			&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: padded(name)},
+			&expr.Counter{},
+			&expr.Verdict{Kind: expr.VerdictDrop},
+		},
+	})
+	inner := innerNetwork().Addr().AsSlice()[:innerNetwork().Bits()/8]
+	c.AddRule(&nftables.Rule{
+		Table: table,
+		Chain: c.AddChain(&nftables.Chain{
+			Name: "leaving", Table: table, Type: nftables.ChainTypeFilter,
+			Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityRaw,
+		}),
+		Exprs: []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{unix.NFPROTO_IPV6}},
+			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 24, Len: uint32(len(inner))},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: inner},
+			&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: padded(name)},
+			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: padded("lo")}, // traffic of the node to itself
+			&expr.Counter{},
+			&expr.Verdict{Kind: expr.VerdictDrop},
+		},
 	})
 }
 

@@ -11,6 +11,8 @@ type Space struct {
 	bits  int
 	// Sorted and without overlaps.
 	taken []netip.Prefix
+	// avoided has a space for each list of Avoid, in which its subnets are taken.
+	avoided []*Space
 	// Where Take starts to search: a pool, and an address in it.
 	pool int
 	next netip.Addr
@@ -29,15 +31,44 @@ func NewSpace(pools []netip.Prefix, bits int) *Space {
 // Bits returns the prefix length of the subnets that Allocate returns.
 func (s *Space) Bits() int { return s.bits }
 
+// Avoid makes Allocate and AllocateLarge avoid the subnets of the first list. If that leaves no subnet, they
+// avoid those of the next one, and at last none. It replaces earlier lists.
+func (s *Space) Avoid(lists ...[]netip.Prefix) {
+	s.avoided = nil
+	for _, list := range lists {
+		avoided := &Space{}
+		for _, p := range slices.SortedFunc(slices.Values(list), order) { // a subnet comes before its parts
+			avoided.Reserve(p)
+		}
+		s.avoided = append(s.avoided, avoided)
+	}
+}
+
 // Allocate allocates a free subnet, or returns false if there is none.
-func (s *Space) Allocate() (netip.Prefix, bool) {
+func (s *Space) Allocate() (netip.Prefix, bool) { return s.avoiding(s.allocate) }
+
+// AllocateLarge allocates a subnet for many addresses: 1/256 of a pool, if that is larger than the
+// subnets of Allocate. It starts at the end of the pool, which is usually free.
+func (s *Space) AllocateLarge() (netip.Prefix, bool) { return s.avoiding(s.allocateLarge) }
+
+// avoiding calls allocate with each list of Avoid, and then without any, until it succeeds.
+func (s *Space) avoiding(allocate func(avoided *Space) (netip.Prefix, bool)) (netip.Prefix, bool) {
+	for _, avoided := range s.avoided {
+		if subnet, ok := allocate(avoided); ok {
+			return subnet, true
+		}
+	}
+	return allocate(&Space{})
+}
+
+func (s *Space) allocate(avoided *Space) (netip.Prefix, bool) {
 	// The first pool is searched twice: from next on, and at last as a whole.
 	for i := 0; len(s.pools) > 0 && i <= len(s.pools); i++ {
 		pool, from := s.pools[(s.pool+i)%len(s.pools)], s.next
 		if i > 0 || !pool.Contains(from) {
 			from = pool.Addr()
 		}
-		if free, ok := s.search(pool, from); ok {
+		if free, ok := s.search(pool, from, avoided); ok {
 			s.Reserve(free)
 			s.Resume(free)
 			return free, true
@@ -46,24 +77,31 @@ func (s *Space) Allocate() (netip.Prefix, bool) {
 	return netip.Prefix{}, false
 }
 
-// AllocateLarge allocates a subnet for many addresses: 1/256 of a pool, if that is larger than the
-// subnets of Take. It uses the end of the pool, which is usually free.
-func (s *Space) AllocateLarge() (netip.Prefix, bool) {
+func (s *Space) allocateLarge(avoided *Space) (netip.Prefix, bool) {
 	for _, pool := range s.pools {
-		if bits := pool.Bits() + 8; bits < s.bits {
-			subnet := netip.PrefixFrom(last(pool), bits).Masked()
+		bits := pool.Bits() + 8
+		for end := last(pool); bits < s.bits && pool.Contains(end); {
+			subnet := netip.PrefixFrom(end, bits).Masked()
+			if _, overlaps := avoided.overlapping(subnet); overlaps {
+				end = subnet.Addr().Prev()
+				continue
+			}
 			if _, ok := s.Reserve(subnet); ok {
 				return subnet, true
 			}
+			break
 		}
 	}
-	return s.Allocate()
+	return s.allocate(avoided)
 }
 
-func (s *Space) search(pool netip.Prefix, from netip.Addr) (netip.Prefix, bool) {
+func (s *Space) search(pool netip.Prefix, from netip.Addr, avoided *Space) (netip.Prefix, bool) {
 	for pool.Contains(from) && pool.Bits() <= s.bits {
 		slot := netip.PrefixFrom(from, s.bits).Masked()
 		other, overlaps := s.overlapping(slot)
+		if !overlaps {
+			other, overlaps = avoided.overlapping(slot)
+		}
 		if !overlaps {
 			return slot, true
 		}

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package hostnet
+
+import "net/netip"
+
+// Subnets returns no subnets: the swarm's networks need Linux.
+func Subnets() ([]netip.Prefix, error) { return summarize(nil), nil }
