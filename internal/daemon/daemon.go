@@ -27,6 +27,7 @@ import (
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/imagegc"
 	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/network/hostnet"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/swarmengine"
@@ -109,7 +110,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	}
 	d.checkEngine = describer.AwaitVersion
 	return d.run(ctx, server, d.withImageGC(node.Components{
-		Describe: describer.Describe, Executor: d.executor, Networks: d.networks,
+		Describe: describer.Describe, Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
 }
@@ -216,7 +217,7 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 	}
 	plane, err := network.New(network.Config{
 		Dir: filepath.Join(cfg.Node.Dir, "network"), RunDir: filepath.Join(cfg.RunDir, "network"),
-		Ports: ports, Logger: cfg.Logger,
+		Ports: ports, Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if err != nil {
 		cfg.Logger.Warn("overlay networks are disabled on this node", "err", err)

@@ -164,7 +164,7 @@ func (m *membership) runManager(ctx context.Context) error {
 		Protocols: map[string]func(net.Conn, string){announceProtocol: m.queueAnnouncement},
 		Founding:  found, Join: m.connect, Audit: m.node.components.Audit,
 		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions,
-		Volumes: m.node.cfg.Volumes, Resolve: m.node.components.ResolveImage,
+		Volumes: m.node.cfg.Volumes, Resolve: m.node.components.ResolveImage, Subnets: m.machineSubnets,
 		Tick: m.node.cfg.Tick, ElectionTicks: m.node.cfg.ElectionTicks, Logger: m.log,
 	}
 	if engines := m.node.components.Engines; engines != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"sync"
 	"time"
@@ -77,6 +78,8 @@ type Components struct {
 	Audit     *audit.Log // for the manager
 	// ResolveImage is for the manager; may be nil.
 	ResolveImage manager.ResolveFunc
+	// Subnets returns the subnets that the machine uses, which new networks avoid.
+	Subnets func() ([]netip.Prefix, error)
 }
 
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous
