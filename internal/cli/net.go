@@ -34,7 +34,8 @@ func newDoctorCommand() *cobra.Command {
 		Long: `Check the networks of a node.
 
 The command compares the node's view of its networks with the managers' state and with
-the kernel's configuration. The exit status is 1 if there is a problem.
+the kernel's configuration, and sends packets through its tunnels. The exit status is 1
+if there is a problem.
 
 ` + apiHelp,
 		Example: `  skep net doctor

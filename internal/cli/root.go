@@ -99,6 +99,7 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 		newListCommand(),
 		newManageCommand(),
 		newDaemonCommand(),
+		newSwarmDoctorCommand(),
 		newBackupCommand(),
 		newRestoreCommand(),
 		newRecoverCommand(),

@@ -22,6 +22,7 @@ import (
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/doctor"
 	"github.com/skep/skep/internal/swarm/engineinfo"
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/finding"
@@ -98,12 +99,14 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	options := server.Options(nil) // the API version is the engine's
 	options.Server = "skep/" + version.Version + " (linux)"
 	options.Audit = dockerapi.Audit{Log: records, Via: audit.ViaAPI}
-	d, err := assemble(cfg, address, credentials, options)
+	d, err := assemble(cfg, address, credentials, options, describer)
 	if err != nil {
 		return err
 	}
 	registry.Watch(func() metrics.Swarm { return swarmMetrics(d.node) })
 	registry.WatchDisk(d.diskMetrics)
+	registry.WatchHealth(d.healthMetrics)
+	registry.WatchCluster(clusterCounts{d.engines.Cluster()})
 	if err := server.Open(); err != nil {
 		return err
 	}
@@ -132,6 +135,7 @@ type nodeDaemon struct {
 	executor   *docker.Executor
 	images     *imagegc.Collector // nil if the engine may be on another machine
 	engines    *swarmengine.Engine
+	doctor     *doctor.Doctor
 	volumes    *volumecopy.Server
 	ownManager *rpc.Pipe // takes the place of a tunnel for this node's own manager
 	handler    *engineproxy.Proxy
@@ -144,6 +148,7 @@ type nodeDaemon struct {
 // only when it runs.
 func assemble(
 	cfg DaemonConfig, local engine.Address, credentials *apiserver.Credentials, options dockerapi.Options,
+	describer *engineinfo.Describer,
 ) (_ *nodeDaemon, err error) {
 	cfg.Node.Findings = &finding.Set{}
 	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: rpc.NewPipe()}
@@ -159,11 +164,11 @@ func assemble(
 	if d.images != nil {
 		tasks.Pulling = d.images.Pulling
 	}
-	doctor := engineproxy.Doctor{Warnings: d.warnings}
+	examiner := engineproxy.Doctor{Warnings: d.warnings}
 	tasks.Ingress, d.dataPlane = openNetworks(cfg)
 	if plane := d.dataPlane; plane != nil {
 		tasks.Carrier, d.networks = plane, networks{plane}
-		doctor.Examine = func(ctx context.Context, mend bool) any { return plane.Examine(ctx, mend) }
+		examiner.Examine = func(ctx context.Context, mend bool) any { return plane.Examine(ctx, mend) }
 	}
 	d.executor, err = docker.New(tasks)
 	if err != nil {
@@ -184,10 +189,13 @@ func assemble(
 	if err != nil {
 		return nil, err
 	}
-	doctor.Dial = d.engines.DialNode
+	examiner.Dial = d.engines.DialNode
+	d.doctor = d.newDoctor(describer)
+	examiner.Report = func(ctx context.Context) any { return d.doctor.Examine(ctx) }
+	examiner.Facts = func(ctx context.Context) any { return d.doctor.NodeFacts(ctx) }
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
-		Networks: provide, Doctor: doctor, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
+		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages,
 	}
 	forTasks := forUsers
@@ -279,6 +287,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.engines.Run(serving) })
 	running.Go(func() { d.volumes.Run(serving) })
 	running.Go(func() { d.serveOwnManager(serving) })
+	running.Go(func() { d.doctor.Run(serving) })
 	running.Go(func() { memtrim.Run(serving) })
 	if d.images != nil {
 		running.Go(func() { d.images.Run(serving) })

@@ -60,7 +60,7 @@ func (d *nodeDaemon) diskMetrics() metrics.Disk {
 
 // warnings returns the warnings of docker info about this machine.
 func (d *nodeDaemon) warnings() []string {
-	all := d.diskStatus().Warnings()
+	all := append(d.diskStatus().Warnings(), d.pathWarnings()...)
 	if d.dataPlane != nil {
 		all = append(all, d.dataPlane.Warnings()...)
 	}

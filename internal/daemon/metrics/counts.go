@@ -15,6 +15,9 @@ type Counts struct {
 // Source returns the current counts. It is called for each scrape and must not block.
 type Source interface{ Counts() Counts }
 
+// WatchCluster adds the metrics of a source, if New has got none.
+func (m *Metrics) WatchCluster(source Source) { m.registry.MustRegister(newCounts(source)) }
+
 // counts collects metrics from a source at each scrape.
 type counts struct {
 	source Source

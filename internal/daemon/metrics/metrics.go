@@ -77,7 +77,7 @@ func New(version string, source Source) *Metrics {
 	m.registry.MustRegister(build, m.requests, m.seconds, placements, reloads,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	if source != nil {
-		m.registry.MustRegister(newCounts(source))
+		m.WatchCluster(source)
 	}
 	return m
 }

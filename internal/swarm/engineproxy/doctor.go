@@ -18,8 +18,16 @@ import (
 // doctorPath is the path of a node's network report. It is an extension of Docker's API.
 const doctorPath = "/skep/networks"
 
-// Doctor examines the swarm's networks on a node.
+// The paths of the report of `skep doctor`, and of the facts that a manager gathers for it from each node.
+const (
+	reportPath = "/skep/doctor"
+	factsPath  = "/skep/doctor/node"
+)
+
+// Doctor examines a node and its networks.
 type Doctor struct {
+	// Report returns the report of `skep doctor`, and Facts this node's part of it, to be encoded as JSON.
+	Report, Facts func(context.Context) any
 	// Examine returns a report to be encoded as JSON. If mend is set, it also applies
 	// faulty settings to the kernel again. Nil if this node has no overlay networks.
 	Examine func(ctx context.Context, mend bool) any
@@ -88,6 +96,16 @@ func (p *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return dockerapi.WriteRaw(w, resp.StatusCode, body)
+}
+
+// serveExamination returns a handler that responds with the result of examine, which may be nil.
+func serveExamination(examine func(context.Context) any) answerer {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if examine == nil {
+			return errdefs.ErrNotFound.WithMessage("this node cannot be examined")
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, examine(r.Context()))
+	}
 }
 
 func withoutNode(query url.Values) string {

@@ -53,6 +53,8 @@ func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Acce
 	case asked == doctorPath:
 		r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
 		return p.doctor(w, r)
+	case asked == factsPath && r.Method == http.MethodGet:
+		return serveExamination(p.examiner.Facts)(w, r)
 	case strings.HasPrefix(r.URL.Path, volumecopy.Prefix) && p.volumes != nil:
 		p.volumes.ServeHTTP(w, r)
 		return nil
@@ -87,5 +89,6 @@ var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
 	`/distribution/.+/json`,
 	`/(networks|volumes)(/.+)?`,
 	doctorPath,
+	factsPath,
 	volumecopy.Prefix + `[^/]+/usage`,
 }, "|") + `)$`)

@@ -140,6 +140,8 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return p.version, false
 	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
 		return p.doctor, false
+	case path == reportPath && method == http.MethodGet:
+		return serveExamination(p.examiner.Report), false
 	case isLookup(method, path) && p.swarm.Manages():
 		return p.registries.serveLookup, false
 	case method == http.MethodGet && path == "/info":

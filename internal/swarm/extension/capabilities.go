@@ -28,6 +28,8 @@ type Capabilities struct {
 	TunnelAddress string
 	// Key is the node's public WireGuard key in base64. OtherKey is set while the node rotates it.
 	Key, OtherKey string
+	// Probes is set if the node answers probes of the paths between nodes.
+	Probes bool
 }
 
 // Each capability is the type of a plugin. Its value is the plugin's name.
@@ -40,6 +42,7 @@ const (
 	pluginTunnelAddress = "Network address"
 	pluginKey           = "Network key"
 	pluginOtherKey      = "Other network key"
+	pluginProbes        = "Path probes"
 )
 
 // CapabilitiesOf returns the capabilities in the description of a node.
@@ -78,6 +81,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Key = name
 	case kind == pluginOtherKey:
 		c.OtherKey = name
+	case kind == pluginProbes && name == "skep":
+		c.Probes = true
 	}
 }
 
@@ -97,6 +102,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.Networks, pluginTunnelAddress, c.TunnelAddress)
 	add(c.Networks, pluginKey, c.Key)
 	add(c.OtherKey != "", pluginOtherKey, c.OtherKey)
+	add(c.Probes, pluginProbes, "skep")
 	return plugins
 }
 

@@ -224,6 +224,11 @@ func PendingReason(s *swarmv1.TaskStatus) Reason {
 	return reasonNoNode
 }
 
+// EndsByItself reports whether a pending task with this reason needs only time.
+func (r Reason) EndsByItself() bool {
+	return r == reasonWaiting || r == reasonPreparing || r == reasonStarting
+}
+
 // FailureReason returns why a task has failed.
 func FailureReason(s *swarmv1.TaskStatus) Reason {
 	_, reason := failureCause(s.GetErr())

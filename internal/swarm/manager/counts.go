@@ -98,6 +98,9 @@ func count(v *store.View, now time.Time) *Counts {
 	return c
 }
 
+// CountServices returns the state of each service.
+func CountServices(v *store.View, now time.Time) []ServiceCounts { return count(v, now).EachService }
+
 func zeroCounts(states map[int32]string) map[string]int {
 	counts := make(map[string]int, len(states))
 	for _, name := range states {

@@ -48,6 +48,7 @@ type DataPlane struct {
 	addresses  *addressStore
 	encryption *encryption
 	portRules  portRules
+	probes     *probes
 	unlock     func()        // releases the lock on RunDir
 	portKnown  chan struct{} // closed by the first SetPort
 	portOnce   sync.Once     // closes portKnown
@@ -108,6 +109,7 @@ func New(cfg Config) (_ *DataPlane, err error) {
 	if p.encryption, err = newEncryption(filepath.Join(cfg.Dir, "wire.key")); err != nil {
 		return nil, err
 	}
+	p.probes = p.newProbes()
 	p.driver, err = driver.New(driver.Config{
 		Dir: cfg.Dir, RunDir: cfg.RunDir,
 		Addresses: p.addresses, Joined: p.onJoin, Left: p.onLeave, Logger: p.log,
@@ -132,6 +134,7 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	}
 	p.background.Go(func() { p.addresses.run(p.ctx) })
 	p.background.Go(p.watchFirewall)
+	p.background.Go(p.runProbes)
 	p.background.Go(func() {
 		for backoff.Sleep(p.ctx, repairInterval) == nil {
 			if err := p.encryption.repair(); err != nil {
@@ -214,6 +217,7 @@ func (p *DataPlane) onMessage() {
 // applyState updates the kernel and the DNS server for the networks that have changed.
 func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 	began := time.Now()
+	defer p.probes.wake()
 	if err := p.encryption.setPeers(p.encryptionPeers(s)); err != nil {
 		p.log.Error("cannot set the peers of encrypted networks; their containers may not reach other nodes", "err", err)
 	}

@@ -18,8 +18,8 @@ import (
 // snapshotTimeout limits the time in which a manager must send its whole state.
 const snapshotTimeout = 10 * time.Second
 
-// Examine compares this node's state with the manager's store and with the kernel. With mend,
-// it writes the kernel's configuration again where it differs.
+// Examine compares this node's state with the manager's store and with the kernel, and probes
+// its tunnels. With mend, it writes the kernel's configuration again where it differs.
 func (p *DataPlane) Examine(ctx context.Context, mend bool) Report {
 	p.mu.RLock()
 	r := Report{Node: p.node, Tunnel: p.tunnel.String(), Heard: time.Since(p.lastMessage).Seconds()}
@@ -64,6 +64,7 @@ func (p *DataPlane) Examine(ctx context.Context, mend bool) Report {
 	if err := p.checkPortRules(ctx, mend); err != nil {
 		r.Problems = append(r.Problems, fmt.Sprintf("published ports: %v", err))
 	}
+	r.Problems = append(r.Problems, p.pathProblems(ctx)...)
 	for id := range store {
 		if rooms[id] == nil {
 			r.Problems = append(r.Problems, fmt.Sprintf("network %s is missing on this node", store[id].Settings.GetName()))

@@ -16,14 +16,15 @@ import (
 // networkView is a network as its containers see it: DNS names, and virtual IPs with their
 // backends. It has no side effects, and update keeps it current.
 type networkView struct {
-	name     string
-	members  map[string]*skepv1.Member
-	services map[string]*skepv1.Balanced
-	hosts    map[string]*skepv1.Host
-	tasks    map[string]map[string]*skepv1.Member // by service
-	names    map[string][]nameOwner               // in lower case
-	owners   map[netip.Addr]reverseName           // for reverse lookups
-	backends map[netip.Addr]loadbalancer.Backends
+	name      string
+	encrypted bool
+	members   map[string]*skepv1.Member
+	services  map[string]*skepv1.Balanced
+	hosts     map[string]*skepv1.Host
+	tasks     map[string]map[string]*skepv1.Member // by service
+	names     map[string][]nameOwner               // in lower case
+	owners    map[netip.Addr]reverseName           // for reverse lookups
+	backends  map[netip.Addr]loadbalancer.Backends
 	// Set while tasks move from engines to skep: the subnets of tasks on skep's nodes and of those on
 	// engines.
 	skep, engines netip.Prefix
@@ -47,6 +48,7 @@ type backendChanges struct {
 // members and services must be the same objects as before.
 func (r *networkView) update(n *networkclient.Network) backendChanges {
 	r.name, r.hosts = n.Settings.GetName(), maps.Clone(n.Hosts)
+	r.encrypted = isEncrypted(n)
 	r.skep, r.engines = movingSubnets(n.Settings)
 	stirred, moved := map[string]bool{}, map[netip.Addr]bool{}
 	for id, was := range r.members {

@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/pathprobe"
 )
 
 var errNotLinux = errors.New("networks between nodes need Linux")
@@ -41,3 +42,5 @@ func (*DataPlane) Listening(string, string) (map[uint16]bool, error)    { return
 func (*DataPlane) Options(*swarmv1.Network) (name string, options, ipam map[string]string, err error) {
 	return "", nil, nil, errNotLinux
 }
+func (*DataPlane) Hostname(string) string                            { return "" }
+func (*DataPlane) ProbePaths(context.Context, bool) pathprobe.Survey { return pathprobe.Survey{} }

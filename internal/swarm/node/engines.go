@@ -156,6 +156,14 @@ func (n *Node) Store() *store.Store {
 	return nil
 }
 
+// Members returns the managers by their node IDs, as this node's manager sees them, or nil without a manager.
+func (n *Node) Members() map[string]*swarmv1.ManagerStatus {
+	if it := n.runningManager(); it != nil {
+		return it.Members()
+	}
+	return nil
+}
+
 // Leads reports whether this node is the swarm's leader.
 func (n *Node) Leads() bool {
 	it := n.runningManager()

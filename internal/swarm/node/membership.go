@@ -306,6 +306,7 @@ func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription
 	if networks := m.node.components.Networks; networks != nil {
 		can.Networks, can.TunnelAddress = true, m.dataPathAddress()
 		can.Key, can.OtherKey = networks.Keys()
+		can.Probes = true
 	}
 	d.Engine.Plugins = append(d.Engine.Plugins, can.Plugins()...)
 	return d, err

@@ -239,6 +239,9 @@ func (e *Engine) DialNode(ctx context.Context, name string) (net.Conn, error) {
 	return e.node.DialEngine(ctx, id)
 }
 
+// Cluster returns the engines of all nodes. It has none unless this node is a manager.
+func (e *Engine) Cluster() *multiengine.Cluster { return e.cluster }
+
 // Reservations implements node.Engines.
 func (e *Engine) Reservations() scheduler.Others { return &e.reservations }
 

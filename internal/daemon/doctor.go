@@ -1,0 +1,71 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/lib/version"
+	"github.com/skep/skep/internal/swarm/doctor"
+	"github.com/skep/skep/internal/swarm/engineinfo"
+	"github.com/skep/skep/internal/swarm/finding"
+)
+
+func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
+	cfg := doctor.Config{
+		Node: d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
+		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
+	}
+	if d.dataPlane != nil {
+		cfg.Tunnels = d.dataPlane
+	}
+	return doctor.New(cfg)
+}
+
+// findings returns the problems that the node's components know of.
+func (d *nodeDaemon) findings() []finding.Finding {
+	all := d.cfg.Node.Findings.List()
+	if d.dataPlane == nil {
+		return all
+	}
+	for _, warning := range d.dataPlane.Warnings() {
+		all = append(all, finding.Finding{
+			Check: finding.Network, Cause: warning + ".",
+			Remedy: "Check that the node reaches a manager and that the swarm has a leader, and run skep net doctor there.",
+		})
+	}
+	return all
+}
+
+// dirs returns the directories that the node and its engine write to.
+func (d *nodeDaemon) dirs() []string {
+	dirs := []string{d.cfg.Node.Dir, d.cfg.RunDir}
+	if engine := d.diskStatus().Dir; engine != "" {
+		dirs = append(dirs, engine)
+	}
+	return dirs
+}
+
+// pathWarnings returns the warnings of docker info about faulty paths to other nodes.
+func (d *nodeDaemon) pathWarnings() (all []string) {
+	for _, p := range d.doctor.Paths() {
+		if f, ok := p.Finding(""); ok && p.Faulty {
+			all = append(all, f.Cause+" "+f.Remedy)
+		}
+	}
+	return all
+}
+
+func (d *nodeDaemon) healthMetrics() metrics.Health {
+	h := metrics.Health{
+		State: string(d.node.Local().State), Findings: map[string]int{}, Paths: map[metrics.Path]bool{},
+		LastBackup: d.node.LastBackup(),
+	}
+	for _, f := range d.findings() {
+		h.Findings[string(f.Check)]++
+	}
+	for _, p := range d.doctor.Paths() {
+		h.Paths[metrics.Path{PeerID: p.PeerID, Peer: cmp.Or(p.Peer, p.Address), Port: p.PortName()}] = !p.Faulty
+	}
+	return h
+}

@@ -1,0 +1,44 @@
+package metrics
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Health is a snapshot of a node's problems. Unlike [Swarm], a locked node has it, too.
+type Health struct {
+	State      string         // as in docker info
+	Findings   map[string]int // by their check
+	Paths      map[Path]bool  // whether each works
+	LastBackup time.Time      // zero if none is known
+}
+
+// Path is a port of another node.
+type Path struct{ PeerID, Peer, Port string }
+
+// WatchHealth adds metrics of the node's problems. now is called for each scrape and must not block.
+func (m *Metrics) WatchHealth(now func() Health) { m.registry.MustRegister(health(now)) }
+
+// health collects metrics at each scrape.
+type health func() Health
+
+// Describe implements [prometheus.Collector]. It sends nothing, because most series come and go.
+func (health) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements [prometheus.Collector].
+func (now health) Collect(out chan<- prometheus.Metric) {
+	h := now()
+	newGauges(out, "skep_node_state", "1 for the state of this node in its swarm.", "state").send(1, h.State)
+	findings := newGauges(out, "skep_findings", "Problems of this node that skep doctor would report.", "check")
+	for check, n := range h.Findings {
+		findings.send(float64(n), check)
+	}
+	paths := newGauges(out, "skep_path_up", "Whether packets reach a port of another node.", "peer_id", "peer", "port")
+	for p, up := range h.Paths {
+		paths.send(float64(number(up)), p.PeerID, p.Peer, p.Port)
+	}
+	if !h.LastBackup.IsZero() {
+		newGauges(out, "skep_last_backup_timestamp_seconds", "Time of the swarm's last backup.").send(seconds(h.LastBackup))
+	}
+}

@@ -1,0 +1,248 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/pathprobe"
+)
+
+const (
+	oldBackup = 7 * 24 * time.Hour
+	// rootNotice is how long before its end the CA's certificate is a fault.
+	rootNotice = 30 * 24 * time.Hour
+	// repeatedFailures is the number of recent failures from which a task that starts is expected to fail, too.
+	repeatedFailures = 3
+)
+
+// diagnosis is a Report in the making.
+type diagnosis struct {
+	Facts
+	report Report
+	byID   map[string]*Member
+}
+
+// Diagnose returns the report for facts.
+func Diagnose(facts Facts) Report {
+	d := &diagnosis{Facts: facts, byID: make(map[string]*Member, len(facts.Nodes))}
+	d.report = Report{
+		Findings: []finding.Finding{}, Notes: []finding.Finding{}, Unchecked: []finding.Finding{},
+		Swarm: facts.Swarm != nil,
+	}
+	for i, m := range facts.Nodes {
+		d.byID[m.ID] = &facts.Nodes[i]
+	}
+	if d.Swarm != nil {
+		d.checkQuorum()
+	}
+	for _, m := range facts.Nodes {
+		d.summarize(m)
+		d.checkMember(m)
+	}
+	d.checkCoverage()
+	if d.Swarm == nil {
+		d.unchecked(finding.Quorum, "", "Other nodes, the quorum, clocks, services and backups were not examined.",
+			"Run skep doctor on a manager that is active.")
+		return d.report
+	}
+	d.checkVersions()
+	for _, s := range d.Swarm.Services {
+		d.checkService(s)
+	}
+	d.checkRoot()
+	d.checkBackup()
+	return d.report
+}
+
+func (d *diagnosis) fault(check finding.Check, node, cause, remedy string) {
+	d.report.Findings = append(d.report.Findings, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy})
+}
+
+func (d *diagnosis) note(check finding.Check, node, cause, remedy string) {
+	d.report.Notes = append(d.report.Notes, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy})
+}
+
+func (d *diagnosis) unchecked(check finding.Check, node, cause, remedy string) {
+	f := finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy}
+	d.report.Unchecked = append(d.report.Unchecked, f)
+}
+
+func (d *diagnosis) summarize(m Member) {
+	s := NodeSummary{ID: m.ID, Hostname: m.Hostname}
+	if m.Manager {
+		s.Role = "manager"
+	} else if d.Swarm != nil {
+		s.Role = "worker"
+	}
+	if f := m.Facts; f != nil {
+		s.Examined, s.Skep, s.Engine, s.Paths = true, f.Version, f.Engine.Version, len(f.Survey.Paths)
+	}
+	d.report.Nodes = append(d.report.Nodes, s)
+}
+
+// checkQuorum believes only managers.
+func (d *diagnosis) checkQuorum() {
+	var managers []Member
+	var leader *RaftFacts
+	followed := false
+	for _, m := range d.Nodes {
+		if !m.Manager {
+			continue
+		}
+		managers = append(managers, m)
+		if raft := m.raft(); raft != nil && raft.Leader != "" {
+			followed = true
+			if raft.Leader == m.ID {
+				leader = raft
+			}
+		}
+	}
+	if !followed {
+		d.fault(finding.Quorum, "",
+			fmt.Sprintf("The swarm has no leader: that needs %d of its %d managers.", len(managers)/2+1, len(managers)),
+			"Start or unlock the other managers, and let them reach each other. "+
+				"If they are lost for good, run skep recover.")
+		return
+	}
+	for _, m := range managers {
+		switch raft := m.raft(); {
+		case leader != nil && slices.Contains(leader.Unreachable, m.ID):
+			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The leader does not reach the manager %s.", m.Hostname),
+				"Start or unlock it, and let the managers reach each other. "+
+					"If it is lost for good, demote and remove it, and promote another node.")
+		case m.Facts != nil && raft == nil:
+			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The manager on %s does not run.", m.Hostname),
+				"Read docker info and the log of skep there.")
+		case raft != nil && raft.Leader == "":
+			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The manager %s hears of no leader.", m.Hostname),
+				"Let it reach the other managers, and them reach it.")
+		}
+	}
+	if len(managers) == 2 {
+		d.note(finding.Quorum, "", "With two managers, the swarm has no leader if either fails.",
+			"Promote a third node with docker node promote.")
+	}
+}
+
+func (m Member) raft() *RaftFacts {
+	if m.Facts == nil {
+		return nil
+	}
+	return m.Facts.Raft
+}
+
+// checkCoverage says which paths between nodes were left out.
+func (d *diagnosis) checkCoverage() {
+	var sampled, skipped bool
+	probed := map[pathprobe.Kind]bool{}
+	for _, m := range d.Nodes {
+		if m.Facts == nil {
+			continue
+		}
+		survey := m.Facts.Survey
+		sampled, skipped = sampled || survey.Sampled, skipped || survey.Skipped > 0
+		for _, p := range survey.Paths {
+			probed[p.Kind] = true
+		}
+	}
+	if skipped {
+		d.unchecked(finding.Path, "",
+			"The tunnels to some nodes were not probed: they are down or lack skep's networks, "+
+				"or they or a manager run an earlier skep.",
+			"Run this release of skep on all nodes.")
+	}
+	if sampled {
+		d.unchecked(finding.Path, "",
+			fmt.Sprintf("Each node has probed its tunnels to only %d others.", pathprobe.MaxPeers),
+			"If a fault is between two particular nodes, test it with containers on both.")
+	}
+	if probed[pathprobe.VXLAN] && !probed[pathprobe.WireGuard] {
+		d.unchecked(finding.Path, "", "The port of WireGuard was not probed: no encrypted network connects two nodes.",
+			"Run skep doctor again once you use one.")
+	}
+}
+
+func (d *diagnosis) checkVersions() {
+	nodes := map[string][]string{}
+	for _, m := range d.Nodes {
+		if m.Facts != nil {
+			nodes[m.Facts.Version] = append(nodes[m.Facts.Version], m.Hostname)
+		} else if m.Outcome == Outdated {
+			nodes["an earlier one"] = append(nodes["an earlier one"], m.Hostname)
+		}
+	}
+	if len(nodes) < 2 {
+		return
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(nodes)) {
+		names := nodes[version]
+		if len(names) > 3 {
+			names = []string{fmt.Sprintf("%d nodes", len(names))}
+		}
+		parts = append(parts, version+" on "+strings.Join(names, ", "))
+	}
+	d.note(finding.Version, "", "The nodes run different versions of skep: "+strings.Join(parts, "; ")+".",
+		"Finish the upgrade: some features need the same release on all nodes.")
+}
+
+func (d *diagnosis) checkService(s Service) {
+	tasks := "docker service ps --no-trunc " + s.Name
+	if s.Paused {
+		d.note(finding.Replicas, "", fmt.Sprintf("The update of service %s is paused.", s.Name),
+			"See why with "+tasks+", and then update the service again or roll it back.")
+	}
+	if s.Running >= s.Desired {
+		return
+	}
+	failures := 0
+	for _, n := range s.Failed {
+		failures += n
+	}
+	runs := fmt.Sprintf("Service %s runs %d of %d tasks.", s.Name, s.Running, s.Desired)
+	if s.Running+s.Starting >= s.Desired && (s.Job || failures < repeatedFailures) {
+		d.note(finding.Replicas, "", runs+" The others are starting.", "Run skep doctor again in a minute.")
+		return
+	}
+	remedy := "Run " + tasks + ": the column ERROR has the details."
+	if s.Pending["volume"] > 0 {
+		remedy += " A replica waits until the node with its data is back; skep volume ls names that node."
+	}
+	d.fault(finding.Replicas, "", runs+reasons(" Waiting", s.Pending)+reasons(" Recently failed", s.Failed), remedy)
+}
+
+func reasons(title string, counts map[string]int) string {
+	if len(counts) == 0 {
+		return ""
+	}
+	var parts []string
+	for _, reason := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%d (%s)", counts[reason], cmp.Or(reason, "other")))
+	}
+	return title + ": " + strings.Join(parts, ", ") + "."
+}
+
+func (d *diagnosis) checkRoot() {
+	if end := d.Swarm.RootExpires; !end.IsZero() && end.Sub(d.Now) < rootNotice {
+		d.fault(finding.Certificate, "", "The certificate of the swarm's CA is valid only until "+date(end)+".",
+			"Replace it with docker swarm ca --rotate.")
+	}
+}
+
+func (d *diagnosis) checkBackup() {
+	const remedy = "Run skep backup on a manager, or enable skep-backup.timer there."
+	switch last := d.Swarm.LastBackup; {
+	case last.IsZero():
+		d.note(finding.Backup, "", "No backup of the swarm is recorded.", remedy)
+	case d.Now.Sub(last) > oldBackup:
+		days := int(d.Now.Sub(last).Hours() / 24)
+		d.note(finding.Backup, "", fmt.Sprintf("The last backup is %d days old.", days), remedy)
+	}
+}
+
+func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"strings"
+	"unicode"
+
+	"github.com/skep/skep/internal/swarm/finding"
+)
+
+// The limits of a node's facts.
+const (
+	maxItems = 64   // of each list
+	maxText  = 1024 // bytes
+)
+
+// sanitize limits what another node has reported, and makes its texts safe for a terminal.
+func (f *NodeFacts) sanitize() {
+	texts := []*string{&f.Version, &f.Error, &f.Engine.Error, &f.Engine.Version, &f.Survey.Error}
+	f.Disks = f.Disks[:min(len(f.Disks), maxItems)]
+	for i := range f.Disks {
+		texts = append(texts, &f.Disks[i].Dir, &f.Disks[i].Error)
+	}
+	f.Survey.Paths = f.Survey.Paths[:min(len(f.Survey.Paths), maxItems)]
+	for i := range f.Survey.Paths {
+		texts = append(texts, &f.Survey.Paths[i].Peer, &f.Survey.Paths[i].Address)
+	}
+	if len(f.Findings) > maxItems {
+		f.Findings = append(f.Findings[:maxItems-1], finding.Finding{
+			Check: finding.Node, Cause: "The node has more findings than are shown.", Remedy: "Run skep doctor there.",
+		})
+	}
+	for i := range f.Findings {
+		p := &f.Findings[i]
+		texts = append(texts, (*string)(&p.Check), &p.Node, &p.Peer, &p.Cause, &p.Remedy)
+	}
+	for _, text := range texts {
+		*text = printable(*text)
+	}
+}
+
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, strings.ToValidUTF8(text[:min(len(text), maxText)], ""))
+}

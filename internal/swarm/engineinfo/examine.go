@@ -1,0 +1,54 @@
+package engineinfo
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/skep/skep/internal/docker/engine"
+)
+
+// Status is the engine's present state.
+type Status struct {
+	Err      error  // why it does not answer
+	Hostname string // the last known one
+	Version  string // empty if it has not described itself in time
+	// InSwarm is set if the engine's own swarm mode is on. Managers are the node IDs of that swarm's managers.
+	InSwarm  bool
+	Managers []string
+}
+
+// Examine asks the engine for its state until ctx is done. A ping decides whether it answers, since /info is slow
+// on a busy machine.
+func (d *Describer) Examine(ctx context.Context) (s Status) {
+	d.mu.Lock()
+	if d.info != nil {
+		s.Hostname = d.info.Name
+	}
+	d.mu.Unlock()
+	get := func(path string, answer any) error {
+		return d.engine.Call(ctx, engine.Request{Method: http.MethodGet, Path: path, Unversioned: true}, nil, answer)
+	}
+	if s.Err = get("/_ping", nil); s.Err != nil {
+		if ctx.Err() != nil {
+			s.Err = errors.New("a ping timed out")
+		}
+		return s
+	}
+	var info struct {
+		Name, ServerVersion string
+		Swarm               struct {
+			LocalNodeState string
+			RemoteManagers []struct{ NodeID string }
+		}
+	}
+	if get("/info", &info) != nil {
+		return s
+	}
+	s.Hostname, s.Version = info.Name, info.ServerVersion
+	s.InSwarm = info.Swarm.LocalNodeState != "" && info.Swarm.LocalNodeState != "inactive"
+	for _, m := range info.Swarm.RemoteManagers {
+		s.Managers = append(s.Managers, m.NodeID)
+	}
+	return s
+}
