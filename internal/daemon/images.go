@@ -65,7 +65,7 @@ func (d *nodeDaemon) warnings() []string {
 		all = append(all, d.dataPlane.Warnings()...)
 	}
 	for _, f := range d.cfg.Node.Findings.List() {
-		all = append(all, "WARNING: "+f.Cause+" "+f.Remedy)
+		all = append(all, f.Cause+" "+f.Remedy)
 	}
 	return all
 }

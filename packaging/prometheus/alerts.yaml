@@ -146,16 +146,54 @@ groups:
             "docker node demote" and "docker node rm" for it, and promote another node. A swarm needs three
             managers to survive the loss of one.
 
+      # Locked managers export no swarm_ metrics, and those that are gone export nothing. So any sign of a swarm counts.
       - alert: SkepNoLeader
-        expr: max by (job) (swarm_manager_leader) < 1
+        expr: |
+          count by (job) (
+            swarm_manager_leader
+            or skep_node_state{state!="inactive"}
+            or (up == 0 and on (job, instance) last_over_time(swarm_manager_leader[1d]))
+          )
+          unless on (job) swarm_manager_leader == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The swarm {{ $labels.job }} has no leader"
           description: "Running services go on, but failed tasks are not replaced, and nothing can be changed."
           runbook: >-
-            More than half of the managers must run and reach each other on port 2377: start the missing ones. If
+            More than half of the managers must run and reach each other on port 2377: start or unlock the others. If
             they are lost for good, run "docker swarm init --force-new-cluster" on one manager that is left.
+
+      - alert: SkepManagerLocked
+        expr: skep_node_state{state="locked"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The manager {{ $labels.instance }} is locked"
+          description: "It has restarted, and takes no part in the swarm until it gets the unlock key."
+          runbook: >-
+            Run "docker swarm unlock" on that machine.
+
+      - alert: SkepPathDown
+        expr: skep_path_up == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Packets from {{ $labels.instance }} do not reach {{ $labels.peer }} on {{ $labels.port }}"
+          description: "All are lost, or a tenth or more, or the large ones."
+          runbook: >-
+            Run "skep doctor" on a manager. Check that skep runs on {{ $labels.peer }}, and that firewalls allow
+            {{ $labels.port }} in both directions.
+
+      - alert: SkepNodeHasFindings
+        expr: skep_findings > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "skep on {{ $labels.instance }} reports a problem ({{ $labels.check }})"
+          description: "It has lasted for five minutes."
+          runbook: >-
+            Run "skep doctor" on that machine: it shows the cause and a remedy.
 
       - alert: SkepDaemonDown
         expr: up == 0 and on (job, instance) last_over_time(swarm_node_manager[1d])

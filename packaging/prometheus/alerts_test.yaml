@@ -115,3 +115,38 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkepUpdateSlow", service="slow"}', value: 1}
           - {labels: '{alertname="SkepCertificateExpires", instance="m1"}', value: 1}
+
+  - name: swarms with all managers locked or gone, beside a healthy one and a dissolved one
+    interval: 1m
+    input_series:
+      - {series: 'skep_node_state{job="locked", instance="m1", state="locked"}', values: "1x20"}
+      - {series: 'swarm_manager_leader{job="gone", instance="m1"}', values: "1 stale"}
+      - {series: 'up{job="gone", instance="m1"}', values: "1 0x20"}
+      - {series: 'skep_node_state{job="workers", instance="w1", state="active"}', values: "1x20"}
+      - {series: 'swarm_manager_leader{job="dissolved", instance="m1"}', values: "1 stale"}
+      - {series: 'skep_node_state{job="dissolved", instance="m1", state="inactive"}', values: "_ 1x20"}
+      - {series: 'up{job="dissolved", instance="m1"}', values: "1x20"}
+      - {series: 'swarm_manager_leader{job="healthy", instance="m1"}', values: "1x20"}
+      - {series: 'swarm_manager_leader{job="healthy", instance="m2"}', values: "0x20"}
+      - {series: 'skep_node_state{job="healthy", instance="m2", state="active"}', values: "1x20"}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SkepNoLeader", job="locked"}', value: 1}
+          - {labels: '{alertname="SkepManagerLocked", job="locked"}', value: 1}
+          - {labels: '{alertname="SkepNoLeader", job="gone"}', value: 1}
+          - {labels: '{alertname="SkepNoLeader", job="workers"}', value: 1}
+
+  - name: a dead path beside one that recovers, and a finding
+    interval: 1m
+    input_series:
+      - {series: 'skep_path_up{job="a", instance="w1", peer="dead", port="4799/udp"}', values: "0x20"}
+      - {series: 'skep_path_up{job="a", instance="w1", peer="back", port="4799/udp"}', values: "0x3 1x20"}
+      - {series: 'skep_findings{job="a", instance="w1", check="identity"}', values: "1x20"}
+    promql_expr_test:
+      - expr: count by (alertname, peer, check) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SkepPathDown", peer="dead"}', value: 1}
+          - {labels: '{alertname="SkepNodeHasFindings", check="identity"}', value: 1}

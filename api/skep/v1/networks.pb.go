@@ -694,7 +694,9 @@ type Host struct {
 	// By which it encrypts: 32 bytes, or none.
 	Key []byte `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	// The key that it will have next, or had before: it may send with either.
-	OtherKey      []byte `protobuf:"bytes,6,opt,name=other_key,json=otherKey,proto3" json:"other_key,omitempty"`
+	OtherKey []byte `protobuf:"bytes,6,opt,name=other_key,json=otherKey,proto3" json:"other_key,omitempty"`
+	// Set if the node answers probes of its paths, and is not down. Earlier managers do not set the field.
+	AnswersProbes bool `protobuf:"varint,7,opt,name=answers_probes,json=answersProbes,proto3" json:"answers_probes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -769,6 +771,13 @@ func (x *Host) GetOtherKey() []byte {
 		return x.OtherKey
 	}
 	return nil
+}
+
+func (x *Host) GetAnswersProbes() bool {
+	if x != nil {
+		return x.AnswersProbes
+	}
+	return false
 }
 
 type SettleRequest struct {
@@ -1009,14 +1018,15 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\tPublished\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\tR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x12\x16\n" +
-	"\x06target\x18\x03 \x01(\rR\x06target\"\x8b\x01\n" +
+	"\x06target\x18\x03 \x01(\rR\x06target\"\xb2\x01\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tunnel\x18\x03 \x01(\fR\x06tunnel\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\fR\aaddress\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x1b\n" +
-	"\tother_key\x18\x06 \x01(\fR\botherKey\"(\n" +
+	"\tother_key\x18\x06 \x01(\fR\botherKey\x12%\n" +
+	"\x0eanswers_probes\x18\a \x01(\bR\ranswersProbes\"(\n" +
 	"\rSettleRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"(\n" +
 	"\x0eSettleResponse\x12\x16\n" +

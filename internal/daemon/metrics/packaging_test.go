@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/skep/skep/internal/daemon/metrics"
 )
@@ -25,6 +26,9 @@ func exported(t *testing.T) map[string][]string {
 	m := metrics.New("1.0", busy)
 	m.Request("GET", "/", 200, 0)
 	m.Watch(func() metrics.Swarm { return leading })
+	m.WatchHealth(func() metrics.Health {
+		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true}, LastBackup: time.Now()}
+	})
 	all := map[string][]string{"up": {"job", "instance"}}
 	for name, family := range scrape(t, m) {
 		labels := []string{"job", "instance"}

@@ -165,6 +165,9 @@ func metricNames(t *testing.T) []string {
 			Volumes:     manager.VolumeCounts{Waiting: map[manager.VolumeWait]int{{}: 1}, Moving: some},
 		}}
 	})
+	m.WatchHealth(func() metrics.Health {
+		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true}, LastBackup: time.Now()}
+	})
 	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
 	m.Request(http.MethodGet, "/info", http.StatusOK, 0)
 	w := httptest.NewRecorder()
@@ -191,7 +194,7 @@ var namePatterns = map[string]*regexp.Regexp{
 	"attribute":            regexp.MustCompile(`^((node|engine)\.[a-z.]+|storagedriver|kernelversion|operatingsystem|ostype)$`),
 	"expression":           regexp.MustCompile(`^(affinity|constraint|reschedule|whitelist):$`),
 	"option":               regexp.MustCompile(`^(kv|swarm|token)\.[a-z]+$`),
-	"path":                 regexp.MustCompile(`^(/skep|docker/swarm)/[a-z]+$`),
+	"path":                 regexp.MustCompile(`^(/skep|docker/swarm)(/doctor)?/[a-z]+$`),
 	"rpc metadata":         regexp.MustCompile(`^(skep-verdict|heard|not-leader|stranger|redirect|forwarded_cert(_[a-z]+)?|remote_addr|skep-engine/1)$`),
 }
 
