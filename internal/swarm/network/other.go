@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/pathprobe"
 )
 
 var errNotLinux = errors.New("networks between nodes need Linux")
@@ -51,3 +52,5 @@ func (*DataPlane) Refused() <-chan struct{}          { return nil }
 func (*DataPlane) Reattach(context.Context, string) (gone []string, err error) {
 	return nil, errNotLinux
 }
+func (*DataPlane) Hostname(string) string                            { return "" }
+func (*DataPlane) ProbePaths(context.Context, bool) pathprobe.Survey { return pathprobe.Survey{} }
