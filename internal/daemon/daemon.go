@@ -22,11 +22,13 @@ import (
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/doctor"
 	"github.com/skep/skep/internal/swarm/engineinfo"
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/imagegc"
 	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/network/hostnet"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/swarmengine"
@@ -98,17 +100,20 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	options := server.Options(nil) // the API version is the engine's
 	options.Server = "skep/" + version.Version + " (linux)"
 	options.Audit = dockerapi.Audit{Log: records, Via: audit.ViaAPI}
-	d, err := assemble(cfg, address, credentials, options)
+	d, err := assemble(cfg, address, credentials, options, describer)
 	if err != nil {
 		return err
 	}
 	registry.Watch(func() metrics.Swarm { return swarmMetrics(d.node) })
 	registry.WatchDisk(d.diskMetrics)
+	registry.WatchHealth(d.healthMetrics)
+	registry.WatchCluster(clusterCounts{d.engines.Cluster()})
 	if err := server.Open(); err != nil {
 		return err
 	}
+	d.checkEngine = describer.AwaitVersion
 	return d.run(ctx, server, d.withImageGC(node.Components{
-		Describe: describer.Describe, Executor: d.executor, Networks: d.networks,
+		Describe: describer.Describe, Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
 }
@@ -132,18 +137,22 @@ type nodeDaemon struct {
 	executor   *docker.Executor
 	images     *imagegc.Collector // nil if the engine may be on another machine
 	engines    *swarmengine.Engine
+	doctor     *doctor.Doctor
 	volumes    *volumecopy.Server
 	ownManager *rpc.Pipe // takes the place of a tunnel for this node's own manager
 	handler    *engineproxy.Proxy
 	// taskHandler serves the swarm API, but only the containers of this machine, as a manager of
 	// Docker's swarm mode does. Programs that run on every node rely on that.
 	taskHandler *engineproxy.Proxy
+	// checkEngine returns an error if an engine that starts after skep is too old.
+	checkEngine func(context.Context) error
 }
 
 // assemble creates each component from those before it. The node comes first, and gets the others
 // only when it runs.
 func assemble(
 	cfg DaemonConfig, local engine.Address, credentials *apiserver.Credentials, options dockerapi.Options,
+	describer *engineinfo.Describer,
 ) (_ *nodeDaemon, err error) {
 	cfg.Node.Findings = &finding.Set{}
 	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: rpc.NewPipe()}
@@ -159,11 +168,12 @@ func assemble(
 	if d.images != nil {
 		tasks.Pulling = d.images.Pulling
 	}
-	doctor := engineproxy.Doctor{Warnings: d.warnings}
+	examiner := engineproxy.Doctor{Warnings: d.warnings}
 	tasks.Ingress, d.dataPlane = openNetworks(cfg)
 	if plane := d.dataPlane; plane != nil {
 		tasks.Carrier, d.networks = plane, networks{plane}
-		doctor.Examine = func(ctx context.Context, mend bool) any { return plane.Examine(ctx, mend) }
+		tasks.Recovery = &docker.RecoveryConfig{Node: d.node, Plugin: plane, Findings: cfg.Node.Findings}
+		examiner.Examine = func(ctx context.Context, mend bool) any { return plane.Examine(ctx, mend) }
 	}
 	d.executor, err = docker.New(tasks)
 	if err != nil {
@@ -184,10 +194,13 @@ func assemble(
 	if err != nil {
 		return nil, err
 	}
-	doctor.Dial = d.engines.DialNode
+	examiner.Dial = d.engines.DialNode
+	d.doctor = d.newDoctor(describer)
+	examiner.Report = func(ctx context.Context) any { return d.doctor.Examine(ctx) }
+	examiner.Facts = func(ctx context.Context) any { return d.doctor.NodeFacts(ctx) }
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
-		Networks: provide, Doctor: doctor, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
+		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages,
 	}
 	forTasks := forUsers
@@ -212,7 +225,7 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 	}
 	plane, err := network.New(network.Config{
 		Dir: filepath.Join(cfg.Node.Dir, "network"), RunDir: filepath.Join(cfg.RunDir, "network"),
-		Ports: ports, Logger: cfg.Logger,
+		Ports: ports, Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if err != nil {
 		cfg.Logger.Warn("overlay networks are disabled on this node", "err", err)
@@ -269,7 +282,8 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 		answering.Go(func() { server.ServeTasks(ctx, d.taskHandler, socket) })
 	}
 	runNode := func(ctx context.Context) error { return d.node.Run(ctx, components) }
-	for _, run := range []func(context.Context) error{runNode, d.handler.Run, d.taskHandler.Run, d.executor.Run} {
+	parts := []func(context.Context) error{runNode, d.handler.Run, d.taskHandler.Run, d.executor.Run, d.checkEngine}
+	for _, run := range parts {
 		running.Go(func() {
 			if err := run(serving); err != nil {
 				stop(err)
@@ -279,6 +293,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.engines.Run(serving) })
 	running.Go(func() { d.volumes.Run(serving) })
 	running.Go(func() { d.serveOwnManager(serving) })
+	running.Go(func() { d.doctor.Run(serving) })
 	running.Go(func() { memtrim.Run(serving) })
 	if d.images != nil {
 		running.Go(func() { d.images.Run(serving) })

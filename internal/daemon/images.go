@@ -60,12 +60,12 @@ func (d *nodeDaemon) diskMetrics() metrics.Disk {
 
 // warnings returns the warnings of docker info about this machine.
 func (d *nodeDaemon) warnings() []string {
-	all := d.diskStatus().Warnings()
+	all := append(d.diskStatus().Warnings(), d.pathWarnings()...)
 	if d.dataPlane != nil {
 		all = append(all, d.dataPlane.Warnings()...)
 	}
 	for _, f := range d.cfg.Node.Findings.List() {
-		all = append(all, "WARNING: "+f.Cause+" "+f.Remedy)
+		all = append(all, f.Cause+" "+f.Remedy)
 	}
 	return all
 }

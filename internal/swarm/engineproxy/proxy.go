@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
@@ -59,8 +60,9 @@ type Proxy struct {
 	examiner   Doctor
 	volumes    http.Handler
 	auditLog   *audit.Log
-	handler    http.Handler // all routes, with middleware
-	routes     http.Handler // the swarm's routes only
+	lastPing   atomic.Pointer[http.Header] // of the engine's last response to a ping; nil before
+	handler    http.Handler                // all routes, with middleware
+	routes     http.Handler                // the swarm's routes only
 }
 
 // New returns a Proxy. Its Run method must run for clients to receive swarm events.
@@ -140,6 +142,8 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return p.version, false
 	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
 		return p.doctor, false
+	case path == reportPath && method == http.MethodGet:
+		return serveExamination(p.examiner.Report), false
 	case isLookup(method, path) && p.swarm.Manages():
 		return p.registries.serveLookup, false
 	case method == http.MethodGet && path == "/info":

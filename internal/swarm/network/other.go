@@ -7,8 +7,11 @@ import (
 	"errors"
 	"net/netip"
 
+	enginenetwork "github.com/moby/moby/api/types/network"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/pathprobe"
 )
 
 var errNotLinux = errors.New("networks between nodes need Linux")
@@ -41,3 +44,13 @@ func (*DataPlane) Listening(string, string) (map[uint16]bool, error)    { return
 func (*DataPlane) Options(*swarmv1.Network) (name string, options, ipam map[string]string, err error) {
 	return "", nil, nil, errNotLinux
 }
+
+func (*DataPlane) Serves(context.Context) bool       { return false }
+func (*DataPlane) Adopt(enginenetwork.Network) error { return errNotLinux }
+func (*DataPlane) Driver() string                    { return "" }
+func (*DataPlane) Refused() <-chan struct{}          { return nil }
+func (*DataPlane) Reattach(context.Context, string) (gone []string, err error) {
+	return nil, errNotLinux
+}
+func (*DataPlane) Hostname(string) string                            { return "" }
+func (*DataPlane) ProbePaths(context.Context, bool) pathprobe.Survey { return pathprobe.Survey{} }

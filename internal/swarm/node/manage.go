@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 )
@@ -23,9 +25,11 @@ const (
 // manage runs a manager whenever this node's role is manager. It returns when ctx is done.
 func (m *membership) manage(ctx context.Context) {
 	pause := backoff.Backoff{Min: minManagerBackoff, Max: maxManagerBackoff}
+	defer m.node.problems.replace(managerSource)
 	for ctx.Err() == nil {
 		changed := m.identity.Changed()
 		if !m.isManager() {
+			m.clearManagerError()
 			if err := m.removeManagerState(); err != nil {
 				m.log.Error("cannot remove the state of the former manager", "err", err)
 			}
@@ -55,13 +59,6 @@ func (m *membership) manage(ctx context.Context) {
 				m.log.Error("cannot remove the state of this manager", "err", err)
 			}
 			continue
-		case errors.Is(err, manager.ErrDisk), errors.Is(err, manager.ErrInconsistent):
-			// Permanent: the log must not be read again before an operator has looked at it.
-			err = fmt.Errorf("this node's manager has stopped and needs a restart of skep: %w", err)
-			m.log.Error("manager failed permanently", "err", err)
-			m.node.fail(err)
-			<-ctx.Done()
-			return
 		}
 		refused := errors.Is(err, manager.ErrManagedByDocker) && m.isUserWaiting()
 		if refused {
@@ -76,9 +73,7 @@ func (m *membership) manage(ctx context.Context) {
 			pause.Reset()
 		}
 		next := pause.Next()
-		m.log.Warn("manager failed; restarting", "err", err, "in", next)
-		m.node.setRetryError(err)
-		_ = backoff.Sleep(ctx, next)
+		m.node.runWhile(ctx, m.isManager, func(ctx context.Context) { m.awaitRestart(ctx, err, next) })
 	}
 }
 
@@ -143,6 +138,14 @@ func (m *membership) removeManagerState() error {
 func (m *membership) runManager(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if m.hasTwin(ctx) {
+		m.refuse(agent.ErrClone)
+		return nil
+	}
+	select {
+	case <-m.addressChanged: // the settings below have the change
+	default:
+	}
 	m.node.mu.Lock()
 	set, found := m.settings, m.founding
 	m.node.mu.Unlock()
@@ -158,9 +161,10 @@ func (m *membership) runManager(ctx context.Context) error {
 	cfg := manager.Config{
 		Dir: log, Files: m.files, Identity: m.identity,
 		Listen: set.Listen, Advertise: set.Advertise, ControlSocket: m.node.cfg.ControlSocket,
-		Founding: found, Join: m.connect, Audit: m.node.components.Audit,
+		Protocols: map[string]func(net.Conn, string){announceProtocol: m.queueAnnouncement},
+		Founding:  found, Join: m.connect, Audit: m.node.components.Audit,
 		Locked: m.renewer.Renew, Strategy: m.node.cfg.Strategy, RunOptions: m.node.cfg.RunOptions,
-		Volumes: m.node.cfg.Volumes, Resolve: m.node.components.ResolveImage,
+		Volumes: m.node.cfg.Volumes, Resolve: m.node.components.ResolveImage, Subnets: m.machineSubnets,
 		Tick: m.node.cfg.Tick, ElectionTicks: m.node.cfg.ElectionTicks, Logger: m.log,
 	}
 	if engines := m.node.components.Engines; engines != nil {
@@ -170,6 +174,15 @@ func (m *membership) runManager(ctx context.Context) error {
 	it := manager.New(cfg)
 	var supervising sync.WaitGroup
 	supervising.Go(func() { m.superviseManager(ctx, cancel, it) })
+	supervising.Go(func() { m.announceMoves(ctx, it) })
+	supervising.Go(func() { m.postClones(ctx) })
+	supervising.Go(func() {
+		select {
+		case <-m.addressChanged: // its listener and all its connections have the former address
+			cancel()
+		case <-ctx.Done():
+		}
+	})
 	err := it.Run(ctx)
 	cancel()
 	supervising.Wait()
@@ -198,7 +211,7 @@ func (m *membership) saveKnownManagers(managers map[string]*swarmv1.ManagerStatu
 func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *manager.Manager) {
 	select {
 	case <-mgr.Ready():
-		m.node.setRetryError(nil)
+		m.clearManagerError()
 		m.saveObservedAddress(mgr)
 		m.setManager(mgr)
 	case <-ctx.Done():
@@ -222,6 +235,8 @@ func (m *membership) superviseManager(ctx context.Context, stop func(), mgr *man
 // saveObservedAddress saves the address at which the other managers see this one, if none was
 // configured.
 func (m *membership) saveObservedAddress(it *manager.Manager) {
+	m.savingAddresses.Lock()
+	defer m.savingAddresses.Unlock()
 	m.node.mu.Lock()
 	now := *m.settings
 	m.node.mu.Unlock()
@@ -231,6 +246,7 @@ func (m *membership) saveObservedAddress(it *manager.Manager) {
 	}
 	now.Advertise, now.Local = seen, hostOf(seen)
 	now.Follows = isLocalAddress(now.Local, m.node.ifaces) // else it is the address of a NAT router
+	m.node.recordInterfaces(&now)
 	if err := m.node.folder.saveSettings(&now); err != nil {
 		m.log.Warn("cannot save this node's address; it will be detected again at the next start", "err", err)
 		return

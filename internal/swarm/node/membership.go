@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -37,7 +38,13 @@ type membership struct {
 	remotes *remotes.Remotes
 
 	conns          managerConns
-	managerChanged wake.Signal // wakes the manager loop
+	managerChanged wake.Signal   // wakes the manager loop
+	addressChanged wake.Signal   // restarts the manager
+	incoming       chan incoming // announcements that wait for a handler
+	clones         cloneReports
+	refuse         context.CancelCauseFunc // ends the participation of a clone; set before the goroutines start
+
+	savingAddresses sync.Mutex // serializes changes of the settings that no operation makes
 
 	// Guarded by node.mu.
 	settings    *settings         // as on disk; immutable
@@ -47,7 +54,10 @@ type membership struct {
 	client      *grpc.ClientConn  // connected to manager
 	userWaiting bool              // a request waits for the move to active, and gets the error instead of a retry
 	removed     bool              // the manager was removed from the quorum, and not promoted since
+	managerErr  error             // why the manager has stopped, if its log is the cause
 	skipOwn     bool              // the last connection to the own manager failed: try another one next
+	proven      provenManager
+	contactLost bool // a connection to a manager has failed since the last session message
 }
 
 // start starts a membership and makes it the node's current one.
@@ -56,12 +66,14 @@ func (n *Node) start(set *settings, files *ca.Files, identity *ca.Identity, foun
 	m := &membership{
 		node: n, log: n.log, files: files, founding: found, cancel: cancel,
 		done: make(chan struct{}), ready: make(chan struct{}), managerChanged: wake.New(),
+		addressChanged: wake.New(), incoming: make(chan incoming, maxAnnouncing),
 		settings: set, identity: identity, userWaiting: isClosed(n.loaded),
 	}
 	first := registering
 	if identity == nil {
 		first = enrolling
 	}
+	n.problems.replace(leaveSource)
 	n.mu.Lock()
 	n.member, n.settings = m, set
 	n.moveTo(first, nil)
@@ -105,13 +117,23 @@ func (m *membership) run(ctx context.Context) {
 	m.remotes = remotes.New(peers...)
 	m.renewer = enroll.NewRenewer(enroll.Config{Identity: identity, Files: m.files, Connect: m.connect, Logger: m.log})
 	m.node.mu.Unlock()
+	if m.node.folder.isClone() || m.participate(ctx, identity) {
+		m.standDown(ctx)
+	}
+}
+
+// participate runs the node's components until ctx is done, or the machine is refused as a clone.
+func (m *membership) participate(ctx context.Context, identity *ca.Identity) (refused bool) {
+	ctx, m.refuse = context.WithCancelCause(ctx)
+	defer m.refuse(nil)
 	taskDir := m.node.cfg.Dir
 	if m.node.cfg.Ephemeral {
 		taskDir = ""
 	}
 	worker := agent.New(agent.Config{
-		Connect: m.connect, Describe: m.describeNode, Messages: m.onSessionMessage,
+		Connect: m.connect, Race: m.race, Describe: m.describeNode, Messages: m.onSessionMessage,
 		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
+		Instance: m.node.instance,
 	})
 
 	var wg sync.WaitGroup
@@ -119,7 +141,11 @@ func (m *membership) run(ctx context.Context) {
 		"agent": worker.Run, "renewal of the certificate": m.renewer.Run,
 	} {
 		wg.Go(func() {
-			if err := run(ctx); err != nil && ctx.Err() == nil {
+			err := run(ctx)
+			if errors.Is(err, agent.ErrClone) {
+				m.refuse(err)
+			}
+			if err != nil && ctx.Err() == nil {
 				m.log.Error("component stopped", "part", what, "err", err)
 				m.node.fail(err)
 			}
@@ -142,7 +168,13 @@ func (m *membership) run(ctx context.Context) {
 	wg.Go(func() { m.serveEngine(ctx) })
 	wg.Go(func() { m.followNetworks(ctx) })
 	wg.Go(func() { m.manage(ctx) })
+	wg.Go(func() { m.receiveAnnouncements(ctx) })
+	if !m.node.cfg.Ephemeral {
+		wg.Go(func() { m.watchAddresses(ctx, worker.Refresh) })
+		wg.Go(func() { m.listenWhileLost(ctx) })
+	}
 	wg.Wait()
+	return wasRefused(ctx)
 }
 
 // enrolRetryDelay is the delay between attempts to get a certificate in the background.
@@ -196,7 +228,8 @@ func (m *membership) saveCertificate(joined *enroll.Joined) (*ca.Identity, error
 	return identity, nil
 }
 
-// connect returns a connection to a manager, preferring this node's own.
+// connect returns a connection to a manager, preferring one that has just reached the leader, and then
+// this node's own.
 func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good bool), error) {
 	for {
 		changed := m.node.Changed()
@@ -206,6 +239,10 @@ func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good b
 			return nil, nil, remotes.ErrNone
 		}
 		own, role := m.manager, m.identity.Subject().Role
+		if proven := m.proven; time.Now().Before(proven.until) {
+			m.node.mu.Unlock()
+			return m.connectTo(proven.peer)
+		}
 		if m.skipOwn && len(m.remotes.List()) > 1 {
 			own, m.skipOwn = nil, false
 		}
@@ -256,6 +293,9 @@ func (m *membership) connectTo(peer *swarmv1.Peer) (*grpc.ClientConn, func(good 
 		m.conns.remove(watched)
 		conn.Close()
 		m.remotes.Observe(peer, good)
+		if !good {
+			m.onManagerFailed(peer)
+		}
 	}, nil
 }
 
@@ -265,19 +305,26 @@ func (m *membership) persistRemotes(ctx context.Context) {
 	var written []*swarmv1.Peer
 	for {
 		changed := m.remotes.Changed()
+		var retry <-chan time.Time
 		if now := m.remotes.List(); len(now) > 0 && !samePeers(now, written) {
 			if m.saveRemotes(now) {
 				written = now
+			} else {
+				retry = time.After(saveRetryDelay)
 			}
 			m.node.changed.Notify()
 		}
 		select {
 		case <-changed:
+		case <-retry:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
+
+// saveRetryDelay is the delay between attempts to save the known managers, such as on a full disk.
+const saveRetryDelay = 30 * time.Second
 
 // saveRemotes saves the known managers and reports whether it succeeded. It logs the error.
 func (m *membership) saveRemotes(all []*swarmv1.Peer) bool {
@@ -306,8 +353,10 @@ func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription
 	if networks := m.node.components.Networks; networks != nil {
 		can.Networks, can.TunnelAddress = true, m.dataPathAddress()
 		can.Key, can.OtherKey = networks.Keys()
+		can.Probes = true
 	}
 	d.Engine.Plugins = append(d.Engine.Plugins, can.Plugins()...)
+	d.Engine.Plugins = append(d.Engine.Plugins, extension.SubnetPlugins(m.machineSubnets())...)
 	return d, err
 }
 
@@ -343,6 +392,7 @@ func (m *membership) onSessionMessage(msg *swarmv1.SessionMessage) {
 		m.renewer.Renew()
 	}
 	m.node.mu.Lock()
+	m.contactLost = false
 	if m.node.state == registering {
 		m.node.moveTo(starting, m.node.err)
 	}

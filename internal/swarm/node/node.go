@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
+	"net/netip"
 	"os"
 	"sync"
 	"time"
@@ -15,6 +15,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/diskspace"
+	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
@@ -76,16 +78,21 @@ type Components struct {
 	Audit     *audit.Log // for the manager
 	// ResolveImage is for the manager; may be nil.
 	ResolveImage manager.ResolveFunc
+	// Subnets returns the subnets that the machine uses, which new networks avoid.
+	Subnets func() ([]netip.Prefix, error)
 }
 
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous
 // state, and fail after Run has ended.
 type Node struct {
-	cfg    Config
-	log    *slog.Logger
-	folder folder
-	ifaces ifaces
-	now    func() time.Time
+	cfg       Config
+	log       *slog.Logger
+	folder    folder
+	ifaces    ifaces
+	now       func() time.Time
+	freeSpace func(dir string) (int64, error)
+	// instance is a random ID of this process. Unlike all that is on disk, a clone does not share it.
+	instance string
 
 	operation chan struct{} // semaphore: one operation at a time
 	loaded    chan struct{} // closed by Run when the previous state is loaded
@@ -95,7 +102,8 @@ type Node struct {
 	runCtx     context.Context
 	components Components
 
-	changed wake.Broadcast // see Changed
+	changed  wake.Broadcast // see Changed
+	problems problems
 
 	mu       sync.Mutex  // guards the fields below, and those of member that say so
 	state    state       // changed only by moveTo
@@ -111,7 +119,8 @@ func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, log: cfg.Logger, folder: folder(cfg.Dir), ifaces: systemInterfaces, now: time.Now,
 		operation: make(chan struct{}, 1), loaded: make(chan struct{}), ended: make(chan struct{}),
-		state: inactive,
+		state: inactive, instance: randomid.New(), freeSpace: diskspace.Free,
+		problems: problems{set: cfg.Findings, log: cfg.Logger},
 	}
 }
 
@@ -133,6 +142,11 @@ func (n *Node) Run(ctx context.Context, components Components) error {
 		return err
 	}
 	close(n.loaded)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	if !n.cfg.Ephemeral {
+		watching.Go(func() { n.watchHealth(ctx) })
+	}
 	if n.cfg.Join != nil {
 		n.joinAtStart(ctx)
 	}
@@ -223,30 +237,13 @@ func (n *Node) applyAddresses(set *settings) (*settings, error) {
 			return set, err
 		}
 	}
-	switch {
-	case advertise != "":
+	if advertise != "" {
 		if now.Advertise, err = advertiseAddress(advertise, now.Listen, n.ifaces); err != nil {
 			return set, err
 		}
-		now.Follows = false
-	case now.Follows && !isLocalAddress(hostOf(now.Advertise), n.ifaces):
-		ip, err := onlyAddress(n.ifaces)
-		if err != nil {
-			// It may appear later: networks are often up after skep.
-			n.log.Warn("this machine no longer has its advertised address; if it has changed, set --advertise-addr", "address", hostOf(now.Advertise), "err", err)
-			break
-		}
-		_, port, _ := net.SplitHostPort(now.Advertise)
-		now.Advertise = net.JoinHostPort(ip.String(), port)
-		n.log.Info("address of this machine has changed; advertising the new one", "address", now.Advertise)
+		now.Local, now.Follows = hostOf(now.Advertise), false
 	}
-	if now == *set {
-		return set, nil
-	}
-	if host := hostOf(now.Advertise); !isUnspecified(host) {
-		now.Local = host
-	}
-	return &now, n.folder.saveSettings(&now)
+	return n.followAddresses(set, now)
 }
 
 // load reads the node's identity, which is nil if the node has no certificate yet.
@@ -266,7 +263,7 @@ func (n *Node) load(set *settings, kek []byte) (*ca.Files, *ca.Identity, error) 
 	}
 	// A manager can renew its own expired certificate once it leads.
 	if n.expired(identity) && !raftlog.Exists(n.folder.path(raftFolder)) {
-		return nil, nil, ErrExpired
+		return nil, nil, expiredError{ownExpiry(identity)}
 	}
 	return files, identity, nil
 }
