@@ -20,7 +20,9 @@ func TestSave_opensTheDatabaseLateAndDropsOutdatedTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	old.close()
+	if err := old.close(); err != nil {
+		t.Fatal(err)
+	}
 
 	w := newWorker(Config{Logger: log})
 	w.dir = filepath.Join(dir, "worker", "tasks.db") // not a directory, so it cannot be opened
@@ -32,13 +34,15 @@ func TestSave_opensTheDatabaseLateAndDropsOutdatedTasks(t *testing.T) {
 	if err := w.save(); err != nil {
 		t.Fatal(err)
 	}
-	w.db.close()
+	if err := w.db.close(); err != nil {
+		t.Fatal(err)
+	}
 
 	now, err := openTaskDB(dir, log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer now.close()
+	defer func() { _ = now.close() }() // nothing was written
 	if len(now.tasks) != 1 || now.tasks[0].GetId() != "running" {
 		t.Errorf("the database has the tasks %v", now.tasks)
 	}

@@ -99,7 +99,7 @@ func (d *Doctor) ask(ctx context.Context, nodeID string) (*NodeFacts, Outcome) {
 		return nil, Silent
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+FactsPath, http.NoBody)
 	if err != nil || request.Write(conn) != nil {
 		return nil, Silent

@@ -53,13 +53,6 @@ func (u *upstream) isFrozen(ctx context.Context) bool {
 	if err != nil {
 		return errors.Is(context.Cause(ctx), errFrozen)
 	}
-	resp.Body.Close()
+	defer resp.Body.Close()
 	return false
-}
-
-// askOwnUnlessFrozen returns a function like askOwn that fails if the engine is frozen. The caller must call
-// stop when it has read the response.
-func (p *Proxy) askOwnUnlessFrozen(ctx context.Context) (ask func(*http.Request) (*http.Response, error), stop func()) {
-	ctx, stop = p.engine.whileResponsive(ctx)
-	return func(out *http.Request) (*http.Response, error) { return p.askOwn(out.WithContext(ctx)) }, stop
 }

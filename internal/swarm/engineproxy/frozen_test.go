@@ -23,10 +23,11 @@ func openFreezable(t *testing.T) (*testProxy, *atomic.Bool) {
 func TestManager_answersWhileItsEngineIsFrozen(t *testing.T) {
 	t.Parallel()
 	s, frozen := openFreezable(t)
-	s.do("HEAD", "/_ping", nil)
+	s.call("HEAD", "/_ping", "")
 	s.initSwarm()
 	frozen.Store(true)
 	resp := s.do("GET", "/_ping", nil)
+	defer resp.Body.Close()
 	if h := resp.Header; resp.StatusCode != 200 || h.Get("Swarm") != "active/manager" || h.Get("Builder-Version") != "2" {
 		t.Errorf("ping: got %s, %v", resp.Status, h)
 	}

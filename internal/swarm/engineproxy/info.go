@@ -20,9 +20,9 @@ import (
 // node of a swarm whose engine is unavailable, it returns the swarm's part only: clients
 // need it to list nodes or to unlock a manager.
 func (p *Proxy) info(w http.ResponseWriter, r *http.Request) error {
-	ask, stop := p.askOwnUnlessFrozen(r.Context())
+	ctx, stop := p.engine.whileResponsive(r.Context())
 	defer stop()
-	err := p.edit(w, r, ask, func(body []byte) ([]byte, error) {
+	err := p.edit(w, r.WithContext(ctx), p.askOwn, func(body []byte) ([]byte, error) {
 		info, err := rawjson.ParseObject(body)
 		if err != nil {
 			return nil, err

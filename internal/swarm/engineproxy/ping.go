@@ -28,9 +28,9 @@ func (p *Proxy) ping(w http.ResponseWriter, r *http.Request) error {
 		ctx, cancel = context.WithTimeoutCause(ctx, enginePingWait, errFrozen)
 		defer cancel()
 	}
-	ask, stop := p.askOwnUnlessFrozen(ctx)
+	responsive, stop := p.engine.whileResponsive(ctx)
 	defer stop()
-	resp, err := ask(p.engine.outgoing(r))
+	resp, err := p.askOwn(p.engine.outgoing(r.WithContext(responsive)))
 	switch {
 	case err != nil && errors.Is(context.Cause(ctx), errFrozen):
 		p.pingWithoutEngine(w)

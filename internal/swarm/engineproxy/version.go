@@ -82,9 +82,9 @@ func (p *Proxy) version(w http.ResponseWriter, r *http.Request) error {
 	if p.servesAllEngines() {
 		p.awaitEngines(r)
 	}
-	ask, stop := p.askOwnUnlessFrozen(r.Context())
+	ctx, stop := p.engine.whileResponsive(r.Context())
 	defer stop()
-	err := p.edit(w, r, ask, func(body []byte) ([]byte, error) {
+	err := p.edit(w, r.WithContext(ctx), p.askOwn, func(body []byte) ([]byte, error) {
 		if !p.servesAllEngines() {
 			return body, nil
 		}

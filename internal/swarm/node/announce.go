@@ -79,7 +79,7 @@ func (m *membership) announce(ctx context.Context, addr, name string, a announce
 		return r, err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	_ = conn.SetDeadline(time.Now().Add(announceTimeout)) // fails only if conn is closed
 	if err := json.NewEncoder(conn).Encode(a); err != nil {
 		return r, err
@@ -95,7 +95,7 @@ func (m *membership) queueAnnouncement(conn net.Conn, nodeID string) {
 	select {
 	case m.incoming <- incoming{conn, nodeID}:
 	default:
-		conn.Close()
+		_ = conn.Close() // the sender repeats
 	}
 }
 
@@ -116,7 +116,7 @@ func (m *membership) receiveAnnouncements(ctx context.Context) {
 
 func (m *membership) handleAnnouncement(ctx context.Context, in incoming) {
 	defer in.conn.Close()
-	defer context.AfterFunc(ctx, func() { in.conn.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = in.conn.Close() })()
 	_ = in.conn.SetDeadline(time.Now().Add(announceTimeout)) // fails only if the connection is closed
 	var a announcement
 	if json.NewDecoder(io.LimitReader(in.conn, maxAnnouncement)).Decode(&a) != nil {
@@ -207,7 +207,7 @@ func (m *membership) acceptAnnouncements(ctx context.Context, addr string) error
 		return err
 	}
 	defer listener.Close()
-	defer context.AfterFunc(ctx, func() { listener.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = listener.Close() })()
 	var handshakes errgroup.Group
 	handshakes.SetLimit(maxAnnouncing)
 	defer func() { _ = handshakes.Wait() }() // failed handshakes are of no interest

@@ -61,7 +61,10 @@ func (m *membership) standDown(ctx context.Context) {
 	var removal sync.WaitGroup
 	defer removal.Wait()
 	removal.Go(func() {
-		for m.node.removeTasks() != nil && backoff.Sleep(ctx, cloneInterval) == nil { // errors are logged
+		for m.node.removeTasks() != nil { // it logs its errors
+			if backoff.Sleep(ctx, cloneInterval) != nil {
+				return
+			}
 		}
 	})
 	for managers := m.remotes.List(); ctx.Err() == nil; {

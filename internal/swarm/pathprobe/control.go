@@ -18,7 +18,7 @@ func ProbeManager(ctx context.Context, nodeID, address string) Path {
 		p.Refused = errors.Is(err, syscall.ECONNREFUSED)
 		return p
 	}
-	conn.Close()
+	_ = conn.Close()
 	p.Answered = 1
 	return p
 }

@@ -138,7 +138,7 @@ func (t *Tunnel) Close() {
 	}
 	for _, conn := range []*net.UDPConn{t.in, t.out} {
 		if conn != nil {
-			conn.Close()
+			_ = conn.Close()
 		}
 	}
 }
