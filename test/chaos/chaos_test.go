@@ -61,10 +61,13 @@ func (s *swarm) disturb(t *testing.T, random *rand.Rand) (faults int) {
 	}
 	time.Sleep(oneOf(random, 0, 200*time.Millisecond, 2*time.Second))
 	drawn := regexp.MustCompile(*only).MatchString
-	if random.IntN(10) == 0 && drawn("power cut") {
-		faults = 1
+	faults = 1
+	switch chance := random.IntN(16); {
+	case chance <= 1 && drawn("power cut"):
 		s.blackout(t, random)
-	} else {
+	case chance == 2 && drawn("new address"):
+		s.renumber(t, random)
+	default:
 		kinds := slices.DeleteFunc(shuffled(random, faultKinds()), func(k faultKind) bool { return !drawn(k.name) })
 		if len(kinds) == 0 {
 			t.Fatalf("no fault matches -only %s", *only)

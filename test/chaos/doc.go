@@ -2,7 +2,8 @@
 //
 // A run has rounds. In each, up to two operations and two faults overlap, and skep doctor must name the faults.
 // Then they end, and the swarm must recover without help: see checkRecovery for what that means, and
-// recoveryLimit for how long it may take.
+// recoveryLimit for how long it may take. A human only unlocks managers, and runs skep reconnect after all
+// addresses have changed.
 //
 //	go test -timeout 3h ./test/chaos -v -seed 7 -faults 300
 //

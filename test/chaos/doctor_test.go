@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os" //TEMP
 	"os/exec"
 	"slices"
 	"testing"
@@ -22,7 +21,6 @@ const namingLimit = 45 * time.Second
 
 // doctor runs skep doctor against a machine, and returns the faults that it has found.
 func (s *swarm) doctor(ctx context.Context, m *machine) ([]finding.Finding, error) {
-	if os.Getenv("NODOC") != "" { return nil, nil } //TEMP
 	ctx, cancel := context.WithTimeout(ctx, namingLimit)
 	defer cancel()
 	out, failed := exec.CommandContext(ctx, s.exe, "doctor", "--json", "--host", m.api).Output()
@@ -39,7 +37,6 @@ func (s *swarm) doctor(ctx context.Context, m *machine) ([]finding.Finding, erro
 // checkNamed waits until skep doctor on a manager without faults names the last of the faults.
 func (s *swarm) checkNamed(t *testing.T, faults []fault) {
 	t.Helper()
-	if os.Getenv("NODOC") != "" { return } //TEMP
 	f := faults[len(faults)-1]
 	witnesses := slices.DeleteFunc(s.withRole(true), func(m *machine) bool {
 		return slices.ContainsFunc(faults, func(f fault) bool { return f.on == m })

@@ -5,10 +5,12 @@ package chaos_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"os/exec"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/finding"
 )
 
@@ -146,4 +148,25 @@ func (s *swarm) blackout(t *testing.T, random *rand.Rand) {
 		<-m.daemon.Done()
 	}
 	s.boot(t, random, shuffled(random, s.machines)...)
+}
+
+// renumber gives all machines other addresses at once, and runs the command that the manual has for that.
+func (s *swarm) renumber(t *testing.T, random *rand.Rand) {
+	t.Log("fault: new addresses on all machines")
+	manager := oneOf(random, s.withRole(true)...)
+	args := []string{"reconnect", "--host", manager.api}
+	for _, m := range s.machines {
+		m.setAddress(t, m.otherAddress())
+		if m != manager {
+			args = append(args, m.address().String())
+		}
+	}
+	// A worker listens only after it has lost its managers. Until then the command fails, and says to repeat it.
+	took := labtest.Eventually(t, recoveryLimit, func() error {
+		if out, err := exec.CommandContext(t.Context(), s.exe, args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("skep %v: %w: %s", args, err, out)
+		}
+		return nil
+	})
+	t.Logf("skep reconnect on %s succeeds after %.1f s", manager.Name, took.Seconds())
 }

@@ -114,8 +114,7 @@ func (s *swarm) deploy(t *testing.T) {
 	}
 }
 
-// awaitDaemon waits until a daemon that was just started answers. If it is locked, it enters the key, which is
-// the only thing that a human does in this test.
+// awaitDaemon waits until a daemon that was just started answers. If it is locked, it enters the key.
 func (s *swarm) awaitDaemon(t *testing.T, m *machine) {
 	t.Helper()
 	var info struct {
