@@ -83,7 +83,9 @@ func (r *invariants) checkAnswers(view *store.View, t *swarmv1.Task) []string {
 		if wanted && (r.served[other.GetId()] || extension.NotesOf(other).Succeeds == t.GetId()) {
 			return nil // checkOrder has the rules for successors
 		}
-		if tasks.Wanted(other) && tasks.WasAssigned(other) {
+		// The stop may have been planned while the other task still fitted nowhere.
+		justFound := time.Since(r.foundRoom[other.GetId()]) < time.Second
+		if tasks.Wanted(other) && tasks.WasAssigned(other) && !justFound {
 			silent = other
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -124,6 +125,8 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 			return taskName(t) + " has not stopped yet"
 		case running && !constraints.Match(view.Nodes.Get(t.GetNodeId())) && !outlastsUpdate:
 			return taskName(t) + " is on a node that its service does not want"
+		case running && paused && extension.ReadinessOf(t.GetStatus()) == extension.Awaited && hasAnsweringTwin(view, t):
+			// The update has paused for this task, and keeps the one that answers.
 		case running && !tasks.IsJob(s):
 			if good[p] {
 				return taskName(t) + " is not alone"
@@ -148,6 +151,17 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 		}
 	}
 	return ""
+}
+
+// hasAnsweringTwin reports whether a task of another version answers in the slot of t.
+func hasAnsweringTwin(view *store.View, t *swarmv1.Task) bool {
+	for other := range view.Tasks.ByService(t.GetServiceId()) {
+		otherVersion := other.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex()
+		if slotKeyOf(other) == slotKeyOf(t) && otherVersion && tasks.Answers(other) {
+			return true
+		}
+	}
+	return false
 }
 
 // noNodeFits reports whether no suitable node has room for a task, or its preassigned node has not.

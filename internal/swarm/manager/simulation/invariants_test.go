@@ -39,6 +39,7 @@ type invariants struct {
 	versions      map[slotKey]uint64      // the spec version of the last task of a slot
 	updates       map[string]*updateState // by service
 	served        map[string]bool         // tasks that have run without being known to refuse connections
+	foundRoom     map[string]time.Time    // when tasks that fitted nowhere got a node
 	requested     map[serviceVersion]bool // versions that a user has asked to replace
 	updatedAt     map[string]time.Time    // when a service last got another spec
 	clocks        map[string]clock        // by job
@@ -55,6 +56,7 @@ func newInvariants(t *transcript) *invariants {
 		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{},
 		versions: map[slotKey]uint64{}, updates: map[string]*updateState{}, requested: map[serviceVersion]bool{},
 		updatedAt: map[string]time.Time{}, clocks: map[string]clock{}, counts: map[string]int{},
+		foundRoom: map[string]time.Time{},
 		order: orderState{
 			ready: map[string]bool{}, readyAt: map[string]time.Time{}, jobAt: map[string]time.Time{},
 			started: map[string]bool{},
@@ -116,6 +118,9 @@ func (r *invariants) onCommit(c *store.Commit) {
 			}
 			if tasks.Running(o) && extension.ReadinessOf(o.GetStatus()) != extension.Awaited {
 				r.served[o.GetId()] = true
+			}
+			if extension.Unschedulable(old.GetStatus()) && tasks.WasAssigned(o) {
+				r.foundRoom[o.GetId()] = time.Now()
 			}
 			if o.GetDesiredState() == swarmv1.TaskState_REMOVE {
 				delete(r.restarts, slotKeyOf(o)) // a slot that was removed starts counting at zero

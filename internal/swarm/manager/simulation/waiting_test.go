@@ -98,7 +98,8 @@ func (w *simulatedSwarm) hasTrueReason(view *store.View, t *swarmv1.Task) bool {
 		nodes := slices.Collect(view.Nodes.All())
 		return !slices.ContainsFunc(nodes, func(n *swarmv1.Node) bool { return fits(view, t, n) })
 	}
-	return startorder.Reason(view, view.Services.Get(t.GetServiceId())) != ""
+	waitsFor, _ := startorder.TaskReason(view, view.Services.Get(t.GetServiceId()), t, time.Now())
+	return waitsFor != ""
 }
 
 func nodeNamed(view *store.View, hostname string) *swarmv1.Node {
