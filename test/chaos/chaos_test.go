@@ -3,14 +3,18 @@
 package chaos_test
 
 import (
+	"context"
 	"flag"
 	"math/rand/v2"
+	"os"
+	"os/signal"
 	"regexp"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
@@ -99,7 +103,7 @@ func (s *swarm) injectFaults(t *testing.T, random *rand.Rand, kinds []faultKind)
 	}
 }
 
-// showFailure logs the swarm's view after a failure, and keeps the lab for as long as -keep says.
+// showFailure logs the swarm's view after a failure, and keeps the lab for as long as -keep says or until Ctrl-C.
 func (s *swarm) showFailure(t *testing.T) {
 	if !t.Failed() {
 		return
@@ -109,7 +113,9 @@ func (s *swarm) showFailure(t *testing.T) {
 		t.Logf("docker %v: %v\n%s", args, err, out)
 	}
 	t.Logf("the lab is in %s", s.lab.Dir())
-	time.Sleep(*keep)
+	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	_ = backoff.Sleep(interrupted, *keep) // either way the lab is removed next
 }
 
 func oneOf[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }

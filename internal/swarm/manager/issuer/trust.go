@@ -23,22 +23,29 @@ func (i *Issuer) Accepts(peer *ca.Peer) bool {
 	if next := root.GetRootRotation(); next != nil {
 		return mayRenewWith(node, peer.Fingerprint, next) || peer.SignedBy(next.GetCaCert())
 	}
-	return isCurrentOf(node, peer) || peer.SignedBy(root.GetCaCert())
+	return i.isHeldBy(node, peer) || peer.SignedBy(root.GetCaCert())
 }
 
 // isTrusted decides about a certificate of an earlier root in a handshake.
 func (i *Issuer) isTrusted(leaf *x509.Certificate) bool {
 	peer := ca.PeerOf(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}})
-	return peer != nil && isCurrentOf(i.store.View().Nodes.Get(peer.NodeID), peer)
+	return peer != nil && i.isHeldBy(i.store.View().Nodes.Get(peer.NodeID), peer)
 }
 
-// isCurrentOf reports whether peer has the last certificate that node got, and not for a role that
-// the node has lost.
-func isCurrentOf(node *swarmv1.Node, peer *ca.Peer) bool {
+// isHeldBy reports whether peer has the last certificate that node got, and not for a role that the node has
+// lost. If the node has reported no certificate of the current signer, it may have missed the last one.
+func (i *Issuer) isHeldBy(node *swarmv1.Node, peer *ca.Peer) bool {
 	if peer.Role == swarmv1.NodeRole_MANAGER && node.GetRole() != swarmv1.NodeRole_MANAGER {
 		return false
 	}
-	return peer.Fingerprint == ca.FingerprintOf(node.GetCertificate().GetCertificate())
+	if peer.Fingerprint == ca.FingerprintOf(node.GetCertificate().GetCertificate()) {
+		return true
+	}
+	if !isRecorded(node.GetCertificate(), peer.Fingerprint) {
+		return false
+	}
+	signer, err := i.authorityOf(i.store.View().Clusters.Get(i.identity.Subject().ClusterID))
+	return err == nil && !signer.issuer.signed(node)
 }
 
 // mayRenewWith reports whether a certificate identifies node during the rotation to next.

@@ -61,3 +61,34 @@ func TestAccepts_duringARotation(t *testing.T) {
 		t.Error("a node cannot fetch the certificate that a leader of an older release has signed")
 	}
 }
+
+// A worker loses power after the managers have signed its new certificate, and returns after the rotation.
+func TestAccepts_theCertificateOfANodeThatMissedItsSuccessor(t *testing.T) {
+	s := newSwarm(t)
+	late := must(s.join(s.cluster().GetRootCa().GetJoinTokens().GetWorker()))(t)
+	old := ca.PeerOf(tls.ConnectionState{PeerCertificates: must(ca.ParseCertificates(late.identity.Chain()))(t)})
+	if err := late.report(swarmv1.NodeStatus_DOWN); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.updateSpec(&swarmv1.CAConfig{ForceRotate: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if err := late.renew(); err != nil {
+		t.Fatal(err)
+	}
+	s.live([]*node{s.firstNode()})
+	s.run()
+	s.awaitRotation()
+	if !s.issuer.Accepts(old) {
+		t.Error("the only certificate that the node may have is refused")
+	}
+	if s.accepts(late.forge()) {
+		t.Error("a forged certificate is accepted")
+	}
+	if err := late.report(swarmv1.NodeStatus_READY); err != nil {
+		t.Fatal(err)
+	}
+	if s.issuer.Accepts(old) {
+		t.Error("the old certificate is accepted after the node has reported the new one")
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -141,7 +142,10 @@ func (r *recovery) pass(ctx context.Context) (done bool) {
 
 func (r *recovery) report(found []finding.Finding) {
 	for _, f := range found {
-		if !slices.Contains(r.reported, f) {
+		// The error after the colon may differ at each attempt.
+		problem, _, _ := strings.Cut(f.Cause, ": ")
+		isSame := func(earlier finding.Finding) bool { return strings.HasPrefix(earlier.Cause, problem) }
+		if !slices.ContainsFunc(r.reported, isSame) {
 			r.exec.log.Warn(f.Cause, "remedy", f.Remedy)
 		}
 	}
