@@ -3,6 +3,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"net"
 
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/lib/version"
@@ -14,6 +15,7 @@ import (
 func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 	cfg := doctor.Config{
 		Node: d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
+		Dial:   new(net.Dialer).DialContext,
 		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
 	}
 	if d.dataPlane != nil {

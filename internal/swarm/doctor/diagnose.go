@@ -25,6 +25,14 @@ type diagnosis struct {
 	Facts
 	report Report
 	byID   map[string]*Member
+	// byManagers has the problems of nodes that managers have posted.
+	byManagers map[topic]bool
+}
+
+// topic is a kind of problem on the node with a hostname.
+type topic struct {
+	check finding.Check
+	node  string
 }
 
 // Diagnose returns the report for facts.
@@ -40,6 +48,7 @@ func Diagnose(facts Facts) Report {
 	if d.Swarm != nil {
 		d.checkQuorum()
 	}
+	d.addManagersFindings()
 	for _, m := range facts.Nodes {
 		d.summarize(m)
 		d.checkMember(m)
@@ -104,7 +113,8 @@ func (d *diagnosis) checkQuorum() {
 	}
 	if !followed {
 		d.fault(finding.Quorum, "",
-			fmt.Sprintf("The swarm has no leader: that needs %d of its %d managers.", len(managers)/2+1, len(managers)),
+			fmt.Sprintf("No manager that %s reaches has a leader: the swarm needs %d of its %d managers.",
+				d.Swarm.Examiner, len(managers)/2+1, len(managers)),
 			"Start or unlock the other managers, and let them reach each other. "+
 				"If they are lost for good, run skep recover.")
 		return
@@ -127,6 +137,33 @@ func (d *diagnosis) checkQuorum() {
 		d.note(finding.Quorum, "", "With two managers, the swarm has no leader if either fails.",
 			"Promote a third node with docker node promote.")
 	}
+}
+
+// addManagersFindings adds the findings that managers have posted about other nodes. Several may have the same one.
+func (d *diagnosis) addManagersFindings() {
+	d.byManagers = map[topic]bool{}
+	added := map[finding.Finding]bool{}
+	for _, m := range d.Nodes {
+		if m.Facts == nil {
+			continue
+		}
+		for _, f := range m.Facts.Findings {
+			if m.isAboutOther(f) && !added[f] {
+				added[f], d.byManagers[topic{f.Check, f.Node}] = true, true
+				d.report.Findings = append(d.report.Findings, f)
+			}
+		}
+	}
+}
+
+// isAboutOther reports whether a finding of the member concerns another node. Only a manager's can.
+func (m Member) isAboutOther(f finding.Finding) bool { return m.Manager && f.Node != "" }
+
+// hasPosted reports whether the member has posted a finding about itself with one of the checks.
+func (m Member) hasPosted(checks ...finding.Check) bool {
+	return slices.ContainsFunc(m.Facts.Findings, func(f finding.Finding) bool {
+		return f.Node == "" && slices.Contains(checks, f.Check)
+	})
 }
 
 func (m Member) raft() *RaftFacts {

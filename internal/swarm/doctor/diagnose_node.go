@@ -3,7 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/skep/skep/internal/swarm/finding"
@@ -32,16 +32,18 @@ func (d *diagnosis) checkMember(m Member) {
 	}
 	d.checkState(m)
 	for _, f := range m.Facts.Findings {
-		if !m.Manager || f.Node == "" { // only managers may speak of other nodes
+		if !m.isAboutOther(f) && !d.byManagers[topic{f.Check, m.Hostname}] {
 			f.Node = m.Hostname
+			d.report.Findings = append(d.report.Findings, f)
 		}
-		d.report.Findings = append(d.report.Findings, f)
 	}
 	d.checkEngine(m)
 	d.checkCertificate(m)
 	d.checkClock(m)
-	for _, disk := range m.Facts.Disks {
-		d.checkDisk(m.Hostname, disk)
+	for i, disk := range m.Facts.Disks {
+		if i > 0 || !m.hasPosted(finding.Disk) { // nodes watch the disk of their state directory
+			d.checkDisk(m.Hostname, disk)
+		}
 	}
 	d.checkPaths(m)
 }
@@ -77,6 +79,10 @@ func (d *diagnosis) checkPresence(m Member) {
 
 func (d *diagnosis) checkState(m Member) {
 	name, f := m.Hostname, m.Facts
+	if f.Error != "" && m.hasPosted(finding.Certificate, finding.Disk, finding.Identity, finding.RaftLog) {
+		return // these stop a node, and have a better remedy
+	}
+	reason := strings.TrimSuffix(f.Error, ".")
 	switch f.State {
 	case node.Active:
 	case node.Inactive:
@@ -88,10 +94,10 @@ func (d *diagnosis) checkState(m Member) {
 		d.fault(finding.Node, name, fmt.Sprintf("The manager %s is locked.", name), "Run docker swarm unlock there.")
 	case node.Pending:
 		d.fault(finding.Node, name,
-			fmt.Sprintf("Node %s waits for the swarm: %s.", name, cmp.Or(f.Error, "no leader has accepted it yet")),
+			fmt.Sprintf("Node %s waits for the swarm: %s.", name, cmp.Or(reason, "no leader has accepted it yet")),
 			"More than half of the managers must run, be unlocked, and be reachable from this node.")
 	default:
-		d.fault(finding.Node, name, fmt.Sprintf("Node %s has failed: %s.", name, f.Error),
+		d.fault(finding.Node, name, fmt.Sprintf("Node %s has failed: %s.", name, reason),
 			"Read docker info and the log of skep there.")
 	}
 }
@@ -122,9 +128,7 @@ func (d *diagnosis) checkEngine(m Member) {
 
 func (d *diagnosis) checkCertificate(m Member) {
 	name, f := m.Hostname, m.Facts
-	posted := slices.ContainsFunc(f.Findings, func(p finding.Finding) bool {
-		return p.Check == finding.Certificate && p.Node == ""
-	})
+	posted := m.hasPosted(finding.Certificate) || d.byManagers[topic{finding.Certificate, name}]
 	if f.CertificateTo.IsZero() || posted {
 		return
 	}

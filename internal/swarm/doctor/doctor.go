@@ -27,9 +27,11 @@ type Config struct {
 	Engine func(ctx context.Context) EngineStatus
 	// Tunnels is nil if the node has no overlay networks.
 	Tunnels Tunnels
-	// Findings returns the problems that the node's components have posted.
+	// Dial connects to the ports of managers.
+	Dial pathprobe.DialFunc
+	// Findings returns the problems that the node's components have posted. The caller may modify them.
 	Findings func() []finding.Finding
-	// Dirs returns the directories whose disks the node needs.
+	// Dirs returns the directories on the disks that the node needs, the state directory first.
 	Dirs   func() []string
 	Logger *slog.Logger // nil discards
 }
@@ -82,12 +84,19 @@ func (d *Doctor) Examine(ctx context.Context) Report {
 	if s := d.cfg.Node.Store(); s != nil {
 		return Diagnose(d.swarmFacts(ctx, s))
 	}
-	f := d.NodeFacts(ctx)
+	f := d.ownFacts(ctx)
 	return Diagnose(Facts{Now: f.Ended, Nodes: []Member{{ID: f.ID, Hostname: f.Hostname, Facts: &f}}})
 }
 
-// NodeFacts examines this node, and probes its paths.
+// NodeFacts returns this node's facts, cut to the limits that managers accept.
 func (d *Doctor) NodeFacts(ctx context.Context) NodeFacts {
+	f := d.ownFacts(ctx)
+	f.limitLists()
+	return f
+}
+
+// ownFacts examines this node, and probes its paths.
+func (d *Doctor) ownFacts(ctx context.Context) NodeFacts {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
 	f := NodeFacts{Version: d.cfg.Version, Began: time.Now()}
@@ -108,6 +117,7 @@ func (d *Doctor) NodeFacts(ctx context.Context) NodeFacts {
 			f.Survey.Error = "the probes did not end in time"
 		}
 	}
+	f.Survey.Paths = slices.Clone(f.Survey.Paths) // shared with concurrent examinations
 
 	local := d.cfg.Node.Local()
 	f.ID, f.State, f.Error = local.NodeID, local.State, local.Error
@@ -119,6 +129,7 @@ func (d *Doctor) NodeFacts(ctx context.Context) NodeFacts {
 	f.Raft = raftFacts(d.cfg.Node.Members())
 	f.Disks = measureDisks(d.cfg.Dirs())
 	f.Findings = d.cfg.Findings()
+	f.cleanTexts() // they contain names that other nodes have chosen
 	f.Ended = time.Now()
 	return f
 }
@@ -166,7 +177,7 @@ func (d *Doctor) survey(ctx context.Context, thorough bool) pathprobe.Survey {
 	var probing sync.WaitGroup
 	for i, p := range managers {
 		probing.Go(func() {
-			control[i] = pathprobe.ProbeManager(ctx, p.GetNodeId(), p.GetAddr())
+			control[i] = pathprobe.ProbeManager(ctx, d.cfg.Dial, p.GetNodeId(), p.GetAddr())
 			if d.cfg.Tunnels != nil {
 				control[i].Peer = d.cfg.Tunnels.Hostname(p.GetNodeId())
 			}

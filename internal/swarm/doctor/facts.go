@@ -94,7 +94,7 @@ type NodeFacts struct {
 	CertificateFrom, CertificateTo time.Time  `json:",omitzero"`
 	Raft                           *RaftFacts `json:",omitempty"` // nil if no manager runs
 	Engine                         EngineFacts
-	Disks                          []Disk
+	Disks                          []Disk // that of the state directory first
 	Survey                         pathprobe.Survey
 	// Findings are those that the node's components have posted.
 	Findings []finding.Finding

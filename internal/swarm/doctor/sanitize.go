@@ -13,21 +13,25 @@ const (
 	maxText  = 1024 // bytes
 )
 
-// sanitize limits what another node has reported, and makes its texts safe for a terminal.
-func (f *NodeFacts) sanitize() {
-	texts := []*string{&f.Version, &f.Error, &f.Engine.Error, &f.Engine.Version, &f.Survey.Error}
+// limitLists cuts each list to maxItems.
+func (f *NodeFacts) limitLists() {
 	f.Disks = f.Disks[:min(len(f.Disks), maxItems)]
-	for i := range f.Disks {
-		texts = append(texts, &f.Disks[i].Dir, &f.Disks[i].Error)
-	}
 	f.Survey.Paths = f.Survey.Paths[:min(len(f.Survey.Paths), maxItems)]
-	for i := range f.Survey.Paths {
-		texts = append(texts, &f.Survey.Paths[i].Peer, &f.Survey.Paths[i].Address)
-	}
 	if len(f.Findings) > maxItems {
 		f.Findings = append(f.Findings[:maxItems-1], finding.Finding{
 			Check: finding.Node, Cause: "The node has more findings than are shown.", Remedy: "Run skep doctor there.",
 		})
+	}
+}
+
+// cleanTexts cuts each text to maxText, and makes it safe for a terminal.
+func (f *NodeFacts) cleanTexts() {
+	texts := []*string{&f.Version, &f.Error, &f.Engine.Error, &f.Engine.Version, &f.Survey.Error}
+	for i := range f.Disks {
+		texts = append(texts, &f.Disks[i].Dir, &f.Disks[i].Error)
+	}
+	for i := range f.Survey.Paths {
+		texts = append(texts, &f.Survey.Paths[i].Peer, &f.Survey.Paths[i].Address)
 	}
 	for i := range f.Findings {
 		p := &f.Findings[i]

@@ -81,7 +81,7 @@ func memberOf(n *swarmv1.Node) Member {
 func (d *Doctor) factsOf(ctx context.Context, n *swarmv1.Node, isSelf bool) (*NodeFacts, Outcome) {
 	switch {
 	case isSelf:
-		return new(d.NodeFacts(ctx)), Answered
+		return new(d.ownFacts(ctx)), Answered
 	case extension.Stock(n):
 		return nil, Stock
 	case extension.CapabilitiesOf(n.GetDescription()).EngineAPI == "none":
@@ -115,13 +115,14 @@ func (d *Doctor) ask(ctx context.Context, nodeID string) (*NodeFacts, Outcome) {
 		return nil, Outdated
 	}
 	facts := &NodeFacts{}
-	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(facts) != nil {
+	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(facts) != nil || facts.ID != nodeID {
 		if ctx.Err() != nil {
 			return nil, Silent
 		}
 		return nil, Garbled
 	}
-	facts.sanitize()
+	facts.limitLists()
+	facts.cleanTexts()
 	return facts, Answered
 }
 
