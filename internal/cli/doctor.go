@@ -98,6 +98,9 @@ func examine(ctx context.Context, daemon *extensionClient) doctor.Report {
 	if err := body.Decode(&report); err != nil {
 		return failed(restart, "The report of the daemon at %s is invalid: %v.", daemon.endpoint, err)
 	}
+	if len(report.Nodes) == 0 { // any JSON object would pass as a report without faults
+		return failed(restart, "The report of the daemon at %s is invalid: it has no nodes.", daemon.endpoint)
+	}
 	return report
 }
 

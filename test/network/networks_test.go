@@ -69,6 +69,7 @@ func TestNetworks(t *testing.T) {
 		{"ten networks on one node", w.tenNetworks},
 		{"an encrypted network works, and recovers when its interface is down", w.encrypted},
 		{"containers of docker run can be resolved by name", w.containerNames},
+		{"skep doctor names closed ports and a small MTU while they last", w.swarmDoctor},
 		{"skep net doctor finds and repairs faults", w.doctor},
 		{"a reused name resolves to the new service at once", w.reusedNames},
 		{"no request fails while a service is scaled", w.scaling},

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -67,7 +68,7 @@ func (n *Node) certificateFindings() []finding.Finding {
 			continue
 		}
 		if until, expired := recordExpired(node, n.now()); expired && len(all) < maxExpiredFindings {
-			name := node.GetDescription().GetHostname()
+			name := cmp.Or(node.GetDescription().GetHostname(), node.GetId()) // an empty one would mean this node
 			all = append(all, finding.Finding{
 				Check: finding.Certificate, Node: name,
 				Cause:  fmt.Sprintf("The certificate of node %s expired at %s.", name, until.UTC().Format(time.RFC3339)),

@@ -1,0 +1,102 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+// runDoctor runs skep doctor against a daemon with this response. With status 0, the daemon does not answer.
+func runDoctor(t *testing.T, status int, body, flags string) (code int, out, errs string) {
+	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet || r.URL.Path != "/skep/doctor" {
+			t.Errorf("got %s %s", r.Method, r.URL)
+		}
+		if status == 0 {
+			<-r.Context().Done()
+			return
+		}
+		w.WriteHeader(status)
+		fmt.Fprint(w, body)
+	}))
+	defer daemon.Close()
+	if status == 0 {
+		flags += " --timeout 50ms"
+	}
+	return skep("doctor -H tcp://" + daemon.Listener.Addr().String() + " " + flags)
+}
+
+func doctorReport(findings string) string {
+	return `{"Findings":[` + findings + `],
+		"Notes":[{"Check":"backup","Cause":"No backup.","Remedy":"Make one."}],
+		"Unchecked":[{"Check":"engine","Node":"n3","Cause":"No skep.","Remedy":"Look there."}],
+		"Nodes":[{"Hostname":"n1","Role":"manager","Examined":true,"Skep":"1.0","Engine":"29.0","Paths":1},
+			{"Hostname":"n2","Role":"worker","Examined":true,"Skep":"1.0","Engine":"28.0","Paths":2},
+			{"Hostname":"n3","Role":"worker"}]}`
+}
+
+const deadPath = `{"Check":"path","Node":"n2","Peer":"n1","Cause":"No answer.","Remedy":"Open the port."}`
+
+func TestDoctor_failsExactlyIfThereAreFindings(t *testing.T) {
+	for name, c := range map[string]struct {
+		status      int
+		body, cause string // without a cause, there is no finding
+	}{
+		"only advice":     {200, doctorReport(""), ""},
+		"a fault":         {200, doctorReport(deadPath), "No answer."},
+		"no daemon":       {404, `{"message":"page not found"}`, "not that of skep daemon"},
+		"a refusal":       {403, `{"message":"denied by a plugin"}`, "denied by a plugin"},
+		"a frozen daemon": {0, "", "does not answer"},
+		"half a report":   {200, `{"Findings":[`, "invalid"},
+		"another object":  {200, `{}`, "invalid"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantCode := min(len(c.cause), 1)
+			code, out, _ := runDoctor(t, c.status, c.body, "--json")
+			var report struct {
+				Findings, Notes []struct{ Check, Cause, Remedy string }
+			}
+			if err := json.Unmarshal([]byte(out), &report); err != nil || report.Findings == nil || report.Notes == nil {
+				t.Fatalf("want both lists (%v): %s", err, out)
+			}
+			if code != wantCode || len(report.Findings) != wantCode {
+				t.Errorf("status %d: %s", code, out)
+			}
+			for _, f := range report.Findings {
+				if !strings.Contains(f.Cause, c.cause) || f.Check == "" || f.Remedy == "" {
+					t.Errorf("got %+v", f)
+				}
+			}
+			code, out, _ = runDoctor(t, c.status, c.body, "")
+			if code != wantCode || !strings.Contains(out, c.cause) || strings.Contains(out, "No faults") != (code == 0) {
+				t.Errorf("status %d without --json: %s", code, out)
+			}
+		})
+	}
+}
+
+func TestDoctor_printsTheFaultsLast(t *testing.T) {
+	const want = `NODE   ROLE      SKEP   ENGINE   PATHS   STATE
+n1     manager   1.0    29.0     1       ok
+n2     worker    1.0    28.0     2       faulty
+n3     worker    -      -        0       not checked
+
+Not checked:
+- n3 engine: No skep.
+  Look there.
+
+Advice:
+- backup: No backup.
+  Make one.
+
+Faults:
+- n2 path: No answer.
+  Open the port.
+`
+	if _, out, errs := runDoctor(t, 200, doctorReport(deadPath), ""); out != want || errs != "skep: 1 fault found\n" {
+		t.Errorf("got\n%s%s", out, errs)
+	}
+}
