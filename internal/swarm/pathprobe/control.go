@@ -23,7 +23,7 @@ func ProbeManager(ctx context.Context, dial DialFunc, nodeID, address string) Pa
 		p.Refused = errors.Is(err, syscall.ECONNREFUSED)
 		return p
 	}
-	conn.Close()
+	_ = conn.Close()
 	p.Answered = 1
 	return p
 }
