@@ -45,27 +45,30 @@ func TestDoctor_givesUsersTheReportAndManagersOnlyTheFacts(t *testing.T) {
 }
 
 func TestInfo_marksEachWarningOfTheNodeOnce(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "close") // so that no connection outlasts the server
+		fmt.Fprint(w, "{}")
+	}))
 	defer server.Close()
-	for name, engine := range map[string]string{
-		"with an engine": "tcp://" + server.Listener.Addr().String(),
-		"without one":    "unix://" + t.TempDir() + "/none",
-	} {
-		proxy, err := engineproxy.New(engineproxy.Config{
-			Engine: engine, Node: swarmtest.New(t),
-			Doctor: engineproxy.Doctor{Warnings: func() []string { return []string{"A fault.", "Another fault."} }},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		proxy.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/swarm/init", strings.NewReader("{}")))
+	proxy, err := engineproxy.New(engineproxy.Config{
+		Engine: "tcp://" + server.Listener.Addr().String(), Node: swarmtest.New(t),
+		Doctor: engineproxy.Doctor{Warnings: func() []string { return []string{"A fault.", "Another fault."} }},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	create := httptest.NewRequest("POST", "/swarm/init", strings.NewReader("{}"))
+	create.Header.Set("Content-Type", "application/json")
+	proxy.ServeHTTP(httptest.NewRecorder(), create)
+	for _, engine := range []string{"runs", "has stopped"} {
 		w := httptest.NewRecorder()
 		proxy.ServeHTTP(w, httptest.NewRequest("GET", "/info", nil))
 		var info struct{ Warnings []string }
-		err = json.Unmarshal(w.Body.Bytes(), &info)
+		err := json.Unmarshal(w.Body.Bytes(), &info)
 		got := slices.DeleteFunc(info.Warnings, func(text string) bool { return !strings.HasSuffix(text, " fault.") })
 		if err != nil || !slices.Equal(got, []string{"WARNING: A fault.", "WARNING: Another fault."}) {
-			t.Errorf("%s: %s", name, w.Body)
+			t.Errorf("while the engine %s: %s", engine, w.Body)
 		}
+		server.Close()
 	}
 }
