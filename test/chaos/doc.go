@@ -2,8 +2,8 @@
 //
 // A run has rounds. In each, up to two operations and two faults overlap, and skep doctor must name the faults.
 // Then they end, and the swarm must recover without help: see checkRecovery for what that means, and
-// recoveryLimit for how long it may take. A human only unlocks managers, and runs skep reconnect after all
-// addresses have changed.
+// recoveryLimit for how long it may take. A human only unlocks managers, runs skep reconnect after all
+// addresses have changed, and restarts an engine that has lost its own firewall rules.
 //
 //	go test -timeout 3h ./test/chaos -v -seed 7 -faults 300
 //

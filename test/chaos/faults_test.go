@@ -57,6 +57,7 @@ func faultKinds() []faultKind {
 		{name: "frozen engine", named: engine, begin: fault.freezeEngine},
 		{name: "killed engine", named: engine, begin: fault.killEngine},
 		{name: "firewall reload", begin: fault.reloadFirewall},
+		{name: "flushed firewall", named: []finding.Check{finding.Firewall}, begin: fault.flushFirewall},
 	}
 }
 
@@ -131,9 +132,16 @@ func (f fault) killEngine() (end func()) {
 	return func() { must(f.t, f.swarm.lab.Start(f.t.Context(), f.on.Name)) }
 }
 
+// reloadFirewall removes skep's tables, except the one that the kernel lets only skep change.
 func (f fault) reloadFirewall() (end func()) {
-	f.on.shell(f.t, "nft flush ruleset")
+	f.on.shell(f.t, `nft list tables | grep skep | grep -v held | sed 's/^/delete /' | nft -f -`)
 	return func() {}
+}
+
+// flushFirewall removes the engine's rules, too. Only its restart brings them back, as skep doctor says.
+func (f fault) flushFirewall() (end func()) {
+	f.on.shell(f.t, "nft flush ruleset")
+	return func() { must(f.t, f.swarm.lab.Upgrade(f.t.Context(), f.on.Name)) }
 }
 
 // blackout cuts the power of all machines, and boots them in a random order.
