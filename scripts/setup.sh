@@ -12,6 +12,7 @@ PATH=$PATH:/usr/sbin:/sbin
 command -v iptables >/dev/null || need="$need iptables"
 if [ "${1:-}" = tests ]; then
 	command -v nft >/dev/null || need="$need nftables"
+	command -v ufw >/dev/null || need="$need ufw" # it is off after its installation
 	command -v etcd >/dev/null || need="$need etcd-server"
 	[ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
 	ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || need="$need postgresql"

@@ -58,6 +58,14 @@ type node struct {
 // runs in parallel with others.
 func newCluster(t *testing.T, machines, managers int, init ...string) *testCluster {
 	t.Helper()
+	s := newMachines(t, machines)
+	s.formSwarm(t, managers, init...)
+	return s
+}
+
+// newMachines is like newCluster, but its nodes are in no swarm yet.
+func newMachines(t *testing.T, machines int) *testCluster {
+	t.Helper()
 	t.Parallel()
 	labtest.Skip(t)
 	clis := labtest.CLIs()
@@ -76,6 +84,12 @@ func newCluster(t *testing.T, machines, managers int, init ...string) *testClust
 	for _, m := range s.lab.Machines() {
 		s.nodes = append(s.nodes, s.newNode(t, exe, m))
 	}
+	return s
+}
+
+// formSwarm makes a swarm of all nodes, of which the first ones are managers.
+func (s *testCluster) formSwarm(t *testing.T, managers int, init ...string) {
+	t.Helper()
 	mgr := s.nodes[0]
 	mgr.docker(append([]string{"swarm", "init", "--advertise-addr", mgr.addr}, init...)...).ok(t)
 	for i, n := range s.nodes[1:] {
@@ -87,7 +101,6 @@ func newCluster(t *testing.T, machines, managers int, init ...string) *testClust
 		n.docker("swarm", "join", "--advertise-addr", n.addr, "--token", token, mgr.addr+":2377").ok(t)
 	}
 	s.waitForNodes(t)
-	return s
 }
 
 func (s *testCluster) newNode(t *testing.T, exe string, m lab.Machine) *node {
@@ -121,7 +134,8 @@ func keepLog(t *testing.T, n *node) {
 	}
 	text, err := os.ReadFile(n.daemon.Log)
 	if err == nil {
-		err = errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, t.Name()+"-"+n.name+".log"), text, 0o600))
+		path := filepath.Join(dir, t.Name()+"-"+n.name+".log")
+		err = errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o600))
 	}
 	if err != nil {
 		t.Log(err)

@@ -10,7 +10,7 @@ import (
 
 func TestFirewall_rulesReturnAfterAReloadAndGoWithTheSwarm(t *testing.T) {
 	s := newCluster(t, 1, 1)
-	n, client := s.nodes[0], s.lanAddress(t)
+	n := s.nodes[0]
 	n.docker("network", "create", "-d", "overlay", "--opt", "encrypted", "private").ok(t)
 	n.docker(serviceLine("web", false, []string{"serve"}, "--network", "private", "--publish", "8080:80")...).ok(t)
 	waitFor := func(want string, command func() result) {
@@ -22,18 +22,32 @@ func TestFirewall_rulesReturnAfterAReloadAndGoWithTheSwarm(t *testing.T) {
 			return nil
 		})
 	}
+	s.awaitKernelForwarding(t, n.addr)
 	for _, reload := range []string{
 		"nft flush chain ip skep prerouting", "nft flush table inet skep-wire", "iptables -F", "nft flush ruleset",
 	} {
 		n.shell(reload).ok(t)
 		waitFor("drop", func() result { return n.shell("nft list chain inet skep-wire arriving") })
 		waitFor("skep", func() result { return n.shell("iptables -S FORWARD") })
-		waitFor(client, func() result { return s.fromClient("get", "http://"+n.addr+":8080/client") })
+		s.awaitKernelForwarding(t, n.addr)
 	}
 	waitFor("removed the engine's firewall rules", func() result { return n.docker("info", "--format", "{{.Warnings}}") })
 
 	n.docker("swarm", "leave", "--force").ok(t)
 	waitFor("nothing left", func() result {
-		return n.shell("{ nft list tables; iptables -S FORWARD; ip link; } | grep skep || echo nothing left")
+		return n.shell("{ nft list tables; iptables -S FORWARD; ip -brief link; } | grep skep || echo nothing left")
+	})
+}
+
+// awaitKernelForwarding waits until the task behind port 8080 of a node sees the client's address. In the first
+// seconds after its start, skep forwards connections itself, and has no rules for them.
+func (s *testCluster) awaitKernelForwarding(t *testing.T, addr string) {
+	t.Helper()
+	client := s.lanAddress(t)
+	eventually(t, func() error {
+		if r := s.fromClient("get", "http://"+addr+":8080/client"); r.out != client {
+			return fmt.Errorf("want %s: %s", client, r)
+		}
+		return nil
 	})
 }
