@@ -177,7 +177,10 @@ func TestSystemd_failsWithoutTheConfiguredSockets(t *testing.T) {
 func TestUnits_passSystemdAnalyze(t *testing.T) {
 	analyze := tool(t, "systemd-analyze")
 	dir := t.TempDir()
-	units := []string{"skep.service", "skep.socket", "skep-daemon.service", "skep-daemon.socket"}
+	units := []string{
+		"skep.service", "skep.socket", "skep-daemon.service", "skep-daemon.socket",
+		"skep-backup.service", "skep-backup.timer",
+	}
 	for _, name := range units {
 		text, err := os.ReadFile(filepath.Join("..", "..", "packaging", "systemd", name))
 		if err != nil {

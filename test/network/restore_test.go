@@ -1,0 +1,88 @@
+//go:build linux
+
+package network_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/testing/longtest"
+)
+
+func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T) {
+	longtest.Only(t)
+	s := newCluster(t, 1, 1)
+	n, exe := s.nodes[0], labtest.Binary(t)
+	state, key, dir := filepath.Join(s.dir, n.name), filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backups")
+	n.docker("network", "create", "-d", "overlay", "net").ok(t)
+	n.docker(serviceLine("web", false, []string{"serve"}, "--network", "net", "--publish", "8080:80")...).ok(t)
+	old := n.engine("ps", "-q").ok(t)
+
+	n.shell(exe + " backup --create-key " + key).ok(t)
+	backup := fmt.Sprintf("KEEP=2 DIRECTORY=%s KEY_FILE=%s STATE_DIR=%s; %s", dir, key, state, timerCommand(t, exe))
+	var written []string
+	for len(written) < 3 {
+		eventually(t, func() error { // names differ only from second to second
+			r := n.shell(backup)
+			if r.code == 0 {
+				written = append(written, r.out)
+			}
+			return r.asError()
+		})
+	}
+	wantLastTwo := func(when string) {
+		t.Helper()
+		if got, _ := filepath.Glob(filepath.Join(dir, "*")); !slices.Equal(got, written[1:]) {
+			t.Fatalf("%s: got the files %q, want %q", when, got, written[1:])
+		}
+	}
+	wantLastTwo("after three backups")
+	backup = strings.Replace(backup, "KEEP=2", "KEEP=1", 1)
+	eventually(t, func() error {
+		if r := n.shell("ulimit -f 1; " + backup); r.code == 0 || !strings.Contains(r.err, "file too large") {
+			return fmt.Errorf("want a failed write: %s", r)
+		}
+		return nil
+	})
+	wantLastTwo("after a failed write")
+	n.daemon.Stop(t)
+	n.shell(backup).wantError(t, "no manager runs here")
+	wantLastTwo("without a manager")
+
+	if err := os.RemoveAll(state); err != nil {
+		t.Fatal(err)
+	}
+	n.shell(fmt.Sprintf("%s restore -d %s --key-file %s --advertise-addr %s %s", exe, state, key, n.addr, written[2])).ok(t)
+	n.daemon.Start(t)
+	eventually(t, func() error {
+		running := strings.Fields(n.engine("ps", "-q").ok(t))
+		if len(running) > 1 {
+			t.Fatalf("the task %s runs beside its successor: %v", old, running)
+		}
+		if len(running) == 0 || running[0] == old {
+			return fmt.Errorf("the task %s is not replaced", old)
+		}
+		return nil
+	})
+	s.awaitKernelForwarding(t, n.addr)
+}
+
+// timerCommand returns the command line of skep-backup.service, with exe as its program.
+func timerCommand(t *testing.T, exe string) string {
+	t.Helper()
+	unit, err := os.ReadFile("../../packaging/systemd/skep-backup.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/skep( .*)$`).FindSubmatch(unit)
+	if found == nil {
+		t.Fatal("skep-backup.service does not run /usr/bin/skep")
+	}
+	return exe + string(found[1])
+}
