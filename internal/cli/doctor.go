@@ -105,10 +105,6 @@ func examine(ctx context.Context, daemon *extensionClient) doctor.Report {
 }
 
 func printDiagnosis(out io.Writer, r doctor.Report) error {
-	faults := map[string]int{}
-	for _, f := range r.Findings {
-		faults[f.Node]++
-	}
 	unchecked := map[string]bool{}
 	for _, f := range r.Unchecked {
 		unchecked[f.Node] = true
@@ -121,7 +117,7 @@ func printDiagnosis(out io.Writer, r doctor.Report) error {
 	for _, n := range r.Nodes {
 		state := "ok"
 		switch {
-		case faults[n.Hostname] > 0:
+		case n.Faulty:
 			state = "faulty"
 		case !n.Examined:
 			state = "not checked"

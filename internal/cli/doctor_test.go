@@ -34,7 +34,7 @@ func doctorReport(findings string) string {
 		"Notes":[{"Check":"backup","Cause":"No backup.","Remedy":"Make one."}],
 		"Unchecked":[{"Check":"engine","Node":"n3","Cause":"No skep.","Remedy":"Look there."}],
 		"Nodes":[{"Hostname":"n1","Role":"manager","Examined":true,"Skep":"1.0","Engine":"29.0","Paths":1},
-			{"Hostname":"n2","Role":"worker","Examined":true,"Skep":"1.0","Engine":"28.0","Paths":2},
+			{"Hostname":"n2","Role":"worker","Examined":true,"Skep":"1.0","Engine":"28.0","Paths":2,"Faulty":true},
 			{"Hostname":"n3","Role":"worker"}]}`
 }
 

@@ -49,9 +49,14 @@ func Diagnose(facts Facts) Report {
 		d.checkQuorum()
 	}
 	d.addManagersFindings()
+	named := map[string]bool{}
+	for _, f := range d.report.Findings {
+		named[f.Node] = true
+	}
 	for _, m := range facts.Nodes {
-		d.summarize(m)
+		before := len(d.report.Findings)
 		d.checkMember(m)
+		d.summarize(m, named[m.Hostname] || len(d.report.Findings) > before)
 	}
 	d.checkCoverage()
 	if d.Swarm == nil {
@@ -81,8 +86,8 @@ func (d *diagnosis) unchecked(check finding.Check, node, cause, remedy string) {
 	d.report.Unchecked = append(d.report.Unchecked, f)
 }
 
-func (d *diagnosis) summarize(m Member) {
-	s := NodeSummary{ID: m.ID, Hostname: m.Hostname}
+func (d *diagnosis) summarize(m Member, faulty bool) {
+	s := NodeSummary{ID: m.ID, Hostname: m.Hostname, Faulty: faulty}
 	if m.Manager {
 		s.Role = "manager"
 	} else if d.Swarm != nil {
@@ -191,7 +196,7 @@ func (d *diagnosis) checkCoverage() {
 		d.unchecked(finding.Path, "",
 			"The tunnels to some nodes were not probed: they are down or lack skep's networks, "+
 				"or they or a manager run an earlier skep.",
-			"Run this release of skep on all nodes.")
+			"Start the nodes that are down, and run this release of skep on all.")
 	}
 	if sampled {
 		d.unchecked(finding.Path, "",

@@ -119,6 +119,19 @@ func TestExamine_checksThatNodesAnswer(t *testing.T) {
 	})
 }
 
+func TestExamine_tellsANodeFromTheOneThatItHasReplaced(t *testing.T) {
+	inSwarm(t, 5, 3, func(s *swarm) {
+		s.n(1).lost = []string{"id2"}
+		s.n(5).goDown()
+		s.n(5).changeRecord(func(n *swarmv1.Node) { n.Description.Hostname = "n4" })
+		for _, n := range s.examine().Nodes {
+			if n.Faulty != (n.ID == "id2" || n.ID == "id5") {
+				t.Errorf("got %+v", n)
+			}
+		}
+	})
+}
+
 func TestExamine_checksPaths(t *testing.T) {
 	runScenarios(t, []scenario{
 		{name: "a manager refuses", cause: func(s *swarm) { s.n(2).refuses = true }, faults: []string{

@@ -28,6 +28,8 @@ type NodeSummary struct {
 	Examined     bool
 	Skep, Engine string
 	Paths        int // how many it has probed
+	// Faulty is set if a finding is about this node. Its hostname does not tell, since a former node may have it, too.
+	Faulty bool
 }
 
 // Facts is the input of Diagnose.
