@@ -31,7 +31,7 @@ func TestFirewall_rulesReturnAfterAReloadAndGoWithTheSwarm(t *testing.T) {
 		waitFor("skep", func() result { return n.shell("iptables -S FORWARD") })
 		s.awaitKernelForwarding(t, n.addr)
 	}
-	waitFor("removed the engine's firewall rules", func() result { return n.docker("info", "--format", "{{.Warnings}}") })
+	awaitOutput(t, "removed the engine's firewall rules", n.docker, "info", "--format", "{{.Warnings}}")
 
 	n.docker("swarm", "leave", "--force").ok(t)
 	waitFor("nothing left", func() result {

@@ -84,7 +84,8 @@ func TestAddress_ofAWorkerChangesAndItsTunnelsFollow(t *testing.T) {
 	probe := func(args ...string) result { return worker.in("probe", args...) }
 	move := func() {
 		to := netip.MustParseAddr(worker.addr).Next().String()
-		worker.shell(fmt.Sprintf("ip address del %s/24 dev eth0 && ip address add %s/24 dev eth0", worker.addr, to)).ok(t)
+		const line = "ip address del %s/24 dev eth0 && ip address add %s/24 dev eth0"
+		worker.shell(fmt.Sprintf(line, worker.addr, to)).ok(t)
 		worker.addr = to
 	}
 	check := func() {

@@ -58,7 +58,8 @@ func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T
 	if err := os.RemoveAll(state); err != nil {
 		t.Fatal(err)
 	}
-	n.shell(fmt.Sprintf("%s restore -d %s --key-file %s --advertise-addr %s %s", exe, state, key, n.addr, written[2])).ok(t)
+	const restore = "%s restore -d %s --key-file %s --advertise-addr %s %s"
+	n.shell(fmt.Sprintf(restore, exe, state, key, n.addr, written[2])).ok(t)
 	n.daemon.Start(t)
 	eventually(t, func() error {
 		running := strings.Fields(n.engine("ps", "-q").ok(t))

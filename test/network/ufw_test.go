@@ -106,7 +106,8 @@ func (w ufwTest) enableUFW(t *testing.T) {
 		for _, rule := range rules {
 			n.shell(strings.ReplaceAll(rule, "192.0.2.0/24", subnet)).ok(t)
 		}
-		n.shell("ufw --force enable && ufw status verbose").wantOutput(t, "deny (incoming), allow (outgoing), deny (routed)")
+		n.shell("ufw --force enable").ok(t)
+		n.shell("ufw status verbose").wantOutput(t, "deny (incoming), allow (outgoing), deny (routed)")
 	}
 }
 
