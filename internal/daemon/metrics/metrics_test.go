@@ -191,6 +191,11 @@ func TestMetrics_matchTheDocumentation(t *testing.T) {
 	m.Request("GET", "/", 200, 0)
 	m.Watch(func() metrics.Swarm { return leading })
 	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
+	m.WatchHealth(func() metrics.Health {
+		return metrics.Health{
+			Findings: map[string]int{"disk": 1}, Paths: map[metrics.Path]bool{{}: true}, LastBackup: time.Unix(1, 0),
+		}
+	})
 	got := scrape(t, m)
 	if len(named) < 10 {
 		t.Fatalf("the documentation has no table of metrics: found only %v", named)
