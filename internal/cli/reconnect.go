@@ -42,9 +42,11 @@ can be repeated. The exit status is 1 if no node answers at one of the addresses
 			}
 			err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&answer)
 			switch {
-			case err != nil || resp.StatusCode == http.StatusNotFound:
+			case resp.StatusCode == http.StatusNotFound:
 				return fmt.Errorf("%s is not a skep daemon that has this command (%s): set --host to one",
 					daemon.endpoint, resp.Status)
+			case err != nil:
+				return fmt.Errorf("read the response of the manager at %s (%s): %w", daemon.endpoint, resp.Status, err)
 			case resp.StatusCode != http.StatusOK:
 				return errors.New(answer.Message)
 			case len(answer.Silent) > 0:

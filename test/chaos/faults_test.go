@@ -98,7 +98,7 @@ func (f fault) closeTunnelPort() (end func()) {
 
 // changeAddress gives the machine another address for good, with or without a restart of skep.
 func (f fault) changeAddress() (end func()) {
-	f.on.setAddress(f.t, f.on.otherAddress())
+	f.on.setAddress(f.t, f.on.otherAddress(), oneOf(f.random, 0, 2*time.Second))
 	if oneOf(f.random, false, true) {
 		f.swarm.restartDaemon(f.t, f.on)
 	}
@@ -164,7 +164,7 @@ func (s *swarm) renumber(t *testing.T, random *rand.Rand) {
 	manager := oneOf(random, s.withRole(true)...)
 	args := []string{"reconnect", "--host", manager.api}
 	for _, m := range s.machines {
-		m.setAddress(t, m.otherAddress())
+		m.setAddress(t, m.otherAddress(), oneOf(random, 0, time.Second))
 		if m != manager {
 			args = append(args, m.address().String())
 		}

@@ -73,12 +73,14 @@ func (m *machine) shell(t *testing.T, script string) {
 	}
 }
 
-// setAddress replaces the machine's address. Its engine can still bind the first one.
-func (m *machine) setAddress(t *testing.T, to netip.Addr) {
+// setAddress replaces the machine's address, with a gap as between two leases.
+// Its engine can still bind the first one.
+func (m *machine) setAddress(t *testing.T, to netip.Addr, gap time.Duration) {
 	t.Helper()
 	m.shell(t, `echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
 		route=$(ip -4 route show default)
 		ip -4 addr flush dev eth0
+		sleep `+fmt.Sprint(gap.Seconds())+`
 		ip addr add `+to.String()+`/24 dev eth0
 		[ -z "$route" ] || ip route replace $route`)
 	m.current.Store(&to)
@@ -142,7 +144,7 @@ func (m *machine) boot(t *testing.T, order bootOrder) <-chan error {
 	t.Helper()
 	must(t, m.lab.Boot(t.Context(), m.Name))
 	if m.address() != m.Addr {
-		m.setAddress(t, m.address())
+		m.setAddress(t, m.address(), 0)
 	}
 	if order < 0 {
 		m.daemon.Start(t)

@@ -48,8 +48,9 @@ func systemInterfaces() ([]iface, error) {
 	return found, nil
 }
 
-// engineInterfaces matches the bridges and links that engines create for their own networks.
-var engineInterfaces = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12}|veth[0-9a-f]+|podman[0-9]+|cni-.*)$`)
+// engineInterfaces matches the bridges and links that engines and skep create for their own networks.
+var engineInterfaces = regexp.MustCompile(
+	`^(docker0|docker_gwbridge|br-[0-9a-f]{12}|veth[0-9a-f]+|podman[0-9]+|cni-.*|skep0|skep-wire)$`)
 
 // listenAddress resolves the address where a manager listens; "" means all addresses.
 func listenAddress(requested string, all ifaces) (string, error) {

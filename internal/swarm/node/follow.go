@@ -50,9 +50,6 @@ func (s *settings) follow(machine []iface, likely, flags []string) (missing []st
 			continue
 		}
 		next := successor(host, known[host], machine, likely)
-		if next == "" && s.Follows && detected {
-			next = successor(host, "", machine, nil)
-		}
 		if next == "" {
 			missing = append(missing, host)
 			continue
@@ -148,6 +145,20 @@ func (n *Node) followAddresses(stored *settings, now settings) (*settings, error
 		n.log.Info("address of this node has changed; using the new one", "before", stored.hosts(), "now", now.hosts())
 	}
 	return &now, n.folder.saveSettings(&now)
+}
+
+// forgetAbsentInterfaces lets a detected address move to another interface if its own is gone, for example renamed.
+// This is for a start only: while skep runs, an interface that is down usually returns.
+func (n *Node) forgetAbsentInterfaces(set *settings) {
+	machine, err := n.ifaces()
+	if err != nil {
+		return // followAddresses reports it
+	}
+	set.Interfaces = maps.Clone(set.Interfaces)
+	maps.DeleteFunc(set.Interfaces, func(host, name string) bool {
+		present := slices.ContainsFunc(machine, func(i iface) bool { return i.name == name })
+		return host == hostOf(set.Advertise) && !present
+	})
 }
 
 // recordInterfaces notes the interfaces of new settings, since an address may change at any time.

@@ -11,6 +11,7 @@ func TestFollow_replacesOnlyAddressesThatHaveLeftTheirInterface(t *testing.T) {
 	all := settings{Listen: old + ":2377", Advertise: old + ":2377", DataPath: old, Local: old, Interfaces: seen}
 	nat := settings{Listen: old + ":2377", Advertise: "192.0.2.1:2377", Local: "192.0.2.1", Interfaces: seen}
 	olderWorker := settings{Listen: "0.0.0.0:2377", Advertise: "0.0.0.0:2377", Local: old}
+	detected := settings{Listen: "0.0.0.0:2377", Advertise: old + ":2377", Local: old, Follows: true, Interfaces: seen}
 	for name, row := range map[string]struct {
 		was           settings
 		now           ifaces
@@ -22,6 +23,8 @@ func TestFollow_replacesOnlyAddressesThatHaveLeftTheirInterface(t *testing.T) {
 		"a likely one of two":  {all, machine(on("eth0", "10.0.0.6", "10.0.0.9")), []string{"10.0.0.9"}, nil},
 		"no way to choose":     {all, machine(on("eth0", "10.0.0.6", "10.0.0.7")), []string{old}, []string{old}},
 		"a late interface":     {all, machine(on("eth1", "10.1.0.5")), []string{old}, []string{old}},
+		"between two leases":   {detected, machine(on("eth0"), on("tun0", "10.1.0.5")), []string{old}, []string{old}},
+		"only skep's own":      {olderWorker, machine(on("skep0", "10.255.0.3")), []string{old}, []string{old}},
 		"another family":       {all, machine(on("eth0", "2001:db8::5")), []string{old}, []string{old}},
 	} {
 		now, _ := row.now()
@@ -41,5 +44,17 @@ func TestApplyAddresses_followsAnOutdatedFlagAtEachStart(t *testing.T) {
 		if set, err = n.applyAddresses(set); err != nil || set.Advertise != ip+":2377" || set.Local != ip {
 			t.Fatalf("at %s: got %+v, %v", ip, set, err)
 		}
+	}
+}
+
+func TestApplyAddresses_detectsTheAddressOfARenamedInterface(t *testing.T) {
+	n := New(Config{Dir: t.TempDir()})
+	n.ifaces = machine(on("ens3", "10.0.0.6"), on("skep0", "10.255.0.3"))
+	set, err := n.applyAddresses(&settings{
+		Step: member, Listen: "0.0.0.0:2377", Advertise: "10.0.0.5:2377", Local: "10.0.0.5", Follows: true,
+		Interfaces: map[string]string{"10.0.0.5": "eth0"},
+	})
+	if err != nil || set.Advertise != "10.0.0.6:2377" {
+		t.Errorf("got %+v, %v", set, err)
 	}
 }

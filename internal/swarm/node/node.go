@@ -243,6 +243,9 @@ func (n *Node) applyAddresses(set *settings) (*settings, error) {
 		}
 		now.Local, now.Follows = hostOf(now.Advertise), false
 	}
+	if now.Follows {
+		n.forgetAbsentInterfaces(&now)
+	}
 	return n.followAddresses(set, now)
 }
 

@@ -15,13 +15,13 @@ func (d *Driver) Check(network string, mend bool) (wrong []string) {
 	}
 	for _, n := range d.all() {
 		if n.ID == network {
-			wrong = d.kernel.check(n, d.neighbours[n.ID])
+			wrong = d.kernel.check(n, d.neighboursOf(n))
 			if mend && len(wrong) > 0 {
 				delete(d.kernel.neighboursByVNI, n.VNI) // so that the kernel's tables are read again
 				if err := d.build(n); err != nil {
 					return append(wrong, err.Error())
 				}
-				if err := d.kernel.setNeighbours(n, d.neighbours[n.ID]); err != nil {
+				if err := d.kernel.setNeighbours(n, d.neighboursOf(n)); err != nil {
 					return append(wrong, err.Error())
 				}
 			}

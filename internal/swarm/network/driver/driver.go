@@ -231,7 +231,7 @@ func (d *Driver) routeIngress() error {
 	if d.closed || d.ingress == nil || d.neighbours[d.ingress.ID] == nil {
 		return nil
 	}
-	return d.kernel.routeHost(d.neighbours[d.ingress.ID])
+	return d.kernel.routeHost(d.neighboursOf(d.ingress))
 }
 
 // LeaveIngress disconnects this machine from the ingress network.
@@ -308,7 +308,7 @@ func (d *Driver) build(n *Network) error {
 	if !fresh {
 		return nil
 	}
-	return d.kernel.setNeighbours(n, d.neighbours[n.ID])
+	return d.kernel.setNeighbours(n, d.neighboursOf(n))
 }
 
 // Containers returns the containers that have joined a network.
@@ -376,11 +376,27 @@ func (d *Driver) SetNeighbours(network string, all map[netip.Addr]Neighbour) err
 		if n.ID != network {
 			continue
 		}
-		err := d.kernel.setNeighbours(n, all)
+		err := d.kernel.setNeighbours(n, d.neighboursOf(n))
 		if n == d.ingress {
 			err = errors.Join(err, d.routeIngress())
 		}
 		return err
 	}
 	return nil
+}
+
+// neighboursOf returns the neighbors that the kernel gets for a network. In the ingress network, it leaves out a
+// node if this machine would route the tunnel to it into that network again: each packet would be encapsulated
+// without end, and multiply by fragmentation. d.mu is held.
+func (d *Driver) neighboursOf(n *Network) map[netip.Addr]Neighbour {
+	all := d.neighbours[n.ID]
+	if n != d.ingress {
+		return all
+	}
+	usable := maps.Clone(all)
+	maps.DeleteFunc(usable, func(_ netip.Addr, peer Neighbour) bool {
+		_, loops := all[peer.Tunnel]
+		return loops
+	})
+	return usable
 }

@@ -49,4 +49,13 @@ func TestSetIngress_routesOnlyTheAddressesOfOtherNodes(t *testing.T) {
 	must(t, a.links.LinkSetUp(link))
 	must(t, a.RepairRoutes())
 	wantRoutes("after a repair", "10.255.0.4/32")
+
+	honest, looping := netip.MustParseAddr("10.255.0.4"), netip.MustParseAddr("10.255.0.5")
+	for _, tunnel := range []netip.Addr{looping, honest} {
+		must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{
+			honest:  {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{honest})},
+			looping: {Tunnel: tunnel, MAC: MACOf([]netip.Addr{looping})},
+		}))
+		wantRoutes("with a tunnel that ends inside the network", "10.255.0.4/32")
+	}
 }
