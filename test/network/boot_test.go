@@ -109,6 +109,8 @@ func TestLostState_adoptsContainersAndVolumesAndRemovesTasks(t *testing.T) {
 	n.runIdle(t, n.containerName("solo"), "--network", "net", "--ip", "10.7.0.77")
 	mgr.runIdle(t, mgr.containerName("probe"), "--network", "net")
 	old := n.engine("ps", "-q", "-f", "name=db").ok(t)
+	n.engine("commit", old, "copy").ok(t)
+	n.engine("create", "--name", "copy", "copy").ok(t)
 	reach := func(from *node, container string) {
 		t.Helper()
 		in := func(args ...string) result { return from.in(container, args...) }
@@ -127,6 +129,7 @@ func TestLostState_adoptsContainersAndVolumesAndRemovesTasks(t *testing.T) {
 	reach(mgr, "probe")
 	reach(n, "solo")
 	n.awaitAddress(t, n.containerName("solo"), "10.7.0.77")
+	n.engine("rm", "copy").ok(t) // it has the labels of the task, but belongs to the user
 
 	// A swarm of its own has another network of that name.
 	n.loseState(t)

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
@@ -32,17 +34,40 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 	for _, t := range tasks {
 		keep[t.GetId()] = true
 	}
-	existing, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", skeplabel.Task)})
+	existing, err := e.taskContainers(ctx)
 	if err != nil {
-		return engineError(ctx, err)
+		return err
 	}
-	own := slices.DeleteFunc(slices.Clone(existing.Items), func(c container.Summary) bool { return c.Labels[labelNodeID] != *node })
-	if foreign := len(existing.Items) - len(own); foreign > 0 && !e.recovers(ctx) {
+	own := slices.DeleteFunc(slices.Clone(existing), func(c container.Summary) bool { return c.Labels[labelNodeID] != *node })
+	if foreign := len(existing) - len(own); foreign > 0 && !e.recovers(ctx) {
 		e.log.Warn("ignoring containers of another node's tasks on this engine: if no other skep uses this engine, remove them by hand",
 			"containers", foreign, "this node", *node, "label", labelNodeID)
 	}
 	unwanted := func(nodeID, taskID string) bool { return nodeID == *node && !keep[taskID] }
 	return errors.Join(e.removeAll(ctx, own, keep), e.files.clean(unwanted), e.networks.removeUnused(ctx))
+}
+
+// taskContainers returns the containers of tasks. It leaves out users' containers that have a task's labels only
+// because their image was made from that task with docker commit.
+func (e *Executor) taskContainers(ctx context.Context) (all []container.Summary, _ error) {
+	labeled := client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", skeplabel.Task)}
+	existing, err := e.engine.api().ContainerList(ctx, labeled)
+	if err != nil {
+		return nil, engineError(ctx, err)
+	}
+	for _, c := range existing.Items {
+		if taskID := c.Labels[skeplabel.Task]; !strings.HasSuffix(containerName(c), "."+taskID) {
+			image, err := e.engine.api().ImageInspect(ctx, c.ImageID)
+			if err != nil && !errdefs.IsNotFound(err) {
+				return nil, engineError(ctx, err)
+			}
+			if image.Config != nil && image.Config.Labels[skeplabel.Task] == taskID {
+				continue
+			}
+		}
+		all = append(all, c)
+	}
+	return all, nil
 }
 
 // removeAll removes the containers of all tasks except those in but. It continues after errors.

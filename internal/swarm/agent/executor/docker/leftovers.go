@@ -87,18 +87,18 @@ func (r *recovery) clear(ctx context.Context, nodeID string) error {
 	}
 	for _, n := range overlays {
 		if err := r.Plugin.Adopt(n.Network); err != nil {
-			e.log.Warn("cannot adopt a network of the engine; its containers cannot start", "network", n.Name, "err", err)
+			e.log.Warn("cannot adopt a network of the engine; its containers cannot start",
+				"network", n.Name, "err", err)
 		}
 	}
-	ofTasks := client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", skeplabel.Task)}
-	existing, err := e.engine.api().ContainerList(ctx, ofTasks)
+	existing, err := e.taskContainers(ctx)
 	if err != nil {
-		return engineError(ctx, err)
+		return err
 	}
 	var removals errgroup.Group
 	removals.SetLimit(maxLeftoverStops)
 	found := false
-	for _, c := range existing.Items {
+	for _, c := range existing {
 		if c.Labels[labelNodeID] != nodeID {
 			found = true
 			removals.Go(func() error { return r.removeLeftover(ctx, c) })
