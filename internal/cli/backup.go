@@ -112,7 +112,8 @@ func (f *backupFlags) writeToArchive(cmd *cobra.Command, dir string) error {
 	key, made, err := backupKey(f.keyFile, os.Getenv)
 	switch {
 	case made:
-		return errors.New("--keep needs a key: create one with skep backup --create-key FILE, and pass it with --key-file")
+		return errors.New("--keep needs a key: create one with skep backup --create-key FILE, " +
+			"and pass it with --key-file")
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%w: copy it from another manager, or run skep backup --create-key %s", err, f.keyFile)
 	case err != nil:

@@ -53,7 +53,8 @@ can be repeated. The exit status is 1 if no node answers at one of the addresses
 				return fmt.Errorf("no node of this swarm answers at %s: check that skep runs there, is unlocked, "+
 					"and that port 2377/tcp is open, then repeat the command", strings.Join(answer.Silent, ", "))
 			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), "All nodes have the managers' addresses, and reconnect within seconds.")
+			_, err = fmt.Fprintln(cmd.OutOrStdout(),
+				"All nodes have the managers' addresses, and reconnect within seconds.")
 			return err
 		},
 	}

@@ -33,7 +33,8 @@ func (d *nodeDaemon) findings() []finding.Finding {
 	for _, warning := range d.dataPlane.Warnings() {
 		all = append(all, finding.Finding{
 			Check: finding.Network, Cause: warning + ".",
-			Remedy: "Check that the node reaches a manager and that the swarm has a leader, and run skep net doctor there.",
+			Remedy: "Check that the node reaches a manager and that the swarm has a leader, " +
+				"and run skep net doctor there.",
 		})
 	}
 	return all

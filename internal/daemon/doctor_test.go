@@ -38,7 +38,8 @@ func TestNodeDaemon_showsProblemsAsWarningsAndMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := DaemonConfig{Node: node.Config{Dir: t.TempDir(), Findings: &finding.Set{}}}
 		tunnel := &tunnelToN2{}
-		d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), doctor: doctor.New(doctor.Config{Node: tunnel, Tunnels: tunnel})}
+		d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node),
+			doctor: doctor.New(doctor.Config{Node: tunnel, Tunnels: tunnel})}
 		registry := metrics.New("1.0", nil)
 		registry.WatchHealth(d.healthMetrics)
 		ctx, stop := context.WithCancel(t.Context())

@@ -55,7 +55,8 @@ func awaitOutput(t *testing.T, want string, command func(...string) result, args
 
 func (n *node) runIdle(t *testing.T, name string, flags ...string) {
 	t.Helper()
-	line := append([]string{"run", "-d", "--name", name, "--stop-timeout", "1", "-e", "constraint:node==" + n.name}, flags...)
+	line := append([]string{"run", "-d", "--name", name, "--stop-timeout", "1", "-e", "constraint:node==" + n.name},
+		flags...)
 	n.docker(append(line, image, "tiny", "sleep")...).ok(t)
 }
 
@@ -104,7 +105,8 @@ func TestLostState_adoptsContainersAndVolumesAndRemovesTasks(t *testing.T) {
 	mgr, n := s.nodes[0], s.nodes[1]
 	create := []string{"network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net"}
 	mgr.docker(create...).ok(t)
-	flags := []string{"--network", "net", "--mount", "source=data,target=/data", "--constraint", "node.hostname==" + n.name}
+	flags := []string{"--network", "net", "--mount", "source=data,target=/data", "--constraint",
+		"node.hostname==" + n.name}
 	mgr.docker(serviceLine("db", false, []string{"serve"}, flags...)...).ok(t)
 	n.runIdle(t, n.containerName("solo"), "--network", "net", "--ip", "10.7.0.77")
 	mgr.runIdle(t, mgr.containerName("probe"), "--network", "net")

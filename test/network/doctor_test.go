@@ -26,7 +26,8 @@ func (w networkTest) swarmDoctor(t *testing.T) {
 		return pathFault{"udp dport " + port, "do not reach n3 at " + there.addr + ", port " + port + "/udp"}
 	}
 	narrow := func(port string) pathFault {
-		return pathFault{"udp dport " + port + " meta length gt 1280", "do not get from n2 to n3 on port " + port + "/udp"}
+		return pathFault{"udp dport " + port + " meta length gt 1280",
+			"do not get from n2 to n3 on port " + port + "/udp"}
 	}
 	const vxlan, wireGuard = "7789", "7791"
 	there.shell("nft 'add table inet faults; add chain inet faults in { type filter hook input priority -10; }'").ok(t)

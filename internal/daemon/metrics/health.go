@@ -39,6 +39,7 @@ func (now health) Collect(out chan<- prometheus.Metric) {
 		paths.send(float64(number(up)), p.PeerID, p.Peer, p.Port)
 	}
 	if !h.LastBackup.IsZero() {
-		newGauges(out, "skep_last_backup_timestamp_seconds", "Time of the swarm's last backup.").send(seconds(h.LastBackup))
+		newGauges(out, "skep_last_backup_timestamp_seconds", "Time of the swarm's last backup.").
+			send(seconds(h.LastBackup))
 	}
 }

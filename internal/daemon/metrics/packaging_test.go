@@ -27,7 +27,8 @@ func exported(t *testing.T) map[string][]string {
 	m.Request("GET", "/", 200, 0)
 	m.Watch(func() metrics.Swarm { return leading })
 	m.WatchHealth(func() metrics.Health {
-		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true}, LastBackup: time.Now()}
+		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true},
+			LastBackup: time.Now()}
 	})
 	all := map[string][]string{"up": {"job", "instance"}}
 	for name, family := range scrape(t, m) {

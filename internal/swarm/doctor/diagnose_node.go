@@ -26,7 +26,8 @@ func (d *diagnosis) checkMember(m Member) {
 	d.checkPresence(m)
 	if m.Facts == nil {
 		if m.DiskNearlyFull && !m.Down {
-			d.note(finding.Disk, m.Hostname, fmt.Sprintf("The engine's disk on %s is nearly full.", m.Hostname), diskRemedy)
+			d.note(finding.Disk, m.Hostname, fmt.Sprintf("The engine's disk on %s is nearly full.", m.Hostname),
+				diskRemedy)
 		}
 		return
 	}
@@ -66,7 +67,8 @@ func (d *diagnosis) checkPresence(m Member) {
 		d.fault(finding.Node, name, fmt.Sprintf("Node %s has sent an invalid report.", name),
 			"Run skep doctor there, and read the log of its skep.")
 	case m.Outcome == Stock:
-		d.unchecked(finding.Engine, name, fmt.Sprintf("Node %s was not examined: its engine has joined without skep.", name),
+		d.unchecked(finding.Engine, name, fmt.Sprintf("Node %s was not examined: its engine has joined without skep.",
+			name),
 			"If skep runs on that machine and was meant to join, run skep doctor there.")
 	case m.Outcome == Closed:
 		d.unchecked(finding.Node, name, fmt.Sprintf("Node %s was not examined: it has --engine-api none.", name),
@@ -134,7 +136,8 @@ func (d *diagnosis) checkCertificate(m Member) {
 	}
 	switch left := f.CertificateTo.Sub(f.Ended); {
 	case left < 0:
-		d.fault(finding.Certificate, name, fmt.Sprintf("The certificate of %s expired at %s.", name, date(f.CertificateTo)),
+		d.fault(finding.Certificate, name, fmt.Sprintf("The certificate of %s expired at %s.", name,
+			date(f.CertificateTo)),
 			"If its clock is right, let the node leave the swarm and join again.")
 	case f.Ended.Before(f.CertificateFrom):
 		d.fault(finding.Certificate, name,
@@ -167,10 +170,12 @@ func (d *diagnosis) checkClock(m Member) {
 const diskRemedy = "Free space there, or enlarge the disk; docker system df shows what the engine uses."
 
 func (d *diagnosis) checkDisk(name string, disk Disk) {
-	space := fmt.Sprintf("The disk with %s on %s is %.0f%% full: %d MiB are free.", disk.Dir, name, disk.Used, disk.Free>>20)
+	space := fmt.Sprintf("The disk with %s on %s is %.0f%% full: %d MiB are free.", disk.Dir, name, disk.Used,
+		disk.Free>>20)
 	switch {
 	case disk.Error != "":
-		d.unchecked(finding.Disk, name, fmt.Sprintf("The disk with %s on %s was not measured: %s.", disk.Dir, name, disk.Error),
+		d.unchecked(finding.Disk, name, fmt.Sprintf("The disk with %s on %s was not measured: %s.", disk.Dir, name,
+			disk.Error),
 			"Check it with df there.")
 	case disk.Used >= full || disk.Used >= nearlyFull && disk.Free < minFree:
 		d.fault(finding.Disk, name, space, diskRemedy)

@@ -103,7 +103,8 @@ func TestExamine_checksThatNodesAnswer(t *testing.T) {
 			s.n(5).changeRecord(func(n *swarmv1.Node) { n.Spec.Availability = swarmv1.NodeSpec_DRAIN })
 		}, notes: []string{"node n5: drained and down"}},
 		{name: "frozen", cause: func(s *swarm) { s.n(5).frozen = true }, faults: []string{
-			"path n1: to n5", "path n2: to n5", "path n3: to n5", "path n4: to n5", "node n5: does not answer the manager n1",
+			"path n1: to n5", "path n2: to n5", "path n3: to n5", "path n4: to n5",
+			"node n5: does not answer the manager n1",
 		}},
 		{name: "pending", cause: func(s *swarm) { s.n(4).state = node.Pending },
 			faults: []string{"node n4: no leader has accepted it"}},
@@ -216,7 +217,8 @@ func TestExamine_checksVersionsAndBackups(t *testing.T) {
 		}, notes: []string{"version: 1.0 on 4 nodes; 1.1 on n2"}},
 		{name: "a skep without the route", cause: func(s *swarm) {
 			s.n(4).rawAnswer, s.n(5).rawAnswer = "HTTP/1.1 404 Not Found\r\n\r\n", "HTTP/1.1 403 Forbidden\r\n\r\n"
-		}, notes: []string{"version: an earlier one on n4, n5"}, unchecked: []string{"version n4: old", "version n5: old"}},
+		}, notes: []string{"version: an earlier one on n4, n5"},
+			unchecked: []string{"version n4: old", "version n5: old"}},
 		{name: "a recent backup", cause: backup(6 * day)},
 		{name: "an old backup", cause: backup(8 * day), notes: []string{"backup: 8 days old"}},
 		{name: "no backup", cause: func(s *swarm) { s.lastBackup = time.Time{} }, notes: []string{"backup: No backup"}},

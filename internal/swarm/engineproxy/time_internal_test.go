@@ -22,7 +22,8 @@ func (inactiveNode) Local() node.Local { return node.Local{State: node.Inactive}
 
 func TestProxy_reportsHangingEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, err := New(Config{Engine: "unix:///engine.sock", Node: inactiveNode{}, Options: dockerapi.Options{Server: "skep"}})
+		f, err := New(Config{Engine: "unix:///engine.sock", Node: inactiveNode{},
+			Options: dockerapi.Options{Server: "skep"}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -33,9 +33,10 @@ func ownExpiry(identity *ca.Identity) finding.Finding {
 	_, until := identity.Validity()
 	me := identity.Subject()
 	return finding.Finding{
-		Check:  finding.Certificate,
-		Cause:  fmt.Sprintf("This node's certificate expired at %s.", until.UTC().Format(time.RFC3339)),
-		Remedy: "If this machine's clock is wrong, set it and restart skep. Otherwise: " + rejoinRemedy(me.NodeID, me.Role),
+		Check: finding.Certificate,
+		Cause: fmt.Sprintf("This node's certificate expired at %s.", until.UTC().Format(time.RFC3339)),
+		Remedy: "If this machine's clock is wrong, set it and restart skep. Otherwise: " +
+			rejoinRemedy(me.NodeID, me.Role),
 	}
 }
 

@@ -166,7 +166,8 @@ func metricNames(t *testing.T) []string {
 		}}
 	})
 	m.WatchHealth(func() metrics.Health {
-		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true}, LastBackup: time.Now()}
+		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true},
+			LastBackup: time.Now()}
 	})
 	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
 	m.Request(http.MethodGet, "/info", http.StatusOK, 0)

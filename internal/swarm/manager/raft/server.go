@@ -40,7 +40,8 @@ func (s *Server) Attach(n *Node) { s.node.Store(n) }
 // Hello identifies a manager of skep, as opposed to Docker's.
 func (s *Server) Hello(ctx context.Context, _ *skepv1.HelloRequest) (*skepv1.HelloResponse, error) {
 	if n := s.node.Load(); n != nil {
-		_ = grpc.SetHeader(ctx, metadata.Pairs(transport.InstanceKey, n.transport.Instance())) // fails if the call has ended
+		// This fails only if the call has ended.
+		_ = grpc.SetHeader(ctx, metadata.Pairs(transport.InstanceKey, n.transport.Instance()))
 		return &skepv1.HelloResponse{RaftId: n.cfg.Me.GetRaftId()}, nil
 	}
 	return &skepv1.HelloResponse{}, nil

@@ -71,7 +71,8 @@ func (w *links) checkRoutes(subnet netip.Prefix) error {
 	for _, r := range routes {
 		// VPNs replace the default route by its two halves.
 		if to := destination(r); to.Bits() > 1 && to.Overlaps(subnet) {
-			return fmt.Errorf("this machine has a route to %s, which overlaps with the ingress network's subnet %s: create the ingress network again with another --subnet", r.Dst, subnet.Masked())
+			return fmt.Errorf("this machine has a route to %s, which overlaps with the ingress network's "+
+				"subnet %s: create the ingress network again with another --subnet", r.Dst, subnet.Masked())
 		}
 	}
 	return nil

@@ -13,7 +13,8 @@ func TestSetIngress_routesOnlyTheAddressesOfOtherNodes(t *testing.T) {
 	in, own := Network{ID: "ingress", VNI: 4096}, netip.MustParsePrefix("10.255.0.2/16")
 	setPeer := func(text string) {
 		peer := netip.MustParseAddr(text)
-		must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}))
+		must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel,
+			MAC: MACOf([]netip.Addr{peer})}}))
 	}
 	wantRoutes := func(when string, want ...string) {
 		t.Helper()

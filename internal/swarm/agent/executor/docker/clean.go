@@ -38,7 +38,8 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 	if err != nil {
 		return err
 	}
-	own := slices.DeleteFunc(slices.Clone(existing), func(c container.Summary) bool { return c.Labels[labelNodeID] != *node })
+	isForeign := func(c container.Summary) bool { return c.Labels[labelNodeID] != *node }
+	own := slices.DeleteFunc(slices.Clone(existing), isForeign)
 	if foreign := len(existing) - len(own); foreign > 0 && !e.recovers(ctx) {
 		e.log.Warn("ignoring containers of another node's tasks on this engine: if no other skep uses this engine, remove them by hand",
 			"containers", foreign, "this node", *node, "label", labelNodeID)

@@ -76,7 +76,8 @@ func (r *recovery) vacate(ctx context.Context, n network.Summary) error {
 		d := displaced{id: c.ID, name: containerName(c), network: n.Name}
 		if in := found.Container.NetworkSettings; in != nil && in.Networks[n.Name] != nil {
 			old := in.Networks[n.Name]
-			d.settings = &network.EndpointSettings{IPAMConfig: old.IPAMConfig, Aliases: old.Aliases, DriverOpts: old.DriverOpts}
+			d.settings = &network.EndpointSettings{IPAMConfig: old.IPAMConfig, Aliases: old.Aliases,
+				DriverOpts: old.DriverOpts}
 		}
 		if _, err := api.NetworkDisconnect(ctx, n.ID, client.NetworkDisconnectOptions{Container: c.ID}); err != nil {
 			return engineError(ctx, err)
@@ -93,7 +94,8 @@ func (r *recovery) reconnect(ctx context.Context) (found []finding.Finding, _ er
 		if err != nil {
 			found = append(found, finding.Finding{
 				Check: finding.Container,
-				Cause: fmt.Sprintf("The container %s has lost the network %s of a former swarm: %v.", d.name, d.network, err),
+				Cause: fmt.Sprintf("The container %s has lost the network %s of a former swarm: %v.", d.name,
+					d.network, err),
 				Remedy: fmt.Sprintf("Create an attachable network %s, and skep connects the container; "+
 					"or remove the container.", d.network),
 			})

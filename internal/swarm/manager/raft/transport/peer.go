@@ -188,7 +188,8 @@ func (p *peer) stream(conn *grpc.ClientConn) error {
 }
 
 func (p *peer) pack(messages []*raftpb.Message) (*skepv1.MessageBatch, error) {
-	b := &skepv1.MessageBatch{From: p.t.cfg.Me, To: p.id, Addr: p.t.Announced(), Messages: make([][]byte, 0, len(messages))}
+	b := &skepv1.MessageBatch{From: p.t.cfg.Me, To: p.id, Addr: p.t.Announced(),
+		Messages: make([][]byte, 0, len(messages))}
 	for _, m := range messages {
 		data, err := proto.Marshal(m)
 		if err != nil {
