@@ -54,7 +54,7 @@ can be repeated. The exit status is 1 if no node answers at one of the addresses
 					"and that port 2377/tcp is open, then repeat the command", strings.Join(answer.Silent, ", "))
 			}
 			_, err = fmt.Fprintln(cmd.OutOrStdout(),
-				"All nodes have the managers' addresses, and reconnect within seconds.")
+				"The nodes at these addresses reconnect within seconds. Others may not: skep doctor names them.")
 			return err
 		},
 	}

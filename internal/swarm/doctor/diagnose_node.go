@@ -58,7 +58,8 @@ func (d *diagnosis) checkPresence(m Member) {
 	case m.Down:
 		d.fault(finding.Node, name, fmt.Sprintf("Node %s at %s is down: the leader gets no heartbeats.", name, m.Address),
 			fmt.Sprintf("Start the machine, its engine and skep, and run skep doctor there. "+
-				"If it does not come back, run docker node rm %s.", m.ID))
+				"If all addresses have changed, run skep reconnect with the new ones. "+
+				"If it is lost for good, run docker node rm %s, which gives up its volumes.", m.ID))
 	case m.Outcome == Silent:
 		d.fault(finding.Node, name,
 			fmt.Sprintf("Node %s at %s does not answer the manager %s.", name, m.Address, d.Swarm.Examiner),

@@ -110,6 +110,10 @@ func SwarmID(ctx context.Context, controlSocket string) (string, error) {
 // IsWorker reports whether dir is the state directory of a member of a swarm that has no manager's state.
 func IsWorker(dir string) bool {
 	set, err := folder(dir).settings()
-	_, missing := os.Stat(folder(dir).path(raftFolder))
-	return err == nil && set != nil && errors.Is(missing, fs.ErrNotExist)
+	return err == nil && set != nil && !folder(dir).hasManagerState()
+}
+
+func (f folder) hasManagerState() bool {
+	_, err := os.Stat(f.path(raftFolder))
+	return !errors.Is(err, fs.ErrNotExist)
 }

@@ -138,6 +138,11 @@ func (n *Node) followAddresses(stored *settings, now settings) (*settings, error
 	if before := hostOf(stored.Advertise); !isUnspecified(before) && before != hostOf(now.Advertise) {
 		now.Moved = true
 	}
+	host, port, _ := net.SplitHostPort(now.Advertise)
+	if isUnspecified(host) && now.Local != stored.Local && n.folder.hasManagerState() {
+		// Without a host, the manager would go on announcing the address in the Raft log.
+		now.Advertise, now.Follows, now.Moved = net.JoinHostPort(now.Local, port), true, true
+	}
 	if reflect.DeepEqual(&now, stored) {
 		return stored, nil
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"os"
 	"slices"
 	"testing"
 )
@@ -57,4 +58,23 @@ func TestApplyAddresses_detectsTheAddressOfARenamedInterface(t *testing.T) {
 	if err != nil || set.Advertise != "10.0.0.6:2377" {
 		t.Errorf("got %+v, %v", set, err)
 	}
+}
+
+func TestApplyAddresses_givesAPromotedWorkerItsNewAddress(t *testing.T) {
+	n := New(Config{Dir: t.TempDir()})
+	n.ifaces = machine(on("eth0", "10.0.0.6"))
+	check := func(want string) {
+		t.Helper()
+		set, err := n.applyAddresses(&settings{
+			Step: member, Listen: "0.0.0.0:2377", Advertise: "0.0.0.0:2377", Local: "10.0.0.5",
+		})
+		if err != nil || set.Advertise != want || set.Local != "10.0.0.6" {
+			t.Errorf("got %+v, %v; want the advertised address %s", set, err, want)
+		}
+	}
+	check("0.0.0.0:2377") // the managers detect it at a promotion
+	if err := os.Mkdir(n.folder.path(raftFolder), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	check("10.0.0.6:2377")
 }
