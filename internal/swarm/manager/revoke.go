@@ -86,5 +86,8 @@ func mayRevoke(e store.Event) bool {
 		return true
 	}
 	old, _ := e.Old.(*swarmv1.Node)
-	return swarmv1.IsManager(old) && !swarmv1.IsManager(node)
+	// A node that reports a certificate of the new root no longer needs its previous one.
+	was := old.GetDescription().GetTlsInfo().GetCertIssuerPublicKey()
+	renewed := len(was) > 0 && !slices.Equal(was, node.GetDescription().GetTlsInfo().GetCertIssuerPublicKey())
+	return renewed || swarmv1.IsManager(old) && !swarmv1.IsManager(node)
 }

@@ -264,6 +264,11 @@ func TestRotation_endsTheOldRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	finish()
+	// Until the node reports its new certificate, it may have missed that.
+	for _, held := range []*ca.Identity{renewed, current} {
+		description := &swarmv1.NodeDescription{TlsInfo: held.TLSInfo()}
+		p.changeNode("renewed", func(n *swarmv1.Node) { n.Description = description })
+	}
 	if !closed() {
 		t.Error("a connection with a certificate of the old root is still open")
 	}
