@@ -56,6 +56,10 @@ func (p *poller) below(ctx context.Context, dir string) (api.KVPairs, error) {
 		entries, meta, err = p.store.client.KV().List(dir, q)
 		return meta, err
 	})
+	if err == nil && len(entries) == 0 {
+		p.limit.Reserve() // the next query waits for this request, too
+		return nil, p.store.checkReadable(ctx, dir)
+	}
 	return entries, p.store.explainAny(ctx, "watch the keys below "+dir, err)
 }
 

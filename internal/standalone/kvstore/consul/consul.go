@@ -117,7 +117,22 @@ func (s *Store) List(ctx context.Context, prefix string) ([]kvstore.Pair, error)
 	if err != nil {
 		return nil, s.explain(ctx, "list the keys below "+dir, err)
 	}
+	if len(entries) == 0 {
+		if err := s.checkReadable(ctx, dir); err != nil {
+			return nil, err
+		}
+	}
 	return pairs(entries, dir), nil
+}
+
+// checkReadable returns an error unless the token may read the keys below dir. An empty list needs
+// this check: Consul omits forbidden keys from lists without an error, and only refuses requests for
+// a single key. That key need not exist.
+func (s *Store) checkReadable(ctx context.Context, dir string) error {
+	call, done := s.call(ctx, s.timeout)
+	defer done()
+	_, _, err := s.client.KV().Get(dir+"access-check", new(api.QueryOptions).WithContext(call))
+	return s.explainAny(ctx, "read the keys below "+dir, err)
 }
 
 // Get returns the value of a key. A lock key without a holder, as Consul's own lock command leaves

@@ -121,6 +121,7 @@ func TestRequests_matchTheDocumentation(t *testing.T) {
 		},
 		"watch": func(t *testing.T, s *consul.Store, turns chan<- struct{}) error {
 			news := s.Watch(t.Context(), "nodes", time.Minute)
+			turns <- struct{}{} // the empty list takes two requests
 			for _, want := range []string{"", "nodes/zip=test", "nodes/zip=test nodes/zop=test", "nodes/zip=test"} {
 				turns <- struct{}{}
 				expect(t, "watch", text((<-news).Pairs), want)

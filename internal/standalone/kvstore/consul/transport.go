@@ -1,10 +1,12 @@
 package consul
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -50,9 +52,26 @@ func newTransport(cfg *api.Config, o Options) (*http.Transport, error) {
 // token.
 func newHTTPClient(t *http.Transport, largest int) *http.Client {
 	return &http.Client{
-		Transport:     boundedTransport{t, largest},
+		Transport:     boundedTransport{checkedTransport{t}, largest},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+}
+
+// checkedTransport rejects a status 404 for keys that is not Consul's, such as that of a proxy
+// without a route. Consul's client would report that there are no keys.
+type checkedTransport struct{ next http.RoundTripper }
+
+func (t checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.next.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	readsKeys := r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/v1/kv/")
+	if readsKeys && resp.StatusCode == http.StatusNotFound && resp.Header.Get("X-Consul-Index") == "" {
+		_ = resp.Body.Close()
+		return nil, errors.New("the response has status 404 and is not from Consul")
+	}
+	return resp, nil
 }
 
 // boundedTransport makes reading an oversized response body fail.

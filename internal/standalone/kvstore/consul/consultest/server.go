@@ -2,8 +2,8 @@
 // blocking queries, TTLs and lock delays.
 //
 // It was written from Consul's documentation (HTTP API: session, kv, blocking queries; sessions and
-// distributed locks), and never compared with a real agent. Where the documentation is open, it
-// behaves in the way that is hardest for a client, unless Options says otherwise.
+// distributed locks), and only its refusals were compared with a real agent. Where the documentation
+// is open, it behaves in the way that is hardest for a client, unless Options says otherwise.
 package consultest
 
 import (
@@ -52,6 +52,7 @@ type Server struct {
 	// changed is notified at each change.
 	changed wake.Broadcast
 	made    int
+	token   string
 	fail    func(*http.Request) (int, string)
 	seen    []string
 }
@@ -73,7 +74,7 @@ func New(o Options) *Server {
 		o.SessionTTLMin = 10 * time.Second
 	}
 	s := &Server{
-		options: o, index: 10,
+		options: o, index: 10, token: o.Token,
 		keys: map[string]*entry{}, sessions: map[string]*session{},
 		tombstones: map[string]uint64{}, delayed: map[string]time.Time{},
 	}
@@ -97,6 +98,13 @@ func (s *Server) Fail(f func(*http.Request) (status int, text string)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fail = f
+}
+
+// RequireToken replaces Options.Token for later requests.
+func (s *Server) RequireToken(token string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.token = token
 }
 
 // Requests returns method and path of each request since the last call.
@@ -134,7 +142,7 @@ func (s *Server) Rewind(n uint64) {
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
-	fail := s.fail
+	fail, token := s.fail, s.token
 	s.seen = append(s.seen, r.Method+" "+r.URL.Path)
 	s.mu.Unlock()
 	if fail != nil {
@@ -150,8 +158,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if s.options.Token != "" && r.Header.Get("X-Consul-Token") != s.options.Token {
-		http.Error(w, "Permission denied: anonymous token lacks permission", http.StatusForbidden)
+	if token != "" && r.Header.Get("X-Consul-Token") != token {
+		s.deny(w, r)
 		return
 	}
 	verb := r.Method
@@ -173,6 +181,21 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.showSession(w, strings.TrimPrefix(path, "/v1/session/info/"))
 	default:
 		http.Error(w, "Invalid URL path: not a recognized HTTP API endpoint", http.StatusNotFound)
+	}
+}
+
+// deny responds to a request without the required token, as Consul 1.7.3 does. Anonymous lists of
+// keys are not refused: they look empty.
+func (s *Server) deny(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case r.Header.Get("X-Consul-Token") != "":
+		http.Error(w, "ACL not found", http.StatusForbidden)
+	case r.Method == http.MethodGet && r.URL.Query().Has("recurse"):
+		_, index, _ := s.find(strings.TrimPrefix(r.URL.Path, "/v1/kv/"), true)
+		w.Header().Set("X-Consul-Index", strconv.FormatUint(index, 10))
+		w.WriteHeader(http.StatusNotFound)
+	default:
+		http.Error(w, "Permission denied", http.StatusForbidden)
 	}
 }
 
