@@ -24,6 +24,7 @@ const (
 	Ingress      = "skep.ingress"
 	Network      = "skep.network"
 	PlainEngine  = "skep.plain-engine"
+	Publish      = "skep.publish"
 	Rebalance    = "skep.rebalance"
 	Run          = "skep.run"
 	Schedule     = "skep.schedule"
@@ -76,6 +77,9 @@ var table = []Label{
 	{Ingress, OnService, "`local`, `cluster`, `proxy`",
 		"[which tasks get the connections](networks.md#published-ports) to a published port",
 		checkBy(parseIngress, nil)},
+	{Publish, OnService, "entries such as `127.0.0.1:8099,10.0.0.5:53/udp`",
+		"[the only addresses](networks.md#ports-on-one-address) on which these published ports are reachable",
+		checkBy(ParsePublish, checkPublish)},
 	{Run, OnService, "options of `docker run`",
 		"[devices, GPUs, namespaces and more](service-labels.md#options-of-docker-run) for its containers",
 		checkBy(runoptions.Parse, checkRun)},
