@@ -17,6 +17,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 )
 
 const (
@@ -199,13 +200,14 @@ func (m *membership) adoptManager(ctx context.Context, nodeID string, managers [
 	}
 }
 
-// listenWhileLost accepts announcements at the node's listen address while it is a worker that has lost
-// contact. At other times a worker has no open port.
+// listenWhileLost accepts announcements at the node's listen address while it has lost contact and has no
+// Raft log. It is then a worker, or has just been promoted. At other times a worker has no open port.
 func (m *membership) listenWhileLost(ctx context.Context) {
 	lost := func() bool {
+		hasLog := raftlog.Exists(m.node.folder.path(raftFolder))
 		m.node.mu.Lock()
 		defer m.node.mu.Unlock()
-		return m.contactLost && m.identity.Subject().Role == swarmv1.NodeRole_WORKER
+		return m.contactLost && !m.portTaken && !hasLog
 	}
 	for m.node.waitUntil(ctx, lost) == nil {
 		addr := m.currentSettings().Listen
@@ -215,6 +217,10 @@ func (m *membership) listenWhileLost(ctx context.Context) {
 			if backoff.Sleep(ctx, addressInterval) != nil {
 				return
 			}
+			if !m.port.TryLock() {
+				return
+			}
+			defer m.port.Unlock()
 			if err := m.acceptAnnouncements(ctx, addr); ctx.Err() == nil {
 				m.log.Debug("cannot listen for managers that have moved; retrying", "err", err)
 			}
@@ -222,6 +228,22 @@ func (m *membership) listenWhileLost(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+	}
+}
+
+// takePort makes listenWhileLost free the listen address for a manager, until release is called.
+func (m *membership) takePort() (release func()) {
+	setTaken := func(taken bool) {
+		m.node.mu.Lock()
+		m.portTaken = taken
+		m.node.mu.Unlock()
+		m.node.changed.Notify()
+	}
+	setTaken(true)
+	m.port.Lock()
+	return func() {
+		m.port.Unlock()
+		setTaken(false)
 	}
 }
 

@@ -136,7 +136,8 @@ func (m *membership) removeManagerState() error {
 
 // runManager runs a manager until ctx is done or this node is no longer a manager. Both return nil.
 func (m *membership) runManager(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, stop := context.WithCancelCause(ctx)
+	cancel := func() { stop(nil) }
 	defer cancel()
 	if m.hasTwin(ctx) {
 		m.refuse(agent.ErrClone)
@@ -174,11 +175,13 @@ func (m *membership) runManager(ctx context.Context) error {
 		cfg.Others, cfg.Bring, cfg.Measure = engines.Reservations(), engines.CopyImage, engines.Usage
 		cfg.VolumeEngines = engines.Volumes()
 	}
+	defer m.takePort()()
 	it := manager.New(cfg)
 	var supervising sync.WaitGroup
 	supervising.Go(func() { m.superviseManager(ctx, cancel, it) })
 	supervising.Go(func() { m.announceMoves(ctx, it) })
 	supervising.Go(func() { m.postClones(ctx) })
+	supervising.Go(func() { m.stopIfRemovedWithoutLog(ctx, stop, it) })
 	supervising.Go(func() {
 		select {
 		case <-m.addressChanged: // its listener and all its connections have the former address
@@ -191,7 +194,35 @@ func (m *membership) runManager(ctx context.Context) error {
 	supervising.Wait()
 	m.saveKnownManagers(it.Members())
 	m.setManager(nil)
+	if cause := context.Cause(ctx); errors.Is(cause, manager.ErrRemoved) {
+		return cause
+	}
 	return err
+}
+
+// stopIfRemovedWithoutLog stops a manager that has left the quorum before it received the log. Raft cannot
+// notice that, since an empty log names no other member. Its certificate does not change either, if the node
+// was demoted and promoted again while it was off.
+func (m *membership) stopIfRemovedWithoutLog(ctx context.Context, stop context.CancelCauseFunc, mgr *manager.Manager) {
+	for backoff.Sleep(ctx, addressInterval) == nil && !isClosed(mgr.Ready()) {
+		members := mgr.Members() // nil until the log is open
+		if members != nil && len(members) == 0 && m.isOutsideQuorum(ctx) {
+			stop(manager.ErrRemoved)
+		}
+	}
+}
+
+// isOutsideQuorum reports whether the leader answers that this node is no member of Raft.
+func (m *membership) isOutsideQuorum(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, done, err := m.connect(ctx)
+	if err != nil {
+		return false
+	}
+	answer, err := swarmv1.NewControlClient(conn).GetNode(ctx, &swarmv1.GetNodeRequest{NodeId: m.identity.Subject().NodeID})
+	done(err == nil)
+	return err == nil && answer.GetNode().GetManagerStatus() == nil
 }
 
 // saveKnownManagers saves the managers that a stopped manager knew. Sessions report new managers

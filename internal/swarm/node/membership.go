@@ -45,6 +45,7 @@ type membership struct {
 	refuse         context.CancelCauseFunc // ends the participation of a clone; set before the goroutines start
 
 	savingAddresses sync.Mutex // serializes changes of the settings that no operation makes
+	port            sync.Mutex // held by the owner of the listen address: the manager, or listenWhileLost
 
 	// Guarded by node.mu.
 	settings    *settings         // as on disk; immutable
@@ -58,6 +59,7 @@ type membership struct {
 	skipOwn     bool              // the last connection to the own manager failed: try another one next
 	proven      provenManager
 	contactLost bool // a connection to a manager has failed since the last session message
+	portTaken   bool // the manager has the listen address, or waits for it
 }
 
 // start starts a membership and makes it the node's current one.

@@ -86,6 +86,47 @@ func TestManager_thatIsDemotedBeforeItHasALogCanBePromotedAgain(t *testing.T) {
 	a.untilManagers(a, b, c)
 }
 
+func TestManager_withoutALogJoinsAgainIfItWasDemotedAndPromotedWhileOff(t *testing.T) {
+	t.Parallel()
+	a, b, c := newMachine(t, "a"), newMachine(t, "b"), newMachine(t, "c")
+	a.initSwarm()
+	b.join(a, manager)
+	c.join(a, manager)
+	a.untilManagers(a, b, c)
+	c.stopWithEmptyLog()
+	a.setRole(c, worker)
+	a.untilManagers(a, b)
+	a.setRole(c, manager)
+	c.start()
+	a.untilManagers(a, b, c)
+}
+
+func TestReconnect_reachesANodeThatHasJustBeenPromoted(t *testing.T) {
+	t.Parallel()
+	a, b, c := newMachine(t, "a"), newMachine(t, "b"), newMachine(t, "c")
+	a.initSwarm()
+	b.join(a, manager)
+	c.join(a, manager)
+	a.untilManagers(a, b, c)
+	// c keeps its manager's certificate, and is left without a log and outside of the quorum.
+	c.stop()
+	must(t, os.RemoveAll(filepath.Join(c.dir, "raft")))
+	a.setRole(c, worker)
+	a.untilManagers(a, b)
+	a.setRole(c, manager)
+	all := []*machine{a, b, c}
+	concurrently(all, (*machine).stop)
+	for _, m := range all {
+		m.addr = newAddr()
+		m.start()
+	}
+	until(t, "all nodes answer", func() bool {
+		silent, err := a.Reconnect(a.ctx(), []string{b.addr, c.addr})
+		return err == nil && len(silent) == 0
+	})
+	a.untilManagers(a, b, c)
+}
+
 func TestClone_isRefusedAndNamed(t *testing.T) {
 	for _, role := range []swarmv1.NodeRole{swarmv1.NodeRole_WORKER, swarmv1.NodeRole_MANAGER} {
 		t.Run(role.String(), func(t *testing.T) {

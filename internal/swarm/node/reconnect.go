@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -52,11 +53,13 @@ func (n *Node) Reconnect(ctx context.Context, addrs []string) (silent []string, 
 	a := announcement{Managers: append(managers, m.ownAnnouncement().Managers...), Requested: true}
 	failures := make([]error, len(found))
 	forEach(len(found), func(i int) {
-		name := found[i].NodeID
-		if name == "" {
-			name = ca.WorkerName
+		_, failures[i] = m.announce(ctx, found[i].Addr, cmp.Or(found[i].NodeID, ca.WorkerName), a)
+		if failures[i] != nil && found[i].NodeID == "" {
+			// A node that has just been promoted has a manager's certificate, but no manager that answers.
+			if _, err := m.announce(ctx, found[i].Addr, ca.ManagerName, a); err == nil {
+				failures[i] = nil
+			}
 		}
-		_, failures[i] = m.announce(ctx, found[i].Addr, name, a)
 	})
 	for i, err := range failures {
 		if err != nil && !m.hasReadyNodeAt(hostOf(found[i].Addr)) { // workers with a session do not listen
