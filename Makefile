@@ -125,7 +125,7 @@ test-integration: setup-tests build
 	$(WITH_ENGINE) $(GOTEST) -count=1 -p 4 -parallel 2 -timeout 30m -skip '^TestSmoke$$' $(INTEGRATION)
 
 # Other people's clients against skep. Compose is built first, which takes minutes once. SHORT= runs
-# them against a plain engine, too, to compare.
+# them against a plain engine, too, to compare. Traefik, OpenTofu and Consul need `scripts/setup.sh conda`.
 SHORT ?= -short
 test-clients: setup-tests build
 	scripts/setup.sh clients

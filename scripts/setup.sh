@@ -4,7 +4,28 @@
 # ZooKeeper, PostgreSQL and a registry, which the tests start by themselves, systemd's tools,
 # promtool, Chromium (350 MB), and the headers for what engine.sh builds. An engine
 # that is there is neither touched nor restarted.
+#
+# With the argument "conda" it installs only the programs that test/clients takes from conda-forge,
+# if this machine has micromamba. Their tests are skipped without them.
 set -eu
+
+if [ "${1:-}" = conda ]; then
+	dir=${SKEP_CONDA:-/var/cache/skep/conda}
+	missing=""
+	for package in traefik=3 opentofu=1 terraform-provider-docker=4 consul=1; do
+		ls "$dir/conda-meta/${package%=*}-${package#*=}".* >/dev/null 2>&1 || missing="$missing $package"
+	done
+	[ -n "$missing" ] || exit 0
+	if ! command -v micromamba >/dev/null; then
+		echo "skep: without micromamba, the tests with these programs are skipped:$missing"
+		exit 0
+	fi
+	verb=create
+	[ ! -d "$dir/conda-meta" ] || verb=install
+	echo "skep: installing$missing in $dir"
+	# shellcheck disable=SC2086 # a list of packages
+	exec micromamba $verb --yes --quiet --prefix "$dir" --override-channels --channel conda-forge $missing
+fi
 
 need="" wish=""
 PATH=$PATH:/usr/sbin:/sbin

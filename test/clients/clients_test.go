@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -28,7 +29,7 @@ type client struct {
 // step is a user's action with a client.
 type step struct {
 	does   string
-	run    string // for sh, in testdata, with DOCKER_HOST, $IMAGE, $BIN and the temporary directory $T
+	run    string // for lab.sh, in testdata
 	prints string // a regular expression that the output must match
 }
 
@@ -161,7 +162,7 @@ var left = step{"leave nothing", `for i in $(seq 30); do
 done; cat "$T/shop"; exit 1`, ``}
 
 func TestClients(t *testing.T) {
-	l := newLab(t)
+	l := useLab(t)
 	missing := map[string]string{}
 	for _, c := range clients {
 		if out, err := l.sh("", c.needs).CombinedOutput(); err != nil {
@@ -207,10 +208,30 @@ func (l *lab) try(t *testing.T, r *recorder, s step) {
 	t.Errorf("%s: %v, want output like %q:\n%s\nrequests:\n%s", s.does, err, s.prints, out, r)
 }
 
-// sh returns a shell command with DOCKER_HOST set to host.
+// shellFunctions are available in each command. `on MACHINE COMMAND` runs a program in a machine, or
+// on the LAN (hub). `await PATTERN COMMAND` repeats a command until a line of its output matches,
+// for about a minute, and prints the last output.
+const shellFunctions = `
+on() { machine=$1; shift; $LAB exec "$machine" -- "$@"; }
+await() {
+	pattern=$1; shift; deadline=$(($(date +%s) + 60))
+	until output=$("$@" 2>&1); printf '%s\n' "$output" | grep -Eq "$pattern"; do
+		if [ "$(date +%s)" -ge $deadline ]; then
+			printf '%s\nhas no line like %s\n' "$output" "$pattern" | tail -40 >&2
+			return 1
+		fi
+		sleep 0.5
+	done
+	printf '%s\n' "$output"
+}
+`
+
+// sh returns a shell command with DOCKER_HOST set to host, shellFunctions, $IMAGE, $SKEP, $BIN,
+// $CONDA and the temporary directory $T.
 func (l *lab) sh(host, line string) *exec.Cmd {
-	cmd := exec.Command("timeout", stepTimeout, "sh", "-c", line)
+	cmd := exec.Command("timeout", stepTimeout, "sh", "-c", shellFunctions+line)
 	cmd.Env = append(os.Environ(),
+		"SKEP="+l.skep, "LAB="+l.skep+" "+strings.Join(l.args, " "), "CONDA="+conda,
 		"DOCKER_HOST="+host, "IMAGE="+image, "BIN="+l.bin, "T="+l.dir, "PATH="+l.bin+":"+os.Getenv("PATH"),
 		"DOCKER_CONFIG="+l.dir, "COMPOSE_PROJECT_NAME=shop",
 		"ANSIBLE_NOCOLOR=1", "ANSIBLE_LOCALHOST_WARNING=false", "TESTCONTAINERS_RYUK_DISABLED=true",

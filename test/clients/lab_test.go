@@ -4,12 +4,14 @@ package clients
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 )
@@ -24,6 +26,9 @@ type lab struct {
 	bin  string // programs built for the test
 	skep string
 	args []string // flags of every `skep lab` command
+	// users is the number of tests that use the lab.
+	users   atomic.Int32
+	started bool // machines may exist
 }
 
 // endpoint is an address of the Docker API.
@@ -55,16 +60,45 @@ var endpoints = []endpoint{
 	}},
 }
 
-// newLab starts the machines, which are removed when the test ends.
+// currentLab is the lab that was started last.
+var currentLab *lab
+
+// useLab returns the lab that other tests are using, or starts one. It is removed when the last of
+// its tests ends. Parallel tests must call useLab before t.Parallel.
+func useLab(t *testing.T) *lab {
+	t.Helper()
+	if currentLab != nil && currentLab.users.Load() > 0 {
+		currentLab.retain(t)
+		return currentLab
+	}
+	currentLab = newLab(t)
+	return currentLab
+}
+
+// retain keeps the lab until the test ends.
+func (l *lab) retain(t *testing.T) {
+	l.users.Add(1)
+	t.Cleanup(func() {
+		if l.users.Add(-1) > 0 {
+			return
+		}
+		defer os.RemoveAll(l.dir)
+		if l.started {
+			l.run(t, "down")
+		}
+	})
+}
+
+// newLab starts the machines.
 func newLab(t *testing.T) *lab {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "cl")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	l := &lab{dir: dir, bin: filepath.Join(dir, "bin"), skep: os.Getenv("SKEP_BIN")}
 	l.args = []string{"lab", "--dir", filepath.Join(dir, "lab"), "--name", "c" + strings.ToLower(rand.Text()[:7])}
+	l.retain(t)
 	if l.skep == "" {
 		l.skep = filepath.Join(l.bin, "skep")
 		l.ok(t, "", `go -C ../.. build -o "$BIN/skep" ./cmd/skep`)
@@ -75,7 +109,7 @@ func newLab(t *testing.T) *lab {
 		}
 		t.Skipf("no real engines here: %s", out)
 	}
-	t.Cleanup(func() { l.run(t, "down") })
+	l.started = true
 	l.run(t, "up", "-n", "2")
 	l.ok(t, l.engine("n1"), `mkdir -p "$T/root/bin" && CGO_ENABLED=0 go -C ../.. build -trimpath -ldflags="-s -w" -o "$T/root/bin/tiny" ./test/virtualengine/testdata/tiny &&
 		tar -C "$T/root" -c . | docker import - "$IMAGE" && docker save -o "$T/image.tar" "$IMAGE"`)
@@ -113,25 +147,71 @@ func (l *lab) ok(t *testing.T, host, line string) string {
 // ends with the test.
 func (l *lab) start(t *testing.T, machine, name string, args ...string) (host string) {
 	t.Helper()
-	host = "unix://" + filepath.Join(l.dir, name+".sock")
-	args = slices.Concat(l.args, []string{"exec", machine, "--", l.skep}, args, []string{"--host", host, "--log-level", "debug"})
+	host = l.socket(name)
+	l.spawn(t, machine, name, slices.Concat([]string{l.skep}, args, []string{"--host", host, "--log-level", "debug"})...)
+	l.ok(t, host, "until docker version >/dev/null 2>&1; do sleep 0.2; done")
+	return host
+}
+
+// socket returns the address of the skep with this name.
+func (l *lab) socket(name string) string { return "unix://" + filepath.Join(l.dir, name+".sock") }
+
+// process is a program that runs in a machine or on the LAN.
+type process struct {
+	name string
+	cmd  *exec.Cmd
+}
+
+// spawn starts a program in a machine or on the LAN, with its output in $T/NAME.log. It ends with
+// the test.
+func (l *lab) spawn(t *testing.T, machine, name string, command ...string) *process {
+	t.Helper()
 	log, err := os.Create(filepath.Join(l.dir, name+".log"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.Command(l.skep, args...)
+	cmd := exec.Command(l.skep, slices.Concat(l.args, []string{"exec", machine, "--"}, command)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1") // like the lab's engines
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	p := &process{name: name, cmd: cmd}
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		if err := cmd.Wait(); err != nil {
+		if err := p.end(syscall.SIGTERM); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	})
-	l.ok(t, host, "until docker version >/dev/null 2>&1; do sleep 0.2; done")
-	return host
+	return p
+}
+
+// signal sends a signal to a process on the LAN.
+func (p *process) signal(t *testing.T, signal syscall.Signal) {
+	t.Helper()
+	if err := p.cmd.Process.Signal(signal); err != nil {
+		t.Errorf("%s: %v", p.name, err)
+	}
+}
+
+// end sends a signal and waits for the exit, unless that has been done before.
+func (p *process) end(signal syscall.Signal) error {
+	if p.cmd.ProcessState != nil {
+		return nil
+	}
+	_ = p.cmd.Process.Signal(signal) // Wait reports an earlier exit
+	return p.cmd.Wait()
+}
+
+// conda is the directory in which `scripts/setup.sh conda` installs programs.
+var conda = cmp.Or(os.Getenv("SKEP_CONDA"), "/var/cache/skep/conda")
+
+// needsConda skips the test unless each pattern matches a file in conda.
+func needsConda(t *testing.T, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		if found, err := filepath.Glob(filepath.Join(conda, pattern)); err != nil || len(found) == 0 {
+			t.Skipf("%s has no %s: install micromamba, and run scripts/setup.sh conda", conda, pattern)
+		}
+	}
 }

@@ -5,6 +5,7 @@ package clients
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net"
@@ -39,7 +40,7 @@ type exchange struct {
 func record(t *testing.T, host string) *recorder {
 	t.Helper()
 	socket := strings.TrimPrefix(host, "unix://")
-	r := &recorder{host: "unix://" + filepath.Join(filepath.Dir(socket), "r.sock")}
+	r := &recorder{host: "unix://" + filepath.Join(filepath.Dir(socket), rand.Text()[:6]+".sock")}
 	listener, err := net.Listen("unix", strings.TrimPrefix(r.host, "unix://"))
 	if err != nil {
 		t.Fatal(err)
