@@ -1,17 +1,39 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/node"
 )
+
+type describeFunc = func(context.Context) (*swarmv1.NodeDescription, error)
+
+// withBoundPorts adds to a node's description that its executor and its ingress support the label skep.publish.
+func withBoundPorts(describe describeFunc) describeFunc {
+	plugins := extension.Capabilities{Publish: true}.Plugins()
+	return func(ctx context.Context) (*swarmv1.NodeDescription, error) {
+		description, err := describe(ctx)
+		if description == nil {
+			return nil, err
+		}
+		description = proto.CloneOf(description)
+		description.Engine = cmp.Or(description.GetEngine(), &swarmv1.EngineDescription{})
+		description.Engine.Plugins = append(description.Engine.Plugins, plugins...)
+		return description, err
+	}
+}
 
 // networks adapts network.DataPlane to node.Networks.
 type networks struct{ *network.DataPlane }

@@ -116,7 +116,8 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	}
 	d.checkEngine = describer.AwaitVersion
 	return d.run(ctx, server, d.withImageGC(node.Components{
-		Describe: describer.Describe, Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
+		Describe: withBoundPorts(describer.Describe),
+		Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
 }

@@ -34,6 +34,7 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		checkToken(v.cluster.JoinTokens.Manager),
 		checkVolumes(ctx, v),
 		t.checkSecrets(ctx, v),
+		t.checkBoundPorts(ctx, v),
 	}
 	switch {
 	case v.skep != "" && own == nil:
@@ -154,6 +155,31 @@ func (t *Takeover) checkSecrets(ctx context.Context, v *view) error {
 	}
 	return errdefs.ErrInvalidArgument.WithMessage("skep does not support secret drivers, and these secrets have one: " +
 		strings.Join(found, ", ") + "; give their services secrets without a driver, and remove them")
+}
+
+// checkBoundPorts returns an error if Docker's managers have, or are to get, services with the label skep.publish.
+func (t *Takeover) checkBoundPorts(ctx context.Context, v *view) error {
+	if !t.Back && len(v.engineManagers()) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	all, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return fmt.Errorf("list the services: %w", err)
+	}
+	var found []string
+	for i := range all.Items {
+		if _, ok := all.Items[i].Spec.Labels[skeplabel.Publish]; ok {
+			found = append(found, all.Items[i].Spec.Name)
+		}
+	}
+	if found == nil {
+		return nil
+	}
+	return errdefs.ErrInvalidArgument.WithMessage("Docker ignores the label " + skeplabel.Publish +
+		", and opens the ports of these services on all addresses: " + strings.Join(found, ", ") +
+		"; remove these ports and the label")
 }
 
 // checkNetworks returns an error if the swarm has networks that engines cannot connect.

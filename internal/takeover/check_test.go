@@ -83,3 +83,31 @@ func TestTakeover_refusesSecretDriversExceptOnTheWayBack(t *testing.T) {
 		}
 	})
 }
+
+// withBoundPort is a Docker API whose swarm has one manager without skep, and a service with a bound port.
+type withBoundPort struct{}
+
+func (withBoundPort) RoundTrip(r *http.Request) (*http.Response, error) {
+	if path.Base(r.URL.Path) != "services" {
+		return lateManager{}.RoundTrip(r)
+	}
+	w := httptest.NewRecorder()
+	_, err := w.WriteString(`[{"Spec":{"Name":"web"}},{"Spec":{"Name":"db","Labels":{"skep.publish":"[::1]:80"}}}]`)
+	return w.Result(), err
+}
+
+func TestTakeover_refusesBoundPortsInBothDirections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New(client.WithHTTPClient(&http.Client{Transport: withBoundPort{}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, back := range []bool{false, true} {
+			takeover := &Takeover{engine: c, skep: c, Out: io.Discard}
+			takeover.Back = back
+			if _, err := takeover.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "addresses: db;") {
+				t.Errorf("with Back = %v: Check = %v", back, err)
+			}
+		}
+	})
+}

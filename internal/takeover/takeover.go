@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,12 +109,12 @@ func (t *Takeover) look(ctx context.Context) (*view, error) {
 
 // Run does one step after the other until the managers are as wanted.
 func (t *Takeover) Run(ctx context.Context) error {
-	// With --join, the secrets can be read only when this machine's skep has become a manager.
+	// With --join, secrets and services can be read only when this machine's skep has become a manager.
 	checked := false
 	read := func(ctx context.Context) (*view, error) {
 		v, err := t.look(ctx)
 		if err == nil && v.through != nil && !checked {
-			err = t.checkSecrets(ctx, v)
+			err = cmp.Or(t.checkSecrets(ctx, v), t.checkBoundPorts(ctx, v))
 			checked = err == nil
 		}
 		return v, err

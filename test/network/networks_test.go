@@ -59,6 +59,7 @@ func TestNetworks(t *testing.T) {
 		{"tasks get the client's address by PROXY protocol on every node", w.publishedByProxy},
 		{"a UDP port answers on every node", w.publishedUDP},
 		{"a port in host mode answers on its task's node", w.hostMode},
+		{"a bound port answers only on its addresses", w.publishedOnAddresses},
 		{"a service can listen on port 53", w.nameServer},
 		{"docker run can use attachable networks", w.attachable},
 		{"an internal network has no external connectivity", w.internal},

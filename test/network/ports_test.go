@@ -92,6 +92,30 @@ func (w networkTest) hostMode(t *testing.T) {
 	}
 }
 
+func (w networkTest) publishedOnAddresses(t *testing.T) {
+	first, last := w.nodes[0], w.nodes[len(w.nodes)-1]
+	const loopback = "skep.publish=127.0.0.1:8097,127.0.0.1:8098"
+	w.service(t, "bound", "--label", loopback+","+first.addr+":8099,"+last.addr+":8099",
+		"--publish", "mode=host,published=8097,target=80", "--publish", "8098:80", "--publish", "8099:80",
+		"--constraint", "node.hostname=="+last.name, "--label", "skep.drain=0")
+	fromNode := func(n *node, port string) result {
+		return n.shell(w.testCluster.clientExe + " get http://127.0.0.1:" + port + "/")
+	}
+	for _, n := range w.nodes {
+		eventually(t, func() error { return fromNode(n, "8098").asError() })
+		fromNode(n, "8099").wantError(t, "refused")
+		w.fromClient("get", "http://"+n.addr+":8098/").wantError(t, "refused")
+		if n != first && n != last {
+			w.fromClient("get", "http://"+n.addr+":8099/").wantError(t, "refused")
+		}
+	}
+	w.fromClient("get", "http://"+first.addr+":8099/").wantOutput(t, "hello from bound.")
+	w.fromClient("get", "http://"+last.addr+":8099/client").wantOutput(t, w.clientAddr)
+	fromNode(last, "8097").wantOutput(t, "hello from bound.")
+	w.fromClient("get", "http://"+last.addr+":8097/").wantError(t, "refused")
+	w.currentManager().docker("service", "update", "--publish-rm", "80", "bound").wantError(t, "matches no published")
+}
+
 func (w networkTest) urls(port string) []string {
 	var urls []string
 	for _, n := range w.nodes {

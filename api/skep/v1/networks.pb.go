@@ -540,7 +540,10 @@ type Balanced struct {
 	// The service's label skep.drain, or "" without it. Earlier managers do not set the field.
 	Drain *string `protobuf:"bytes,7,opt,name=drain,proto3,oneof" json:"drain,omitempty"`
 	// A proxy polls for the addresses of its tasks, and uses each one until the next poll.
-	Polled        bool `protobuf:"varint,8,opt,name=polled,proto3" json:"polled,omitempty"`
+	Polled bool `protobuf:"varint,8,opt,name=polled,proto3" json:"polled,omitempty"`
+	// Like ports, for those that the label skep.publish names. Earlier releases ignore the field, and so
+	// keep these ports closed.
+	BoundPorts    []*Published `protobuf:"bytes,9,rep,name=bound_ports,json=boundPorts,proto3" json:"bound_ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,11 +634,20 @@ func (x *Balanced) GetPolled() bool {
 	return false
 }
 
+func (x *Balanced) GetBoundPorts() []*Published {
+	if x != nil {
+		return x.BoundPorts
+	}
+	return nil
+}
+
 type Published struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Protocol      string                 `protobuf:"bytes,1,opt,name=protocol,proto3" json:"protocol,omitempty"` // tcp, udp or sctp
-	Published     uint32                 `protobuf:"varint,2,opt,name=published,proto3" json:"published,omitempty"`
-	Target        uint32                 `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Protocol  string                 `protobuf:"bytes,1,opt,name=protocol,proto3" json:"protocol,omitempty"` // tcp, udp or sctp
+	Published uint32                 `protobuf:"varint,2,opt,name=published,proto3" json:"published,omitempty"`
+	Target    uint32                 `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`
+	// Only in bound_ports: where the port is reachable, each of 4 or 16 bytes.
+	Addresses     [][]byte `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -689,6 +701,13 @@ func (x *Published) GetTarget() uint32 {
 		return x.Target
 	}
 	return 0
+}
+
+func (x *Published) GetAddresses() [][]byte {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
 }
 
 // Host is a node that has members in a network. In the ingress network all nodes are.
@@ -1014,7 +1033,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x06closed\x18\t \x01(\bR\x06closed\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
-	"\x05READY\x10\x01\"\xdf\x01\n" +
+	"\x05READY\x10\x01\"\x94\x02\n" +
 	"\bBalanced\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1023,12 +1042,15 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x05ports\x18\x05 \x03(\v2\x12.skep.v1.PublishedR\x05ports\x12\x10\n" +
 	"\x03way\x18\x06 \x01(\tR\x03way\x12\x19\n" +
 	"\x05drain\x18\a \x01(\tH\x00R\x05drain\x88\x01\x01\x12\x16\n" +
-	"\x06polled\x18\b \x01(\bR\x06polledB\b\n" +
-	"\x06_drain\"]\n" +
+	"\x06polled\x18\b \x01(\bR\x06polled\x123\n" +
+	"\vbound_ports\x18\t \x03(\v2\x12.skep.v1.PublishedR\n" +
+	"boundPortsB\b\n" +
+	"\x06_drain\"{\n" +
 	"\tPublished\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\tR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x12\x16\n" +
-	"\x06target\x18\x03 \x01(\rR\x06target\"\xb2\x01\n" +
+	"\x06target\x18\x03 \x01(\rR\x06target\x12\x1c\n" +
+	"\taddresses\x18\x04 \x03(\fR\taddresses\"\xb2\x01\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1094,20 +1116,21 @@ var file_api_skep_v1_networks_proto_depIdxs = []int32{
 	15, // 6: skep.v1.NetworkSettings.options:type_name -> skep.v1.NetworkSettings.OptionsEntry
 	0,  // 7: skep.v1.Member.state:type_name -> skep.v1.Member.State
 	8,  // 8: skep.v1.Balanced.ports:type_name -> skep.v1.Published
-	16, // 9: skep.v1.FindResponse.network:type_name -> docker.swarmkit.v1.Network
-	2,  // 10: skep.v1.Networks.Follow:input_type -> skep.v1.FollowRequest
-	1,  // 11: skep.v1.Networks.Look:input_type -> skep.v1.LookRequest
-	10, // 12: skep.v1.Networks.Settle:input_type -> skep.v1.SettleRequest
-	12, // 13: skep.v1.Networks.Find:input_type -> skep.v1.FindRequest
-	3,  // 14: skep.v1.Networks.Follow:output_type -> skep.v1.FollowResponse
-	3,  // 15: skep.v1.Networks.Look:output_type -> skep.v1.FollowResponse
-	11, // 16: skep.v1.Networks.Settle:output_type -> skep.v1.SettleResponse
-	13, // 17: skep.v1.Networks.Find:output_type -> skep.v1.FindResponse
-	14, // [14:18] is the sub-list for method output_type
-	10, // [10:14] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	8,  // 9: skep.v1.Balanced.bound_ports:type_name -> skep.v1.Published
+	16, // 10: skep.v1.FindResponse.network:type_name -> docker.swarmkit.v1.Network
+	2,  // 11: skep.v1.Networks.Follow:input_type -> skep.v1.FollowRequest
+	1,  // 12: skep.v1.Networks.Look:input_type -> skep.v1.LookRequest
+	10, // 13: skep.v1.Networks.Settle:input_type -> skep.v1.SettleRequest
+	12, // 14: skep.v1.Networks.Find:input_type -> skep.v1.FindRequest
+	3,  // 15: skep.v1.Networks.Follow:output_type -> skep.v1.FollowResponse
+	3,  // 16: skep.v1.Networks.Look:output_type -> skep.v1.FollowResponse
+	11, // 17: skep.v1.Networks.Settle:output_type -> skep.v1.SettleResponse
+	13, // 18: skep.v1.Networks.Find:output_type -> skep.v1.FindResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_api_skep_v1_networks_proto_init() }

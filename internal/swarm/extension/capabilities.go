@@ -20,6 +20,8 @@ type Capabilities struct {
 	CanManage bool
 	// RunOptions is set if the node supports the service label skep.run. Other nodes would ignore it.
 	RunOptions bool
+	// Publish is set if the node supports the service label skep.publish. Other nodes would ignore it.
+	Publish bool
 	// Socket is set if the node supports the container label skep.socket=cluster while it is a manager.
 	Socket bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
@@ -74,6 +76,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.CanManage = true
 	case kind == pluginServiceLabel && name == skeplabel.Run:
 		c.RunOptions = true
+	case kind == pluginServiceLabel && name == skeplabel.Publish:
+		c.Publish = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketCluster:
 		c.Socket = true
 	case kind == pluginVolumeMoves && name == "skep":
@@ -102,6 +106,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.CanManage, pluginManager, "skep")
 	add(c.Skep, pluginEngineAPI, cmp.Or(c.EngineAPI, "none"))
 	add(c.RunOptions, pluginServiceLabel, skeplabel.Run)
+	add(c.Publish, pluginServiceLabel, skeplabel.Publish)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.MovesVolumes, pluginVolumeMoves, "skep")
 	add(c.Networks, pluginNetwork, CarrierSkep)

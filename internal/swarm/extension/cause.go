@@ -17,6 +17,7 @@ const (
 	InsufficientResources
 	MissingPlugin
 	NoRunOptions
+	NoBoundPorts
 	ConstraintsNotMet
 	NoClusterSocket
 	UnsupportedPlatform
@@ -85,6 +86,7 @@ var refusals = [...]string{
 	InsufficientResources: "insufficient resources",
 	MissingPlugin:         "missing plugin",
 	NoRunOptions:          "label skep.run not supported",
+	NoBoundPorts:          "label skep.publish not supported",
 	ConstraintsNotMet:     "scheduling constraints not satisfied",
 	NoClusterSocket:       "no manager's socket for skep.socket=cluster",
 	UnsupportedPlatform:   "unsupported platform",

@@ -51,12 +51,12 @@ func TestNotes_keepTheirIndexEntries(t *testing.T) {
 
 func TestCapabilities_keepTheirPlugins(t *testing.T) {
 	can := extension.Capabilities{
-		Skep: true, EngineAPI: "read", CanManage: true, RunOptions: true, Socket: true,
+		Skep: true, EngineAPI: "read", CanManage: true, RunOptions: true, Publish: true, Socket: true,
 		Networks: true, TunnelAddress: "10.0.0.1", Key: "a2V5", OtherKey: "b3RoZXI=",
 	}
 	want := []swarm.PluginDescription{
 		{Type: "Manager", Name: "skep"}, {Type: "Engine API", Name: "read"}, {Type: "Service label", Name: "skep.run"},
-		{Type: "Task socket", Name: "cluster"},
+		{Type: "Service label", Name: "skep.publish"}, {Type: "Task socket", Name: "cluster"},
 		{Type: "Network", Name: "skep"}, {Type: "Network address", Name: "10.0.0.1"},
 		{Type: "Network key", Name: "a2V5"}, {Type: "Other network key", Name: "b3RoZXI="},
 	}

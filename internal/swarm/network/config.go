@@ -31,7 +31,7 @@ type Ports interface {
 	SetClosed(taskID string, closed bool)
 	DrainTask(taskID string)
 	RemoveTask(taskID string)
-	SetInside(netip.Addr)
+	SetInside(ingress.Inside)
 }
 
 // Member describes this node as a member of a swarm.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/vishvananda/netns"
@@ -29,7 +30,12 @@ type portRules struct {
 func (p *DataPlane) ForwardPorts(all map[ingress.Port]ingress.PortTargets) {
 	ports := make(map[loadbalancer.Port]loadbalancer.PortTargets, len(all))
 	for at, ways := range all {
-		ports[loadbalancer.Port{Protocol: at.Network, Number: at.Number}] = loadbalancer.PortTargets{Outside: targets(ways.Outside), Inside: targets(ways.Inside)}
+		// Without a target, the kernel needs no table for IPv6.
+		has6 := slices.ContainsFunc(ways.Outside, func(t ingress.Target) bool { return t.Addr.Addr().Is6() })
+		ports[loadbalancer.Port{Protocol: at.Network, Number: at.Number}] = loadbalancer.PortTargets{
+			Outside: targets(ways.Outside), Inside: targets(ways.Inside),
+			Bound4: ways.Bound != nil, Bound6: ways.Bound != nil && has6, Addresses: ways.Bound,
+		}
 	}
 	p.portRules.mu.Lock()
 	defer p.portRules.mu.Unlock()
@@ -57,7 +63,7 @@ func (p *DataPlane) setPortRules() {
 	if err == nil && g.table != nil {
 		ports := g.ports
 		if err = firewall.Refused(); err != nil {
-			ports = nil
+			ports = withoutTargets(ports)
 		}
 		err = errors.Join(err, g.table.Set(ports))
 	}
@@ -68,6 +74,18 @@ func (p *DataPlane) setPortRules() {
 		p.log.Error("the kernel cannot forward published ports; this process does, and tasks see this node's address as the client's", "err", err)
 	}
 	g.err = err
+}
+
+// withoutTargets returns ports that the kernel does not forward. It still keeps containers from the bound ones.
+func withoutTargets(
+	ports map[loadbalancer.Port]loadbalancer.PortTargets,
+) map[loadbalancer.Port]loadbalancer.PortTargets {
+	bare := make(map[loadbalancer.Port]loadbalancer.PortTargets, len(ports))
+	for port, t := range ports {
+		t.Outside, t.Inside = nil, nil
+		bare[port] = t
+	}
+	return bare
 }
 
 // checkPortRules returns an error if the firewall drops connections to published ports. With

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -35,7 +36,11 @@ func (p *DataPlane) joinIngress(id string, n *networkclient.Network) error {
 		if err := p.driver.SetIngress(is, netip.PrefixFrom(own, subnet.Bits())); err != nil {
 			return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)
 		}
-		p.cfg.Ports.SetInside(own)
+		link, err := netlink.LinkByName(driver.HostInterface)
+		if err != nil {
+			return fmt.Errorf("find the interface %s: %w", driver.HostInterface, err)
+		}
+		p.cfg.Ports.SetInside(ingress.Inside{Addr: own, Device: driver.HostInterface, Index: link.Attrs().Index})
 	}
 	return nil
 }
@@ -59,16 +64,17 @@ func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
 	for id, m := range n.Members {
 		s, host := n.Services[m.GetServiceId()], n.Hosts[m.GetNodeId()]
 		at, ok := netip.AddrFromSlice(host.GetAddress())
-		if m.GetNodeId() == p.node || !ok || len(host.GetTunnel()) == 0 || m.GetState() != skepv1.Member_READY || len(s.GetPorts()) == 0 {
+		isRemote := m.GetNodeId() != p.node && ok && len(host.GetTunnel()) > 0
+		if !isRemote || m.GetState() != skepv1.Member_READY || len(s.GetPorts())+len(s.GetBoundPorts()) == 0 {
 			continue
 		}
 		// Managers do not send the task's creation time. It is newer than the previous task
 		// with the port.
 		t := ingress.Task{
 			ID: id, Service: s.GetId(), Created: time.Now(), Remote: true,
-			Mode: skeplabel.IngressMode(s.GetWay()), Ports: map[ingress.Port]netip.AddrPort{},
+			Mode: skeplabel.IngressMode(s.GetWay()), Ports: map[ingress.Port]netip.AddrPort{}, Bound: boundPorts(s),
 		}
-		for _, port := range s.GetPorts() {
+		for _, port := range slices.Concat(s.GetPorts(), s.GetBoundPorts()) {
 			number := uint16(port.GetPublished())
 			t.Ports[ingress.Port{Network: port.GetProtocol(), Number: number}] = netip.AddrPortFrom(at, number)
 		}
@@ -94,6 +100,24 @@ func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
 		p.cfg.Ports.AddTask(t)
 		p.remoteTasks[id] = true
 	}
+}
+
+// boundPorts returns the addresses of a service's bound ports. No port has nil, which would mean all addresses.
+func boundPorts(s *skepv1.Balanced) map[ingress.Port][]netip.Addr {
+	if len(s.GetBoundPorts()) == 0 {
+		return nil
+	}
+	bound := map[ingress.Port][]netip.Addr{}
+	for _, port := range s.GetBoundPorts() {
+		addresses := []netip.Addr{}
+		for _, bytes := range port.GetAddresses() {
+			if a, ok := netip.AddrFromSlice(bytes); ok {
+				addresses = append(addresses, a)
+			}
+		}
+		bound[ingress.Port{Network: port.GetProtocol(), Number: uint16(port.GetPublished())}] = addresses
+	}
+	return bound
 }
 
 // Reach returns the address at which this machine reaches a container: the one on the bridge

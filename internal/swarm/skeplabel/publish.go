@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -69,6 +70,31 @@ func SamePublish(a, b *swarmv1.Annotations) bool {
 	left, leftErr := PublishOf(a)
 	right, rightErr := PublishOf(b)
 	return leftErr == nil && rightErr == nil && slices.Equal(left, right)
+}
+
+// InheritPublish returns the annotations of a task that gets the ports of a later version of its service. A port
+// has the addresses of the service if that binds it, and otherwise those of the task. The result is task itself if
+// nothing changes.
+func InheritPublish(task, service *swarmv1.Annotations) *swarmv1.Annotations {
+	if !HasPublish(service) || SamePublish(task, service) {
+		return task
+	}
+	text := service.GetLabels()[Publish]
+	if current, err := PublishOf(service); err == nil {
+		own, _ := PublishOf(task) // the service has corrected an invalid value
+		for _, b := range own {
+			port := &swarmv1.PortConfig{Protocol: b.Protocol, PublishedPort: uint32(b.Addr.Port())}
+			if current.Addresses(port) == nil {
+				text += "," + b.String()
+			}
+		}
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, task.GetLabels())
+	labels[Publish] = text
+	task = swarmv1.Shallow(cmp.Or(task, &swarmv1.Annotations{}))
+	task.Labels = labels
+	return task
 }
 
 // ParsePublish parses a value of Publish. The empty text is invalid, so that an unset variable opens no port.

@@ -85,3 +85,18 @@ func TestSamePublish_comparesEffects(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritPublish_opensNoPortThatEitherVersionBinds(t *testing.T) {
+	task := &swarmv1.Annotations{Labels: labels{skeplabel.Publish: "127.0.0.1:1,127.0.0.1:2"}}
+	later := &swarmv1.Annotations{Labels: labels{skeplabel.Publish: "10.0.0.5:2,10.0.0.5:3"}}
+	if skeplabel.InheritPublish(task, nil) != task {
+		t.Error("a service without the label has changed the task")
+	}
+	const want = "10.0.0.5:2,10.0.0.5:3,127.0.0.1:1/tcp"
+	if got := skeplabel.InheritPublish(task, later).GetLabels()[skeplabel.Publish]; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := task.GetLabels()[skeplabel.Publish]; got != "127.0.0.1:1,127.0.0.1:2" {
+		t.Errorf("the shared annotations now have %q", got)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 
 	api "github.com/moby/moby/api/types/swarm"
 	"google.golang.org/grpc/codes"
@@ -11,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
@@ -64,6 +66,9 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	spec, err := want.stored(nil)
 	if err != nil {
+		return err
+	}
+	if err := c.checkBoundPorts(nil, spec); err != nil {
 		return err
 	}
 	setRegistryAuth(spec, r.Header.Get(registryAuth))
@@ -131,6 +136,13 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	c, cancel := c.renewed(r)
 	defer cancel()
+	next := request.GetSpec()
+	if request.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS {
+		next = service.GetPreviousSpec()
+	}
+	if err := c.checkBoundPorts(service.GetSpec(), next); err != nil {
+		return err
+	}
 	answer, err := c.control.UpdateService(c.ctx, request)
 	if err != nil {
 		return err
@@ -146,6 +158,19 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, skeplabel.Autoscale))
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, api.ServiceUpdateResponse{Warnings: warnings})
+}
+
+// checkBoundPorts repeats a check of the leader, which may be of a release that ignores the label skep.publish.
+func (c call) checkBoundPorts(old, spec *swarmv1.ServiceSpec) error {
+	if !validate.BindsPorts(old, spec) {
+		return nil
+	}
+	filters := &swarmv1.ListNodesRequest_Filters{Roles: []swarmv1.NodeRole{swarmv1.NodeRole_MANAGER}}
+	managers, err := c.control.ListNodes(c.ctx, &swarmv1.ListNodesRequest{Filters: filters})
+	if err != nil {
+		return err
+	}
+	return validate.ManagersSupportPublish(slices.Values(managers.GetNodes()))
 }
 
 // specToContinue returns the spec that an update starts from, and that has its login to the registry: the

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -64,6 +65,7 @@ func computeRouting(at Port, backends []*backend) (c routing) {
 	}
 	// Only this process can send the PROXY protocol, not the kernel.
 	c.proxied = owner.Mode == skeplabel.IngressProxy && at.Network == "tcp"
+	c.targets.Bound = boundAddresses(at, owner.Service, backends)
 	for _, m := range backends {
 		if m.Service != owner.Service && !m.draining {
 			continue
@@ -77,6 +79,22 @@ func computeRouting(at Port, backends []*backend) (c routing) {
 		}
 	}
 	return c
+}
+
+// boundAddresses returns the addresses to which a service's port is bound, or nil for all. During an update its
+// tasks differ: the newest one that binds the port decides, so the port opens only when none binds it.
+func boundAddresses(at Port, service string, backends []*backend) []netip.Addr {
+	var newest *backend
+	for _, m := range backends {
+		binds := m.Service == service && m.Bound[at] != nil
+		if binds && (newest == nil || m.Created.After(newest.Created)) {
+			newest = m
+		}
+	}
+	if newest == nil {
+		return nil
+	}
+	return newest.Bound[at]
 }
 
 func has(all []target, m *backend) bool {

@@ -7,6 +7,8 @@
 // forwards the rest: connections from this machine and its containers, IPv6, and everything if
 // it is nil.
 //
+// A port that is bound to addresses is open only on them, and for other nodes on the ingress network.
+//
 // A port is open as long as some task accepts new connections. A stopping task gets none, but
 // keeps its existing ones until it ends. If another program uses a port, it is opened as soon as
 // it is free.

@@ -10,11 +10,13 @@ func (i *Ingress) ListenAddr(at Port) net.Addr {
 	if i.ports[at] == nil {
 		return nil
 	}
-	switch l := i.ports[at].listener.(type) {
-	case net.Listener:
-		return l.Addr()
-	case *udpPort:
-		return l.LocalAddr()
+	for _, l := range i.ports[at].listeners {
+		switch l := l.(type) {
+		case net.Listener:
+			return l.Addr()
+		case *udpPort:
+			return l.LocalAddr()
+		}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"maps"
@@ -51,6 +52,16 @@ type Task struct {
 	// Ports maps ports of this node to addresses of the task. An invalid address means that this
 	// node cannot reach the task.
 	Ports map[Port]netip.AddrPort
+	// Bound has the addresses of the ports that are not open on all. This node need not have them.
+	Bound map[Port][]netip.Addr
+}
+
+// Inside is where other nodes forward connections to this machine.
+type Inside struct {
+	Addr netip.Addr
+	// Device and Index identify the interface with Addr. The index changes if the interface is created again.
+	Device string
+	Index  int
 }
 
 // Ingress forwards published ports to tasks. Its methods do not block, and do nothing after Run
@@ -66,7 +77,7 @@ type Ingress struct {
 	cancel          context.CancelFunc
 	goroutines      sync.WaitGroup // listeners and their connections
 
-	inside atomic.Pointer[netip.Addr] // see SetInside; nil if not set
+	inside atomic.Pointer[Inside] // see SetInside; nil if not set
 
 	mu     sync.Mutex // guards the fields below, and those of their elements
 	tasks  map[string]*backend
@@ -87,8 +98,8 @@ type backend struct {
 type port struct {
 	Port
 	backends   []*backend
-	listener   io.Closer // nil while the port is closed
-	openFailed bool      // opening failed, and was logged
+	listeners  map[socket]io.Closer // empty while the port is closed
+	openFailed bool                 // opening failed, and was logged
 	// routing is for new connections. It is replaced, never modified.
 	routing atomic.Pointer[routing]
 	turn    atomic.Uint64
@@ -109,7 +120,10 @@ type Target struct {
 
 // PortTargets are the targets of a port: Outside for connections from clients, Inside for those
 // forwarded by other nodes.
-type PortTargets struct{ Outside, Inside []Target }
+type PortTargets struct {
+	Outside, Inside []Target
+	Bound           []netip.Addr // the only addresses at which clients reach the port; nil means all
+}
 
 // New returns an Ingress without ports. It forwards once Run is called.
 func New(cfg Config) *Ingress {
@@ -149,18 +163,27 @@ func (i *Ingress) close() {
 	defer i.mu.Unlock()
 	i.cancel()
 	for _, p := range i.ports {
-		p.close()
+		p.closeExcept(nil)
 	}
 }
 
 // SetInside sets the address of this machine at which other nodes forward connections to it.
 // Those connections are only sent to local tasks, which prevents loops between nodes.
-func (i *Ingress) SetInside(addr netip.Addr) { i.inside.Store(&addr) }
+func (i *Ingress) SetInside(now Inside) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if old := i.inside.Swap(&now); old != nil && *old == now {
+		return
+	}
+	for _, p := range i.ports {
+		i.updatePort(p)
+	}
+}
 
 func (i *Ingress) isInside(at net.IP) bool {
 	inside := i.inside.Load()
 	here, ok := netip.AddrFromSlice(at)
-	return inside != nil && ok && here.Unmap() == *inside
+	return inside != nil && ok && here.Unmap() == inside.Addr
 }
 
 // AddTask adds a task to the backends of its ports, or updates its addresses. It does not undo
@@ -169,7 +192,7 @@ func (i *Ingress) AddTask(t Task) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	before := i.tasks[t.ID]
-	if i.ctx.Err() != nil || before != nil && (before.draining || before.Mode == t.Mode && maps.Equal(before.Ports, t.Ports)) {
+	if i.ctx.Err() != nil || before != nil && (before.draining || before.hasRoutesOf(t)) {
 		return
 	}
 	m := &backend{Task: t, closed: i.closed[t.ID], ended: make(chan struct{})}
@@ -180,12 +203,16 @@ func (i *Ingress) AddTask(t Task) {
 			continue
 		}
 		if i.ports[at] == nil {
-			i.ports[at] = &port{Port: at}
+			i.ports[at] = &port{Port: at, listeners: map[socket]io.Closer{}}
 		}
 		i.ports[at].backends = append(i.ports[at].backends, m)
 		i.updatePort(i.ports[at])
 	}
 	i.removeBackend(before)
+}
+
+func (m *backend) hasRoutesOf(t Task) bool {
+	return m.Mode == t.Mode && maps.Equal(m.Ports, t.Ports) && maps.EqualFunc(m.Bound, t.Bound, slices.Equal)
 }
 
 // unsupported returns why a port cannot be forwarded to an address, or "".
@@ -280,15 +307,17 @@ func (i *Ingress) updatePorts(m *backend) {
 // updatePort computes a port's routing after its tasks have changed, and opens or closes it.
 func (i *Ingress) updatePort(p *port) {
 	now := computeRouting(p.Port, p.backends)
-	p.routing.Store(&now)
-	i.targetsChanged.Notify()
 	// UDP needs the open port for existing clients too.
 	needed := p.Network != "sctp" && (len(now.outside) > 0 || p.Network == "udp" && len(p.backends) > 0)
-	switch {
-	case !needed:
-		p.close()
-	case p.listener == nil && i.ctx.Err() == nil:
-		i.open(p)
+	var wanted []socket
+	if needed && i.ctx.Err() == nil {
+		wanted = sockets(now.targets.Bound, i.inside.Load())
+	}
+	p.closeExcept(wanted) // first, so that no other address leads to the new targets
+	p.routing.Store(&now)
+	i.targetsChanged.Notify()
+	if wanted != nil {
+		i.open(p, wanted)
 	}
 	if len(p.backends) == 0 {
 		delete(i.ports, p.Port)
@@ -316,12 +345,17 @@ func (i *Ingress) runForward(ctx context.Context) {
 	}
 }
 
-func (i *Ingress) open(p *port) {
+// open opens those of the wanted sockets that the port lacks.
+func (i *Ingress) open(p *port, wanted []socket) {
 	var err error
-	if p.Network == "udp" {
-		err = i.openUDP(p)
-	} else {
-		err = i.openTCP(p)
+	for _, at := range wanted {
+		switch {
+		case p.listeners[at] != nil:
+		case p.Network == "udp":
+			err = errors.Join(err, i.openUDP(p, at))
+		default:
+			err = errors.Join(err, i.openTCP(p, at))
+		}
 	}
 	switch {
 	case err == nil && p.openFailed:
@@ -336,10 +370,12 @@ func (i *Ingress) open(p *port) {
 	}
 }
 
-func (p *port) close() {
-	if p.listener != nil {
-		_ = p.listener.Close()
-		p.listener = nil
+func (p *port) closeExcept(wanted []socket) {
+	for at, l := range p.listeners {
+		if !slices.Contains(wanted, at) {
+			_ = l.Close()
+			delete(p.listeners, at)
+		}
 	}
 }
 

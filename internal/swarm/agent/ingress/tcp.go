@@ -20,13 +20,13 @@ const (
 	dialTimeout = 5 * time.Second
 )
 
-func (i *Ingress) openTCP(p *port) error {
-	l, err := net.ListenTCP("tcp", &net.TCPAddr{Port: int(p.Number)})
+func (i *Ingress) openTCP(p *port, at socket) error {
+	l, err := at.config().Listen(i.ctx, "tcp", at.address(p.Number))
 	if err != nil {
 		return err
 	}
-	p.listener = l
-	i.goroutines.Go(func() { i.accept(l, p) })
+	p.listeners[at] = l
+	i.goroutines.Go(func() { i.accept(l.(*net.TCPListener), p) })
 	return nil
 }
 

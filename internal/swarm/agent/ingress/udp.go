@@ -63,12 +63,13 @@ type flow struct {
 	last   time.Time // time of the last datagram in either direction
 }
 
-func (i *Ingress) openUDP(p *port) error {
-	conn, err := net.ListenUDP("udp", &net.UDPAddr{Port: int(p.Number)})
+func (i *Ingress) openUDP(p *port, at socket) error {
+	l, err := at.config().ListenPacket(i.ctx, "udp", at.address(p.Number))
 	if err != nil {
 		return err
 	}
-	// One of the two works: the second one on machines without IPv6.
+	conn := l.(*net.UDPConn)
+	// One of the two works: the second one for an IPv4 address, and on machines without IPv6.
 	if ipv6.NewPacketConn(conn).SetControlMessage(ipv6.FlagDst, true) != nil {
 		_ = ipv4.NewPacketConn(conn).SetControlMessage(ipv4.FlagDst, true)
 	}
@@ -76,7 +77,7 @@ func (i *Ingress) openUDP(p *port) error {
 		UDPConn: conn, ingress: i, port: p, flows: map[client]*flow{},
 		buffers: sync.Pool{New: func() any { return new([maxDatagram]byte) }},
 	}
-	p.listener = d
+	p.listeners[at] = d
 	i.goroutines.Go(d.receive)
 	return nil
 }

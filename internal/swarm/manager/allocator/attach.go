@@ -7,7 +7,9 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // attach allocates everything that a task needs on its node, or nothing.
@@ -22,6 +24,12 @@ func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) erro
 	if err != nil {
 		return err
 	}
+	// The task gets the service's current ports, so it needs their addresses, even if it has an earlier spec.
+	annotations := skeplabel.InheritPublish(t.GetServiceAnnotations(), s.GetSpec().GetAnnotations())
+	isInherited := annotations != t.GetServiceAnnotations()
+	if isInherited && !extension.CapabilitiesOf(tx.Nodes.Get(t.GetNodeId()).GetDescription()).Publish {
+		return fmt.Errorf("node %s does not support the label %s of its service", t.GetNodeId(), skeplabel.Publish)
+	}
 	l := &lease{node: t.GetNodeId()}
 	networks, err := al.attachNetworks(tx, t, s, l)
 	if err == nil && len(l.own) > 0 {
@@ -33,7 +41,7 @@ func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) erro
 		}
 		return err
 	}
-	t.Networks = networks
+	t.Networks, t.ServiceAnnotations = networks, annotations
 	if s.GetEndpoint() != nil {
 		t.Endpoint = s.GetEndpoint()
 	}

@@ -113,6 +113,11 @@ func (s *Server) UpdateNode(ctx context.Context, req *swarmv1.UpdateNodeRequest)
 			return unmet("node %s is in this swarm by its engine's own swarm mode, which cannot manage it: "+
 				"leave the swarm there and join it by skep daemon, or return to Docker's managers with skep takeover --back", node.GetId())
 		}
+		if !wantsManager(old) && wantsManager(node) {
+			if err := checkPromotion(tx.View, node); err != nil {
+				return err
+			}
+		}
 		return replace(tx, old, node)
 	})
 	if err != nil {

@@ -59,6 +59,24 @@ func checkStartOrder(view *store.View, old, service *swarmv1.Service) error {
 	return invalid("%s", err)
 }
 
+// checkBoundPorts returns an error if spec binds ports to addresses, and a manager would ignore that.
+func checkBoundPorts(view *store.View, old, spec *swarmv1.ServiceSpec) error {
+	if !validate.BindsPorts(old, spec) {
+		return nil
+	}
+	return validate.ManagersSupportPublish(view.Nodes.All())
+}
+
+// checkPromotion returns an error if a node would, as a manager, ignore the bound ports of a service.
+func checkPromotion(view *store.View, node *swarmv1.Node) error {
+	for s := range view.Services.All() {
+		if skeplabel.HasPublish(s.GetSpec().GetAnnotations()) {
+			return validate.ManagersSupportPublish(slices.Values([]*swarmv1.Node{node}))
+		}
+	}
+	return nil
+}
+
 // checkPublishedPorts returns an error for published ports that cannot work on the service's networks.
 func checkPublishedPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
 	ports := spec.GetEndpoint().GetPorts()
@@ -83,6 +101,10 @@ func checkHostNetworkPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
 	networks := spec.GetTask().GetNetworks()
 	if len(networks) != 1 || view.Networks.Get(networks[0].GetTarget()).GetSpec().GetDriverConfig().GetName() != "host" {
 		return nil
+	}
+	if skeplabel.HasPublish(spec.GetAnnotations()) {
+		return invalid("label %s: on the host network, the task's program chooses the addresses on which it listens",
+			skeplabel.Publish)
 	}
 	for _, p := range spec.GetEndpoint().GetPorts() {
 		if p.GetPublishMode() != swarmv1.PortConfig_HOST || p.GetPublishedPort() != 0 && p.GetPublishedPort() != p.GetTargetPort() {

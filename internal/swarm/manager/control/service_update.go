@@ -52,6 +52,9 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err := cmp.Or(checkDependencies(tx.View, service), checkStartOrder(tx.View, old, service)); err != nil {
 			return err
 		}
+		if err := checkBoundPorts(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
+			return err
+		}
 		// A service that an earlier release has accepted with such ports can still be scaled.
 		if err := checkPublishedPorts(tx.View, service.GetSpec()); err != nil && checkPublishedPorts(tx.View, old.GetSpec()) == nil {
 			return err

@@ -189,15 +189,45 @@ func balancedOf(s *swarmv1.Service, in *network, aliases []string) *skepv1.Balan
 		return b
 	}
 	b.Way = string(skeplabel.IngressOf(s.GetSpec().GetAnnotations()))
+	b.Ports, b.BoundPorts = ingressPortsOf(s)
+	return b
+}
+
+// ingressPortsOf returns the ports that a service publishes on all addresses, and those that are bound to some.
+func ingressPortsOf(s *swarmv1.Service) (open, bound []*skepv1.Published) {
+	bindings, err := skeplabel.PublishOf(s.GetSpec().GetAnnotations())
+	if err != nil {
+		return nil, nil // it is unknown which ports may be open
+	}
 	for _, p := range s.GetEndpoint().GetPorts() {
-		if p.GetPublishMode() == swarmv1.PortConfig_INGRESS {
-			b.Ports = append(b.Ports, &skepv1.Published{
-				Protocol:  strings.ToLower(p.GetProtocol().String()),
-				Published: p.GetPublishedPort(), Target: p.GetTargetPort(),
-			})
+		if p.GetPublishMode() != swarmv1.PortConfig_INGRESS || isWithdrawn(s, p) {
+			continue
+		}
+		port := &skepv1.Published{
+			Protocol:  strings.ToLower(p.GetProtocol().String()),
+			Published: p.GetPublishedPort(), Target: p.GetTargetPort(),
+		}
+		for _, a := range bindings.Addresses(p) {
+			port.Addresses = append(port.Addresses, a.AsSlice())
+		}
+		if port.Addresses == nil {
+			open = append(open, port)
+		} else {
+			bound = append(bound, port)
 		}
 	}
-	return b
+	return open, bound
+}
+
+// isWithdrawn reports whether an update has removed a port that the allocator has not released yet. The same
+// update has removed its entries from the label skep.publish.
+func isWithdrawn(s *swarmv1.Service, p *swarmv1.PortConfig) bool {
+	allocated, wanted := s.GetEndpoint().GetSpec(), s.GetSpec().GetEndpoint()
+	same := func(q *swarmv1.PortConfig) bool {
+		return q.GetProtocol() == p.GetProtocol() && q.GetPublishedPort() == p.GetPublishedPort()
+	}
+	return allocated != wanted &&
+		slices.ContainsFunc(allocated.GetPorts(), same) && !slices.ContainsFunc(wanted.GetPorts(), same)
 }
 
 // allocated reports whether a network spans nodes and has its subnet and driver state.

@@ -1,9 +1,11 @@
 package networkdb
 
 import (
+	"fmt"
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestHostnamesOf_hasAReportedContainerIDOnlyIfItLooksLikeOne(t *testing.T) {
@@ -26,6 +28,36 @@ func TestHostOf_hasATunnelAddressOnlyIfItIsOneMachines(t *testing.T) {
 		n := &swarmv1.Node{Description: &swarmv1.NodeDescription{Engine: &swarmv1.EngineDescription{Plugins: plugins}}}
 		if got := hostOf(n, "red").GetTunnel(); (got != nil) != want {
 			t.Errorf("%q gives the tunnel address %v", address, got)
+		}
+	}
+}
+
+func TestIngressPortsOf_neverListsABoundPortAsOpen(t *testing.T) {
+	both := &swarmv1.EndpointSpec{Ports: []*swarmv1.PortConfig{{PublishedPort: 80}, {PublishedPort: 81}}}
+	first := &swarmv1.EndpointSpec{Ports: both.GetPorts()[:1]}
+	for _, row := range []struct {
+		label string
+		spec  *swarmv1.EndpointSpec
+		want  string
+	}{
+		{"127.0.0.1:81", both, "open 80; bound 81 [[127 0 0 1]]; "},
+		{"127.0.0.1:80", first, "bound 80 [[127 0 0 1]]; "}, // the allocator has not released 81 yet
+		{"localhost:81", both, ""},
+	} {
+		annotations := &swarmv1.Annotations{Labels: map[string]string{skeplabel.Publish: row.label}}
+		open, bound := ingressPortsOf(&swarmv1.Service{
+			Spec:     &swarmv1.ServiceSpec{Annotations: annotations, Endpoint: row.spec},
+			Endpoint: &swarmv1.Endpoint{Spec: both, Ports: both.GetPorts()},
+		})
+		got := ""
+		for _, p := range open {
+			got += fmt.Sprintf("open %d; ", p.GetPublished())
+		}
+		for _, p := range bound {
+			got += fmt.Sprintf("bound %d %v; ", p.GetPublished(), p.GetAddresses())
+		}
+		if got != row.want {
+			t.Errorf("%s: got %q, want %q", row.label, got, row.want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // evict checks the tasks of each changed node, and adds a REJECTED status to r for those that must leave.
@@ -22,6 +23,9 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 			continue // the orchestrator moves tasks from drained nodes; tasks on paused nodes stay
 		}
 		violatesConstraints := func(t *swarmv1.Task) bool {
+			if skeplabel.HasPublish(t.GetServiceAnnotations()) && ignoresPublish(n) {
+				return true
+			}
 			s := view.Services.Get(t.GetServiceId())
 			current := constraints.of(s.GetSpec().GetTask())
 			if current.Match(n) {
@@ -44,6 +48,12 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 		}
 	}
 	clear(cs.changedNodes)
+}
+
+// ignoresPublish reports whether a node is known to open the ports of its tasks on all addresses, as after a downgrade.
+func ignoresPublish(n *swarmv1.Node) bool {
+	d := n.GetDescription()
+	return len(d.GetEngine().GetPlugins()) > 0 && !extension.CapabilitiesOf(d).Publish
 }
 
 // constraintCache caches parsed constraints by spec, because many tasks share one spec.

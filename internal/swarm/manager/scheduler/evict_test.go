@@ -52,6 +52,23 @@ func TestRun_evictsTasksWithTheClustersSocketFromADemotedManager(t *testing.T) {
 	s.until("the task is evicted", func(v *store.View) bool { return slices.Equal(rejected(v), []string{"ui.1"}) })
 }
 
+func TestRun_evictsTasksWithBoundPortsFromADowngradedNode(t *testing.T) {
+	reports := func(can extension.Capabilities) func(*swarmv1.Node) {
+		return func(n *swarmv1.Node) {
+			n.Description = swarmv1.Shallow(n.GetDescription())
+			n.Description.Engine = &swarmv1.EngineDescription{Plugins: can.Plugins()}
+		}
+	}
+	s := newSwarm(t, ready("a", reports(extension.Capabilities{Skep: true, Publish: true})))
+	bound := service("db", 1, &swarmv1.TaskSpec{})
+	labels := map[string]string{skeplabel.Publish: "127.0.0.1:5432"}
+	bound[1].(*swarmv1.Task).ServiceAnnotations = &swarmv1.Annotations{Labels: labels}
+	s.create(slices.Concat(bound, service("web", 1, &swarmv1.TaskSpec{}))...)
+	s.settled()
+	s.node("a", reports(extension.Capabilities{Skep: true}))
+	s.until("the task is evicted", func(v *store.View) bool { return slices.Equal(rejected(v), []string{"db.1"}) })
+}
+
 // An update that changes constraints replaces tasks at its own pace, even after a leader change or
 // other changes of their nodes.
 func TestRun_doesNotEvictTasksThatAnUpdateReplaces(t *testing.T) {

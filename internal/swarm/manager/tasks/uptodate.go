@@ -23,6 +23,9 @@ func UpToDate(s *swarmv1.Service, t *swarmv1.Task) bool {
 	if s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Run] != t.GetServiceAnnotations().GetLabels()[skeplabel.Run] {
 		return false
 	}
+	if !skeplabel.SamePublish(s.GetSpec().GetAnnotations(), t.GetServiceAnnotations()) {
+		return false
+	}
 	if !hasResolvedImage(t.GetSpec(), s.GetSpec().GetTask()) {
 		return false
 	}
@@ -57,6 +60,7 @@ func ReplacesTasks(old, spec *swarmv1.ServiceSpec) bool {
 	}
 	return !equal(a.ProtoReflect(), b.ProtoReflect()) ||
 		!equal(canonicalEndpoint(old.GetEndpoint()).ProtoReflect(), canonicalEndpoint(spec.GetEndpoint()).ProtoReflect()) ||
+		!skeplabel.SamePublish(old.GetAnnotations(), spec.GetAnnotations()) ||
 		old.GetAnnotations().GetLabels()[skeplabel.Run] != spec.GetAnnotations().GetLabels()[skeplabel.Run]
 }
 
@@ -97,6 +101,9 @@ func SameSpec(a, b *swarmv1.ServiceSpec) bool {
 // specs differ at most in annotations that tasks do not see.
 func SameRun(a, b *swarmv1.ServiceSpec) bool {
 	if a.GetAnnotations().GetLabels()[skeplabel.Run] != b.GetAnnotations().GetLabels()[skeplabel.Run] {
+		return false
+	}
+	if !skeplabel.SamePublish(a.GetAnnotations(), b.GetAnnotations()) {
 		return false
 	}
 	a, b = swarmv1.Shallow(a), swarmv1.Shallow(b)

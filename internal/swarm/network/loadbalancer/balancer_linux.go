@@ -50,7 +50,7 @@ func (b *Balancer) Close() error { return b.tables.close() }
 func (b *Balancer) open() error {
 	return b.tables.open(
 		func() { b.current = map[netip.Addr]Backends{} },
-		func(found []element) { maps.Copy(b.current, readVIPs(found)) },
+		func(found []element, _ bool) { maps.Copy(b.current, readVIPs(found)) },
 	)
 }
 

@@ -92,7 +92,8 @@ func TestDifference_turnsAnyTargetsIntoAnyOthers(t *testing.T) {
 		k := kernel{}
 		var old []element
 		for range rapid.IntRange(1, 5).Draw(t, "changes") {
-			now := portElements(seed, port, PortTargets{targets(t, "outside"), targets(t, "inside")}, false)
+			both := PortTargets{Outside: targets(t, "outside"), Inside: targets(t, "inside")}
+			now := portElements(seed, port, both, false)
 			if err := k.apply(difference(old, now)); err != nil {
 				t.Fatal(err)
 			}

@@ -15,6 +15,10 @@ const (
 	// connections, and those on other nodes.
 	portKept = "port-kept"
 	portAway = "port-away"
+
+	// These sets hold the ports that are bound to addresses, and such ports with each of their addresses.
+	portBound   = "port-bound"
+	portAddress = "port-address"
 )
 
 // protocolNumber returns the protocol's number in the IP header.
@@ -44,9 +48,8 @@ func protocolName(number uint8) string {
 
 // portElements returns the kernel's set elements for one published port and address family.
 func portElements(seed maphash.Seed, port Port, targets PortTargets, is6 bool) []element {
-	protocol, _ := protocolNumber(port.Protocol)
-	key := string([]byte{protocol, 0, 0, 0}) + portBytes(port.Number)
-	var all []element
+	key := portKey(port)
+	all := bindingElements(port, targets, is6)
 	add := func(w selector, targets []Target) {
 		var ready []netip.AddrPort
 		for _, t := range targets {
@@ -82,7 +85,45 @@ func portElements(seed maphash.Seed, port Port, targets PortTargets, is6 bool) [
 	return all
 }
 
-// readPorts is the inverse of portElements. Targets that only keep their connections are all
+func portKey(port Port) string {
+	protocol, _ := protocolNumber(port.Protocol)
+	return string([]byte{protocol, 0, 0, 0}) + portBytes(port.Number)
+}
+
+// bindingElements returns those elements of portElements that bind the port to its addresses.
+func bindingElements(port Port, targets PortTargets, is6 bool) []element {
+	if is6 && !targets.Bound6 || !is6 && !targets.Bound4 {
+		return nil
+	}
+	all := []element{{set: portBound, key: portKey(port)}}
+	for _, a := range targets.Addresses {
+		if a.Is6() == is6 && !a.IsLoopback() {
+			all = append(all, element{set: portAddress, key: portKey(port) + addrBytes(a)})
+		}
+	}
+	return all
+}
+
+// readBindings is the inverse of bindingElements.
+func readBindings(all []element, is6 bool, into map[Port]PortTargets) {
+	for _, e := range all {
+		if e.set != portBound && e.set != portAddress {
+			continue
+		}
+		targets := into[toPort(e.key)]
+		switch {
+		case e.set == portAddress:
+			targets.Addresses = append(targets.Addresses, toAddr(e.key[8:]))
+		case is6:
+			targets.Bound6 = true
+		default:
+			targets.Bound4 = true
+		}
+		into[toPort(e.key)] = targets
+	}
+}
+
+// readPorts is the inverse of portElements, without the bindings. Targets that only keep their connections are all
 // returned in Outside, which makes no difference.
 func readPorts(all []element, into map[Port]PortTargets) {
 	away := make(map[string]bool)

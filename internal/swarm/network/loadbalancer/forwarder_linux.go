@@ -20,6 +20,8 @@ type PortForwarder struct {
 
 	// removed holds the targets whose connections are still to be ended.
 	removed map[portPath]bool
+	// rebound holds the ports whose addresses have changed, and whose connections are still to be ended.
+	rebound map[Port]bool
 }
 
 // OpenPortForwarder creates the table, or takes over the one of an earlier process. The caller may
@@ -29,7 +31,7 @@ func OpenPortForwarder(ns netns.NsHandle, cfg ForwarderConfig) (*PortForwarder, 
 	if err != nil {
 		return nil, err
 	}
-	g := &PortForwarder{tables: tables, seed: maphash.MakeSeed(), removed: map[portPath]bool{}}
+	g := &PortForwarder{tables: tables, seed: maphash.MakeSeed(), removed: map[portPath]bool{}, rebound: map[Port]bool{}}
 	if err := g.open(); err != nil {
 		g.Close()
 		return nil, err
@@ -60,13 +62,17 @@ func (g *PortForwarder) Verify() (damaged bool, err error) {
 func (g *PortForwarder) open() error {
 	return g.tables.open(
 		func() { g.current = map[Port]PortTargets{} },
-		func(found []element) { readPorts(found, g.current) },
+		func(found []element, is6 bool) {
+			readPorts(found, g.current)
+			readBindings(found, is6, g.current)
+		},
 	)
 }
 
 // Set replaces all published ports. Only differences are sent to the kernel, and each port
 // changes atomically. Conntrack entries of connections to removed targets are deleted: their
-// next packet reaches another target, which resets TCP connections.
+// next packet reaches another target, which resets TCP connections. So are those of a port that
+// loses addresses.
 //
 // Set keeps the slices, so they must not be modified afterwards.
 func (g *PortForwarder) Set(ports map[Port]PortTargets) error {

@@ -28,10 +28,25 @@ func (g *PortForwarder) recordRemoved(port Port, old, now PortTargets) {
 			}
 		}
 	}
+	if losesAddresses(port, old, now) {
+		g.rebound[port] = true
+	}
 	starts := !anyReady(old.Outside) && anyReady(now.Outside) || !anyReady(old.Inside) && anyReady(now.Inside)
 	if starts && port.Protocol == "udp" {
 		g.removed[portPath{port: port}] = true
 	}
+}
+
+// losesAddresses reports whether the kernel is to stop forwarding a port at an address.
+func losesAddresses(port Port, old, now PortTargets) bool {
+	for _, is6 := range []bool{false, true} {
+		had, has := bindingElements(port, old, is6), bindingElements(port, now, is6)
+		wasForwarded := slices.ContainsFunc(old.Outside, func(t Target) bool { return t.Addr.Addr().Is6() == is6 })
+		if gone, _ := difference(had, has); wasForwarded && has != nil && (had == nil || len(gone) > 0) {
+			return true
+		}
+	}
+	return false
 }
 
 func anyReady(targets []Target) bool {
@@ -48,7 +63,7 @@ func (g *PortForwarder) endRemoved() error {
 		}
 		fromHost = fromHost || !p.target.IsValid()
 	}
-	if len(g.removed) == 0 {
+	if len(g.removed)+len(g.rebound) == 0 {
 		return nil
 	}
 	among := conntrack.NewFilter()
@@ -67,12 +82,13 @@ func (g *PortForwarder) endRemoved() error {
 		if f.Mark&MarkPublished == 0 {
 			return local[answers.Addr()] && g.removed[portPath{port: port}]
 		}
-		return g.removed[portPath{port, answers}]
+		return g.removed[portPath{port, answers}] || g.rebound[port]
 	}
 	if err := endFlows(g.tables.ns, among, gone, nil); err != nil {
 		return err
 	}
 	clear(g.removed)
+	clear(g.rebound)
 	return nil
 }
 

@@ -40,8 +40,14 @@ func (cfg ForwarderConfig) declare(t *table) error {
 			return err
 		}
 	}
+	if err := t.addSet(portBound, port); err != nil {
+		return err
+	}
+	if err := t.addSet(portAddress, append(port[:2:2], addrType(family))); err != nil {
+		return err
+	}
 	cfg.declarePrerouting(t, forClients, forNodes)
-	declareForward(t)
+	cfg.declareForward(t)
 	declarePostrouting(t)
 	return nil
 }
@@ -61,19 +67,39 @@ func (cfg ForwarderConfig) declarePrerouting(t *table, forClients, forNodes *sel
 		forNodes.addLookup(t, fromNodes)
 		t.addRule(entrance, arrivesOn(cfg.Inside), jump(expr.VerdictGoto, fromNodes.Name))
 	}
+	toOtherAddress := []expr.Any{
+		loadDestination(t.nft.Family, firstRegister+2),
+		&expr.Lookup{SourceRegister: firstRegister, SetName: portAddress, Invert: true},
+	}
+	t.addRule(entrance, isBound(), toOtherAddress, jump(expr.VerdictReturn, ""))
 	forClients.addLookup(t, entrance)
+}
+
+// isBound matches packets to a port that is bound to addresses. It leaves the port's key in the first registers.
+func isBound() []expr.Any {
+	return []expr.Any{
+		loadProtocol(firstRegister), loadPort(firstRegister + 1),
+		&expr.Lookup{SourceRegister: firstRegister, SetName: portBound},
+	}
 }
 
 // declareForward copies the mark of published connections to their packets: an engine that
 // uses nftables only checks packet marks. This happens after routing, which may depend on
 // marks.
-func declareForward(t *table) {
+//
+// It also drops packets that containers or neighbours send through this node to a bound port at another node's
+// address in the ingress network. That node would take them for forwarded ones.
+func (cfg ForwarderConfig) declareForward(t *table) {
 	passage := t.addHook("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, beforeFilter)
 	t.addRule(passage, isPublished(), []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: firstRegister},
 		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 4, Mask: uint32Bytes(^uint32(MarkPublished)), Xor: uint32Bytes(MarkPublished)},
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: firstRegister, SourceRegister: true},
-	})
+	}, jump(expr.VerdictReturn, ""))
+	if cfg.Inside != "" {
+		toNodes := hasInterface(expr.MetaKeyOIFNAME, cfg.Inside)
+		t.addRule(passage, toNodes, isBound(), jump(expr.VerdictDrop, ""))
+	}
 }
 
 // isPublished matches connections with MarkPublished.
@@ -112,14 +138,16 @@ func markPublished() []expr.Any {
 }
 
 // arrivesOn matches the input interface by name, or by prefix if link ends in a star.
-func arrivesOn(link string) []expr.Any {
+func arrivesOn(link string) []expr.Any { return hasInterface(expr.MetaKeyIIFNAME, link) }
+
+func hasInterface(key expr.MetaKey, link string) []expr.Any {
 	name, begins := strings.CutSuffix(link, "*")
 	data := []byte(name)
 	if !begins {
 		data = make([]byte, unix.IFNAMSIZ)
 		copy(data, name)
 	}
-	return equals(&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: firstRegister}, firstRegister, data)
+	return equals(&expr.Meta{Key: key, Register: firstRegister}, firstRegister, data)
 }
 
 func loadProtocol(register uint32) expr.Any {

@@ -41,6 +41,11 @@ type Target struct {
 type PortTargets struct {
 	Outside []Target // for connections from clients
 	Inside  []Target // for connections that other nodes forward
+
+	// Bound4 and Bound6 limit the clients of an address family to Addresses. Each family has its own table in the
+	// kernel, which another program can delete. Loopback addresses are never forwarded: only the host may use them.
+	Bound4, Bound6 bool
+	Addresses      []netip.Addr
 }
 
 // ForwarderConfig names the interfaces of this node.
@@ -58,7 +63,8 @@ func (b Backends) has(addr netip.Addr) bool {
 }
 
 func (w PortTargets) equal(other PortTargets) bool {
-	return sameList(w.Outside, other.Outside) && sameList(w.Inside, other.Inside)
+	return sameList(w.Outside, other.Outside) && sameList(w.Inside, other.Inside) &&
+		w.Bound4 == other.Bound4 && w.Bound6 == other.Bound6 && sameList(w.Addresses, other.Addresses)
 }
 
 func (w PortTargets) has(addr netip.AddrPort) bool {

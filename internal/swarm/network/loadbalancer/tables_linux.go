@@ -54,7 +54,7 @@ func newTables(ns netns.NsHandle, lay func(*table) error) (tables, error) {
 
 // open connects to nftables, creates missing tables, and returns the existing content: it
 // calls start, and then found for each table. It does nothing if the tables are open.
-func (ts *tables) open(start func(), found func([]element)) error {
+func (ts *tables) open(start func(), found func(all []element, is6 bool)) error {
 	if ts.conn != nil {
 		return nil
 	}
@@ -77,13 +77,13 @@ func (ts *tables) open(start func(), found func([]element)) error {
 	return nil
 }
 
-func (ts *tables) openBoth(found func([]element)) error {
+func (ts *tables) openBoth(found func(all []element, is6 bool)) error {
 	v4, elements, err := openTable(ts.conn, nftables.TableFamilyIPv4, ts.declare)
 	if err != nil {
 		return err
 	}
 	ts.v4 = v4
-	found(elements)
+	found(elements, false)
 	// A NAT table for IPv6 enables connection tracking for IPv6, which costs time. So it
 	// exists only if there are IPv6 services.
 	left, err := hasTable(ts.conn, nftables.TableFamilyIPv6)
@@ -93,7 +93,7 @@ func (ts *tables) openBoth(found func([]element)) error {
 	if ts.v6, elements, err = openTable(ts.conn, nftables.TableFamilyIPv6, ts.declare); err != nil {
 		return err
 	}
-	found(elements)
+	found(elements, true)
 	return nil
 }
 

@@ -64,6 +64,16 @@ func supportsSocket(n *swarmv1.Node) {
 	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
 }
 
+func withBoundPort() *swarmv1.Task {
+	labels := map[string]string{skeplabel.Publish: "127.0.0.1:80"}
+	return &swarmv1.Task{ServiceAnnotations: &swarmv1.Annotations{Labels: labels}}
+}
+
+func supportsPublish(n *swarmv1.Node) {
+	can := extension.Capabilities{Publish: true}
+	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
+}
+
 func withGPUs(kind string, names ...string) func(*swarmv1.Node) {
 	return func(n *swarmv1.Node) {
 		for _, name := range names {
@@ -132,6 +142,8 @@ func TestFits(t *testing.T) {
 		{name: "a constraint that nobody can read", task: &swarmv1.Task{Spec: &swarmv1.TaskSpec{Placement: &swarmv1.Placement{Constraints: []string{"?"}}}}, want: "scheduling constraints not satisfied on 1 node"},
 		{name: "options of docker run on a stock engine", task: running("--pid host"), want: "label skep.run not supported on 1 node"},
 		{name: "options of docker run", node: node("n", supportsRun), task: running("--pid host")},
+		{name: "a bound port", node: node("n", supportsPublish), task: withBoundPort()},
+		{name: "a bound port on a stock engine", task: withBoundPort(), want: "label skep.publish not supported on 1 node"},
 		{name: "the cluster's socket", node: node("n", manager, supportsSocket), task: withClusterSocket()},
 		{name: "that socket on a worker", node: node("n", supportsSocket), task: withClusterSocket(), want: noSocket},
 		{name: "that socket on an older manager", node: node("n", manager), task: withClusterSocket(), want: noSocket},

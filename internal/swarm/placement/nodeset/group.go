@@ -37,6 +37,7 @@ type Group struct {
 	most       int32 // maximum number of tasks per node; 0 means no limit
 
 	run         bool // has options of docker run
+	bound       bool // has ports that are bound to addresses
 	socket      bool // needs the socket that shows all nodes
 	plugins     []plugin
 	constraints constraint.Set
@@ -67,6 +68,7 @@ func NewGroup(t *swarmv1.Task, networks []string, strategy Strategy) *Group {
 	g.claim.Generic, g.claim.Runs = nil, true
 	run := skeplabel.RunOf(t.GetServiceAnnotations())
 	g.generic, g.run = slices.Concat(spec.GetResources().GetReservations().GetGeneric(), run.Generic()), run != nil
+	g.bound = skeplabel.HasPublish(t.GetServiceAnnotations())
 	g.socket = skeplabel.WantsClusterSocket(spec) // not constraint.OfTask, so that the task can show the reason
 	// Invalid constraints match no node, so the user sees the problem in the task's status.
 	all, _ := constraint.Parse(spec.GetPlacement().GetConstraints())
@@ -199,6 +201,8 @@ func (g *Group) check(n *swarmv1.Node) reason {
 		return plugins
 	case g.run && !extension.CapabilitiesOf(n.GetDescription()).RunOptions:
 		return runOptions
+	case g.bound && !extension.CapabilitiesOf(n.GetDescription()).Publish:
+		return boundPorts
 	case !g.constraints.Match(n):
 		return constraints
 	case g.socket && (n.GetRole() != swarmv1.NodeRole_MANAGER || !extension.CapabilitiesOf(n.GetDescription()).Socket):

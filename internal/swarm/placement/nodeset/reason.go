@@ -18,6 +18,7 @@ const (
 	resources
 	plugins
 	runOptions
+	boundPorts
 	constraints
 	socket
 	platforms
@@ -33,6 +34,7 @@ var causes = [reasons]extension.Cause{
 	resources:   extension.InsufficientResources,
 	plugins:     extension.MissingPlugin,
 	runOptions:  extension.NoRunOptions,
+	boundPorts:  extension.NoBoundPorts,
 	constraints: extension.ConstraintsNotMet,
 	socket:      extension.NoClusterSocket,
 	platforms:   extension.UnsupportedPlatform,

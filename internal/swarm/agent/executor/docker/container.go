@@ -47,7 +47,15 @@ func createOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
 	}
 	ports := hostPorts(t)
 	host.NetworkMode = container.NetworkMode(networkMode(t))
-	host.PortBindings = portBindings(ports)
+	bound, err := skeplabel.PublishOf(t.GetServiceAnnotations())
+	if err != nil {
+		return none, errdefs.ErrInvalidArgument.WithMessage(err.Error())
+	}
+	if bound != nil && host.NetworkMode == "host" {
+		return none, errdefs.ErrInvalidArgument.WithMessage("label " + skeplabel.Publish +
+			" cannot bind the ports of a task on the host network")
+	}
+	host.PortBindings = portBindings(ports, bound)
 	config := &container.Config{
 		Image: spec.GetImage(), Hostname: spec.GetHostname(), User: spec.GetUser(), WorkingDir: spec.GetDir(),
 		Entrypoint: spec.GetCommand(), Cmd: spec.GetArgs(),

@@ -37,12 +37,13 @@ func (e *Executor) updateIngress(t *swarmv1.Task, c *container.InspectResponse) 
 		overlayAddr = e.networks.carrier.Reach(c.NetworkSettings.SandboxKey)
 	}
 	ports := ingressRoutes(t, c, overlayAddr)
-	if len(ports) == 0 {
+	bound, err := ingressAddresses(t)
+	if len(ports) == 0 || err != nil { // the ports stay closed; only an earlier release starts such a task
 		return
 	}
 	e.ingress.AddTask(ingress.Task{
 		ID: t.GetId(), Service: t.GetServiceId(), Created: t.GetMeta().GetCreatedAt().AsTime(),
-		Mode: skeplabel.IngressOf(t.GetServiceAnnotations()), Ports: ports,
+		Mode: skeplabel.IngressOf(t.GetServiceAnnotations()), Ports: ports, Bound: bound,
 	})
 }
 
@@ -71,10 +72,28 @@ func ingressRoutes(t *swarmv1.Task, c *container.InspectResponse, overlayAddr ne
 		if !isIngressPort(p) || shared && p.GetPublishedPort() == p.GetTargetPort() { // the task itself listens there
 			continue
 		}
-		at := ingress.Port{Network: strings.ToLower(p.GetProtocol().String()), Number: uint16(p.GetPublishedPort())}
-		ports[at] = netip.AddrPortFrom(where, uint16(p.GetTargetPort()))
+		ports[ingressPort(p)] = netip.AddrPortFrom(where, uint16(p.GetTargetPort()))
 	}
 	return ports
+}
+
+func ingressPort(p *swarmv1.PortConfig) ingress.Port {
+	return ingress.Port{Network: strings.ToLower(p.GetProtocol().String()), Number: uint16(p.GetPublishedPort())}
+}
+
+// ingressAddresses returns the addresses of those ingress ports of a task that are bound to some.
+func ingressAddresses(t *swarmv1.Task) (map[ingress.Port][]netip.Addr, error) {
+	bindings, err := skeplabel.PublishOf(t.GetServiceAnnotations())
+	if bindings == nil {
+		return nil, err
+	}
+	bound := map[ingress.Port][]netip.Addr{}
+	for _, p := range t.GetEndpoint().GetPorts() {
+		if addresses := bindings.Addresses(p); addresses != nil && isIngressPort(p) {
+			bound[ingressPort(p)] = addresses
+		}
+	}
+	return bound, nil
 }
 
 // containerAddress returns the address at which this machine reaches a container; invalid if

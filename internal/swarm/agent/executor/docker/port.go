@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"net/netip"
 	"strconv"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // hostPorts returns the ports that the container itself publishes. Others are published by the
@@ -42,7 +44,7 @@ func exposed(ports []*swarmv1.PortConfig) network.PortSet {
 	return set
 }
 
-func portBindings(ports []*swarmv1.PortConfig) network.PortMap {
+func portBindings(ports []*swarmv1.PortConfig, bound skeplabel.Bindings) network.PortMap {
 	if len(ports) == 0 {
 		return nil
 	}
@@ -52,7 +54,14 @@ func portBindings(ports []*swarmv1.PortConfig) network.PortMap {
 		if p.GetPublishedPort() != 0 {
 			published = strconv.FormatUint(uint64(p.GetPublishedPort()), 10)
 		}
-		bindings[enginePort(p)] = append(bindings[enginePort(p)], network.PortBinding{HostPort: published})
+		addresses := bound.Addresses(p)
+		if addresses == nil {
+			addresses = []netip.Addr{{}} // all addresses
+		}
+		for _, a := range addresses {
+			binding := network.PortBinding{HostIP: a, HostPort: published}
+			bindings[enginePort(p)] = append(bindings[enginePort(p)], binding)
+		}
 	}
 	return bindings
 }

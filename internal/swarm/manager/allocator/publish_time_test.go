@@ -1,0 +1,31 @@
+package allocator_test
+
+import (
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+func TestAttach_givesAnEarlierTaskTheAddressesWithThePorts(t *testing.T) {
+	lead(t, func(s *swarm) {
+		bound := web("web", []*swarmv1.PortConfig{{PublishedPort: 80, PublishMode: swarmv1.PortConfig_HOST}})
+		bound.Spec.Annotations.Labels = map[string]string{skeplabel.Publish: "127.0.0.1:80"}
+		engine := &swarmv1.EngineDescription{Plugins: extension.Capabilities{Publish: true}.Plugins()}
+		current := &swarmv1.Node{Id: "new", Description: &swarmv1.NodeDescription{Engine: engine}}
+		s.create(bound, current, &swarmv1.Node{Id: "old"})
+		earlier := func(node string) *swarmv1.Task { return tasks.New(nil, web("web", nil), 1, node, time.Now()) }
+		task := earlier("new")
+		var refused error
+		s.change(func(tx *store.Tx) error {
+			refused = s.alloc.Attach(tx, earlier("old"))
+			return s.alloc.Attach(tx, task)
+		})
+		wantError(s.T, refused, "node old does not support the label skep.publish of its service")
+		same(s.T, "annotations", task.GetServiceAnnotations(), bound.GetSpec().GetAnnotations())
+	})
+}
