@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"github.com/distribution/reference"
 )
 
 // Image is an image as an engine listed it.
@@ -29,12 +31,27 @@ type Image struct {
 func DecodeImages(entries []json.RawMessage, containerdStore bool) (ImageSet, error) {
 	images, err := decodeAll(entries, func(i *Image, raw json.RawMessage) {
 		i.Raw, i.IDIsManifest = raw, containerdStore
+		shortenNames(i.RepoTags)
+		shortenNames(i.RepoDigests)
 		// The entry of an incomplete image has a digest without a repository, and the size of its manifest.
 		if containerdStore && slices.Equal(i.RepoDigests, []string{i.ID}) {
 			i.Incomplete, i.Size, i.RepoDigests = true, 0, i.digestsOfTags()
 		}
 	})
 	return NewImageSet(images), err
+}
+
+// shortenNames rewrites names of Docker Hub as Docker Engine lists them. Podman lists them in full,
+// as in docker.io/library/nginx:1.
+func shortenNames(names []string) {
+	for i, name := range names {
+		if !strings.HasPrefix(name, "docker.io/") {
+			continue
+		}
+		if parsed, err := reference.ParseNormalizedNamed(name); err == nil {
+			names[i] = reference.FamiliarString(parsed)
+		}
+	}
 }
 
 // digestsOfTags returns the RepoDigests that containerd's store lists for a complete image.

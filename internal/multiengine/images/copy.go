@@ -164,7 +164,8 @@ func (im *Images) copyFrom(
 	return "", err
 }
 
-var loadedImageID = regexp.MustCompile(`^Loaded image ID: (sha256:[0-9a-f]{64})`)
+// loadedImageID matches the message about a loaded image without a name. Podman omits "ID".
+var loadedImageID = regexp.MustCompile(`^Loaded image(?: ID)?: (sha256:[0-9a-f]{64})`)
 
 // transferImage copies an image without its names and returns its ID on the target engine. The
 // ID can differ: some image stores identify an image by the digest of its configuration, others

@@ -44,6 +44,16 @@ func TestBringImage_fromAnotherNode(t *testing.T) {
 	}
 }
 
+func TestBringImage_toPodman(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	id := engines[0].AddImage(enginetest.Image{Tags: []string{"web:1"}})
+	engines[1].Handle("POST", "/images/load", clustertest.Respond(`{"stream":"Loaded image: `+id+`"}`))
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	if got, err := c.Images.BringImage(t.Context(), engines[1].Address(), "web:1", nil); err != nil || got.ID != id {
+		t.Errorf("%s came as %q, %v", id, got.ID, err)
+	}
+}
+
 func TestBringImage_reportsWhyThereIsNoCopy(t *testing.T) {
 	for want, fault := range map[string]func(from, to *enginetest.Engine){
 		"layer is missing":  func(from, _ *enginetest.Engine) { from.Fail("GET", "/images/get", 500, "layer is missing") },
