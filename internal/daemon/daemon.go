@@ -150,7 +150,7 @@ type nodeDaemon struct {
 	taskHandler *engineproxy.Proxy
 	// clusterHandler is like handler, for tasks. It refuses requests unless the node is a manager.
 	clusterHandler *engineproxy.Proxy
-	// checkEngine returns an error if an engine that starts after skep is too old.
+	// checkEngine returns an error if an engine that starts after skep is not supported.
 	checkEngine func(context.Context) error
 }
 

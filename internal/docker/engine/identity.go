@@ -59,8 +59,11 @@ type infoAnswer struct {
 type versionAnswer struct {
 	APIVersion    string `json:"ApiVersion"`
 	MinAPIVersion string
-	Components    []struct{ Name string }
+	Components    Components
 }
+
+// Components are the parts that an engine lists in its version.
+type Components []struct{ Name string }
 
 // builtinLabels are the constraint keys that every engine has; a label of the
 // engine's own cannot stand in for them.
@@ -103,7 +106,7 @@ func newIdentity(info infoAnswer, version versionAnswer) (*Identity, error) {
 	if info.NCPU <= 0 || info.MemTotal <= 0 || isManager(info.ServerVersion) {
 		return nil, fmt.Errorf("cannot get resources for this engine, make sure it is a Docker Engine, not a cluster manager")
 	}
-	if version.isPodman() {
+	if version.Components.IsPodman() {
 		info.ID = podmanID(info)
 	}
 	api, err := apiversion.Parse(version.APIVersion)
@@ -144,8 +147,9 @@ func isManager(serverVersion string) bool {
 	return strings.HasPrefix(serverVersion, "skep/") || strings.HasPrefix(serverVersion, "swarm/")
 }
 
-func (v *versionAnswer) isPodman() bool {
-	return slices.ContainsFunc(v.Components, func(c struct{ Name string }) bool { return c.Name == "Podman Engine" })
+// IsPodman reports whether the engine is Podman.
+func (all Components) IsPodman() bool {
+	return slices.ContainsFunc(all, func(c struct{ Name string }) bool { return c.Name == "Podman Engine" })
 }
 
 // podmanID returns a stable ID for Podman, which returns a random ID in each response. It

@@ -103,7 +103,7 @@ type engineInfo struct {
 	DiscoveredDevices []struct{ Source, ID string }
 }
 
-// CheckVersion returns an error if the engine answers and its version is too old. An engine that
+// CheckVersion returns an error if the engine answers and is too old, or is Podman. An engine that
 // does not answer is accepted, because it may start later.
 func (d *Describer) CheckVersion(ctx context.Context) error {
 	_, err := d.checkVersion(ctx)
@@ -125,11 +125,16 @@ func (d *Describer) AwaitVersion(ctx context.Context) error {
 
 func (d *Describer) checkVersion(ctx context.Context) (answered bool, _ error) {
 	var found struct {
-		Version string
-		API     string `json:"ApiVersion"`
+		Version    string
+		API        string `json:"ApiVersion"`
+		Components engine.Components
 	}
 	if err := d.get(ctx, "/version", &found); err != nil {
 		return false, nil
+	}
+	if found.Components.IsPodman() {
+		return true, fmt.Errorf("this machine's engine is Podman %s, which skep daemon does not support: "+
+			"install Docker Engine, or use skep manage", found.Version)
 	}
 	api, err := apiversion.Parse(found.API)
 	if err == nil {

@@ -142,3 +142,14 @@ func TestDescriber_refusesAnEngineThatIsTooOld(t *testing.T) {
 		t.Errorf("an unreachable engine: %v", err)
 	}
 }
+
+func TestDescriber_refusesPodman(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"Version":"5.8.2","ApiVersion":"1.44","Components":[{"Name":"Podman Engine"}]}`))
+	}))
+	defer server.Close()
+	err := describerOf(t, server).CheckVersion(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "is Podman 5.8.2, which skep daemon does not support") {
+		t.Errorf("got error %v", err)
+	}
+}
