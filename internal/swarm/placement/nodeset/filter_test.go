@@ -143,7 +143,7 @@ func TestFits(t *testing.T) {
 		{name: "options of docker run on a stock engine", task: running("--pid host"), want: "label skep.run not supported on 1 node"},
 		{name: "options of docker run", node: node("n", supportsRun), task: running("--pid host")},
 		{name: "a bound port", node: node("n", supportsPublish), task: withBoundPort()},
-		{name: "a bound port on a stock engine", task: withBoundPort(), want: "label skep.publish not supported on 1 node"},
+		{name: "that on a stock engine", task: withBoundPort(), want: "label skep.publish not supported on 1 node"},
 		{name: "the cluster's socket", node: node("n", manager, supportsSocket), task: withClusterSocket()},
 		{name: "that socket on a worker", node: node("n", supportsSocket), task: withClusterSocket(), want: noSocket},
 		{name: "that socket on an older manager", node: node("n", manager), task: withClusterSocket(), want: noSocket},
