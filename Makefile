@@ -63,11 +63,13 @@ check:
 	$(GO) mod tidy -diff
 	@$(GO) run ./cmd/skep-docs | diff docs/commands.md - || { echo "docs/commands.md is out of date: run make docs"; exit 1; }
 	@$(GO) run ./cmd/skep-docs labels | diff docs/labels.md - || { echo "docs/labels.md is out of date: run make docs"; exit 1; }
+	@$(GO) run ./cmd/skep-docs compose | diff docs/compose-keys.md - || { echo "docs/compose-keys.md is out of date: run make docs"; exit 1; }
 
 # The reference of the command line, from the commands themselves, and the lists of features.
 docs:
 	$(GO) run ./cmd/skep-docs >docs/commands.md
 	$(GO) run ./cmd/skep-docs labels >docs/labels.md
+	$(GO) run ./cmd/skep-docs compose >docs/compose-keys.md
 	$(GO) test ./internal/testing/arch -run '^(TestFeatures|TestProtocol)' -update
 
 # An answer in about a minute: checks, the unit tests of packages that have changed, and a swarm

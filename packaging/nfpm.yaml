@@ -20,6 +20,7 @@ overrides:
 
 contents:
   - {src: "${BUILT}/skep", dst: /usr/bin/skep, expand: true}
+  - {src: /usr/bin/skep, dst: /usr/libexec/docker/cli-plugins/docker-skep, type: symlink}
   - {src: "packaging/systemd/*", dst: /usr/lib/systemd/system/}
   - {src: packaging/config/daemon.json, dst: /etc/skep/daemon.json, type: "config|noreplace", file_info: {mode: 0640}}
   - {src: packaging/config/manage.json, dst: /etc/skep/manage.json, type: "config|noreplace", file_info: {mode: 0640, group: docker}}

@@ -3,6 +3,7 @@
 //
 //	skep-docs          writes docs/commands.md to the standard output
 //	skep-docs labels   writes docs/labels.md to the standard output
+//	skep-docs compose  writes docs/compose-keys.md to the standard output
 //	skep-docs man DIR  writes manual pages into a directory
 package main
 
@@ -44,12 +45,15 @@ var variables = []struct{ name, use string }{
 	{"SKEP_LAB_DISCOVERY", "the same as a URL for `skep manage`"},
 	{"DOCKERD", "the Docker Engine that `skep lab up` starts"},
 	{"SKEP_UI_PASSWORD", "the password of the page of `skep ui`"},
-	{"DOCKER_HOST", "the skep or engine that `skep ui`, `skep image` and `skep net` ask"},
+	{"DOCKER_HOST", "the skep or engine that `skep deploy`, `skep ui`, `skep image` and `skep net` ask"},
 	{"DOCKER_CONTEXT", "the docker context that they use, without `DOCKER_HOST`"},
 	{"DOCKER_CONFIG", "the directory of docker's configuration, for them; `~/.docker` without it"},
 	{"DOCKER_TLS_VERIFY", "any value: `skep ui`, `skep image`, `skep net` and `skep takeover` use TLS"},
 	{"DOCKER_CERT_PATH", "the directory of their `ca.pem`, `cert.pem` and `key.pem`"},
 	{"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "`1`: services run the image that a node has, without asking the registry for a newer one (`skep daemon`)"},
+	{"COMPOSE_FILE", "the files of `skep deploy`, without `-f`"},
+	{"COMPOSE_PROFILES", "its profiles, without `--profile`"},
+	{"COMPOSE_PROJECT_NAME", "the name of its stack, if the command has none"},
 	{"DEBUG", "`true`: the same as `--debug`"},
 	{"TMPDIR", "the directory for images and build contexts on their way; `/var/tmp` without it"},
 }
@@ -72,12 +76,14 @@ func run(args []string) error {
 		return err
 	case len(args) == 1 && args[0] == "labels":
 		return writeLabels(os.Stdout)
+	case len(args) == 1 && args[0] == "compose":
+		return writeComposeKeys(os.Stdout)
 	case len(args) == 2 && args[0] == "man":
 		root := cli.Command()
 		root.DisableAutoGenTag = true // its date would make each build different
 		return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "skep " + version.Version, Manual: "skep"}, args[1])
 	}
-	return errors.New("usage: skep-docs [labels | man DIRECTORY]")
+	return errors.New("usage: skep-docs [labels | compose | man DIRECTORY]")
 }
 
 func write(w io.Writer, root *cobra.Command) error {

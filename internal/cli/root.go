@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -41,12 +42,7 @@ func Main(args []string, streams Streams) int {
 
 // Run is Main without signal handling: canceling ctx has the effect of the first signal.
 func Run(ctx context.Context, args []string, streams Streams) int {
-	root := newRootCommand(os.Getenv)
-	root.SetArgs(normalise(root, args))
-	root.SetIn(streams.In)
-	root.SetOut(streams.Out)
-	root.SetErr(streams.Err)
-	err := root.ExecuteContext(ctx)
+	err := execute(ctx, args, streams)
 	var exit ExitError
 	switch {
 	case err == nil:
@@ -57,6 +53,22 @@ func Run(ctx context.Context, args []string, streams Streams) int {
 		fmt.Fprintln(streams.Err, "skep: "+err.Error())
 		return 1
 	}
+}
+
+func execute(ctx context.Context, args []string, streams Streams) error {
+	if slices.Equal(args, []string{pluginMetadata}) {
+		return writePluginMetadata(streams.Out)
+	}
+	args, err := fromDocker(args)
+	if err != nil {
+		return err
+	}
+	root := newRootCommand(os.Getenv)
+	root.SetArgs(normalise(root, args))
+	root.SetIn(streams.In)
+	root.SetOut(streams.Out)
+	root.SetErr(streams.Err)
+	return root.ExecuteContext(ctx)
 }
 
 // Command returns the root command with all subcommands, for tools that generate documentation.
@@ -77,6 +89,7 @@ First steps, as root:
   skep socket on                  on each machine: docker then talks to skep
   docker swarm init               on the first: prints a line to paste on the others
   docker service create --name web --replicas 3 -p 8080:80 nginx
+  skep deploy                     or all services of a compose.yaml
   skep doctor                     if something is wrong
 
 Services, stacks, nodes and containers are managed with docker, not with this command.
@@ -106,8 +119,8 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 	root.Flags().SetInterspersed(false)
 	addLogFlags(root, getenv)
 	root.PersistentFlags().Bool(experimentalFlag, false, "report experimental mode in docker info and docker version (manage and daemon only)")
-	addGroup(root, "swarm", "Run a swarm", newSocketCommand(), newDaemonCommand(), newTakeoverCommand(),
-		newUICommand(), newImageCommand(), newVolumeCommand())
+	addGroup(root, "swarm", "Run a swarm", newSocketCommand(), newDaemonCommand(), newDeployCommand(),
+		newTakeoverCommand(), newUICommand(), newImageCommand(), newVolumeCommand())
 	addGroup(root, "repair", "Examine, back up and repair a swarm",
 		newSwarmDoctorCommand(), newNetCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand(),
 		newReconnectCommand())

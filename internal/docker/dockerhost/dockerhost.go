@@ -29,6 +29,8 @@ type Options struct {
 type Endpoint struct {
 	Host    string // such as unix:///run/skep.sock
 	Context string // docker context that names the host; "" if there is none
+	// ConfigDir has docker's config.json.
+	ConfigDir string
 
 	tls        *tls.Config // nil without TLS
 	headers    map[string]string
@@ -72,7 +74,16 @@ func Find(o Options) (*Endpoint, error) {
 		return nil, err
 	}
 	e.headers, e.apiVersion = config.HTTPHeaders, o.Getenv("DOCKER_API_VERSION")
+	e.ConfigDir = dir
 	return e, nil
+}
+
+// Flags returns the flags with which the docker command connects to the endpoint.
+func (e *Endpoint) Flags() []string {
+	if e.Context != "" && e.Context != defaultContext {
+		return []string{"--context", e.Context}
+	}
+	return []string{"--host", e.Host}
 }
 
 // configDir returns the directory with docker's configuration.

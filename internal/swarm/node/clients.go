@@ -66,3 +66,11 @@ func (n *Node) managerConn() (*grpc.ClientConn, error) {
 	}
 	return nil, ErrWorker
 }
+
+// Secret returns a secret with its data from the store of this node's manager, or nil.
+func (n *Node) Secret(id string) *swarmv1.Secret {
+	if s := n.Store(); s != nil {
+		return s.View().Secrets.Get(id)
+	}
+	return nil
+}

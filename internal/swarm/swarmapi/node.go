@@ -37,4 +37,6 @@ type Node interface {
 	Logs(context.Context) (swarmv1.LogsClient, error)
 	CA(context.Context) (swarmv1.CAClient, error)
 	Volumes(context.Context) (skepv1.VolumesClient, error)
+	// Secret returns a secret with its data from this node's own store, or nil.
+	Secret(id string) *swarmv1.Secret
 }

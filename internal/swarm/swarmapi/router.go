@@ -42,7 +42,7 @@ func Owns(path string) bool {
 	case "swarm", "nodes", "secrets", "configs", "services", "tasks":
 		return true
 	}
-	return path == WatchPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")
+	return path == WatchPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")
 }
 
 // Routes implements dockerapi.Router.
@@ -69,6 +69,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: "/secrets/create", Handler: secrets(s.withManager(createSecret))},
 		{Method: get, Path: "/secrets/{id}", Handler: secrets(s.withManager(inspect(findSecret, convert.Secret)))},
 		{Method: post, Path: "/secrets/{id}/update", Handler: secrets(s.withManager(updateSecret))},
+		{Method: post, Path: "/secrets/{id}/compare", Handler: s.withManager(s.compareSecret)},
 		{Method: remove, Path: "/secrets/{id}", Handler: secrets(s.withManager(removeSecret))},
 
 		{Method: get, Path: "/configs", Handler: configs(s.withManager(listConfigs))},
@@ -88,6 +89,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: get, Path: "/tasks/{id}/logs", Handler: s.logs(taskOutput)},
 
 		{Method: get, Path: WatchPath, Handler: s.watch},
+		{Method: get, Path: serviceimage.CheckPath, Handler: s.withManager(checkImage)},
 
 		{Method: get, Path: volumestatus.Path, Handler: s.withVolumes(listVolumes)},
 		{Method: get, Path: volumestatus.Path + "/{name}", Handler: s.withVolumes(inspectVolume)},

@@ -14,9 +14,9 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
-// canonicalService returns a copy of a spec that is equal for all specs with the same effect:
+// Canonical returns a copy of a spec that is equal for all specs with the same effect:
 // defaults are filled in, and lists are sorted unless their order matters.
-func canonicalService(spec *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
+func Canonical(spec *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
 	job := spec.GetReplicatedJob() != nil || spec.GetGlobalJob() != nil
 	spec = WithDefaults(spec)
 	for _, c := range []*swarmv1.UpdateConfig{spec.GetUpdate(), spec.GetRollback()} {
@@ -107,13 +107,13 @@ func canonicalContainer(c *swarmv1.ContainerSpec) {
 	}
 	slices.SortFunc(c.Mounts, func(a, b *swarmv1.Mount) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) })
 	for _, r := range c.Secrets {
-		canonicalFile(r.GetFile())
+		canonicalFile(r.GetFile(), "/run/secrets")
 	}
 	slices.SortFunc(c.Secrets, func(a, b *swarmv1.SecretReference) int {
 		return cmp.Or(cmp.Compare(a.GetFile().GetName(), b.GetFile().GetName()), cmp.Compare(a.GetSecretId(), b.GetSecretId()))
 	})
 	for _, r := range c.Configs {
-		canonicalFile(r.GetFile())
+		canonicalFile(r.GetFile(), "/")
 	}
 	slices.SortFunc(c.Configs, func(a, b *swarmv1.ConfigReference) int {
 		return cmp.Or(cmp.Compare(a.GetFile().GetName(), b.GetFile().GetName()), cmp.Compare(a.GetConfigId(), b.GetConfigId()))
@@ -139,9 +139,14 @@ func canonicalMount(m *swarmv1.Mount) {
 	}
 }
 
-func canonicalFile(f *swarmv1.FileTarget) {
-	if f != nil {
-		f.Uid, f.Gid = cmp.Or(f.Uid, "0"), cmp.Or(f.Gid, "0")
+// canonicalFile takes the directory to which the file's name is relative.
+func canonicalFile(f *swarmv1.FileTarget, dir string) {
+	if f == nil {
+		return
+	}
+	f.Uid, f.Gid = cmp.Or(f.Uid, "0"), cmp.Or(f.Gid, "0")
+	if !path.IsAbs(f.Name) {
+		f.Name = path.Join(dir, f.Name)
 	}
 }
 

@@ -88,7 +88,7 @@ func SameSpec(a, b *swarmv1.ServiceSpec) bool {
 	if !hasResolvedImage(a.GetTask(), b.GetTask()) || !hasResolvedImage(b.GetTask(), a.GetTask()) {
 		return false
 	}
-	a, b = canonicalService(a), canonicalService(b)
+	a, b = Canonical(a), Canonical(b)
 	for _, spec := range []*swarmv1.ServiceSpec{a, b} {
 		if c := spec.GetTask().GetContainer(); c != nil {
 			c.PullOptions = nil

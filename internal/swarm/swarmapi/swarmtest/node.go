@@ -146,6 +146,9 @@ func (b notifyingStream) RecvMsg(m any) error {
 	return err
 }
 
+// Secret implements swarmapi.Node.
+func (n *Node) Secret(id string) *swarmv1.Secret { return n.Store.View().Secrets.Get(id) }
+
 // Set replaces the node's state, and the error that its methods return.
 func (n *Node) Set(local node.Local, refusal error) {
 	n.mu.Lock()

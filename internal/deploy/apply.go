@@ -1,0 +1,179 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+// removalTime is how long a network may stay in use after its last service was removed.
+const removalTime = time.Minute
+
+// Apply carries the plan out, and returns when all services of the stack run. After an error, another deploy
+// continues from what the swarm has then.
+func (d *Deployment) Apply(ctx context.Context) error {
+	for _, b := range d.stack.Builds {
+		if !slices.Contains(d.Plan.Builds, b.Image) {
+			continue
+		}
+		d.printf("Building %s", b.Image)
+		if err := d.cfg.Build(ctx, b); err != nil {
+			return fmt.Errorf("%w; the stack was not changed", err)
+		}
+	}
+	forward := d.newRollout()
+	err := d.withTimeout(ctx, func(ctx context.Context) error {
+		if err := d.createObjects(ctx); err != nil {
+			return err
+		}
+		return forward.run(ctx)
+	})
+	switch {
+	case err == nil && d.Plan.Changes:
+		return d.withTimeout(ctx, d.removeObjects)
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return errors.New("interrupted: the swarm goes on with what it has got, and the next deploy does the rest")
+	}
+	forward.report(ctx)
+	if !d.cfg.Rollback || !forward.hasChangedAny() {
+		return err
+	}
+	d.printf("Rolling back")
+	back := forward.reversed()
+	if failure := d.withTimeout(ctx, back.run); failure != nil {
+		back.report(ctx)
+		return fmt.Errorf("%w; the rollback has failed too: %w", err, failure)
+	}
+	return fmt.Errorf("%w; the stack was rolled back", err)
+}
+
+func (d *Deployment) withTimeout(ctx context.Context, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, d.cfg.Timeout, fmt.Errorf("timed out after %s", d.cfg.Timeout))
+	defer cancel()
+	return do(ctx)
+}
+
+// createObjects creates the networks, secrets and configs, and puts their IDs into the planned specs.
+func (d *Deployment) createObjects(ctx context.Context) error {
+	for _, n := range d.Plan.Networks {
+		if n.Action != plan.Create {
+			continue
+		}
+		r := n.Request
+		_, err := d.api.NetworkCreate(ctx, r.Name, client.NetworkCreateOptions{
+			Driver: r.Driver, Scope: r.Scope, EnableIPv6: r.EnableIPv6, IPAM: r.IPAM, Internal: r.Internal,
+			Attachable: r.Attachable, Options: r.Options, Labels: r.Labels,
+		})
+		if err != nil {
+			return fmt.Errorf("create network %s: %w", n.Name, err)
+		}
+	}
+	for _, c := range d.Plan.Contents {
+		if c.Action != plan.Create {
+			continue
+		}
+		id, err := d.createContent(ctx, c)
+		if err != nil {
+			return fmt.Errorf("create %s %s: %w", c.Kind, c.Name, err)
+		}
+		d.Plan.SetID(c, id)
+	}
+	return nil
+}
+
+func (d *Deployment) createContent(ctx context.Context, c plan.Content) (id string, err error) {
+	if c.Kind == stack.Config {
+		made, err := d.api.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: c.ConfigSpec()})
+		return made.ID, err
+	}
+	spec := c.SecretSpec()
+	if !d.state.Skep {
+		spec.Labels = maps.Clone(spec.Labels)
+		spec.Labels[digestLabel] = newDigest(spec.Data)
+	}
+	made, err := d.api.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
+	return made.ID, err
+}
+
+// removeObjects removes what the plan prunes. It comes last, because a rollback could not undo it.
+func (d *Deployment) removeObjects(ctx context.Context) error {
+	for _, s := range d.Plan.Services {
+		if s.Action != plan.Remove {
+			continue
+		}
+		if _, err := d.api.ServiceRemove(ctx, s.Old.ID, client.ServiceRemoveOptions{}); err != nil {
+			return fmt.Errorf("remove service %s: %w", s.Name, err)
+		}
+		d.printf("%s: removed", s.Name)
+	}
+	for _, c := range d.Plan.Contents {
+		if c.Action != plan.Remove {
+			continue
+		}
+		if err := d.removeContent(ctx, c.Kind, c.ID); err != nil {
+			return fmt.Errorf("remove %s %s: %w", c.Kind, c.Name, err)
+		}
+	}
+	for _, n := range d.Plan.Networks {
+		if n.Action != plan.Remove {
+			continue
+		}
+		if err := d.removeNetwork(ctx, n.ID); err != nil {
+			return fmt.Errorf("remove network %s: %w", n.Name, err)
+		}
+	}
+	return d.removeOldVersions(ctx)
+}
+
+// removeNetwork retries while the tasks of a removed service stop.
+func (d *Deployment) removeNetwork(ctx context.Context, id string) error {
+	for end := time.Now().Add(removalTime); ; {
+		_, err := d.api.NetworkRemove(ctx, id, client.NetworkRemoveOptions{})
+		if err == nil || errdefs.IsNotFound(err) {
+			return nil
+		}
+		if time.Now().After(end) || backoff.Sleep(ctx, pollInterval) != nil {
+			return err
+		}
+	}
+}
+
+// removeOldVersions removes the versions of the stack's secrets and configs that no service can be rolled back to.
+func (d *Deployment) removeOldVersions(ctx context.Context) error {
+	services, err := d.api.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return err
+	}
+	used := plan.UsedBy(services.Items)
+	for _, c := range d.state.Contents {
+		isVersion := slices.ContainsFunc(d.stack.Contents, func(of stack.Content) bool { return !of.External && c.IsVersionOf(of) })
+		if !isVersion || used[c.ID] || c.Labels[stack.Label] != d.stack.Name {
+			continue
+		}
+		if err := d.removeContent(ctx, c.Kind, c.ID); err != nil {
+			d.printf("Warning: the old %s %s stays: %v", c.Kind, c.Name, err)
+		}
+	}
+	return nil
+}
+
+func (d *Deployment) removeContent(ctx context.Context, kind stack.Kind, id string) (err error) {
+	if kind == stack.Config {
+		_, err = d.api.ConfigRemove(ctx, id, client.ConfigRemoveOptions{})
+	} else {
+		_, err = d.api.SecretRemove(ctx, id, client.SecretRemoveOptions{})
+	}
+	return err
+}

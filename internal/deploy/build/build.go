@@ -1,0 +1,128 @@
+// Package build names images by their source, and builds them with the docker command.
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// Build is the build of one image.
+type Build struct {
+	// Image is the repository, with a tag that depends only on the source.
+	Image  string
+	Config types.BuildConfig
+	// Secrets are the values of --secret.
+	Secrets []string
+}
+
+// New returns the build of a config. It reads the whole source.
+func New(repository string, config types.BuildConfig) (*Build, error) {
+	b := &Build{Config: config}
+	if len(config.Platforms) > 1 {
+		return nil, errors.New("it has several platforms; push such an image to a registry")
+	}
+	if !filepath.IsAbs(config.Context) {
+		return nil, fmt.Errorf("the context %s is no directory, so its changes cannot be seen; clone it", config.Context)
+	}
+	digest, err := b.digest()
+	if err != nil {
+		return nil, err
+	}
+	b.Image = repository + ":skep-" + digest[:16]
+	return b, nil
+}
+
+// dockerfile returns the path of the Dockerfile, or "-" if the config contains it.
+func (b *Build) dockerfile() string {
+	switch c := b.Config; {
+	case c.DockerfileInline != "":
+		return "-"
+	case filepath.IsAbs(c.Dockerfile):
+		return c.Dockerfile
+	default:
+		return filepath.Join(c.Context, c.Dockerfile)
+	}
+}
+
+// contentFlags returns the flags of docker build that decide the image's content, and have no local paths.
+func (b *Build) contentFlags() (flags []string) {
+	c := b.Config
+	for _, name := range slices.Sorted(maps.Keys(c.Args)) {
+		if value := c.Args[name]; value != nil {
+			flags = append(flags, "--build-arg="+name+"="+*value)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Labels)) {
+		flags = append(flags, "--label="+name+"="+c.Labels[name])
+	}
+	flags = appendFlags(flags, "target", c.Target)
+	flags = appendFlags(flags, "platform", c.Platforms...)
+	return appendFlags(flags, "tag", c.Tags...)
+}
+
+// Args returns the arguments of docker that build the image.
+func (b *Build) Args() []string {
+	c := b.Config
+	args := append([]string{"build", "--tag=" + b.Image, "--file=" + b.dockerfile()}, b.contentFlags()...)
+	args = appendFlags(args, "network", c.Network)
+	args = appendFlags(args, "isolation", c.Isolation)
+	args = appendFlags(args, "add-host", c.ExtraHosts.AsList(":")...)
+	args = appendFlags(args, "cache-from", c.CacheFrom...)
+	args = appendFlags(args, "cache-to", c.CacheTo...)
+	args = appendFlags(args, "no-cache-filter", c.NoCacheFilter...)
+	args = appendFlags(args, "build-context", c.AdditionalContexts.Values()...)
+	args = appendFlags(args, "secret", b.Secrets...)
+	for _, key := range c.SSH {
+		args = appendFlags(args, "ssh", strings.TrimSuffix(key.ID+"="+key.Path, "="))
+	}
+	for name, limit := range c.Ulimits {
+		args = append(args, fmt.Sprintf("--ulimit=%s=%d:%d", name, limit.Single+limit.Soft, limit.Single+limit.Hard))
+	}
+	if c.ShmSize > 0 {
+		args = appendFlags(args, "shm-size", strconv.FormatInt(int64(c.ShmSize), 10))
+	}
+	if c.NoCache {
+		args = append(args, "--no-cache")
+	}
+	if c.Pull {
+		args = append(args, "--pull")
+	}
+	return append(args, c.Context)
+}
+
+func appendFlags(flags []string, name string, values ...string) []string {
+	for _, value := range values {
+		if value != "" {
+			flags = append(flags, "--"+name+"="+value)
+		}
+	}
+	return flags
+}
+
+// Run builds the image. connect has the flags of docker that select the API, and env the project's variables.
+func (b *Build) Run(ctx context.Context, connect []string, env map[string]string, output io.Writer) error {
+	cmd := exec.CommandContext(ctx, "docker", slices.Concat(connect, b.Args())...)
+	cmd.Env = os.Environ()
+	// Other variables of the project must not reach docker: DOCKER_HOST in .env would send the build elsewhere.
+	for _, secret := range b.Secrets {
+		if _, name, ok := strings.Cut(secret, ",env="); ok {
+			cmd.Env = append(cmd.Env, name+"="+env[name])
+		}
+	}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(b.Config.DockerfileInline), output, output
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("build %s: %w", b.Image, err)
+	}
+	return nil
+}

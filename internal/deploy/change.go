@@ -1,0 +1,112 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// maxAttempts limits how often an update is sent to a service whose version keeps changing.
+const maxAttempts = 5
+
+func (d *Deployment) create(ctx context.Context, s *step) (progress.Change, error) {
+	login, err := d.login(ctx, s.Spec.TaskTemplate.ContainerSpec.Image)
+	if err != nil {
+		return 0, err
+	}
+	made, err := d.api.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: s.Spec, EncodedRegistryAuth: login})
+	// After a conflict, the service is another client's.
+	s.sent = !errdefs.IsConflict(err)
+	d.warn(s, made.Warnings)
+	return progress.Deployed, err
+}
+
+func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, error) {
+	login, err := d.login(ctx, s.Spec.TaskTemplate.ContainerSpec.Image)
+	if err != nil {
+		return 0, err
+	}
+	return progress.Deployed, d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
+		if !isAsPlanned(s, now) {
+			return nil, errors.New("another client has changed it since the plan was made; deploy again")
+		}
+		s.sent = true
+		return &client.ServiceUpdateOptions{Spec: s.Spec, EncodedRegistryAuth: login}, nil
+	})
+}
+
+// isAsPlanned reports whether a service has the spec that the plan has started from, apart from autoscaling.
+func isAsPlanned(s *step, now swarm.Service) bool {
+	if now.Spec.Labels[skeplabel.Autoscale] != "" {
+		now.Spec.Mode = s.Old.Spec.Mode
+	}
+	return reflect.DeepEqual(now.Spec, s.Old.Spec)
+}
+
+// undo returns a service to the spec that it had before the deploy. A step with nothing to wait for is done at once.
+func (d *Deployment) undo(ctx context.Context, s *step) (progress.Change, error) {
+	switch {
+	case s.Action == plan.Create:
+		_, err := d.api.ServiceRemove(ctx, s.Name, client.ServiceRemoveOptions{})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return 0, err
+		}
+		d.printf("%s: removed", s.Name)
+		s.status.State = progress.Done
+		return progress.RolledBack, nil
+	case s.Job && s.Old.Spec.Labels[skeplabel.Schedule] == "":
+		d.printf("%s: stays, since a rollback would run its previous version again", s.Name)
+		s.status.State = progress.Done
+		return progress.RolledBack, nil
+	}
+	return progress.RolledBack, d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
+		state := cmp.Or(now.UpdateStatus, &swarm.UpdateStatus{}).State
+		isRolledBack := state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted
+		wasRefused := s.Action == plan.Update && isAsPlanned(s, now)
+		if isRolledBack || wasRefused || state == swarm.UpdateStateRollbackPaused {
+			return nil, nil
+		}
+		return &client.ServiceUpdateOptions{Spec: now.Spec, Rollback: "previous"}, nil
+	})
+}
+
+// updateLatest sends the update that decide returns for the latest version of a service; nil for none. The swarm
+// changes that version too, such as when an update ends, so updateLatest tries again after a conflict.
+func (d *Deployment) updateLatest(
+	ctx context.Context, s *step, decide func(swarm.Service) (*client.ServiceUpdateOptions, error),
+) error {
+	var refusal error
+	var tried swarm.Version
+	for range maxAttempts {
+		now, err := d.api.ServiceInspect(ctx, s.Old.ID, client.ServiceInspectOptions{})
+		if err != nil || refusal != nil && now.Service.Version == tried {
+			return cmp.Or(refusal, err)
+		}
+		options, err := decide(now.Service)
+		if options == nil {
+			return cmp.Or(refusal, err)
+		}
+		tried, options.Version = now.Service.Version, now.Service.Version
+		answer, err := d.api.ServiceUpdate(ctx, s.Old.ID, *options)
+		if refusal = err; err == nil {
+			d.warn(s, answer.Warnings)
+			return nil
+		}
+	}
+	return refusal
+}
+
+func (d *Deployment) warn(s *step, warnings []string) {
+	for _, warning := range warnings {
+		d.printf("%s: warning: %s", s.Name, warning)
+	}
+}

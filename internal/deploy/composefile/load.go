@@ -1,0 +1,221 @@
+// Package composefile reads Compose files as Compose does, and refuses the keys that skep cannot give an effect.
+package composefile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// Options say what to read. What they leave out is found as Compose finds it.
+type Options struct {
+	Name      string   // of the stack
+	Files     []string // "-" is Stdin
+	EnvFiles  []string
+	Profiles  []string
+	Directory string   // to which paths are relative
+	Environ   []string // KEY=VALUE
+	Stdin     io.Reader
+}
+
+// Project is a loaded project.
+type Project struct {
+	*types.Project
+	// model has the merged files, with paths as they were written.
+	model     map[string]any
+	documents []document
+}
+
+// Load reads a project. Its error names all refused keys.
+func Load(ctx context.Context, o Options) (*Project, error) {
+	found, err := discover(o)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := found.GetWorkingDir()
+	if err != nil {
+		return nil, err
+	}
+	p := &Project{}
+	details := types.ConfigDetails{WorkingDir: dir, Environment: found.Environment}
+	for _, path := range found.ConfigPaths {
+		content, err := p.scan(path, dir, o.Stdin)
+		if err != nil {
+			return nil, err
+		}
+		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Content: content})
+	}
+	profiles := o.Profiles
+	if len(profiles) == 0 {
+		profiles = strings.Split(strings.ReplaceAll(found.Environment[consts.ComposeProfiles], " ", ""), ",")
+	}
+	common := func(l *loader.Options) {
+		name := cmp.Or(o.Name, found.Environment[consts.ComposeProjectName])
+		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(dir))), name != "")
+		l.Profiles = profiles
+	}
+	unresolved := func(l *loader.Options) { l.ResolvePaths = false }
+	if p.model, err = loader.LoadModelWithContext(ctx, details, common, unresolved); err != nil {
+		return nil, err
+	}
+	if err := p.checkEnvFiles(dir); err != nil {
+		return nil, err
+	}
+	if p.Project, err = loader.LoadWithContext(ctx, details, common); err != nil {
+		return nil, err
+	}
+	p.ComposeFiles = found.ConfigPaths
+	return p, p.checkKeys()
+}
+
+// discover finds the files and the variables of a project.
+func discover(o Options) (*cli.ProjectOptions, error) {
+	// As in Compose, .env of the current directory may name the files, and that of the project is read afterwards.
+	found, err := cli.NewProjectOptions(o.Files,
+		cli.WithWorkingDirectory(o.Directory), cli.WithEnv(o.Environ),
+		cli.WithEnvFiles(o.EnvFiles...), readEnvFiles,
+		cli.WithConfigFileEnv, cli.WithDefaultConfigPath,
+		cli.WithEnvFiles(o.EnvFiles...), readEnvFiles)
+	if err != nil {
+		return nil, err
+	}
+	if len(found.ConfigPaths) == 0 {
+		return nil, errors.New("there is no compose.yaml in this directory or above it: name a file with -f")
+	}
+	return found, nil
+}
+
+func readEnvFiles(o *cli.ProjectOptions) error {
+	for _, path := range o.EnvFiles {
+		if err := checkEnvFile(path); err != nil {
+			return err
+		}
+	}
+	return cli.WithDotEnv(o)
+}
+
+// checkEnvFiles checks the env_file and label_file of all services and jobs.
+func (p *Project) checkEnvFiles(dir string) error {
+	for _, section := range []string{"services", "jobs"} {
+		for _, workload := range asMap(p.model[section]) {
+			for _, entry := range append(asList(asMap(workload)["env_file"]), asList(asMap(workload)["label_file"])...) {
+				if err := checkEnvFile(absolute(dir, pathOf(entry, "path"))); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// checkEnvFile refuses a file that is too large or in UTF-16. The loader reports a missing one.
+func checkEnvFile(path string) error {
+	content, err := readFile(path)
+	switch {
+	case errors.Is(err, errTooLarge):
+		return err
+	case err == nil && isUTF16(content):
+		return fmt.Errorf("%s is saved as UTF-16: save it as UTF-8", path)
+	}
+	return nil
+}
+
+// Has reports whether the files set the key at a path, such as services, web, dns.
+func (p *Project) Has(path ...string) bool { return depth(p.model, path) == len(path) }
+
+// IsRelativeBind reports whether the files give the mount at target a relative source. section is "services" or
+// "jobs".
+func (p *Project) IsRelativeBind(section, name, target string) bool {
+	for _, entry := range asList(asMap(asMap(p.model[section])[name])["volumes"]) {
+		if volume := asMap(entry); volume["target"] == target {
+			source := pathOf(volume, "source")
+			return !filepath.IsAbs(source) && !strings.HasPrefix(source, "/") && !strings.HasPrefix(source, "~")
+		}
+	}
+	return false
+}
+
+// Refusal returns an error about the key at a path, such as services, web, dns. It names the file with that key.
+func (p *Project) Refusal(reason string, path ...string) error {
+	where := strings.TrimSuffix(path[0], "s") + " " + path[1]
+	if len(path) > 2 {
+		where += ": " + strings.Join(path[2:], ".")
+	}
+	return fmt.Errorf("%s: %s: %s", relative(p.fileWith(path)), where, reason)
+}
+
+// fileWith returns the last file that has the longest part of a path.
+func (p *Project) fileWith(path []string) string {
+	file, longest := p.documents[0].path, 0
+	for _, d := range p.documents {
+		if n := depth(d.tree, path); n >= longest {
+			file, longest = d.path, n
+		}
+	}
+	return file
+}
+
+// depth returns how many keys of a path a tree has. It looks into all entries of lists.
+func depth(tree any, path []string) (n int) {
+	if entries, isList := tree.([]any); isList {
+		for _, entry := range entries {
+			n = max(n, depth(entry, path))
+		}
+		return n
+	}
+	if len(path) == 0 {
+		return 0
+	}
+	if below, ok := asMap(tree)[path[0]]; ok {
+		return 1 + depth(below, path[1:])
+	}
+	return 0
+}
+
+// relative shortens a path below the current directory.
+func relative(path string) string {
+	dir, _ := os.Getwd() // without it, the path stays as it is
+	if short, err := filepath.Rel(dir, path); err == nil && filepath.IsLocal(short) {
+		return short
+	}
+	return path
+}
+
+func absolute(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+func asMap(value any) map[string]any {
+	m, _ := value.(map[string]any)
+	return m
+}
+
+// asList returns a list's entries, or any other value as the only entry.
+func asList(value any) []any {
+	if list, ok := value.([]any); ok || value == nil {
+		return list
+	}
+	return []any{value}
+}
+
+// pathOf returns the path of an entry in its short form, or in the long form with a key.
+func pathOf(entry any, key string) string {
+	if long := asMap(entry); long != nil {
+		entry = long[key]
+	}
+	path, _ := entry.(string)
+	return path
+}

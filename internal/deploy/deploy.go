@@ -1,0 +1,129 @@
+// Package deploy is skep deploy: it brings a stack of a swarm to the state of a Compose project. It is a client of
+// the Docker API.
+//
+// composefile reads the files, stack translates them, and plan compares the result with the swarm. This package
+// reads that swarm's state and carries the plan out, while progress judges the services.
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/moby/moby/client"
+	"golang.org/x/mod/semver"
+
+	"github.com/skep/skep/internal/deploy/build"
+	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerhost"
+)
+
+const (
+	// requestTimeout limits a request that may have to ask a registry.
+	requestTimeout = 3 * time.Minute
+	// maxRequests is the number of requests that are sent at a time.
+	maxRequests = 8
+	maxResponse = 64 << 20 // bytes
+)
+
+// Config says where and how to deploy.
+type Config struct {
+	API *client.Client
+	// Login returns the value of X-Registry-Auth for an image, or "". It may be nil.
+	Login func(ctx context.Context, image string) (string, error)
+	// Build builds an image with the engine behind API.
+	Build func(context.Context, *build.Build) error
+	// Prune removes the stack's objects that its files no longer have.
+	Prune bool
+	// Rollback undoes the changes of services after a failure.
+	Rollback bool
+	// Timeout limits the changes and the wait for the services, and again a rollback.
+	Timeout time.Duration
+	// Progress gets lines for people.
+	Progress io.Writer
+}
+
+// Deployment is a plan that can be carried out.
+type Deployment struct {
+	Plan  *plan.Plan
+	cfg   Config
+	api   *client.Client
+	raw   *http.Client
+	stack *stack.Stack
+	state *plan.State
+}
+
+// Prepare plans the deployment of a project, and changes nothing. Its error names all that would be refused.
+func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*Deployment, error) {
+	d := &Deployment{cfg: cfg, api: cfg.API, raw: dockerhost.RawClient(cfg.API)}
+	target, err := d.readTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if d.stack, err = stack.New(project, target); err != nil {
+		return nil, err
+	}
+	if d.state, err = d.readState(ctx, target); err != nil {
+		return nil, err
+	}
+	if d.Plan, err = plan.New(d.stack, d.state, cfg.Prune); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (d *Deployment) readTarget(ctx context.Context) (target stack.Target, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	server, err := d.api.ServerVersion(ctx, client.ServerVersionOptions{})
+	if err != nil {
+		return target, err
+	}
+	for _, c := range server.Components {
+		target.Skep = target.Skep || c.Name == "skep" && semver.Compare("v"+c.Version, "v0.2.0") >= 0
+	}
+	if target.API, err = apiversion.Parse(d.api.ClientVersion()); err != nil {
+		return target, err
+	}
+	nodes, err := d.api.NodeList(ctx, client.NodeListOptions{})
+	target.Nodes = len(nodes.Items)
+	return target, err
+}
+
+func (d *Deployment) login(ctx context.Context, image string) (string, error) {
+	if d.cfg.Login == nil {
+		return "", nil
+	}
+	return d.cfg.Login(ctx, image)
+}
+
+// ask sends a request that skep adds to Docker's API, and decodes the response.
+func (d *Deployment) ask(request *http.Request, into any) error {
+	request.Header.Set("Content-Type", "application/json")
+	response, err := d.raw.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	decoder := json.NewDecoder(io.LimitReader(response.Body, maxResponse))
+	if response.StatusCode == http.StatusOK {
+		return decoder.Decode(into)
+	}
+	var refusal struct{ Message string }
+	_ = decoder.Decode(&refusal) // without it, the status remains
+	return fmt.Errorf("%s: %s: %s", request.URL.Path, response.Status, refusal.Message)
+}
+
+func (d *Deployment) printf(format string, args ...any) {
+	fmt.Fprintln(d.cfg.Progress, plan.Printable(fmt.Sprintf(format, args...)))
+}
+
+func (d *Deployment) inStack() client.Filters {
+	return client.Filters{}.Add("label", stack.Label+"="+d.stack.Name)
+}

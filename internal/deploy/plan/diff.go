@@ -1,0 +1,127 @@
+package plan
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+)
+
+// Field is a changed field of a service's spec. From is empty if the field is new, and To if it is removed.
+type Field struct {
+	Path     string
+	From, To string `json:",omitempty"`
+}
+
+// hidden replaces the values of environment variables and log options, which are often passwords.
+const hidden = "(hidden)"
+
+// canonical returns the form of a spec in which the managers compare it.
+func canonical(spec *swarmv1.ServiceSpec) swarm.ServiceSpec {
+	return convert.Service(&swarmv1.Service{Spec: tasks.Canonical(spec)}).Spec
+}
+
+// diff returns the fields in which two canonical specs differ.
+func diff(from, to swarm.ServiceSpec) (fields []Field) {
+	before, after := flatten(from), flatten(to)
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	for _, path := range slices.Sorted(maps.Keys(all)) {
+		f := Field{Path: path, From: before[path], To: after[path]}
+		if f.From == f.To || isRedundant(path) {
+			continue
+		}
+		if isConfidential(path) {
+			f.From, f.To = hide(f.From), hide(f.To)
+		}
+		fields = append(fields, f)
+	}
+	return fields
+}
+
+func isRedundant(path string) bool {
+	isID := strings.HasSuffix(path, ".SecretID") || strings.HasSuffix(path, ".ConfigID")
+	return isID || path == "ForceUpdate" || path == "Labels."+stack.ImageLabel
+}
+
+func isConfidential(path string) bool {
+	return strings.HasPrefix(path, "Env.") || strings.HasPrefix(path, "LogDriver.Options.") ||
+		strings.Contains(path, ".DriverConfig.Options.")
+}
+
+func hide(value string) string {
+	if value == "" {
+		return ""
+	}
+	return hidden
+}
+
+// flatten returns the values of a spec by their paths, which are those of docker service inspect in a short form.
+func flatten(spec swarm.ServiceSpec) map[string]string {
+	var tree map[string]any
+	remarshal(spec, &tree)
+	short := strings.NewReplacer("TaskTemplate.ContainerSpec.Labels", "ContainerLabels",
+		"TaskTemplate.ContainerSpec.", "", "TaskTemplate.", "", "EndpointSpec.", "", "Mode.Replicated.", "")
+	values := map[string]string{}
+	var add func(path string, value any)
+	add = func(path string, value any) {
+		children, hasChildren := childrenOf(path, value)
+		for key, child := range children {
+			add(strings.TrimPrefix(path+"."+key, "."), child)
+		}
+		if !hasChildren && value != nil {
+			values[short.Replace(path)] = format(path, value)
+		}
+	}
+	add("", tree)
+	return values
+}
+
+// childrenOf returns the fields of an object, or the entries of a list that have names.
+func childrenOf(path string, value any) (_ map[string]any, ok bool) {
+	entries, isList := value.([]any)
+	if !isList {
+		object, isObject := value.(map[string]any)
+		return object, isObject
+	}
+	named := map[string]any{}
+	for _, entry := range entries {
+		object, _ := entry.(map[string]any)
+		file, _ := object["File"].(map[string]any)
+		name, _ := cmp.Or(object["Target"], file["Name"]).(string)
+		if variable, isText := entry.(string); isText && strings.HasSuffix(path, ".Env") {
+			name, entry, _ = strings.Cut(variable, "=")
+		}
+		if name == "" {
+			return nil, false
+		}
+		named[name] = entry
+	}
+	return named, true
+}
+
+func format(path string, value any) string {
+	durations := []string{
+		"Delay", "Monitor", "Window", "Interval", "Timeout", "StartPeriod", "StartInterval", "StopGracePeriod",
+	}
+	if text, ok := value.(string); ok {
+		return cmp.Or(text, `""`)
+	}
+	if n, ok := value.(float64); ok && slices.Contains(durations, path[strings.LastIndex(path, ".")+1:]) {
+		return time.Duration(n).String()
+	}
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(value) // it was decoded from JSON
+	return strings.TrimSpace(text.String())
+}

@@ -1,0 +1,80 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/skep/skep/internal/deploy/stack"
+)
+
+func (p *planner) planNetworks() {
+	for _, want := range p.want.Networks {
+		has, exists := p.findNetwork(want.Name)
+		switch {
+		case exists && has.Scope != "swarm":
+			p.refuse("network %s exists on one machine only, perhaps from docker compose: remove it there", want.Name)
+		case want.External && !exists:
+			p.refuse("network %s is external, but does not exist: docker network create -d overlay %[1]s", want.Name)
+		case want.External:
+		case !exists:
+			p.Networks = append(p.Networks, Network{Name: want.Name, Action: Create, Request: want.CreateRequest})
+		case !p.isOwn(has.Labels):
+			p.refuse("network %s exists, but not in this stack: set external: true to use it", want.Name)
+		case differingKey(want, has) != "":
+			p.refuse("network %s differs from the files in %s, and cannot be changed: give it another name",
+				want.Name, differingKey(want, has))
+		default:
+			p.Networks = append(p.Networks, Network{Name: want.Name, Action: Keep, ID: has.ID})
+		}
+	}
+}
+
+// findNetwork prefers a network of the swarm to one of a machine.
+func (p *planner) findNetwork(name string) (found network.Summary, exists bool) {
+	for _, n := range p.have.Networks {
+		if n.Name == name && found.Scope != "swarm" {
+			found, exists = n, true
+		}
+	}
+	return found, exists
+}
+
+// differingKey returns a key of the file that a network does not meet, or "". The swarm adds options and subnets
+// of its own.
+func differingKey(want stack.Network, has network.Summary) string {
+	lacksPool := func(pool network.IPAMConfig) bool {
+		return !slices.ContainsFunc(has.IPAM.Config, func(other network.IPAMConfig) bool {
+			sameGateway := !pool.Gateway.IsValid() || pool.Gateway == other.Gateway
+			return pool.Subnet == other.Subnet && pool.IPRange == other.IPRange && sameGateway
+		})
+	}
+	_, wantsEncryption := want.Options["encrypted"]
+	_, isEncrypted := has.Options["encrypted"]
+	switch {
+	case want.Driver != has.Driver:
+		return "driver"
+	case want.Internal != has.Internal:
+		return "internal"
+	case want.Attachable != has.Attachable:
+		return "attachable"
+	case want.EnableIPv6 != nil && *want.EnableIPv6 != has.EnableIPv6:
+		return "enable_ipv6"
+	case !containsAll(has.Options, want.Options), wantsEncryption != isEncrypted:
+		return "driver_opts"
+	case !containsAll(has.Labels, want.Labels):
+		return "labels"
+	case want.IPAM != nil && slices.ContainsFunc(want.IPAM.Config, lacksPool):
+		return "ipam"
+	}
+	return ""
+}
+
+func containsAll(all, some map[string]string) bool {
+	for key, value := range some {
+		if has, ok := all[key]; !ok || has != value {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,192 @@
+// Package plan compares a stack with the state of a swarm, and says what a deploy would change. It uses the
+// managers' own validation and comparison of specs. The package is PURE.
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/serviceimage"
+)
+
+// Action is what a deploy does with an object.
+type Action string
+
+// The actions.
+const (
+	Keep   Action = "keep"
+	Create Action = "create"
+	Update Action = "update"
+	Retry  Action = "retry" // a paused update is resumed, or a failed job runs again
+	Remove Action = "remove"
+)
+
+// Plan is what a deploy does. Its JSON is the output of --json, and has no secret's data. Fields are only added.
+type Plan struct {
+	Stack string
+	// Changes is false if the swarm is as the files say.
+	Changes  bool
+	Builds   []string // images
+	Networks []Network
+	Contents []Content
+	// Services come after those that they depend on.
+	Services []*Service
+	Volumes  []Volume
+	Notes    []string
+}
+
+// Network is the plan for a network.
+type Network struct {
+	Name    string
+	Action  Action
+	ID      string                `json:"-"` // empty before it is created
+	Request network.CreateRequest `json:"-"`
+}
+
+// Volume says where the data of a volume is.
+type Volume struct {
+	Name string
+	// Nodes is empty if no node has the volume yet.
+	Nodes []string
+}
+
+// State is what a swarm has.
+type State struct {
+	stack.Target
+	Services []swarm.Service // of all stacks
+	Tasks    []swarm.Task    // of this stack
+	Networks []network.Summary
+	Contents []Stored
+	// Images has an entry for each image that the stack names or builds.
+	Images map[string]serviceimage.Check
+	// Volumes has the hostnames of the nodes with each volume. It is nil if the swarm cannot say that.
+	Volumes map[string][]string
+}
+
+// planner collects a plan, and the reasons why it cannot be carried out.
+type planner struct {
+	*Plan
+	want     *stack.Stack
+	have     *State
+	prune    bool
+	contents map[string]Content // by kind and the name in the stack
+	problems []error
+}
+
+// New returns the plan for a stack. With prune, it removes what the stack has in the swarm, but no longer in its
+// files. The error names all that the swarm would refuse.
+func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
+	p := &planner{want: want, have: have, prune: prune, contents: map[string]Content{}}
+	p.Plan = &Plan{Stack: want.Name, Notes: slices.Clone(want.Notes)}
+	p.planNetworks()
+	p.planContents()
+	p.planServices()
+	p.checkPorts()
+	p.planBuilds()
+	p.planVolumes()
+	p.planLeftovers()
+	p.Changes = len(p.Builds) > 0 ||
+		slices.ContainsFunc(p.Networks, func(n Network) bool { return n.Action != Keep }) ||
+		slices.ContainsFunc(p.Contents, func(c Content) bool { return c.Action != Keep }) ||
+		slices.ContainsFunc(p.Services, func(s *Service) bool { return s.Action != Keep })
+	return p.Plan, errors.Join(p.problems...)
+}
+
+func (p *planner) refuse(format string, args ...any) {
+	p.problems = append(p.problems, fmt.Errorf(format, args...))
+}
+
+func (p *planner) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(p.Notes, text) {
+		p.Notes = append(p.Notes, text)
+	}
+}
+
+func (p *planner) isOwn(labels map[string]string) bool { return labels[stack.Label] == p.Stack }
+
+func (p *planner) planBuilds() {
+	for _, b := range p.want.Builds {
+		if !p.have.Images[b.Image].Found {
+			p.Builds = append(p.Builds, b.Image)
+		}
+	}
+}
+
+func (p *planner) planVolumes() {
+	for _, v := range p.want.Volumes {
+		if !v.Local {
+			continue
+		}
+		if len(v.Services) > 1 && p.have.Nodes > 1 {
+			p.note("volume %s is a directory of one node: %s share its data only if constraints keep them on that node",
+				v.Name, list(v.Services))
+		}
+		if p.have.Volumes == nil {
+			p.note("volume %s: Docker's swarm mode starts a task on another node with an empty one", v.Name)
+			continue
+		}
+		if v.External && len(p.have.Volumes[v.Name]) == 0 {
+			p.refuse("volume %s is external, but no node has it", v.Name)
+		}
+		p.Volumes = append(p.Volumes, Volume{Name: v.Name, Nodes: p.have.Volumes[v.Name]})
+	}
+}
+
+// planLeftovers handles the stack's objects that its files no longer have. Secrets, configs and networks stay
+// while a service may be rolled back to them.
+func (p *planner) planLeftovers() {
+	var remaining []swarm.Service
+	for _, s := range p.have.Services {
+		switch {
+		case !p.isOwn(s.Spec.Labels), slices.ContainsFunc(p.Services, func(o *Service) bool { return o.Name == s.Spec.Name }):
+			remaining = append(remaining, s)
+		case p.prune:
+			p.Services = append(p.Services, &Service{Name: s.Spec.Name, Action: Remove, Old: &s})
+		default:
+			remaining = append(remaining, s)
+			p.note("service %s is not in the files, and stays: --prune removes it", s.Spec.Name)
+		}
+	}
+	if !p.prune {
+		return
+	}
+	used := UsedBy(remaining)
+	for _, n := range p.have.Networks {
+		isWanted := slices.ContainsFunc(p.want.Networks, func(o stack.Network) bool { return o.Name == n.Name })
+		if p.isOwn(n.Labels) && n.Scope == "swarm" && !isWanted && !used[n.ID] {
+			p.Networks = append(p.Networks, Network{Name: n.Name, Action: Remove, ID: n.ID})
+		}
+	}
+	for _, c := range p.have.Contents {
+		if p.isOwn(c.Labels) && !slices.ContainsFunc(p.want.Contents, c.IsVersionOf) && !used[c.ID] {
+			p.Contents = append(p.Contents, Content{Kind: c.Kind, Name: c.Name, Action: Remove, ID: c.ID})
+		}
+	}
+}
+
+// UsedBy returns the IDs of the networks, secrets and configs in the current and previous specs of services.
+func UsedBy(services []swarm.Service) map[string]bool {
+	used := map[string]bool{}
+	for _, s := range services {
+		for _, spec := range []*swarm.ServiceSpec{&s.Spec, s.PreviousSpec} {
+			if spec == nil || spec.TaskTemplate.ContainerSpec == nil {
+				continue
+			}
+			for _, n := range spec.TaskTemplate.Networks {
+				used[n.Target] = true
+			}
+			for _, r := range spec.TaskTemplate.ContainerSpec.Secrets {
+				used[r.SecretID] = true
+			}
+			for _, r := range spec.TaskTemplate.ContainerSpec.Configs {
+				used[r.ConfigID] = true
+			}
+		}
+	}
+	return used
+}

@@ -1,0 +1,244 @@
+package plan
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/serviceimage"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+)
+
+// Service is the plan for a service or job.
+type Service struct {
+	Name   string
+	Action Action
+	Job    bool `json:",omitempty"`
+	// Restart is set if an update replaces the tasks, or runs the job again.
+	Restart bool
+	Fields  []Field  `json:",omitempty"`
+	After   []string `json:",omitempty"`
+	// Spec has the name of a secret or config that is yet to be created in place of its ID.
+	Spec swarm.ServiceSpec `json:"-"`
+	Old  *swarm.Service    `json:"-"` // nil if it is created
+}
+
+func (p *planner) planServices() {
+	wanted := map[string]*stack.Service{}
+	for _, s := range p.want.Services {
+		wanted[s.Spec.Name] = s
+	}
+	isPlanned := map[string]bool{} // false while its dependencies are planned
+	var visit func(s *stack.Service)
+	visit = func(s *stack.Service) {
+		if planned, visited := isPlanned[s.Spec.Name]; visited {
+			if !planned {
+				p.refuse("service %s waits for itself, by depends_on and %s", s.Spec.Name, skeplabel.After)
+			}
+			return
+		}
+		isPlanned[s.Spec.Name] = false
+		for _, name := range s.After {
+			visit(wanted[name])
+		}
+		isPlanned[s.Spec.Name] = true
+		planned, err := p.planService(s)
+		if err != nil {
+			p.refuse("service %s: %s", s.Spec.Name, message(err))
+		}
+		p.Services = append(p.Services, planned)
+	}
+	for _, s := range p.want.Services {
+		visit(s)
+	}
+}
+
+func (p *planner) planService(want *stack.Service) (*Service, error) {
+	s := &Service{Name: want.Spec.Name, Action: Create, Job: stack.IsJob(want.Spec), After: want.After, Spec: clone(want.Spec)}
+	if i := slices.IndexFunc(p.have.Services, func(o swarm.Service) bool { return o.Spec.Name == s.Name }); i >= 0 {
+		s.Old = &p.have.Services[i]
+	}
+	if s.Old != nil && !p.isOwn(s.Old.Spec.Labels) {
+		return s, fmt.Errorf("a service of this name exists, but not in the stack %s", p.Stack)
+	}
+	p.setReferences(s.Spec.TaskTemplate.ContainerSpec)
+	if err := p.setImage(s, want.Built); err != nil {
+		return s, err
+	}
+	spec, err := p.stored(s.Spec)
+	if err != nil {
+		return s, err
+	}
+	if err := validate.Service(spec); err != nil {
+		return s, err
+	}
+	for _, warning := range skeplabel.ServiceWarnings(spec) {
+		p.note("service %s: %s", s.Name, warning)
+	}
+	if s.Old == nil {
+		return s, validate.ServiceLabels(nil, spec)
+	}
+	return s, p.compare(s, spec)
+}
+
+// setReferences points a container to the planned versions of its secrets and configs.
+func (p *planner) setReferences(c *swarm.ContainerSpec) {
+	for _, r := range c.Secrets {
+		version := p.contents[string(stack.Secret)+" "+r.SecretName]
+		r.SecretName, r.SecretID = version.Name, cmp.Or(version.ID, version.Name)
+	}
+	for _, r := range c.Configs {
+		version := p.contents[string(stack.Config)+" "+r.ConfigName]
+		r.ConfigName, r.ConfigID = version.Name, cmp.Or(version.ID, version.Name)
+	}
+}
+
+// setImage writes the image so that the tasks are replaced if, and only if, its name means another one now.
+func (p *planner) setImage(s *Service, isBuilt bool) error {
+	task := &s.Spec.TaskTemplate
+	name := task.ContainerSpec.Image
+	check := p.have.Images[name]
+	var old swarm.TaskSpec
+	if s.Old != nil {
+		old = s.Old.Spec.TaskTemplate
+		task.ForceUpdate = old.ForceUpdate
+	}
+	oldName := cmp.Or(old.ContainerSpec, &swarm.ContainerSpec{}).Image
+	hasDigest := strings.Contains(name, "@")
+	hadName := oldName == name || !hasDigest && serviceimage.SameTag(oldName, name)
+	isOutdated := hadName && slices.Contains(check.Outdated, s.Old.ID)
+	switch {
+	case hadName && !isOutdated:
+		task.ContainerSpec.Image = oldName
+		// The docker command adds the platforms that the registry has.
+		if len(task.Placement.Platforms) == 0 && old.Placement != nil && oldName != name {
+			task.Placement.Platforms = old.Placement.Platforms
+		}
+		if check.Error != "" && !isBuilt {
+			p.note("service %s keeps the image that %s has meant so far: %s", s.Name, name, check.Error)
+		}
+	case !check.Found && !isBuilt:
+		return fmt.Errorf("image %s: %s", name, check.Error)
+	case check.Digest != "" && !hasDigest && (isOutdated || !p.have.Skep):
+		task.ContainerSpec.Image = name + "@" + check.Digest
+	case isOutdated:
+		task.ForceUpdate++ // the managers then resolve the name again
+		s.Fields = []Field{{Path: "Image", From: name, To: name + " as it was built or loaded last"}}
+	case check.Error != "" && !isBuilt:
+		p.note("service %s gets the swarm's own image %s: %s", s.Name, name, check.Error)
+	}
+	return nil
+}
+
+// compare plans the change of a service that exists.
+func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
+	old, err := p.stored(s.Old.Spec)
+	if err != nil {
+		return err
+	}
+	if reflect.TypeOf(old.GetMode()) != reflect.TypeOf(spec.GetMode()) {
+		return fmt.Errorf("its mode cannot be changed; remove it first: docker service rm %s", s.Name)
+	}
+	spec = skeplabel.KeepReplicas(spec, old)
+	from, to := canonical(old), canonical(spec)
+	s.Action = Update
+	s.Fields = append(s.Fields, diff(from, to)...)
+	s.Restart = tasks.ReplacesTasks(old, spec) || !reflect.DeepEqual(from.TaskTemplate.Networks, to.TaskTemplate.Networks)
+	if s.Job {
+		isScheduled := skeplabel.ScheduleOf(spec) != nil
+		isForced := spec.GetTask().GetForceUpdate() > old.GetTask().GetForceUpdate()
+		s.Restart = isForced || !isScheduled && (!tasks.SameRun(old, spec) || !p.have.Skep)
+	}
+	// Docker's managers replace tasks also if a spec is only written in another way.
+	if reflect.DeepEqual(from.TaskTemplate, to.TaskTemplate) {
+		s.Spec.TaskTemplate = s.Old.Spec.TaskTemplate
+	}
+	if reflect.DeepEqual(from.EndpointSpec, to.EndpointSpec) {
+		s.Spec.EndpointSpec = s.Old.Spec.EndpointSpec
+	}
+	if tasks.SameSpec(old, spec) {
+		s.Action, s.Restart = Keep, false
+	}
+	if p.hasStalled(s.Old) {
+		s.Restart = true
+		if s.Action == Keep {
+			s.Action = Retry
+		}
+	}
+	return validate.ServiceUpdate(old, spec)
+}
+
+// hasStalled reports whether the update of a service is paused, or a job has failed.
+func (p *planner) hasStalled(s *swarm.Service) bool {
+	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t swarm.Task) bool { return t.ServiceID != s.ID })
+	state := cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State
+	return state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused || progress.JobHasFailed(*s, own)
+}
+
+// stored converts a spec as a manager does, but leaves its networks with their names.
+func (p *planner) stored(spec swarm.ServiceSpec) (*swarmv1.ServiceSpec, error) {
+	stored, err := convert.StoredServiceSpec(spec, nil)
+	for _, attachment := range stored.GetTask().GetNetworks() {
+		for _, n := range p.have.Networks {
+			if n.ID == attachment.GetTarget() {
+				attachment.Target = n.Name
+			}
+		}
+	}
+	return stored, err
+}
+
+// checkPorts refuses ports that two services would publish on all nodes. That includes a port that another service
+// of the stack gives up only in this deploy, since services are updated at the same time.
+func (p *planner) checkPorts() {
+	owners := map[string]string{}
+	claim := func(spec swarm.ServiceSpec, isNew bool) {
+		for _, port := range cmp.Or(spec.EndpointSpec, &swarm.EndpointSpec{}).Ports {
+			if port.PublishedPort == 0 || port.PublishMode == swarm.PortConfigPublishModeHost {
+				continue
+			}
+			key := fmt.Sprintf("%d/%s", port.PublishedPort, cmp.Or(port.Protocol, "tcp"))
+			if owner := owners[key]; isNew && owner != "" && owner != spec.Name {
+				p.refuse("service %s: port %s is published by service %s", spec.Name, key, owner)
+			}
+			owners[key] = spec.Name
+		}
+	}
+	for _, s := range p.have.Services {
+		claim(s.Spec, false)
+	}
+	for _, s := range p.Services {
+		claim(s.Spec, true)
+	}
+}
+
+// message returns the text of an error, without the code that the managers' validation adds.
+func message(err error) string { return status.Convert(err).Message() }
+
+func clone(spec swarm.ServiceSpec) (copied swarm.ServiceSpec) {
+	remarshal(spec, &copied)
+	return copied
+}
+
+// remarshal converts a spec through JSON.
+func remarshal(spec swarm.ServiceSpec, into any) {
+	text, err := json.Marshal(spec)
+	if err == nil {
+		err = json.Unmarshal(text, into)
+	}
+	if err != nil {
+		panic(err) // a programming error: specs are sent and received as JSON
+	}
+}

@@ -1,0 +1,113 @@
+package plan
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// String returns the plan for people.
+func (p *Plan) String() string {
+	var text strings.Builder
+	line := func(first, format string, args ...any) {
+		fmt.Fprintf(&text, "  %-7s %s\n", first, Printable(fmt.Sprintf(format, args...)))
+	}
+	for _, image := range p.Builds {
+		line("build", "image %s", image)
+	}
+	for _, n := range p.Networks {
+		if n.Action != Keep {
+			line(string(n.Action), "network %s", n.Name)
+		}
+	}
+	for _, c := range p.Contents {
+		if c.Action != Keep {
+			line(string(c.Action), "%s %s", c.Kind, c.Name)
+		}
+	}
+	for _, s := range p.Services {
+		line(string(s.Action), "%s", s.summary())
+		for _, f := range s.Fields {
+			line("", "  %s", f)
+		}
+	}
+	for _, v := range p.Volumes {
+		if len(v.Nodes) == 0 {
+			line("volume", "%s is new, and starts empty", v.Name)
+		} else {
+			line("volume", "%s is on %s", v.Name, list(v.Nodes))
+		}
+	}
+	for _, note := range p.Notes {
+		line("note", "%s", note)
+	}
+	return text.String()
+}
+
+func (s *Service) summary() string {
+	name := "service " + s.Name
+	if s.Job {
+		name = "job " + s.Name
+	}
+	switch {
+	case s.Action == Create && len(s.After) > 0:
+		return fmt.Sprintf("%s (%s), after %s", name, s.Spec.TaskTemplate.ContainerSpec.Image, list(s.After))
+	case s.Action == Create:
+		return fmt.Sprintf("%s (%s)", name, s.Spec.TaskTemplate.ContainerSpec.Image)
+	case s.Action == Keep, s.Action == Remove:
+		return name
+	case s.Job && s.Restart:
+		return name + ": runs again"
+	case s.Job && s.Spec.Labels[skeplabel.Schedule] != "":
+		return name + ": from its next run on"
+	case s.Job:
+		return name + ": does not run again"
+	case s.Action == Retry:
+		return name + ": its paused update is resumed"
+	case s.Restart:
+		return name + ": restarts"
+	case s.changes("Placement.Constraints"):
+		return name + ": keeps running on the nodes that still suit it"
+	}
+	return name + ": keeps running"
+}
+
+func (s *Service) changes(path string) bool {
+	for _, f := range s.Fields {
+		if f.Path == path {
+			return true
+		}
+	}
+	return false
+}
+
+func (f Field) String() string {
+	switch {
+	case f.From == "":
+		return fmt.Sprintf("+ %s: %s", f.Path, f.To)
+	case f.To == "":
+		return fmt.Sprintf("- %s: %s", f.Path, f.From)
+	case f.From == hidden:
+		return fmt.Sprintf("~ %s: %s", f.Path, hidden)
+	}
+	return fmt.Sprintf("~ %s: %s -> %s", f.Path, f.From, f.To)
+}
+
+// Printable replaces the control characters of a line, which a terminal would obey.
+func Printable(line string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\t' {
+			return ' '
+		}
+		return r
+	}, line)
+}
+
+func list(names []string) string {
+	if len(names) < 2 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+}

@@ -1,0 +1,308 @@
+// Package progress judges from a service's tasks whether its deployment has succeeded, has failed, or goes on. The
+// package is PURE.
+package progress
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+const (
+	// MaxFailures is how often the tasks of one replica may fail during a deploy.
+	MaxFailures = 3
+	// SettleTime is how long new tasks must keep running, unless the swarm has monitored them in an update.
+	SettleTime = 5 * time.Second
+	// ListenTime is how long a task may take to open a port that is exposed but not published. It then counts as
+	// ready, since workers often share the image of a server.
+	ListenTime = 10 * time.Second
+	// reactionTime is how long the swarm may take to create a task.
+	reactionTime = 3 * time.Second
+)
+
+// State is how far a service is.
+type State int
+
+// The states of a service.
+const (
+	Waiting State = iota
+	Ready         // services that depend on it may be deployed
+	Done
+	Failed
+)
+
+// Status is the state of a service, with a text for people.
+type Status struct {
+	State State
+	Text  string
+	// Culprit is the task that has failed last during the deploy, or that the swarm has given up. It may be nil.
+	Culprit *swarm.Task
+}
+
+// Change is what a deploy has done to a service.
+type Change int
+
+// The kinds of changes.
+const (
+	Unchanged Change = iota
+	Deployed
+	RolledBack
+)
+
+// Snapshot is a service with its tasks.
+type Snapshot struct {
+	Service swarm.Service
+	Tasks   []swarm.Task
+	// UpToDate has the IDs of the tasks that have the service's current spec.
+	UpToDate map[string]bool
+}
+
+// Tracker follows one service from snapshot to snapshot.
+type Tracker struct {
+	change   Change
+	ended    map[string]bool // tasks that were counted, or had ended before the deploy
+	failures map[string]int  // by replica
+	culprit  *swarm.Task
+	// since says when each condition began to hold without a break.
+	since     map[string]time.Time
+	hasWaited bool
+}
+
+// NewTracker takes the tasks that the service had before the change.
+func NewTracker(change Change, before []swarm.Task) *Tracker {
+	t := &Tracker{change: change, ended: map[string]bool{}, failures: map[string]int{}, since: map[string]time.Time{}}
+	for _, task := range before {
+		t.ended[task.ID] = hasEnded(task)
+	}
+	return t
+}
+
+// Observe returns the status of the service.
+func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
+	if s.Service.Spec.Labels[skeplabel.Schedule] != "" {
+		return Status{State: Done, Text: "scheduled"}
+	}
+	t.countFailures(s)
+	c := t.count(s, now)
+	if reason := t.failure(s, c, now); reason != "" {
+		return Status{State: Failed, Text: reason, Culprit: cmp.Or(c.abandoned, t.culprit)}
+	}
+	update := updateState(s.Service)
+	isUpdating := update == swarm.UpdateStateUpdating || update == swarm.UpdateStateRollbackStarted
+	// A global service has no tasks at first, like one that no node suits.
+	mayGetTasks := isGlobal(s.Service) && t.change != Unchanged && !t.holds("empty", c.wanted == 0, now, reactionTime)
+	isReady := !isUpdating && c.outdated == 0 && c.ready+c.complete >= c.wanted && (c.wanted > 0 || !mayGetTasks)
+	status := Status{State: Waiting, Text: c.text(s.Service.JobStatus != nil), Culprit: t.culprit}
+	t.hasWaited = t.hasWaited || !isReady || t.change == Deployed && s.Service.PreviousSpec == nil
+	hasSettled := t.holds("ready", isReady, now, SettleTime)
+	wasMonitored := t.change != Unchanged && update != ""
+	switch {
+	case isReady && (hasSettled || !t.hasWaited || wasMonitored || c.ready == 0):
+		status.State = Done
+	case isReady:
+		status.State = Ready
+	case isUpdating && c.cause == "":
+		status.Text += ", updating"
+	}
+	return status
+}
+
+// holds records a condition, and reports whether it has held for a duration.
+func (t *Tracker) holds(name string, condition bool, now time.Time, duration time.Duration) bool {
+	if !condition {
+		delete(t.since, name)
+		return false
+	}
+	t.since[name] = cmp.Or(t.since[name], now)
+	return now.Sub(t.since[name]) >= duration
+}
+
+func (t *Tracker) countFailures(s Snapshot) {
+	for _, task := range byAge(s.Tasks) {
+		if t.ended[task.ID] || !hasEnded(task) {
+			continue
+		}
+		t.ended[task.ID] = true
+		if !hasFailed(s.Service, task) {
+			continue
+		}
+		// After an automatic rollback, the tasks of the failed version are not up to date.
+		if isCurrent(s, task) || isRollback(updateState(s.Service)) && t.change == Deployed {
+			t.culprit = &task
+			t.failures[replicaOf(s.Service, task)]++
+		}
+	}
+}
+
+// failure returns why the service has failed, or "".
+func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
+	switch state := updateState(s.Service); {
+	case state == swarm.UpdateStatePaused, state == swarm.UpdateStateRollbackPaused:
+		return s.Service.UpdateStatus.Message
+	case isRollback(state) && t.change == Deployed:
+		return "the update has failed, and the swarm rolls it back"
+	case t.holds("abandoned", c.abandoned != nil, now, reactionTime):
+		return "a task has failed, and its restart policy allows no other"
+	}
+	for _, n := range t.failures {
+		if n >= MaxFailures && t.culprit.Status.State == swarm.TaskStateComplete {
+			return `its tasks keep ending with status 0; if it is to run once, set restart: "no"`
+		} else if n >= MaxFailures {
+			return fmt.Sprintf("a replica has failed %d times", n)
+		}
+	}
+	return ""
+}
+
+// counts sums up the replicas of a service.
+type counts struct {
+	wanted, ready, complete int
+	outdated                int         // tasks of an earlier version that are to keep running
+	cause                   string      // why a replica is not ready
+	abandoned               *swarm.Task // has failed, and is needed, but has no successor
+}
+
+func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
+	newest := map[string]swarm.Task{}
+	for _, task := range byAge(s.Tasks) {
+		replica := replicaOf(s.Service, task)
+		known, isKnown := newest[replica]
+		switch {
+		case !isCurrent(s, task):
+			if isLive(task) && s.Service.JobStatus == nil {
+				c.outdated++
+			}
+		case isLive(task), endedItself(task) && (!isKnown || !isLive(known)):
+			newest[replica] = task
+		case isKnown && !isLive(known):
+			delete(newest, replica) // the swarm has stopped its last task
+		}
+	}
+	starting := 0
+	for _, task := range byAge(slices.Collect(maps.Values(newest))) {
+		switch {
+		case hasFailed(s.Service, task):
+			c.abandoned = &task
+		case hasEnded(task):
+			c.complete++
+		case t.isReady(s.Service, task, now):
+			c.ready++
+		default:
+			starting++
+			c.cause = cmp.Or(c.cause, task.Status.Err, task.Status.Message)
+		}
+	}
+	c.wanted = wanted(s.Service, len(newest))
+	if c.ready+c.complete+starting >= c.wanted || c.outdated > 0 {
+		c.abandoned = nil
+	}
+	if t.culprit != nil && starting > 0 {
+		c.cause = "after a failure: " + cmp.Or(t.culprit.Status.Err, t.culprit.Status.Message)
+	}
+	return c
+}
+
+func (c counts) text(isJob bool) string {
+	text := fmt.Sprintf("%d/%d running", c.ready, c.wanted)
+	if isJob || c.complete > 0 && c.ready == 0 {
+		text = fmt.Sprintf("%d/%d complete", c.complete, c.wanted)
+	}
+	if c.cause != "" {
+		text += ", " + c.cause
+	}
+	return text
+}
+
+func (t *Tracker) isReady(s swarm.Service, task swarm.Task, now time.Time) bool {
+	if task.Status.State != swarm.TaskStateRunning || s.JobStatus != nil {
+		return false
+	}
+	if extension.ReadinessOf(&swarmv1.TaskStatus{Message: task.Status.Message}) != extension.Awaited {
+		return true
+	}
+	publishes := s.Spec.EndpointSpec != nil && len(s.Spec.EndpointSpec.Ports) > 0
+	return !publishes && (t.change == Unchanged || t.holds(task.ID, true, now, ListenTime))
+}
+
+// JobHasFailed reports whether the current run of a job without a schedule cannot complete.
+func JobHasFailed(job swarm.Service, tasks []swarm.Task) bool {
+	if job.JobStatus == nil || job.Spec.Labels[skeplabel.Schedule] != "" {
+		return false
+	}
+	return NewTracker(Unchanged, nil).count(Snapshot{Service: job, Tasks: tasks}, time.Time{}).abandoned != nil
+}
+
+func wanted(s swarm.Service, replicas int) int {
+	one := new(uint64(1))
+	switch mode := s.Spec.Mode; {
+	case mode.Replicated != nil:
+		return int(*cmp.Or(mode.Replicated.Replicas, one))
+	case mode.ReplicatedJob != nil:
+		return int(*cmp.Or(mode.ReplicatedJob.TotalCompletions, mode.ReplicatedJob.MaxConcurrent, one))
+	}
+	return replicas
+}
+
+func isGlobal(s swarm.Service) bool { return s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil }
+
+func updateState(s swarm.Service) swarm.UpdateState {
+	return cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State
+}
+
+func isRollback(state swarm.UpdateState) bool {
+	return state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted
+}
+
+func replicaOf(s swarm.Service, task swarm.Task) string {
+	if isGlobal(s) {
+		return task.NodeID
+	}
+	return strconv.Itoa(task.Slot)
+}
+
+// isCurrent reports whether a task belongs to the current version of a service, or the current run of a job.
+func isCurrent(s Snapshot, task swarm.Task) bool {
+	if job := s.Service.JobStatus; job != nil {
+		return *cmp.Or(task.JobIteration, &swarm.Version{}) == job.JobIteration
+	}
+	return s.UpToDate[task.ID]
+}
+
+func endedItself(task swarm.Task) bool {
+	state := task.Status.State
+	return state == swarm.TaskStateComplete || state == swarm.TaskStateFailed || state == swarm.TaskStateRejected
+}
+
+func hasEnded(task swarm.Task) bool {
+	state := task.Status.State
+	return endedItself(task) || state == swarm.TaskStateShutdown || state == swarm.TaskStateOrphaned
+}
+
+func isLive(task swarm.Task) bool {
+	return !hasEnded(task) && task.DesiredState != swarm.TaskStateShutdown && task.DesiredState != swarm.TaskStateRemove
+}
+
+// hasFailed reports whether a task has ended by itself with an error, or although it is to run for ever.
+func hasFailed(s swarm.Service, task swarm.Task) bool {
+	if task.Status.State != swarm.TaskStateComplete {
+		return endedItself(task)
+	}
+	condition := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
+	return s.JobStatus == nil && (condition == "" || condition == swarm.RestartPolicyConditionAny)
+}
+
+// byAge returns a copy of the tasks, with the oldest first.
+func byAge(tasks []swarm.Task) []swarm.Task {
+	return slices.SortedFunc(slices.Values(tasks), func(a, b swarm.Task) int {
+		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ID, b.ID))
+	})
+}

@@ -1,0 +1,192 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+const (
+	pollInterval = 500 * time.Millisecond
+	// outageTime is how long the swarm may not answer during a wait, such as when its leader changes.
+	outageTime = time.Minute
+)
+
+// rollout changes services, each when those that it depends on are ready, and waits for all.
+type rollout struct {
+	*Deployment
+	steps []*step
+}
+
+// step is the change of one service.
+type step struct {
+	*plan.Service
+	after []*step
+	// change sends the change. It is nil if the step only waits.
+	change func(context.Context, *step) (progress.Change, error)
+	// sent is set once the swarm may have got the change.
+	sent    bool
+	tracker *progress.Tracker // nil before the step has begun
+	status  progress.Status
+}
+
+func (d *Deployment) newRollout() *rollout {
+	r := &rollout{Deployment: d}
+	byName := map[string]*step{}
+	for _, planned := range d.Plan.Services {
+		s := &step{Service: planned}
+		switch planned.Action {
+		case plan.Remove:
+			continue
+		case plan.Create:
+			s.change = d.create
+		case plan.Update, plan.Retry:
+			s.change = d.update
+		case plan.Keep:
+		}
+		for _, name := range planned.After {
+			s.after = append(s.after, byName[name])
+		}
+		byName[s.Name] = s
+		r.steps = append(r.steps, s)
+	}
+	return r
+}
+
+func (r *rollout) hasChangedAny() bool {
+	return slices.ContainsFunc(r.steps, func(s *step) bool { return s.sent })
+}
+
+// reversed returns the rollout that undoes r. Its steps wait for nothing: an old version of a service may need that
+// of its database to become ready, or the other way round.
+func (r *rollout) reversed() *rollout {
+	back := &rollout{Deployment: r.Deployment}
+	for _, s := range r.steps {
+		if s.sent {
+			back.steps = append(back.steps, &step{Service: s.Service, change: r.undo})
+		}
+	}
+	return back
+}
+
+// run returns nil when all steps are done, and an error as soon as one has failed.
+func (r *rollout) run(ctx context.Context) error {
+	for answered := time.Now(); ; {
+		snapshots, err := r.poll(ctx)
+		if err == nil {
+			answered = time.Now()
+			err = r.advance(ctx, snapshots)
+		} else if time.Since(answered) < outageTime {
+			err = nil
+		}
+		unfinished := r.unfinished()
+		switch {
+		case err == nil && len(unfinished) == 0:
+			return nil
+		case err != nil && ctx.Err() == nil:
+			return err
+		case backoff.Sleep(ctx, pollInterval) != nil:
+			return fmt.Errorf("%w, waiting for %s", context.Cause(ctx), strings.Join(unfinished, "; "))
+		}
+	}
+}
+
+// unfinished describes the steps that are not done.
+func (r *rollout) unfinished() (all []string) {
+	for _, s := range r.steps {
+		if s.tracker == nil && s.status.State != progress.Done {
+			all = append(all, s.Name+" (not begun)")
+		} else if s.status.State != progress.Done {
+			all = append(all, s.Name+" ("+s.status.Text+")")
+		}
+	}
+	return all
+}
+
+// poll returns the stack's services by name.
+func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, outageTime)
+	defer cancel()
+	// The services come last: a rollback that has changed which tasks are up to date then shows in them.
+	tasks, err := r.api.TaskList(ctx, client.TaskListOptions{Filters: r.inStack()})
+	if err != nil {
+		return nil, err
+	}
+	current, err := r.api.TaskList(ctx, client.TaskListOptions{Filters: r.inStack().Add("_up-to-date", "true")})
+	if err != nil {
+		return nil, err
+	}
+	services, err := r.api.ServiceList(ctx, client.ServiceListOptions{Filters: r.inStack()})
+	if err != nil {
+		return nil, err
+	}
+	upToDate, byService := map[string]bool{}, map[string][]swarm.Task{}
+	for _, t := range current.Items {
+		upToDate[t.ID] = true
+	}
+	for _, t := range tasks.Items {
+		byService[t.ServiceID] = append(byService[t.ServiceID], t)
+	}
+	snapshots := map[string]progress.Snapshot{}
+	for _, s := range services.Items {
+		snapshots[s.Spec.Name] = progress.Snapshot{Service: s, Tasks: byService[s.ID], UpToDate: upToDate}
+	}
+	return snapshots, nil
+}
+
+// advance judges the steps that have begun, and then begins those that may.
+func (r *rollout) advance(ctx context.Context, snapshots map[string]progress.Snapshot) error {
+	var failures []error
+	for _, s := range r.steps {
+		if s.tracker == nil && s.change == nil {
+			s.tracker = progress.NewTracker(progress.Unchanged, snapshots[s.Name].Tasks)
+		}
+		if s.tracker != nil {
+			failures = append(failures, r.observe(s, snapshots))
+		}
+	}
+	if err := errors.Join(failures...); err != nil {
+		return err
+	}
+	isNotReady := func(s *step) bool { return s.status.State == progress.Waiting }
+	for _, s := range r.steps {
+		if s.tracker != nil || s.status.State == progress.Done || slices.ContainsFunc(s.after, isNotReady) {
+			continue
+		}
+		change, err := s.change(ctx, s)
+		if err != nil {
+			return fmt.Errorf("service %s: %w", s.Name, err)
+		}
+		if s.status.State != progress.Done {
+			s.tracker = progress.NewTracker(change, snapshots[s.Name].Tasks)
+		}
+	}
+	return nil
+}
+
+func (r *rollout) observe(s *step, snapshots map[string]progress.Snapshot) error {
+	snapshot, exists := snapshots[s.Name]
+	if !exists {
+		return fmt.Errorf("service %s was removed meanwhile", s.Name)
+	}
+	before := s.status
+	s.status = s.tracker.Observe(snapshot, time.Now())
+	wasFine := s.change == nil && before.Text == "" && s.status.State == progress.Done
+	switch {
+	case s.status.State == progress.Failed:
+		return fmt.Errorf("service %s: %s", s.Name, s.status.Text)
+	case s.status.Text != before.Text && !wasFine:
+		r.printf("%s: %s", s.Name, s.status.Text)
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+package stack
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/deploy/build"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// addBuild adds the workload's build to the stack, if it has one.
+func (w *workload) addBuild() {
+	if w.Build == nil {
+		return
+	}
+	if !w.target.Skep && w.target.Nodes > 1 {
+		w.refuse("Docker's swarm mode cannot copy an image to other nodes; push it, and name it in image", "build")
+	}
+	named, err := reference.ParseNormalizedNamed(cmp.Or(w.Image, strings.ToLower(w.stack.Name+"-"+w.Name)))
+	if err != nil {
+		w.refuse(err.Error(), "image")
+		return
+	}
+	config := *w.Build
+	if w.Platform != "" {
+		config.Platforms = []string{w.Platform}
+	}
+	b, err := build.New(reference.FamiliarName(named), config)
+	if err != nil {
+		w.refuse(err.Error(), "build")
+		return
+	}
+	for _, secret := range config.Secrets {
+		source := w.project.Secrets[secret.Source]
+		from := "src=" + source.File
+		if source.File == "" {
+			from = "env=" + source.Environment
+		}
+		b.Secrets = append(b.Secrets, "id="+cmp.Or(secret.Target, secret.Source)+","+from)
+	}
+	w.builtFor[w.Name], w.builtAs[reference.TagNameOnly(named).String()] = b.Image, b.Image
+	if !slices.ContainsFunc(w.stack.Builds, func(other *build.Build) bool { return other.Image == b.Image }) {
+		w.stack.Builds = append(w.stack.Builds, b)
+	}
+}
+
+// image returns the workload's image. A service without a build may name the image that another one builds.
+func (w *workload) image() (name string, built bool) {
+	if !slices.Contains([]string{"", types.PullPolicyAlways, types.PullPolicyBuild}, w.PullPolicy) {
+		w.refuse("each deploy looks up the image, and prefers one that was built or loaded in the swarm; "+
+			"to keep an image, name its digest", "pull_policy")
+	}
+	if name := w.builtFor[cmp.Or(w.imageOf, w.Name)]; name != "" || w.Build != nil {
+		return name, true
+	}
+	ref, err := reference.ParseAnyReference(w.Image)
+	if err != nil {
+		w.refuse(err.Error(), "image")
+	}
+	if named, ok := ref.(reference.Named); ok {
+		if name := w.builtAs[reference.TagNameOnly(named).String()]; name != "" {
+			return name, true
+		}
+	}
+	return w.Image, false
+}
+
+func (w *workload) container(image string) *swarm.ContainerSpec {
+	c := &swarm.ContainerSpec{
+		Image: image, Labels: w.labels(w.Labels), Command: w.Entrypoint, Args: w.Command,
+		Hostname: w.Hostname, Dir: w.WorkingDir, User: w.User, Groups: w.GroupAdd, Init: w.Init,
+		StopSignal: w.StopSignal, StopGracePeriod: (*time.Duration)(w.StopGracePeriod),
+		TTY: w.Tty, OpenStdin: w.StdinOpen, ReadOnly: w.ReadOnly, Isolation: container.Isolation(w.Isolation),
+		Sysctls: w.Sysctls, CapabilityAdd: w.CapAdd, CapabilityDrop: w.CapDrop, OomScoreAdj: w.OomScoreAdj,
+		Healthcheck: w.healthCheck(), DNSConfig: &swarm.DNSConfig{Search: w.DNSSearch, Options: w.DNSOpts},
+	}
+	if w.Entrypoint != nil && len(w.Entrypoint) == 0 {
+		c.Command = []string{""} // engines drop the image's entrypoint for this
+	}
+	if w.OomScoreAdj != 0 {
+		w.needsAPI(46, "oom_score_adj")
+	}
+	if w.Labels[skeplabel.Socket] == skeplabel.SocketCluster {
+		w.needsSkep("labels", skeplabel.Socket)
+	}
+	if w.Labels["traefik.enable"] == "true" && w.deploy().Labels["traefik.enable"] == "" {
+		w.note("service %s: Traefik's swarm provider reads deploy.labels, not labels", w.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.Environment)) {
+		if value := w.Environment[name]; value != nil {
+			c.Env = append(c.Env, name+"="+*value)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.ExtraHosts)) {
+		for _, address := range w.ExtraHosts[name] {
+			c.Hosts = append(c.Hosts, address+" "+name)
+		}
+	}
+	for _, server := range w.DNS {
+		address, err := netip.ParseAddr(server)
+		if err != nil {
+			w.refuse(server+" is no IP address", "dns")
+		}
+		c.DNSConfig.Nameservers = append(c.DNSConfig.Nameservers, address)
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.Ulimits)) {
+		limit := w.Ulimits[name]
+		soft, hard := cmp.Or(limit.Single, limit.Soft), cmp.Or(limit.Single, limit.Hard)
+		c.Ulimits = append(c.Ulimits, &container.Ulimit{Name: name, Soft: int64(soft), Hard: int64(hard)})
+	}
+	return c
+}
+
+func (w *workload) healthCheck() *container.HealthConfig {
+	h := w.HealthCheck
+	if h == nil {
+		return nil
+	}
+	if h.Disable {
+		return &container.HealthConfig{Test: []string{"NONE"}}
+	}
+	if h.StartInterval != nil {
+		w.needsAPI(44, "healthcheck", "start_interval")
+	}
+	duration := func(d *types.Duration) time.Duration { return time.Duration(*cmp.Or(d, new(types.Duration))) }
+	return &container.HealthConfig{
+		Test: h.Test, Retries: int(*cmp.Or(h.Retries, new(uint64))),
+		Interval: duration(h.Interval), Timeout: duration(h.Timeout),
+		StartPeriod: duration(h.StartPeriod), StartInterval: duration(h.StartInterval),
+	}
+}

@@ -1,0 +1,130 @@
+package stack
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+func (w *workload) addMount(m mount.Mount) {
+	c := w.spec.TaskTemplate.ContainerSpec
+	c.Mounts = append(c.Mounts, m)
+}
+
+func (w *workload) addMounts() {
+	for _, v := range w.Volumes {
+		m := mount.Mount{
+			Type: mount.Type(v.Type), Source: v.Source, Target: v.Target, ReadOnly: v.ReadOnly,
+			Consistency: mount.Consistency(v.Consistency),
+		}
+		switch m.Type {
+		case mount.TypeVolume:
+			w.addVolume(m, cmp.Or(v.Volume, &types.ServiceVolumeVolume{}))
+		case mount.TypeBind:
+			w.addBind(m, cmp.Or(v.Bind, &types.ServiceVolumeBind{}))
+		case mount.TypeTmpfs:
+			if v.Tmpfs != nil {
+				m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: int64(v.Tmpfs.Size), Mode: os.FileMode(v.Tmpfs.Mode)}
+			}
+			w.addMount(m)
+		default:
+			w.refuse("tasks have no mounts of the type "+v.Type, "volumes", "type")
+		}
+	}
+	for _, entry := range w.Tmpfs {
+		w.addTmpfs(entry)
+	}
+	if w.UseAPISocket {
+		w.addMount(mount.Mount{Type: mount.TypeBind, Source: "/var/run/docker.sock", Target: "/var/run/docker.sock"})
+	}
+}
+
+func (w *workload) addVolume(m mount.Mount, given *types.ServiceVolumeVolume) {
+	m.VolumeOptions = &mount.VolumeOptions{NoCopy: given.NoCopy, Subpath: given.Subpath, Labels: given.Labels}
+	if given.Subpath != "" {
+		w.needsAPI(45, "volumes", "volume", "subpath")
+	}
+	if m.Source != "" {
+		config := w.project.Volumes[m.Source]
+		m.Source = config.Name
+		if !config.External {
+			m.VolumeOptions.Labels = w.labels(config.Labels)
+			maps.Copy(m.VolumeOptions.Labels, given.Labels)
+		}
+		if config.Driver != "" || len(config.DriverOpts) > 0 {
+			m.VolumeOptions.DriverConfig = &mount.Driver{Name: config.Driver, Options: config.DriverOpts}
+		}
+		users := w.volumes[m.Source].Services
+		if !slices.Contains(users, w.spec.Name) {
+			users = append(users, w.spec.Name)
+		}
+		local := cmp.Or(config.Driver, "local") == "local" && len(config.DriverOpts) == 0
+		w.volumes[m.Source] = Volume{Name: m.Source, External: bool(config.External), Local: local, Services: users}
+	}
+	w.addMount(m)
+}
+
+func (w *workload) addBind(m mount.Mount, given *types.ServiceVolumeBind) {
+	why := ""
+	if w.project.IsRelativeBind(w.path[0], w.path[1], m.Target) {
+		if why = w.bindAsConfigs(m); why == "" {
+			return
+		}
+		why = " It is not copied, because " + why + "."
+	}
+	if !strings.HasPrefix(m.Source, "/") {
+		w.refuse(m.Source+" is no path of a node."+why, "volumes")
+	}
+	if given.SELinux != "" {
+		w.refuse("a swarm does not relabel files; use chcon on the nodes", "volumes", "bind", "selinux")
+	}
+	m.BindOptions = &mount.BindOptions{
+		Propagation: mount.Propagation(given.Propagation), NonRecursive: given.Recursive == "disabled",
+		ReadOnlyNonRecursive: given.Recursive == "writable", ReadOnlyForceRecursive: given.Recursive == "readonly",
+	}
+	if m.BindOptions.ReadOnlyNonRecursive || m.BindOptions.ReadOnlyForceRecursive {
+		w.needsAPI(44, "volumes", "bind", "recursive")
+	}
+	if !skeplabel.IsDockerSocket(m.Source) {
+		w.note("service %s mounts %s of the node on which a task runs. It must exist there.%s", w.Name, m.Source, why)
+	}
+	w.addMount(m)
+}
+
+// addTmpfs adds an entry of the key tmpfs: a path, and perhaps a colon and options.
+func (w *workload) addTmpfs(entry string) {
+	target, options, _ := strings.Cut(entry, ":")
+	m := mount.Mount{Type: mount.TypeTmpfs, Target: target, TmpfsOptions: &mount.TmpfsOptions{}}
+	for option := range strings.SplitSeq(options, ",") {
+		var err error
+		switch name, value, _ := strings.Cut(option, "="); name {
+		case "", "rw", "noexec", "nosuid", "nodev": // the defaults
+		case "ro":
+			m.ReadOnly = true
+		case "exec":
+			w.needsAPI(46, "tmpfs")
+			m.TmpfsOptions.Options = [][]string{{"exec"}}
+		case "size":
+			m.TmpfsOptions.SizeBytes, err = units.RAMInBytes(value)
+		case "mode":
+			var mode uint64
+			mode, err = strconv.ParseUint(value, 8, 12)
+			m.TmpfsOptions.Mode = os.FileMode(mode)
+		default:
+			w.refuse("tasks cannot have the option "+name+"; use size, mode, ro and exec", "tmpfs")
+		}
+		if err != nil {
+			w.refuse(option+" is invalid", "tmpfs")
+		}
+	}
+	w.addMount(m)
+}

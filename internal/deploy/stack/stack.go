@@ -1,0 +1,168 @@
+// Package stack translates a Compose project into the objects of a swarm. It reads the project's files, but asks
+// no swarm. Specs refer to networks, secrets and configs by name.
+package stack
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/build"
+	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/docker/apiversion"
+)
+
+// The labels that docker stack deploy sets too.
+const (
+	Label      = swarmv1.LabelStack
+	ImageLabel = "com.docker.stack.image"
+)
+
+// Stack is what a project asks of a swarm. All lists are sorted by name, and have only what services use.
+type Stack struct {
+	Name     string
+	Services []*Service
+	Networks []Network
+	Contents []Content
+	Volumes  []Volume
+	Builds   []*build.Build
+	// Notes say where the result differs from Compose's.
+	Notes []string
+}
+
+// Service is a service or a job.
+type Service struct {
+	Spec swarm.ServiceSpec
+	// After has the names of the services that are deployed first.
+	After []string
+	// Built is set if the image comes from one of the stack's builds.
+	Built bool
+}
+
+// Network is a network that the stack creates, or an external one.
+type Network struct {
+	network.CreateRequest
+	External bool
+}
+
+// Volume is a named volume.
+type Volume struct {
+	Name     string
+	External bool
+	// Local is set if each node has data of its own under that name.
+	Local bool
+	// Services have a mount of the volume.
+	Services []string
+}
+
+// Target describes the swarm that a stack is for.
+type Target struct {
+	// Skep is false for Docker's swarm mode, and for releases of skep without skep deploy.
+	Skep  bool
+	API   apiversion.Version
+	Nodes int
+}
+
+// translator collects a stack, and the refusals on the way.
+type translator struct {
+	project  *composefile.Project
+	target   Target
+	stack    *Stack
+	networks map[string]Network
+	contents map[string]Content // by kind and name
+	volumes  map[string]Volume
+	// built maps the names of services, and their keys image, to the images that are built for them.
+	builtFor, builtAs map[string]string
+	refusals          []error
+}
+
+// New returns the stack of a project. Its error names all that is refused.
+func New(project *composefile.Project, target Target) (*Stack, error) {
+	t := &translator{
+		project: project, target: target, stack: &Stack{Name: project.Name},
+		networks: map[string]Network{}, contents: map[string]Content{}, volumes: map[string]Volume{},
+		builtFor: map[string]string{}, builtAs: map[string]string{},
+	}
+	all := t.workloads()
+	if len(all) == 0 {
+		return nil, errors.New("the project has no service with an active profile")
+	}
+	for _, w := range all {
+		w.addBuild()
+	}
+	for _, w := range all {
+		t.stack.Services = append(t.stack.Services, w.service())
+	}
+	t.stack.Networks = sortedValues(t.networks)
+	t.stack.Contents = sortedValues(t.contents)
+	t.stack.Volumes = sortedValues(t.volumes)
+	return t.stack, errors.Join(t.refusals...)
+}
+
+// scoped returns the name in the swarm of one of the project's services.
+func (t *translator) scoped(name string) string { return t.stack.Name + "_" + name }
+
+// labels returns a copy of labels with that of the stack.
+func (t *translator) labels(own map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, own)
+	all[Label] = t.stack.Name
+	return all
+}
+
+func (t *translator) refuse(reason string, path ...string) {
+	err := t.project.Refusal(reason, path...)
+	if !slices.ContainsFunc(t.refusals, func(other error) bool { return other.Error() == err.Error() }) {
+		t.refusals = append(t.refusals, err)
+	}
+}
+
+func (t *translator) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(t.stack.Notes, text) {
+		t.stack.Notes = append(t.stack.Notes, text)
+	}
+}
+
+// workloads returns the services, the jobs, and the jobs of pre_start.
+func (t *translator) workloads() []*workload {
+	all := map[string]*workload{}
+	add := func(w *workload) {
+		if all[w.Name] != nil {
+			w.refuse("another service or job has the name " + w.Name)
+		}
+		all[w.Name] = w
+	}
+	for name, config := range t.project.Services {
+		w := &workload{translator: t, ServiceConfig: config, path: []string{"services", name}}
+		for _, job := range w.preStartJobs() {
+			add(job)
+		}
+		add(w)
+	}
+	for name, job := range t.project.Jobs {
+		config := types.ServiceConfig{Name: name, ContainerSpec: job.ContainerSpec, WorkloadSpec: job.WorkloadSpec}
+		add(&workload{translator: t, ServiceConfig: config, path: []string{"jobs", name}, isJob: true, triggers: job.Triggers})
+	}
+	for _, w := range all {
+		for name, dependency := range w.DependsOn {
+			if other := all[name]; other != nil && dependency.Condition == types.ServiceConditionCompletedSuccessfully {
+				other.isJob = true
+			}
+		}
+		w.others = all
+	}
+	return sortedValues(all)
+}
+
+func sortedValues[V any](m map[string]V) (values []V) {
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		values = append(values, m[key])
+	}
+	return values
+}

@@ -1,0 +1,254 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/serviceimage"
+	"github.com/skep/skep/internal/swarm/volumestatus"
+)
+
+// readState reads what a plan needs to know of the swarm.
+func (d *Deployment) readState(ctx context.Context, target stack.Target) (*plan.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	services, err := d.api.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	s := &plan.State{Target: target, Services: services.Items}
+	reads, ctx := errgroup.WithContext(ctx)
+	for _, read := range []func(context.Context, *plan.State) error{
+		d.readTasks, d.readNetworks, d.readContents, d.readImages, d.readVolumes,
+	} {
+		reads.Go(func() error { return read(ctx, s) }) // each writes a field of its own
+	}
+	return s, reads.Wait()
+}
+
+func (d *Deployment) readTasks(ctx context.Context, s *plan.State) error {
+	tasks, err := d.api.TaskList(ctx, client.TaskListOptions{Filters: d.inStack()})
+	s.Tasks = tasks.Items
+	return err
+}
+
+func (d *Deployment) readNetworks(ctx context.Context, s *plan.State) error {
+	networks, err := d.api.NetworkList(ctx, client.NetworkListOptions{})
+	if err != nil {
+		return err
+	}
+	s.Networks = networks.Items
+	// Lists lack the swarm's own records of the networks host and bridge.
+	for _, service := range s.Services {
+		for _, attachment := range service.Spec.TaskTemplate.Networks {
+			isListed := slices.ContainsFunc(s.Networks, func(n network.Summary) bool { return n.ID == attachment.Target })
+			if isListed || service.Spec.Labels[stack.Label] != d.stack.Name {
+				continue
+			}
+			found, err := d.api.NetworkInspect(ctx, attachment.Target, client.NetworkInspectOptions{Scope: "swarm"})
+			if err != nil {
+				return fmt.Errorf("a network of service %s: %w", service.Spec.Name, err)
+			}
+			found.Network.ID = attachment.Target
+			s.Networks = append(s.Networks, network.Summary{Network: found.Network.Network})
+		}
+	}
+	return nil
+}
+
+func (d *Deployment) readContents(ctx context.Context, s *plan.State) error {
+	configs, err := d.api.ConfigList(ctx, client.ConfigListOptions{})
+	if err != nil {
+		return err
+	}
+	for _, c := range configs.Items {
+		stored := newStored(stack.Config, c.ID, c.Spec.Annotations, c.Spec.Templating)
+		if i := slices.IndexFunc(d.stack.Contents, stored.IsVersionOf); i >= 0 {
+			stored.HasData = bytes.Equal(c.Spec.Data, d.stack.Contents[i].Data)
+		}
+		s.Contents = append(s.Contents, stored)
+	}
+	secrets, err := d.api.SecretList(ctx, client.SecretListOptions{})
+	if err != nil {
+		return err
+	}
+	for _, secret := range secrets.Items {
+		stored := newStored(stack.Secret, secret.ID, secret.Spec.Annotations, secret.Spec.Templating)
+		i := slices.IndexFunc(d.stack.Contents, stored.IsVersionOf)
+		if i >= 0 && !d.stack.Contents[i].External && stored.Labels[stack.Label] == d.stack.Name {
+			if stored.HasData, err = d.secretHasData(ctx, s.Target, stored, d.stack.Contents[i].Data); err != nil {
+				return err
+			}
+		}
+		s.Contents = append(s.Contents, stored)
+	}
+	return nil
+}
+
+func newStored(kind stack.Kind, id string, a swarm.Annotations, templating *swarm.Driver) plan.Stored {
+	stored := plan.Stored{Kind: kind, ID: id, Name: a.Name, Labels: a.Labels}
+	if templating != nil {
+		stored.Templating = templating.Name
+	}
+	return stored
+}
+
+// digestLabel has a salted hash of a secret's data. It is set only on Docker's swarm mode, which cannot compare
+// secrets. Each client that can read it there can also mount the secret.
+const digestLabel = "skep-deploy.digest"
+
+func digest(salt string, data []byte) string {
+	return fmt.Sprintf("%s:%x", salt, sha256.Sum256(append([]byte(salt), data...)))
+}
+
+func newDigest(data []byte) string { return digest(rand.Text(), data) }
+
+func (d *Deployment) secretHasData(ctx context.Context, t stack.Target, secret plan.Stored, data []byte) (bool, error) {
+	if !t.Skep {
+		salt, _, _ := strings.Cut(secret.Labels[digestLabel], ":")
+		return secret.Labels[digestLabel] == digest(salt, data), nil
+	}
+	body, err := json.Marshal(swarm.SecretSpec{Data: data})
+	if err != nil {
+		return false, err
+	}
+	address := "http://skep/secrets/" + url.PathEscape(secret.ID) + "/compare"
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	if err != nil {
+		return false, err
+	}
+	var answer struct{ Same bool }
+	err = d.ask(request, &answer)
+	return answer.Same, err
+}
+
+func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
+	users := map[string][]swarm.Service{}
+	isBuilt := map[string]bool{}
+	for _, want := range d.stack.Services {
+		name := want.Spec.TaskTemplate.ContainerSpec.Image
+		isBuilt[name] = want.Built
+		if i := slices.IndexFunc(s.Services, func(o swarm.Service) bool { return o.Spec.Name == want.Spec.Name }); i >= 0 {
+			users[name] = append(users[name], s.Services[i])
+		}
+	}
+	s.Images = map[string]serviceimage.Check{}
+	var mu sync.Mutex // guards s.Images
+	checks, ctx := errgroup.WithContext(ctx)
+	checks.SetLimit(maxRequests)
+	for name, built := range isBuilt {
+		checks.Go(func() (err error) {
+			var check serviceimage.Check
+			switch {
+			case built:
+				check.Found, err = d.hasImage(ctx, name)
+			case strings.Contains(name, "@"), strings.HasPrefix(name, "sha256:"):
+				check.Found = true // it cannot mean another image
+			case s.Skep:
+				check, err = d.checkImage(ctx, name, users[name])
+			default:
+				check, err = d.checkImageOfDocker(ctx, name, users[name])
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			s.Images[name] = check
+			return err
+		})
+	}
+	return checks.Wait()
+}
+
+func (d *Deployment) hasImage(ctx context.Context, name string) (bool, error) {
+	_, err := d.api.ImageInspect(ctx, name)
+	if errdefs.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (d *Deployment) checkImage(ctx context.Context, name string, users []swarm.Service) (serviceimage.Check, error) {
+	var check serviceimage.Check
+	query := url.Values{"name": {name}}
+	for _, s := range users {
+		query.Add("service", s.ID)
+	}
+	address := "http://skep" + serviceimage.CheckPath + "?" + query.Encode()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
+	if err != nil {
+		return check, err
+	}
+	login, err := d.login(ctx, name)
+	if err != nil {
+		return check, err
+	}
+	request.Header.Set("X-Registry-Auth", login)
+	err = d.ask(request, &check)
+	return check, err
+}
+
+// checkImageOfDocker does what checkImage does with Docker's own API, where a spec has the digest in its name.
+func (d *Deployment) checkImageOfDocker(
+	ctx context.Context, name string, users []swarm.Service,
+) (check serviceimage.Check, err error) {
+	login, err := d.login(ctx, name)
+	if err != nil {
+		return check, err
+	}
+	found, err := d.api.DistributionInspect(ctx, name, client.DistributionInspectOptions{EncodedRegistryAuth: login})
+	if err != nil {
+		check.Error = err.Error()
+		check.Found, err = d.hasImage(ctx, name)
+		return check, err
+	}
+	check.Found, check.Digest = true, found.Descriptor.Digest.String()
+	for _, s := range users {
+		if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
+			if _, has, isPinned := strings.Cut(c.Image, "@"); isPinned && has != check.Digest {
+				check.Outdated = append(check.Outdated, s.ID)
+			}
+		}
+	}
+	return check, nil
+}
+
+func (d *Deployment) readVolumes(ctx context.Context, s *plan.State) error {
+	if !s.Skep || len(d.stack.Volumes) == 0 {
+		return nil
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://skep"+volumestatus.Path, http.NoBody)
+	if err != nil {
+		return err
+	}
+	var volumes []volumestatus.Volume
+	if err := d.ask(request, &volumes); err != nil {
+		return err
+	}
+	s.Volumes = map[string][]string{}
+	for _, v := range volumes {
+		copies := slices.Concat(v.Copies, v.Unrecorded)
+		if v.Current != nil {
+			copies = []*volumestatus.Copy{v.Current}
+		}
+		for _, c := range copies {
+			s.Volumes[v.Name] = append(s.Volumes[v.Name], c.Node.String())
+		}
+	}
+	return nil
+}
