@@ -21,7 +21,7 @@ func (c *core) tick(takeover bool) {
 	for ; extra > 0 && c.suspectsLeader() && c.leader() == leader; extra-- {
 		c.raw.Tick()
 	}
-	if c.leader() != 0 {
+	if c.hasLeader() {
 		c.lastLeader = c.ticks
 		clear(c.removalClaims)
 	}

@@ -450,7 +450,13 @@ func (c *core) active(id uint64) bool {
 // leaderless reports whether there has been no leader for so long that an election must have
 // failed.
 func (c *core) leaderless() bool {
-	return c.leader() == 0 && c.ticks-c.lastLeader > 3*uint64(c.election)
+	return !c.hasLeader() && c.ticks-c.lastLeader > 3*uint64(c.election)
+}
+
+// hasLeader reports whether a leader is known. Raft forgets a silent leader only when it starts an election, which a
+// member does not do before its log has the entry that adds it.
+func (c *core) hasLeader() bool {
+	return c.leader() != 0 && (c.config.members[c.me] != nil || c.active(c.leader()))
 }
 
 // transferTarget returns the best member to transfer leadership to: active, with the most complete

@@ -2,7 +2,10 @@ package raft
 
 import (
 	"context"
+	"log/slog"
 	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -60,5 +63,32 @@ func TestCheckSender_keepsAdmittingTheLeaderWhileOlderStatesAreReplayed(t *testi
 	}
 	if c.admits(following, 2, "lost") || c.MayPredate("leader", "forged") {
 		t.Error("another node is admitted as the leader")
+	}
+}
+
+// Its state may be too old to know the next leader's certificate, which it accepts only while it is leaderless.
+func TestCore_becomesLeaderlessIfItsLeaderFailsBeforeItsLogAddsIt(t *testing.T) {
+	log, err := newMemoryLog(&raftpb.HardState{}, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	old := withMembers(&swarmv1.RaftMember{RaftId: 1, NodeId: "founder"})
+	c, err := newCore(3, defaultElection, log, 0, old, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	heartbeat := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: new(uint64(3)), Term: new(uint64(7))}
+	for range 5 * defaultElection {
+		c.step(heartbeat)
+		c.tick(false)
+	}
+	if c.leaderless() {
+		t.Fatal("it is leaderless while its leader sends heartbeats")
+	}
+	for range 5 * defaultElection {
+		c.tick(false)
+	}
+	if !c.leaderless() {
+		t.Error("it still counts on a leader that has been silent for five election timeouts")
 	}
 }
