@@ -1,36 +1,42 @@
 #!/bin/sh
 # Tests packages and the container image on machines with systemd and Docker Engine, and without
-# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine]
+# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine] [tutorial]
 #
 # The machines are Debian in containers of systemd-nspawn, with a network only between them.
 # $SKEP_SUITE is their release of Debian (default bookworm). Their disk is made once, in $SKEP_MACHINE
-# (default /var/cache/skep/machine-SUITE); delete it to make it anew.
+# (default /var/cache/skep/machine-SUITE); delete it to make it anew. For the part tutorial, see test-tutorial.sh.
 set -eu
 packages=$(realpath "$1")
 shift
-parts=${*:-swarm takeover machine}
+parts=${*:-swarm takeover machine tutorial}
 suite=${SKEP_SUITE:-bookworm}
 disk=${SKEP_MACHINE:-/var/cache/skep/machine-$suite}
 here=$(realpath "$(dirname "$0")")
 arch=$(dpkg --print-architecture)
 
-missing=""
-for tool in debootstrap:debootstrap systemd-nspawn:systemd-container; do
-	command -v "${tool%:*}" >/dev/null || missing="$missing ${tool#*:}"
-done
-# shellcheck disable=SC2086 # a list of packages
-[ -z "$missing" ] || { apt-get update -qq && apt-get install -y -qq --no-install-recommends $missing; }
+# need installs the packages of Debian that this host lacks.
+need() {
+	dpkg-query -W -f '${db:Status-Status}\n' "$@" 2>&1 | grep -qvx installed || return 0
+	apt-get update -qq
+	apt-get install -y -qq --no-install-recommends "$@"
+}
+need debootstrap systemd-container
 
+include=systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,man-db,rpm,ufw,openssh-server,curl,ca-certificates
+[ "$suite" = bookworm ] || include=$include,docker-cli
+if [ -d "$disk" ] && [ "$(cat "$disk.include" 2>/dev/null)" != $include ]; then
+	echo "$disk was made with other packages; delete it" >&2
+	exit 1
+fi
 if [ ! -d "$disk" ]; then
 	echo "making a machine in $disk"
 	rm -rf "$disk.new"
 	mkdir -p "$disk.new"
-	include=systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,man-db,rpm
-	[ "$suite" = bookworm ] || include=$include,docker-cli
 	debootstrap --variant=minbase --include=$include \
 		"$suite" "$disk.new" "$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | head -n 1)" >"$disk.log"
 	: >"$disk.new/etc/machine-id"
 	: >"$disk.new/etc/resolv.conf" # of this machine, whose servers cannot be reached
+	echo $include >"$disk.include"
 	mv "$disk.new" "$disk"
 fi
 
@@ -50,14 +56,18 @@ on() {
 	nsenter -t "$init" -a env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root DEBIAN_FRONTEND=noninteractive "$@"
 }
 
-# boot starts a machine, with the address 192.0.2.NUMBER. Its first start makes its disk.
+# create makes the disk of a machine, in $work/NUMBER/root: create NUMBER HOSTNAME
+create() {
+	dir=$work/$1
+	mkdir "$dir" "$dir/changes" "$dir/overlay" "$dir/root" "$dir/docker" "$dir/containerd"
+	mount -t overlay skep-packages -o "lowerdir=$disk,upperdir=$dir/changes,workdir=$dir/overlay" "$dir/root"
+	echo "$2" >"$dir/root/etc/hostname"
+}
+
+# boot starts a machine, with the address 192.0.2.NUMBER. It creates one that has no disk yet.
 boot() {
 	dir=$work/$1 machine=$name-$1
-	if [ ! -d "$dir" ]; then
-		mkdir "$dir" "$dir/changes" "$dir/overlay" "$dir/root" "$dir/docker" "$dir/containerd"
-		mount -t overlay skep-packages -o "lowerdir=$disk,upperdir=$dir/changes,workdir=$dir/overlay" "$dir/root"
-		echo "m$1" >"$dir/root/etc/hostname"
-	fi
+	[ -d "$dir" ] || create "$1" "m$1"
 	ip netns add "$machine"
 	ip -n "$machine" link add eth0 type veth peer name "m$1" netns "$name"
 	ip -n "$name" link set "m$1" master lan up
@@ -102,13 +112,20 @@ halt() {
 	fi
 }
 
-end() {
-	set +e
+remove_machines() {
 	for dir in "$work"/[0-9]; do
 		[ -d "$dir" ] || continue
 		halt "${dir##*/}" KILL
 		umount "$dir/root"
+		rm -rf --one-file-system "$dir"
 	done
+}
+
+end() {
+	set +e
+	[ -z "${job:-}" ] || kill "$job" # a section of the tutorial
+	remove_machines
+	ip netns pids "$name" | xargs -r kill -KILL # the servers of test-internet.sh
 	ip netns delete "$name"
 	rm -rf --one-file-system "$work"
 }
@@ -172,7 +189,16 @@ machine() {
 	on 3 sh /packages/test-machine.sh
 }
 
+tutorial() {
+	. "$here/test-internet.sh"
+	. "$here/test-tutorial.sh"
+	start_internet
+	start_machines
+	run_tutorial
+}
+
 for test in $parts; do
 	"$test"
+	remove_machines
 done
 echo "all passed"
