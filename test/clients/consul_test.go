@@ -78,7 +78,8 @@ func TestConsul(t *testing.T) {
 	}
 	check("remove an engine that has left", "c2", `await 'Nodes: 1' docker info`, `n1: 10.99.0.11:2375`)
 
-	check("keep the engines without access", "c2", consulACL+`policy update -name skep -rules 'node "x" { policy = "read" }' &&
+	check("keep the engines without access", "c2",
+		consulACL+`policy update -name skep -rules 'node "x" { policy = "read" }' &&
 		await 'does not permit to read the keys below shop/docker/swarm/nodes' cat "$T/c2.log" >/dev/null &&
 		docker info`, `Nodes: 1`)
 }

@@ -83,7 +83,8 @@ var caprover = withInstallerFunctions([]step{
 		echo salt | inside "$captain" secret create captain-salt - &&
 		inside "$captain" service update -d --no-resolve-image --network-add captain-overlay-network \
 			--secret-add captain-salt captain-captain &&
-		salt() { docker exec "$(task captain-captain)" tiny cat /run/secrets/captain-salt; } && await '^salt$' salt`, ``},
+		salt() { docker exec "$(task captain-captain)" tiny cat /run/secrets/captain-salt; } &&
+		await '^salt$' salt`, ``},
 	{"add a node", pinAPI + joinWorker + ` >/dev/null && await 'n2 .' inside "$(task captain-captain)" ` + listNodes,
 		skepNodes},
 	{"build an app and run it on the new node", pinAPI + `captain=$(task captain-captain) &&

@@ -89,7 +89,8 @@ const (
 const (
 	dockerProvider = "plugins/*/*/docker/*/*/terraform-provider-docker*"
 	// tofu runs in a directory of its own, without access to a registry.
-	tofu = `TF_CLI_CONFIG_FILE="$T/tofurc" TF_CLI_ARGS=-no-color TF_VAR_image="$IMAGE" "$CONDA/bin/tofu" -chdir="$T/tofu" `
+	tofu = `TF_CLI_CONFIG_FILE="$T/tofurc" TF_CLI_ARGS=-no-color TF_VAR_image="$IMAGE" \
+		"$CONDA/bin/tofu" -chdir="$T/tofu" `
 )
 
 var openTofu = []step{
