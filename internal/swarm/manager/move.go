@@ -61,7 +61,7 @@ func (d *servers) listenAlso(addr string) (net.Listener, error) {
 	if addr == present {
 		return nil, nil
 	}
-	l, err := net.Listen("tcp", addr)
+	l, err := listenTCP(addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE) && portOf(addr) == portOf(present):
 		return nil, errdefs.ErrConflict.WithMessage(fmt.Sprintf("this manager listens at %s, and cannot listen at %s at the same time: choose another port", present, addr))

@@ -73,7 +73,7 @@ type servers struct {
 
 // listen starts all servers, or none. Requests block until their service is ready.
 func (m *Manager) listen(s *services) (*servers, error) {
-	tcp, err := net.Listen("tcp", m.cfg.Listen)
+	tcp, err := listenTCP(m.cfg.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for nodes: %w; choose another address with --listen-addr, or stop what uses this one", err)
 	}
