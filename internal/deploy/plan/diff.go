@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
@@ -27,7 +29,28 @@ const hidden = "(hidden)"
 
 // canonical returns the form of a spec in which the managers compare it.
 func canonical(spec *swarmv1.ServiceSpec) swarm.ServiceSpec {
-	return convert.Service(&swarmv1.Service{Spec: tasks.Canonical(spec)}).Spec
+	spec = tasks.Canonical(spec)
+	if c := spec.GetTask().GetContainer(); c != nil {
+		if named, err := reference.ParseNormalizedNamed(c.Image); err == nil {
+			c.Image = reference.FamiliarString(named) // without docker.io/library/
+		}
+		// Empty options mean the same as none, but the API would show their defaults.
+		c.Privileges, c.Healthcheck = unlessEmpty(c.Privileges), unlessEmpty(c.Healthcheck)
+		for _, m := range c.Mounts {
+			m.BindOptions = unlessEmpty(m.BindOptions)
+			m.VolumeOptions = unlessEmpty(m.VolumeOptions)
+			m.TmpfsOptions = unlessEmpty(m.TmpfsOptions)
+		}
+	}
+	return convert.Service(&swarmv1.Service{Spec: spec}).Spec
+}
+
+// unlessEmpty returns nil for a message without fields.
+func unlessEmpty[M proto.Message](m M) (none M) {
+	if proto.Size(m) == 0 {
+		return none
+	}
+	return m
 }
 
 // diff returns the fields in which two canonical specs differ.
