@@ -52,12 +52,13 @@ func ServiceKeys() []Row {
 
 func effects() []Row {
 	return []Row{
-		{Keys: "command entrypoint user working_dir init read_only tty stdin_open stop_signal stop_grace_period " +
+		{Keys: "command entrypoint user working_dir init read_only tty stdin_open stop_signal " +
 			"cap_add cap_drop sysctls ulimits ulimits.*.soft ulimits.*.hard dns dns_opt dns_search extra_hosts " +
 			"group_add oom_score_adj mem_swappiness isolation logging logging.driver logging.options profiles " +
 			"extends extends.file extends.service env_file env_file.path env_file.required env_file.format " +
 			"healthcheck healthcheck.test healthcheck.disable healthcheck.interval healthcheck.timeout " +
 			"healthcheck.retries healthcheck.start_period healthcheck.start_interval", Text: asInCompose},
+		{Keys: "stop_grace_period", Text: asInCompose + " when the swarm stops the task. `docker stop` does not use it"},
 		{Keys: "environment hostname", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},
@@ -72,8 +73,8 @@ func effects() []Row {
 			"build.cache_to build.no_cache_filter", Text: "the same. They need Docker's plugin buildx"},
 		{Keys: "depends_on depends_on.*.condition depends_on.*.required", Text: "[the order](deploy.md#order-and-jobs)"},
 		{Keys: "depends_on.*.restart", Text: "none: the name of a service stays valid when its tasks are replaced"},
-		{Keys: "restart", Text: "the restart policy. Without it, tasks always restart. `always` and `unless-stopped` " +
-			"are the same"},
+		{Keys: "restart", Text: "the restart policy. The swarm replaces the container, and without the key it always " +
+			"does. `always` and `unless-stopped` are the same"},
 		{Keys: "pre_start pre_start.per_replica", Text: "a job for each entry, which runs before the service. Refused " +
 			"with `per_replica`, and for a service with `volumes`"},
 		{Keys: "triggers triggers.schedule triggers.schedule.cron triggers.schedule.timezone " +
@@ -95,7 +96,7 @@ func effects() []Row {
 			"deploy.resources.reservations.generic_resources.discrete_resource_spec " +
 			"deploy.resources.reservations.generic_resources.discrete_resource_spec.kind " +
 			"deploy.resources.reservations.generic_resources.discrete_resource_spec.value",
-			Text: "reservations, by which the swarm chooses nodes"},
+			Text: "reservations, by which the swarm chooses nodes. They are no soft limits of the container"},
 		{Keys: "devices devices.source devices.target devices.permissions device_cgroup_rules privileged " +
 			"security_opt userns_mode cgroup cgroup_parent shm_size memswap_limit cpuset cpu_shares blkio_config " +
 			"blkio_config.weight runtime storage_opt uts ipc pid",
@@ -103,7 +104,8 @@ func effects() []Row {
 		{Keys: deviceKeys("gpus") + " " + deviceKeys("deploy.resources.reservations.devices"),
 			Text: "[GPUs](service-labels.md#gpus) by number, and devices of the driver `cdi` by ID"},
 		{Keys: "ports ports.target ports.published ports.protocol ports.mode ports.name",
-			Text: "published on all nodes, or with `mode: host` on those of the tasks. A range for one target is refused"},
+			Text: "published on all nodes, or with `mode: host` on those of the tasks; only then does the " +
+				"container list them. A range for one target is refused"},
 		{Keys: "ports.host_ip", Text: "[`skep.publish`](labels.md#services-of-a-swarm). It needs a published port"},
 		{Keys: "networks networks.*.aliases networks.*.driver_opts networks.*.use_service_name_alias", Text: asInCompose},
 		{Keys: "network_mode", Text: "`host` and `bridge`; others are refused"},
@@ -120,7 +122,8 @@ func effects() []Row {
 		{Keys: "use_api_socket", Text: "mounts [the socket](services.md#programs-that-ask-the-swarm), without logins"},
 		{Keys: "secrets secrets.source secrets.target secrets.uid secrets.gid secrets.mode configs configs.source " +
 			"configs.target configs.uid configs.gid configs.mode", Text: "files in the container"},
-		{Keys: "expose", Text: "updates [start the new task first](deploy.md#waiting-and-failures)"},
+		{Keys: "expose", Text: "[`skep.expose`](labels.md#services-of-a-swarm), and updates " +
+			"[start the new task first](deploy.md#waiting-and-failures)"},
 		{Keys: "attach ports.app_protocol develop", Text: "none, as in `docker compose up -d`; also for the keys of `develop`"},
 	}
 }

@@ -129,3 +129,10 @@ func (w *workload) ports() (ports []swarm.PortConfig) {
 	}
 	return ports
 }
+
+// addExposedPorts makes the ports of expose show when a task is ready. Docker's swarm mode does not check ports.
+func (w *workload) addExposedPorts() {
+	if w.target.Skep && len(w.Expose) > 0 {
+		w.addToLabel(skeplabel.Expose, ",", strings.Join(w.Expose, ","))
+	}
+}

@@ -87,6 +87,7 @@ func (w *workload) service() *Service {
 	w.addReferences()
 	w.addRunOptions()
 	w.addSchedule()
+	w.addExposedPorts()
 	w.spec.EndpointSpec = &swarm.EndpointSpec{Mode: swarm.ResolutionMode(strings.ToLower(d.EndpointMode)), Ports: w.ports()}
 	if !IsJob(w.spec) {
 		w.spec.UpdateConfig, w.spec.RollbackConfig = w.updateConfig(d.UpdateConfig), w.updateConfig(d.RollbackConfig)

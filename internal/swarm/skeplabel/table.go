@@ -20,6 +20,7 @@ const (
 	Drain        = "skep.drain"
 	Engine       = "skep.engine"
 	EngineLeaves = "skep.engine-leaves"
+	Expose       = "skep.expose"
 	FormerOf     = "skep.former-of"
 	Ingress      = "skep.ingress"
 	Network      = "skep.network"
@@ -80,6 +81,9 @@ var table = []Label{
 	{Publish, OnService, "entries such as `127.0.0.1:8099,10.0.0.5:53/udp`",
 		"[the only addresses](networks.md#ports-on-one-address) on which these published ports are reachable",
 		checkBy(ParsePublish, checkPublish)},
+	{Expose, OnService, "ports such as `80,53/udp,7000-7005`",
+		"new containers expose them, so they show [when a task is ready](services.md#when-a-task-is-ready)",
+		checkBy(parseExpose, nil)},
 	{Run, OnService, "options of `docker run`",
 		"[devices, GPUs, namespaces and more](service-labels.md#options-of-docker-run) for its containers",
 		checkBy(runoptions.Parse, checkRun)},

@@ -62,7 +62,7 @@ func createOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
 		Env:    slices.Concat(spec.GetEnv(), resourceEnv(t.GetAssignedGenericResources())),
 		Labels: labels(t), Tty: spec.GetTty(), OpenStdin: spec.GetOpenStdin(),
 		StopSignal: spec.GetStopSignal(), Healthcheck: healthcheck(spec.GetHealthcheck()),
-		ExposedPorts: exposed(ports),
+		ExposedPorts: exposed(ports, skeplabel.ExposeOf(t.GetServiceAnnotations())),
 	}
 	return client.ContainerCreateOptions{Name: swarmv1.TaskName(t), Config: config, HostConfig: host}, nil
 }

@@ -33,13 +33,16 @@ func enginePort(p *swarmv1.PortConfig) network.Port {
 	return port
 }
 
-func exposed(ports []*swarmv1.PortConfig) network.PortSet {
-	if len(ports) == 0 {
+func exposed(published []*swarmv1.PortConfig, others []network.Port) network.PortSet {
+	if len(published)+len(others) == 0 {
 		return nil
 	}
 	set := network.PortSet{}
-	for _, p := range ports {
+	for _, p := range published {
 		set[enginePort(p)] = struct{}{}
+	}
+	for _, p := range others {
+		set[p] = struct{}{}
 	}
 	return set
 }
