@@ -163,8 +163,8 @@ test-long: setup-tests build $(OVERLAY)
 	  $(GO) test -vet=off -overlay $(OVERLAY) -count=1 -timeout 10h $(SIMULATION) || status=1; \
 	  $(WITH_ENGINE) $(GOTEST) -count=1 -timeout 10h ./api/... \
 	  $$($(GO) list ./internal/... | grep -v /manager/simulation$$) \
-	  ./test/chaos ./test/crash ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores ./test/swarm \
-	  ./test/upgrade ./test/virtualengine ./test/volumes && exit $$status
+	  ./test/chaos ./test/crash ./test/deploy ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores \
+	  ./test/swarm ./test/upgrade ./test/virtualengine ./test/volumes && exit $$status
 
 # The share of internal/ that the tests of make test execute.
 coverage: setup-tests

@@ -41,7 +41,7 @@ func PostgresDir(tb testing.TB) string {
 }
 
 // PostgresFiles returns the files of an image of the installed PostgreSQL. Its command is /start, and it keeps
-// its data in /data.
+// its data in /data. It has psql in PostgresDir.
 func PostgresFiles(tb testing.TB) map[string][]byte {
 	tb.Helper()
 	bin := PostgresDir(tb)
@@ -63,11 +63,11 @@ func PostgresFiles(tb testing.TB) map[string][]byte {
 	return files
 }
 
-// postgresPaths returns the files of this machine that postgresScript needs.
+// postgresPaths returns the files of this machine that postgresScript and psql need.
 func postgresPaths(bin string) ([]string, error) {
 	home := filepath.Dir(bin)
-	paths := []string{bin + "/postgres", bin + "/initdb", home + "/lib/plpgsql.so", home + "/lib/dict_snowball.so",
-		"/bin/sh", "/usr/bin/install", "/usr/sbin/chroot"}
+	paths := []string{bin + "/postgres", bin + "/initdb", bin + "/psql", home + "/lib/plpgsql.so",
+		home + "/lib/dict_snowball.so", "/bin/sh", "/usr/bin/install", "/usr/sbin/chroot"}
 	libraries, err := exec.Command("ldd", paths...).Output()
 	if err != nil {
 		return nil, err

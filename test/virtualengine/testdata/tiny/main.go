@@ -41,6 +41,7 @@ var commands = map[string]func(args []string) error{
 	"signals": signals,
 	"sum":     sum,
 	"serve":   serve,
+	"proxy":   proxy,
 	"get":     get,
 	"lookup":  lookup,
 	"survey":  survey,

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,6 +68,28 @@ func serveUntil(stop context.Context, listener net.Listener, handler http.Handle
 		time.Sleep(5 * time.Millisecond)
 	}
 	return nil
+}
+
+// proxy answers each request on port 80 with the response from the URL in a file.
+func proxy(args []string) error {
+	upstream, err := os.ReadFile(args[0])
+	if err != nil {
+		return err
+	}
+	stop, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer cancel()
+	listener, err := net.Listen("tcp", ":80")
+	if err != nil {
+		return err
+	}
+	return serveUntil(stop, listener, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		answer, err := request(strings.TrimSpace(string(upstream)), 30*time.Second)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadGateway)
+			return
+		}
+		fmt.Fprintln(w, answer)
+	}))
 }
 
 type zeros struct{}

@@ -1,0 +1,88 @@
+//go:build linux
+
+package deploy_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// gatedFile has a service that is healthy once the file open is in a directory of the nodes.
+const gatedFile = `
+services:
+  first:
+    image: tiny:1
+    command: tiny sleep
+    volumes: ["%s:/gate:ro"]
+    healthcheck: {test: [CMD, tiny, cat, /gate/open], start_period: 10m, start_interval: 1s}
+  second:
+    image: tiny:1
+    command: tiny sleep
+    depends_on: {first: {condition: service_healthy}}
+`
+
+func testInterruption(t *testing.T, s *swarm) {
+	p := s.newProject(t, "gated")
+	gate := filepath.Join(s.home, "gate")
+	must(t, os.Mkdir(gate, 0o755))
+	p.write(t, "compose.yaml", fmt.Sprintf(gatedFile, gate))
+
+	var out strings.Builder
+	cmd := p.command(t, p.exe, "deploy", "--rollback")
+	cmd.Stdout, cmd.Stderr = &out, &out
+	must(t, cmd.Start())
+	eventually(t, func() error {
+		if len(p.tasks(t, p.inStack())) == 0 {
+			return errors.New("the stack has no tasks")
+		}
+		return nil
+	})
+	must(t, cmd.Process.Signal(os.Interrupt))
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != failed {
+		t.Fatalf("the interrupted deploy: %v, want status %d:\n%s", err, failed, &out)
+	}
+	must(t, contains(out.String(), "interrupted", "the next deploy does the rest"))
+	if services := p.versions(t); len(services) != 1 {
+		t.Fatalf("the stack has %q, want only its first service", services)
+	}
+	first := p.running(t, "gated_first")
+
+	must(t, os.WriteFile(filepath.Join(gate, "open"), nil, 0o644))
+	must(t, contains(p.deploy(t, succeeded), "keep    service gated_first", "create  service gated_second"))
+	p.wantOutput(t, "gated_second", "here", "echo", "here")
+	wantSame(t, "tasks of the first service", p.running(t, "gated_first"), first)
+	p.docker(t, "stack", "rm", p.name)
+}
+
+// builtFile has a build, for which the plugin runs docker again.
+const builtFile = `
+services:
+  app:
+    build:
+      dockerfile_inline: |
+        FROM tiny:1
+        ENV BUILT=yes
+    command: tiny sleep
+`
+
+func testPlugin(t *testing.T, s *swarm) {
+	p := s.newProject(t, "plugin")
+	p.write(t, "compose.yaml", builtFile)
+	config := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(config, "cli-plugins"), 0o755))
+	must(t, os.Symlink(s.exe, filepath.Join(config, "cli-plugins", "docker-skep")))
+
+	p.env = []string{"DOCKER_CONFIG=" + config}
+	must(t, contains(p.run(t, wouldChange, p.cli.Path, "skep", "deploy", "--dry-run"), "create  service plugin_app"))
+
+	// The flag overrides the variable, for the build too.
+	p.env = append(p.env, "DOCKER_HOST=unix://"+filepath.Join(s.home, "missing.sock"))
+	must(t, contains(p.run(t, failed, p.cli.Path, "skep", "deploy"), "missing.sock"))
+	must(t, contains(p.run(t, succeeded, p.cli.Path, "-H", s.host, "skep", "deploy"), "The stack plugin runs"))
+	p.wantOutput(t, "plugin_app", "BUILT=yes", "env")
+	p.docker(t, "stack", "rm", p.name)
+}

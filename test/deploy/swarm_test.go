@@ -1,0 +1,202 @@
+//go:build linux
+
+package deploy_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	moby "github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/registry"
+)
+
+// waitTimeout is how long a test waits for something that must happen. It detects hangs and does not measure speed.
+const waitTimeout = 5 * time.Minute
+
+// TestDeploy runs several stacks on one swarm of skep.
+func TestDeploy(t *testing.T) {
+	s := newEngines(t, 3)
+	s.startSkep(t)
+	run := func(name string, test func(*testing.T, *swarm)) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, s)
+		})
+	}
+	run("an application gets releases", testApplication)
+	run("a stack of docker stack deploy is taken over", testTakeover)
+	run("an interrupted deploy is finished by the next", testInterruption)
+	run("docker runs skep as a plugin", testPlugin)
+}
+
+// swarm is a lab with a registry, and the API of its manager.
+type swarm struct {
+	lab      *lab.Lab
+	exe      string
+	home     string // of the clients; its path is short enough for unix sockets
+	cli      labtest.CLI
+	host     string // as in DOCKER_HOST
+	registry *registry.Registry
+}
+
+// newEngines starts engines with the image tiny:1, which are removed when the test ends. They are in no swarm yet.
+func newEngines(t *testing.T, count int) *swarm {
+	t.Helper()
+	labtest.Skip(t)
+	clis := labtest.CLIs()
+	if len(clis) == 0 {
+		t.Fatal("there is no docker command line in PATH")
+	}
+	if _, err := exec.LookPath(registry.Program); err != nil && os.Getenv("CI") != "true" {
+		t.Skipf("%v; make setup-tests installs it", err)
+	}
+	s := &swarm{exe: labtest.Binary(t), cli: clis[0]}
+	s.lab = labtest.Up(t, lab.Config{
+		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, "tiny:1")},
+		DockerdFlags: []string{registry.EngineFlag},
+	}, count)
+	s.home, s.host = filepath.Join(s.lab.Dir(), "skep"), s.lab.Machines()[0].Host()
+	must(t, os.Mkdir(s.home, 0o700))
+	var err error
+	s.registry, err = registry.Start(t.Context(), s.lab, "secret")
+	must(t, err)
+	t.Cleanup(func() { must(t, s.registry.Close()) })
+	s.docker(t, "login", "--username", registry.User, "--password", s.registry.Password(), registry.Host)
+	return s
+}
+
+// startSkep makes a swarm of skep in which the first machine is the manager.
+func (s *swarm) startSkep(t *testing.T) {
+	t.Helper()
+	machines := s.lab.Machines()
+	s.host = s.startDaemon(t, machines[0])
+	s.docker(t, "swarm", "init", "--advertise-addr", machines[0].Addr.String())
+	token := s.docker(t, "swarm", "join-token", "-q", "worker")
+	for _, m := range machines[1:] {
+		_, err := s.cli.Output(s.startDaemon(t, m), s.home,
+			"swarm", "join", "--advertise-addr", m.Addr.String(), "--token", token, machines[0].Addr.String()+":2377")
+		must(t, err)
+		eventually(t, func() error {
+			var node moby.Node
+			err := labtest.Get(s.host, "/nodes/"+m.Name, &node)
+			if err == nil && node.Status.State != moby.NodeStateReady {
+				err = fmt.Errorf("%s is %s", m.Name, node.Status.State)
+			}
+			return err
+		})
+	}
+}
+
+func (s *swarm) startDaemon(t *testing.T, m lab.Machine) (host string) {
+	t.Helper()
+	base := filepath.Join(s.home, m.Name)
+	host = "unix://" + base + ".sock"
+	daemon := &labtest.Process{
+		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log", Args: []string{"daemon", "--state-dir", base, "-H", host},
+	}
+	t.Cleanup(func() {
+		daemon.Stop(t)
+		if t.Failed() {
+			t.Logf("last log lines of %s:\n%s", m.Name, daemon.Tail(3000))
+		}
+	})
+	daemon.Start(t)
+	eventually(t, func() error { return labtest.Get(host, "/_ping", nil) })
+	return host
+}
+
+// docker runs a docker command on the manager and returns its output. The test fails if the command does.
+func (s *swarm) docker(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := s.cli.Output(s.host, s.home, args...)
+	must(t, err)
+	return out
+}
+
+// push pushes an image with tiny as REPOSITORY:1. Its label makes it differ from other releases.
+func (s *swarm) push(t *testing.T, repository, release string) {
+	t.Helper()
+	tiny, err := os.ReadFile(programs.Tiny(t))
+	must(t, err)
+	layer, err := registry.NewLayer("bin/tiny", tiny)
+	must(t, err)
+	image := registry.Image{Labels: map[string]string{"release": release}, Layers: []registry.Layer{layer}}
+	must(t, s.registry.Push(t.Context(), repository, "1", image))
+}
+
+func (s *swarm) service(t *testing.T, name string) (service moby.Service) {
+	t.Helper()
+	must(t, labtest.Get(s.host, "/services/"+name, &service))
+	return service
+}
+
+func (s *swarm) tasks(t *testing.T, filters ...string) (tasks []moby.Task) {
+	t.Helper()
+	must(t, labtest.Get(s.host, "/tasks?"+labtest.Filters(filters...), &tasks))
+	return tasks
+}
+
+// request sends a request from the LAN to a port of a machine, over a new connection.
+func (s *swarm) request(ctx context.Context, m lab.Machine, port uint16) error {
+	to := netip.AddrPortFrom(m.Addr, port)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+to.String(), nil)
+	if err != nil {
+		return err
+	}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return s.lab.Dial(ctx, to) }
+	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: dial}).RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return err
+	}
+	return contains(string(body), "hello from")
+}
+
+func contains(text string, phrases ...string) error {
+	for _, phrase := range phrases {
+		if !strings.Contains(text, phrase) {
+			return fmt.Errorf("%q is not in:\n%s", phrase, text)
+		}
+	}
+	return nil
+}
+
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	labtest.Eventually(t, waitTimeout, check)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// step runs a subtest that later ones depend on.
+func step(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	if !t.Run(name, test) {
+		t.FailNow()
+	}
+}

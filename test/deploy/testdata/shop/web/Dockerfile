@@ -1,0 +1,3 @@
+FROM tiny:1
+COPY release /release
+CMD ["tiny", "serve"]
