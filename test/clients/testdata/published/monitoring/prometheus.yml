@@ -1,0 +1,1 @@
+rule_files: [rules/*.yml]
