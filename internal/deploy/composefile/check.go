@@ -11,27 +11,31 @@ import (
 // other sections.
 func (p *Project) checkKeys() error {
 	var refusals []error
-	check := func(section, name string, table []Row, prefix string) {
+	// check looks for the refused keys of a table that begin with prefix, below a path of the model.
+	check := func(table []Row, prefix string, root ...string) {
 		for _, row := range table {
 			for key := range strings.FieldsSeq(row.Keys) {
-				key, inSection := strings.CutPrefix(key, prefix)
-				path := strings.Split(key, ".")
-				if row.Refused && inSection && isSet(asMap(p.model[section])[name], path) {
-					path = slices.DeleteFunc(path, func(part string) bool { return part == "*" })
-					refusals = append(refusals, p.Refusal(row.Text, append([]string{section, name}, path...)...))
+				key, applies := strings.CutPrefix(key, prefix)
+				if !row.Refused || !applies {
+					continue
+				}
+				if path := find(p.model, slices.Concat(root, strings.Split(key, "."))); path != nil {
+					refusals = append(refusals, p.Refusal(row.Text, path...))
 				}
 			}
 		}
 	}
+	serviceKeys := ServiceKeys()
 	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
-		check("services", name, ServiceKeys(), "")
+		check(serviceKeys, "", "services", name)
+		check(serviceKeys, "", "services", name, "pre_start")
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Jobs)) {
-		check("jobs", name, ServiceKeys(), "")
+		check(serviceKeys, "", "jobs", name)
 	}
 	for _, section := range []string{"networks", "volumes", "secrets", "configs"} {
 		for _, name := range slices.Sorted(maps.Keys(asMap(p.model[section]))) {
-			check(section, name, TopKeys(), section+".*.")
+			check(TopKeys(), section+".*.", section, name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Models)) {
@@ -40,22 +44,32 @@ func (p *Project) checkKeys() error {
 	return errors.Join(refusals...)
 }
 
-// isSet reports whether a tree has a value at a path, other than null, false or an empty one. "*" stands for any
-// key, and the entries of lists have no key.
-func isSet(tree any, path []string) bool {
+// find returns the keys that lead to a value at a pattern, or nil if that is missing, null, false or empty. "*"
+// stands for any key, and the entries of lists have no key.
+func find(tree any, pattern []string) []string {
 	switch value := tree.(type) {
 	case []any:
-		return slices.ContainsFunc(value, func(entry any) bool { return isSet(entry, path) })
-	case map[string]any:
-		if len(path) == 0 {
-			return len(value) > 0
-		}
-		for key, below := range value {
-			if (path[0] == key || path[0] == "*") && isSet(below, path[1:]) {
-				return true
+		for _, entry := range value {
+			if path := find(entry, pattern); path != nil {
+				return path
 			}
 		}
-		return false
+	case map[string]any:
+		if len(pattern) == 0 && len(value) > 0 {
+			return []string{}
+		}
+		for key, below := range value {
+			if pattern[0] != key && pattern[0] != "*" {
+				continue
+			}
+			if path := find(below, pattern[1:]); path != nil {
+				return append([]string{key}, path...)
+			}
+		}
+	default:
+		if len(pattern) == 0 && tree != nil && tree != false && tree != "" {
+			return []string{}
+		}
 	}
-	return len(path) == 0 && tree != nil && tree != false && tree != ""
+	return nil
 }

@@ -53,7 +53,9 @@ func (w *workload) addVolume(m mount.Mount, given *types.ServiceVolumeVolume) {
 	if given.Subpath != "" {
 		w.needsAPI(45, "volumes", "volume", "subpath")
 	}
-	if m.Source != "" {
+	if m.Source == "" {
+		w.note("service %s: each new task starts with an empty %s; to keep its data, name the volume", w.Name, m.Target)
+	} else {
 		config := w.project.Volumes[m.Source]
 		m.Source = config.Name
 		if !config.External {

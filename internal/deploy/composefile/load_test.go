@@ -1,0 +1,160 @@
+package composefile_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/compose-spec/compose-go/v2/schema"
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/deploy/composefile/composetest"
+)
+
+type files = map[string]string
+
+func utf16(t *testing.T, text string) string {
+	t.Helper()
+	encoded, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return encoded
+}
+
+func wantError(t *testing.T, given files, parts ...string) {
+	t.Helper()
+	_, err := composetest.Load(t, given)
+	for _, part := range parts {
+		if err == nil || !strings.Contains(err.Error(), part) {
+			t.Errorf("got %v, want an error with %q", err, part)
+		}
+	}
+}
+
+func TestKeys_areThoseOfTheSpecification(t *testing.T) {
+	rows := map[string]composefile.Row{}
+	for prefix, table := range map[string][]composefile.Row{"": composefile.TopKeys(), "services.*.": composefile.ServiceKeys()} {
+		for _, row := range table {
+			for key := range strings.FieldsSeq(row.Keys) {
+				if _, twice := rows[prefix+key]; twice {
+					t.Errorf("%s has two rows", key)
+				}
+				rows[prefix+key] = row
+			}
+		}
+	}
+	unknown := maps.Clone(rows)
+	for _, path := range schema.AttributePaths() {
+		key := strings.TrimSuffix(strings.ReplaceAll(string(path), ".[]", ""), ".*")
+		key = strings.Replace(key, "jobs.*.", "services.*.", 1)
+		if !strings.HasSuffix(key, ".per_replica") {
+			key = strings.Replace(key, ".pre_start.", ".", 1) // its entries have the keys of services
+		}
+		delete(unknown, key)
+		_, isCovered := rows[key]
+		for other, row := range rows {
+			coversAll := row.Refused || other == "services.*.develop"
+			isCovered = isCovered || coversAll && strings.HasPrefix(key, other+".")
+		}
+		if !isCovered {
+			t.Errorf("keys.go has no row for %s", key)
+		}
+	}
+	if len(unknown) > 0 {
+		t.Errorf("the specification lacks %q", slices.Sorted(maps.Keys(unknown)))
+	}
+}
+
+func TestLoad_namesEachRefusedKeyWithItsFileAndService(t *testing.T) {
+	wantError(t, files{
+		"compose.yaml": "include: [sub/more.yaml]\nservices: {web: {image: a}, db: {image: a, cpu_quota: 5}}\n" +
+			"secrets: {key: {driver: vault, file: x}}",
+		"compose.override.yaml": "services: {web: {networks: {default: {ipv4_address: 10.0.0.5}}}}",
+		"sub/more.yaml":         "services: {cache: {image: a, post_start: [{command: x}]}}",
+	}, "compose.yaml: service db: cpu_quota: tasks", "compose.override.yaml: service web: networks.",
+		"ipv4_address: the swarm assigns", "more.yaml: service cache: post_start:", "compose.yaml: secret key: driver:")
+}
+
+func TestLoad_namesARefusedKeyOfPreStart(t *testing.T) {
+	wantError(t, files{"compose.yaml": "services: {web: {image: a, pre_start: [{command: x, domainname: b}]}}"},
+		"service web: pre_start.domainname:")
+}
+
+func TestLoad_ignoresServicesOfOtherProfiles(t *testing.T) {
+	p, err := composetest.Load(t, files{
+		"compose.yaml": "services: {web: {image: a}, debug: {image: a, profiles: [dev], domainname: b}, " +
+			"mail: {image: a, profiles: [live]}}",
+		".env": "COMPOSE_PROFILES=other, live",
+	})
+	if err != nil || !slices.Equal(p.ServiceNames(), []string{"mail", "web"}) {
+		t.Fatalf("got %v, %v", p, err)
+	}
+}
+
+func TestLoad_readsFilesAsWindowsSavesThem(t *testing.T) {
+	const text = "x-base: &base\r\n  image: ${IMAGE}\r\n\r\nservices:\r\n  web:\r\n    <<: *base\r\n    env_file: web.env\r\n"
+	for name, content := range map[string]string{"CRLF": text, "BOM": "\ufeff" + text, "UTF-16": utf16(t, text)} {
+		for _, given := range []files{{"compose.yaml": content}, {"compose.yaml": "include: [a.yaml]", "a.yaml": content}} {
+			given[".env"], given["web.env"] = "\ufeffIMAGE=nginx\r\n", "\ufeffA=1\r\n"
+			p, err := composetest.Load(t, given)
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if web := p.Services["web"]; web.Image != "nginx" || web.Environment.ToMapping()["A"] != "1" {
+				t.Errorf("%s: got %q and %v", name, web.Image, web.Environment.ToMapping())
+			}
+		}
+	}
+}
+
+func TestLoad_namesUTF16InFilesWithVariables(t *testing.T) {
+	for _, name := range []string{".env", "web.env"} {
+		given := files{"compose.yaml": "services: {web: {image: a, env_file: web.env}}", "web.env": ""}
+		given[name] = utf16(t, "A=1\r\n")
+		wantError(t, given, name+" is saved as UTF-16")
+	}
+}
+
+func TestLoad_limitsSizesAndAliases(t *testing.T) {
+	bomb := "x-0: &a0 [a, a, a, a, a, a, a, a, a]\n"
+	for i := 1; i < 30; i++ {
+		bomb += fmt.Sprintf("x-%d: &a%[1]d [%s]\n", i, strings.Repeat(fmt.Sprintf("*a%d, ", i-1), 9))
+	}
+	large := strings.Repeat("#", composefile.MaxFileSize+1)
+	for content, want := range map[string]string{bomb: "when its aliases", "x-a: &a [*a]": "when its aliases", large: "larger than"} {
+		wantError(t, files{"compose.yaml": content}, want)
+		wantError(t, files{"compose.yaml": "include: [a.yaml]", "a.yaml": content}, "a.yaml", want)
+		wantError(t, files{"compose.yaml": "services: {a: {extends: {file: a.yaml, service: b}}}", "a.yaml": content}, want)
+	}
+}
+
+func TestIsRelativeBind_goesByWhatTheFileSays(t *testing.T) {
+	p, err := composetest.Load(t, files{
+		"compose.yaml":  "include: [sub/more.yaml]\nservices: {web: {image: a, volumes: ['../up:/a', '/srv:/b/', './c:/c/']}}",
+		"sub/more.yaml": "services: {db: {image: a, volumes: ['./d:/a', '/srv:/b']}}",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for mount, want := range map[string]bool{"web /a": true, "web /b": false, "web /c": true, "db /a": true, "db /b": false} {
+		service, target, _ := strings.Cut(mount, " ")
+		if got := p.IsRelativeBind("services", service, target); got != want {
+			t.Errorf("%s: got %v", mount, got)
+		}
+	}
+}
+
+func FuzzLoad(f *testing.F) {
+	f.Add("services: {a: {image: b, ports: ['80:80'], volumes: [./a:/b], env_file: [{path: c}]}}")
+	f.Add("x-a: &a {image: b}\nservices: {a: *a, b: !reset null}\n---\ninclude: [{path: [a]}]")
+	f.Add("services: [1]\ninclude: 2")
+	f.Fuzz(func(t *testing.T, text string) {
+		if p, err := composetest.Load(t, files{"compose.yaml": text}); err == nil && p.Name != "shop" {
+			t.Errorf("the stack is named %q", p.Name)
+		}
+	})
+}

@@ -1,0 +1,199 @@
+package plan_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/deploy/composefile/composetest"
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/serviceimage"
+)
+
+// world is a swarm that carries plans out at once.
+type world struct {
+	plan.State
+	t     *testing.T
+	data  map[string]string // of secrets and configs, by ID
+	prune bool
+}
+
+func newWorld(t *testing.T) *world {
+	w := &world{t: t, data: map[string]string{}}
+	w.Target, w.Volumes = stack.Target{Skep: true, Nodes: 3}, map[string][]string{}
+	w.Images = map[string]serviceimage.Check{"a": {Found: true}, "b": {Found: true}}
+	return w
+}
+
+func (w *world) plan(file string) (*plan.Plan, error) {
+	w.t.Helper()
+	project, err := composetest.Load(w.t, map[string]string{"compose.yaml": file, ".env": "ONE=first\nTWO=second"})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	want, err := stack.New(project, w.Target)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for i, has := range w.Contents {
+		for _, c := range want.Contents {
+			if has.IsVersionOf(c) {
+				w.Contents[i].HasData = w.data[has.ID] == string(c.Data)
+			}
+		}
+	}
+	return plan.New(want, &w.State, w.prune)
+}
+
+// deploy creates what a file has. The swarm must have none of it.
+func (w *world) deploy(file string) *world {
+	w.t.Helper()
+	p, err := w.plan(file)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for _, n := range p.Networks {
+		made := network.Network{Name: n.Name, ID: "id-" + n.Name, Scope: "swarm", Driver: "overlay", Labels: n.Request.Labels}
+		w.Networks = append(w.Networks, network.Summary{Network: made})
+	}
+	for _, c := range p.Contents {
+		w.Contents = append(w.Contents, plan.Stored{Kind: c.Kind, ID: "id-" + c.Name, Name: c.Name, Labels: c.Source.Labels})
+		w.data["id-"+c.Name] = string(c.Source.Data)
+		p.SetID(c, "id-"+c.Name)
+	}
+	for _, s := range p.Services {
+		for i, n := range s.Spec.TaskTemplate.Networks {
+			s.Spec.TaskTemplate.Networks[i].Target = "id-" + n.Target
+		}
+		w.Services = append(w.Services, swarm.Service{ID: s.Name, Spec: s.Spec})
+	}
+	return w
+}
+
+// want checks that the plan for a file, or its error, has some texts.
+func (w *world) want(file string, texts ...string) *plan.Plan {
+	w.t.Helper()
+	p, err := w.plan(file)
+	got := p.String()
+	if err != nil {
+		got = "refused: " + err.Error()
+	}
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(got), " "), text) {
+			w.t.Errorf("%s\ngot:\n%s\nwant %q", file, got, text)
+		}
+	}
+	return p
+}
+
+func web(keys string) string { return "services: {web: {image: a, " + keys + "}}" }
+
+func TestNew_saysWhetherAServiceRestarts(t *testing.T) {
+	w := newWorld(t).deploy(web("environment: [A=1, B=2], ports: ['80:80']"))
+	for keys, want := range map[string]string{
+		"environment: {B: 2, A: 1}, ports: ['80:80/tcp'], restart: always, stop_grace_period: 10s": "keep service shop_web",
+		"environment: [A=1, B=2], ports: ['80:80'], scale: 3":                                      "keeps running ~ Replicas: 1 -> 3",
+		"environment: [A=1, B=2], ports: ['80:80'], deploy: {labels: [a=b]}":                       "keeps running + Labels.a: b",
+		"environment: [A=2, C=3], ports: ['80:80']":                                                "restarts ~ Env.A: (hidden) - Env.B: (hidden) + Env.C:",
+		"environment: [A=1, B=2], ports: ['80:80'], stop_grace_period: 1m":                         "restarts ~ StopGracePeriod: 10s -> 1m0s",
+		"environment: [A=1, B=2], ports: ['80:80'], container_name: www":                           "restarts ~ Networks.shop_default.Aliases",
+		"environment: [A=1, B=2], ports: ['80:80'], shm_size: 1k":                                  "restarts + Labels.skep.run: --shm-size=1024",
+		"environment: [A=1, B=2], ports: ['127.0.0.1:80:80']":                                      "restarts + Labels.skep.publish: 127.0.0.1:80/tcp",
+		"environment: [A=1, B=2], ports: ['80:80'], deploy: {mode: global}":                        "refused: service shop_web: its mode cannot",
+		"deploy: {placement: {constraints: [node.rol==worker]}}":                                   "refused: service shop_web:",
+		"environment: [A=1, B=2], deploy: {labels: {skep.autoscale: lots}}":                        "refused: service shop_web:",
+	} {
+		if p := w.want(web(keys), want); strings.HasPrefix(want, "keep service") && p.Changes {
+			t.Errorf("%s has changes", keys)
+		}
+	}
+}
+
+func TestNew_givesNewDataANewVersionAndShowsNeither(t *testing.T) {
+	file := func(variable string) string {
+		return web("secrets: [key], environment: {PASSWORD: $"+variable+"}") + "\nsecrets: {key: {environment: " + variable + "}}"
+	}
+	w := newWorld(t).deploy(file("ONE"))
+	if w.want(file("ONE")).Changes {
+		t.Error("the same data is a change")
+	}
+	p := w.want(file("TWO"), "create secret shop_key.v2", "restarts", "SecretName: shop_key -> shop_key.v2")
+	text, err := json.Marshal(p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, data := range []string{"first", "second", "c2Vjb25k"} {
+		if strings.Contains(p.String()+string(text), data) {
+			t.Errorf("the plan shows %q:\n%s\n%s", data, p, text)
+		}
+	}
+}
+
+func TestNew_followsWhatTheNameOfAnImageMeans(t *testing.T) {
+	const digest = "sha256:0123456789012345678901234567890123456789012345678901234567890123"
+	w := newWorld(t).deploy(web(""))
+	for want, check := range map[string]serviceimage.Check{
+		"keep service shop_web": {Found: true, Digest: digest},
+		"restarts ~ Image: docker.io/library/a:latest -> docker.io/library/a@" + digest: {
+			Found: true, Digest: digest, Outdated: []string{"shop_web"},
+		},
+		"restarts ~ Image: a -> a as it was built":                  {Found: true, Outdated: []string{"shop_web"}},
+		"keeps the image that a has meant so far: registry is down": {Error: "registry is down"},
+	} {
+		w.Images["a"] = check
+		w.want(web(""), want)
+	}
+	w.Images["c"] = serviceimage.Check{Error: "no such tag"}
+	w.want("services: {web: {image: c}}", "refused: service shop_web: image c: no such tag")
+}
+
+func TestNew_retriesWhatHasStalled(t *testing.T) {
+	const file = "services: {web: {image: a}, migrate: {image: a, deploy: {mode: replicated-job}}}"
+	w := newWorld(t).deploy(file)
+	w.Services[0].JobStatus = &swarm.JobStatus{}
+	w.Tasks = []swarm.Task{{ServiceID: "shop_migrate", Status: swarm.TaskStatus{State: swarm.TaskStateFailed}}}
+	w.Services[1].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+	w.want(file, "retry job shop_migrate: runs again", "retry service shop_web: its paused update is resumed")
+}
+
+func TestNew_ordersServicesByTheirDependencies(t *testing.T) {
+	newWorld(t).want("services: {a: {image: a, depends_on: [c]}, b: {image: a}, c: {image: a, deploy: {labels: {skep.after: b}}}}",
+		"shop_b (a) create service shop_c (a), after shop_b create service shop_a (a), after shop_c")
+}
+
+func TestNew_removesOnlyWithPrune(t *testing.T) {
+	w := newWorld(t).deploy("services: {web: {image: a}, old: {image: a, networks: [n], configs: [c]}}\n" +
+		"networks: {n: }\nconfigs: {c: {content: x}}")
+	if w.want(web(""), "shop_old is not in the files, and stays").Changes {
+		t.Error("there are changes without prune")
+	}
+	w.prune = true
+	w.want(web(""), "remove service shop_old", "remove network shop_n", "remove config shop_c")
+}
+
+func TestNew_refusesWhatWouldFailHalfWay(t *testing.T) {
+	w := newWorld(t).deploy(web("ports: ['80:80']"))
+	w.Services = append(w.Services, swarm.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "shop_own"}}})
+	for file, want := range map[string]string{
+		"services: {other: {image: a, ports: ['80:81']}}":                 "port 80/tcp is published by service shop_web",
+		"services: {own: {image: a}}":                                     "exists, but not in the stack",
+		web("") + "\nnetworks: {default: {internal: true}}":               "differs from the files in internal",
+		web("networks: [n]") + "\nnetworks: {n: {external: true}}":        "network n is external, but does not exist",
+		web("secrets: [s]") + "\nsecrets: {s: {external: true}}":          "secret s is external, but does not exist",
+		web("volumes: ['one:/v']") + "\nvolumes: {one: {external: true}}": "volume one is external, but no node has it",
+		"services: {a: {image: a, deploy: {labels: {skep.after: a}}}}":    "waits for itself",
+	} {
+		w.want(file, "refused", want)
+	}
+}
+
+func TestNew_saysWhereVolumesAre(t *testing.T) {
+	w := newWorld(t)
+	w.Volumes["shop_one"] = []string{"n2"}
+	w.want("services: {a: {image: a, volumes: ['one:/v', 'two:/w']}, b: {image: a, volumes: ['one:/v']}}\nvolumes: {one: , two: }",
+		"volume shop_one is on n2", "shop_two is new", "shop_a and shop_b share its data only if")
+}

@@ -1,0 +1,126 @@
+package progress_test
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/swarm/extension"
+)
+
+// snapshot returns a service with tasks, oldest first, such as "1:failed 1:running 2:old". The number is the slot.
+// Besides the states of tasks there are "old", which runs an earlier version, and "awaited".
+func snapshot(s swarm.Service, tasks string) progress.Snapshot {
+	all := progress.Snapshot{Service: s, UpToDate: map[string]bool{}}
+	for i, word := range strings.Fields(tasks) {
+		slot, state, _ := strings.Cut(word, ":")
+		task := swarm.Task{ID: fmt.Sprintf("t%02d", i), NodeID: slot, DesiredState: swarm.TaskStateRunning}
+		task.Slot, _ = strconv.Atoi(slot)
+		task.Status.State = swarm.TaskState(state)
+		if state == "old" || state == "awaited" {
+			task.Status.State = swarm.TaskStateRunning
+		}
+		if state == "awaited" {
+			task.Status.Message = extension.Awaited.Message()
+		}
+		all.UpToDate[task.ID] = state != "old"
+		all.Tasks = append(all.Tasks, task)
+	}
+	return all
+}
+
+func replicas(n uint64, changes ...func(*swarm.Service)) swarm.Service {
+	var s swarm.Service
+	s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n}
+	for _, change := range changes {
+		change(&s)
+	}
+	return s
+}
+
+func updated(state swarm.UpdateState) func(*swarm.Service) {
+	return func(s *swarm.Service) {
+		s.PreviousSpec, s.UpdateStatus = &swarm.ServiceSpec{}, &swarm.UpdateStatus{State: state, Message: "a message"}
+	}
+}
+
+func job(s *swarm.Service) {
+	s.Spec.Mode, s.JobStatus = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}, &swarm.JobStatus{}
+}
+
+func global(s *swarm.Service) { s.Spec.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }
+
+func once(s *swarm.Service) {
+	s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: "none"}
+}
+
+func published(s *swarm.Service) {
+	s.Spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{}}}
+}
+
+func TestObserve(t *testing.T) {
+	const waiting, ready, done, failed = progress.Waiting, progress.Ready, progress.Done, progress.Failed
+	const unchanged, deployed, rolledBack = progress.Unchanged, progress.Deployed, progress.RolledBack
+	for _, c := range []struct {
+		name         string
+		change       progress.Change
+		service      swarm.Service
+		tasks        string
+		first, later progress.State // at once, and after a minute without a change
+	}{
+		{"new tasks have to keep running", deployed, replicas(2), "1:running 2:running", ready, done},
+		{"an unchanged service that runs is done", unchanged, replicas(1), "1:failed 1:running", done, done},
+		{"all replicas are needed", deployed, replicas(2), "1:running 2:pending", waiting, waiting},
+		{"an old task does not count", deployed, replicas(1), "1:old", waiting, waiting},
+		{"an update is monitored", deployed, replicas(1, updated("updating")), "1:running", waiting, waiting},
+		{"a completed update is done", deployed, replicas(1, updated("completed")), "1:running", done, done},
+		{"a paused update has failed", deployed, replicas(1, updated("paused")), "1:old 1:failed", failed, failed},
+		{"a rollback is a failure", deployed, replicas(1, updated("rollback_completed")), "1:running", failed, failed},
+		{"unless it was asked for", rolledBack, replicas(1, updated("rollback_completed")), "1:running", done, done},
+		{"or came earlier", unchanged, replicas(1, updated("rollback_completed")), "1:running", done, done},
+		{"two failures are tolerated", deployed, replicas(1), "1:failed 1:rejected 1:running", ready, done},
+		{"three are not", deployed, replicas(1), "1:failed 1:rejected 1:failed 1:ready", failed, failed},
+		{"each replica has its own", deployed, replicas(3), "1:failed 2:failed 3:failed 1:ready 2:ready 3:ready", waiting, waiting},
+		{"a server must not exit", deployed, replicas(1), "1:complete 1:complete 1:complete 1:ready", failed, failed},
+		{"without restarts it may", deployed, replicas(1, once), "1:complete", done, done},
+		{"but not with an error", deployed, replicas(1, once), "1:failed", waiting, failed},
+		{"a removed replica does not matter", unchanged, replicas(1), "1:running 2:failed", done, done},
+		{"a published port has to open", deployed, replicas(1, published), "1:awaited", waiting, waiting},
+		{"an exposed one need not", deployed, replicas(1), "1:awaited", waiting, ready},
+		{"a job has to complete", deployed, replicas(1, job), "0:running", waiting, waiting},
+		{"a complete job is done", deployed, replicas(1, job), "0:failed 0:complete", done, done},
+		{"a job can fail", deployed, replicas(1, job), "0:failed", waiting, failed},
+		{"a global service gets its tasks late", deployed, replicas(0, global), "", waiting, done},
+		{"it needs all of them", deployed, replicas(0, global), "1:running 2:preparing", waiting, waiting},
+		{"except on a node that is gone", unchanged, replicas(0, global), "1:running 2:failed 2:shutdown", done, done},
+	} {
+		s, now := snapshot(c.service, c.tasks), time.Unix(1e9, 0)
+		tracker := progress.NewTracker(c.change, nil)
+		if first, later := tracker.Observe(s, now), tracker.Observe(s, now.Add(time.Minute)); first.State != c.first || later.State != c.later {
+			t.Errorf("%s: got %+v and then %+v, want the states %d and %d", c.name, first, later, c.first, c.later)
+		}
+	}
+}
+
+func TestObserve_countsOnlyFailuresOfTheDeploy(t *testing.T) {
+	const earlier = "1:failed 1:failed 1:failed"
+	tracker := progress.NewTracker(progress.Deployed, snapshot(replicas(1), earlier).Tasks)
+	if got := tracker.Observe(snapshot(replicas(1), earlier+" 1:failed 1:ready"), time.Time{}); got.State != progress.Waiting || got.Culprit.ID != "t03" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestObserve_waitsAgainAfterACrash(t *testing.T) {
+	tracker, now := progress.NewTracker(progress.Deployed, nil), time.Unix(1e9, 0)
+	for i, tasks := range []string{"1:running", "1:failed 1:ready", "1:failed 1:running"} {
+		at := now.Add(time.Duration(i) * progress.SettleTime)
+		if got := tracker.Observe(snapshot(replicas(1), tasks), at); got.State == progress.Done {
+			t.Errorf("it is done with %s", tasks)
+		}
+	}
+}

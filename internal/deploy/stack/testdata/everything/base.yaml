@@ -1,0 +1,1 @@
+services: {base: {image: base, working_dir: /srv}}

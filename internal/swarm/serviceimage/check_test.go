@@ -1,0 +1,33 @@
+package serviceimage_test
+
+import (
+	"reflect"
+	"testing"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/serviceimage"
+)
+
+func TestCheck_namesTheServicesThatRunAnotherImage(t *testing.T) {
+	resolved := spec("app")
+	world{digest: "sha256:one"}.resolve(t, serviceimage.Request{Spec: resolved})
+	services := []*swarmv1.Service{
+		{Id: "resolved", Spec: resolved}, {Id: "pinned", Spec: spec("app:latest@sha256:one")}, {Id: "unknown", Spec: spec("app")},
+	}
+	both := []string{"resolved", "pinned"}
+	for name, c := range map[string]struct {
+		world world
+		want  serviceimage.Check
+	}{
+		"unchanged":     {world{digest: "sha256:one"}, serviceimage.Check{Found: true, Digest: "sha256:one"}},
+		"pushed again":  {world{digest: "sha256:two"}, serviceimage.Check{Found: true, Digest: "sha256:two", Outdated: both}},
+		"built":         {world{digest: "sha256:one", held: built("id")}, serviceimage.Check{Found: true, Outdated: both}},
+		"no registry":   {world{}, serviceimage.Check{Error: "connection refused"}},
+		"an older pull": {world{held: pulled("id", "sha256:zero")}, serviceimage.Check{Found: true, Error: "connection refused"}},
+	} {
+		r := serviceimage.Resolver{Registry: c.world, Engines: c.world}
+		if got := r.Check(t.Context(), "app", "", services); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
