@@ -106,7 +106,7 @@ func effects() []Row {
 		{Keys: "ports ports.target ports.published ports.protocol ports.mode ports.name",
 			Text: "published on all nodes, or with `mode: host` on those of the tasks; only then does the " +
 				"container list them. A range for one target is refused"},
-		{Keys: "ports.host_ip", Text: "[`skep.publish`](labels.md#services-of-a-swarm). It needs a published port"},
+		{Keys: "ports.host_ip", Text: "[`skep.publish`](networks.md#ports-on-one-address). It needs a published port"},
 		{Keys: "networks networks.*.aliases networks.*.driver_opts networks.*.use_service_name_alias", Text: asInCompose},
 		{Keys: "network_mode", Text: "`host` and `bridge`; others are refused"},
 		{Keys: "container_name links", Text: "further names on the networks. Containers have the names of their tasks"},
