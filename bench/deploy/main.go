@@ -130,8 +130,8 @@ func (b *bench) measure(ctx context.Context, rows []*row) error {
 	fmt.Printf("| | %d unchanged services, %d tasks |\n|---|---|\n", b.services, b.services*b.replicas)
 	for _, r := range rows {
 		slices.Sort(r.times)
-		median, shortest, longest := r.times[b.runs/2], r.times[0], r.times[b.runs-1]
-		fmt.Printf("| `%s` | %.2f s (%.2f–%.2f) |\n", r.name, median.Seconds(), shortest.Seconds(), longest.Seconds())
+		median, shortest, longest := r.times[b.runs/2].Seconds(), r.times[0].Seconds(), r.times[b.runs-1].Seconds()
+		fmt.Printf("| `%s` | %.2f s (%.2f–%.2f) |\n", r.name, median, shortest, longest)
 	}
 	return nil
 }

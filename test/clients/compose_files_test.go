@@ -43,10 +43,11 @@ func TestDeploy_makesTheContainersOfCompose(t *testing.T) {
 	}
 	saveAsOnWindows(t, filepath.Join(root, "cms/compose.yaml"), filepath.Join(root, "cms/.env"))
 
+	line := `unset COMPOSE_PROJECT_NAME; DOCKER_HOST=` + l.engine("n2") + ` compose create && "$SKEP" deploy`
 	var running sync.WaitGroup
 	for _, project := range []string{"webapp", "monitoring", "cms", "queue"} {
 		running.Go(func() {
-			cmd := l.sh(host, `unset COMPOSE_PROJECT_NAME; DOCKER_HOST=`+l.engine("n2")+` compose create && "$SKEP" deploy`)
+			cmd := l.sh(host, line)
 			cmd.Dir = filepath.Join(root, project)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("%s: %v\n%s", project, err, out)
@@ -59,7 +60,7 @@ func TestDeploy_makesTheContainersOfCompose(t *testing.T) {
 	ours := l.containers(t, "n1", "com.docker.swarm.service.name")
 	theirs := l.containers(t, "n2", "com.docker.compose.project", "com.docker.compose.service")
 	if !slices.Equal(sortedKeys(ours), sortedKeys(theirs)) || len(ours) != services {
-		t.Fatalf("skep has %q and Compose %q, want the same %d services", sortedKeys(ours), sortedKeys(theirs), services)
+		t.Fatalf("skep has %q and Compose %q, want the same %d", sortedKeys(ours), sortedKeys(theirs), services)
 	}
 	differs := map[string]bool{}
 	for _, service := range sortedKeys(ours) {
@@ -155,8 +156,8 @@ func (c container) fields(t *testing.T, root string) map[string]any {
 		delete(object(all["Config.ExposedPorts"]), published)
 	}
 	maps.DeleteFunc(object(all["Config.Labels"]), func(name string, _ any) bool { return ownLabel.MatchString(name) })
-	for _, unordered := range []string{"Config.Env", "HostConfig.ExtraHosts", "HostConfig.Ulimits", "HostConfig.CapAdd"} {
-		slices.SortFunc(list(all[unordered]), func(a, b any) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+	for _, name := range []string{"Config.Env", "HostConfig.ExtraHosts", "HostConfig.Ulimits", "HostConfig.CapAdd"} {
+		slices.SortFunc(list(all[name]), func(a, b any) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 	}
 	all["HostConfig.Mounts"] = c.mounts(t, root)
 	delete(all, "HostConfig.Binds")

@@ -106,7 +106,8 @@ func (s *swarm) startDaemon(t *testing.T, m lab.Machine) (host string) {
 	base := filepath.Join(s.home, m.Name)
 	host = "unix://" + base + ".sock"
 	daemon := &labtest.Process{
-		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log", Args: []string{"daemon", "--state-dir", base, "-H", host},
+		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log",
+		Args: []string{"daemon", "--state-dir", base, "-H", host},
 	}
 	t.Cleanup(func() {
 		daemon.Stop(t)

@@ -112,7 +112,9 @@ func TestDeploy_onDockersSwarm(t *testing.T) {
 		p := newStack(t, "refused")
 		p.edit(t, "compose.yaml", "published: 8081", "published: 8083\n        host_ip: 127.0.0.1")
 		p.edit(t, "compose.yaml", "command: tiny sleep", "command: tiny sleep\n    shm_size: 128m")
-		must(t, contains(p.deploy(t, failed, withLogin), "compose.yaml", "host_ip", "shm_size", "needs a swarm of skep"))
+		must(t, contains(p.deploy(t, failed, withLogin),
+			"compose.yaml: service api: ports.host_ip: this needs a swarm of skep",
+			"compose.yaml: service store: shm_size: this needs a swarm of skep"))
 		for _, kind := range []string{"service", "network", "secret", "config"} {
 			if made := p.docker(t, kind, "ls", "-q", "--filter", p.inStack()); made != "" {
 				t.Errorf("the refused deploy has created the %s %s", kind, made)

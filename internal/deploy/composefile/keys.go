@@ -58,7 +58,8 @@ func effects() []Row {
 			"extends extends.file extends.service env_file env_file.path env_file.required env_file.format " +
 			"healthcheck healthcheck.test healthcheck.disable healthcheck.interval healthcheck.timeout " +
 			"healthcheck.retries healthcheck.start_period healthcheck.start_interval", Text: asInCompose},
-		{Keys: "stop_grace_period", Text: asInCompose + " when the swarm stops the task. `docker stop` does not use it"},
+		{Keys: "stop_grace_period",
+			Text: asInCompose + " when the swarm stops the task. `docker stop` does not use it"},
 		{Keys: "environment hostname", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},
@@ -73,8 +74,8 @@ func effects() []Row {
 			"build.cache_to build.no_cache_filter", Text: "the same. They need Docker's plugin buildx"},
 		{Keys: "depends_on depends_on.*.condition depends_on.*.required", Text: "[the order](deploy.md#order-and-jobs)"},
 		{Keys: "depends_on.*.restart", Text: "none: the name of a service stays valid when its tasks are replaced"},
-		{Keys: "restart", Text: "the restart policy. The swarm replaces the container, and without the key it always " +
-			"does. `always` and `unless-stopped` are the same"},
+		{Keys: "restart", Text: "the restart policy. The swarm replaces the container, and without the key it " +
+			"always does. `always` and `unless-stopped` are the same"},
 		{Keys: "pre_start pre_start.per_replica", Text: "a job for each entry, which runs before the service. Refused " +
 			"with `per_replica`, and for a service with `volumes`"},
 		{Keys: "triggers triggers.schedule triggers.schedule.cron triggers.schedule.timezone " +
