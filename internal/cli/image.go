@@ -13,8 +13,9 @@ import (
 )
 
 func newImageCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "image", Short: "Copy images between nodes", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd := withSubcommandsOnly(&cobra.Command{Use: "image", Short: "Copy images between nodes"},
+		"build", "history", "import", "inspect", "list", "load", "ls", "prune", "pull", "push", "remove", "rm",
+		"save", "tag")
 	cmd.AddCommand(newImageCopyCommand())
 	return cmd
 }

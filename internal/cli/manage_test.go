@@ -206,7 +206,7 @@ func TestMain_returnsTheExitStatus(t *testing.T) {
 		{"--version", []string{"--version"}, 0, ""},
 		{"no command", nil, 0, ""},
 		{"help", []string{"manage", "--help"}, 0, ""},
-		{"an unknown command", []string{"bogus"}, 0, ""},
+		{"an unknown command", []string{"bogus"}, 1, "unknown command"},
 		{"a bad flag", []string{"manage", "--bogus"}, 1, "unknown flag: --bogus"},
 		{"a bad log level", []string{"--log-level", "zzz", "manage", "-H", "unix:///x", "nodes://10.0.0.1:2375"}, 1, `not a valid logrus Level: "zzz"`},
 		{"a missing plugin", []string{"manage", "-H", "tcp://127.0.0.1:0", "--authorization-plugin", "no-such-plugin", "nodes://127.0.0.1:1"}, 1, "authorization plugin no-such-plugin: not found"},

@@ -109,10 +109,7 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			if err := unknownCommand(args); err != nil {
-				return err
-			}
-			return noHelpTopic(cmd, args[0])
+			return unknownCommand(cmd, args)
 		},
 	}
 	// Arguments after an unknown command are not flags of the root command.
@@ -159,8 +156,8 @@ func newHelpCommand(root *cobra.Command) *cobra.Command {
 	}
 }
 
-// noHelpTopic does not return an error, because scripts may rely on the exit status of
-// standalone Swarm.
+// noHelpTopic answers skep help for an unknown topic. It does not return an error, because scripts may
+// rely on the exit status of standalone Swarm.
 func noHelpTopic(cmd *cobra.Command, topic string) error {
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "No help topic for '%s'\n", topic)
 	return err

@@ -14,10 +14,9 @@ import (
 )
 
 func newSocketCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "socket", Short: "Make docker on this machine talk to skep, and undo that", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
+	cmd := withSubcommandsOnly(&cobra.Command{
+		Use: "socket", Short: "Make docker on this machine talk to skep, and undo that",
+	})
 	cmd.AddCommand(&cobra.Command{
 		Use:   "on",
 		Short: "Start skep daemon, and make it this machine's Docker socket",

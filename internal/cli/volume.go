@@ -16,8 +16,8 @@ import (
 )
 
 func newVolumeCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "volume", Short: "Find and move the data of local volumes", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd := withSubcommandsOnly(&cobra.Command{Use: "volume", Short: "Find and move the data of local volumes"},
+		"create", "inspect", "prune", "remove", "rm")
 	cmd.AddCommand(newVolumeListCommand(), newVolumeMoveCommand(), newVolumeUseCommand(), newVolumeGiveUpCommand())
 	return cmd
 }
