@@ -107,7 +107,7 @@ var table = []Label{
 		checkBy(ParseVolumePolicy, nil)},
 	{Socket, OnContainer, "`engine`, `cluster`",
 		"a mount of `docker.sock` [leads to](services.md#programs-that-ask-the-swarm) the plain engine, or to the " +
-			"containers of all nodes",
+			"containers of all nodes. Only for the tasks of services: `docker run` ignores it",
 		checkBy(parseSocket, nil)},
 	{Engine, OnNode, "`tcp://HOST:PORT`",
 		"where managers reach the engine of [a node without skep](one-api.md#docker-engines-without-skep)",
