@@ -10,7 +10,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/doctor"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
@@ -39,7 +41,8 @@ func TestExamine_namesAnEngineThatHasJoinedByItself(t *testing.T) {
 			unchecked: unchecked},
 		{name: "with its address", cause: joins(ready, map[string]string{skeplabel.Engine: "tcp://e1:2376"}),
 			unchecked: unchecked},
-		{name: "and has left", cause: joins(swarmv1.NodeStatus_DOWN, nil), faults: []string{"node e1: is down"}},
+		{name: "and has left", cause: joins(swarmv1.NodeStatus_DOWN, nil),
+			faults: []string{"engine e1: until it is removed", "node e1: is down"}},
 	})
 }
 
@@ -59,6 +62,56 @@ func TestPlainEngines_areLimitedAndKnownOnlyToManagers(t *testing.T) {
 			}
 		}
 		want(t, "a worker's findings", s.n(2).PlainEngines())
+	})
+}
+
+// wantPlainEngineFinding checks that the first manager has one finding, and that it has all the parts.
+func (s *swarm) wantPlainEngineFinding(parts ...string) {
+	s.t.Helper()
+	all := s.n(1).PlainEngines()
+	if len(all) != 1 {
+		s.t.Fatalf("got %+v, want one finding", all)
+	}
+	for _, part := range parts {
+		if text := all[0].Cause + " " + all[0].Remedy; !strings.Contains(text, part) {
+			s.t.Errorf("the finding lacks %q: %s", part, text)
+		}
+	}
+}
+
+func TestPlainEngines_nameAnEngineThatWasRefusedAsAManager(t *testing.T) {
+	for _, state := range []swarmv1.NodeStatus_State{swarmv1.NodeStatus_READY, swarmv1.NodeStatus_DOWN} {
+		inSwarm(t, 2, 1, func(s *swarm) {
+			s.joinEngine("e1", state, nil)
+			n := store.Copy(s.store.View().Nodes.Get("id-e1"))
+			n.Spec = &swarmv1.NodeSpec{DesiredRole: swarmv1.NodeRole_MANAGER}
+			if err := s.store.Update(s.t.Context(), func(tx *store.Tx) error { return tx.Update(n) }); err != nil {
+				s.t.Fatal(err)
+			}
+			s.wantPlainEngineFinding("was refused", "skep socket on", "docker node rm id-e1.")
+		})
+	}
+}
+
+func TestPlainEngines_nameTheNetworksThatNoNodeCanJoin(t *testing.T) {
+	overlay := func(name, requested, carrier string) *swarmv1.Network {
+		driver := func(carrier string) *swarmv1.Driver {
+			return &swarmv1.Driver{Name: "overlay", Options: map[string]string{extension.OptionCarrier: carrier}}
+		}
+		return &swarmv1.Network{Id: "id-" + name, DriverState: driver(carrier), Spec: &swarmv1.NetworkSpec{
+			Annotations: &swarmv1.Annotations{Name: name}, DriverConfig: driver(requested),
+		}}
+	}
+	inSwarm(t, 2, 1, func(s *swarm) {
+		s.create(overlay("fine", "", extension.CarrierSkep))
+		s.create(overlay("meant", extension.CarrierEngines, extension.CarrierEngines))
+		want(t, "the findings without such a network", s.n(1).PlainEngines())
+
+		s.create(overlay("shop", "", extension.CarrierEngines))
+		s.wantPlainEngineFinding("Network shop ", "docker network rm shop")
+
+		s.joinEngine("e1", swarmv1.NodeStatus_DOWN, map[string]string{skeplabel.PlainEngine: "true"})
+		want(t, "the findings with an engine that may come back", s.n(1).PlainEngines())
 	})
 }
 

@@ -44,10 +44,15 @@ func (al *allocations) allocateNetwork(view *store.View, n *swarmv1.Network) (*s
 }
 
 // carrier returns which software connects a new network between nodes: the engines, if there are
-// nodes without skep.
+// nodes without skep. Engines that were refused do not count, since they run no tasks.
 func carrier(view *store.View) string {
-	if hasEngines(view) && !extension.MovesTasks(view.Cluster()) {
-		return extension.CarrierEngines
+	if extension.MovesTasks(view.Cluster()) {
+		return extension.CarrierSkep
+	}
+	for n := range view.Nodes.All() {
+		if extension.Stock(n) && !view.IsRefusedEngine(n) {
+			return extension.CarrierEngines
+		}
 	}
 	return extension.CarrierSkep
 }

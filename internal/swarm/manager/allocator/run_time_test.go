@@ -346,6 +346,12 @@ func TestRun_choosesTheCarrierOfNewNetworks(t *testing.T) {
 		if got := carrier("before"); got != extension.CarrierSkep {
 			t.Errorf("all nodes run skep: got the carrier %q", got)
 		}
+		manager := &swarmv1.NodeSpec{DesiredRole: swarmv1.NodeRole_MANAGER}
+		s.create(&swarmv1.Node{Id: "refused", Spec: manager, Description: plugins("Network")})
+		s.create(network("later", nil))
+		if got := carrier("later"); got != extension.CarrierSkep {
+			t.Errorf("an engine was refused as a manager: got the carrier %q", got)
+		}
 		own := &swarmv1.NetworkSpec{DriverConfig: &swarmv1.Driver{Name: "overlay", Options: map[string]string{extension.OptionCarrier: extension.CarrierSkep}}}
 		s.create(&swarmv1.Node{Id: "n2", Description: plugins("Network")})
 		s.create(network("after", nil))

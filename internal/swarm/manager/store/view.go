@@ -38,6 +38,12 @@ func (v *View) Version() uint64 { return v.version }
 // InTakeover reports whether Docker Engines and skep may manage the swarm together.
 func (v *View) InTakeover() bool { return v.takeover }
 
+// IsRefusedEngine reports whether n is a Docker Engine that has presented the manager's token outside a
+// takeover. It gets its certificate, and thus its node, before Raft refuses it and it gives up.
+func (v *View) IsRefusedEngine(n *swarmv1.Node) bool {
+	return extension.Stock(n) && n.GetSpec().GetDesiredRole() == swarmv1.NodeRole_MANAGER && !v.takeover
+}
+
 // Cluster returns the only cluster object, or nil if there is none yet.
 func (v *View) Cluster() *swarmv1.Cluster {
 	for c := range v.Clusters.All() {
