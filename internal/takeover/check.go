@@ -47,6 +47,9 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		problems = append(problems, t.checkPort())
 	}
 	steps, err := preview(ctx, v.swarm, t.Options)
+	if !t.Back && len(steps) == 0 && v.engineLacksAddress() {
+		steps = append(steps, "open port "+t.OtherPort+" until this machine's engine has learned the manager's address")
+	}
 	plan, problems = describe(v, steps), append(problems, err)
 	if !t.Back && len(steps) > 0 {
 		changes, err := volumeChanges(ctx, v)

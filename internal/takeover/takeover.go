@@ -147,10 +147,15 @@ func (t *Takeover) next(v *view) []loop.Step {
 		return step("Unlocking this machine's manager, which has restarted.", v.unlock)
 	}
 	next := p.next()
-	if next == nil && !t.Back && v.engine.ControlAvailable {
+	switch {
+	case next != nil || t.Back:
+		return next
+	case v.engine.ControlAvailable:
 		return waitFor("this machine's engine to end its manager")
+	case v.engineLacksAddress():
+		return step("Waiting for this machine's engine to learn the manager's address.", v.reopenOtherPort)
 	}
-	return next
+	return nil
 }
 
 func (v *view) unlock(ctx context.Context) error {

@@ -21,6 +21,8 @@ const (
 	withdrawTimeout = 5 * time.Second
 )
 
+var errStarting = errdefs.ErrUnavailable.WithMessage("this manager is starting: try again in a moment")
+
 // Move makes a running manager serve at another address. listen and advertise are like those in
 // [Config], but advertise must have a host. Connections to the old address are kept.
 //
@@ -29,9 +31,10 @@ const (
 func (m *Manager) Move(ctx context.Context, listen, advertise string, confirm func(context.Context) error) error {
 	servers, node := m.servers.Load(), m.raft.node.Load()
 	if servers == nil || node == nil {
-		return errdefs.ErrUnavailable.WithMessage("this manager is starting: try again in a moment")
+		return errStarting
 	}
 	old := m.raft.Managers()[m.cfg.Identity.Subject().NodeID].GetAddr()
+	servers.closeTemporary() // it may have the port
 	next, err := servers.listenAlso(listen)
 	if err != nil {
 		return err
@@ -51,6 +54,52 @@ func (m *Manager) Move(ctx context.Context, listen, advertise string, confirm fu
 	}
 	m.log.Info("manager has moved to another address", "listen", listen, "advertise", advertise, "before", old)
 	return nil
+}
+
+// ListenTemporarily makes a running manager also serve at addr, without advertising it. Nodes that know only
+// that address receive the current ones there. It stops listening after duration, or with the next [Manager.Move],
+// and keeps the connections. A call replaces the previous one. Calls must not overlap, also not with Move.
+func (m *Manager) ListenTemporarily(addr string, duration time.Duration) error {
+	servers := m.servers.Load()
+	if servers == nil {
+		return errStarting
+	}
+	servers.mu.Lock()
+	previous := servers.temporary
+	servers.mu.Unlock()
+	if previous != nil && previous.addr == addr && previous.expiry.Stop() {
+		previous.expiry.Reset(duration)
+		return nil
+	}
+	servers.closeTemporary()
+	l, err := servers.listenAlso(addr)
+	if l == nil {
+		return err
+	}
+	expiry := time.AfterFunc(duration, func() { l.Close() })
+	servers.mu.Lock()
+	defer servers.mu.Unlock()
+	servers.temporary = &temporaryListener{Listener: l, addr: addr, expiry: expiry}
+	return nil
+}
+
+// temporaryListener is closed by its timer.
+type temporaryListener struct {
+	net.Listener
+	addr   string // as requested
+	expiry *time.Timer
+}
+
+// closeTemporary closes the temporary listener, if there is one.
+func (d *servers) closeTemporary() {
+	d.mu.Lock()
+	l := d.temporary
+	d.temporary = nil
+	d.mu.Unlock()
+	if l != nil {
+		l.expiry.Stop()
+		l.Close()
+	}
 }
 
 // listenAlso serves nodes at a second address. It returns nil if that is the present one.

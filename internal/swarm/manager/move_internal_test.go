@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -72,5 +74,32 @@ func TestMove_saysWhoUsesTheAddress(t *testing.T) {
 		if !errdefs.IsConflict(err) || !strings.Contains(err.Error(), text) {
 			t.Errorf("to %s: Move returns %v, want %q", addr, err, text)
 		}
+	}
+}
+
+func TestListenTemporarily_servesUntilItExpiresOrTheManagerMoves(t *testing.T) {
+	m := found(t, catest.Root(t))
+	own, other := *m.bound.Load(), freeAddr(t)
+	listen := func(duration time.Duration) {
+		t.Helper()
+		if err := m.ListenTemporarily(other, duration); err != nil {
+			t.Fatal(err)
+		}
+	}
+	listen(time.Hour)
+	if advertised := m.Members()["first"].GetAddr(); !accepts(own) || !accepts(other) || advertised != own {
+		t.Errorf("the manager advertises %s, want %s and connections at %s, too", advertised, own, other)
+	}
+	listen(0)
+	for accepts(other) {
+		runtime.Gosched()
+	}
+	listen(time.Hour)
+	if !accepts(other) {
+		t.Error("the address is not opened again after it has expired")
+	}
+	err := m.Move(t.Context(), other, other, func(context.Context) error { return nil })
+	if err != nil || !accepts(other) {
+		t.Errorf("the manager has not moved to its temporary address: %v", err)
 	}
 }

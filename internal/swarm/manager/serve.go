@@ -69,6 +69,8 @@ type servers struct {
 	nodes  net.Listener // of the remote server
 	listen string       // the configured address of nodes
 	closed bool
+	// temporary is a second listener of the remote server, or nil.
+	temporary *temporaryListener
 }
 
 // listen starts all servers, or none. Requests block until their service is ready.
@@ -147,6 +149,7 @@ func (d *servers) close() {
 	d.mu.Lock()
 	d.closed = true
 	d.mu.Unlock()
+	d.closeTemporary()
 	var closing sync.WaitGroup
 	for _, server := range []*rpc.Server{d.remote, d.local} {
 		closing.Go(func() {

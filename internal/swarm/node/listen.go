@@ -16,6 +16,8 @@ const (
 	sessionTimeout = 3 * time.Second
 	// slowNodes is how much later other nodes may receive the same message.
 	slowNodes = 500 * time.Millisecond
+	// temporaryListenTime covers several attempts of a Docker Engine, which pauses for up to 8 s between them.
+	temporaryListenTime = time.Minute
 )
 
 // Listen moves this node's manager to another address while it runs, and saves it for the next
@@ -34,6 +36,31 @@ func (n *Node) Listen(ctx context.Context, listen, advertise string) error {
 	defer cancel()
 	defer context.AfterFunc(n.runCtx, cancel)()
 	return n.membership().moveManager(ctx, listen, advertise)
+}
+
+// ListenTemporarily makes this node's manager also listen at another address for a minute, for nodes that
+// had no session when it moved from there. The address is neither advertised nor saved.
+func (n *Node) ListenTemporarily(ctx context.Context, listen string) error {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if _, err := n.managerConn(); err != nil {
+		return err
+	}
+	addr, err := listenAddress(listen, n.ifaces)
+	if err != nil {
+		return err
+	}
+	m := n.membership()
+	n.mu.Lock()
+	it := m.manager
+	n.mu.Unlock()
+	if it == nil {
+		return ErrNotReady
+	}
+	return it.ListenTemporarily(addr, temporaryListenTime)
 }
 
 func (m *membership) moveManager(ctx context.Context, listen, advertise string) error {

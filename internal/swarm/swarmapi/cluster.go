@@ -157,15 +157,21 @@ func (s *Router) unlock(_ http.ResponseWriter, r *http.Request, _ map[string]str
 }
 
 // listenRequest is the body of POST /swarm/listen, a route that engines don't have. The addresses
-// are like those of InitRequest, but ListenAddr is required.
-type listenRequest struct{ ListenAddr, AdvertiseAddr string }
+// are like those of InitRequest, but ListenAddr is required, unless the request has only TemporaryAddr.
+type listenRequest struct{ ListenAddr, AdvertiseAddr, TemporaryAddr string }
 
 func (s *Router) listen(_ http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	var req listenRequest
 	if err := readBody(r, &req); err != nil {
 		return err
 	}
-	return s.node.Listen(r.Context(), req.ListenAddr, req.AdvertiseAddr)
+	if req.TemporaryAddr == "" || req.ListenAddr != "" || req.AdvertiseAddr != "" {
+		err := s.node.Listen(r.Context(), req.ListenAddr, req.AdvertiseAddr)
+		if err != nil || req.TemporaryAddr == "" {
+			return err
+		}
+	}
+	return s.node.ListenTemporarily(r.Context(), req.TemporaryAddr)
 }
 
 // reconnect handles POST /swarm/reconnect, a route that engines don't have.

@@ -27,6 +27,8 @@ type Node interface {
 	// Listen moves this node's manager to another address without a restart. An empty
 	// advertise keeps the advertised host.
 	Listen(ctx context.Context, listen, advertise string) error
+	// ListenTemporarily makes this node's manager also listen at another address for a minute.
+	ListenTemporarily(ctx context.Context, listen string) error
 	// Reconnect passes the managers' addresses to the nodes at addrs, and returns those without an answer.
 	Reconnect(ctx context.Context, addrs []string) (silent []string, err error)
 

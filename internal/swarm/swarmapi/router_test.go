@@ -189,6 +189,10 @@ func TestListen_movesTheManager(t *testing.T) {
 	if want := [2]string{"0.0.0.0:2377", "10.210.0.11"}; d.node.Moved != want {
 		t.Errorf("the node received the addresses %q, want %q", d.node.Moved, want)
 	}
+	d.Want("POST", "/swarm/listen", strings.NewReader(`{"TemporaryAddr":"0.0.0.0:2378"}`), 200, "")
+	if d.node.Temporary != "0.0.0.0:2378" || d.node.Moved[0] != "0.0.0.0:2377" {
+		t.Errorf("the node listens at %q, and temporarily at %q", d.node.Moved[0], d.node.Temporary)
+	}
 	d.node.Set(node.Local{}, errdefs.ErrConflict.WithMessage("another program uses the address"))
 	d.Want("POST", "/swarm/listen", strings.NewReader(body), 409, message("another program uses the address"))
 }

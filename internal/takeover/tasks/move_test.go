@@ -101,6 +101,8 @@ func TestMove_changesNothingIfTasksCannotMove(t *testing.T) {
 			f.nodes = f.nodes[:3]
 			f.nodes[2].Status.State = swarm.NodeStateDown
 		}, "remove node engine1"},
+		{"an engine that is down", func(f *fakeSwarm) { f.nodes[2].Status.State = swarm.NodeStateDown },
+			"the engine of m1 is down, and its tasks may still run"},
 		{"an engine that manages", func(f *fakeSwarm) { f.nodes[0].ManagerStatus = &swarm.ManagerStatus{} }, "demote node engine0 first"},
 		{"an open takeover", func(f *fakeSwarm) {
 			f.cluster.Spec.Labels = map[string]string{skeplabel.Takeover: skeplabel.TakeoverOpen}
@@ -147,5 +149,23 @@ func TestMove_acceptsConstraintsOnLabelsOfEngines(t *testing.T) {
 	f.services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.labels.rack==a", "node.hostname==m0"}}
 	if err := move(t, f, tasks.Options{}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestMove_namesAnEngineThatGoesDownWithTasks(t *testing.T) {
+	f := newSwarm("a")
+	named := false
+	report := func(sentence string) {
+		switch {
+		case sentence == "service a moves": // the engine never reports the end of its task
+			f.updating, f.nodes[2].Status.State = nil, swarm.NodeStateDown
+		case strings.Contains(sentence, "the engine of m1 is down") && strings.Contains(sentence, "node rm engine1"):
+			named, f.updating = true, []int{0}
+		case strings.HasPrefix(sentence, "service a has"):
+			f.updating = []int{0}
+		}
+	}
+	if err := move(t, f, tasks.Options{Report: report}); err != nil || !named {
+		t.Errorf("ended with %v; the engine was named: %v", err, named)
 	}
 }

@@ -132,6 +132,9 @@ func updateServices(s *state, o Options) ([]loop.Step, error) {
 	}
 	room := max(o.AtOnce, 1) - updating
 	if room <= 0 || len(open) == 0 {
+		if i := slices.IndexFunc(s.engines, s.blocksUpdates); i >= 0 {
+			return loop.Wait("waiting: %s", engineDown(s.engines[i])), nil
+		}
 		return wait, nil
 	}
 	for _, service := range open[:min(len(open), room)] {

@@ -42,6 +42,8 @@ func problems(s *state) (all []string) {
 				"docker -H unix:///run/skep.sock swarm join --availability drain --token TOKEN HOST:2377",
 				e.Description.Hostname, e.Status.Addr)
 			continue
+		case s.blocksUpdates(e):
+			say("%s", engineDown(e))
 		}
 		withEngine[n.ID] = true
 	}
@@ -56,6 +58,25 @@ func problems(s *state) (all []string) {
 		}
 	}
 	return append(all, immovable(s)...)
+}
+
+// blocksUpdates reports whether an engine is down with tasks that the move waits for: it cannot report their end.
+func (s *state) blocksUpdates(engine swarm.Node) bool {
+	if engine.Status.State != swarm.NodeStateDown {
+		return false
+	}
+	tasks := s.on(engine.ID)
+	return slices.ContainsFunc(s.services, func(service swarm.Service) bool {
+		ofService := func(t swarm.Task) bool { return t.ServiceID == service.ID }
+		return service.Spec.Mode.Global == nil && slices.ContainsFunc(tasks, ofService)
+	})
+}
+
+// engineDown returns the remedies for an engine that blocks updates.
+func engineDown(e swarm.Node) string {
+	return fmt.Sprintf("%s is down, and its tasks may still run: start it, or run skep takeover there if it has lost "+
+		"the managers; or give it up with docker swarm leave at its own socket and docker node rm %s",
+		engineName(e), e.ID)
 }
 
 // carriedByEngines reports whether tasks on skep's nodes cannot be in an overlay network.

@@ -44,12 +44,13 @@ func (s *kindError) Unwrap() error { return s.kind }
 
 // Node is a fake node. It is not in a swarm until Init is called.
 type Node struct {
-	Store    *store.Store
-	Inited   node.InitRequest // the last request
-	Joined   node.JoinRequest
-	Unlocked string    // the last key
-	Left     bool      // Leave was called with force
-	Moved    [2]string // the last addresses of Listen
+	Store     *store.Store
+	Inited    node.InitRequest // the last request
+	Joined    node.JoinRequest
+	Unlocked  string    // the last key
+	Left      bool      // Leave was called with force
+	Moved     [2]string // the last addresses of Listen
+	Temporary string    // the address of ListenTemporarily
 
 	// Watched is closed when the first watch has started: its client receives every
 	// change from then on.
@@ -253,6 +254,13 @@ func (n *Node) Reconnect(_ context.Context, addrs []string) ([]string, error) { 
 // Listen implements swarm.Node.
 func (n *Node) Listen(_ context.Context, listen, advertise string) error {
 	n.Moved = [2]string{listen, advertise}
+	_, err := n.manager()
+	return err
+}
+
+// ListenTemporarily implements swarm.Node.
+func (n *Node) ListenTemporarily(_ context.Context, listen string) error {
+	n.Temporary = listen
 	_, err := n.manager()
 	return err
 }
