@@ -76,7 +76,7 @@ func (cr *Creator) Create(ctx context.Context, o Options) ([]byte, error) {
 func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, error) {
 	res, err := cr.cluster.Reserve(&r.Request)
 	if err != nil {
-		return nil, r.explainPlacement(err)
+		return nil, cr.explainPlacement(r, err)
 	}
 	chosen := res.Engine
 	r.tried[chosen], r.reservation = true, res

@@ -83,7 +83,7 @@ func (r *Request) explainHome(err error) error {
 }
 
 // explainPlacement adds the restrictions that the user has not written to an error of placement.
-func (r *Request) explainPlacement(err error) error {
+func (cr *Creator) explainPlacement(r *Request, err error) error {
 	if _, unplaceable := errors.AsType[*placement.UnplaceableError](err); !unplaceable {
 		return err
 	}
@@ -92,6 +92,10 @@ func (r *Request) explainPlacement(err error) error {
 	}
 	for _, p := range r.plugins {
 		err = fmt.Errorf("%w\nonly nodes with %s were considered", err, p)
+	}
+	if nodes := cr.cluster.InactiveFor(&r.Request); len(nodes) > 0 {
+		err = fmt.Errorf("%w\nnode %s is drained or paused, and takes no new containers; "+
+			"to change that, run docker node update --availability active %s", err, state.SomeOf(nodes), nodes[0])
 	}
 	return err
 }

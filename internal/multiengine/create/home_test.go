@@ -155,3 +155,24 @@ func TestCreateNetwork_prefersTheManagersOwnNode(t *testing.T) {
 		wantOutcomes(t, c, map[string]string{hostConfig(`"NetworkMode":"project"`): tc.want})
 	}
 }
+
+func TestCreate_namesADrainedNodeThatTheContainerNeeds(t *testing.T) {
+	const drained = "node n1 is drained or paused"
+	for _, runHere := range []bool{false, true} {
+		c := busyManager(t, &clustertest.Swarm{Drained: "n1"}, runHere)
+		for fields, want := range map[string]bool{
+			hostConfig(`"VolumesFrom":["earlier"]`): !runHere,
+			hostConfig(`"Links":["earlier:e"]`):     !runHere,
+			`"Env":["constraint:node==n1"]`:         true,
+			`"Env":["constraint:node==n9"]`:         false,
+		} {
+			if got := outcome(t, c, fields); strings.Contains(got, drained) != want {
+				t.Errorf("%s, with RunHere %t: got %q", fields, runHere, got)
+			}
+		}
+	}
+	wantOutcomes(t, busyManager(t, &clustertest.Swarm{Drained: "n1"}, true), map[string]string{
+		hostConfig(`"VolumesFrom":["earlier"]`): "n1",
+		hostConfig(`"Links":["earlier:e"]`):     "n1",
+	})
+}

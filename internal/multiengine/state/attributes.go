@@ -91,6 +91,25 @@ func (c *Cluster) Writable() []*engine.Engine {
 	return engines
 }
 
+// InactiveFor returns the names of the drained or paused nodes that meet the conditions of a request.
+func (c *Cluster) InactiveFor(r *Request) (names []string) {
+	for _, m := range c.Members() {
+		at := m.attributes.Load()
+		if at == nil || !at.Unschedulable || at.ReadOnly || r.Excluded(m.Engine) != "" {
+			continue
+		}
+		node := m.PlacementNode()
+		if node == nil {
+			continue
+		}
+		allowed, err := c.Config.Policy.Allowed([]*placement.Node{node}, &r.Request)
+		if err == nil && len(allowed) > 0 {
+			names = append(names, m.Name())
+		}
+	}
+	return names
+}
+
 // NodeAttributesChanged reloads the attributes of an engine. Call it when the result of
 // Config.NodeAttributes has changed.
 func (c *Cluster) NodeAttributesChanged(address string) {
