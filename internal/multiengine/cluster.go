@@ -70,8 +70,9 @@ type Config struct {
 	EnsureNetwork func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
 	// OwnNode returns the ID of this manager's node in a swarm. It may be nil.
 	OwnNode func() string
-	// RunHere keeps new containers and local networks on OwnNode, unless their requests say otherwise. Without
-	// it, only containers that use parts of the machine stay there.
+	// RunHere keeps new containers, local volumes and local networks on OwnNode, unless their requests say otherwise.
+	// Without it, only containers that use parts of the machine stay there. It also keeps prunes, and removals of
+	// volumes, networks and images by a plain name, away from the objects of other nodes.
 	RunHere bool
 	// OnRequest is passed to engine.Config.
 	OnRequest func(context.Context, *engine.Engine, *engine.Request, int, error)

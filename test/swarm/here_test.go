@@ -54,6 +54,23 @@ func TestManagerAsTheMachinesEngine(t *testing.T) {
 		equal(t, "volumes after rm -v", mgr.docker("volume", "ls", "-q").ok(t), "")
 	})
 
+	t.Run("plain names and prunes leave the objects of other nodes alone", func(t *testing.T) {
+		mgr.docker("volume", "create", "qq").ok(t)
+		equal(t, "the worker's volumes", worker.docker("volume", "ls", "-q").ok(t), "")
+		mgr.docker("volume", "create", "n2/qq").ok(t)
+		mgr.docker("volume", "rm", "qq").ok(t)
+		mgr.docker("volume", "prune", "-f").ok(t)
+		equal(t, "the worker's volumes", worker.docker("volume", "ls", "-q").ok(t), "qq")
+		mgr.docker("volume", "rm", "n2/qq").ok(t)
+
+		theirs := worker.docker("commit", "-m", "theirs", "far", "myapp").ok(t)
+		eventually(t, func() error { return mgr.docker("image", "inspect", theirs).asError() })
+		mgr.docker("commit", "web", "myapp").ok(t)
+		mgr.docker("rmi", "myapp").ok(t)
+		equal(t, "the worker's image", worker.docker("images", "-q", "--no-trunc", "myapp").ok(t), theirs)
+		mgr.docker("rmi", theirs).ok(t)
+	})
+
 	t.Run("an unused overlay network can be connected by its ID", func(t *testing.T) {
 		id := mgr.docker("network", "create", "-d", "overlay", "--attachable", "wide").ok(t)
 		mgr.docker("network", "connect", id[:12], "web").ok(t)

@@ -18,6 +18,7 @@ import (
 type containerMatch struct {
 	cluster           *state.Cluster
 	all               bool
+	ownProject        bool             // see state.Cluster.AsksForOwnProject
 	older, newerThan  *state.Container // exclusive bounds
 	filters           apifilter.Args
 	exited            map[int]bool
@@ -46,7 +47,7 @@ func (cs *Containers) newContainerMatch(o ListOptions) (*containerMatch, error) 
 		return nil, err
 	}
 	m := &containerMatch{cluster: cs.cluster, all: o.All || o.Limit > 0 || o.Before != "" || o.Since != "", filters: f,
-		networks: f.Get("network"), volumes: f.Get("volume")}
+		networks: f.Get("network"), volumes: f.Get("volume"), ownProject: cs.cluster.AsksForOwnProject(f)}
 	for _, s := range f.Get("status") {
 		if !slices.Contains(containerStates, s) {
 			return nil, state.Errorf(errdefs.ErrInvalidArgument, "invalid filter 'status=%s': use one of %s", s, strings.Join(containerStates, ", "))
@@ -153,11 +154,23 @@ func (m *containerMatch) matches(c *state.Container) bool {
 		(m.ids == nil || m.ids[c.ID]) &&
 		(!f.Contains("name") || m.matchesName(c)) &&
 		f.MatchKVList("label", c.Labels) &&
+		(!m.ownProject || !m.isOtherMachines(c)) &&
 		(!f.Contains("node") || state.MatchesNode(f, c.Engine)) &&
 		(m.task == nil || *m.task == state.IsTask(c)) &&
 		(m.publish == nil && m.expose == nil || m.matchesPort(c)) &&
 		(len(m.networks) == 0 || m.matchesNetwork(c)) &&
 		(len(m.volumes) == 0 || m.matchesVolume(c))
+}
+
+// isOtherMachines reports whether a container is taken to have been created by a user of another node: on that
+// node's own socket, or on a manager that has kept it there without being told to.
+func (m *containerMatch) isOtherMachines(c *state.Container) bool {
+	if m.cluster.IsOwn(c.Engine) {
+		return false
+	}
+	placed := c.Labels[state.LabelConstraints]+c.Labels[state.LabelAffinities]+c.Labels[state.LabelWhitelists] != ""
+	moves := state.IsRescheduled(c.Labels)
+	return c.Labels[state.LabelSwarmID] == "" || m.cluster.Trusted(c.Engine) && !placed && !moves
 }
 
 // matchesName applies the name filter to the name as engines have it and as `docker ps` shows

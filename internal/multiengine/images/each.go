@@ -65,11 +65,13 @@ func succeeded(engines []*engine.Engine, failed []fanout.Failure) []*engine.Engi
 
 // RemoveImage removes an image, or one of its names, from every engine that has it. It returns
 // what was removed, without duplicates. If some engines fail, the image is still removed from
-// the others, and the error lists the engines that failed.
+// the others, and the error lists the engines that failed. For RunHere, see withoutOthersImages.
 func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values, v apiversion.Version) ([]byte, error) {
-	m := im.Meaning(name)
+	m, superseded := im.meaningToRemove(name)
 	engines, refs, err := im.findOnAllStores(name)
-	if errdefs.IsNotFound(err) && m.named { // only copies are left
+	if err == nil {
+		engines, err = im.withoutOthersImages(m, engines)
+	} else if errdefs.IsNotFound(err) && m.named { // only copies are left
 		engines, refs, err = im.tagTargets(m)
 	}
 	if err != nil {
@@ -87,7 +89,9 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
 		return nil, err
 	}
-	im.record(ctx, nameRecord{Name: name}, nil)
+	if !superseded {
+		im.record(ctx, nameRecord{Name: name}, nil)
+	}
 	for _, image := range m.images {
 		// Removing the last name deletes the image on that engine only, so delete the untagged
 		// copies on other engines too. Engines where a container uses its copy keep it.

@@ -14,7 +14,7 @@ import (
 // CheckUnused returns a conflict if removing a reference would delete an image that a container uses. Engines
 // cannot decide that: the container may run a copy without the name, on another node.
 func (im *Images) CheckUnused(ctx context.Context, name string) error {
-	m := im.Meaning(name)
+	m, _ := im.meaningToRemove(name)
 	byID := !m.named && !strings.Contains(name, "@")
 	if !byID && im.hasOtherTag(m) {
 		return nil // only the name is removed

@@ -175,7 +175,16 @@ func (ns *Networks) RemoveNetwork(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
+	if n.Name == state.PlainName(ref) && ns.isOtherMachines(n) {
+		return state.Errorf(errdefs.ErrNotFound,
+			"network %s not found on this machine; to remove that of another node, name it: %s", n.Name, n.fullName())
+	}
 	return ns.remove(ctx, n)
+}
+
+// isOtherMachines reports whether the manager acts as one engine, and n is a local network of another.
+func (ns *Networks) isOtherMachines(n *Network) bool {
+	return ns.cluster.Config.RunHere && n.Local() && !slices.ContainsFunc(n.engines, ns.cluster.IsOwn)
 }
 
 func (ns *Networks) remove(ctx context.Context, n *Network) error {

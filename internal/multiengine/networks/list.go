@@ -65,7 +65,11 @@ func (ns *Networks) ListNetworks(filters apifilter.Args) ([]byte, error) {
 	all := ns.All()
 	names := ns.networkNames(all, filters.Get("name")...)
 	listed := map[string]bool{} // names of built-in networks already listed
+	ownProject := ns.cluster.AsksForOwnProject(filters)
 	chosen := slices.DeleteFunc(all, func(n *Network) bool {
+		if ownProject && ns.isOtherMachines(n) {
+			return true
+		}
 		if listed[n.Name] && n.everywhere || !slices.ContainsFunc(n.engines, func(e *engine.Engine) bool { return e.Answers() }) || !match.matches(n) {
 			return true
 		}

@@ -22,7 +22,7 @@ import (
 const pruneTimeout = 10 * time.Minute
 
 // Request is a prune request for all answering engines, or for those selected by the filter
-// node.
+// node. With RunHere, it is for this machine's engine unless it has that filter.
 type Request struct {
 	Path    string
 	Query   url.Values // without the filters, which are in Filters
@@ -104,9 +104,16 @@ func (p *Request) send(ctx context.Context, e *engine.Engine) (*rawjson.Object, 
 	return rawjson.ParseObject(body)
 }
 
-// selectNodes returns the answering engines with these names or IDs, or all if refs is empty.
+// selectNodes returns the answering engines with these names or IDs, or the default of Request if refs is empty.
 // There is at least one engine if the error is nil.
 func selectNodes(c *state.Cluster, refs []string) ([]*engine.Engine, error) {
+	if len(refs) == 0 && c.Config.RunHere {
+		own, err := c.OwnEngine()
+		if err != nil {
+			return nil, err
+		}
+		return []*engine.Engine{own}, nil
+	}
 	if len(refs) == 0 {
 		if all := c.Answering(); len(all) > 0 {
 			return all, nil

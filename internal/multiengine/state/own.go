@@ -2,9 +2,11 @@ package state
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/placement"
 )
@@ -29,6 +31,13 @@ func PreferOwn[T any](c *Cluster, found []T, engineOf func(T) *engine.Engine) []
 		return found
 	}
 	return own
+}
+
+// AsksForOwnProject reports whether a list must leave out the Compose projects of other machines. Compose selects a
+// project by its label, and replaces or removes all that it finds.
+func (c *Cluster) AsksForOwnProject(f apifilter.Args) bool {
+	isProject := func(label string) bool { return strings.HasPrefix(label, "com.docker.compose.project=") }
+	return c.Config.RunHere && !f.Contains("node") && slices.ContainsFunc(f.Get("label"), isProject)
 }
 
 // ShownIP returns the address that replaces 0.0.0.0 in the published ports of an engine, or "" if that stays.

@@ -38,7 +38,8 @@ type volumeRequest struct {
 
 // CreateVolume creates a volume on all answering engines, so that a container finds it wherever
 // it is placed. NODE/name creates it on that node only, and the whitelist label restricts it to
-// the nodes listed. Nodes without its plugin are left out.
+// the nodes listed. Nodes without its plugin are left out. With RunHere, a local volume is by default
+// created on this machine only.
 //
 // If an engine fails, a local volume is removed again from the engines that did
 // not have it before. The response (status 201) is what InspectVolume would return, with the name as requested.
@@ -193,6 +194,13 @@ func (vs *Volumes) volumeNodes(r *volumeRequest, labels map[string]string) (to [
 	}
 	if node, _, ok := strings.Cut(name, "/"); ok && (r.driver == "" || r.driver == LocalDriver) {
 		return nil, "", state.Invalidf("create %s: no node %s is known, and the slash in a local volume's name stands between node and volume", r.requestedName, node)
+	}
+	if vs.cluster.Config.RunHere && !state.IsPlugin(r.driver) && labels[state.LabelWhitelists] == "" {
+		own, err := vs.cluster.OwnEngine()
+		if err != nil {
+			return nil, "", err
+		}
+		return []*engine.Engine{own}, name, nil
 	}
 	if to = vs.cluster.Writable(); len(to) == 0 {
 		return nil, "", state.NoHealthyNode()

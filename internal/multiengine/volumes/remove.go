@@ -16,8 +16,11 @@ import (
 
 // RemoveVolume removes a volume from all engines that have it, or NODE/name from that node
 // only. If an engine fails, the others continue, and the error lists where the volume was
-// removed. With force, it is no error if the volume does not exist.
+// removed. With force, it is no error if the volume does not exist. For RunHere, see removeHere.
 func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) error {
+	if name := state.PlainName(ref); vs.cluster.Config.RunHere && vs.cluster.InSwarm() && !strings.Contains(name, "/") {
+		return vs.removeHere(ctx, name, force)
+	}
 	found := vs.volumes(ref)
 	if vs.cluster.InSwarm() {
 		node, name, hasNode := strings.Cut(state.PlainName(ref), "/")
