@@ -38,6 +38,9 @@ func (d *Deployment) Apply(ctx context.Context) error {
 		}
 		return forward.run(ctx)
 	})
+	if ctx.Err() == nil {
+		forward.report(ctx, err != nil)
+	}
 	switch {
 	case err == nil && d.Plan.Changes:
 		return d.withTimeout(ctx, d.removeObjects)
@@ -46,14 +49,13 @@ func (d *Deployment) Apply(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return errors.New("interrupted: the swarm goes on with what it has got, and the next deploy does the rest")
 	}
-	forward.report(ctx)
 	if !d.cfg.Rollback || !forward.hasChangedAny() {
 		return err
 	}
 	d.printf("Rolling back")
 	back := forward.reversed()
 	if failure := d.withTimeout(ctx, back.run); failure != nil {
-		back.report(ctx)
+		back.report(ctx, true)
 		return fmt.Errorf("%w; the rollback has failed too: %w", err, failure)
 	}
 	return fmt.Errorf("%w; the stack was rolled back", err)

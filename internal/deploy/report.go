@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,28 +23,61 @@ const (
 	logTimeout = 15 * time.Second
 )
 
-// report prints the error and the end of the log of the last failed task of each service that is not done.
-func (r *rollout) report(ctx context.Context) {
+// report shows the last failed task of each service, also if the service has recovered. After a timeout, it also
+// shows tasks that are not ready.
+func (r *rollout) report(ctx context.Context, hasFailed bool) {
+	isFailed := func(s *step) bool { return s.status.State == progress.Failed }
+	hasTimedOut := hasFailed && !slices.ContainsFunc(r.steps, isFailed)
 	for _, s := range r.steps {
 		task := s.status.Culprit
-		if task == nil || s.status.State == progress.Done {
+		if task == nil && hasTimedOut {
+			task = s.status.Starting
+		}
+		if task == nil {
 			continue
 		}
 		r.printf("")
+		if !hasFailed {
+			r.printf("Warning: %s runs, but only after a failure.", s.Name)
+		}
 		r.printf("Task %s of %s: %s", task.ID, s.Name, cmp.Or(task.Status.Err, task.Status.Message))
-		if task.Status.State == swarm.TaskStateRejected {
-			continue // it has never run
-		}
-		log, err := r.readLog(ctx, task)
-		for line := range strings.Lines(log) {
-			r.printf("  | %s", strings.TrimRight(line, "\r\n"))
-		}
-		if err != nil {
-			r.printf("  Its log cannot be read: %v", err)
-		} else if log == "" {
-			r.printf("  Its log is empty.")
+		if container := task.Status.ContainerStatus; container != nil && task.Status.State != swarm.TaskStateRejected {
+			r.printLog(ctx, task)
+			r.printHealth(ctx, container.ContainerID)
 		}
 		r.printf("")
+	}
+}
+
+func (d *Deployment) printLog(ctx context.Context, task *swarm.Task) {
+	log, err := d.readLog(ctx, task)
+	d.printQuoted(log)
+	if err != nil {
+		d.printf("  Its log cannot be read: %v", err)
+	} else if log == "" {
+		d.printf("  Its log is empty.")
+	}
+}
+
+// printHealth prints the last health check of a container, if that has failed. Docker's own managers know only the
+// containers of their machine.
+func (d *Deployment) printHealth(ctx context.Context, containerID string) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	found, err := d.api.ContainerInspect(ctx, containerID, client.ContainerInspectOptions{})
+	if err != nil || found.Container.State == nil || found.Container.State.Health == nil {
+		return
+	}
+	if checks := found.Container.State.Health.Log; len(checks) > 0 && checks[len(checks)-1].ExitCode != 0 {
+		last := checks[len(checks)-1]
+		d.printf("  Its last health check has ended with status %d.", last.ExitCode)
+		d.printQuoted(last.Output)
+	}
+}
+
+func (d *Deployment) printQuoted(text string) {
+	for line := range strings.Lines(text) {
+		d.printf("  | %s", strings.TrimRight(line, "\r\n"))
 	}
 }
 

@@ -130,6 +130,14 @@ func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error
 	if err != nil {
 		return nil, err
 	}
+	nodes, err := r.api.NodeList(ctx, client.NodeListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	down := map[string]bool{}
+	for _, n := range nodes.Items {
+		down[n.ID] = n.Status.State == swarm.NodeStateDown
+	}
 	upToDate, byService := map[string]bool{}, map[string][]swarm.Task{}
 	for _, t := range current.Items {
 		upToDate[t.ID] = true
@@ -139,7 +147,7 @@ func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error
 	}
 	snapshots := map[string]progress.Snapshot{}
 	for _, s := range services.Items {
-		snapshots[s.Spec.Name] = progress.Snapshot{Service: s, Tasks: byService[s.ID], UpToDate: upToDate}
+		snapshots[s.Spec.Name] = progress.Snapshot{Service: s, Tasks: byService[s.ID], UpToDate: upToDate, Down: down}
 	}
 	return snapshots, nil
 }
@@ -158,9 +166,12 @@ func (r *rollout) advance(ctx context.Context, snapshots map[string]progress.Sna
 	if err := errors.Join(failures...); err != nil {
 		return err
 	}
-	isNotReady := func(s *step) bool { return s.status.State == progress.Waiting }
+	// A job that has completed long ago still passes on that its database is not ready.
+	blocks := map[*step]bool{}
 	for _, s := range r.steps {
-		if s.tracker != nil || s.status.State == progress.Done || slices.ContainsFunc(s.after, isNotReady) {
+		isBlocked := slices.ContainsFunc(s.after, func(other *step) bool { return blocks[other] })
+		blocks[s] = isBlocked || s.status.State == progress.Waiting
+		if s.tracker != nil || s.status.State == progress.Done || isBlocked {
 			continue
 		}
 		change, err := s.change(ctx, s)
@@ -179,9 +190,13 @@ func (r *rollout) observe(s *step, snapshots map[string]progress.Snapshot) error
 	if !exists {
 		return fmt.Errorf("service %s was removed meanwhile", s.Name)
 	}
+	if s.Manual {
+		s.status.State = progress.Done // its runs are no part of the deploy
+		return nil
+	}
 	before := s.status
 	s.status = s.tracker.Observe(snapshot, time.Now())
-	wasFine := s.change == nil && before.Text == "" && s.status.State == progress.Done
+	wasFine := s.change == nil && before.Text == "" && s.status.State == progress.Done && len(snapshot.Tasks) > 0
 	switch {
 	case s.status.State == progress.Failed:
 		return fmt.Errorf("service %s: %s", s.Name, s.status.Text)

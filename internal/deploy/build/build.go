@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,8 @@ type Build struct {
 	Config types.BuildConfig
 	// Secrets are the values of --secret.
 	Secrets []string
+	// Bases are the images that the Dockerfile names. Variables in them are not expanded.
+	Bases []string
 }
 
 // New returns the build of a config. It reads the whole source.
@@ -40,7 +43,27 @@ func New(repository string, config types.BuildConfig) (*Build, error) {
 		return nil, err
 	}
 	b.Image = repository + ":skep-" + digest[:16]
+	dockerfile := []byte(config.DockerfileInline)
+	if path := b.dockerfile(); path != "-" {
+		if dockerfile, err = os.ReadFile(path); err != nil {
+			return nil, err
+		}
+	}
+	b.Bases = basesOf(string(dockerfile))
 	return b, nil
+}
+
+// basesOf returns what follows FROM and --from= in a Dockerfile, without the names of its own stages.
+func basesOf(dockerfile string) (images []string) {
+	stages := map[string]bool{}
+	uses := regexp.MustCompile(`(?im)(?:^[ \t\x{feff}]*FROM[ \t]+(?:--\S+[ \t]+)*|--from=)(\S+)(?:[ \t]+AS[ \t]+(\S+))?`)
+	for _, match := range uses.FindAllStringSubmatch(dockerfile, -1) {
+		if !stages[strings.ToLower(match[1])] {
+			images = append(images, match[1])
+		}
+		stages[strings.ToLower(match[2])] = true
+	}
+	return images
 }
 
 // dockerfile returns the path of the Dockerfile, or "-" if the config contains it.

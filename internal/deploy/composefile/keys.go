@@ -63,8 +63,8 @@ func effects() []Row {
 		{Keys: "environment hostname", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},
-		{Keys: "image pull_policy", Text: "[looked up at each deploy](deploy.md#images). Policies other than `always` " +
-			"and `build` are refused"},
+		{Keys: "image pull_policy", Text: "[looked up at each deploy](deploy.md#images). With `missing`, a service keeps " +
+			"its image until it restarts for another change. Without `build`, policies other than that and `always` are refused"},
 		{Keys: "platform", Text: "tasks run on nodes of that platform"},
 		{Keys: "build build.context build.dockerfile build.dockerfile_inline build.args build.target build.labels " +
 			"build.tags build.network build.extra_hosts build.shm_size build.ulimits build.ulimits.*.soft " +
@@ -82,7 +82,8 @@ func effects() []Row {
 			"triggers.schedule.missed_fires triggers.schedule.concurrency",
 			Text: "[`skep.schedule`](service-labels.md#jobs-by-the-clock), in UTC by default. A second schedule and " +
 				"`concurrency: queue` are refused"},
-		{Keys: "triggers.manual", Text: "a job without a schedule has no tasks until `docker service scale STACK_JOB=1`"},
+		{Keys: "triggers.manual", Text: "a job without a schedule runs with " +
+			"`docker service update --force --replicas 1 STACK_JOB`"},
 		{Keys: "scale deploy deploy.mode deploy.replicas deploy.labels deploy.endpoint_mode deploy.placement " +
 			"deploy.placement.constraints deploy.placement.preferences deploy.placement.preferences.spread " +
 			"deploy.placement.max_replicas_per_node deploy.restart_policy deploy.restart_policy.condition " +

@@ -66,7 +66,8 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	}
 	unresolved := func(l *loader.Options) { l.ResolvePaths = false }
 	if p.model, err = loader.LoadModelWithContext(ctx, details, common, unresolved); err != nil {
-		return nil, err
+		// The library has no type for this error, and its words are those of JSON Schema.
+		return nil, errors.New(strings.Replace(err.Error(), " false schema", " is no key of Compose files", 1))
 	}
 	if err := p.checkEnvFiles(dir); err != nil {
 		return nil, err

@@ -158,3 +158,7 @@ func FuzzLoad(f *testing.F) {
 		}
 	})
 }
+
+func TestLoad_namesAMisspelledKey(t *testing.T) {
+	wantError(t, files{"compose.yaml": "services: {web: {image: a, enviroment: [A=1]}}"}, "enviroment is no key")
+}

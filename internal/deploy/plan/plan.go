@@ -145,6 +145,9 @@ func (p *planner) planLeftovers() {
 		switch {
 		case !p.isOwn(s.Spec.Labels), slices.ContainsFunc(p.Services, func(o *Service) bool { return o.Name == s.Spec.Name }):
 			remaining = append(remaining, s)
+		case slices.Contains(p.want.Inactive, s.Spec.Name):
+			remaining = append(remaining, s)
+			p.note("service %s has a profile that is not active, and stays as it is", s.Spec.Name)
 		case p.prune:
 			p.Services = append(p.Services, &Service{Name: s.Spec.Name, Action: Remove, Old: &s})
 		default:

@@ -2,6 +2,7 @@ package plan_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -138,7 +139,7 @@ func TestNew_followsWhatTheNameOfAnImageMeans(t *testing.T) {
 	w := newWorld(t).deploy(web(""))
 	for want, check := range map[string]serviceimage.Check{
 		"keep service shop_web": {Found: true, Digest: digest},
-		"restarts ~ Image: docker.io/library/a:latest -> docker.io/library/a@" + digest: {
+		"restarts ~ Image: a:latest -> a@" + digest: {
 			Found: true, Digest: digest, Outdated: []string{"shop_web"},
 		},
 		"restarts ~ Image: a -> a as it was built":                  {Found: true, Outdated: []string{"shop_web"}},
@@ -152,7 +153,7 @@ func TestNew_followsWhatTheNameOfAnImageMeans(t *testing.T) {
 }
 
 func TestNew_retriesWhatHasStalled(t *testing.T) {
-	const file = "services: {web: {image: a}, migrate: {image: a, deploy: {mode: replicated-job}}}"
+	const file = "services: {web: {image: a}, migrate: {image: a, restart: 'no', deploy: {mode: replicated-job}}}"
 	w := newWorld(t).deploy(file)
 	w.Services[0].JobStatus = &swarm.JobStatus{}
 	w.Tasks = []swarm.Task{{ServiceID: "shop_migrate", Status: swarm.TaskStatus{State: swarm.TaskStateFailed}}}
@@ -196,4 +197,37 @@ func TestNew_saysWhereVolumesAre(t *testing.T) {
 	w.Volumes["shop_one"] = []string{"n2"}
 	w.want("services: {a: {image: a, volumes: ['one:/v', 'two:/w']}, b: {image: a, volumes: ['one:/v']}}\nvolumes: {one: , two: }",
 		"volume shop_one is on n2", "shop_two is new", "shop_a and shop_b share its data only if")
+}
+
+func TestNew_leavesTheRunOfAManualJobAlone(t *testing.T) {
+	const file = "jobs: {report: {image: a, triggers: {manual: true}}}"
+	w := newWorld(t).deploy(file)
+	*w.Services[0].Spec.Mode.ReplicatedJob.TotalCompletions = 1
+	w.Tasks = []swarm.Task{{ServiceID: "shop_report", Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
+	w.want(file, "keep job shop_report")
+	changed := strings.Replace(file, "image: a", "image: b", 1)
+	w.want(changed, "refused: service shop_report: it is running")
+	w.Tasks = nil
+	w.want(changed, "update job shop_report: does not run now")
+}
+
+func TestNew_prunesNoServiceOfAnotherProfile(t *testing.T) {
+	w := newWorld(t).deploy("services: {web: {image: a}, debug: {image: a}}")
+	w.prune = true
+	if w.want("services: {web: {image: a}, debug: {image: a, profiles: [dev]}}", "shop_debug has a profile").Changes {
+		t.Error("there are changes")
+	}
+}
+
+func TestNew_refusesOtherOptionsForAVolume(t *testing.T) {
+	file := web("volumes: ['data:/d']") + "\nvolumes: {data: {%s}}"
+	w := newWorld(t).deploy(fmt.Sprintf(file, ""))
+	w.want(fmt.Sprintf(file, "driver_opts: {type: nfs}"), "refused", "options of volume shop_data cannot be changed")
+	w.want(fmt.Sprintf(file, "driver: local"), "service shop_web:", "volume shop_data is")
+}
+
+func TestNew_keepsAnImageWithThePolicyMissing(t *testing.T) {
+	w := newWorld(t).deploy(web(""))
+	w.Images["a"] = serviceimage.Check{Found: true, Outdated: []string{"shop_web"}}
+	w.want(web("pull_policy: missing"), "keep service shop_web")
 }

@@ -3,7 +3,9 @@ package plan
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -26,6 +28,7 @@ type Service struct {
 	Name   string
 	Action Action
 	Job    bool `json:",omitempty"`
+	Manual bool `json:",omitempty"` // the job runs only when a user starts it
 	// Restart is set if an update replaces the tasks, or runs the job again.
 	Restart bool
 	Fields  []Field  `json:",omitempty"`
@@ -66,7 +69,10 @@ func (p *planner) planServices() {
 }
 
 func (p *planner) planService(want *stack.Service) (*Service, error) {
-	s := &Service{Name: want.Spec.Name, Action: Create, Job: stack.IsJob(want.Spec), After: want.After, Spec: clone(want.Spec)}
+	s := &Service{
+		Name: want.Spec.Name, Action: Create, Job: stack.IsJob(want.Spec), Manual: want.Manual, After: want.After,
+		Spec: clone(want.Spec),
+	}
 	if i := slices.IndexFunc(p.have.Services, func(o swarm.Service) bool { return o.Spec.Name == s.Name }); i >= 0 {
 		s.Old = &p.have.Services[i]
 	}
@@ -74,7 +80,7 @@ func (p *planner) planService(want *stack.Service) (*Service, error) {
 		return s, fmt.Errorf("a service of this name exists, but not in the stack %s", p.Stack)
 	}
 	p.setReferences(s.Spec.TaskTemplate.ContainerSpec)
-	if err := p.setImage(s, want.Built); err != nil {
+	if err := p.setImage(s, want); err != nil {
 		return s, err
 	}
 	spec, err := p.stored(s.Spec)
@@ -106,8 +112,8 @@ func (p *planner) setReferences(c *swarm.ContainerSpec) {
 }
 
 // setImage writes the image so that the tasks are replaced if, and only if, its name means another one now.
-func (p *planner) setImage(s *Service, isBuilt bool) error {
-	task := &s.Spec.TaskTemplate
+func (p *planner) setImage(s *Service, want *stack.Service) error {
+	task, isBuilt := &s.Spec.TaskTemplate, want.Built
 	name := task.ContainerSpec.Image
 	check := p.have.Images[name]
 	var old swarm.TaskSpec
@@ -118,7 +124,7 @@ func (p *planner) setImage(s *Service, isBuilt bool) error {
 	oldName := cmp.Or(old.ContainerSpec, &swarm.ContainerSpec{}).Image
 	hasDigest := strings.Contains(name, "@")
 	hadName := oldName == name || !hasDigest && serviceimage.SameTag(oldName, name)
-	isOutdated := hadName && slices.Contains(check.Outdated, s.Old.ID)
+	isOutdated := hadName && !want.KeepsImage && slices.Contains(check.Outdated, s.Old.ID)
 	switch {
 	case hadName && !isOutdated:
 		task.ContainerSpec.Image = oldName
@@ -151,7 +157,13 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	if reflect.TypeOf(old.GetMode()) != reflect.TypeOf(spec.GetMode()) {
 		return fmt.Errorf("its mode cannot be changed; remove it first: docker service rm %s", s.Name)
 	}
+	if err := checkVolumes(old, spec); err != nil {
+		return err
+	}
 	spec = skeplabel.KeepReplicas(spec, old)
+	if s.Manual {
+		old.Mode = spec.GetMode() // users start it by changing that
+	}
 	from, to := canonical(old), canonical(spec)
 	s.Action = Update
 	s.Fields = append(s.Fields, diff(from, to)...)
@@ -171,18 +183,38 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	if tasks.SameSpec(old, spec) {
 		s.Action, s.Restart = Keep, false
 	}
-	if p.hasStalled(s.Old) {
+	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t swarm.Task) bool { return t.ServiceID != s.Old.ID })
+	switch {
+	case s.Manual && s.Action == Update && slices.ContainsFunc(own, progress.IsLive):
+		return errors.New("it is running, and the update would stop it; deploy again when it has ended")
+	case s.Manual:
+		s.Restart = false
+	case hasStalled(s.Old, own) && s.Action == Keep:
+		s.Action, s.Restart = Retry, true
+	case hasStalled(s.Old, own):
 		s.Restart = true
-		if s.Action == Keep {
-			s.Action = Retry
-		}
 	}
 	return validate.ServiceUpdate(old, spec)
 }
 
+// checkVolumes refuses other options for a volume that a service has. Engines would keep the old ones.
+func checkVolumes(old, spec *swarmv1.ServiceSpec) error {
+	for _, was := range old.GetTask().GetContainer().GetMounts() {
+		for _, now := range spec.GetTask().GetContainer().GetMounts() {
+			a, b := was.GetVolumeOptions().GetDriverConfig(), now.GetVolumeOptions().GetDriverConfig()
+			isSame := cmp.Or(a.GetName(), "local") == cmp.Or(b.GetName(), "local") && maps.Equal(a.GetOptions(), b.GetOptions())
+			// An external volume has no labels, and is taken as it is.
+			isDefined := len(was.GetVolumeOptions().GetLabels()) > 0 && len(now.GetVolumeOptions().GetLabels()) > 0
+			if was.GetSource() == now.GetSource() && isDefined && !isSame {
+				return fmt.Errorf("the driver and options of volume %s cannot be changed: give it another name", now.GetSource())
+			}
+		}
+	}
+	return nil
+}
+
 // hasStalled reports whether the update of a service is paused, or a job has failed.
-func (p *planner) hasStalled(s *swarm.Service) bool {
-	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t swarm.Task) bool { return t.ServiceID != s.ID })
+func hasStalled(s *swarm.Service, own []swarm.Task) bool {
 	state := cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State
 	return state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused || progress.JobHasFailed(*s, own)
 }
@@ -211,7 +243,8 @@ func (p *planner) checkPorts() {
 			}
 			key := fmt.Sprintf("%d/%s", port.PublishedPort, cmp.Or(port.Protocol, "tcp"))
 			if owner := owners[key]; isNew && owner != "" && owner != spec.Name {
-				p.refuse("service %s: port %s is published by service %s", spec.Name, key, owner)
+				p.refuse("service %s: port %s is published by service %s: remove it there first, or remove that service",
+					spec.Name, key, owner)
 			}
 			owners[key] = spec.Name
 		}

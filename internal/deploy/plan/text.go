@@ -63,13 +63,13 @@ func (s *Service) summary() string {
 	case s.Job && s.Spec.Labels[skeplabel.Schedule] != "":
 		return name + ": from its next run on"
 	case s.Job:
-		return name + ": does not run again"
+		return name + ": does not run now"
 	case s.Action == Retry:
 		return name + ": its paused update is resumed"
 	case s.Restart:
 		return name + ": restarts"
 	case s.changes("Placement.Constraints"):
-		return name + ": keeps running on the nodes that still suit it"
+		return name + ": tasks on nodes that no longer suit it are stopped and move, with their volumes"
 	}
 	return name + ": keeps running"
 }

@@ -22,6 +22,8 @@ const (
 	MaxFailures = 3
 	// SettleTime is how long new tasks must keep running, unless the swarm has monitored them in an update.
 	SettleTime = 5 * time.Second
+	// RecoveryTime replaces SettleTime after a task has failed.
+	RecoveryTime = 30 * time.Second
 	// ListenTime is how long a task may take to open a port that is exposed but not published. It then counts as
 	// ready, since workers often share the image of a server.
 	ListenTime = 10 * time.Second
@@ -46,6 +48,8 @@ type Status struct {
 	Text  string
 	// Culprit is the task that has failed last during the deploy, or that the swarm has given up. It may be nil.
 	Culprit *swarm.Task
+	// Starting is a task that is not ready yet. It may be nil.
+	Starting *swarm.Task
 }
 
 // Change is what a deploy has done to a service.
@@ -64,6 +68,8 @@ type Snapshot struct {
 	Tasks   []swarm.Task
 	// UpToDate has the IDs of the tasks that have the service's current spec.
 	UpToDate map[string]bool
+	// Down has the IDs of the nodes that are down. The states of their tasks mean nothing.
+	Down map[string]bool
 }
 
 // Tracker follows one service from snapshot to snapshot.
@@ -101,19 +107,34 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 	// A global service has no tasks at first, like one that no node suits.
 	mayGetTasks := isGlobal(s.Service) && t.change != Unchanged && !t.holds("empty", c.wanted == 0, now, reactionTime)
 	isReady := !isUpdating && c.outdated == 0 && c.ready+c.complete >= c.wanted && (c.wanted > 0 || !mayGetTasks)
-	status := Status{State: Waiting, Text: c.text(s.Service.JobStatus != nil), Culprit: t.culprit}
+	status := Status{State: Waiting, Text: c.text(s.Service.JobStatus != nil), Culprit: t.culprit, Starting: c.starting}
 	t.hasWaited = t.hasWaited || !isReady || t.change == Deployed && s.Service.PreviousSpec == nil
-	hasSettled := t.holds("ready", isReady, now, SettleTime)
-	wasMonitored := t.change != Unchanged && update != ""
+	hasSettled := t.holds("ready", isReady, now, t.settleTime(update))
 	switch {
-	case isReady && (hasSettled || !t.hasWaited || wasMonitored || c.ready == 0):
+	case isReady && isGlobal(s.Service) && c.wanted == 0:
+		status.State, status.Text = Done, "warning: it runs nowhere, because no node suits it"
+	case isReady && (hasSettled || c.ready == 0):
 		status.State = Done
 	case isReady:
 		status.State = Ready
 	case isUpdating && c.cause == "":
 		status.Text += ", updating"
+	case c.outdated > 0 && c.cause == "":
+		status.Text += fmt.Sprintf(", %d with an earlier version", c.outdated)
 	}
 	return status
+}
+
+// settleTime returns how long the service has to stay ready.
+func (t *Tracker) settleTime(update swarm.UpdateState) time.Duration {
+	wasMonitored := t.change != Unchanged && update != ""
+	switch {
+	case t.culprit != nil:
+		return RecoveryTime
+	case wasMonitored || !t.hasWaited:
+		return 0
+	}
+	return SettleTime
 }
 
 // holds records a condition, and reports whether it has held for a duration.
@@ -169,6 +190,7 @@ type counts struct {
 	outdated                int         // tasks of an earlier version that are to keep running
 	cause                   string      // why a replica is not ready
 	abandoned               *swarm.Task // has failed, and is needed, but has no successor
+	starting                *swarm.Task
 }
 
 func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
@@ -177,27 +199,31 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 		replica := replicaOf(s.Service, task)
 		known, isKnown := newest[replica]
 		switch {
+		case s.Down[task.NodeID] && task.Status.State != swarm.TaskStateComplete:
 		case !isCurrent(s, task):
-			if isLive(task) && s.Service.JobStatus == nil {
+			if IsLive(task) && s.Service.JobStatus == nil {
 				c.outdated++
 			}
-		case isLive(task), endedItself(task) && (!isKnown || !isLive(known)):
+		case IsLive(task), endedItself(task) && (!isKnown || !IsLive(known)):
 			newest[replica] = task
-		case isKnown && !isLive(known):
+		case isKnown && !IsLive(known):
 			delete(newest, replica) // the swarm has stopped its last task
 		}
 	}
 	starting := 0
 	for _, task := range byAge(slices.Collect(maps.Values(newest))) {
 		switch {
-		case hasFailed(s.Service, task):
+		case hasFailed(s.Service, task) && mayGiveUp(s.Service):
 			c.abandoned = &task
+		case hasFailed(s.Service, task):
+			starting++
 		case hasEnded(task):
 			c.complete++
 		case t.isReady(s.Service, task, now):
 			c.ready++
 		default:
 			starting++
+			c.starting = cmp.Or(c.starting, &task)
 			c.cause = cmp.Or(c.cause, task.Status.Err, task.Status.Message)
 		}
 	}
@@ -252,6 +278,12 @@ func wanted(s swarm.Service, replicas int) int {
 	return replicas
 }
 
+// mayGiveUp reports whether the restart policy may leave a failed task without a successor.
+func mayGiveUp(s swarm.Service) bool {
+	policy := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{})
+	return policy.Condition == swarm.RestartPolicyConditionNone || *cmp.Or(policy.MaxAttempts, new(uint64)) > 0
+}
+
 func isGlobal(s swarm.Service) bool { return s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil }
 
 func updateState(s swarm.Service) swarm.UpdateState {
@@ -278,16 +310,19 @@ func isCurrent(s Snapshot, task swarm.Task) bool {
 }
 
 func endedItself(task swarm.Task) bool {
-	state := task.Status.State
-	return state == swarm.TaskStateComplete || state == swarm.TaskStateFailed || state == swarm.TaskStateRejected
+	if task.Status.State == swarm.TaskStateRejected {
+		return !extension.Evicted(&swarmv1.TaskStatus{State: swarmv1.TaskState_REJECTED, Message: task.Status.Message})
+	}
+	return task.Status.State == swarm.TaskStateComplete || task.Status.State == swarm.TaskStateFailed
 }
 
 func hasEnded(task swarm.Task) bool {
-	state := task.Status.State
-	return endedItself(task) || state == swarm.TaskStateShutdown || state == swarm.TaskStateOrphaned
+	stopped := []swarm.TaskState{swarm.TaskStateRejected, swarm.TaskStateShutdown, swarm.TaskStateOrphaned}
+	return endedItself(task) || slices.Contains(stopped, task.Status.State)
 }
 
-func isLive(task swarm.Task) bool {
+// IsLive reports whether a task runs, or is yet to run.
+func IsLive(task swarm.Task) bool {
 	return !hasEnded(task) && task.DesiredState != swarm.TaskStateShutdown && task.DesiredState != swarm.TaskStateRemove
 }
 

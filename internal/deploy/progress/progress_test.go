@@ -13,10 +13,11 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 )
 
-// snapshot returns a service with tasks, oldest first, such as "1:failed 1:running 2:old". The number is the slot.
+// snapshot returns a service with tasks, oldest first, such as "1:failed 1:running 2:old". The number is the slot
+// and the node; node 9 is down.
 // Besides the states of tasks there are "old", which runs an earlier version, and "awaited".
 func snapshot(s swarm.Service, tasks string) progress.Snapshot {
-	all := progress.Snapshot{Service: s, UpToDate: map[string]bool{}}
+	all := progress.Snapshot{Service: s, UpToDate: map[string]bool{}, Down: map[string]bool{"9": true}}
 	for i, word := range strings.Fields(tasks) {
 		slot, state, _ := strings.Cut(word, ":")
 		task := swarm.Task{ID: fmt.Sprintf("t%02d", i), NodeID: slot, DesiredState: swarm.TaskStateRunning}
@@ -94,13 +95,18 @@ func TestObserve(t *testing.T) {
 		{"an exposed one need not", deployed, replicas(1), "1:awaited", waiting, ready},
 		{"a job has to complete", deployed, replicas(1, job), "0:running", waiting, waiting},
 		{"a complete job is done", deployed, replicas(1, job), "0:failed 0:complete", done, done},
-		{"a job can fail", deployed, replicas(1, job), "0:failed", waiting, failed},
+		{"a job can fail", deployed, replicas(1, job, once), "0:failed", waiting, failed},
+		{"or be tried again", deployed, replicas(1, job), "0:rejected", waiting, waiting},
+		{"a node that is down is not updated", deployed, replicas(0, global, updated("completed")), "9:old 1:running", done, done},
 		{"a global service gets its tasks late", deployed, replicas(0, global), "", waiting, done},
 		{"it needs all of them", deployed, replicas(0, global), "1:running 2:preparing", waiting, waiting},
 		{"except on a node that is gone", unchanged, replicas(0, global), "1:running 2:failed 2:shutdown", done, done},
 	} {
 		s, now := snapshot(c.service, c.tasks), time.Unix(1e9, 0)
 		tracker := progress.NewTracker(c.change, nil)
+		if c.change == unchanged {
+			tracker = progress.NewTracker(c.change, s.Tasks)
+		}
 		if first, later := tracker.Observe(s, now), tracker.Observe(s, now.Add(time.Minute)); first.State != c.first || later.State != c.later {
 			t.Errorf("%s: got %+v and then %+v, want the states %d and %d", c.name, first, later, c.first, c.later)
 		}
@@ -112,6 +118,16 @@ func TestObserve_countsOnlyFailuresOfTheDeploy(t *testing.T) {
 	tracker := progress.NewTracker(progress.Deployed, snapshot(replicas(1), earlier).Tasks)
 	if got := tracker.Observe(snapshot(replicas(1), earlier+" 1:failed 1:ready"), time.Time{}); got.State != progress.Waiting || got.Culprit.ID != "t03" {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestObserve_watchesLongerAfterACrash(t *testing.T) {
+	tracker, now := progress.NewTracker(progress.Deployed, nil), time.Unix(1e9, 0)
+	s := snapshot(replicas(1, updated("completed")), "1:failed 1:running")
+	for _, after := range []time.Duration{0, progress.SettleTime, progress.RecoveryTime} {
+		if got := tracker.Observe(s, now.Add(after)); (got.State == progress.Done) != (after == progress.RecoveryTime) {
+			t.Errorf("after %s: got %+v", after, got)
+		}
 	}
 }
 

@@ -13,7 +13,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/build"
+	"github.com/skep/skep/internal/swarm/agent/template"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -47,31 +49,59 @@ func (w *workload) addBuild() {
 		}
 		b.Secrets = append(b.Secrets, "id="+cmp.Or(secret.Target, secret.Source)+","+from)
 	}
-	w.builtFor[w.Name], w.builtAs[reference.TagNameOnly(named).String()] = b.Image, b.Image
+	w.builtFor[w.Name] = b
+	for _, name := range append([]string{named.String()}, config.Tags...) {
+		w.builtAs[fullName(name)] = b
+	}
 	if !slices.ContainsFunc(w.stack.Builds, func(other *build.Build) bool { return other.Image == b.Image }) {
 		w.stack.Builds = append(w.stack.Builds, b)
 	}
 }
 
-// image returns the workload's image. A service without a build may name the image that another one builds.
-func (w *workload) image() (name string, built bool) {
-	if !slices.Contains([]string{"", types.PullPolicyAlways, types.PullPolicyBuild}, w.PullPolicy) {
-		w.refuse("each deploy looks up the image, and prefers one that was built or loaded in the swarm; "+
-			"to keep an image, name its digest", "pull_policy")
-	}
-	if name := w.builtFor[cmp.Or(w.imageOf, w.Name)]; name != "" || w.Build != nil {
-		return name, true
-	}
-	ref, err := reference.ParseAnyReference(w.Image)
+// fullName returns the name of an image with its registry and tag, or "" if it is no name.
+func fullName(image string) string {
+	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil {
-		w.refuse(err.Error(), "image")
+		return ""
 	}
-	if named, ok := ref.(reference.Named); ok {
-		if name := w.builtAs[reference.TagNameOnly(named).String()]; name != "" {
-			return name, true
+	return reference.TagNameOnly(named).String()
+}
+
+// checkBases refuses a build on top of another one. Its tag would stay the same when that one changes.
+func (w *workload) checkBases() {
+	own := w.builtFor[w.Name]
+	if own == nil {
+		return
+	}
+	for _, base := range own.Bases {
+		if other := w.builtAs[fullName(base)]; other != nil && other != own {
+			w.refuse("it uses "+base+", which another service builds; make both stages of one Dockerfile, "+
+				"and select them with target", "build")
 		}
 	}
+}
+
+// image returns the workload's image. A service without a build may name the image that another one builds.
+func (w *workload) image() (name string, built bool) {
+	policies := []string{"", types.PullPolicyAlways, types.PullPolicyMissing, types.PullPolicyBuild}
+	if !slices.Contains(policies, w.PullPolicy) && w.Build == nil {
+		w.refuse("use always or missing. An image that was built or loaded in the swarm is never pulled", "pull_policy")
+	}
+	if b := cmp.Or(w.builtFor[cmp.Or(w.imageOf, w.Name)], w.builtAs[fullName(w.Image)]); b != nil {
+		return b.Image, true
+	}
+	if _, err := reference.ParseAnyReference(w.Image); err != nil && w.Build == nil && w.imageOf == "" {
+		w.refuse(err.Error(), "image")
+	}
 	return w.Image, false
+}
+
+// checkTemplate refuses a variable that the swarm cannot expand. Its own message would show the value.
+func (w *workload) checkTemplate(name, value string) {
+	container := &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Env: []string{name + "=" + value}}}
+	if strings.Contains(value, "{{") && template.Check(&swarmv1.TaskSpec{Runtime: container}) != nil {
+		w.refuse(`the swarm reads {{ as the start of a template; write {{"{{"}} for two braces`, "environment", name)
+	}
 }
 
 func (w *workload) container(image string) *swarm.ContainerSpec {
@@ -97,6 +127,7 @@ func (w *workload) container(image string) *swarm.ContainerSpec {
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.Environment)) {
 		if value := w.Environment[name]; value != nil {
+			w.checkTemplate(name, *value)
 			c.Env = append(c.Env, name+"="+*value)
 		}
 	}

@@ -95,7 +95,9 @@ func (w *workload) service() *Service {
 		w.refuse("a job has no update_config and no rollback_config", "deploy")
 	}
 	after := w.dependencies()
-	return &Service{Spec: w.spec, After: after, Built: built}
+	return &Service{
+		Spec: w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
+	}
 }
 
 // IsJob reports whether the tasks of a service run to completion.
@@ -103,11 +105,14 @@ func IsJob(spec swarm.ServiceSpec) bool {
 	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
 }
 
+func (w *workload) isManual() bool { return w.triggers != nil && len(w.triggers.Schedule) == 0 }
+
 func (w *workload) mode() swarm.ServiceMode {
 	replicas := uint64(w.GetScale())
-	if w.triggers != nil && len(w.triggers.Schedule) == 0 {
+	if w.isManual() {
 		replicas = 0
-		w.note("job %s has no schedule; run it with: docker service scale %s=1", w.Name, w.scoped(w.Name))
+		w.note("job %s has no schedule; run it with: docker service update --force --replicas 1 %s",
+			w.Name, w.scoped(w.Name))
 	}
 	switch mode := cmp.Or(w.deploy().Mode, "replicated"); {
 	case mode == "replicated-job", mode == "replicated" && w.isJob:
@@ -195,6 +200,10 @@ func (w *workload) placement() *swarm.Placement {
 }
 
 func (w *workload) updateConfig(given *types.UpdateConfig) *swarm.UpdateConfig {
+	if given == nil && w.mayExit() {
+		// The swarm takes any early end of a task for a failure of the update, also one with status 0.
+		return &swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionContinue}
+	}
 	if given == nil && !w.canStartFirst() {
 		return nil
 	}
@@ -210,15 +219,25 @@ func (w *workload) updateConfig(given *types.UpdateConfig) *swarm.UpdateConfig {
 	return config
 }
 
+func (w *workload) serves() bool {
+	return len(w.Ports)+len(w.Expose) > 0 || w.HealthCheck != nil && !w.HealthCheck.Disable
+}
+
+// mayExit reports whether the service is a single task that may be meant to run once.
+func (w *workload) mayExit() bool {
+	condition := cmp.Or(w.spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
+	restartsAlways := condition == "" || condition == swarm.RestartPolicyConditionAny
+	return !restartsAlways && !w.serves() && w.spec.Mode.Replicated != nil && w.GetScale() == 1
+}
+
 // canStartFirst reports whether the service answers requests, and an old and a new task can run side by side.
 func (w *workload) canStartFirst() bool {
-	serves := len(w.Ports)+len(w.Expose) > 0 || w.HealthCheck != nil && !w.HealthCheck.Disable
 	writes := slices.ContainsFunc(w.spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
 		return !m.ReadOnly && m.Source != ""
 	})
 	hasHostPort := slices.ContainsFunc(w.Ports, func(p types.ServicePortConfig) bool { return p.Mode == "host" })
 	usesMachine := hasHostPort || w.NetworkMode == "host" || len(w.Devices) > 0
-	return serves && !writes && !usesMachine
+	return w.serves() && !writes && !usesMachine
 }
 
 // dependencies returns the services that are deployed before this one. Those with a condition that also has to

@@ -32,6 +32,8 @@ type Stack struct {
 	Contents []Content
 	Volumes  []Volume
 	Builds   []*build.Build
+	// Inactive has the names of the services of other profiles.
+	Inactive []string
 	// Notes say where the result differs from Compose's.
 	Notes []string
 }
@@ -43,6 +45,10 @@ type Service struct {
 	After []string
 	// Built is set if the image comes from one of the stack's builds.
 	Built bool
+	// KeepsImage is set if a newer image of the same name is no reason for an update.
+	KeepsImage bool
+	// Manual is set for a job that only users start.
+	Manual bool
 }
 
 // Network is a network that the stack creates, or an external one.
@@ -77,8 +83,8 @@ type translator struct {
 	networks map[string]Network
 	contents map[string]Content // by kind and name
 	volumes  map[string]Volume
-	// built maps the names of services, and their keys image, to the images that are built for them.
-	builtFor, builtAs map[string]string
+	// builtFor has the builds by the names of services, and builtAs by the full names in their image and build.tags.
+	builtFor, builtAs map[string]*build.Build
 	refusals          []error
 }
 
@@ -87,7 +93,7 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 	t := &translator{
 		project: project, target: target, stack: &Stack{Name: project.Name},
 		networks: map[string]Network{}, contents: map[string]Content{}, volumes: map[string]Volume{},
-		builtFor: map[string]string{}, builtAs: map[string]string{},
+		builtFor: map[string]*build.Build{}, builtAs: map[string]*build.Build{},
 	}
 	all := t.workloads()
 	if len(all) == 0 {
@@ -97,7 +103,12 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 		w.addBuild()
 	}
 	for _, w := range all {
+		w.checkBases()
 		t.stack.Services = append(t.stack.Services, w.service())
+	}
+	inactive := slices.AppendSeq(project.DisabledServiceNames(), maps.Keys(project.DisabledJobs))
+	for _, name := range slices.Sorted(slices.Values(inactive)) {
+		t.stack.Inactive = append(t.stack.Inactive, t.scoped(name))
 	}
 	t.stack.Networks = sortedValues(t.networks)
 	t.stack.Contents = sortedValues(t.contents)

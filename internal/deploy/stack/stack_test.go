@@ -71,7 +71,8 @@ func TestNew_refusesValuesByName(t *testing.T) {
 		`network_mode: "service:db"`:                         "network_mode: a task cannot share",
 		`network_mode: none`:                                 "network_mode: a task always has",
 		`pid: "service:db"`:                                  "pid: a task cannot share",
-		`pull_policy: never`:                                 "pull_policy: each deploy",
+		`pull_policy: never`:                                 "pull_policy: use always",
+		`environment: {PW: "hunter2{{x"}`:                    "environment.PW: the swarm reads {{",
 		`restart: sometimes`:                                 "restart: use",
 		`ports: ["8000-8005:80"]`:                            "ports.published: 8000-8005 is not one port",
 		`ports: ["127.0.0.1::80"]`:                           "ports.host_ip: a port with an address needs",
@@ -135,6 +136,36 @@ func TestNew_startsFirstOnlyServersThatCanRunTwice(t *testing.T) {
 		config := s.Services[1].Spec.UpdateConfig
 		if got := config != nil && config.Order == "start-first"; got != want {
 			t.Errorf("%s: start-first is %v", keys, got)
+		}
+	}
+}
+
+func TestNew_refusesABuildOnTopOfAnother(t *testing.T) {
+	for dockerfile, isRefused := range map[string]bool{
+		"from --platform=x base AS a": true, "FROM a\nCOPY --from=base:latest / /": true, "FROM a AS base\nFROM base": false,
+	} {
+		project, err := composetest.Load(t, map[string]string{
+			"compose.yaml":    "services: {base: {build: base, image: base}, app: {build: app}}",
+			"base/Dockerfile": "FROM a", "app/Dockerfile": dockerfile,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := stack.New(project, skep()); (err != nil) != isRefused {
+			t.Errorf("%q: got %v", dockerfile, err)
+		}
+	}
+}
+
+func TestNew_letsAServiceThatRunsOnceEndDuringAnUpdate(t *testing.T) {
+	for keys, want := range map[string]bool{`restart: "no"`: true, `restart: "no", expose: [80]`: false, `restart: always`: false} {
+		s, err := translate(t, skep(), keys, map[string]string{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		config := s.Services[1].Spec.UpdateConfig
+		if got := config != nil && config.FailureAction == "continue"; got != want {
+			t.Errorf("%s: got %+v", keys, config)
 		}
 	}
 }

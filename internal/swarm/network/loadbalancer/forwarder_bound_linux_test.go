@@ -113,7 +113,7 @@ func TestGate_keepsContainersFromTheBoundPortsOfOtherNodes(t *testing.T) {
 	wantAnswer(t, h.client, published, "remote")
 	h.containers.in(func() {
 		if conn, err := net.DialTimeout("tcp", "10.9.0.2:8080", 300*time.Millisecond); err == nil {
-			conn.Close()
+			_ = conn.Close()
 			t.Error("a container has connected to the other node")
 		}
 	})

@@ -1,0 +1,36 @@
+package deploy
+
+import (
+	"context"
+	"io"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/progress"
+)
+
+func TestAdvance_holdsAServiceBackBehindAJobThatWasCompleteBefore(t *testing.T) {
+	changed := false
+	db := &step{Service: &plan.Service{Name: "db"}}
+	migrate := &step{Service: &plan.Service{Name: "migrate"}, after: []*step{db}}
+	web := &step{Service: &plan.Service{Name: "web"}, after: []*step{migrate}}
+	web.change = func(context.Context, *step) (progress.Change, error) {
+		changed = true
+		return progress.Deployed, nil
+	}
+	r := &rollout{Deployment: &Deployment{cfg: Config{Progress: io.Discard}}, steps: []*step{db, migrate, web}}
+	in := func(state swarm.TaskState, s swarm.Service) progress.Snapshot {
+		task := swarm.Task{ID: "task", Status: swarm.TaskStatus{State: state}}
+		return progress.Snapshot{Service: s, Tasks: []swarm.Task{task}, UpToDate: map[string]bool{task.ID: true}}
+	}
+	for _, state := range []swarm.TaskState{swarm.TaskStateStarting, swarm.TaskStateRunning} {
+		err := r.advance(t.Context(), map[string]progress.Snapshot{
+			"db": in(state, swarm.Service{}), "migrate": in(swarm.TaskStateComplete, swarm.Service{JobStatus: &swarm.JobStatus{}}),
+		})
+		if err != nil || changed != (state == swarm.TaskStateRunning) {
+			t.Fatalf("with a database that is %s: got %v, and web is changed: %v", state, err, changed)
+		}
+	}
+}
