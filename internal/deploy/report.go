@@ -41,12 +41,18 @@ func (r *rollout) report(ctx context.Context, hasFailed bool) {
 			r.printf("Warning: %s runs, but only after a failure.", s.Name)
 		}
 		r.printf("Task %s of %s: %s", task.ID, s.Name, cmp.Or(task.Status.Err, task.Status.Message))
-		if container := task.Status.ContainerStatus; container != nil && task.Status.State != swarm.TaskStateRejected {
+		if hasStarted(task) {
 			r.printLog(ctx, task)
-			r.printHealth(ctx, container.ContainerID)
+			r.printHealth(ctx, s.Name, task)
 		}
 		r.printf("")
 	}
+}
+
+func hasStarted(task *swarm.Task) bool {
+	return slices.Contains([]swarm.TaskState{
+		swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateFailed,
+	}, task.Status.State)
 }
 
 func (d *Deployment) printLog(ctx context.Context, task *swarm.Task) {
@@ -59,12 +65,17 @@ func (d *Deployment) printLog(ctx context.Context, task *swarm.Task) {
 	}
 }
 
-// printHealth prints the last health check of a container, if that has failed. Docker's own managers know only the
+// printHealth prints the last health check of a task, if that has failed. Docker's own managers know only the
 // containers of their machine.
-func (d *Deployment) printHealth(ctx context.Context, containerID string) {
+func (d *Deployment) printHealth(ctx context.Context, service string, task *swarm.Task) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	found, err := d.api.ContainerInspect(ctx, containerID, client.ContainerInspectOptions{})
+	// A task that is still starting has not reported the ID of its container.
+	replica := task.NodeID
+	if task.Slot > 0 {
+		replica = strconv.Itoa(task.Slot)
+	}
+	found, err := d.api.ContainerInspect(ctx, service+"."+replica+"."+task.ID, client.ContainerInspectOptions{})
 	if err != nil || found.Container.State == nil || found.Container.State.Health == nil {
 		return
 	}

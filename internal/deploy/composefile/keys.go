@@ -83,7 +83,7 @@ func effects() []Row {
 			Text: "[`skep.schedule`](service-labels.md#jobs-by-the-clock), in UTC by default. A second schedule and " +
 				"`concurrency: queue` are refused"},
 		{Keys: "triggers.manual", Text: "a job without a schedule runs with " +
-			"`docker service update --force --replicas 1 STACK_JOB`"},
+			"`docker service scale STACK_JOB=1`, and again with `docker service update --force`"},
 		{Keys: "scale deploy deploy.mode deploy.replicas deploy.labels deploy.endpoint_mode deploy.placement " +
 			"deploy.placement.constraints deploy.placement.preferences deploy.placement.preferences.spread " +
 			"deploy.placement.max_replicas_per_node deploy.restart_policy deploy.restart_policy.condition " +

@@ -111,8 +111,8 @@ func (w *workload) mode() swarm.ServiceMode {
 	replicas := uint64(w.GetScale())
 	if w.isManual() {
 		replicas = 0
-		w.note("job %s has no schedule; run it with: docker service update --force --replicas 1 %s",
-			w.Name, w.scoped(w.Name))
+		w.note("job %s has no schedule; docker service scale %s=1 runs it, and docker service update --force "+
+			"runs it again", w.Name, w.scoped(w.Name))
 	}
 	switch mode := cmp.Or(w.deploy().Mode, "replicated"); {
 	case mode == "replicated-job", mode == "replicated" && w.isJob:

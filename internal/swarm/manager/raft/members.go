@@ -25,7 +25,7 @@ const probeTimeout = 5 * time.Second
 // errDockerManager is returned to managers that only implement SwarmKit's protocol, unless a takeover
 // is open.
 var errDockerManager error = &kindError{"this swarm is managed by skep, and an engine's own swarm mode cannot be one of its managers: " +
-	"join it as a worker with the token of `docker swarm join-token worker`, or run `skep daemon` on that machine; " +
+	"run `skep socket on` on that machine, and join again; " +
 	"`skep takeover` can give the whole swarm back to Docker", errdefs.ErrFailedPrecondition}
 
 // errWorker is returned to demoted nodes that try to join as managers.
