@@ -19,19 +19,21 @@ import (
 // namingLimit is how long after the beginning of a fault skep doctor may still miss it.
 const namingLimit = 45 * time.Second
 
-// doctor runs skep doctor against a machine, and returns the faults that it has found.
-func (s *swarm) doctor(ctx context.Context, m *machine) ([]finding.Finding, error) {
+// report has the faults that skep doctor has found, and its notes.
+type report struct{ Findings, Notes []finding.Finding }
+
+// doctor runs skep doctor against a machine.
+func (s *swarm) doctor(ctx context.Context, m *machine) (r report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, namingLimit)
 	defer cancel()
 	out, failed := exec.CommandContext(ctx, s.exe, "doctor", "--json", "--host", m.api).Output()
-	var report struct{ Findings []finding.Finding }
-	if err := json.Unmarshal(out, &report); err != nil {
-		return nil, fmt.Errorf("skep doctor on %s: %w", m.Name, errors.Join(failed, err))
+	if err := json.Unmarshal(out, &r); err != nil {
+		return r, fmt.Errorf("skep doctor on %s: %w", m.Name, errors.Join(failed, err))
 	}
-	if (failed != nil) != (len(report.Findings) > 0) {
-		return nil, fmt.Errorf("skep doctor on %s ends with %v for the findings %+v", m.Name, failed, report.Findings)
+	if (failed != nil) != (len(r.Findings) > 0) {
+		return r, fmt.Errorf("skep doctor on %s ends with %v for the findings %+v", m.Name, failed, r.Findings)
 	}
-	return report.Findings, nil
+	return r, nil
 }
 
 // checkNamed waits until skep doctor on a manager without faults names the last of the faults.
@@ -45,7 +47,13 @@ func (s *swarm) checkNamed(t *testing.T, faults []fault) {
 		return
 	}
 	took := labtest.Eventually(t, namingLimit, func() error {
-		found, err := s.doctor(t.Context(), witnesses[0])
+		r, err := s.doctor(t.Context(), witnesses[0])
+		// A drained worker that is down is only a note, since that is what maintenance looks like.
+		isDrainedAndDown := func(note finding.Finding) bool { return note.Check == finding.Node && note.Node == f.on.Name }
+		if slices.ContainsFunc(r.Notes, isDrainedAndDown) {
+			return err
+		}
+		found := r.Findings
 		// Two faults may cost the quorum, and a manager without a leader cannot examine the other nodes.
 		noLeader := len(faults) > 1 && slices.ContainsFunc(found, isLossOfQuorum)
 		if err == nil && !noLeader && !slices.ContainsFunc(found, f.isNamedBy) {
@@ -66,9 +74,9 @@ func (f fault) isNamedBy(found finding.Finding) bool {
 }
 
 func (s *swarm) checkDoctorIsClean(ctx context.Context, m *machine) error {
-	found, err := s.doctor(ctx, m)
-	if len(found) > 0 {
-		return fmt.Errorf("skep doctor on %s finds %+v", m.Name, found)
+	r, err := s.doctor(ctx, m)
+	if len(r.Findings) > 0 {
+		return fmt.Errorf("skep doctor on %s finds %+v", m.Name, r.Findings)
 	}
 	return err
 }
