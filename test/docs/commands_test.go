@@ -25,6 +25,9 @@ func TestCommands_exist(t *testing.T) {
 	check := func(where, script string, complete bool) {
 		for _, s := range statements(t, where, script) {
 			for _, words := range s.commands {
+				if len(words) > 1 && words[0] == "docker" && words[1] == "skep" {
+					words = words[1:] // skep as a plugin
+				}
 				var err error
 				switch words[0] {
 				case "skep":
