@@ -160,5 +160,5 @@ func FuzzLoad(f *testing.F) {
 }
 
 func TestLoad_namesAMisspelledKey(t *testing.T) {
-	wantError(t, files{"compose.yaml": "services: {web: {image: a, enviroment: [A=1]}}"}, "enviroment is no key")
+	wantError(t, files{"compose.yaml": "services: {web: {image: a, environ: [A=1]}}"}, "environ is no key")
 }

@@ -76,7 +76,7 @@ func (m *Manager) ListenTemporarily(addr string, duration time.Duration) error {
 	if l == nil {
 		return err
 	}
-	expiry := time.AfterFunc(duration, func() { l.Close() })
+	expiry := time.AfterFunc(duration, func() { _ = l.Close() })
 	servers.mu.Lock()
 	defer servers.mu.Unlock()
 	servers.temporary = &temporaryListener{Listener: l, addr: addr, expiry: expiry}
@@ -98,7 +98,7 @@ func (d *servers) closeTemporary() {
 	d.mu.Unlock()
 	if l != nil {
 		l.expiry.Stop()
-		l.Close()
+		_ = l.Close()
 	}
 }
 
