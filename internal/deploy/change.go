@@ -15,7 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
-// maxAttempts limits how often an update is sent to a service whose version keeps changing.
+// maxAttempts limits how often an update is sent while the version of the service keeps changing.
 const maxAttempts = 5
 
 func (d *Deployment) create(ctx context.Context, s *step) (progress.Change, error) {
@@ -36,7 +36,7 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 		return 0, err
 	}
 	return progress.Deployed, d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
-		if !isAsPlanned(s, now) {
+		if !isUnchanged(s.Old.Spec, now.Spec) {
 			return nil, errors.New("another client has changed it since the plan was made; deploy again")
 		}
 		s.sent = true
@@ -44,12 +44,12 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 	})
 }
 
-// isAsPlanned reports whether a service has the spec that the plan has started from, apart from autoscaling.
-func isAsPlanned(s *step, now swarm.Service) bool {
-	if now.Spec.Labels[skeplabel.Autoscale] != "" {
-		now.Spec.Mode = s.Old.Spec.Mode
+// isUnchanged reports whether two stored specs of a service are equal, apart from autoscaling.
+func isUnchanged(was, now swarm.ServiceSpec) bool {
+	if now.Labels[skeplabel.Autoscale] != "" {
+		now.Mode = was.Mode
 	}
-	return reflect.DeepEqual(now.Spec, s.Old.Spec)
+	return reflect.DeepEqual(was, now)
 }
 
 // undo returns a service to the spec that it had before the deploy. A step with nothing to wait for is done at once.
@@ -71,7 +71,7 @@ func (d *Deployment) undo(ctx context.Context, s *step) (progress.Change, error)
 	return progress.RolledBack, d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
 		state := cmp.Or(now.UpdateStatus, &swarm.UpdateStatus{}).State
 		isRolledBack := state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted
-		wasRefused := s.Action == plan.Update && isAsPlanned(s, now)
+		wasRefused := s.Action == plan.Update && isUnchanged(s.Old.Spec, now.Spec)
 		if isRolledBack || wasRefused || state == swarm.UpdateStateRollbackPaused {
 			return nil, nil
 		}

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ type step struct {
 	sent    bool
 	tracker *progress.Tracker // nil before the step has begun
 	status  progress.Status
+	// watched is the spec that the service had when the wait for it began.
+	watched *swarm.ServiceSpec
 }
 
 func (d *Deployment) newRollout() *rollout {
@@ -194,12 +197,16 @@ func (r *rollout) observe(s *step, snapshots map[string]progress.Snapshot) error
 		s.status.State = progress.Done // its runs are no part of the deploy
 		return nil
 	}
+	s.watched = cmp.Or(s.watched, &snapshot.Service.Spec)
 	before := s.status
 	s.status = s.tracker.Observe(snapshot, time.Now())
 	wasFine := s.change == nil && before.Text == "" && s.status.State == progress.Done && len(snapshot.Tasks) > 0
 	switch {
 	case s.status.State == progress.Failed:
 		return fmt.Errorf("service %s: %s", s.Name, s.status.Text)
+	case !isUnchanged(*s.watched, snapshot.Service.Spec):
+		s.sent = false // a rollback would undo that client's change
+		return fmt.Errorf("service %s: another client has changed it meanwhile; deploy again", s.Name)
 	case s.status.Text != before.Text && !wasFine:
 		r.printf("%s: %s", s.Name, s.status.Text)
 	}

@@ -34,3 +34,16 @@ func TestAdvance_holdsAServiceBackBehindAJobThatWasCompleteBefore(t *testing.T) 
 		}
 	}
 }
+
+func TestAdvance_failsIfAnotherClientReplacesTheSpec(t *testing.T) {
+	web := &step{Service: &plan.Service{Name: "web"}, sent: true, tracker: progress.NewTracker(progress.Deployed, nil)}
+	r := &rollout{Deployment: &Deployment{cfg: Config{Progress: io.Discard}}, steps: []*step{web}}
+	for _, image := range []string{"ours", "ours", "theirs"} {
+		var s swarm.Service
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
+		err := r.advance(t.Context(), map[string]progress.Snapshot{"web": {Service: s}})
+		if isOurs := image == "ours"; (err == nil) != isOurs || web.sent != isOurs {
+			t.Fatalf("with the image %s: got %v, and a rollback would change it: %v", image, err, web.sent)
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// lateManager is a Docker API whose swarm has one manager, which is unreachable until this time.
+// lateManager is the Docker API of a swarm with one manager, which is unreachable until this time.
 type lateManager time.Time
 
 func (m lateManager) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -48,7 +48,7 @@ func TestCheck_waitsForAManagerThatHasJustJoined(t *testing.T) {
 	}
 }
 
-// withSecretDriver is a Docker API whose swarm has one manager, and a secret with a driver.
+// withSecretDriver is the Docker API of a swarm with one manager, and a secret with a driver.
 type withSecretDriver struct{}
 
 func (withSecretDriver) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -84,7 +84,7 @@ func TestTakeover_refusesSecretDriversExceptOnTheWayBack(t *testing.T) {
 	})
 }
 
-// withBoundPort is a Docker API whose swarm has one manager without skep, and a service with a bound port.
+// withBoundPort is the Docker API of a swarm with one manager without skep, and a service with a bound port.
 type withBoundPort struct{}
 
 func (withBoundPort) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -231,3 +231,13 @@ func TestNew_keepsAnImageWithThePolicyMissing(t *testing.T) {
 	w.Images["a"] = serviceimage.Check{Found: true, Outdated: []string{"shop_web"}}
 	w.want(web("pull_policy: missing"), "keep service shop_web")
 }
+
+func TestNew_sendsAnUnchangedTaskAsTheSwarmHasIt(t *testing.T) {
+	w := newWorld(t).deploy(web(""))
+	stored := &w.Services[0].Spec
+	stored.TaskTemplate.Resources, stored.EndpointSpec = &swarm.ResourceRequirements{}, nil
+	sent := w.want(web("scale: 2"), "keeps running").Services[0].Spec
+	if sent.TaskTemplate.Resources != stored.TaskTemplate.Resources || sent.EndpointSpec != nil {
+		t.Errorf("Docker's managers would replace the tasks for %+v", sent)
+	}
+}

@@ -174,10 +174,10 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 		s.Restart = isForced || !isScheduled && (!tasks.SameRun(old, spec) || !p.have.Skep)
 	}
 	// Docker's managers replace tasks also if a spec is only written in another way.
-	if reflect.DeepEqual(from.TaskTemplate, to.TaskTemplate) {
+	if tasks.SameSpec(taskOnly(old), taskOnly(spec)) {
 		s.Spec.TaskTemplate = s.Old.Spec.TaskTemplate
 	}
-	if reflect.DeepEqual(from.EndpointSpec, to.EndpointSpec) {
+	if tasks.SameSpec(endpointOnly(old), endpointOnly(spec)) {
 		s.Spec.EndpointSpec = s.Old.Spec.EndpointSpec
 	}
 	if tasks.SameSpec(old, spec) {
@@ -195,6 +195,14 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 		s.Restart = true
 	}
 	return validate.ServiceUpdate(old, spec)
+}
+
+func taskOnly(spec *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
+	return &swarmv1.ServiceSpec{Task: spec.GetTask()}
+}
+
+func endpointOnly(spec *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
+	return &swarmv1.ServiceSpec{Task: &swarmv1.TaskSpec{}, Endpoint: spec.GetEndpoint()}
 }
 
 // checkVolumes refuses other options for a volume that a service has. Engines would keep the old ones.

@@ -20,7 +20,7 @@ type PortForwarder struct {
 
 	// removed holds the targets whose connections are still to be ended.
 	removed map[portPath]bool
-	// rebound holds the ports whose addresses have changed, and whose connections are still to be ended.
+	// rebound holds the ports that have lost an address, until their connections have been ended.
 	rebound map[Port]bool
 }
 
