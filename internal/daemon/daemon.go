@@ -207,7 +207,7 @@ func assemble(
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
-		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages,
+		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks

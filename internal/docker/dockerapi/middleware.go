@@ -24,6 +24,8 @@ type Options struct {
 	CORS   bool
 	// Experimental is the value of the Docker-Experimental header.
 	Experimental bool
+	// Permit returns an error if a request is denied before Authorizer is asked; nil permits all.
+	Permit func(*http.Request) error
 	// Authorizer authorizes each request and response; nil allows all.
 	Authorizer *Authorizer
 	// Observe is called once for each request, when its response starts; nil for none.
@@ -40,6 +42,9 @@ func Guard(o Options, h http.Handler) http.Handler {
 		// Plugins see the path with its version, so they are called before it is removed.
 		h = o.Authorizer.wrap(h)
 	}
+	if o.Permit != nil {
+		h = o.permitted(h)
+	}
 	h = o.headers(o.Audit.requests(h))
 	if o.CORS {
 		h = cors(h)
@@ -48,6 +53,19 @@ func Guard(o Options, h http.Handler) http.Handler {
 		h = observed(o.Observe, h)
 	}
 	return o.recover(o.log(withUserMiddleware(h)))
+}
+
+// permitted answers the requests that Permit denies with its error, and passes the others to next.
+func (o Options) permitted(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		err := o.Permit(r)
+		if err == nil {
+			next.ServeHTTP(w, r)
+			return
+		}
+		refuse := func(w http.ResponseWriter, _ *http.Request) { writeError(w, StatusOf(err), err.Error()) }
+		o.Audit.responses(http.HandlerFunc(refuse)).ServeHTTP(w, r)
+	})
 }
 
 // recover turns a panic into an error response, so that it ends only its own request.

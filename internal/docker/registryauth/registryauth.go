@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+
+	"github.com/distribution/reference"
 )
 
 // Helpers asks credential helpers for a login to the registry of an image. It returns the value of the header
@@ -49,4 +51,13 @@ func (h Helpers) Try(ctx context.Context, image, stored string, send func(auth s
 		return fmt.Errorf("%w; %v", err, helperErr)
 	}
 	return err
+}
+
+// Host returns the registry of an image, or "" if its name is invalid.
+func Host(image string) string {
+	named, err := reference.ParseNormalizedNamed(image)
+	if err != nil {
+		return ""
+	}
+	return reference.Domain(named)
 }

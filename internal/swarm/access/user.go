@@ -21,6 +21,9 @@ type User struct {
 	Ports []PortRange `json:",omitempty"`
 }
 
+// SelfPath is the route that returns the caller's own User.
+const SelfPath = "/skep/user"
+
 // PortRange is a range of ports, including First and Last, for all protocols.
 type PortRange struct{ First, Last uint16 }
 
@@ -56,6 +59,11 @@ func (u *User) SeesAll() bool {
 // Sees reports whether u sees an object with these labels.
 func (u *User) Sees(labels map[string]string) bool {
 	return u.SeesAll() || slices.Contains(u.Stacks, labels[swarmv1.LabelStack])
+}
+
+// SeesContent reports whether u sees a secret or config with these labels.
+func (u *User) SeesContent(labels map[string]string) bool {
+	return u.IsAdmin() || u.Role.Includes(Deployer) && u.Sees(labels)
 }
 
 // SeesNetwork reports whether u sees a network: one of its stacks, one in its grant, or the ingress network.

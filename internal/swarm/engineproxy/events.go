@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/rawstream"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/swarmapi"
 )
 
@@ -42,7 +43,7 @@ func (p *Proxy) events(w http.ResponseWriter, r *http.Request) error {
 	past, next, end := p.feed.Listen()
 	defer end()
 	now := time.Now()
-	m := &eventStream{proxy: p, w: w, r: r, filters: filters}
+	m := &eventStream{proxy: p, w: w, r: r, user: access.UserOf(r.Context()), filters: filters}
 	if !since.Before(now) || since.IsZero() && until.IsZero() {
 		return m.follow(query, next)
 	}
@@ -77,6 +78,7 @@ type eventStream struct {
 	proxy   *Proxy
 	w       http.ResponseWriter
 	r       *http.Request
+	user    *access.User
 	filters apifilter.Args
 	begun   bool
 	before  string // written before each event, in the format that the engine chose
@@ -128,7 +130,9 @@ func (m *eventStream) replay(query url.Values, ours []swarmapi.Event) (more bool
 	defer resp.Body.Close()
 	var all []timedEvent
 	for _, ev := range ours {
-		all = append(all, timedEvent{ev.TimeNano, m.line(ev)})
+		if ev.IsVisibleTo(m.user) {
+			all = append(all, timedEvent{ev.TimeNano, m.line(ev)})
+		}
 	}
 	lines := newLines(resp.Body)
 	for lines.Scan() {
@@ -191,7 +195,7 @@ func (m *eventStream) follow(query url.Values, next <-chan swarmapi.Event) error
 				m.proxy.logger.Warn("client reads events too slowly; disconnecting it")
 				panic(http.ErrAbortHandler)
 			}
-			if ev.Matches(m.filters) && !m.send(m.line(ev)) {
+			if ev.Matches(m.filters) && ev.IsVisibleTo(m.user) && !m.send(m.line(ev)) {
 				return nil
 			}
 		}

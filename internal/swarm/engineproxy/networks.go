@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/docker/rawstream"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi"
@@ -45,6 +46,9 @@ func (p *Proxy) listNetworks(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	networks, err := p.swarm.Networks(r.Context(), filters)
+	if err != nil && !access.UserOf(r.Context()).IsAdmin() {
+		return err // a router would drop all routes for a list without them
+	}
 	if err != nil {
 		// The engine's networks stay usable without the swarm's.
 		p.logger.Warn("cannot list the swarm's networks; listing only the engine's", "err", err)

@@ -14,8 +14,10 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/swarmapi"
+	"github.com/skep/skep/internal/swarm/userapi"
 )
 
 // Config configures a Proxy.
@@ -34,6 +36,8 @@ type Config struct {
 	// one that is attachable, until release is called. Nil if the engine has no swarm
 	// networks.
 	Networks func(ctx context.Context, name string) (release func(), err error)
+	// UserEngines has the containers and volumes for the checks of users; nil if all are admins or readers.
+	UserEngines userapi.Engines
 	// Images has the images of all engines for services; nil if none are known.
 	Images serviceimage.Engines
 	// PreferLocalImages skips the registry for images of services that the swarm has.
@@ -43,13 +47,13 @@ type Config struct {
 	Doctor Doctor
 	// Volumes serves the paths below volumecopy.Prefix, to managers only. It may be nil.
 	Volumes http.Handler
-	// Options configure the middleware. New sets APIVersion, MaxVersion and Audit.TaskOf.
+	// Options configure the middleware. New sets APIVersion, MaxVersion, Permit and Audit.TaskOf.
 	Options dockerapi.Options
 	Logger  *slog.Logger // nil discards
 }
 
 // Proxy is the Docker API of one engine in a swarm. It is a complete handler, with all
-// middleware, for a dockerapi.Server.
+// middleware, for a dockerapi.Server. It limits each request to the access.User in its context.
 type Proxy struct {
 	engine     *upstream
 	registries *registries
@@ -83,8 +87,11 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}
 	p.images = &serviceimage.Resolver{Registry: p.registries, Engines: cfg.Images, PreferLocal: cfg.PreferLocalImages}
-	p.swarm = swarmapi.New(cfg.Node, p.images)
+	scoped := userapi.Node{Node: cfg.Node, Engines: cfg.UserEngines}
+	p.swarm = swarmapi.New(scoped, p.images)
+	users := userapi.New(scoped, p.swarm, http.HandlerFunc(p.route))
 	options := cfg.Options
+	options.Permit = users.Permit
 	options.APIVersion = p.apiVersion
 	options.Audit.TaskOf = upstream.taskOf
 	p.auditLog = options.Audit.Log
@@ -95,7 +102,7 @@ func New(cfg Config) (*Proxy, error) {
 		options.Logger = cfg.Logger
 	}
 	p.routes = dockerapi.Routes(options, p.swarm)
-	p.handler = mendAsPost(dockerapi.Guard(options, http.HandlerFunc(p.route)))
+	p.handler = mendAsPost(dockerapi.Guard(options, users))
 	return p, nil
 }
 
@@ -148,6 +155,8 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return p.ping, false
 	case method == http.MethodGet && path == "/version":
 		return p.version, false
+	case method == http.MethodGet && path == access.SelfPath:
+		return serveSelf, false
 	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
 		return p.doctor, false
 	case path == reportPath && method == http.MethodGet:
@@ -171,4 +180,10 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 	default:
 		return p.forward, true
 	}
+}
+
+// serveSelf answers with the client's own role and grant.
+func serveSelf(w http.ResponseWriter, r *http.Request) error {
+	admin := &access.User{Name: dockerapi.UserOf(r.Context()), Role: access.Admin}
+	return dockerapi.WriteJSON(w, http.StatusOK, cmp.Or(access.UserOf(r.Context()), admin))
 }

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/registry"
 
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -90,7 +89,7 @@ func (g *registries) lookUp(ctx context.Context, image, stored string) (body []b
 		return err
 	})
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = fmt.Errorf("the lookup in the registry %s has timed out", registryOf(image))
+		err = fmt.Errorf("the lookup in the registry %s has timed out", registryauth.Host(image))
 	}
 	g.recordResult(image, err)
 	return body, err
@@ -121,7 +120,7 @@ func (g *registries) askEngine(ctx context.Context, image, auth string) ([]byte,
 func (g *registries) recordResult(image string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	now, host := time.Now(), registryOf(image)
+	now, host := time.Now(), registryauth.Host(image)
 	maps.DeleteFunc(g.unreachable, func(other string, o outage) bool { return other == host || now.After(o.until) })
 	if registryauth.TimedOut(err) {
 		g.unreachable[host] = outage{err, now.Add(unreachableFor)}
@@ -132,16 +131,8 @@ func (g *registries) recordResult(image string, err error) {
 func (g *registries) recentOutage(image string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if o := g.unreachable[registryOf(image)]; time.Now().Before(o.until) {
+	if o := g.unreachable[registryauth.Host(image)]; time.Now().Before(o.until) {
 		return o.err
 	}
 	return nil
-}
-
-func registryOf(image string) string {
-	named, err := reference.ParseNormalizedNamed(image)
-	if err != nil {
-		return ""
-	}
-	return reference.Domain(named)
 }

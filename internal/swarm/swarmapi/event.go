@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -18,6 +19,8 @@ import (
 type Event struct {
 	events.Message
 	Raw json.RawMessage // as sent to clients, without a newline
+
+	annotations *swarmv1.Annotations // of the object; nil for nodes and volumes
 }
 
 func newEvent(of events.Type, action events.Action, id string, attributes map[string]string, at time.Time) Event {
@@ -29,7 +32,25 @@ func newEvent(of events.Type, action events.Action, id string, attributes map[st
 	if err != nil {
 		panic(err) // cannot fail: only strings and numbers
 	}
-	return Event{m, raw}
+	return Event{Message: m, Raw: raw}
+}
+
+// IsVisibleTo reports whether a user sees the object of the event.
+func (e Event) IsVisibleTo(u *access.User) bool {
+	switch e.Type {
+	case events.NodeEventType:
+		return true
+	case events.ServiceEventType:
+		return u.Sees(e.annotations.GetLabels())
+	case events.NetworkEventType:
+		return u.SeesNetwork(&swarmv1.NetworkSpec{Annotations: e.annotations})
+	case events.SecretEventType, events.ConfigEventType:
+		return u.SeesContent(e.annotations.GetLabels())
+	case events.VolumeEventType:
+		return u.SeesVolume(e.Actor.ID)
+	default:
+		return u.IsAdmin()
+	}
 }
 
 // Matches applies event filters as engines do: a filter for one kind of object excludes
@@ -56,6 +77,7 @@ func eventOf(change *swarmv1.WatchMessage_Event, now time.Time) (ev Event, ok bo
 	var (
 		of         events.Type
 		about      object
+		named      *swarmv1.Annotations
 		attributes = map[string]string{}
 	)
 	switch o := change.GetObject().GetObject().(type) {
@@ -66,35 +88,37 @@ func eventOf(change *swarmv1.WatchMessage_Event, now time.Time) (ev Event, ok bo
 			nodeChanges(attributes, old, o.Node)
 		}
 	case *swarmv1.Object_Service:
-		of, about = events.ServiceEventType, o.Service
-		attributes["name"] = o.Service.GetSpec().GetAnnotations().GetName()
+		of, about, named = events.ServiceEventType, o.Service, o.Service.GetSpec().GetAnnotations()
 		if old := change.GetOldObject().GetService(); old != nil && change.GetAction() == swarmv1.WatchActionKind_WATCH_ACTION_UPDATE {
 			serviceChanges(attributes, old, o.Service)
 		}
 	case *swarmv1.Object_Secret:
-		of, about = events.SecretEventType, o.Secret
-		attributes["name"] = o.Secret.GetSpec().GetAnnotations().GetName()
+		of, about, named = events.SecretEventType, o.Secret, o.Secret.GetSpec().GetAnnotations()
 	case *swarmv1.Object_Config:
-		of, about = events.ConfigEventType, o.Config
-		attributes["name"] = o.Config.GetSpec().GetAnnotations().GetName()
+		of, about, named = events.ConfigEventType, o.Config, o.Config.GetSpec().GetAnnotations()
 	case *swarmv1.Object_Network:
 		if _, hidden := o.Network.GetSpec().GetAnnotations().GetLabels()[convert.LabelPredefined]; hidden {
 			return Event{}, false
 		}
-		of, about = events.NetworkEventType, o.Network
-		attributes["name"] = o.Network.GetSpec().GetAnnotations().GetName()
+		of, about, named = events.NetworkEventType, o.Network, o.Network.GetSpec().GetAnnotations()
 	default:
 		return Event{}, false
 	}
+	if named != nil {
+		attributes["name"] = named.GetName()
+	}
 	switch change.GetAction() {
 	case swarmv1.WatchActionKind_WATCH_ACTION_CREATE:
-		return newEvent(of, events.ActionCreate, about.GetId(), attributes, convert.Time(about.GetMeta().GetCreatedAt())), true
+		ev = newEvent(of, events.ActionCreate, about.GetId(), attributes, convert.Time(about.GetMeta().GetCreatedAt()))
 	case swarmv1.WatchActionKind_WATCH_ACTION_UPDATE:
-		return newEvent(of, events.ActionUpdate, about.GetId(), attributes, convert.Time(about.GetMeta().GetUpdatedAt())), true
+		ev = newEvent(of, events.ActionUpdate, about.GetId(), attributes, convert.Time(about.GetMeta().GetUpdatedAt()))
 	case swarmv1.WatchActionKind_WATCH_ACTION_REMOVE:
-		return newEvent(of, events.ActionRemove, about.GetId(), attributes, now), true
+		ev = newEvent(of, events.ActionRemove, about.GetId(), attributes, now)
+	default:
+		return Event{}, false
 	}
-	return Event{}, false
+	ev.annotations = named
+	return ev, true
 }
 
 func nodeName(n *swarmv1.Node) string {

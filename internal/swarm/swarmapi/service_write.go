@@ -12,7 +12,10 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/registryauth"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/scope"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
@@ -66,6 +69,9 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	spec, err := want.stored(nil)
 	if err != nil {
+		return err
+	}
+	if err := c.checkRole(spec); err != nil {
 		return err
 	}
 	if err := c.checkBoundPorts(nil, spec); err != nil {
@@ -124,12 +130,14 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		if request.Spec, err = want.stored(service.GetSpec()); err != nil {
 			return err
 		}
+		if err := c.checkRole(request.Spec); err != nil {
+			return err
+		}
 		from, err := specToContinue(r, service)
 		if err != nil {
 			return err
 		}
-		stored := from.GetTask().GetContainer().GetPullOptions().GetRegistryAuth()
-		setRegistryAuth(request.Spec, cmp.Or(r.Header.Get(registryAuth), stored))
+		setRegistryAuth(request.Spec, cmp.Or(r.Header.Get(registryAuth), c.keptLogin(from, request.Spec)))
 		warnings = c.resolveImage(r, request.Spec, from, service.GetId())
 	default:
 		return dockerapi.Invalid("unrecognized rollback option %s", given)
@@ -158,6 +166,26 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, skeplabel.Autoscale))
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, api.ServiceUpdateResponse{Warnings: warnings})
+}
+
+// checkRole makes the check of a user's client early, so that no registry is asked about a spec that is refused.
+func (c call) checkRole(spec *swarmv1.ServiceSpec) error {
+	if scoped, ok := c.control.(*scope.Client); ok {
+		return scoped.CheckSpec(c.ctx, spec)
+	}
+	return nil
+}
+
+// keptLogin returns the stored login for an update without one. Only admins keep it for another registry: that of a
+// deployer would receive the password.
+func (c call) keptLogin(old, spec *swarmv1.ServiceSpec) string {
+	registryOf := func(s *swarmv1.ServiceSpec) string {
+		return registryauth.Host(s.GetTask().GetContainer().GetImage())
+	}
+	if !access.UserOf(c.ctx).IsAdmin() && registryOf(old) != registryOf(spec) {
+		return ""
+	}
+	return old.GetTask().GetContainer().GetPullOptions().GetRegistryAuth()
 }
 
 // checkBoundPorts repeats a check of the leader, which may be of a release that ignores the label skep.publish.

@@ -136,3 +136,9 @@ func tasksNamed(v *store.View, ref string) []*swarmv1.Task {
 		return t.GetServiceId() != service.GetId() || swarmv1.TaskPlace(t) != place
 	})
 }
+
+// Task returns the task with this ID, or nil.
+func (s *State) Task(id string) *swarmv1.Task { return s.view().Tasks.Get(id) }
+
+// Service returns the service with this ID, or nil.
+func (s *State) Service(id string) *swarmv1.Service { return s.view().Services.Get(id) }

@@ -1,0 +1,128 @@
+package scope
+
+import (
+	"context"
+	"maps"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// CreateService implements swarmv1.ControlClient.
+func (c *Client) CreateService(
+	ctx context.Context, r *swarmv1.CreateServiceRequest, _ ...grpc.CallOption,
+) (*swarmv1.CreateServiceResponse, error) {
+	if err := c.CheckSpec(ctx, r.GetSpec()); err != nil {
+		return nil, err
+	}
+	return c.leader.CreateService(ctx, r)
+}
+
+// CheckSpec returns an error if the user may not store a spec. Otherwise it replaces the names of the spec's
+// networks by their IDs, so that the leader uses the networks that were checked.
+func (c *Client) CheckSpec(ctx context.Context, spec *swarmv1.ServiceSpec) error {
+	networkIDs, err := c.judge(ctx, spec)
+	if err != nil {
+		return err
+	}
+	for _, a := range attachmentsOf(spec) {
+		a.Target = networkIDs[a.GetTarget()]
+	}
+	return nil
+}
+
+// UpdateService implements swarmv1.ControlClient. The leader refuses the request if the service has changed since
+// it was checked.
+func (c *Client) UpdateService(
+	ctx context.Context, r *swarmv1.UpdateServiceRequest, _ ...grpc.CallOption,
+) (*swarmv1.UpdateServiceResponse, error) {
+	service, err := c.changeable(ctx, r.GetServiceId())
+	if err != nil {
+		return nil, err
+	}
+	if err := checkVersion(service.GetMeta(), r.GetServiceVersion()); err != nil {
+		return nil, err
+	}
+	if r.GetRollback() == swarmv1.UpdateServiceRequest_NONE {
+		if err := c.CheckSpec(ctx, r.GetSpec()); err != nil {
+			return nil, err
+		}
+	}
+	if previous := service.GetPreviousSpec(); previous != nil && mayRollBack(service, r) {
+		if _, err := c.judge(ctx, previous); err != nil {
+			return nil, because(err, "this would allow a rollback to the previous version of service "+nameOf(service))
+		}
+	}
+	return c.leader.UpdateService(ctx, r)
+}
+
+// mayRollBack reports whether a request can bring back the previous spec. An update replaces that spec, unless the
+// update before it has not finished.
+func mayRollBack(s *swarmv1.Service, r *swarmv1.UpdateServiceRequest) bool {
+	state := s.GetUpdateStatus().GetState()
+	unfinished := state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_PAUSED
+	automatic := r.GetSpec().GetUpdate().GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK
+	return r.GetRollback() != swarmv1.UpdateServiceRequest_NONE || unfinished && automatic
+}
+
+// checkVersion returns the error of the leader unless a request is based on the version that was checked.
+func checkVersion(checked *swarmv1.Meta, given *swarmv1.Version) error {
+	if checked.GetVersion().GetIndex() != given.GetIndex() {
+		return status.Error(codes.Aborted, "update out of sequence")
+	}
+	return nil
+}
+
+// RemoveService implements swarmv1.ControlClient.
+func (c *Client) RemoveService(
+	ctx context.Context, r *swarmv1.RemoveServiceRequest, _ ...grpc.CallOption,
+) (*swarmv1.RemoveServiceResponse, error) {
+	if _, err := c.changeable(ctx, r.GetServiceId()); err != nil {
+		return nil, err
+	}
+	return c.leader.RemoveService(ctx, r)
+}
+
+// CheckTask returns an error if the user may not run commands in a task, or reach its files. The task may have an
+// older spec than its service.
+func (c *Client) CheckTask(ctx context.Context, t *swarmv1.Task) error {
+	service, err := c.changeable(ctx, t.GetServiceId())
+	if err != nil {
+		return err
+	}
+	// An admin may have put the service into the user's stack since the task was created.
+	labels := map[string]string{}
+	maps.Copy(labels, t.GetServiceAnnotations().GetLabels())
+	labels[swarmv1.LabelStack] = service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
+	spec := &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Name: nameOf(service), Labels: labels},
+		Task:        t.GetSpec(), Endpoint: t.GetEndpoint().GetSpec(),
+	}
+	_, err = c.judge(ctx, spec)
+	return because(err, "only an admin can enter task "+swarmv1.TaskName(t))
+}
+
+// changeable returns a service if the user could have created it as it is.
+func (c *Client) changeable(ctx context.Context, id string) (*swarmv1.Service, error) {
+	found, err := c.GetService(ctx, &swarmv1.GetServiceRequest{ServiceId: id})
+	if err != nil {
+		return nil, err
+	}
+	service := found.GetService()
+	_, err = c.judge(ctx, service.GetSpec())
+	return service, because(err, "only an admin can change or enter service "+nameOf(service)+" as it is now")
+}
+
+// because puts the consequence of a refusal before it, and returns other errors unchanged.
+func because(err error, consequence string) error {
+	if errdefs.IsPermissionDenied(err) {
+		return denied("%s: %v", consequence, err)
+	}
+	return err
+}
+
+func nameOf(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().GetName() }

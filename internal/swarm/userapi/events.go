@@ -1,0 +1,82 @@
+package userapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"strings"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/skep/skep/internal/docker/rawjson"
+)
+
+// events streams the events that the user sees. The full API filters those of the swarm, since only it knows the
+// labels of their objects.
+func (a *API) events(w http.ResponseWriter, r request) error {
+	filter := &eventFilter{ResponseWriter: w, keep: func(line []byte) []byte { return a.visibleEvent(r, line) }}
+	a.full.ServeHTTP(filter, plainGet(r.Request))
+	return nil
+}
+
+// eventFilter writes what keep leaves of each event. The full API writes one whole event at a time.
+type eventFilter struct {
+	http.ResponseWriter
+	keep   func(line []byte) []byte
+	failed bool // the response is an error
+}
+
+func (f *eventFilter) WriteHeader(status int) {
+	f.failed = status != http.StatusOK
+	f.ResponseWriter.WriteHeader(status)
+}
+
+func (f *eventFilter) Write(line []byte) (int, error) {
+	if f.failed {
+		return f.ResponseWriter.Write(line)
+	}
+	_, err := f.ResponseWriter.Write(f.keep(line))
+	return len(line), err
+}
+
+// FlushError is called by http.ResponseController.
+func (f *eventFilter) FlushError() error { return http.NewResponseController(f.ResponseWriter).Flush() }
+
+// visibleEvent returns an event as the user sees it, or nil.
+func (a *API) visibleEvent(r request, line []byte) []byte {
+	var ev events.Message
+	if json.Unmarshal(line, &ev) != nil || !a.seesEvent(r, ev) {
+		return nil
+	}
+	action, _, hasCommand := strings.Cut(string(ev.Action), ": ")
+	if !hasCommand || !strings.HasPrefix(action, "exec_") {
+		return line
+	}
+	object, err := rawjson.ParseObject(bytes.TrimSpace(line))
+	if err != nil {
+		return nil
+	}
+	for _, key := range []string{"Action", "status"} { // old versions of the API have both
+		if _, ok := object.Get(key); ok {
+			object.SetRaw(key, rawjson.AppendString(nil, action))
+		}
+	}
+	return append(object.Bytes(), '\n')
+}
+
+func (a *API) seesEvent(r request, ev events.Message) bool {
+	switch {
+	case ev.Scope == "swarm" || r.user.SeesAll():
+		return true
+	case ev.Type == events.VolumeEventType:
+		return r.seesVolume(ev.Actor.ID)
+	case ev.Type != events.ContainerEventType:
+		return false
+	}
+	// The task may be gone when its container is, so this goes by labels, which deployers cannot set.
+	service := ev.Actor.Attributes["com.docker.swarm.service.id"]
+	if labels, exists := a.node.ServiceLabels(service); exists {
+		return r.user.Sees(labels)
+	}
+	return service != "" && r.user.Sees(ev.Actor.Attributes)
+}

@@ -1,0 +1,46 @@
+package userapi
+
+import (
+	"encoding/json"
+	"net/http"
+	"path"
+
+	"github.com/containerd/errdefs"
+)
+
+// volumeFields omits the options of the driver, which may have passwords.
+func volumeFields() fields {
+	return whole("Name", "Driver", "Scope", "Labels", "CreatedAt", "Mountpoint")
+}
+
+func (a *API) listVolumes(w http.ResponseWriter, r request) error {
+	shown := volumeFields()
+	return a.filter(w, r.Request, func(body []byte) ([]byte, error) {
+		list := struct{ Volumes json.RawMessage }{json.RawMessage("[]")}
+		if err := json.Unmarshal(body, &list); err != nil {
+			return nil, err
+		}
+		var err error
+		list.Volumes, err = keepEach(list.Volumes, func(volume []byte) ([]byte, error) {
+			var v struct{ Name string }
+			if err := json.Unmarshal(volume, &v); err != nil || !r.seesVolume(v.Name) {
+				return nil, err
+			}
+			return shown.keep(volume)
+		})
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(list)
+	})
+}
+
+func (a *API) inspectVolume(w http.ResponseWriter, r request) error {
+	if !r.seesVolume(r.name) {
+		return errdefs.ErrNotFound.WithMessage("get " + r.name + ": no such volume")
+	}
+	return a.filter(w, r.Request, volumeFields().keep)
+}
+
+// seesVolume reports whether the user sees the volume NAME or NODE/NAME.
+func (r request) seesVolume(name string) bool { return r.user.SeesVolume(path.Base(name)) }
