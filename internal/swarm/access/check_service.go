@@ -72,7 +72,8 @@ func (u *User) checkPriority(c *swarmv1.ContainerSpec) error {
 	}
 	for _, limit := range c.GetUlimits() {
 		if !slices.Contains(harmless, limit.GetName()) {
-			return u.deny("set %q in %sUlimits (--ulimit): leave it out, or ask an admin", limit.GetName(), containerPath)
+			return u.deny("set %q in %sUlimits (--ulimit): leave it out, or ask an admin",
+				limit.GetName(), containerPath)
 		}
 	}
 	return nil
@@ -87,7 +88,8 @@ func (u *User) checkLogDriver(d *swarmv1.Driver) error {
 			d.GetName())
 	}
 	harmless := []string{
-		"compress", "env", "env-regex", "labels", "labels-regex", "max-buffer-size", "max-file", "max-size", "mode", "tag",
+		"compress", "env", "env-regex", "labels", "labels-regex", "max-buffer-size", "max-file", "max-size",
+		"mode", "tag",
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.GetOptions())) {
 		if !slices.Contains(harmless, name) {
@@ -145,15 +147,16 @@ func (u *User) checkPorts(spec *swarmv1.ServiceSpec) error {
 	for _, p := range spec.GetEndpoint().GetPorts() {
 		port := p.GetPublishedPort()
 		if port != 0 && !u.hasPorts(port, port) {
-			return u.deny("publish the port %d in EndpointSpec.Ports (--publish): it has %s; %s", port, u.ports(), advice)
+			return u.deny("publish the port %d in EndpointSpec.Ports (--publish): it has %s; %s",
+				port, u.ports(), advice)
 		}
 		drawn := PortRange{30000, 32767} // by the allocator
 		if p.GetPublishMode() != swarmv1.PortConfig_INGRESS {
 			drawn = PortRange{32768, 60999} // by the engine, from the default range of Linux
 		}
 		if port == 0 && !u.hasPorts(uint32(drawn.First), uint32(drawn.Last)) {
-			return u.deny("publish any port of %s in EndpointSpec.Ports (--publish): name the published port; it has %s; %s",
-				drawn, u.ports(), advice)
+			return u.deny("publish any port of %s in EndpointSpec.Ports (--publish): name the published port; "+
+				"it has %s; %s", drawn, u.ports(), advice)
 		}
 	}
 	bindings, err := skeplabel.PublishOf(spec.GetAnnotations())
@@ -162,7 +165,8 @@ func (u *User) checkPorts(spec *swarmv1.ServiceSpec) error {
 	}
 	for _, b := range bindings {
 		if port := uint32(b.Addr.Port()); !u.hasPorts(port, port) {
-			return u.deny("publish the port %d in the label %s: it has %s; %s", port, skeplabel.Publish, u.ports(), advice)
+			return u.deny("publish the port %d in the label %s: it has %s; %s",
+				port, skeplabel.Publish, u.ports(), advice)
 		}
 	}
 	return nil

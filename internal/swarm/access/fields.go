@@ -154,7 +154,9 @@ var containerFields = fields{
 		"retries": allowed("Retries"), "start_period": duration("StartPeriod"),
 		"start_interval": duration("StartInterval"),
 	}),
-	"ulimits": allowed("Ulimits").with(fields{"name": allowed("Name"), "soft": allowed("Soft"), "hard": allowed("Hard")}),
+	"ulimits": allowed("Ulimits").with(fields{
+		"name": allowed("Name"), "soft": allowed("Soft"), "hard": allowed("Hard"),
+	}),
 }
 
 // fileField allows any target: the name is a path in the container only, and agents ignore the setuid bits of a mode.

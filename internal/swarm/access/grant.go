@@ -26,7 +26,8 @@ func CheckUser(u *User, others []*User, existingStacks []string) error {
 	case u == nil:
 		return invalid("a user must be provided")
 	case !userName.MatchString(u.Name):
-		return invalid("invalid user name %q: use up to 64 letters, digits and _.@-, with a letter or digit first", u.Name)
+		return invalid("invalid user name %q: use up to 64 letters, digits and _.@-, with a letter or digit first",
+			u.Name)
 	case u.Role != Viewer && u.Role != Deployer && u.Role != Admin:
 		return invalid("invalid role %q: use --role viewer, deployer or admin", u.Role)
 	case u.Role == Admin && len(u.Stacks)+len(u.Networks)+len(u.Ports) > 0:
@@ -101,7 +102,9 @@ func (r PortRange) String() string {
 // hasPorts reports whether the grant includes all ports from first to last.
 func (u *User) hasPorts(first, last uint32) bool {
 	for first <= last {
-		i := slices.IndexFunc(u.Ports, func(r PortRange) bool { return uint32(r.First) <= first && first <= uint32(r.Last) })
+		i := slices.IndexFunc(u.Ports, func(r PortRange) bool {
+			return uint32(r.First) <= first && first <= uint32(r.Last)
+		})
 		if i < 0 {
 			return false
 		}

@@ -70,7 +70,8 @@ func visibleContainer(c *swarmv1.ContainerSpec) *swarmv1.ContainerSpec {
 		return nil
 	}
 	out := &swarmv1.ContainerSpec{
-		Image: c.Image, Labels: c.Labels, Dir: c.Dir, User: c.User, Groups: c.Groups, Tty: c.Tty, OpenStdin: c.OpenStdin,
+		Image: c.Image, Labels: c.Labels, Dir: c.Dir, User: c.User, Groups: c.Groups,
+		Tty: c.Tty, OpenStdin: c.OpenStdin,
 		Hostname: c.Hostname, Hosts: c.Hosts, DnsConfig: c.DnsConfig, ReadOnly: c.ReadOnly, Init: c.Init,
 		StopSignal: c.StopSignal, StopGracePeriod: c.StopGracePeriod, Secrets: c.Secrets, Configs: c.Configs,
 		Isolation: c.Isolation, PidsLimit: c.PidsLimit, Sysctls: c.Sysctls, Ulimits: c.Ulimits,
@@ -90,7 +91,8 @@ func visibleContainer(c *swarmv1.ContainerSpec) *swarmv1.ContainerSpec {
 	}
 	if p := c.Privileges; p != nil {
 		out.Privileges = &swarmv1.Privileges{
-			SelinuxContext: p.SelinuxContext, Seccomp: p.Seccomp, Apparmor: p.Apparmor, NoNewPrivileges: p.NoNewPrivileges,
+			SelinuxContext: p.SelinuxContext, Seccomp: p.Seccomp, Apparmor: p.Apparmor,
+			NoNewPrivileges: p.NoNewPrivileges,
 		}
 	}
 	return out
