@@ -164,7 +164,7 @@ test-long: setup-tests build $(OVERLAY)
 	  $(WITH_ENGINE) $(GOTEST) -count=1 -timeout 10h ./api/... \
 	  $$($(GO) list ./internal/... | grep -v /manager/simulation$$) \
 	  ./test/chaos ./test/crash ./test/deploy ./test/ha ./test/imagegc ./test/images ./test/network ./test/stores \
-	  ./test/swarm ./test/upgrade ./test/virtualengine ./test/volumes && exit $$status
+	  ./test/swarm ./test/upgrade ./test/users ./test/virtualengine ./test/volumes && exit $$status
 
 # The share of internal/ that the tests of make test execute.
 coverage: setup-tests

@@ -57,6 +57,7 @@ type daemonFlags struct {
 	runHere         bool
 	registryConfig  string
 	imageGC         string
+	users           userListenFlags
 }
 
 const (
@@ -157,6 +158,7 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.imageGC, "image-gc-threshold", "",
 		"remove old images that skep pulled for tasks while more than this `PERCENT` of the disk with the engine's "+
 			"images is used, by any files, as df shows it; for example 80% (default: remove none)")
+	f.users.register(flags)
 	registerNodeNames(flags, &f.nodeNames)
 	flags.BoolVar(&f.runHere, "run-here", false,
 		"on a manager, keep the containers of docker run on this machine, unless a constraint or their data "+
@@ -235,6 +237,9 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	}
 	if cfg.Node.RunOptions, err = runoptions.ParsePolicy(f.runOptions); err != nil {
 		return cfg, fmt.Errorf("--allow-run-options: %w", err)
+	}
+	if err := f.users.apply(&cfg); err != nil {
+		return cfg, err
 	}
 	if cfg.Node.Volumes, err = f.volumeSettings(); err != nil {
 		return cfg, err

@@ -53,6 +53,8 @@ type DaemonConfig struct {
 	EngineAPI engineproxy.Access
 	// AuditLog is the file in which the node records changes and denied requests; empty disables the log.
 	AuditLog string
+	// UserHostnames are more names and IP addresses for the certificate of Node.UserListen.
+	UserHostnames []string
 	// NodeNames and RunHere are passed to multiengine.Config for the engines of all nodes.
 	NodeNames bool
 	RunHere   bool
@@ -111,6 +113,10 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	registry.WatchDisk(d.diskMetrics)
 	registry.WatchHealth(d.healthMetrics)
 	registry.WatchCluster(clusterCounts{d.engines.Cluster()})
+	if d.users, err = d.openUserEndpoints(); err != nil {
+		return err
+	}
+	defer d.users.close()
 	if err := server.Open(); err != nil {
 		return err
 	}
@@ -143,6 +149,7 @@ type nodeDaemon struct {
 	engines    *swarmengine.Engine
 	doctor     *doctor.Doctor
 	volumes    *volumecopy.Server
+	users      *userEndpoints
 	ownManager *rpc.Pipe // takes the place of a tunnel for this node's own manager
 	handler    *engineproxy.Proxy
 	// taskHandler serves the swarm API, but only the containers of this machine, as a manager of
@@ -330,6 +337,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	case <-time.After(loadPatience):
 	case <-ctx.Done():
 	}
+	answering.Go(func() { d.serveUsers(ctx, server) })
 	err := server.Serve(ctx, d.handler)
 	if cause := context.Cause(ctx); err == nil && !errors.Is(cause, context.Canceled) {
 		return cause

@@ -127,6 +127,16 @@ func (s *Server) Serve(ctx context.Context, h http.Handler) error {
 	return server.Serve(ctx, s.listeners...)
 }
 
+// ServeUsers is like Serve for the listeners of users. h must authenticate their clients.
+func (s *Server) ServeUsers(ctx context.Context, h http.Handler, listeners []net.Listener) {
+	for _, l := range listeners {
+		s.logger.Info("listening for users", "address", l.Addr().String())
+	}
+	if err := s.newServer(h).Serve(ctx, listeners...); err != nil {
+		s.logger.Error("cannot serve users any more; restart skep", "err", err)
+	}
+}
+
 func (s *Server) newServer(h http.Handler) *dockerapi.Server {
 	server := dockerapi.NewServer(h, s.logger)
 	if s.cfg.ShutdownTimeout > 0 {

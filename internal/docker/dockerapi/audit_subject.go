@@ -86,6 +86,11 @@ func subjectOf(r *http.Request) subject {
 		s.object, s.name = "image", strings.Join(query["t"], ",")
 	case "session ", "grpc ":
 		s.object = "build"
+	case "skep users":
+		s.object = "user"
+		s.fromBody = func(s *subject, body bodyNames) {
+			s.name, s.settings = body.Name, "role="+oneOf(body.Role, "viewer", "deployer", "admin")
+		}
 	case "skep networks":
 		s.object, s.name = "node", query.Get("node")
 	case "skep move", "skep cancel-move", "skep use", "skep give-up":
@@ -96,6 +101,9 @@ func subjectOf(r *http.Request) subject {
 	}
 	if volume, ok := strings.CutPrefix(name, "volume-data/"); ok && collection == "skep" {
 		s.object, s.name = "volume", strings.TrimSuffix(volume, "/usage")
+	}
+	if user, ok := strings.CutPrefix(name, "users/"); ok && collection == "skep" {
+		s.object, s.name = "user", user
 	}
 	s.object = plainName(s.object[:min(len(s.object), maxKind)])
 	return s

@@ -129,6 +129,9 @@ func (a *Authorizer) writeDenied(ctx context.Context, w http.ResponseWriter, q *
 // authzRequest is never nil.
 func (a *Authorizer) read(w http.ResponseWriter, r *http.Request) (*http.Request, *authzRequest, *requestError) {
 	q := &authzRequest{RequestMethod: r.Method, RequestHeaders: authzHeaders(r.Header)}
+	if name := accountName(r.Context()); name != "" {
+		q.User, q.UserAuthNMethod = name, "UID"
+	}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		q.User, q.UserAuthNMethod = r.TLS.PeerCertificates[0].Subject.CommonName, "TLS"
 		for _, cert := range r.TLS.PeerCertificates {

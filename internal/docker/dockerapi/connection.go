@@ -2,6 +2,7 @@ package dockerapi
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 )
@@ -11,12 +12,13 @@ type connection struct {
 	// The images that the previous and the current request have asked a registry about.
 	previousImage, currentImage string
 	deployment                  string
+	conn                        net.Conn // nil for requests that no Server has received
 }
 
 type connectionKey struct{}
 
 func withConnection(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(withPeer(ctx, conn), connectionKey{}, new(connection))
+	return context.WithValue(withPeer(ctx, conn), connectionKey{}, &connection{conn: conn})
 }
 
 func connectionOf(r *http.Request) *connection {
@@ -44,3 +46,14 @@ func SetDeployment(r *http.Request, id string) { connectionOf(r).deployment = id
 
 // Deployment returns the last ID that SetDeployment has got for the request's connection, or "".
 func Deployment(r *http.Request) string { return connectionOf(r).deployment }
+
+// Disconnect closes the connection of a request without blocking, also if it is hijacked.
+func Disconnect(r *http.Request) {
+	conn := connectionOf(r).conn
+	if secured, ok := conn.(*tls.Conn); ok {
+		conn = secured.NetConn() // closing TLS would wait for a client that does not read
+	}
+	if conn != nil {
+		_ = conn.Close()
+	}
+}

@@ -3,4 +3,4 @@
 package dockerapi
 
 // peerCredentials is implemented on Linux only.
-func peerCredentials(uintptr) (uid int, container string, ok bool) { return 0, "", false }
+func peerCredentials(uintptr) (uid int, cgroups, own string, ok bool) { return 0, "", "", false }

@@ -1,6 +1,7 @@
 package dockerapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -12,13 +13,14 @@ import (
 )
 
 type (
-	userKey struct{}
-	peerKey struct{}
+	userKey    struct{}
+	peerKey    struct{}
+	accountKey struct{}
 )
 
 // UserOf returns the name of the authenticated user, for audit logs: the common name of
-// the client certificate, "uid 1000" for a client on a unix socket, or else the remote
-// address. It is "" for operations that skep starts itself.
+// the client certificate, the name of WithAccountName, "uid 1000" for another client on a unix socket, or else the
+// remote address. It is "" for operations that skep starts itself.
 func UserOf(ctx context.Context) string {
 	user, _ := ctx.Value(userKey{}).(string)
 	return user
@@ -36,7 +38,7 @@ func withUserMiddleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user := r.RemoteAddr
 		if local := peerOf(r.Context()); local != nil {
-			user = local.user
+			user = cmp.Or(accountName(r.Context()), local.user)
 		}
 		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 			user = r.TLS.PeerCertificates[0].Subject.CommonName
@@ -49,9 +51,31 @@ func withUserMiddleware(next http.Handler) http.Handler {
 type peer struct {
 	user      string
 	container string // ID of the container in which it runs; "" for none
+	uid       int
+	onHost    bool // the process is known to run outside of containers
 
 	lookup   sync.Once
 	taskName string // set by lookup
+}
+
+// HostAccount returns the UID of the client on a unix socket. It returns false for other clients, and for processes
+// that run in a container or may do so.
+func HostAccount(ctx context.Context) (uid int, ok bool) {
+	if client := peerOf(ctx); client != nil && client.onHost {
+		return client.uid, true
+	}
+	return 0, false
+}
+
+// WithAccountName returns a copy of ctx in which the audit log and authorization plugins know the client on a unix
+// socket by a name.
+func WithAccountName(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, accountKey{}, name)
+}
+
+func accountName(ctx context.Context) string {
+	name, _ := ctx.Value(accountKey{}).(string)
+	return name
 }
 
 // peerOf returns the client of the connection of ctx, or nil if that is not to a unix socket.
@@ -76,8 +100,9 @@ func withPeer(ctx context.Context, conn net.Conn) context.Context {
 	}
 	client := &peer{user: "a user of this machine"}
 	_ = raw.Control(func(fd uintptr) {
-		if uid, container, ok := peerCredentials(fd); ok {
-			client.user, client.container = "uid "+strconv.Itoa(uid), container
+		if uid, cgroups, own, ok := peerCredentials(fd); ok {
+			client.user, client.container = "uid "+strconv.Itoa(uid), containerIn(cgroups, own)
+			client.uid, client.onHost = uid, cgroups != "" && client.container == ""
 		}
 	})
 	return context.WithValue(ctx, peerKey{}, client)

@@ -161,6 +161,9 @@ func othersAcceptTasks(v *store.View, own string) bool {
 	return false
 }
 
+// CatchUp blocks until the store has all changes that were committed before the call.
+func (m *Manager) CatchUp(ctx context.Context) error { return m.raft.Barrier(ctx) }
+
 // Members returns the managers of the swarm as this one knows them, by node ID, or nil before it
 // has joined.
 func (m *Manager) Members() map[string]*swarmv1.ManagerStatus { return m.raft.Managers() }

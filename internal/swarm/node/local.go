@@ -31,13 +31,15 @@ type Local struct {
 	// Manager reports whether this node's manager serves requests.
 	Manager bool
 	Remotes []*swarmv1.Peer // the known managers
+	// UserListen and UserSocket are those of Config.
+	UserListen, UserSocket string
 }
 
 // Local returns the node's current state.
 func (n *Node) Local() Local {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var l Local
+	l := Local{UserListen: n.cfg.UserListen, UserSocket: n.cfg.UserSocket}
 	var identity *ca.Identity
 	if n.settings != nil {
 		l.NodeAddr = n.settings.Local

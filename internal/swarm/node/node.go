@@ -63,6 +63,9 @@ type Config struct {
 	// Findings gets the problems of the node and its manager; nil discards them.
 	Findings *finding.Set
 	Logger   *slog.Logger // nil discards
+	// UserListen and UserSocket are the TCP address and the path at which the daemon serves users; empty for none.
+	// The node only reports them.
+	UserListen, UserSocket string
 }
 
 // Components are the parts of the daemon that a node uses. They are passed to Run and not to New,

@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/users"
 	"github.com/skep/skep/internal/swarm/volumestatus"
 )
 
@@ -40,6 +41,9 @@ func Owns(path string) bool {
 	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	switch first {
 	case "swarm", "nodes", "secrets", "configs", "services", "tasks":
+		return true
+	}
+	if strings.HasPrefix(path+"/", users.Path+"/") {
 		return true
 	}
 	return path == WatchPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")
@@ -97,6 +101,11 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: volumestatus.Path + "/{name}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
 		{Method: post, Path: volumestatus.Path + "/{name}/use", Handler: s.withVolumes(useVolume)},
 		{Method: post, Path: volumestatus.Path + "/{name}/give-up", Handler: s.withVolumes(giveUpVolume)},
+
+		{Method: get, Path: users.Path, Handler: s.forAdmins(listUsers)},
+		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},
+		{Method: post, Path: users.Path + "/{id}/certificate", Handler: s.forAdmins(s.issueCertificate)},
+		{Method: remove, Path: users.Path + "/{id}", Handler: s.forAdmins(removeUser)},
 	}
 }
 

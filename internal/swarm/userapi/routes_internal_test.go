@@ -56,6 +56,10 @@ DELETE /nodes/{}
 POST /nodes/{}/update
 POST /session
 GET /skep/engines
+GET /skep/users
+POST /skep/users
+DELETE /skep/users/{}
+POST /skep/users/{}/certificate
 POST /skep/volumes/{}/cancel-move
 POST /skep/volumes/{}/give-up
 POST /skep/volumes/{}/move

@@ -92,11 +92,13 @@ var inSwarm = map[string][]string{
 	"scope":                    {"access"},
 	"serviceimage":             {"manager/tasks"},
 	"skeplabel":                {"runoptions"},
-	"swarmapi":                 {"access", "node", "ca", "scope", "swarmapi/convert", "manager/control/validate", "serviceimage", "volumestatus"},
+	"swarmapi":                 {"access", "node", "ca", "scope", "swarmapi/convert", "manager/control/validate", "serviceimage", "users", "volumestatus"},
 	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/volumeapi", "manager/watchapi", "rpc"},
 	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "runoptions", "scope", "swarmstate", "userapi", "volumecopy"},
 	"swarmstate":               {"manager/store", "manager/tasks", "manager/volumes", "runoptions"},
 	"userapi":                  {"access", "scope", "serviceimage", "swarmapi", "volumestatus"},
+	"users":                    {"access"},
+	"users/authn":              {"access", "node", "users"},
 	"volumecopy":               {"volumecopy/archive"},
 }
 

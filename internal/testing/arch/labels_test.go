@@ -14,7 +14,7 @@ var notLabels = []string{
 	"skep.patience", "skep.room", "skep.stopped", "skep.succeeds", "skep.unstarted",
 	"skep.carrier", "skep.subnet", "skep.vni",
 	"skep.sock",
-	"skep.backup", "skep.container", "skep.volume", "skep.volumes", "skep.writer",
+	"skep.backup", "skep.container", "skep.users", "skep.volume", "skep.volumes", "skep.writer",
 }
 
 func TestLabels_areAllInTheTable(t *testing.T) {
