@@ -58,7 +58,8 @@ func (s *swarm) testFile(t *testing.T, ci *usertest.User) {
 	if info, err := os.Stat(ci.File); err != nil || info.Mode() != 0o600 {
 		t.Errorf("the file: %v, %v", info, err)
 	}
-	if out := s.n2.user(t, "ls"); !strings.Contains(strings.Join(strings.Fields(out), " "), "ci deployer shop - 8000-8099") {
+	out = s.n2.user(t, "ls")
+	if !strings.Contains(strings.Join(strings.Fields(out), " "), "ci deployer shop - 8000-8099") {
 		t.Errorf("skep user ls:\n%s", out)
 	}
 
@@ -101,6 +102,7 @@ func (s *swarm) testRemove(t *testing.T, ci *usertest.User) {
 	_, err := bob.Docker("service", "ls")
 	mustFail(t, err, "removed or replaced")
 	s.n1.mustHaveLogged(t, audit.Entry{User: "uid 0", Method: "DELETE", Object: "user", Name: "bob"})
+	s.n2.mustHaveLogged(t, audit.Entry{User: "bob", Method: "GET", Object: "service"}) // the refusal
 	s.n2.mustHaveLogged(t, audit.Entry{User: "bob", Method: "POST", Object: "exec"})
 }
 
@@ -140,13 +142,21 @@ func (s *swarm) testAccount(t *testing.T, _ *usertest.User) {
 		}, args...)...)
 		return err
 	}
-	s.n1.user(t, "add", "ana", "--role", "deployer", "--stack", "shop", "--uid", "4321")
+	s.n1.user(t, "add", "ana@corp", "--role", "deployer", "--stack", "shop", "--uid", "4321")
 	must(t, as(s.n1, "4321", "service", "update", "-d", "--label-add", "by=ana", "shop_web"))
-	s.n1.mustHaveLogged(t, audit.Entry{User: "ana", Method: "POST", Object: "service"})
+	s.n1.mustHaveLogged(t, audit.Entry{User: "ana@corp", Method: "POST", Object: "service"})
 	mustFail(t, as(s.n2, "4321", "service", "ls"), "uid 4321 is no user")
 	mustFail(t, as(s.n1, "4322", "service", "ls"), "uid 4322 is no user")
 	mustFail(t, as(s.n1, "0", "service", "ls"), "uid 0 is no user")
-	s.n1.user(t, "rm", "ana")
+	run := []string{"run", "--rm", "--network", "none", "--user", "4321", "-v", accountSocket + ":/users.sock"}
+	libraries, _ := filepath.Glob("/lib*") // skep may be linked dynamically
+	for _, path := range append(libraries, s.exe) {
+		run = append(run, "-v", path+":"+path+":ro")
+	}
+	_, err := s.cli.Output(s.n1.Host(), s.dir, append(run, image, s.exe, "user", "ls", "-H", "unix:///users.sock")...)
+	mustFail(t, err, "runs in a container")
+	s.n1.user(t, "rm", "ana@corp")
+	s.n1.mustHaveLogged(t, audit.Entry{User: "uid 0", Method: "DELETE", Object: "user", Name: "ana@corp"})
 	mustFail(t, as(s.n1, "4321", "service", "ls"), "uid 4321 is no user")
 }
 
@@ -215,9 +225,12 @@ func (s *swarm) testNoMajority(t *testing.T, ci *usertest.User) {
 }
 
 func (s *swarm) testDemotion(t *testing.T, ci *usertest.User) {
-	logs := s.follow(t, ci, "logs", "-f", s.docker(t, s.n2, "ps", "-q", "--filter", "name=shop_web"))
-	s.docker(t, s.n2, "node", "demote", "n1")
-	logs.mustEnd(t)
+	events := s.follow(t, ci, "events", "--since", "1h")
+	eventually(t, func() error { // the managers may still be reconnecting
+		_, err := s.cli.Output(s.n2.admin.Host, s.dir, "node", "demote", "n1")
+		return err
+	})
+	events.mustEnd(t)
 	eventually(t, func() error {
 		if err := s.n1.get(ci); err == nil || !strings.Contains(err.Error(), "only a running manager serves users") {
 			return errors.Join(errors.New("the demoted node does not say why it refuses"), err)
@@ -244,7 +257,8 @@ func (s *swarm) testRestore(t *testing.T, ci *usertest.User) {
 	// The nodes' CA stands for that of --tlscacert.
 	files := filepath.Join(s.n1.stateDir, "certificates")
 	n.daemon.Args = append(n.daemon.Args, "-H", "tcp://0.0.0.0:2380", "--tlsverify",
-		"--tlscacert", files+"/swarm-root-ca.crt", "--tlscert", files+"/swarm-node.crt", "--tlskey", files+"/swarm-node.key")
+		"--tlscacert", files+"/swarm-root-ca.crt",
+		"--tlscert", files+"/swarm-node.crt", "--tlskey", files+"/swarm-node.key")
 	n.start(t)
 	eventually(t, func() error { return n.get(ci) })
 	must(t, labtest.Get(n.admin.Host, "/services/shop_web", nil))

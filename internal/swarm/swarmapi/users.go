@@ -59,6 +59,7 @@ func (s *Router) issueCertificate(c call, w http.ResponseWriter, r *http.Request
 		return err
 	}
 	req.Name = c.ref
+	dockerapi.Identify(c.ctx, "", req.Name)
 	record, err := req.Record(time.Now())
 	if err != nil {
 		return err
@@ -113,6 +114,7 @@ func (s *Router) addUser(c call, w http.ResponseWriter, r *http.Request) error {
 	if err := readBody(r, &req); err != nil {
 		return err
 	}
+	dockerapi.Identify(c.ctx, "", req.Name) // the log would take a name with an @ for a login, and shorten it
 	record, err := req.Record(time.Now())
 	if err != nil {
 		return err
@@ -154,7 +156,7 @@ func (s *Router) accountOf(req *users.AddRequest) (_ *users.Account, socket stri
 	if err != nil {
 		found, err := user.Lookup(req.Account)
 		if err != nil {
-			return nil, "", dockerapi.Invalid("this manager has no account %q in /etc/passwd: give its UID", req.Account)
+			return nil, "", dockerapi.Invalid("no account %q in the manager's /etc/passwd: give its UID", req.Account)
 		}
 		uid, _ = strconv.ParseInt(found.Uid, 10, 64) // 0 is refused below
 	}
@@ -172,6 +174,7 @@ func (s *Router) accountOf(req *users.AddRequest) (_ *users.Account, socket stri
 }
 
 func removeUser(c call, w http.ResponseWriter, _ *http.Request) error {
+	dockerapi.Identify(c.ctx, "", c.ref)
 	err := users.Update(c.ctx, c.control, func(registry *users.Registry) error {
 		if !registry.Remove(c.ref) {
 			return users.Errorf(errdefs.ErrNotFound, "user %s not found", c.ref)

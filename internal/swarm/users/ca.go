@@ -72,7 +72,8 @@ func (c *CA) IssueServer(hosts []string, now time.Time) (*tls.Certificate, error
 		return nil, err
 	}
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "skep manager"}, NotBefore: now.Add(-backdate), NotAfter: now.Add(ServerLifetime),
+		Subject:   pkix.Name{CommonName: "skep manager"},
+		NotBefore: now.Add(-backdate), NotAfter: now.Add(ServerLifetime),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	for _, host := range hosts {

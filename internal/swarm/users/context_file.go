@@ -28,10 +28,11 @@ func NewKey() (key, request []byte, err error) {
 
 // ContextFile returns a zip archive for docker context import. key is that of NewKey.
 func ContextFile(name string, issued *Issued, key []byte) ([]byte, error) {
+	endpoint := map[string]any{"Host": "tcp://" + issued.Address, "SkipTLSVerify": false}
 	meta, err := json.Marshal(map[string]any{
 		"Name":      name,
 		"Metadata":  map[string]any{"Description": "skep user " + name},
-		"Endpoints": map[string]any{"docker": map[string]any{"Host": "tcp://" + issued.Address, "SkipTLSVerify": false}},
+		"Endpoints": map[string]any{"docker": endpoint},
 	})
 	if err != nil {
 		return nil, err

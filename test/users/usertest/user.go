@@ -150,7 +150,8 @@ func (u *User) command(ctx context.Context, dockerContext, program string, args 
 func (u *User) run(dockerContext, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	out, complaint, err := labtest.RunDocker(func() *exec.Cmd { return u.command(ctx, dockerContext, program, args...) })
+	command := func() *exec.Cmd { return u.command(ctx, dockerContext, program, args...) }
+	out, complaint, err := labtest.RunDocker(command)
 	if err != nil {
 		return "", fmt.Errorf("%s %s as %s: %w: %s%s", filepath.Base(program), strings.Join(args, " "), u.Name, err,
 			out, complaint)

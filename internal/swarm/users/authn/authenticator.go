@@ -25,7 +25,7 @@ import (
 // Node is this machine's membership in a swarm.
 type Node interface {
 	Local() node.Local
-	// Resource returns a resource from the store of this node's manager, or nil. The error says why there is no manager.
+	// Resource returns a resource from the store of this node's manager, or nil. It fails without a manager.
 	Resource(name string) (*swarmv1.Resource, error)
 	// CatchUp blocks until that store has all changes that a majority of the managers had at the call.
 	CatchUp(context.Context) error

@@ -97,7 +97,9 @@ func (a *Authenticator) check(ctx context.Context, sessions []*session) {
 
 // check returns why a session must end, or nil.
 func (s *session) check(registry *users.Registry, now time.Time) error {
-	same := func(u *users.Record) bool { return u.Name == s.record.Name && u.Added.Equal(s.record.Added) }
+	same := func(u *users.Record) bool {
+		return u.Name == s.record.Name && u.Certificate == s.record.Certificate && u.Added.Equal(s.record.Added)
+	}
 	switch {
 	case registry.Find(same) == nil:
 		return errors.New("the user was removed or replaced")

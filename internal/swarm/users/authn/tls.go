@@ -88,7 +88,8 @@ func (c *certificates) current(local string, ca *users.CA, hosts []string) (*tls
 	now := time.Now().Round(0) // clients judge by the wall clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if last := c.issued[local]; last.subject == subject && !now.Before(last.at) && now.Sub(last.at) < renewAfter {
+	last := c.issued[local]
+	if last.subject == subject && !now.Before(last.at) && now.Sub(last.at) < renewAfter {
 		return last.config, nil
 	}
 	certificate, err := ca.IssueServer(hosts, now)
