@@ -25,7 +25,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/test/registry"
 )
@@ -60,11 +60,8 @@ type bench struct {
 	runs, services, replicas int
 	exe                      string
 
-	dir      string
-	host     string // of the manager, as in DOCKER_HOST
-	lab      *lab.Lab
-	registry *registry.Registry
-	daemon   *exec.Cmd
+	dir   string
+	swarm *labswarm.Swarm
 }
 
 // row is one of the measured commands.
@@ -87,8 +84,9 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, b.remove(), os.RemoveAll(b.dir)) }()
-	if err := b.startSwarm(ctx); err != nil {
+	b.swarm, err = labswarm.Start(ctx, labswarm.Config{Name: "bdep", Exe: b.exe, Dir: b.dir})
+	defer func() { err = errors.Join(err, b.swarm.Remove(), os.RemoveAll(b.dir)) }()
+	if err != nil {
 		return err
 	}
 	file, err := b.writeStack(ctx)
@@ -103,7 +101,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := retry(ctx, b.checkTasks); err != nil {
+	if err := labswarm.Retry(ctx, b.checkTasks); err != nil {
 		return err
 	}
 	return b.measure(ctx, []*row{
@@ -136,58 +134,15 @@ func (b *bench) measure(ctx context.Context, rows []*row) error {
 	return nil
 }
 
-// startSwarm starts the lab, the registry and the manager. The caller must call remove, also after an error.
-func (b *bench) startSwarm(ctx context.Context) (err error) {
-	b.lab, err = lab.New(lab.Config{
-		Name: "bdep", Dir: filepath.Join(b.dir, "lab"), Exe: b.exe, DockerdFlags: []string{registry.EngineFlag},
-	})
-	if err != nil {
-		return err
-	}
-	if err := b.lab.Up(ctx, 1); err != nil {
-		return err
-	}
-	b.registry, err = registry.Start(ctx, b.lab, "bench")
-	if err != nil {
-		return err
-	}
-	machine, state := b.lab.Machines()[0], filepath.Join(b.dir, "state")
-	b.host = "unix://" + state + ".sock"
-	// It runs until remove: the context would end it before the lab.
-	daemon := b.lab.Command(context.Background(), machine.Name, b.exe, "daemon", "-H", b.host, "--state-dir", state)
-	if err := daemon.Start(); err != nil {
-		return err
-	}
-	b.daemon = daemon
-	if err := retry(ctx, func() error { return labtest.Get(b.host, "/_ping", nil) }); err != nil {
-		return err
-	}
-	if _, err := b.output(ctx, "docker", "swarm", "init", "--advertise-addr", machine.Addr.String()); err != nil {
-		return err
-	}
-	_, err = b.output(ctx, "docker", "login", "-u", registry.User, "-p", b.registry.Password(), registry.Host)
-	return err
-}
-
 // writeStack pushes the images and returns the path of the Compose file.
 func (b *bench) writeStack(ctx context.Context) (string, error) {
-	exe := filepath.Join(b.dir, "hello")
-	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", exe, "./demo/hello")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%s: %w\n%s", build, err, out)
-	}
-	content, err := os.ReadFile(exe)
-	if err != nil {
-		return "", err
-	}
-	layer, err := registry.NewLayer("hello", content)
+	layer, err := labswarm.HelloLayer(ctx, b.dir)
 	if err != nil {
 		return "", err
 	}
 	text := []byte("services:\n")
 	for i := range b.services {
-		err := b.registry.Push(ctx, "hello", strconv.Itoa(i), registry.Image{Layers: []registry.Layer{layer}})
+		err := b.swarm.Registry.Push(ctx, "hello", strconv.Itoa(i), registry.Image{Layers: []registry.Layer{layer}})
 		if err != nil {
 			return "", err
 		}
@@ -199,7 +154,7 @@ func (b *bench) writeStack(ctx context.Context) (string, error) {
 
 // checkTasks returns an error unless all tasks of both stacks run.
 func (b *bench) checkTasks() error {
-	tasks, err := labtest.Tasks(b.host)
+	tasks, err := labtest.Tasks(b.swarm.Hosts[0])
 	if err != nil {
 		return err
 	}
@@ -210,46 +165,6 @@ func (b *bench) checkTasks() error {
 	return nil
 }
 
-// output runs a client of the manager, and returns all that it prints.
 func (b *bench) output(ctx context.Context, command ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Env = append(os.Environ(), "DOCKER_CONFIG="+b.dir, "DOCKER_HOST="+b.host)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w\n%s", cmd, err, out)
-	}
-	return string(out), nil
-}
-
-func (b *bench) remove() (err error) {
-	if b.daemon != nil {
-		err = b.daemon.Process.Signal(syscall.SIGTERM)
-		_ = b.daemon.Wait() // it was terminated
-	}
-	if b.registry != nil {
-		err = errors.Join(err, b.registry.Close())
-	}
-	if b.lab == nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
-	defer cancel()
-	return errors.Join(err, b.lab.Down(ctx))
-}
-
-// retry calls try until it succeeds, for up to five minutes.
-func retry(ctx context.Context, try func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
-	defer cancel()
-	for {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return err
-		}
-	}
+	return b.swarm.Output(exec.CommandContext(ctx, command[0], command[1:]...))
 }

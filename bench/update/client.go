@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/netip"
 	"time"
+
+	"github.com/skep/skep/bench/labswarm"
 )
 
 const (
@@ -23,7 +25,7 @@ func (s *swarm) watchUpdate(ctx context.Context, image string, limit time.Durati
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var old string
-	err := retry(ctx, func() (err error) {
+	err := labswarm.Retry(ctx, func() (err error) {
 		old, err = s.request(ctx)
 		return err
 	})
@@ -33,7 +35,7 @@ func (s *swarm) watchUpdate(ctx context.Context, image string, limit time.Durati
 	began := time.Now()
 	updated := make(chan error, 1)
 	go func() {
-		_, err := s.docker(ctx, "service", "update", "--quiet", "--with-registry-auth", "--image", image, "web")
+		_, err := s.Docker(ctx, "service", "update", "--quiet", "--with-registry-auth", "--image", image, "web")
 		if err != nil {
 			cancel()
 		}
@@ -56,8 +58,8 @@ func (s *swarm) watchUpdate(ctx context.Context, image string, limit time.Durati
 func (s *swarm) request(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	published := netip.AddrPortFrom(s.lab.Machines()[s.entry].Addr, port)
-	dial := func(context.Context, string, string) (net.Conn, error) { return s.lab.Dial(ctx, published) }
+	published := netip.AddrPortFrom(s.Lab.Machines()[s.entry].Addr, port)
+	dial := func(context.Context, string, string) (net.Conn, error) { return s.Lab.Dial(ctx, published) }
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: dial}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+published.String(), nil)
 	if err != nil {

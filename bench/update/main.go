@@ -13,6 +13,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -26,6 +27,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/test/registry"
 )
 
@@ -55,8 +57,15 @@ type bench struct {
 	pull time.Duration
 	exe  string
 
-	dir   string
-	hello registry.Layer // the program of all releases
+	dir     string
+	dockerd string
+	hello   registry.Layer // the program of all releases
+}
+
+// swarm is a manager and a worker.
+type swarm struct {
+	*labswarm.Swarm
+	entry int // the index of the machine that the client requests
 }
 
 // row is one of the measured setups.
@@ -80,7 +89,12 @@ func (b *bench) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer os.RemoveAll(b.dir)
-	if err := b.buildProgram(ctx); err != nil {
+	b.hello, err = labswarm.HelloLayer(ctx, b.dir)
+	if err != nil {
+		return err
+	}
+	b.dockerd, err = pullingEngine(b.dir)
+	if err != nil {
 		return err
 	}
 	fmt.Println("| | port | unavailable | update |\n|---|---|---|---|")
@@ -99,39 +113,44 @@ func (b *bench) run(ctx context.Context) (err error) {
 	return nil
 }
 
-func (b *bench) buildProgram(ctx context.Context) error {
-	exe := filepath.Join(b.dir, "hello")
-	build := exec.CommandContext(ctx, "go", "build", "-o", exe, "./demo/hello")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", build, err, out)
-	}
-	content, err := os.ReadFile(exe)
+// pullingEngine writes a script that starts $DOCKERD without the variable with which a lab keeps Docker's swarm
+// mode from pulling, and returns its path.
+func pullingEngine(dir string) (string, error) {
+	dockerd, err := exec.LookPath(cmp.Or(os.Getenv("DOCKERD"), "dockerd"))
 	if err != nil {
-		return err
+		return "", err
 	}
-	b.hello, err = registry.NewLayer("hello", content)
-	return err
+	const format = "#!/bin/sh\nunset DOCKER_SERVICE_PREFER_OFFLINE_IMAGE\nPATH=%q:$PATH exec %q \"$@\"\n"
+	script := filepath.Join(dir, "dockerd")
+	return script, os.WriteFile(script, fmt.Appendf(nil, format, filepath.Dir(dockerd), dockerd), 0o700)
 }
 
 // measure returns, for each update in a new swarm, the longest time without a response and its duration.
 func (b *bench) measure(ctx context.Context, r row) (gaps, updates []time.Duration, err error) {
-	s := &swarm{exe: b.exe, dir: filepath.Join(b.dir, "swarm"), withSkep: r.withSkep, entry: r.entry}
-	defer func() { err = errors.Join(err, s.remove(), os.RemoveAll(s.dir)) }()
-	if err := s.start(ctx); err != nil {
+	dir := filepath.Join(b.dir, "swarm")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, nil, err
+	}
+	s := &swarm{entry: r.entry}
+	s.Swarm, err = labswarm.Start(ctx, labswarm.Config{
+		Name: "bup", Exe: b.exe, Dir: dir, Workers: 1, Dockerd: b.dockerd, WithoutSkep: !r.withSkep,
+		InitFlags: []string{"--availability", "pause"},
+	})
+	defer func() { err = errors.Join(err, s.Remove(), os.RemoveAll(dir)) }()
+	if err != nil {
 		return nil, nil, err
 	}
 	image, err := b.push(ctx, s, 0)
 	if err != nil {
 		return nil, nil, err
 	}
-	_, err = s.docker(ctx, "service", "create", "--detach", "--name", "web", "--with-registry-auth",
+	_, err = s.Docker(ctx, "service", "create", "--detach", "--name", "web", "--with-registry-auth",
 		"--update-order", "stop-first", "--publish", fmt.Sprintf("mode=%s,published=%d,target=80", r.mode, port),
 		image, "/hello")
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.registry.SetFault(ctx, registry.Fault{Rate: max(1, int(layerSize/b.pull.Seconds()))}); err != nil {
+	if err := s.Registry.SetFault(ctx, registry.Fault{Rate: max(1, int(layerSize/b.pull.Seconds()))}); err != nil {
 		return nil, nil, err
 	}
 	for release := 1; release <= b.runs; release++ {
@@ -155,7 +174,7 @@ func (b *bench) push(ctx context.Context, s *swarm, release int) (string, error)
 		return "", err
 	}
 	tag, image := strconv.Itoa(release), registry.Image{Layers: []registry.Layer{b.hello, layer}}
-	return registry.Host + "/web:" + tag, s.registry.Push(ctx, "web", tag, image)
+	return registry.Host + "/web:" + tag, s.Registry.Push(ctx, "web", tag, image)
 }
 
 // summary returns the median, the shortest and the longest of the times.
