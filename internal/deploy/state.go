@@ -21,6 +21,7 @@ import (
 
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/volumestatus"
 )
@@ -36,11 +37,22 @@ func (d *Deployment) readState(ctx context.Context, target stack.Target) (*plan.
 	s := &plan.State{Target: target, Services: services.Items}
 	reads, ctx := errgroup.WithContext(ctx)
 	for _, read := range []func(context.Context, *plan.State) error{
-		d.readTasks, d.readNetworks, d.readContents, d.readImages, d.readVolumes,
+		d.readUser, d.readTasks, d.readNetworks, d.readContents, d.readImages, d.readVolumes,
 	} {
 		reads.Go(func() error { return read(ctx, s) }) // each writes a field of its own
 	}
 	return s, reads.Wait()
+}
+
+func (d *Deployment) readUser(ctx context.Context, s *plan.State) error {
+	if !s.Skep {
+		return nil
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://skep"+access.SelfPath, http.NoBody)
+	if err != nil {
+		return err
+	}
+	return d.ask(request, &s.User)
 }
 
 func (d *Deployment) readTasks(ctx context.Context, s *plan.State) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/serviceimage"
 )
 
@@ -58,6 +59,7 @@ type Volume struct {
 // State is what a swarm has.
 type State struct {
 	stack.Target
+	User     *access.User    // nil for an admin
 	Services []swarm.Service // of all stacks
 	Tasks    []swarm.Task    // of this stack
 	Networks []network.Summary
@@ -90,6 +92,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p.planBuilds()
 	p.planVolumes()
 	p.planLeftovers()
+	p.checkRole()
 	p.Changes = len(p.Builds) > 0 ||
 		slices.ContainsFunc(p.Networks, func(n Network) bool { return n.Action != Keep }) ||
 		slices.ContainsFunc(p.Contents, func(c Content) bool { return c.Action != Keep }) ||

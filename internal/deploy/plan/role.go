@@ -1,0 +1,100 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+)
+
+// checkRole refuses the steps that the managers would refuse for the user's role, so that a deploy does not stop
+// half way. Only the managers know of other stacks' volumes, and of services that use this stack's secrets.
+func (p *planner) checkRole() {
+	u := p.have.User
+	if u.IsAdmin() {
+		return
+	}
+	if !slices.Contains(u.Stacks, p.Stack) {
+		p.refuse("user %s with the role %s may not deploy the stack %s, only %s",
+			u.Name, u.Role, p.Stack, cmp.Or(strings.Join(u.Stacks, ", "), "none"))
+		return
+	}
+	for _, image := range p.Builds {
+		p.refuse("user %s with the role %s may not build %s: push the image to a registry, and use image instead of build",
+			u.Name, u.Role, image)
+	}
+	facts := p.facts()
+	for _, n := range p.Networks {
+		if n.Action == Create {
+			p.refuseIf(access.CheckNetwork(u, facts.Networks[n.Name]), "network "+n.Name)
+		}
+	}
+	for _, c := range p.Contents {
+		switch {
+		case c.Action != Create:
+		case c.Kind == stack.Secret:
+			p.refuseIf(access.CheckSecret(u, convert.StoredSecretSpec(c.SecretSpec())), "secret "+c.Name)
+		default:
+			p.refuseIf(access.CheckConfig(u, convert.StoredConfigSpec(c.ConfigSpec())), "config "+c.Name)
+		}
+	}
+	for _, s := range p.Services {
+		if s.Action != Keep && s.Old != nil {
+			p.refuseIf(p.checkSpec(s.Old.Spec, facts), "only an admin can change service "+s.Name+" as it is now")
+		}
+		if s.Action != Keep && s.Action != Remove {
+			p.refuseIf(p.checkSpec(s.Spec, facts), "service "+s.Name)
+		}
+	}
+}
+
+func (p *planner) refuseIf(err error, subject string) {
+	if err != nil {
+		p.refuse("%s: %v", subject, err)
+	}
+}
+
+// checkSpec leaves out secrets and configs: the plan has refused those that the user does not see.
+func (p *planner) checkSpec(spec swarm.ServiceSpec, facts access.Facts) error {
+	stored, err := p.stored(spec)
+	if container := stored.GetTask().GetContainer(); err == nil && container != nil {
+		container.Secrets, container.Configs = nil, nil
+	}
+	return cmp.Or(err, access.CheckService(p.have.User, stored, facts))
+}
+
+// facts returns the networks that the swarm has or will have, by name.
+func (p *planner) facts() access.Facts {
+	networks := map[string]*swarmv1.NetworkSpec{}
+	for _, n := range p.have.Networks {
+		networks[n.Name] = networkSpec(network.CreateRequest{Name: n.Name, Driver: n.Driver, Labels: n.Labels})
+	}
+	for _, n := range p.Networks {
+		if n.Action == Create {
+			networks[n.Name] = networkSpec(n.Request)
+		}
+	}
+	return access.Facts{Networks: networks}
+}
+
+// networkSpec returns the parts of a new network that a role may forbid.
+func networkSpec(r network.CreateRequest) *swarmv1.NetworkSpec {
+	spec := &swarmv1.NetworkSpec{
+		Annotations:  &swarmv1.Annotations{Name: r.Name, Labels: r.Labels},
+		DriverConfig: &swarmv1.Driver{Name: r.Driver, Options: r.Options},
+	}
+	if ipam := r.IPAM; ipam != nil {
+		spec.Ipam = &swarmv1.IPAMOptions{Driver: &swarmv1.Driver{Name: ipam.Driver, Options: ipam.Options}}
+		for _, c := range ipam.Config {
+			spec.Ipam.Configs = append(spec.Ipam.Configs, &swarmv1.IPAMConfig{Subnet: c.Subnet.String()})
+		}
+	}
+	return spec
+}
