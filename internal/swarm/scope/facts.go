@@ -2,6 +2,7 @@ package scope
 
 import (
 	"context"
+	"regexp"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -161,8 +162,29 @@ func volumesOf(spec *swarmv1.ServiceSpec) (all []Volume) {
 	for _, m := range spec.GetTask().GetContainer().GetMounts() {
 		if m.GetType() == swarmv1.Mount_VOLUME {
 			driver := m.GetVolumeOptions().GetDriverConfig()
-			all = append(all, Volume{Name: m.GetSource(), Driver: driver.GetName(), Options: driver.GetOptions()})
+			name := withKnownStart(m.GetSource(), spec.GetAnnotations())
+			all = append(all, Volume{Name: name, Driver: driver.GetName(), Options: driver.GetOptions()})
 		}
 	}
 	return all
+}
+
+// knownStart matches the templates at the start of a name that depend only on the service. Its groups are set for
+// the name of the service, the name of a task, and the label of the stack.
+var knownStart = regexp.MustCompile(`^\{\{ *(?:(\.Service\.Name)|(\.Task\.Name)|` +
+	`(index +\.Service\.Labels +"` + regexp.QuoteMeta(swarmv1.LabelStack) + `")) *\}\}`)
+
+// withKnownStart expands a template at the start of a volume's name, as far as the service determines it. Otherwise
+// one volume with options and a name such as {{.Service.Name}}-{{.Task.Slot}} could be any volume of any stack.
+func withKnownStart(name string, service *swarmv1.Annotations) string {
+	switch found := knownStart.FindStringSubmatch(name); {
+	case found == nil:
+		return name
+	case found[1] != "":
+		return service.GetName() + name[len(found[0]):]
+	case found[2] != "":
+		return service.GetName() + ".{{.Task.Slot}}.{{.Task.ID}}" + name[len(found[0]):]
+	default:
+		return service.GetLabels()[swarmv1.LabelStack] + name[len(found[0]):]
+	}
 }
