@@ -120,7 +120,7 @@ func (s *Rescheduler) EngineContainers(e *engine.Engine, put, gone []*engine.Con
 	defer s.mu.Unlock()
 	changed := slices.ContainsFunc(gone, func(ec *engine.Container) bool { return s.records[ec.ID] != nil })
 	for _, ec := range put {
-		if s.doubts.has(ec.Labels[state.LabelSwarmID]) {
+		if s.doubts.has(state.SwarmIDOf(ec.Labels)) {
 			changed = true
 		}
 		known := s.records[ec.ID]

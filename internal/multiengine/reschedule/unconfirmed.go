@@ -124,7 +124,7 @@ func (s *Rescheduler) removeUnconfirmed(ctx context.Context, work *sync.WaitGrou
 			continue
 		}
 		for _, ec := range e.Containers() {
-			swarmID := ec.Labels[state.LabelSwarmID]
+			swarmID := state.SwarmIDOf(ec.Labels)
 			if !swarmIDs[swarmID] || s.doubts.acknowledged[swarmID] == ec.ID || state.HasStarted(&ec.State) ||
 				len(s.inProgress) >= maxConcurrentMoves || s.inProgress[swarmID] || now.Before(s.retry[ec.ID].due) {
 				continue

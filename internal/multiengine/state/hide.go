@@ -78,7 +78,7 @@ const onNodeFailure = "on-node-failure"
 // IsRescheduled reports whether a container is to be rescheduled when its engine fails.
 func IsRescheduled(labels map[string]string) bool {
 	text, ok := labels[LabelReschedule]
-	if !ok || labels[LabelSwarmID] == "" {
+	if !ok || SwarmIDOf(labels) == "" {
 		return false
 	}
 	var policies []string

@@ -39,7 +39,7 @@ type Container struct {
 
 func (c *Cluster) newContainer(e *engine.Engine, ec *engine.Container) *Container {
 	return &Container{
-		Container: ec, Engine: e, SwarmID: ec.Labels[LabelSwarmID], key: containerKey(e, ec.ID),
+		Container: ec, Engine: e, SwarmID: SwarmIDOf(ec.Labels), key: containerKey(e, ec.ID),
 		ShownPorts: SetAddress(ec.RawPorts, "IP", c.ShownIP(e)), Here: c.ActsAsOwn(e),
 	}
 }

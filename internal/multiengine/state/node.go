@@ -227,7 +227,7 @@ func (v *nodeCache) readImages(e *engine.Engine) {
 }
 
 func workloadOf(c *engine.Container) *placement.Workload {
-	w := &placement.Workload{ID: c.ID, Name: c.Name(), SwarmID: c.Labels[LabelSwarmID], Labels: c.Labels, Phase: phaseOf(&c.State)}
+	w := &placement.Workload{ID: c.ID, Name: c.Name(), SwarmID: SwarmIDOf(c.Labels), Labels: c.Labels, Phase: phaseOf(&c.State)}
 	if len(c.Names) > 1 {
 		w.Aliases = c.Names[1:]
 	}

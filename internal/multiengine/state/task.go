@@ -99,6 +99,15 @@ func IsTask(c *Container) bool { return hasTaskLabel(c.Labels) }
 // IsTaskContainer is IsTask for a container in an engine's inventory.
 func IsTaskContainer(c *engine.Container) bool { return hasTaskLabel(c.Labels) }
 
+// SwarmIDOf returns the swarm ID of a container with these labels, or "". A task has none: the label would come from
+// its image, which any deployer can choose.
+func SwarmIDOf(labels map[string]string) string {
+	if hasTaskLabel(labels) {
+		return ""
+	}
+	return labels[LabelSwarmID]
+}
+
 func hasTaskLabel(labels map[string]string) bool {
 	_, ok := labels[labelTask]
 	return ok

@@ -51,6 +51,18 @@ func TestContainer_isFoundByItsTask(t *testing.T) {
 	})
 }
 
+func TestContainer_ofATaskCannotClaimASwarmID(t *testing.T) {
+	engines := enginetest.StartMany(t, 1)
+	swarmID := strings.Repeat("ab", 32)
+	labels := taskLabels("web", "1", "aaaaaaaaaaaaaaaaaaaaaaaaa")
+	labels[state.LabelSwarmID], labels[state.LabelReschedule] = swarmID, `["on-node-failure"]` // from its image
+	engines[0].AddContainer(enginetest.Container{Name: "web.1", Labels: labels})
+	c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
+	if found, err := c.Container(swarmID); !errdefs.IsNotFound(err) || state.IsRescheduled(labels) {
+		t.Errorf("got %v, %v; rescheduled: %v", found, err, state.IsRescheduled(labels))
+	}
+}
+
 // The swarm accounts for the resources of tasks, and the cluster for those of other containers.
 func TestReservedResources_countsEachOnce(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
