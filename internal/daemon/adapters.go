@@ -20,9 +20,10 @@ import (
 
 type describeFunc = func(context.Context) (*swarmv1.NodeDescription, error)
 
-// withBoundPorts adds to a node's description that its executor and its ingress support the label skep.publish.
-func withBoundPorts(describe describeFunc) describeFunc {
-	plugins := extension.Capabilities{Publish: true}.Plugins()
+// withLabelSupport adds to a node's description that its executor and its ingress support the labels skep.publish
+// and skep.socket=read.
+func withLabelSupport(describe describeFunc) describeFunc {
+	plugins := extension.Capabilities{Publish: true, ReadSocket: true}.Plugins()
 	return func(ctx context.Context) (*swarmv1.NodeDescription, error) {
 		description, err := describe(ctx)
 		if description == nil {

@@ -30,6 +30,7 @@ import (
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/network/hostnet"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/readsocket"
 	"github.com/skep/skep/internal/swarm/rpc"
 	"github.com/skep/skep/internal/swarm/swarmengine"
 	"github.com/skep/skep/internal/swarm/volumecopy"
@@ -122,7 +123,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	}
 	d.checkEngine = describer.AwaitVersion
 	return d.run(ctx, server, d.withImageGC(node.Components{
-		Describe: withBoundPorts(describer.Describe),
+		Describe: withLabelSupport(describer.Describe),
 		Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
@@ -157,6 +158,9 @@ type nodeDaemon struct {
 	taskHandler *engineproxy.Proxy
 	// clusterHandler is like handler, for tasks. It refuses requests unless the node is a manager.
 	clusterHandler *engineproxy.Proxy
+	// readHandler is like taskHandler, with readNode as its node. It must only be served through readNode.Handler.
+	readHandler *engineproxy.Proxy
+	readNode    *readsocket.Node
 	// checkEngine returns an error if an engine that starts after skep is not supported.
 	checkEngine func(context.Context) error
 }
@@ -219,6 +223,13 @@ func assemble(
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks
 	d.taskHandler, err = engineproxy.New(forTasks)
+	if err != nil {
+		return nil, err
+	}
+	d.readNode = readsocket.New(d.node)
+	forReaders := forTasks
+	forReaders.Node = d.readNode
+	d.readHandler, err = engineproxy.New(forReaders)
 	if err != nil {
 		return nil, err
 	}
@@ -289,6 +300,7 @@ const loadPatience = 10 * time.Second
 // because requests in progress need them.
 func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, components node.Components) error {
 	var running, answering sync.WaitGroup
+	defer d.readNode.Close()
 	defer running.Wait()
 	serving, served := context.WithCancel(context.WithoutCancel(ctx))
 	defer served()
@@ -296,19 +308,23 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 
-	serveTasks := func(name string, handler http.Handler) docker.Socket {
+	serveTasks := func(open func(string) (net.Listener, bool), name string, handler http.Handler) docker.Socket {
 		path := filepath.Join(d.cfg.RunDir, name)
-		listener, kept := server.OpenTaskSocket(path)
+		listener, kept := open(path)
 		if listener == nil {
 			return docker.Socket{}
 		}
 		answering.Go(func() { server.ServeTasks(ctx, handler, listener) })
 		return docker.Socket{Path: path, Recreated: !kept}
 	}
-	d.executor.ServeSockets(serveTasks(taskSocket, d.taskHandler), serveTasks(clusterSocket, d.clusterHandler))
+	d.executor.ServeSockets(serveTasks(server.OpenTaskSocket, taskSocket, d.taskHandler),
+		serveTasks(server.OpenTaskSocket, clusterSocket, d.clusterHandler))
+	reading := serveTasks(server.OpenReadSocket, readSocket, d.readNode.Handler(d.readHandler))
+	d.executor.ServeReadSocket(reading, fullSockets(d.cfg))
 	runNode := func(ctx context.Context) error { return d.node.Run(ctx, components) }
 	parts := []func(context.Context) error{
-		runNode, d.handler.Run, d.taskHandler.Run, d.clusterHandler.Run, d.executor.Run, d.checkEngine,
+		runNode, d.handler.Run, d.taskHandler.Run, d.clusterHandler.Run, d.readHandler.Run,
+		d.executor.Run, d.checkEngine,
 	}
 	for _, run := range parts {
 		running.Go(func() {

@@ -34,7 +34,7 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		checkToken(v.cluster.JoinTokens.Manager),
 		checkVolumes(ctx, v),
 		t.checkSecrets(ctx, v),
-		t.checkBoundPorts(ctx, v),
+		t.checkRestrictions(ctx, v),
 	}
 	switch {
 	case v.skep != "" && own == nil:
@@ -160,8 +160,9 @@ func (t *Takeover) checkSecrets(ctx context.Context, v *view) error {
 		strings.Join(found, ", ") + "; give their services secrets without a driver, and remove them")
 }
 
-// checkBoundPorts returns an error if Docker's managers have, or are to get, services with the label skep.publish.
-func (t *Takeover) checkBoundPorts(ctx context.Context, v *view) error {
+// checkRestrictions returns an error if Docker's managers have, or are to get, services with the label skep.publish
+// or skep.socket=read.
+func (t *Takeover) checkRestrictions(ctx context.Context, v *view) error {
 	if !t.Back && len(v.engineManagers()) == 0 {
 		return nil
 	}
@@ -171,11 +172,19 @@ func (t *Takeover) checkBoundPorts(ctx context.Context, v *view) error {
 	if err != nil {
 		return fmt.Errorf("list the services: %w", err)
 	}
-	var found []string
+	var found, reading []string
 	for i := range all.Items {
-		if _, ok := all.Items[i].Spec.Labels[skeplabel.Publish]; ok {
-			found = append(found, all.Items[i].Spec.Name)
+		spec := &all.Items[i].Spec
+		if _, ok := spec.Labels[skeplabel.Publish]; ok {
+			found = append(found, spec.Name)
 		}
+		if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Labels[skeplabel.Socket] == skeplabel.SocketRead {
+			reading = append(reading, spec.Name)
+		}
+	}
+	if reading != nil {
+		return errdefs.ErrInvalidArgument.WithMessage("Docker ignores the label skep.socket=read, and gives these " +
+			"services the engine's socket: " + strings.Join(reading, ", ") + "; remove the services, or the label")
 	}
 	if found == nil {
 		return nil

@@ -111,3 +111,30 @@ func TestTakeover_refusesBoundPortsInBothDirections(t *testing.T) {
 		}
 	})
 }
+
+// withReadSocket is an engine with a service that has the label skep.socket=read.
+type withReadSocket struct{}
+
+func (withReadSocket) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !strings.HasSuffix(r.URL.Path, "/services") {
+		return lateManager{}.RoundTrip(r)
+	}
+	w := httptest.NewRecorder()
+	_, err := w.WriteString(`[{"Spec":{"Name":"web"}},
+		{"Spec":{"Name":"proxy","TaskTemplate":{"ContainerSpec":{"Labels":{"skep.socket":"read"}}}}}]`)
+	return w.Result(), err
+}
+
+func TestTakeover_refusesToGiveReadingTasksToDocker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New(client.WithHTTPClient(&http.Client{Transport: withReadSocket{}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		takeover := &Takeover{engine: c, skep: c, Out: io.Discard}
+		takeover.Back = true
+		if _, err := takeover.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "socket: proxy;") {
+			t.Errorf("Check = %v", err)
+		}
+	})
+}

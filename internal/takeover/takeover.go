@@ -114,7 +114,7 @@ func (t *Takeover) Run(ctx context.Context) error {
 	read := func(ctx context.Context) (*view, error) {
 		v, err := t.look(ctx)
 		if err == nil && v.through != nil && !checked {
-			err = cmp.Or(t.checkSecrets(ctx, v), t.checkBoundPorts(ctx, v))
+			err = cmp.Or(t.checkSecrets(ctx, v), t.checkRestrictions(ctx, v))
 			checked = err == nil
 		}
 		return v, err

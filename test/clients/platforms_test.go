@@ -55,18 +55,20 @@ const (
 
 const traefikImage = "skep-traefik:3"
 
-// traefik has the labels of Traefik's documentation, and the defaults of Traefik and of updates.
+// traefik has the labels of Traefik's documentation, and the defaults of Traefik and of updates. It runs on the
+// worker, not as root, with the socket that only reads.
 var traefik = []step{
 	// The program needs the dynamic loader, but no library.
 	{"import", `tar -C "$CONDA" -ch bin/traefik /lib*/ld-linux* |
-		docker -H "unix://$T/lab/n1/docker.sock" import - ` + traefikImage, ``},
+		docker -H "unix://$T/lab/n2/docker.sock" import - ` + traefikImage, ``},
 	{"create a service", `docker network create -d overlay edge &&
 		docker service create --detach=false -q --no-resolve-image --name site --replicas 2 --network edge \
 			--hostname 'one-{{.Task.Slot}}' --update-monitor 1s --label traefik.enable=true \
 			--label 'traefik.http.routers.site.rule=Host("10.99.0.12")' \
 			--label traefik.http.services.site.loadbalancer.server.port=80 "$IMAGE" tiny serve`, ``},
 	{"start Traefik", `docker service create -d --no-resolve-image --name traefik --network edge -p 8000:80 \
-		--constraint node.role==manager --mount type=bind,src=/var/run/docker.sock,dst=/var/run/docker.sock,ro \
+		--constraint node.role==worker --container-label skep.socket=read --user 1000 \
+		--mount type=bind,src=/var/run/docker.sock,dst=/var/run/docker.sock,ro \
 		` + traefikImage + ` traefik --providers.swarm --providers.swarm.exposedbydefault=false \
 		--entrypoints.web.address=:80 --global.checknewversion=false`, ``},
 	{"reach both tasks", `await one-1 ` + getSite + ` && await one-2 ` + getSite, ``},

@@ -110,4 +110,6 @@ func TestManagerAsTheMachinesEngine(t *testing.T) {
 		mgr.restart(t)
 		eventually(t, enter)
 	})
+
+	t.Run("a task with skep.socket=read only reads", func(t *testing.T) { s.readSocket(t, mgr, worker) })
 }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
 )
@@ -33,6 +35,33 @@ func (s *Server) OpenTaskSocket(path string) (l net.Listener, kept bool) {
 	// Containers that mount the socket can be started while skep is not running.
 	l.(*net.UnixListener).SetUnlinkOnClose(false)
 	return l, false
+}
+
+// OpenReadSocket is like OpenTaskSocket, for a socket that every user in a container may use. Its directory keeps
+// the users of the machine out.
+func (s *Server) OpenReadSocket(path string) (l net.Listener, kept bool) {
+	l, kept = s.OpenTaskSocket(path)
+	// After a change of the run directory, the service manager still passes the former socket, which tasks may have
+	// mounted. Serve must not offer the whole API there.
+	name := "/" + filepath.Base(filepath.Dir(path)) + "/" + filepath.Base(path)
+	s.listeners = slices.DeleteFunc(s.listeners, func(other net.Listener) bool {
+		isFormer := len(s.cfg.Inherited) > 0 && strings.HasSuffix(other.Addr().String(), name)
+		if isFormer {
+			_ = other.Close()
+		}
+		return isFormer
+	})
+	if l == nil {
+		return nil, false
+	}
+	err := os.Chmod(filepath.Dir(path), 0o700)
+	if err == nil {
+		err = os.Chmod(path, 0o666)
+	}
+	if err != nil {
+		s.logger.Warn("cannot change the mode of the socket for skep.socket=read; only root can use it", "err", err)
+	}
+	return l, kept
 }
 
 // ServeTasks serves API requests of tasks until ctx is done and the requests in progress have

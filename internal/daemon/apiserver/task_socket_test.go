@@ -38,6 +38,32 @@ func TestOpenTaskSocket_usesTheInheritedSocket(t *testing.T) {
 	}
 }
 
+func TestOpenReadSocket_neverServesTheWholeAPIOnAFormerOne(t *testing.T) {
+	former := filepath.Join(t.TempDir(), "read", "api.sock")
+	if err := os.Mkdir(filepath.Dir(former), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	inherited, err := net.Listen("unix", former)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &Server{
+		cfg: Config{Inherited: []*os.File{nil}}, listeners: []net.Listener{inherited},
+		logger: slog.New(slog.DiscardHandler),
+	}
+	path := filepath.Join(t.TempDir(), "read", "api.sock")
+	l, _ := p.OpenReadSocket(path)
+	if l == nil || len(p.listeners) != 0 {
+		t.Fatalf("got %v, and the other listeners %v", l, p.listeners)
+	}
+	defer l.Close()
+	for path, want := range map[string]os.FileMode{path: 0o666, filepath.Dir(path): 0o700} {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != want {
+			t.Errorf("%s: got %v, %v; want the mode %v", path, info, err, want)
+		}
+	}
+}
+
 func TestOpenTaskSocket_replacesAnUnusedSocket(t *testing.T) {
 	p := &Server{logger: slog.New(slog.DiscardHandler)}
 	path := filepath.Join(t.TempDir(), "skep", "docker.sock")

@@ -119,7 +119,7 @@ func (w *workload) container(image string) *swarm.ContainerSpec {
 	if w.OomScoreAdj != 0 {
 		w.needsAPI(46, "oom_score_adj")
 	}
-	if w.Labels[skeplabel.Socket] == skeplabel.SocketCluster {
+	if socket := w.Labels[skeplabel.Socket]; socket == skeplabel.SocketCluster || socket == skeplabel.SocketRead {
 		w.needsSkep("labels", skeplabel.Socket)
 	}
 	if w.Labels["traefik.enable"] == "true" && w.deploy().Labels["traefik.enable"] == "" {

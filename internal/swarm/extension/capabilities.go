@@ -24,6 +24,8 @@ type Capabilities struct {
 	Publish bool
 	// Socket is set if the node supports the container label skep.socket=cluster while it is a manager.
 	Socket bool
+	// ReadSocket is set if the node supports the container label skep.socket=read. Other nodes would ignore it.
+	ReadSocket bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
 	MovesVolumes bool
 	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
@@ -80,6 +82,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Publish = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketCluster:
 		c.Socket = true
+	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
+		c.ReadSocket = true
 	case kind == pluginVolumeMoves && name == "skep":
 		c.MovesVolumes = true
 	case kind == pluginNetwork && name == CarrierSkep:
@@ -108,6 +112,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.RunOptions, pluginServiceLabel, skeplabel.Run)
 	add(c.Publish, pluginServiceLabel, skeplabel.Publish)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
+	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.MovesVolumes, pluginVolumeMoves, "skep")
 	add(c.Networks, pluginNetwork, CarrierSkep)
 	add(c.Networks, pluginTunnelAddress, c.TunnelAddress)

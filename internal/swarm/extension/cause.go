@@ -18,6 +18,7 @@ const (
 	MissingPlugin
 	NoRunOptions
 	NoBoundPorts
+	NoReadSocket
 	ConstraintsNotMet
 	NoClusterSocket
 	UnsupportedPlatform
@@ -87,6 +88,7 @@ var refusals = [...]string{
 	MissingPlugin:         "missing plugin",
 	NoRunOptions:          "label skep.run not supported",
 	NoBoundPorts:          "label skep.publish not supported",
+	NoReadSocket:          "label skep.socket=read not supported",
 	ConstraintsNotMet:     "scheduling constraints not satisfied",
 	NoClusterSocket:       "no manager's socket for skep.socket=cluster",
 	UnsupportedPlatform:   "unsupported platform",

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/issuer"
 	"github.com/skep/skep/internal/swarm/manager/logbroker"
 	"github.com/skep/skep/internal/swarm/manager/networkdb"
+	"github.com/skep/skep/internal/swarm/manager/readapi"
 	"github.com/skep/skep/internal/swarm/manager/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
 	"github.com/skep/skep/internal/swarm/rpc"
@@ -96,6 +97,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 	maps.Copy(cfg.Others, m.cfg.Protocols)
 	d.remote = rpc.NewServer(cfg)
 	taskImages := &images{store: m.store, copyImage: m.cfg.Bring, resolve: m.cfg.Resolve, log: m.log}
+	reading := readapi.New(m.store, m.Connect)
 	for _, server := range []*rpc.Server{d.remote, d.local} {
 		swarmv1.RegisterCAServer(server, s.issuer)
 		swarmv1.RegisterNodeCAServer(server, s.issuer)
@@ -108,6 +110,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterLogsServer(server, s.logs)
 		skepv1.RegisterImagesServer(server, taskImages)
 		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines))
+		skepv1.RegisterReadingServer(server, reading)
 		skepv1.RegisterNetworksServer(server, s.networks)
 		skepv1.RegisterAttachmentsServer(server, allocator.Attachments{Allocator: s.allocator})
 		m.raft.server.Register(server)

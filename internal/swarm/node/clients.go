@@ -74,3 +74,13 @@ func (n *Node) Secret(id string) *swarmv1.Secret {
 	}
 	return nil
 }
+
+// ConnectManager returns a connection to any manager of the swarm. done closes it, and records whether the manager
+// was reachable.
+func (n *Node) ConnectManager(ctx context.Context) (conn *grpc.ClientConn, done func(reachable bool), err error) {
+	m := n.membership()
+	if m == nil {
+		return nil, nil, ErrNotReady
+	}
+	return m.connect(ctx)
+}

@@ -80,6 +80,18 @@ var rules = map[string]rule{
 	skepv1.Volumes_GiveUp_FullMethodName:     {allowed: managers, leader: true},
 	skepv1.Volumes_Removed_FullMethodName:    {allowed: managers, leader: true},
 
+	// The service itself refuses nodes without a task that has the label skep.socket=read.
+	skepv1.Reading_GetNode_FullMethodName:             {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_ListNodes_FullMethodName:           {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_GetService_FullMethodName:          {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_ListServices_FullMethodName:        {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_ListServiceStatuses_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_GetTask_FullMethodName:             {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_ListTasks_FullMethodName:           {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_ListNetworks_FullMethodName:        {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_ListClusters_FullMethodName:        {allowed: nodes, leader: true, idempotent: true},
+	skepv1.Reading_Watch_FullMethodName:               {allowed: nodes, leader: true, idempotent: true},
+
 	// Every manager has the complete network state.
 	skepv1.Networks_Follow_FullMethodName:    {allowed: nodes},
 	skepv1.Networks_Look_FullMethodName:      {allowed: nodes},

@@ -27,6 +27,9 @@ func ofContainers(spec *swarmv1.ServiceSpec) labelSet {
 
 // CheckService is like Check, for the labels of a service and of its containers. old is nil for a new service.
 func CheckService(old, spec *swarmv1.ServiceSpec) error {
+	if err := checkReadSocket(spec); err != nil && checkReadSocket(old) == nil {
+		return err
+	}
 	return cmp.Or(ofService(spec).checkChange(ofService(old)), ofContainers(spec).checkChange(ofContainers(old)))
 }
 

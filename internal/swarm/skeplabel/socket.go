@@ -10,9 +10,10 @@ import (
 const (
 	SocketEngine  = "engine"
 	SocketCluster = "cluster"
+	SocketRead    = "read"
 )
 
-var parseSocket = oneOf(SocketEngine, SocketCluster)
+var parseSocket = oneOf(SocketEngine, SocketCluster, SocketRead)
 
 // IsDockerSocket reports whether the source of a bind mount is the socket that skep replaces in tasks.
 func IsDockerSocket(source string) bool {
@@ -41,9 +42,10 @@ func mountsDockerSocket(task *swarmv1.TaskSpec) bool {
 	})
 }
 
-// socketWarnings returns a warning if a task asks for the cluster's socket without a mount for it.
+// socketWarnings returns a warning if a task asks for one of skep's other sockets without a mount for it.
 func socketWarnings(task *swarmv1.TaskSpec) []string {
-	if socket, _ := parseSocket(task.GetContainer().GetLabels()[Socket]); socket != SocketCluster {
+	socket, _ := parseSocket(task.GetContainer().GetLabels()[Socket])
+	if socket != SocketCluster && socket != SocketRead {
 		return nil
 	}
 	if mountsDockerSocket(task) {

@@ -105,9 +105,10 @@ var table = []Label{
 	{VolumePolicy, OnService, "`wait`, `leave`",
 		"whether a replica [waits for its volume's node](volumes.md#starting-without-the-data), or leaves the data there",
 		checkBy(ParseVolumePolicy, nil)},
-	{Socket, OnContainer, "`engine`, `cluster`",
-		"a mount of `docker.sock` [leads to](services.md#programs-that-ask-the-swarm) the plain engine, or to the " +
-			"containers of all nodes. Only for the tasks of services: `docker run` ignores it",
+	{Socket, OnContainer, "`read`, `cluster`, `engine`",
+		"a mount of `docker.sock` [leads to](services.md#programs-that-ask-the-swarm) a socket that only reads, to " +
+			"the containers of all nodes, or to the plain engine. Only for the tasks of services: " +
+			"`docker run` ignores it",
 		checkBy(parseSocket, nil)},
 	{Engine, OnNode, "`tcp://HOST:PORT`",
 		"where managers reach the engine of [a node without skep](one-api.md#docker-engines-without-skep)",

@@ -74,7 +74,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err := c.checkRole(spec); err != nil {
 		return err
 	}
-	if err := c.checkBoundPorts(nil, spec); err != nil {
+	if err := c.checkManagersSupport(nil, spec); err != nil {
 		return err
 	}
 	setRegistryAuth(spec, r.Header.Get(registryAuth))
@@ -148,7 +148,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	if request.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS {
 		next = service.GetPreviousSpec()
 	}
-	if err := c.checkBoundPorts(service.GetSpec(), next); err != nil {
+	if err := c.checkManagersSupport(service.GetSpec(), next); err != nil {
 		return err
 	}
 	answer, err := c.control.UpdateService(c.ctx, request)
@@ -188,9 +188,11 @@ func (c call) keptLogin(old, spec *swarmv1.ServiceSpec) string {
 	return old.GetTask().GetContainer().GetPullOptions().GetRegistryAuth()
 }
 
-// checkBoundPorts repeats a check of the leader, which may be of a release that ignores the label skep.publish.
-func (c call) checkBoundPorts(old, spec *swarmv1.ServiceSpec) error {
-	if !validate.BindsPorts(old, spec) {
+// checkManagersSupport repeats checks of the leader, which may be of a release that ignores the labels skep.publish
+// and skep.socket=read.
+func (c call) checkManagersSupport(old, spec *swarmv1.ServiceSpec) error {
+	binds, reads := validate.BindsPorts(old, spec), validate.AddsReadSocket(old, spec)
+	if !binds && !reads {
 		return nil
 	}
 	filters := &swarmv1.ListNodesRequest_Filters{Roles: []swarmv1.NodeRole{swarmv1.NodeRole_MANAGER}}
@@ -198,7 +200,14 @@ func (c call) checkBoundPorts(old, spec *swarmv1.ServiceSpec) error {
 	if err != nil {
 		return err
 	}
-	return validate.ManagersSupportPublish(slices.Values(managers.GetNodes()))
+	all := slices.Values(managers.GetNodes())
+	if err := validate.ManagersSupportPublish(all); binds && err != nil {
+		return err
+	}
+	if reads {
+		return validate.ManagersSupportReadSocket(all)
+	}
+	return nil
 }
 
 // specToContinue returns the spec that an update starts from, and that has its login to the registry: the

@@ -15,6 +15,7 @@ var sentences = [extension.NumCauses]string{
 	extension.MissingPlugin:         "No node has a plugin that the service needs.",
 	extension.NoRunOptions:          "No node supports the label skep.run. Upgrade skep on the nodes.",
 	extension.NoBoundPorts:          "The label skep.publish needs a node with skep 0.2.0 or later.",
+	extension.NoReadSocket:          "The label skep.socket=read needs a node with skep 0.2.0 or later.",
 	extension.ConstraintsNotMet:     "No node meets the placement constraints of the service.",
 	extension.NoClusterSocket:       "The label skep.socket=cluster needs a manager with skep 0.2.0 or later.",
 	extension.UnsupportedPlatform:   "The image is not made for the platform of any node.",

@@ -60,6 +60,26 @@ func TestBoundPorts_preventThePromotionOfAnOlderWorker(t *testing.T) {
 	}
 }
 
+func TestReadSocket_isRefusedWhileAManagerWouldIgnoreIt(t *testing.T) {
+	const refusal = "node old does not support the label skep.socket=read, and as a manager could give tasks the " +
+		"full socket: upgrade skep there, or make it a worker"
+	reads := func(s *swarmv1.ServiceSpec) {
+		s.Task.GetContainer().Labels = map[string]string{skeplabel.Socket: skeplabel.SocketRead}
+	}
+	s := newSwarm(t, skepNode("old", swarmv1.NodeRole_MANAGER, true))
+	_, err := s.tryService(t, webSpec("web", reads))
+	wantError(t, err, codes.FailedPrecondition, refusal)
+
+	s = newSwarm(t, skepNode("old", swarmv1.NodeRole_WORKER, true))
+	s.service(t, webSpec("web", reads))
+	stored := s.store.View().Nodes.Get("old")
+	spec := proto.CloneOf(stored.GetSpec())
+	spec.DesiredRole = swarmv1.NodeRole_MANAGER
+	request := &swarmv1.UpdateNodeRequest{NodeId: "old", NodeVersion: stored.GetMeta().GetVersion(), Spec: spec}
+	_, err = s.UpdateNode(t.Context(), request)
+	wantError(t, err, codes.FailedPrecondition, refusal)
+}
+
 func TestBoundPorts_areRefusedOnTheHostNetwork(t *testing.T) {
 	spec := &swarmv1.NetworkSpec{Annotations: called("host"), DriverConfig: &swarmv1.Driver{Name: "host"}}
 	s := newSwarm(t, &swarmv1.Network{Id: "hostid", Spec: spec})

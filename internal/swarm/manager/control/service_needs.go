@@ -59,19 +59,29 @@ func checkStartOrder(view *store.View, old, service *swarmv1.Service) error {
 	return invalid("%s", err)
 }
 
-// checkBoundPorts returns an error if spec binds ports to addresses, and a manager would ignore that.
-func checkBoundPorts(view *store.View, old, spec *swarmv1.ServiceSpec) error {
+// checkManagersSupport returns an error if spec adds a label that restricts a service, and a manager would ignore it.
+func checkManagersSupport(view *store.View, old, spec *swarmv1.ServiceSpec) error {
+	if validate.AddsReadSocket(old, spec) {
+		if err := validate.ManagersSupportReadSocket(view.Nodes.All()); err != nil {
+			return err
+		}
+	}
 	if !validate.BindsPorts(old, spec) {
 		return nil
 	}
 	return validate.ManagersSupportPublish(view.Nodes.All())
 }
 
-// checkPromotion returns an error if a node would, as a manager, ignore the bound ports of a service.
+// checkPromotion returns an error if a node would, as a manager, ignore a label that restricts a service.
 func checkPromotion(view *store.View, node *swarmv1.Node) error {
+	promoted := slices.Values([]*swarmv1.Node{node})
+	noPublish, noReadSocket := validate.ManagersSupportPublish(promoted), validate.ManagersSupportReadSocket(promoted)
 	for s := range view.Services.All() {
-		if skeplabel.HasPublish(s.GetSpec().GetAnnotations()) {
-			return validate.ManagersSupportPublish(slices.Values([]*swarmv1.Node{node}))
+		switch {
+		case noPublish != nil && skeplabel.HasPublish(s.GetSpec().GetAnnotations()):
+			return noPublish
+		case noReadSocket != nil && skeplabel.WantsReadSocket(s.GetSpec().GetTask()):
+			return noReadSocket
 		}
 	}
 	return nil

@@ -52,7 +52,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err := cmp.Or(checkDependencies(tx.View, service), checkStartOrder(tx.View, old, service)); err != nil {
 			return err
 		}
-		if err := checkBoundPorts(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
+		if err := checkManagersSupport(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
 			return err
 		}
 		// A service that an earlier release has accepted with such ports can still be scaled.

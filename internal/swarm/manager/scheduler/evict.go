@@ -26,6 +26,9 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 			if skeplabel.HasPublish(t.GetServiceAnnotations()) && ignoresPublish(n) {
 				return true
 			}
+			if skeplabel.WantsReadSocket(t.GetSpec()) && ignoresReadSocket(n) {
+				return true
+			}
 			s := view.Services.Get(t.GetServiceId())
 			current := constraints.of(s.GetSpec().GetTask())
 			if current.Match(n) {
@@ -54,6 +57,12 @@ func (cs *clusterState) evict(r *round, view *store.View) {
 func ignoresPublish(n *swarmv1.Node) bool {
 	d := n.GetDescription()
 	return len(d.GetEngine().GetPlugins()) > 0 && !extension.CapabilitiesOf(d).Publish
+}
+
+// ignoresReadSocket reports whether a node is known to give tasks with skep.socket=read the full socket.
+func ignoresReadSocket(n *swarmv1.Node) bool {
+	d := n.GetDescription()
+	return len(d.GetEngine().GetPlugins()) > 0 && !extension.CapabilitiesOf(d).ReadSocket
 }
 
 // constraintCache caches parsed constraints by spec, because many tasks share one spec.

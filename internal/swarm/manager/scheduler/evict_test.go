@@ -52,6 +52,21 @@ func TestRun_evictsTasksWithTheClustersSocketFromADemotedManager(t *testing.T) {
 	s.until("the task is evicted", func(v *store.View) bool { return slices.Equal(rejected(v), []string{"ui.1"}) })
 }
 
+func TestRun_evictsTasksWithTheReadSocketFromADowngradedNode(t *testing.T) {
+	reports := func(can extension.Capabilities) func(*swarmv1.Node) {
+		return func(n *swarmv1.Node) {
+			n.Description = swarmv1.Shallow(n.GetDescription())
+			n.Description.Engine = &swarmv1.EngineDescription{Plugins: can.Plugins()}
+		}
+	}
+	s := newSwarm(t, ready("a", reports(extension.Capabilities{Skep: true, ReadSocket: true})))
+	container := &swarmv1.ContainerSpec{Labels: map[string]string{skeplabel.Socket: skeplabel.SocketRead}}
+	s.create(service("proxy", 1, &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}})...)
+	s.settled()
+	s.node("a", reports(extension.Capabilities{Skep: true}))
+	s.until("the task is evicted", func(v *store.View) bool { return slices.Equal(rejected(v), []string{"proxy.1"}) })
+}
+
 func TestRun_evictsTasksWithBoundPortsFromADowngradedNode(t *testing.T) {
 	reports := func(can extension.Capabilities) func(*swarmv1.Node) {
 		return func(n *swarmv1.Node) {

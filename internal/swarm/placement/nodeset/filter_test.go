@@ -59,6 +59,17 @@ func withClusterSocket() *swarmv1.Task {
 	}}}}
 }
 
+func withReadSocket() *swarmv1.Task {
+	task := withClusterSocket()
+	task.GetSpec().GetContainer().Labels[skeplabel.Socket] = skeplabel.SocketRead
+	return task
+}
+
+func supportsReadSocket(n *swarmv1.Node) {
+	can := extension.Capabilities{ReadSocket: true}
+	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
+}
+
 func supportsSocket(n *swarmv1.Node) {
 	can := extension.Capabilities{Socket: true}
 	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
@@ -144,6 +155,11 @@ func TestFits(t *testing.T) {
 		{name: "options of docker run", node: node("n", supportsRun), task: running("--pid host")},
 		{name: "a bound port", node: node("n", supportsPublish), task: withBoundPort()},
 		{name: "that on a stock engine", task: withBoundPort(), want: "label skep.publish not supported on 1 node"},
+		{name: "the socket that reads", node: node("n", supportsReadSocket), task: withReadSocket()},
+		{
+			name: "the socket that reads on an older node", node: node("n", manager, supportsSocket),
+			task: withReadSocket(), want: "label skep.socket=read not supported on 1 node",
+		},
 		{name: "the cluster's socket", node: node("n", manager, supportsSocket), task: withClusterSocket()},
 		{name: "that socket on a worker", node: node("n", supportsSocket), task: withClusterSocket(), want: noSocket},
 		{name: "that socket on an older manager", node: node("n", manager), task: withClusterSocket(), want: noSocket},

@@ -39,6 +39,7 @@ type Group struct {
 	run         bool // has options of docker run
 	bound       bool // has ports that are bound to addresses
 	socket      bool // needs the socket that shows all nodes
+	reads       bool // must get the socket that only reads
 	plugins     []plugin
 	constraints constraint.Set
 	own         constraint.Set // constraints that cannot be cached by class, such as node.id
@@ -69,6 +70,7 @@ func NewGroup(t *swarmv1.Task, networks []string, strategy Strategy) *Group {
 	run := skeplabel.RunOf(t.GetServiceAnnotations())
 	g.generic, g.run = slices.Concat(spec.GetResources().GetReservations().GetGeneric(), run.Generic()), run != nil
 	g.bound = skeplabel.HasPublish(t.GetServiceAnnotations())
+	g.reads = skeplabel.WantsReadSocket(spec)
 	g.socket = skeplabel.WantsClusterSocket(spec) // not constraint.OfTask, so that the task can show the reason
 	// Invalid constraints match no node, so the user sees the problem in the task's status.
 	all, _ := constraint.Parse(spec.GetPlacement().GetConstraints())
@@ -203,6 +205,8 @@ func (g *Group) check(n *swarmv1.Node) reason {
 		return runOptions
 	case g.bound && !extension.CapabilitiesOf(n.GetDescription()).Publish:
 		return boundPorts
+	case g.reads && !extension.CapabilitiesOf(n.GetDescription()).ReadSocket:
+		return readSocket
 	case !g.constraints.Match(n):
 		return constraints
 	case g.socket && (n.GetRole() != swarmv1.NodeRole_MANAGER || !extension.CapabilitiesOf(n.GetDescription()).Socket):

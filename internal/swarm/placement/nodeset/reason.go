@@ -19,6 +19,7 @@ const (
 	plugins
 	runOptions
 	boundPorts
+	readSocket
 	constraints
 	socket
 	platforms
@@ -35,6 +36,7 @@ var causes = [reasons]extension.Cause{
 	plugins:     extension.MissingPlugin,
 	runOptions:  extension.NoRunOptions,
 	boundPorts:  extension.NoBoundPorts,
+	readSocket:  extension.NoReadSocket,
 	constraints: extension.ConstraintsNotMet,
 	socket:      extension.NoClusterSocket,
 	platforms:   extension.UnsupportedPlatform,

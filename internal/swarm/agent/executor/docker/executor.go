@@ -96,6 +96,8 @@ type Executor struct {
 	architecture  atomic.Pointer[string] // of the engine; nil until it is needed
 	localSocket   Socket
 	clusterSocket Socket
+	readSocket    Socket
+	fullSockets   []string // see ServeReadSocket
 }
 
 var _ executor.Executor = (*Executor)(nil)
@@ -139,7 +141,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	if e.recovery != nil {
 		parts.Go(func() { e.recovery.run(ctx) })
 	}
-	for _, socket := range []Socket{e.localSocket, e.clusterSocket} {
+	for _, socket := range []Socket{e.localSocket, e.clusterSocket, e.readSocket} {
 		if socket.Recreated {
 			parts.Go(func() { e.renewSockets(ctx, socket.Path) })
 		}

@@ -29,6 +29,9 @@ func (e *Executor) ServeSockets(local, cluster Socket) {
 
 // socketFor returns the path of skep's socket for a task, or "" if the task gets the engine's own.
 func (e *Executor) socketFor(t *swarmv1.Task) (string, error) {
+	if skeplabel.WantsReadSocket(t.GetSpec()) {
+		return e.readSocketFor(t)
+	}
 	if !skeplabel.WantsClusterSocket(t.GetSpec()) {
 		return e.localSocket.Path, nil
 	}

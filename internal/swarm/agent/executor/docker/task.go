@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -149,6 +150,9 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 	forget := e.expect(t)
 	defer forget()
 	if c.State.Status == container.StateCreated {
+		if e.hasFullSocket(t, c) {
+			return extension.Started, errFullSocket
+		}
 		if err := e.startContainer(ctx, c.ID); err != nil {
 			return extension.Started, startFailure(ctx, err)
 		}
@@ -230,6 +234,11 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 			return errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
 		case !c.State.Running:
 			return exitResult(c.State, stopped)
+		case e.hasFullSocket(t, c):
+			if err := e.stop(ctx, t, c.ID); !errdefs.IsUnavailable(err) {
+				return cmp.Or(err, errFullSocket)
+			}
+			again = time.After(unreachablePause)
 		case c.State.Health != nil && c.State.Health.Status == container.Unhealthy:
 			stopped = true
 			if err := e.stop(ctx, t, c.ID); err == nil {

@@ -39,6 +39,33 @@ func TestWait_noticesAnEndWithoutAnEvent(t *testing.T) {
 	})
 }
 
+func TestWait_stopsAReadingTaskThatAnOlderReleaseGaveTheFullSocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engine := newFake(t, "app@"+digest)
+		e := run(t, engine)
+		spec := &swarmv1.ContainerSpec{Image: "app@" + digest, Mounts: []*swarmv1.Mount{
+			{Type: swarmv1.Mount_BIND, Source: "/var/run/docker.sock", Target: "/docker.sock"},
+		}}
+		proxy := task("t1", spec)
+		if err := e.Prepare(t.Context(), proxy, nil); err != nil {
+			t.Fatal(err)
+		}
+		spec.Labels = map[string]string{"skep.socket": "read"}
+		if _, err := e.Start(t.Context(), proxy); err == nil || !strings.Contains(err.Error(), "more than read") {
+			t.Errorf("Start = %v", err)
+		}
+		engine.SetState("web.3.t1", container.State{Status: container.StateRunning, Running: true})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := e.Wait(ctx, proxy); err == nil || !strings.Contains(err.Error(), "more than read") {
+			t.Errorf("Wait = %v", err)
+		}
+		if posts := strings.Join(engine.Requests("POST"), " "); !strings.Contains(posts, "/stop") {
+			t.Errorf("the container was not stopped: %s", posts)
+		}
+	})
+}
+
 // An engine without containerd responds, but cannot stop containers.
 func TestWait_retriesSlowlyIfTheEngineCannotStopAnUnhealthyTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
