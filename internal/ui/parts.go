@@ -12,7 +12,7 @@ import (
 // assemble returns the handler of all pages, and the model that they show. Links begin with root.
 func assemble(config Config, root string) (http.Handler, *model.Model) {
 	feed := model.New(config.API, config.Logger)
-	layout := pages.Layout(root)
+	layout := pages.Layout(feed, root)
 	mux := http.NewServeMux()
 	mux.Handle("/actions/", actions.New(feed, config.API, config.ReadOnly, root, layout))
 	follow := streams.New(feed, config.API, root, layout)

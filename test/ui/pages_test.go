@@ -77,12 +77,12 @@ func servePages(t *testing.T, feed model.Feed) string {
 	mux := http.NewServeMux()
 	mux.Handle("/", pages.New(feed, pages.Options{}))
 	mux.HandleFunc("GET /actions/", func(w http.ResponseWriter, r *http.Request) {
-		pages.Layout("")(w, r, "Sure?", `<h1>Sure?</h1><form method="post" action="/actions/do"><input name="n" aria-label="Number"><button>Do it</button> <a href="/" data-close>Cancel</a></form>`)
+		pages.Layout(feed, "")(w, r, "Sure?", `<h1>Sure?</h1><form method="post" action="/actions/do"><input name="n" aria-label="Number"><button>Do it</button> <a href="/" data-close>Cancel</a></form>`)
 	})
 	mux.HandleFunc("POST /actions/", func(w http.ResponseWriter, r *http.Request) {
 		if confirmed++; r.FormValue("n") == "" {
 			content := fmt.Sprintf("<h1>A number is missing</h1><p>Asked %d times.</p>", confirmed)
-			pages.Layout("")(w, r, "Sure?", template.HTML(content))
+			pages.Layout(feed, "")(w, r, "Sure?", template.HTML(content))
 			return
 		}
 		http.Redirect(w, r, "/services/web", http.StatusSeeOther)

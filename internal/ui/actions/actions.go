@@ -6,15 +6,18 @@ package actions
 
 import (
 	"context"
+	"fmt"
 	"html/template"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -102,11 +105,24 @@ func (h *handler) plan(ctx context.Context, r *http.Request) (*plan, error) {
 	if !ok {
 		return nil, errdefs.ErrNotFound.WithMessage("there is no action " + action + " for a " + kind)
 	}
-	p, err := planFor(ctx, &target{api: h.api, view: h.feed.View(), id: r.PathValue("id"), query: r.URL.Query()})
+	view := h.feed.View()
+	if needed := roleFor(kind); !view.Allows(needed) {
+		return nil, errdefs.ErrPermissionDenied.WithMessage(
+			fmt.Sprintf("this needs the role %s, and user %s has the role %s", needed, view.User.Name, view.User.Role))
+	}
+	p, err := planFor(ctx, &target{api: h.api, view: view, id: r.PathValue("id"), query: r.URL.Query()})
 	if err == nil && p.home == "" {
 		p.home = "/" + kind + "s"
 	}
 	return p, err
+}
+
+// roleFor returns the least role that may change a kind of object.
+func roleFor(kind string) access.Role {
+	if slices.Contains([]string{"service", "network", "secret", "config"}, kind) {
+		return access.Deployer
+	}
+	return access.Admin
 }
 
 // backFrom returns the page to return to after the action: where the user comes from, unless that is the

@@ -198,7 +198,7 @@ func (c *cluster) next() *View {
 	v := *old
 	v.Problem = cmp.Or(c.problem, c.nodesProblem)
 	if c.loaded {
-		v.Kind, v.Name, v.Server = c.api.kind, c.api.info.Name, c.api.server
+		v.Kind, v.Name, v.Server, v.User = c.api.kind, c.api.info.Name, c.api.server, c.api.user
 		c.fill(&v)
 	}
 	if v.equal(old) {
@@ -225,7 +225,7 @@ func (c *cluster) fill(v *View) {
 
 // equal reports whether two views have the same objects.
 func (v *View) equal(w *View) bool {
-	return v.Problem == w.Problem && v.Kind == w.Kind && v.Name == w.Name && v.Server == w.Server &&
+	return v.Problem == w.Problem && v.Kind == w.Kind && v.Name == w.Name && v.Server == w.Server && v.User == w.User &&
 		slices.Equal(v.Nodes, w.Nodes) && slices.Equal(v.Services, w.Services) && slices.Equal(v.Containers, w.Containers) &&
 		slices.Equal(v.Networks, w.Networks) && slices.Equal(v.Volumes, w.Volumes) && v.TracksVolumes == w.TracksVolumes &&
 		slices.Equal(v.Secrets, w.Secrets) && slices.Equal(v.Configs, w.Configs) && slices.Equal(v.Events, w.Events)

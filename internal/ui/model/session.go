@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/swarm/access"
 )
 
 const (
@@ -132,6 +135,7 @@ type identity struct {
 	pinged string // name and version in the Server header of pings
 	swarm  string // the Swarm header of pings, which has the node's role
 	info   system.Info
+	user   *access.User  // nil for an admin
 	watch  io.ReadCloser // body of /skep/watch; nil if the server lacks that route
 }
 
@@ -157,6 +161,9 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 		}
 		if manyEngines = api.watch != nil; manyEngines {
 			api.server = server // the ping's Server header names the manager's local engine, so use that of the watch
+			if api.user, err = s.readUser(ctx); err != nil {
+				return api, errors.Join(err, api.watch.Close())
+			}
 		}
 	case len(api.info.SystemStatus) > 0: // `skep manage` lists its engines in SystemStatus
 		api.kind, manyEngines = Engines, true
@@ -175,11 +182,11 @@ func (s *session) withLatency(lists ...*list) []*list {
 	return lists
 }
 
-// sameCluster reports whether two servers belong to the same cluster.
+// sameCluster reports whether two servers belong to the same cluster, and show the same part of it.
 func (i identity) sameCluster(as identity) bool {
 	a, b := i.info.Swarm.Cluster, as.info.Swarm.Cluster
 	switch {
-	case i.kind != as.kind:
+	case i.kind != as.kind, !reflect.DeepEqual(i.user, as.user):
 		return false
 	case i.kind != Swarm:
 		return i.info.ID == as.info.ID

@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/volumestatus"
 )
 
@@ -34,6 +35,8 @@ type View struct {
 	Name    string // host name of the server
 	Server  string // name and version, such as "skep 1.2"
 	Problem string // why this view may be incomplete or out of date; "" if it is current
+	// User is the client's role and grant; nil for an admin. The lists have only what it sees.
+	User *access.User
 	// TracksVolumes is set if the managers record where local volumes are, and keep replicas with their data.
 	TracksVolumes bool
 

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"html/template"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/skep/skep/internal/ui/model"
@@ -23,9 +24,7 @@ func parseTemplates(root string) *template.Template {
 type layout struct {
 	Title   string
 	Section string // of the navigation, such as services
-	Cluster string
-	Server  string
-	Kind    model.Kind
+	View    *model.View
 	Live    string // address of its changes; "" if it has none
 	Content template.HTML
 }
@@ -41,18 +40,20 @@ func (l layout) Links() []link {
 		{"volumes", "/volumes", "Volumes"}, {"secrets", "/secrets", "Secrets"}, {"configs", "/configs", "Configs"},
 		{"events", "/events", "Events"},
 	}
-	if cmp.Or(l.Kind, model.Swarm) == model.Swarm {
-		return all
-	}
-	return []link{all[0], all[3], all[4], all[5], all[6], all[9]}
+	hasSwarm := cmp.Or(l.View.Kind, model.Swarm) == model.Swarm
+	return slices.DeleteFunc(all, func(to link) bool {
+		needsSwarm := slices.Contains([]string{"stacks", "services", "tasks", "secrets", "configs"}, to.Section)
+		return needsSwarm && !hasSwarm || isHidden(l.View, to.Section)
+	})
 }
 
 // Layout returns a function that writes a full page with a title and content of another package. root is that of
 // [Options].
-func Layout(root string) func(w http.ResponseWriter, r *http.Request, title string, content template.HTML) {
+func Layout(feed model.Feed, root string) func(http.ResponseWriter, *http.Request, string, template.HTML) {
 	templates := parseTemplates(root)
 	return func(w http.ResponseWriter, r *http.Request, title string, content template.HTML) {
-		layout{Title: title, Section: sectionOf(r.URL.Path), Content: content}.write(w, http.StatusOK, templates)
+		page := layout{Title: title, Section: sectionOf(r.URL.Path), View: feed.View(), Content: content}
+		page.write(w, http.StatusOK, templates)
 	}
 }
 

@@ -10,12 +10,12 @@ import (
 
 // page is what a template shows.
 type page struct {
-	Title    string
-	Section  string // of the navigation
-	View     *model.View
-	ReadOnly bool
-	Data     any
-	Usage    *usageCharts // of the container; nil if there are none yet
+	Title   string
+	Section string // of the navigation
+	View    *model.View
+	rights
+	Data  any
+	Usage *usageCharts // of the container; nil if there are none yet
 
 	template  string
 	container string // ID of the running container that the page is about; "" if there is none
@@ -24,8 +24,12 @@ type page struct {
 // pageOf returns the page at an address, or one that says that there is none.
 func (h *handler) pageOf(v *model.View, u *url.URL) *page {
 	section, id, _ := strings.Cut(strings.Trim(u.Path, "/"), "/")
-	q := queryOf(u, h.options.ReadOnly)
-	p := &page{Section: section, View: v, ReadOnly: h.options.ReadOnly, template: section}
+	p := &page{Section: section, View: v, rights: rightsOf(v, h.options.ReadOnly), template: section}
+	q := queryOf(u, p.rights)
+	if isHidden(v, section) {
+		p.missing("The role " + string(v.User.Role) + " does not allow this page.")
+		return p
+	}
 	if id != "" {
 		p.template = strings.TrimSuffix(section, "s")
 		h.fillDetails(p, id, q)

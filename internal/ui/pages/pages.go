@@ -75,8 +75,7 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 	}
 	live := url.Values{"page": {r.URL.RequestURI()}}
 	layout{
-		Title: page.Title, Section: page.Section, Cluster: view.Name, Server: view.Server, Kind: view.Kind,
-		Live: "/live?" + live.Encode(), Content: content,
+		Title: page.Title, Section: page.Section, View: view, Live: "/live?" + live.Encode(), Content: content,
 	}.write(w, status, h.templates)
 }
 

@@ -160,7 +160,7 @@ func TestPages_withoutASwarm(t *testing.T) {
 
 func TestLayout_pagesOfOthers(t *testing.T) {
 	w := httptest.NewRecorder()
-	Layout("")(w, httptest.NewRequest(http.MethodGet, "/logs/service/web", nil), "Logs of <web>", template.HTML("<h1>Logs</h1>"))
+	Layout(newFakeFeed(&model.View{}), "")(w, httptest.NewRequest(http.MethodGet, "/logs/service/web", nil), "Logs of <web>", template.HTML("<h1>Logs</h1>"))
 	for _, want := range []string{"<title>Logs of &lt;web&gt; · skep</title>", `<main id="page" tabindex="-1"><h1>Logs</h1></main>`, `href="/services" aria-current="page"`} {
 		if !strings.Contains(w.Body.String(), want) {
 			t.Errorf("the page has no %s", want)

@@ -18,12 +18,12 @@ type query struct {
 	find string
 	from int // index of the first row
 
-	readOnly bool
+	rights
 }
 
-func queryOf(u *url.URL, readOnly bool) query {
+func queryOf(u *url.URL, r rights) query {
 	from, _ := strconv.Atoi(u.Query().Get("from"))
-	return query{path: u.Path, find: u.Query().Get("q"), from: max(0, from), readOnly: readOnly}
+	return query{path: u.Path, find: u.Query().Get("q"), from: max(0, from), rights: r}
 }
 
 // at returns the address of the same table from another row on.
@@ -47,7 +47,7 @@ type filter struct {
 	All, Found     int
 	From, To       int    // number of the first and last row shown, from 1
 	Next, Previous string // addresses; "" if there are no more rows
-	ReadOnly       bool
+	rights
 }
 
 // table is a filtered part of a list.
@@ -69,7 +69,7 @@ func tableOf[T any](all []T, q query, text func(T) string) table[T] {
 	}
 	from := min(q.from, max(0, len(found)-1)/pageRows*pageRows)
 	to := min(from+pageRows, len(found))
-	t := table[T]{Rows: found[from:to], filter: filter{Path: q.path, Find: q.find, All: len(all), Found: len(found), From: from + 1, To: to, ReadOnly: q.readOnly}}
+	t := table[T]{Rows: found[from:to], filter: filter{Path: q.path, Find: q.find, All: len(all), Found: len(found), From: from + 1, To: to, rights: q.rights}}
 	if from > 0 {
 		t.Previous = q.at(max(0, from-pageRows))
 	}
