@@ -26,7 +26,7 @@ const (
 var folders = map[string][]string{
 	"cli":         {"daemon", "deploy", "ui", "takeover", "lab", "swarm", "standalone", "multiengine", "docker"},
 	"daemon":      {"swarm", "standalone", "multiengine", "docker"},
-	"ui":          {"swarm", "multiengine", "docker"},
+	"ui":          {"deploy", "swarm", "multiengine", "docker"},
 	"deploy":      {"swarm", "multiengine", "docker"},
 	"takeover":    {"swarm", "multiengine", "docker"},
 	"lab":         {"docker"},
