@@ -2,6 +2,7 @@
 // client of a Docker API: that of skep, or of stock engines.
 //
 //   - model follows the cluster, and keeps a View of it,
+//   - usage measures what containers use, and checkup asks for the findings of skep doctor,
 //   - guard admits only the user's browser,
 //   - pages renders views as HTML, and keeps open pages current,
 //   - actions changes services, nodes and other objects, after showing what will happen,

@@ -1,23 +1,28 @@
 package ui
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/skep/skep/internal/ui/actions"
+	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/model"
 	"github.com/skep/skep/internal/ui/pages"
 	"github.com/skep/skep/internal/ui/streams"
+	"github.com/skep/skep/internal/ui/usage"
 )
 
-// assemble returns the handler of all pages, and the model that they show. Links begin with root.
-func assemble(config Config, root string) (http.Handler, *model.Model) {
+// assemble returns the handler of all pages, and the functions that keep their data current until their context
+// is done. Links begin with root.
+func assemble(config Config, root string) (http.Handler, []func(context.Context) error) {
 	feed := model.New(config.API, config.Logger)
+	sampler, doctor := usage.New(feed, config.API), checkup.New(feed, config.API.Dialer())
 	layout := pages.Layout(feed, root)
 	mux := http.NewServeMux()
 	mux.Handle("/actions/", actions.New(feed, config.API, config.ReadOnly, root, layout))
 	follow := streams.New(feed, config.API, root, layout)
 	mux.Handle("/logs/", follow)
 	mux.Handle("/terminal/", follow)
-	mux.Handle("/", pages.New(feed, pages.Options{Root: root, ReadOnly: config.ReadOnly, Stats: config.API}))
-	return mux, feed
+	mux.Handle("/", pages.New(feed, pages.Options{Root: root, ReadOnly: config.ReadOnly, Usage: sampler, Doctor: doctor}))
+	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run}
 }

@@ -144,8 +144,10 @@ func (s *Server) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	handler, feed := assemble(s.config, s.guard.Root())
-	running.Go(func() { _ = feed.Run(ctx) }) // ends only with ctx
+	handler, parts := assemble(s.config, s.guard.Root())
+	for _, run := range parts {
+		running.Go(func() { _ = run(ctx) }) // ends only with ctx
+	}
 	server := &http.Server{
 		Handler:           s.guard.Wrap(handler),
 		ReadHeaderTimeout: 10 * time.Second,

@@ -84,6 +84,12 @@ func compactTask(t *swarmv1.Task) *watchedTask {
 	if r := spec.GetResources().GetReservations(); r != nil {
 		out.Spec.Resources = &api.ResourceRequirements{Reservations: &api.Resources{NanoCPUs: r.GetNanoCpus(), MemoryBytes: r.GetMemoryBytes()}}
 	}
+	if l := spec.GetResources().GetLimits(); l.GetNanoCpus() > 0 || l.GetMemoryBytes() > 0 {
+		if out.Spec.Resources == nil {
+			out.Spec.Resources = &api.ResourceRequirements{}
+		}
+		out.Spec.Resources.Limits = &api.Limit{NanoCPUs: l.GetNanoCpus(), MemoryBytes: l.GetMemoryBytes()}
+	}
 	return out
 }
 

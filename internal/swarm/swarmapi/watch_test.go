@@ -48,8 +48,10 @@ func TestWatch_sendsAllObjectsAndThenChanges(t *testing.T) {
 					Container: &swarmv1.ContainerStatus{ContainerId: "3f2a", ExitCode: 7},
 				}},
 				Spec: &swarmv1.TaskSpec{
-					Resources: &swarmv1.ResourceRequirements{Reservations: &swarmv1.Resources{NanoCpus: 5e8}},
-					Runtime:   &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Image: "nginx:1", Env: []string{hidden}}},
+					Resources: &swarmv1.ResourceRequirements{
+						Reservations: &swarmv1.Resources{NanoCpus: 5e8}, Limits: &swarmv1.Resources{MemoryBytes: 64},
+					},
+					Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Image: "nginx:1", Env: []string{hidden}}},
 				}},
 		} {
 			if err := tx.Create(o); err != nil {
@@ -93,7 +95,8 @@ func TestWatch_sendsAllObjectsAndThenChanges(t *testing.T) {
 		t.Errorf("service: %+v", s)
 	}
 	if x := all.Task; x == nil || x.ServiceID != "web" || x.Slot != 1 || x.Status.State != "failed" || x.Status.Err != "no such image" ||
-		x.Status.ContainerStatus.ExitCode != 7 || x.Spec.ContainerSpec.Image != "nginx:1" || x.Spec.Resources.Reservations.NanoCPUs != 5e8 {
+		x.Status.ContainerStatus.ExitCode != 7 || x.Spec.ContainerSpec.Image != "nginx:1" || x.Spec.Resources.Reservations.NanoCPUs != 5e8 ||
+		x.Spec.Resources.Limits.MemoryBytes != 64 {
 		t.Errorf("task: %+v", x)
 	}
 	if all.Secret == nil || all.Secret.Spec.Name != "password" || all.Config == nil || all.Config.Spec.Name != "settings" {

@@ -199,6 +199,7 @@ func (c *cluster) next() *View {
 	v.Problem = cmp.Or(c.problem, c.nodesProblem)
 	if c.loaded {
 		v.Kind, v.Name, v.Server, v.User = c.api.kind, c.api.info.Name, c.api.server, c.api.user
+		v.Skep = c.api.watch != nil
 		c.fill(&v)
 	}
 	if v.equal(old) {

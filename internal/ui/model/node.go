@@ -47,8 +47,8 @@ func (c *cluster) fullNode(n *nodeState) *Node {
 	for _, t := range n.tasks {
 		out.Tasks = append(out.Tasks, c.task(t))
 		if t.holdsReservations() {
-			out.ReservedCPUs += t.cpus
-			out.ReservedMemory += t.memory
+			out.ReservedCPUs += t.base.Resources.ReservedCPUs
+			out.ReservedMemory += t.base.Resources.ReservedMemory
 		}
 	}
 	slices.SortFunc(out.Tasks, func(a, b *Task) int {

@@ -12,8 +12,6 @@ type taskState struct {
 	version       uint64
 	service, node string // IDs; the node is "" before the task is scheduled
 	slot          int
-	cpus          float64 // reserved
-	memory        int64
 	base          Task  // without Service and Node; Name is the API's, not the displayed one
 	shown         *Task // cache of cluster.task; nil after a change
 }
@@ -30,9 +28,7 @@ func newTaskState(t *swarm.Task) *taskState {
 	if s := t.Spec.ContainerSpec; s != nil {
 		out.base.Image = s.Image
 	}
-	if r := t.Spec.Resources; r != nil && r.Reservations != nil {
-		out.cpus, out.memory = float64(r.Reservations.NanoCPUs)/nanoCPUs, r.Reservations.MemoryBytes
-	}
+	out.base.Resources = convertResources(t.Spec.Resources)
 	if s := t.Status.ContainerStatus; s != nil {
 		out.base.Container, out.base.ExitCode = s.ContainerID, s.ExitCode
 	}

@@ -37,6 +37,8 @@ type View struct {
 	Problem string // why this view may be incomplete or out of date; "" if it is current
 	// User is the client's role and grant; nil for an admin. The lists have only what it sees.
 	User *access.User
+	// Skep is set if the server is a manager that runs skep daemon.
+	Skep bool
 	// TracksVolumes is set if the managers record where local volumes are, and keep replicas with their data.
 	TracksVolumes bool
 
@@ -110,6 +112,7 @@ type Task struct {
 	Message, Error  string
 	ExitCode        int
 	Created, Since  time.Time // Since is the time of the last state change
+	Resources       Resources
 
 	run *swarm.Version // the iteration of its job; nil if unknown
 }

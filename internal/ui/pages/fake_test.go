@@ -2,17 +2,13 @@ package pages
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -251,24 +247,3 @@ func (w *pipeWriter) Header() http.Header              { return w.header }
 func (w *pipeWriter) WriteHeader(int)                  {}
 func (w *pipeWriter) FlushError() error                { return nil }
 func (w *pipeWriter) SetWriteDeadline(time.Time) error { return nil }
-
-// fakeStats is an engine whose containers use half a processor, and more memory each second.
-type fakeStats struct{ open atomic.Int32 }
-
-func (f *fakeStats) ContainerStats(ctx context.Context, _ string, _ client.ContainerStatsOptions) (client.ContainerStatsResult, error) {
-	r, w := io.Pipe()
-	f.open.Add(1)
-	go func() {
-		defer f.open.Add(-1)
-		for i := uint64(1); ctx.Err() == nil; i++ {
-			_, _ = fmt.Fprintf(w, `{"read": %q, "cpu_stats": {"cpu_usage": {"total_usage": %d}}, "memory_stats": {"usage": %d, "limit": %d, "stats": {"inactive_file": %d}}}`+"\n",
-				time.Now().Format(time.RFC3339Nano), i*5e8, (300+3*i)<<20, gib, 100<<20)
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Second):
-			}
-		}
-		_ = w.CloseWithError(ctx.Err())
-	}()
-	return client.ContainerStatsResult{Body: r}, nil
-}

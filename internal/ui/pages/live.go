@@ -2,14 +2,12 @@ package pages
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"html/template"
 	"io"
 	"net/http"
 	"net/url"
-	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
@@ -31,14 +29,6 @@ type message struct {
 	Main  template.HTML `json:"main"`
 }
 
-// openPage is a page in a browser.
-type openPage struct {
-	*handler
-	address *url.URL
-	used    *usage // by the container of the page; nil before it runs
-	workers sync.WaitGroup
-}
-
 // live sends a page at once, and again after each change, until its browser leaves.
 func (h *handler) live(w http.ResponseWriter, r *http.Request) {
 	address, err := url.Parse(r.FormValue("page"))
@@ -51,17 +41,16 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) {
 	out := http.NewResponseController(w)
 	_ = out.SetWriteDeadline(time.Time{}) // servers that limit the time of other answers must not end this one
 
-	p := &openPage{handler: h, address: address}
-	defer p.workers.Wait()
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
+	ctx := r.Context()
 	var last message
 	for {
 		changed := h.feed.Changed()
-		m, moreUsed, err := p.next(ctx)
+		page := h.pageOf(h.feed.View(), address)
+		content, err := h.render(page)
 		if err != nil {
 			return
 		}
+		m := message{Title: page.Title, Main: content}
 		if m == last {
 			_, err = io.WriteString(w, ": current\n\n") // a comment, so that proxies keep the connection
 		} else {
@@ -77,27 +66,12 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) {
 		}
 		select {
 		case <-changed:
-		case <-moreUsed:
+		case <-page.outdated:
 		case <-time.After(idleInterval - pause):
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-// next renders the page. The channel is closed when the usage of the page's container has a new sample.
-func (p *openPage) next(ctx context.Context) (message, <-chan struct{}, error) {
-	page := p.pageOf(p.feed.View(), p.address)
-	if p.used == nil && page.container != "" && p.options.Stats != nil {
-		p.used = &usage{}
-		p.workers.Go(func() { p.used.follow(ctx, p.options.Stats, page.container) })
-	}
-	var moreUsed <-chan struct{}
-	if p.used != nil {
-		page.Usage, moreUsed = p.used.charts()
-	}
-	content, err := p.render(page)
-	return message{Title: page.Title, Main: content}, moreUsed, err
 }
 
 // send writes a message as a server-sent event.

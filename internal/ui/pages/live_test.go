@@ -153,27 +153,6 @@ func TestLive_waitsBetweenMessages(t *testing.T) {
 	})
 }
 
-func TestLive_collectsWhatAContainerUsesWhileItsPageIsOpen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		v := shop(time.Now())
-		stats := &fakeStats{}
-		h := New(newFakeFeed(v), Options{Stats: stats})
-		s := open(t, h, liveAddress(t, h, "/tasks/"+v.Services[0].Tasks[0].ID))
-		s.next()
-		if m := s.next(); !m.has("<dd>0.50</dd>") || !m.has("206MiB <small>of 1GiB") {
-			t.Errorf("the page receives %v", m)
-		}
-		if m := s.next(); !m.has("209MiB") {
-			t.Errorf("after another sample, the page receives %v", m)
-		}
-		s.stop()
-		synctest.Wait()
-		if n := stats.open.Load(); n != 0 {
-			t.Errorf("%d containers are followed for a closed page", n)
-		}
-	})
-}
-
 func TestLive_refusesOtherAddresses(t *testing.T) {
 	h := New(newFakeFeed(&model.View{}), Options{})
 	if w := get(t, h, "/live"); w.Code != http.StatusBadRequest {

@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"html/template"
 	"net/url"
 	"strings"
 	"time"
@@ -14,11 +15,12 @@ type page struct {
 	Section string // of the navigation
 	View    *model.View
 	rights
-	Data  any
-	Usage *usageCharts // of the container; nil if there are none yet
+	Data   any
+	Usage  template.HTML // charts; "" if there are none
+	Doctor *diagnosis    // nil if skep doctor is not asked
 
-	template  string
-	container string // ID of the running container that the page is about; "" if there is none
+	template string
+	outdated <-chan struct{} // closed when there is a newer Usage or Doctor; nil for never
 }
 
 // pageOf returns the page at an address, or one that says that there is none.
@@ -78,17 +80,11 @@ func (h *handler) fillDetails(p *page, id string, q query) {
 	case "tasks":
 		if t := p.View.Task(id); t != nil {
 			p.Title, p.Data = t.Name, t
-			if t.Running() {
-				p.container = t.Container
-			}
 			return
 		}
 	case "containers":
 		if c := p.View.Container(id); c != nil {
 			p.Title, p.Data = taskName(c), c
-			if c.State == "running" {
-				p.container = c.ID
-			}
 			return
 		}
 	}

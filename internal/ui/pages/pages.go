@@ -24,15 +24,18 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/model"
+	"github.com/skep/skep/internal/ui/usage"
 )
 
 // Options change what pages have.
 type Options struct {
 	// Root is the path that browsers put before each address, and that is removed from their requests; "" for none.
 	Root     string
-	ReadOnly bool     // no links to actions and terminals
-	Stats    StatsAPI // for charts of what a container uses; nil for none
+	ReadOnly bool              // no links to actions and terminals
+	Usage    *usage.Sampler    // for charts of use; nil for none
+	Doctor   *checkup.Examiner // for the findings of skep doctor; nil for none
 }
 
 type handler struct {
@@ -81,6 +84,8 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 
 // render returns the <main> element of a page.
 func (h *handler) render(p *page) (template.HTML, error) {
+	h.addUsage(p)
+	h.addDiagnosis(p)
 	var text strings.Builder
 	err := h.templates.ExecuteTemplate(&text, p.template, p)
 	return template.HTML(`<main id="page" tabindex="-1">` + text.String() + "</main>"), err

@@ -19,7 +19,7 @@ func TestServe(t *testing.T) {
 	views := map[string]*model.View{"/": shop(time.Now()), "large.localhost/": large(1000, time.Now())}
 	mux := http.NewServeMux()
 	for pattern, v := range views {
-		mux.Handle(pattern, New(newFakeFeed(v), Options{Stats: &fakeStats{}}))
+		mux.Handle(pattern, New(newFakeFeed(v), Options{}))
 	}
 	policy := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Security-Policy", "default-src 'self'")

@@ -1,0 +1,140 @@
+// Package checkup asks a manager for the report of skep doctor while the first page is open. It never mends anything.
+package checkup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+const (
+	// reportPath is doctor.ReportPath. That package would bring the whole manager with it.
+	reportPath = "/skep/doctor"
+	// The time between two examinations is timePerNode for each node, and at least minInterval. Each node probes
+	// its paths in each examination, so on average at most one node does that in timePerNode.
+	minInterval = time.Minute
+	timePerNode = 2 * time.Second
+	// wantedTime is how long examinations go on after a call of Status. Open pages call it more often.
+	wantedTime = time.Minute
+	// timeout and maxReport limit one examination.
+	timeout   = time.Minute
+	maxReport = 16 << 20
+)
+
+// Examiner keeps the last report. It is safe for concurrent use.
+type Examiner struct {
+	feed    model.Feed
+	client  *http.Client
+	wanted  wake.Signal
+	changed wake.Broadcast
+
+	mu       sync.Mutex // guards the fields below
+	wantedAt time.Time
+	last     result
+}
+
+// report is the part of doctor.Report that pages show.
+type report struct {
+	Findings, Notes, Unchecked []finding.Finding
+	Nodes                      []struct{}
+}
+
+// New returns an Examiner of the Docker API that dial connects to.
+func New(feed model.Feed, dial func(context.Context) (net.Conn, error)) *Examiner {
+	transport := &http.Transport{
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+		DisableKeepAlives: true,
+	}
+	return &Examiner{feed: feed, client: &http.Client{Transport: transport}, wanted: wake.New()}
+}
+
+// Changed returns a channel that is closed at the end of the next examination.
+func (e *Examiner) Changed() <-chan struct{} { return e.changed.Next() }
+
+// Status returns what the last examination adds to a view, and asks for further ones. It does not block. The result is
+// nil if the Examiner is, if the manager is not skep, or if the user is no admin.
+func (e *Examiner) Status(v *model.View) *Status {
+	if e == nil || !canExamine(v) {
+		return nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.wantedAt = time.Now()
+	e.wanted.Notify()
+	return e.last.statusFor(v, e.wantedAt)
+}
+
+func canExamine(v *model.View) bool { return v.Skep && v.Allows(access.Admin) }
+
+func intervalOf(v *model.View) time.Duration {
+	return max(minInterval, time.Duration(len(v.Nodes))*timePerNode)
+}
+
+// Run examines the swarm at intervals while Status is called, until ctx is done.
+func (e *Examiner) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-e.wanted:
+		case <-ctx.Done():
+			return nil
+		}
+		e.mu.Lock()
+		isWanted := time.Since(e.wantedAt) < wantedTime
+		e.mu.Unlock()
+		if !isWanted || !canExamine(e.feed.View()) {
+			continue
+		}
+		r, err := e.examine(ctx)
+		view := e.feed.View()
+		e.mu.Lock()
+		e.last = e.last.next(r, err, view, time.Now().Round(0))
+		e.mu.Unlock()
+		e.changed.Notify()
+		if backoff.Sleep(ctx, intervalOf(view)) != nil {
+			return nil
+		}
+	}
+}
+
+func (e *Examiner) examine(ctx context.Context) (r report, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker"+reportPath, http.NoBody)
+	if err != nil {
+		return r, err
+	}
+	resp, err := e.client.Do(request)
+	if err != nil {
+		return r, fmt.Errorf("the manager does not answer: %w", cmp.Or(errors.Unwrap(err), err)) // without the URL
+	}
+	defer resp.Body.Close()
+	body := json.NewDecoder(io.LimitReader(resp.Body, maxReport))
+	if resp.StatusCode == http.StatusNotFound {
+		return r, errors.New("the manager runs a release of skep without skep doctor")
+	}
+	if resp.StatusCode != http.StatusOK {
+		var refusal struct{ Message string }
+		_ = body.Decode(&refusal) // the status is enough
+		return r, fmt.Errorf("the manager refuses: %.500s", cmp.Or(refusal.Message, resp.Status))
+	}
+	if err := body.Decode(&r); err != nil {
+		return r, fmt.Errorf("read the report: %w", err)
+	}
+	if len(r.Nodes) == 0 { // any JSON object would pass as a report without faults
+		return r, errors.New("the report has no nodes")
+	}
+	return r, nil
+}

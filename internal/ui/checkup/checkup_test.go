@@ -1,0 +1,105 @@
+package checkup
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/doctor"
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+type fixedFeed struct{ view *model.View }
+
+func (f fixedFeed) View() *model.View        { return f.view }
+func (f fixedFeed) Changed() <-chan struct{} { return nil }
+
+func swarmOf(nodes int) *model.View {
+	v := &model.View{Kind: model.Swarm, Skep: true}
+	for i := range nodes {
+		v.Nodes = append(v.Nodes, &model.Node{Name: fmt.Sprint("n", i), State: "ready"})
+	}
+	return v
+}
+
+// start runs an Examiner of a manager that has one fault, and counts its examinations.
+func start(t *testing.T, v *model.View) (*Examiner, *atomic.Int32) {
+	var count atomic.Int32
+	e := New(fixedFeed{v}, func(context.Context) (net.Conn, error) {
+		ours, theirs := net.Pipe()
+		go func() {
+			defer theirs.Close()
+			r, err := http.ReadRequest(bufio.NewReader(theirs))
+			if err != nil || r.Method != http.MethodGet || r.RequestURI != doctor.ReportPath {
+				t.Errorf("the request is %v: %v", r, err)
+			}
+			cause := fmt.Sprintf("The disk is %d%% full.", count.Add(1))
+			fmt.Fprint(theirs, "HTTP/1.0 200 OK\r\n\r\n")
+			_ = json.NewEncoder(theirs).Encode(doctor.Report{
+				Nodes: []doctor.NodeSummary{{}}, Findings: []finding.Finding{{Check: finding.Disk, Cause: cause}},
+			})
+		}()
+		return ours, nil
+	})
+	go func() { _ = e.Run(t.Context()) }()
+	return e, &count
+}
+
+func TestExaminer_asksAtIntervalsOnlyWhileAPageIsOpen(t *testing.T) {
+	viewer, docker := swarmOf(3), swarmOf(3)
+	viewer.User, docker.Skep = &access.User{Role: access.Viewer}, false
+	for view, want := range map[*model.View]int32{swarmOf(3): 60, swarmOf(1000): 2, viewer: 0, docker: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			e, count := start(t, view)
+			if <-time.After(time.Hour); count.Load() != 0 {
+				t.Error("the swarm was examined without a page")
+			}
+			began := time.Now()
+			for ; time.Since(began) < time.Hour-10*time.Second; <-time.After(7 * time.Second) {
+				if s := e.Status(view); (s == nil) != (want == 0) {
+					t.Fatalf("the status is %+v", s)
+				}
+			}
+			if count.Load() != want {
+				t.Errorf("%d examinations of %d nodes in an hour, want %d", count.Load(), len(view.Nodes), want)
+			}
+			if <-time.After(5 * time.Hour); count.Load() > want+1 {
+				t.Errorf("%d examinations after the page was closed", count.Load()-want)
+			}
+			if s := e.Status(view); s != nil && (!s.Pending || len(s.Faults) != 1 || !s.Faults[0].Since.Equal(began)) {
+				t.Errorf("hours later, the status is %+v", s)
+			}
+		})
+	}
+}
+
+func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
+	now, then, later := time.Now(), swarmOf(4), swarmOf(4)
+	then.Nodes[1].State, then.Nodes[2].State, later.Nodes[1].State = "down", "down", "down"
+	r := result{}.next(report{Findings: []finding.Finding{
+		{Check: finding.Replicas}, {Check: finding.Path, Node: "n0", Peer: "n1"},
+		{Check: finding.Node, Node: "n1", Remedy: "Start it."}, {Check: finding.Node, Node: "n2"},
+		{Check: finding.Node, Node: "n3", Cause: "It is locked."},
+	}}, nil, then, now)
+	s := r.statusFor(later, now)
+	if s.Pending || len(s.Faults) != 1 || s.Faults[0].Node != "n3" || s.Remedies["n1"] != "Start it." {
+		t.Errorf("the status is %+v", s)
+	}
+	r = r.next(report{}, errors.New("timeout"), later, now.Add(time.Minute))
+	if s := r.statusFor(later, now); s.Failure != "timeout" || len(s.Faults) != 1 || !s.Examined.Equal(now) {
+		t.Errorf("after a failure, the status is %+v", s)
+	}
+	if s := r.next(report{}, nil, later, now).statusFor(later, now); s.Failure != "" || len(s.Faults) != 0 {
+		t.Errorf("after a report without faults, the status is %+v", s)
+	}
+}

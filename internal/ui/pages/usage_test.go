@@ -1,0 +1,111 @@
+package pages
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/ui/checkup"
+	"github.com/skep/skep/internal/ui/model"
+	"github.com/skep/skep/internal/ui/usage"
+)
+
+// fakeStats is an engine whose containers use half a processor and 200 MiB.
+type fakeStats struct{}
+
+func (fakeStats) ContainerStats(
+	context.Context, string, client.ContainerStatsOptions,
+) (client.ContainerStatsResult, error) {
+	text := fmt.Sprintf(`{"read":%q,"cpu_stats":{"cpu_usage":{"total_usage":%d}},"memory_stats":{"usage":%d}}`,
+		time.Now().Format(time.RFC3339Nano), time.Now().UnixNano()/2, 200<<20)
+	return client.ContainerStatsResult{Body: io.NopCloser(strings.NewReader(text))}, nil
+}
+
+func TestUsage_isOnPagesFromBeforeTheyWereOpened(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := shop(time.Now())
+		feed := newFakeFeed(v)
+		sampler := usage.New(feed, fakeStats{})
+		go func() { _ = sampler.Run(t.Context()) }()
+		h := New(feed, Options{Usage: sampler})
+		<-time.After(time.Hour)
+		task := v.Services[0].Tasks[0]
+		for path, want := range map[string]string{
+			"/services/shop_api":            "<b>4</b> <small>by 8 containers",
+			"/nodes/shop-1":                 "the sum of the node&#39;s containers",
+			"/tasks/" + task.ID:             "<b>0.5</b>",
+			"/containers/" + task.Container: "<b>200MiB</b>",
+		} {
+			page := get(t, h, path).Body.String()
+			if !strings.Contains(page, want) || !strings.Contains(page, "Use in the last hour") {
+				t.Errorf("%s lacks %q or its hour:\n%s", path, want, page)
+			}
+		}
+		s := open(t, h, liveAddress(t, h, "/services/shop_api"))
+		defer s.stop()
+		s.next()
+		began := time.Now()
+		if m := s.next(); m.Main == "" || time.Since(began) >= idleInterval {
+			t.Errorf("%s after it was opened, the page receives %v", time.Since(began), m)
+		}
+	})
+}
+
+// doctorWith returns a dialer of a manager that answers after three seconds.
+func doctorWith(status int, body string) func(context.Context) (net.Conn, error) {
+	return func(context.Context) (net.Conn, error) {
+		ours, theirs := net.Pipe()
+		go func() {
+			defer theirs.Close()
+			_, _ = theirs.Read(make([]byte, 4096))
+			<-time.After(3 * time.Second)
+			fmt.Fprintf(theirs, "HTTP/1.0 %d X\r\n\r\n%s", status, body)
+		}()
+		return ours, nil
+	}
+}
+
+func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
+	const faults = `{"Nodes":[{}],"Findings":[
+		{"Check":"disk","Node":"n1","Cause":"The <b>disk</b> is full.","Remedy":"Free space."},
+		{"Check":"node","Node":"n2","Cause":"Node n2 is down.","Remedy":"Start the machine."}]}`
+	for name, c := range map[string]struct {
+		status      int
+		body, state string
+		want        []string
+	}{
+		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"Everything runs", "every 1 min"}},
+		"a failure": {500, `{"message":"no"}`, "ready", []string{">1 problem<", "examination failed", "refuses: no"}},
+		"faults": {200, faults, "down", []string{
+			">2 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "First found", "Start the machine.",
+		}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			feed := newFakeFeed(&model.View{Kind: model.Swarm, Skep: true, Nodes: []*model.Node{
+				{ID: "1", Name: "n1", State: "ready"}, {ID: "2", Name: "n2", State: c.state},
+			}})
+			doctor := checkup.New(feed, doctorWith(c.status, c.body))
+			go func() { _ = doctor.Run(t.Context()) }()
+			h := New(feed, Options{Doctor: doctor})
+			s := open(t, h, liveAddress(t, h, "/"))
+			defer s.stop()
+			if m := s.next(); m.has("Everything runs") || !m.has("skep doctor is examining") {
+				t.Errorf("%s: before the report, the page is %s", name, m.Main)
+			}
+			began := time.Now()
+			m := s.next()
+			for _, want := range c.want {
+				if !m.has(want) || m.has("Node n2 is down") || m.has("is examining") || time.Since(began) > 3*time.Second {
+					t.Errorf("%s: want %q at once, and n2 only once, in %s", name, want, m.Main)
+				}
+			}
+		})
+	}
+}
