@@ -42,6 +42,7 @@ func TestUI(t *testing.T) {
 		b.press(t, "Logs")
 		b.wantText(t, "#log-lines", "cannot find the database")
 	})
+	step("see use over time, and the report of skep doctor", func(t *testing.T) { seeUsage(t, b) })
 	step("scale a service", func(t *testing.T) {
 		b.press(t, "Services")
 		b.press(t, "web")

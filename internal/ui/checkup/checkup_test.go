@@ -89,7 +89,7 @@ func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 	r := result{}.next(report{Findings: []finding.Finding{
 		{Check: finding.Replicas}, {Check: finding.Path, Node: "n0", Peer: "n1"},
 		{Check: finding.Node, Node: "n1", Remedy: "Start it."}, {Check: finding.Node, Node: "n2"},
-		{Check: finding.Node, Node: "n3", Cause: "It is locked."},
+		{Check: finding.Quorum, Node: "n1"}, {Check: finding.Node, Node: "n3", Cause: "It is locked."},
 	}}, nil, then, now)
 	s := r.statusFor(later, now)
 	if s.Pending || len(s.Faults) != 1 || s.Faults[0].Node != "n3" || s.Remedies["n1"] != "Start it." {

@@ -78,6 +78,7 @@ func (s *Sampler) Run(ctx context.Context) error {
 		if view.Kind == "" { // not connected yet
 			select {
 			case <-changed:
+				_ = backoff.Sleep(ctx, time.Second) // containers are listed after the first view
 			case <-ctx.Done():
 			}
 			continue

@@ -102,7 +102,7 @@ func obstacles(subject Subject, points []point, last round) (all []string) {
 		all = append(all, "Not measured: "+containers(down)+" on a node that is not ready.")
 	}
 	if unlisted > 0 && !last.ended.IsZero() {
-		text := "Not measured: " + containers(unlisted) + " that this API does not reach."
+		text := "Not measured: " + containers(unlisted) + " that this API did not list."
 		if !in.view.Skep {
 			text += " A Docker Engine reaches only those of its own machine."
 		}

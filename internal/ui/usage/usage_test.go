@@ -221,7 +221,7 @@ func TestSection_saysWhatTheAPIDoesNotShow(t *testing.T) {
 		d, s, e := start(t, docker), start(t, scoped), start(t, engine)
 		pass(time.Minute)
 		d.want(t, Subject{Service, "s0"}, "by 1 of 2 containers", "only those of its own machine")
-		d.want(t, Subject{Node, "n1"}, "1 container that this API does not reach", "!<svg")
+		d.want(t, Subject{Node, "n1"}, "1 container that this API did not list", "!<svg")
 		s.want(t, Subject{Node, "n0"}, "that your role sees", "only some", `!class="line whole"`)
 		s.want(t, Subject{Service, "s0"}, "by 2 containers", "!only some")
 		e.want(t, Subject{Node, "n0"}, "<b>10MiB</b> <small>by 1 container<", "capacity 1GiB (above the scale)")
