@@ -31,6 +31,10 @@ type Options struct {
 // Project is a loaded project.
 type Project struct {
 	*types.Project
+	// IsPasted is set by [LoadPasted]. Nothing of this machine may be read for such a project.
+	IsPasted bool
+	// Unset has the variables that a pasted project uses without a value or a default.
+	Unset []string
 	// model has the merged files, with paths as they were written.
 	model     map[string]any
 	documents []document
@@ -148,9 +152,15 @@ func (p *Project) IsRelativeBind(section, name, target string) bool {
 
 // Refusal returns an error about the key at a path, such as services, web, dns. It names the file with that key.
 func (p *Project) Refusal(reason string, path ...string) error {
-	where := strings.TrimSuffix(path[0], "s") + " " + path[1]
+	where := path[0]
+	if len(path) > 1 {
+		where = strings.TrimSuffix(path[0], "s") + " " + path[1]
+	}
 	if len(path) > 2 {
 		where += ": " + strings.Join(path[2:], ".")
+	}
+	if p.IsPasted {
+		return fmt.Errorf("line %d: %s: %s", p.lineOf(path), where, reason)
 	}
 	return fmt.Errorf("%s: %s: %s", relative(p.fileWith(path)), where, reason)
 }

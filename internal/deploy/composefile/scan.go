@@ -28,6 +28,7 @@ var errTooLarge = fmt.Errorf("the file is larger than %d MiB", MaxFileSize>>20)
 type document struct {
 	path string
 	tree any
+	root *yaml.Node // only of a pasted file
 }
 
 // scan checks the limits of a file and of those that it includes or extends, and records their documents. It
@@ -49,7 +50,7 @@ func (p *Project) scan(path, dir string, stdin io.Reader) (content []byte, err e
 		return nil, fmt.Errorf("%s: %w", relative(path), err)
 	}
 	for _, tree := range trees {
-		p.documents = append(p.documents, document{path, tree})
+		p.documents = append(p.documents, document{path: path, tree: tree})
 	}
 	for _, other := range references(trees) {
 		other = absolute(dir, other)

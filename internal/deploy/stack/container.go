@@ -15,6 +15,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/build"
+	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/swarm/agent/template"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
@@ -22,6 +23,10 @@ import (
 // addBuild adds the workload's build to the stack, if it has one.
 func (w *workload) addBuild() {
 	if w.Build == nil {
+		return
+	}
+	if w.project.IsPasted {
+		w.refuse(composefile.ErrNoFiles.Error(), "build")
 		return
 	}
 	if !w.target.Skep && w.target.Nodes > 1 {

@@ -88,7 +88,7 @@ func (t *translator) readContent(kind Kind, given types.FileObjectConfig) (data 
 	}
 	switch {
 	case given.File != "":
-		data, err = readUpTo(given.File, limit)
+		data, err = t.readUpTo(given.File, limit)
 	case given.Environment != "":
 		if data = []byte(t.project.Environment[given.Environment]); len(data) == 0 {
 			err = fmt.Errorf("the variable %s is empty or not set", given.Environment)
@@ -102,8 +102,8 @@ func (t *translator) readContent(kind Kind, given types.FileObjectConfig) (data 
 	return data, err
 }
 
-func readUpTo(path string, limit int) ([]byte, error) {
-	file, err := os.Open(path)
+func (t *translator) readUpTo(path string, limit int) ([]byte, error) {
+	file, err := t.project.Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ type mountedFile struct {
 
 // bindAsConfigs copies the source of a bind mount into configs. If it cannot, it returns why.
 func (w *workload) bindAsConfigs(m mount.Mount) (why string) {
-	info, err := os.Stat(m.Source)
+	info, err := w.project.Stat(m.Source)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "it does not exist here"

@@ -1,0 +1,198 @@
+package composefile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/skep/skep/internal/lib/textfile"
+)
+
+// MaxPastedSize is the limit of a pasted Compose file, and of its variables, in bytes.
+const MaxPastedSize = 512 << 10
+
+// pastedName is the name of a pasted file for compose-go, which never opens it.
+const pastedName = "compose.yaml"
+
+// ErrNoFiles is the error of each attempt to read a file for a pasted project.
+var ErrNoFiles = errors.New("a pasted Compose file cannot read other files")
+
+// Pasted is a project that someone else than the user of this process may have written.
+type Pasted struct {
+	Name      string // of the stack; "" for the name in the file
+	Compose   string
+	Variables string // in the form of .env
+}
+
+// ReadText returns an uploaded file in UTF-8, with \n at the end of its lines.
+func ReadText(r io.Reader) (string, error) {
+	text, err := textfile.Read(r, MaxPastedSize)
+	if err != nil {
+		return "", err
+	}
+	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
+		return "", errors.New("no text in UTF-8: save it as UTF-8")
+	}
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
+}
+
+// LoadPasted reads a project without any access to this machine's files and environment. Its errors name lines.
+//
+// Three mechanisms ensure that. compose-go gets no text, only trees with allowed keys. It runs without the steps
+// that open files. And the methods through which other packages read for the project return [ErrNoFiles].
+//
+// compose-go writes warnings with parts of the text to the standard logger of logrus. The caller should discard them.
+func LoadPasted(ctx context.Context, pasted Pasted) (p *Project, err error) {
+	defer func() {
+		if recover() != nil { // compose-go asserts the types of some values before it has validated them
+			p, err = nil, errors.New("the Compose file has a value of the wrong type")
+		}
+	}()
+	variables, err := parseVariables(pasted.Variables)
+	if err != nil {
+		return nil, fmt.Errorf("variables: %w", err)
+	}
+	p = &Project{IsPasted: true}
+	if err := p.parsePasted(pasted.Compose, variables); err != nil {
+		return nil, err
+	}
+	name, err := p.pastedStack(pasted.Name, variables)
+	if err != nil {
+		return nil, err
+	}
+	details := types.ConfigDetails{Environment: variables}
+	for _, d := range p.documents {
+		file := types.ConfigFile{Filename: pastedName, Content: []byte{}, Config: asMap(d.tree)}
+		details.ConfigFiles = append(details.ConfigFiles, file)
+	}
+	isolated := func(l *loader.Options) {
+		l.SetProjectName(name, true)
+		l.Profiles = strings.Split(strings.ReplaceAll(variables[consts.ComposeProfiles], " ", ""), ",")
+		l.ResolvePaths, l.SkipInclude, l.SkipResolveEnvironment, l.SkipResolveLabels = false, true, true, true
+		l.ResourceLoaders = []loader.ResourceLoader{noResources{}}
+		l.Interpolate.Substitute = substitute
+	}
+	if p.model, err = loader.LoadModelWithContext(ctx, details, isolated); err != nil {
+		return nil, p.withLines(err)
+	}
+	if p.Project, err = loader.LoadWithContext(ctx, details, isolated); err != nil {
+		return nil, p.withLines(err)
+	}
+	for _, service := range p.Services {
+		for _, job := range service.PreStart {
+			job.Environment.Resolve(variables.Resolve) // compose-go does that in a step that opens files
+		}
+	}
+	p.findUnset()
+	return p, p.checkKeys()
+}
+
+// Open opens a file that the project names.
+func (p *Project) Open(path string) (*os.File, error) {
+	if p.IsPasted {
+		return nil, ErrNoFiles
+	}
+	return os.Open(path)
+}
+
+// Stat describes a file that the project names.
+func (p *Project) Stat(path string) (fs.FileInfo, error) {
+	if p.IsPasted {
+		return nil, ErrNoFiles
+	}
+	return os.Stat(path)
+}
+
+// noResources takes all files that compose-go would load, and loads none.
+type noResources struct{}
+
+func (noResources) Accept(string) bool                           { return true }
+func (noResources) Load(context.Context, string) (string, error) { return "", ErrNoFiles }
+func (noResources) Dir(string) string                            { return "" }
+
+func substitute(text string, lookup template.Mapping) (string, error) {
+	return template.SubstituteWithOptions(text, lookup, template.WithoutLogging)
+}
+
+// parseVariables parses the text of a .env file. Its variables may use each other, up to a total size.
+func parseVariables(text string) (types.Mapping, error) {
+	text, err := ReadText(strings.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	variables := types.Mapping{}
+	budget := MaxPastedSize
+	lookup := func(name string) (string, bool) {
+		value, ok := variables[name]
+		if budget -= len(value); budget < 0 {
+			return "", true
+		}
+		return value, ok
+	}
+	if err := dotenv.ParseWithFormat(strings.NewReader(text), ".env", variables, lookup, ""); err != nil {
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "failed to read .env: "))
+	}
+	if budget < 0 {
+		return nil, fmt.Errorf("larger than %d KiB when they are expanded", MaxPastedSize>>10)
+	}
+	return variables, nil
+}
+
+// pastedStack returns the name of the stack.
+func (p *Project) pastedStack(given string, variables types.Mapping) (string, error) {
+	inFile := ""
+	for _, d := range p.documents {
+		inFile = cmp.Or(pathOf(asMap(d.tree)["name"], ""), inFile)
+	}
+	inFile, _ = substitute(inFile, variables.Resolve) // the loader reports the error
+	name := cmp.Or(given, variables[consts.ComposeProjectName], loader.NormalizeProjectName(inFile))
+	switch {
+	case name == "":
+		return "", errors.New("the stack needs a name")
+	case name != loader.NormalizeProjectName(name):
+		return "", errors.New("the name of a stack has only a-z, 0-9, - and _, and begins with a letter or digit")
+	}
+	return name, nil
+}
+
+func (p *Project) findUnset() {
+	unset := map[string]bool{}
+	for _, d := range p.documents {
+		for name, v := range template.ExtractVariables(asMap(d.tree), template.DefaultPattern) {
+			if _, isSet := p.Environment[name]; !isSet && v.DefaultValue == "" && v.PresenceValue == "" {
+				unset[name] = true
+			}
+		}
+	}
+	p.Unset = slices.Sorted(maps.Keys(unset))
+}
+
+// withLines adds the line of a key to each sentence of compose-go that names one.
+func (p *Project) withLines(err error) error {
+	key := regexp.MustCompile(`\b(services|jobs|networks|volumes|secrets|configs)(\.[\w-]+)+`)
+	words := strings.NewReplacer("validating "+pastedName+": ", "", " false schema", " is no key of Compose files")
+	var all []error
+	for text := range strings.SplitSeq(words.Replace(err.Error()), "\n") {
+		if path := key.FindString(text); path != "" {
+			text = fmt.Sprintf("line %d: %s", p.lineOf(strings.Split(path, ".")), text)
+		}
+		all = append(all, errors.New(text))
+	}
+	return errors.Join(all...)
+}

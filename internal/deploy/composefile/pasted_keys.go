@@ -1,0 +1,303 @@
+package composefile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
+)
+
+// The limits of a pasted file, with its aliases, variables and extends expanded.
+const (
+	maxPastedDocuments = 10
+	maxPastedServices  = 200
+	maxPastedPorts     = 5000
+	maxExpandedSize    = 16 << 20 // bytes
+	// valueSize is what each key and value adds to the size, apart from its text.
+	valueSize   = 32
+	maxRefusals = 50
+)
+
+// The keys that a pasted file may have, apart from extensions. A new key of Compose is refused until it is here.
+const (
+	pastedTopKeys     = "name version services jobs networks volumes secrets configs"
+	pastedContentKeys = "name environment content labels template_driver external driver driver_opts"
+	pastedServiceKeys = "attach blkio_config cap_add cap_drop cgroup cgroup_parent command configs container_name " +
+		"cpu_shares cpus cpuset depends_on deploy develop device_cgroup_rules devices dns dns_opt dns_search " +
+		"entrypoint environment expose extends extra_hosts gpus group_add healthcheck hostname image init ipc " +
+		"isolation labels links logging mem_limit mem_reservation mem_swappiness memswap_limit network_mode networks " +
+		"oom_score_adj per_replica pid pids_limit platform ports pre_start privileged profiles pull_policy read_only " +
+		"restart runtime scale secrets security_opt shm_size stdin_open stop_grace_period stop_signal storage_opt " +
+		"sysctls tmpfs triggers tty ulimits use_api_socket user userns_mode uts volumes working_dir"
+)
+
+// whyNotPasted returns why a pasted file may not have a key.
+func whyNotPasted(key string) string {
+	instead := map[string]string{
+		"include":    "paste their services too",
+		"env_file":   "use environment, with values from the variables",
+		"label_file": "use labels",
+		"file":       "use environment with one of the variables, or content for a config",
+		"build":      "push the image to a registry, and name it in image",
+	}
+	if advice, ok := instead[key]; ok {
+		return ErrNoFiles.Error() + "; " + advice
+	}
+	for _, row := range refusals() {
+		if slices.Contains(strings.Fields(row.Keys), key) {
+			return row.Text
+		}
+	}
+	return "Compose files have no such key here"
+}
+
+// parsePasted records the documents of a text, and checks their keys and limits.
+func (p *Project) parsePasted(text string, variables types.Mapping) error {
+	text, err := ReadText(strings.NewReader(text))
+	if err != nil {
+		return fmt.Errorf("the Compose file: %w", err)
+	}
+	budget := MaxValues
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+		root := &yaml.Node{}
+		if err := decoder.Decode(root); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return err
+		}
+		if !fits(root, &budget) {
+			return fmt.Errorf("the file has more than %d keys and values when its aliases are expanded", MaxValues)
+		}
+		tree, err := decodePasted(root)
+		switch {
+		case err != nil:
+			return err
+		case tree == nil:
+			continue
+		case asMap(tree) == nil:
+			return fmt.Errorf("line %d: a Compose file begins with a key, such as services", root.Line)
+		case len(p.documents) == maxPastedDocuments:
+			return fmt.Errorf("the file has more than %d documents", maxPastedDocuments)
+		}
+		p.documents = append(p.documents, document{path: pastedName, tree: tree, root: root})
+	}
+	if len(p.documents) == 0 {
+		return errors.New("the Compose file is empty")
+	}
+	c := &pastedCheck{project: p, variables: variables}
+	for _, d := range p.documents {
+		c.document(asMap(d.tree))
+	}
+	return c.result()
+}
+
+// decodePasted returns a document with its aliases and merge keys resolved. All its maps have strings as keys.
+func decodePasted(root *yaml.Node) (tree any, err error) {
+	if tagged := findMergeTag(root); tagged != nil {
+		return nil, fmt.Errorf("line %d: a pasted file cannot have %s; write the resulting value", tagged.Line, tagged.Tag)
+	}
+	if err := root.Decode(&tree); err != nil {
+		return nil, err
+	}
+	return withStringKeys(tree)
+}
+
+func findMergeTag(node *yaml.Node) *yaml.Node {
+	if node.Tag == "!reset" || node.Tag == "!override" {
+		return node
+	}
+	for _, child := range node.Content {
+		if found := findMergeTag(child); found != nil {
+			return found
+		}
+	}
+	return nil
+}
+
+func withStringKeys(tree any) (_ any, err error) {
+	switch value := tree.(type) {
+	case map[any]any:
+		converted := map[string]any{}
+		for key, below := range value {
+			name, ok := key.(string)
+			if !ok {
+				return nil, fmt.Errorf("the key %v is no text: put it in quotes", key)
+			}
+			converted[name] = below
+		}
+		return withStringKeys(converted)
+	case map[string]any:
+		for key, below := range value {
+			if value[key], err = withStringKeys(below); err != nil {
+				return nil, err
+			}
+		}
+	case []any:
+		for i, entry := range value {
+			if value[i], err = withStringKeys(entry); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return tree, nil
+}
+
+// pastedCheck collects the refused keys of a pasted file, and measures it. Compose expands no variables in keys.
+type pastedCheck struct {
+	project                        *Project
+	variables                      types.Mapping
+	refusals                       []error
+	size, services, extends, ports int
+}
+
+func (c *pastedCheck) result() error {
+	switch {
+	case c.services > maxPastedServices:
+		return fmt.Errorf("the file has more than %d services and jobs", maxPastedServices)
+	case c.size > maxExpandedSize/(1+c.extends): // each extends copies at most the whole file
+		return errors.New("the file is too large when its aliases, variables and extends are expanded")
+	case c.ports > maxPastedPorts/(1+c.extends):
+		return fmt.Errorf("the file has more than %d ports when its ranges and extends are expanded", maxPastedPorts)
+	}
+	return errors.Join(c.refusals...)
+}
+
+func (c *pastedCheck) document(top map[string]any) {
+	if c.measure(top); c.size > maxExpandedSize {
+		return
+	}
+	c.allow(top, pastedTopKeys)
+	for _, section := range []string{"services", "jobs", "secrets", "configs"} {
+		objects := asMap(top[section])
+		for _, name := range slices.Sorted(maps.Keys(objects)) {
+			if section == "secrets" || section == "configs" {
+				c.allow(asMap(objects[name]), pastedContentKeys, section, name)
+				continue
+			}
+			c.services++
+			c.service(asMap(objects[name]), section, name)
+			for _, job := range asList(asMap(objects[name])["pre_start"]) {
+				c.services++
+				c.extends++ // it inherits from its service
+				c.service(asMap(job), section, name, "pre_start")
+			}
+		}
+	}
+}
+
+func (c *pastedCheck) service(service map[string]any, path ...string) {
+	c.allow(service, pastedServiceKeys, path...)
+	if service["extends"] != nil {
+		c.extends++
+	}
+	if _, hasFile := asMap(service["extends"])["file"]; hasFile {
+		c.refuse(ErrNoFiles.Error()+"; paste that service too", slices.Concat(path, []string{"extends", "file"}))
+	}
+	for _, entry := range asList(service["ports"]) {
+		text, _ := substitute(pathOf(entry, ""), c.variables.Resolve) // the loader reports the error
+		c.ports += portsIn(text)
+	}
+}
+
+// portsIn returns the size of the largest range in the short form of a port.
+func portsIn(text string) int {
+	most := 1
+	if !strings.Contains(text, "-") {
+		return most
+	}
+	for _, found := range regexp.MustCompile(`(\d+)-\+?(\d+)`).FindAllStringSubmatch(text, -1) {
+		first, _ := strconv.ParseUint(found[1], 10, 16) // the largest port if it is out of range
+		last, _ := strconv.ParseUint(found[2], 10, 16)
+		most = max(most, int(last)-int(first)+1)
+	}
+	return most
+}
+
+func (c *pastedCheck) allow(object map[string]any, allowed string, path ...string) {
+	keys := strings.Fields(allowed)
+	for _, key := range slices.Sorted(maps.Keys(object)) {
+		if !slices.Contains(keys, key) && !strings.HasPrefix(key, "x-") {
+			c.refuse(whyNotPasted(key), slices.Concat(path, []string{key}))
+		}
+	}
+}
+
+func (c *pastedCheck) refuse(reason string, path []string) {
+	if len(c.refusals) < maxRefusals {
+		c.refusals = append(c.refusals, c.project.Refusal(reason, path...))
+	}
+}
+
+// measure adds the size that a tree has with its variables. It stops at the limit.
+func (c *pastedCheck) measure(tree any) {
+	if c.size += valueSize; c.size > maxExpandedSize {
+		return
+	}
+	switch value := tree.(type) {
+	case map[string]any:
+		for key, below := range value {
+			c.size += len(key) + len(c.variables[key]) // environment takes variables by their names
+			c.measure(below)
+		}
+	case []any:
+		for _, entry := range value {
+			c.measure(entry)
+		}
+	case string:
+		c.size += len(value) + len(c.variables[value])
+		_, _ = substitute(value, func(name string) (string, bool) {
+			if c.size += len(c.variables[name]); c.size > maxExpandedSize {
+				return "", true
+			}
+			return c.variables.Resolve(name)
+		})
+	}
+}
+
+// lineOf returns the line of the longest part of a path in a pasted file.
+func (p *Project) lineOf(path []string) int {
+	line, longest := 1, 0
+	for _, d := range p.documents {
+		if at, n := locate(d.root, path); n > 0 && n >= longest {
+			line, longest = at, n
+		}
+	}
+	return line
+}
+
+// locate returns how many keys of a path a node has, and the line of the last one.
+func locate(node *yaml.Node, path []string) (line, n int) {
+	keep := func(at, found int) {
+		if found > n {
+			line, n = at, found
+		}
+	}
+	switch {
+	case node == nil, len(path) == 0:
+	case node.Alias != nil:
+		return locate(node.Alias, path)
+	case node.Kind == yaml.MappingNode:
+		for i := 0; i+1 < len(node.Content); i += 2 {
+			switch key, value := node.Content[i], node.Content[i+1]; key.Value {
+			case path[0]:
+				keep(key.Line, 1)
+				at, below := locate(value, path[1:])
+				keep(at, 1+below)
+			case "<<":
+				keep(locate(value, path))
+			}
+		}
+	default:
+		for _, entry := range node.Content {
+			keep(locate(entry, path))
+		}
+	}
+	return line, n
+}
