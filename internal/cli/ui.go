@@ -3,12 +3,14 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"os"
 	"strconv"
 	"strings"
 
+	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/ui"
@@ -82,6 +84,7 @@ func runUI(cmd *cobra.Command, config ui.Config, docker apiFlags, open bool) err
 		return err
 	}
 	defer config.API.Close()
+	logrus.SetOutput(io.Discard) // the warnings of compose-go quote pasted files and variables
 	out := cmd.OutOrStdout()
 	config.NewLink = func(link string) { fmt.Fprintf(out, "For another browser: %s\n", link) }
 	server, err := ui.Listen(config)

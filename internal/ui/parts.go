@@ -6,6 +6,7 @@ import (
 
 	"github.com/skep/skep/internal/ui/actions"
 	"github.com/skep/skep/internal/ui/checkup"
+	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 	"github.com/skep/skep/internal/ui/pages"
 	"github.com/skep/skep/internal/ui/streams"
@@ -23,6 +24,9 @@ func assemble(config Config, root string) (http.Handler, []func(context.Context)
 	follow := streams.New(feed, config.API, root, layout)
 	mux.Handle("/logs/", follow)
 	mux.Handle("/terminal/", follow)
-	mux.Handle("/", pages.New(feed, pages.Options{Root: root, ReadOnly: config.ReadOnly, Usage: sampler, Doctor: doctor}))
-	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run}
+	deployer := deployments.New(config.API)
+	mux.Handle("/", pages.New(feed, pages.Options{
+		Root: root, ReadOnly: config.ReadOnly, Usage: sampler, Doctor: doctor, Deployments: deployer,
+	}))
+	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run, deployer.Run}
 }

@@ -128,7 +128,7 @@ func allPaths(t *testing.T) (paths []string) {
 		}
 		for _, found := range route.FindAllStringSubmatch(string(source), -1) {
 			path := regexp.MustCompile(`\{[^}]*\}`).ReplaceAllString(found[1], "x")
-			for _, kind := range []string{"service", "task", "container"} {
+			for _, kind := range []string{"stack", "service", "task", "container"} {
 				paths = append(paths, strings.ReplaceAll(path, `"+kind+"`, kind))
 			}
 		}

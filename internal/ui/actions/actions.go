@@ -119,7 +119,7 @@ func (h *handler) plan(ctx context.Context, r *http.Request) (*plan, error) {
 
 // roleFor returns the least role that may change a kind of object.
 func roleFor(kind string) access.Role {
-	if slices.Contains([]string{"service", "network", "secret", "config"}, kind) {
+	if slices.Contains([]string{"stack", "service", "network", "secret", "config"}, kind) {
 		return access.Deployer
 	}
 	return access.Admin

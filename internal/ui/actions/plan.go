@@ -70,6 +70,7 @@ func planners() map[string]planner {
 		"service rollback":  rollBackService,
 		"service restart":   restartService,
 		"service remove":    removeService,
+		"stack remove":      removeStack,
 		"node drain":        drainNode,
 		"node pause":        pauseNode,
 		"node activate":     activateNode,

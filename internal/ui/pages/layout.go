@@ -35,7 +35,8 @@ type link struct{ Section, Address, Name string }
 // Links returns the navigation. Without a swarm there are no services.
 func (l layout) Links() []link {
 	all := []link{
-		{"overview", "/", "Overview"}, {"services", "/services", "Services"}, {"tasks", "/tasks", "Tasks"},
+		{"overview", "/", "Overview"}, {"stacks", "/stacks", "Stacks"},
+		{"services", "/services", "Services"}, {"tasks", "/tasks", "Tasks"},
 		{"nodes", "/nodes", "Nodes"}, {"containers", "/containers", "Containers"}, {"networks", "/networks", "Networks"},
 		{"volumes", "/volumes", "Volumes"}, {"secrets", "/secrets", "Secrets"}, {"configs", "/configs", "Configs"},
 		{"events", "/events", "Events"},

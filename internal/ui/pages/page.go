@@ -32,6 +32,9 @@ func (h *handler) pageOf(v *model.View, u *url.URL) *page {
 		p.missing("The role " + string(v.User.Role) + " does not allow this page.")
 		return p
 	}
+	if h.fillStacks(p, id, q) {
+		return p
+	}
 	if id != "" {
 		p.template = strings.TrimSuffix(section, "s")
 		h.fillDetails(p, id, q)

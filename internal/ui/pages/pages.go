@@ -25,6 +25,7 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/ui/checkup"
+	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 	"github.com/skep/skep/internal/ui/usage"
 )
@@ -36,6 +37,8 @@ type Options struct {
 	ReadOnly bool              // no links to actions and terminals
 	Usage    *usage.Sampler    // for charts of use; nil for none
 	Doctor   *checkup.Examiner // for the findings of skep doctor; nil for none
+	// Deployments deploys pasted Compose files; nil for none.
+	Deployments *deployments.Runner
 }
 
 type handler struct {
@@ -59,6 +62,9 @@ func (h *handler) routes() http.Handler {
 	mux.HandleFunc("GET /favicon.ico", func(w http.ResponseWriter, r *http.Request) { // of pages without this package's layout
 		http.Redirect(w, r, h.options.Root+static("icon.svg"), http.StatusFound)
 	})
+	mux.HandleFunc("GET /deploy", h.forDeployers(h.showDeploy))
+	mux.HandleFunc("POST /deploy", h.forDeployers(h.deploy))
+	mux.HandleFunc("POST /deployments/{id}/stop", h.forDeployers(h.stopDeployment))
 	mux.HandleFunc("GET /", h.show)
 	return mux
 }

@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"html/template"
 	"math"
+	"net/url"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ func functions() template.FuncMap {
 	return template.FuncMap{
 		"static":         static,
 		"ago":            ago,
+		"segment":        url.PathEscape,
 		"key":            key,
 		"bytes":          func(n int64) string { return units.BytesSize(float64(n)) },
 		"cpus":           formatCPUs,

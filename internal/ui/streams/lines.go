@@ -24,6 +24,9 @@ const maxLine = 32 << 10
 
 // read sends the lines of a log until it ends or ctx is done.
 func (s *source) read(ctx context.Context, o options, lines chan<- line) error {
+	if s.parts != nil {
+		return s.readParts(ctx, o, lines)
+	}
 	log, err := s.open(ctx, o)
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ type source struct {
 	tty   bool   // Docker sends lines as they are, and not in frames for each output
 	open  func(context.Context, options) (io.ReadCloser, error)
 	names *taskNames
+	parts []*source // of a merged log, which has no open
 }
 
 type options struct {

@@ -42,7 +42,8 @@ func New(feed model.Feed, api *client.Client, root string, layout Layout) http.H
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+h.assets+"{file...}", serveAsset)
-	for kind, find := range map[string]finder{"service": h.serviceLog, "task": h.taskLog, "container": h.containerLog} {
+	logs := map[string]finder{"stack": h.stackLog, "service": h.serviceLog, "task": h.taskLog, "container": h.containerLog}
+	for kind, find := range logs {
 		mux.HandleFunc("GET /logs/"+kind+"/{id}", h.showLog(find))
 		mux.HandleFunc("GET /logs/"+kind+"/{id}/stream", h.followLog(find))
 		mux.HandleFunc("GET /logs/"+kind+"/{id}/text", h.downloadLog(find))

@@ -1,0 +1,171 @@
+package pages
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/ui/deployments"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+// stack is the services with the same stack label.
+type stack struct {
+	Name             string
+	Services         []*model.Service
+	State            state
+	Running, Desired int // numbers of tasks
+	Ports            []string
+	Updated          time.Time
+	Deployment       *deployment // the last one of this server; nil if there was none
+}
+
+// stackPage is the page of a stack.
+type stackPage struct {
+	*stack
+	Networks  []stackNetwork
+	Volumes   []*model.Volume
+	Picture   picture
+	MayDeploy bool
+}
+
+// stackNetwork is a network with the services of one stack on it.
+type stackNetwork struct {
+	Name     string
+	Services []string
+}
+
+// stackList is the page of all stacks.
+type stackList struct {
+	table[*stack]
+	Deployments []*deployment
+	MayDeploy   bool
+}
+
+// deployment is how a deployment is shown.
+type deployment struct {
+	deployments.Status
+	State state
+}
+
+// deploymentPage is the page of a deployment.
+type deploymentPage struct {
+	*deployment
+	Services []*model.Service
+}
+
+// fillStacks sets the content of the pages of stacks and deployments. It reports whether p is one of them.
+func (h *handler) fillStacks(p *page, id string, q query) bool {
+	if p.Section != "stacks" && p.Section != "deployments" {
+		return false
+	}
+	p.outdated = h.options.Deployments.Changed()
+	deployed := h.deployments()
+	stacks := stacksOf(p.View, deployed)
+	mayDeploy := h.refuseDeploying(p.View) == ""
+	switch s := stacks[id]; {
+	case p.Section == "deployments":
+		if i := slices.IndexFunc(deployed, func(d *deployment) bool { return d.ID == id }); i >= 0 {
+			d := deployed[i]
+			p.Title, p.template = "Deployment of "+d.Stack, "deployment"
+			p.Data = deploymentPage{d, cmp.Or(stacks[d.Stack], &stack{}).Services}
+		} else {
+			p.missing("skep ui keeps only its last deployments, and only while it runs.")
+		}
+	case id == "":
+		all := slices.SortedFunc(maps.Values(stacks), func(a, b *stack) int { return cmp.Compare(a.Name, b.Name) })
+		p.Title, p.Data = "Stacks", stackList{tableOf(all, q, stackText), deployed, mayDeploy}
+	case s == nil:
+		p.missing("No service belongs to this stack. It may have been removed since the link was made.")
+	default:
+		p.Title, p.template, p.Data = s.Name, "stack", stackPageOf(p.View, s, mayDeploy)
+	}
+	p.Section = "stacks"
+	return true
+}
+
+func (h *handler) deployments() (all []*deployment) {
+	for _, s := range h.options.Deployments.List() {
+		d := &deployment{s, state{model.Healthy, "deployed"}}
+		switch {
+		case s.Running():
+			d.State = state{model.Waiting, "deploying"}
+		case s.Stopped:
+			d.State = state{model.Inactive, "stopped"}
+		case s.Problem != "":
+			d.State = state{model.Failed, "failed"}
+		}
+		all = append(all, d)
+	}
+	return all
+}
+
+// stacksOf returns the stacks by name. deployed has the newest deployment first.
+func stacksOf(v *model.View, deployed []*deployment) map[string]*stack {
+	stacks := map[string]*stack{}
+	for _, service := range v.Services {
+		if service.Stack == "" {
+			continue
+		}
+		s := cmp.Or(stacks[service.Stack], &stack{Name: service.Stack})
+		stacks[s.Name] = s
+		s.Services = append(s.Services, service)
+		s.Running += service.Running
+		s.Desired += service.Desired
+		s.Ports = append(s.Ports, service.Ports...)
+		if service.Updated.After(s.Updated) {
+			s.Updated = service.Updated
+		}
+	}
+	for _, s := range stacks {
+		s.State = stackState(s)
+	}
+	for _, d := range deployed {
+		if s := stacks[d.Stack]; s != nil {
+			s.Deployment = cmp.Or(s.Deployment, d)
+		}
+	}
+	return stacks
+}
+
+// stackState counts the services in the worst state.
+func stackState(s *stack) state {
+	counts := map[model.Health]int{}
+	for _, service := range s.Services {
+		counts[serviceState(service).State.Health]++
+	}
+	switch {
+	case counts[model.Failed] > 0:
+		return state{model.Failed, plural(counts[model.Failed], "service fails", "services fail")}
+	case counts[model.Waiting] > 0:
+		return state{model.Waiting, plural(counts[model.Waiting], "service is not ready", "services are not ready")}
+	case s.Running > 0:
+		return state{model.Healthy, "running"}
+	}
+	return state{model.Inactive, "no task runs"}
+}
+
+func stackText(s *stack) string { return text(s.Name, s.State.Word, strings.Join(s.Ports, " ")) }
+
+func stackPageOf(v *model.View, s *stack, mayDeploy bool) stackPage {
+	p := stackPage{stack: s, MayDeploy: mayDeploy}
+	members, isMember := map[string][]string{}, map[string]bool{}
+	for _, service := range s.Services {
+		isMember[service.Name] = true
+		for _, network := range service.Networks {
+			members[network] = append(members[network], service.Name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		p.Networks = append(p.Networks, stackNetwork{name, members[name]})
+	}
+	for _, volume := range v.Volumes {
+		if slices.ContainsFunc(volume.UsedBy, func(user string) bool { return isMember[user] }) {
+			p.Volumes = append(p.Volumes, volume)
+		}
+	}
+	p.Picture = pictureOf(v, s, p.Networks)
+	return p
+}
