@@ -70,7 +70,7 @@ func (p *Project) parsePasted(text string, variables types.Mapping) error {
 		if err := decoder.Decode(root); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			return err
+			return errors.Join(err, pastingMistake(text))
 		}
 		if !fits(root, &budget) {
 			return fmt.Errorf("the file has more than %d keys and values when its aliases are expanded", MaxValues)
@@ -96,6 +96,21 @@ func (p *Project) parsePasted(text string, variables types.Mapping) error {
 		c.document(asMap(d.tree))
 	}
 	return c.result()
+}
+
+// pastingMistake returns the first line with something that breaks YAML and is easy to overlook, or nil.
+func pastingMistake(text string) error {
+	for i, line := range strings.Split(text, "\n") {
+		switch {
+		case strings.HasPrefix(line, "```"):
+			return fmt.Errorf("line %d: remove the backticks of Markdown", i+1)
+		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
+			return fmt.Errorf("line %d is indented with a tab: use spaces", i+1)
+		case strings.Contains(line, "\u00a0"):
+			return fmt.Errorf("line %d has a no-break space, as web pages do: use a normal one", i+1)
+		}
+	}
+	return nil
 }
 
 // decodePasted returns a document with its aliases and merge keys resolved. All its maps have strings as keys.

@@ -87,6 +87,9 @@ func attempts() [][2]string {
 		{web + "    secrets: [s]\nsecrets:\n  s: {environment: FROM_PROCESS}", "FROM_PROCESS is empty or not set"},
 		{web + "    profiles: [hidden]", "no service with an active profile"},
 		{web + "    healthcheck:\n      tset: x", "line 4: services.web.healthcheck"},
+		{web + "\tinit: true", "line 4 is indented with a tab"},
+		{"```yaml\n" + web, "line 1: remove the backticks"},
+		{web + "    init:\u00a0true\n    tty: true", "line 4 has a no-break space"},
 		{"", "the Compose file is empty"},
 	}
 }

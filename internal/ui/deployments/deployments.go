@@ -116,7 +116,9 @@ func (r *Runner) Prepare(ctx context.Context, request Request) (*Prepared, error
 	// It has no Login and no Build, which would use this machine's files.
 	config := deploy.Config{API: r.api, Prune: request.Prune, Rollback: request.Rollback, Timeout: timeout, Progress: out}
 	d, err := deploy.Prepare(ctx, config, project)
-	if err != nil {
+	if err != nil && len(project.Unset) > 0 {
+		return nil, fmt.Errorf("%w\nthese variables are not set: %s", err, strings.Join(project.Unset, ", "))
+	} else if err != nil {
 		return nil, err
 	}
 	digest, err := d.Plan.Digest()

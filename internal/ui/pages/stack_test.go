@@ -201,6 +201,8 @@ func TestDeploy_keepsTheTextOfARefusedFile(t *testing.T) {
 	if strings.Count(w.Body.String(), "</textarea>") != 2 {
 		t.Error("the text has ended its field")
 	}
+	w = postDeploy(t, h, "stack", "shop", "compose", "services: {web: {image: 'web:${TAG}'}}")
+	wantInPage(t, w, http.StatusUnprocessableEntity, "these variables are not set: TAG")
 	w = postDeploy(t, h, "compose-file", strings.Repeat("#", maxDeployForm))
 	wantInPage(t, w, http.StatusUnprocessableEntity, "each file may have 512 KiB")
 }
