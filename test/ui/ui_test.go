@@ -97,13 +97,7 @@ func TestUI_dockerSwarm(t *testing.T) {
 		}
 		b.press(t, link)
 	}
-	terminalOn("n2")
-	b.wantText(t, "main", "this Docker API only reaches the containers of its own machine")
-	// chromedp.NavigateBack would wait without a limit for an event that does not always come.
-	if _, err := evaluate[bool](b, "setTimeout(() => history.back()), true"); err != nil {
-		t.Fatal(err)
-	}
-	b.wantText(t, "main", "2 of 2")
+	b.eventually(t, "a terminal only on n1", `document.querySelectorAll('main tr a[href*="/terminal/"]').length === 1`)
 	terminalOn("n1")
 	useTerminal(t, b)
 	b.press(t, "Services")

@@ -28,10 +28,21 @@ func removeNetwork(_ context.Context, t *target) (*plan, error) {
 		return nil, errdefs.ErrNotFound.WithMessage("there is no such network any more")
 	}
 	n := t.view.Networks[i]
-	return removal("network", n.Name, n.UsedBy, []string{"Nothing uses it."}, func(ctx context.Context) error {
+	unused := "Nothing uses it."
+	switch {
+	case !t.view.User.SeesAll():
+		unused = "Nothing in your stacks uses it."
+	case t.view.OneEngine && t.view.Kind == model.Swarm && n.Scope == "swarm":
+		unused = "No service uses it, and no container on " + t.view.Name + "."
+	}
+	p := removal("network", n.Name, n.UsedBy, []string{unused}, func(ctx context.Context) error {
 		_, err := t.api.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
 		return err
-	}), nil
+	})
+	if why := t.view.NetworkRefusal(n); why != "" {
+		p.Refused, p.Effects, p.Warn = why, nil, nil
+	}
+	return p, nil
 }
 
 func removeVolume(_ context.Context, t *target) (*plan, error) {
@@ -42,7 +53,7 @@ func removeVolume(_ context.Context, t *target) (*plan, error) {
 	}
 	v := t.view.Volumes[i]
 	what := "All data in it is deleted."
-	if everywhere(t.view) {
+	if v.Node == "" && everywhere(t.view) {
 		what = "All data in it is deleted, on each node that has a volume of this name."
 	}
 	return removal("volume", v.Name, v.UsedBy, []string{what}, func(ctx context.Context) error {

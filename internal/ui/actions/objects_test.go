@@ -47,3 +47,12 @@ func TestRemoveVolume_saysOnWhichNodes(t *testing.T) {
 	wantText(t, storedObjects(t, model.Engines).get("/actions/volume/cache/remove"), everywhere)
 	wantNoText(t, storedObjects(t, model.Engine).get("/actions/volume/cache/remove"), everywhere)
 }
+
+func TestRemoveNetwork_refusesThoseOfTheSwarmAndTheEngine(t *testing.T) {
+	v := testView()
+	v.Networks = []*model.Network{{ID: "a", Name: "ingress", Ingress: true}, {ID: "b", Name: "host", Builtin: true}}
+	wantRefusals(t, newPage(t, v, nil, false), map[string]string{
+		"network/a/remove": "ingress carries the published ports of services.",
+		"network/b/remove": "host is a part of the engine.",
+	})
+}

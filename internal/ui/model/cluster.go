@@ -40,6 +40,8 @@ type cluster struct {
 	statuses map[string]*volumestatus.Volume
 	// lastEvent is the time of the last event that the API has sent.
 	lastEvent time.Time
+	// watched is the time since which every change of a task was seen. It is zero if tasks are polled.
+	watched time.Time
 	// networkNames maps network IDs to names. Services refer to networks by ID.
 	networkNames map[string]string
 }
@@ -58,6 +60,7 @@ type serviceState struct {
 	full    *Service // cache of fullService; nil after a change
 	tasks   map[string]*taskState
 	expires time.Time // when full must be rebuilt even without a change; zero for never
+	history history
 }
 
 func newCluster(last *View) *cluster {
@@ -93,8 +96,14 @@ func (c *cluster) setNode(id string, base *Node) {
 		return
 	}
 	n := c.node(id)
+	if base != nil {
+		base.Closed = c.isClosed(base)
+	}
 	if reflect.DeepEqual(n.base, base) {
 		return
+	}
+	if wasClosed, isClosed := n.base != nil && n.base.Closed, base != nil && base.Closed; wasClosed != isClosed {
+		c.sorted = nil
 	}
 	n.base, n.full = base, nil
 	for _, t := range n.tasks {
@@ -200,6 +209,7 @@ func (c *cluster) next() *View {
 	if c.loaded {
 		v.Kind, v.Name, v.Server, v.User = c.api.kind, c.api.info.Name, c.api.server, c.api.user
 		v.Skep = c.api.watch != nil
+		v.OneEngine = !c.manyEngines
 		c.fill(&v)
 	}
 	if v.equal(old) {
@@ -227,6 +237,7 @@ func (c *cluster) fill(v *View) {
 // equal reports whether two views have the same objects.
 func (v *View) equal(w *View) bool {
 	return v.Problem == w.Problem && v.Kind == w.Kind && v.Name == w.Name && v.Server == w.Server && v.User == w.User &&
+		v.OneEngine == w.OneEngine &&
 		slices.Equal(v.Nodes, w.Nodes) && slices.Equal(v.Services, w.Services) && slices.Equal(v.Containers, w.Containers) &&
 		slices.Equal(v.Networks, w.Networks) && slices.Equal(v.Volumes, w.Volumes) && v.TracksVolumes == w.TracksVolumes &&
 		slices.Equal(v.Secrets, w.Secrets) && slices.Equal(v.Configs, w.Configs) && slices.Equal(v.Events, w.Events)

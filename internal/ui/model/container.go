@@ -20,8 +20,8 @@ const (
 // containerState is a container with the names of its networks and volumes.
 type containerState struct {
 	shown             *Container
-	user              string // name for UsedBy lists: the service's, or else the container's own
-	networks, volumes []string
+	user              string   // name for UsedBy lists: the service's, or else the container's own
+	networks, volumes []string // each with all keys that lists may have for it
 }
 
 // setContainers stores the containers in all, and removes those that are missing from it. If ids is not empty,
@@ -51,20 +51,32 @@ func (c *cluster) setContainer(s *container.Summary) {
 	now.shown.Name, now.shown.Node = containerName(s.Names, c.manyEngines)
 	now.user = cmp.Or(s.Labels[serviceNameLabel], now.shown.Name)
 	if s.NetworkSettings != nil {
-		for name := range s.NetworkSettings.Networks {
-			now.networks = append(now.networks, name)
+		for name, endpoint := range s.NetworkSettings.Networks {
+			now.networks = append(now.networks, keysOf(name, now.shown.Node)...)
+			if endpoint != nil && endpoint.NetworkID != "" {
+				now.networks = append(now.networks, endpoint.NetworkID)
+			}
 		}
 		slices.Sort(now.networks)
 	}
 	for _, m := range s.Mounts {
 		if m.Name != "" {
-			now.volumes = append(now.volumes, m.Name)
+			now.volumes = append(now.volumes, keysOf(m.Name, now.shown.Node)...)
 		}
 	}
 	if old := c.containers[s.ID]; old == nil || !reflect.DeepEqual(old, now) {
 		c.containers[s.ID] = now
 		c.sorted, c.users = nil, nil
 	}
+}
+
+// keysOf returns the names under which lists may have a network or volume of a node. With --node-names, skep
+// lists them as NODE/NAME.
+func keysOf(name, node string) []string {
+	if node == "" {
+		return []string{name}
+	}
+	return []string{name, node + "/" + name}
 }
 
 // containerName returns a container's name and node. With manyEngines, the first name with an inner slash is
@@ -89,9 +101,20 @@ func (c *cluster) viewContainers() []*Container {
 	if c.sorted != nil {
 		return c.sorted
 	}
+	open := map[string]bool{} // by the name of a node; after a takeover, two nodes have the same
+	for _, n := range c.nodes {
+		if n.base != nil {
+			open[n.base.Name] = open[n.base.Name] || !n.base.Closed
+		}
+	}
 	all := make([]*Container, 0, len(c.containers))
 	for _, s := range c.containers {
-		all = append(all, s.shown)
+		shown := s.shown
+		if isOpen, known := open[shown.Node]; known && !isOpen {
+			shown = new(*shown)
+			shown.Closed = true
+		}
+		all = append(all, shown)
 	}
 	slices.SortFunc(all, func(a, b *Container) int {
 		return cmp.Or(compareNames(a.Name, b.Name), compareNames(a.Node, b.Node), cmp.Compare(a.ID, b.ID))

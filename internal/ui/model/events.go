@@ -19,6 +19,8 @@ const (
 	pastEventsAge = time.Hour
 	// Past events are requested only in clusters of at most this many nodes, because each node sends hundreds.
 	maxNodesForPastEvents = 50
+	// foldTime is the longest time between two events that are shown as one.
+	foldTime = 10 * time.Minute
 )
 
 // subscribe opens the event stream. It resumes after the last event received. If there was none, small
@@ -54,6 +56,9 @@ func (s *session) followEvents(stream client.EventsResult) error {
 }
 
 func (s *session) handleEvent(ev events.Message) {
+	if id := ev.Actor.Attributes["container"]; id != "" && ev.Type == events.NetworkEventType {
+		s.inventory.markContainer(id) // it has joined or left the network
+	}
 	if isNoise(ev) {
 		return
 	}
@@ -76,8 +81,7 @@ func (s *session) handleEvent(ev events.Message) {
 }
 
 // isNoise reports whether an event is too frequent to show. For example, each health check causes three exec
-// events. Network connects and disconnects are ignored too; the next periodic read of the containers shows
-// their effect.
+// events.
 func isNoise(ev events.Message) bool {
 	action, _, _ := strings.Cut(string(ev.Action), ":")
 	switch events.Action(action) {
@@ -93,7 +97,7 @@ func eventOf(ev events.Message) *Event {
 	a := ev.Actor.Attributes
 	shown := &Event{
 		Time: time.Unix(0, ev.TimeNano), Kind: string(ev.Type), Action: string(ev.Action), ID: ev.Actor.ID,
-		Name: a["name"], Node: a["node.name"], Detail: detailOf(a),
+		Name: a["name"], Node: a["node.name"], Detail: detailOf(a), Service: a[serviceNameLabel],
 	}
 	if ev.Type == events.VolumeEventType && ev.Scope == "swarm" {
 		shown.Node, shown.Detail = a["node"], moveDetail(a)
@@ -126,8 +130,59 @@ func detailOf(attributes map[string]string) string {
 	return strings.Join(all, ", ")
 }
 
-// addEvent stores an event as the newest, and drops the oldest beyond MaxEvents.
+// addEvent stores an event, and drops the oldest beyond MaxEvents. It folds repeats into one event, so that a
+// crash loop does not push out all others.
 func (c *cluster) addEvent(ev *Event) {
-	kept := c.events[:min(len(c.events), MaxEvents-1)]
-	c.events = append([]*Event{ev}, kept...)
+	all := append(make([]*Event, 0, len(c.events)+1), c.events...)
+	if i := slices.IndexFunc(all, ev.repeats); i >= 0 {
+		ev = fold(all[i], ev)
+		all = slices.Delete(all, i, i+1)
+	}
+	at := 0 // the past events of several nodes arrive in any order
+	for at < len(all) && all[at].Time.After(ev.Time) {
+		at++
+	}
+	all = slices.Insert(all, at, ev)
+	c.events = all[:min(len(all), MaxEvents)]
+}
+
+// repeats reports whether the same has happened to the same container, or to any task of the same service.
+func (e *Event) repeats(old *Event) bool {
+	if e.Kind != containerKind && e.Kind != taskKind {
+		return false
+	}
+	if e.Kind != old.Kind || e.Action != old.Action || e.Detail != old.Detail || e.Service != old.Service {
+		return false
+	}
+	isNear := e.Time.Sub(old.Time) < foldTime && old.first().Sub(e.Time) < foldTime
+	return isNear && (e.Service != "" || e.Name == old.Name && e.Node == old.Node)
+}
+
+// Times returns the number of events that e stands for.
+func (e *Event) Times() int { return e.Repeats + 1 }
+
+func (e *Event) first() time.Time {
+	if e.Repeats == 0 {
+		return e.Time
+	}
+	return e.First
+}
+
+// fold returns an event that stands for all of old, and for ev.
+func fold(old, ev *Event) *Event {
+	out := *ev
+	if old.Time.After(ev.Time) {
+		out = *old
+	}
+	out.Repeats, out.First = old.Repeats+1, old.first()
+	if ev.Time.Before(out.First) {
+		out.First = ev.Time
+	}
+	if old.Name != ev.Name {
+		out.Name = ev.Service
+	}
+	if old.Node != ev.Node {
+		out.Node = "several"
+	}
+	return &out
 }

@@ -1,6 +1,10 @@
 package model
 
-import "github.com/moby/moby/api/types/swarm"
+import (
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/swarm/extension"
+)
 
 // Health groups the states of tasks, nodes and containers.
 type Health uint8
@@ -28,6 +32,17 @@ func (t *Task) Health() Health {
 
 // Running reports whether the task's state is running.
 func (t *Task) Running() bool { return t.Health() == Healthy }
+
+// Lost reports whether the task was running when its node went down. That remains its state in the API.
+func (t *Task) Lost() bool { return t.Running() && t.Node != nil && t.Node.Health() == Failed }
+
+// ImageNotice returns why the task has another image than expected, or "". The API shows that as its error.
+func (t *Task) ImageNotice() string {
+	if extension.IsImageNotice(t.Error) {
+		return t.Error
+	}
+	return ""
+}
 
 // Failed reports whether the task's state is failed, rejected or orphaned.
 func (t *Task) Failed() bool { return t.Health() == Failed }

@@ -15,17 +15,18 @@ const nanoCPUs = 1e9
 // convertNode converts a node of a swarm.
 func convertNode(n *swarm.Node) *Node {
 	d := &n.Description
+	can := extension.CapabilitiesOfAPI(d.Engine.Plugins...)
 	out := &Node{
 		ID: n.ID, Name: cmp.Or(d.Hostname, n.Spec.Name, n.ID), Addr: n.Status.Addr,
 		Manager: n.Spec.Role == swarm.NodeRoleManager, Availability: string(n.Spec.Availability),
 		State: string(n.Status.State), Message: n.Status.Message,
 		Engine: d.Engine.EngineVersion, Platform: platform(d.Platform.OS, d.Platform.Architecture), Labels: n.Spec.Labels,
 		CPUs: float64(d.Resources.NanoCPUs) / nanoCPUs, Memory: d.Resources.MemoryBytes,
-		Skep: extension.CapabilitiesOfAPI(d.Engine.Plugins...).Skep, EngineLabels: d.Engine.Labels,
+		Skep: can.Skep, engineAPI: can.EngineAPI, EngineLabels: d.Engine.Labels,
 	}
 	if m := n.ManagerStatus; m != nil {
-		out.Leader = m.Leader
-		if m.Reachability == swarm.ReachabilityUnreachable && out.Message == "" {
+		out.Leader, out.Unreachable = m.Leader, m.Reachability == swarm.ReachabilityUnreachable
+		if out.Unreachable && out.Message == "" {
 			out.Message = "the other managers cannot reach this manager"
 		}
 	}

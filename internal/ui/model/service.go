@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/skep/skep/internal/swarm/extension"
 )
 
 const (
@@ -37,6 +36,12 @@ func convertService(s *swarm.Service, networkNames map[string]string) *Service {
 	if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
 		out.Desired = int(*r.Replicas)
 	}
+	if j := s.Spec.Mode.ReplicatedJob; j != nil {
+		out.Completions = int(*cmp.Or(j.TotalCompletions, j.MaxConcurrent, new(uint64(1))))
+	}
+	out.usesIngress = slices.ContainsFunc(s.Endpoint.Ports, func(p swarm.PortConfig) bool {
+		return p.PublishMode != swarm.PortConfigPublishModeHost
+	})
 	if s.JobStatus != nil {
 		out.run = s.JobStatus.JobIteration.Index
 	}
@@ -104,6 +109,7 @@ func (c *cluster) fullService(s *serviceState) *Service {
 		out.Tasks[i] = c.task(t)
 	}
 	out.count()
+	out.History = c.historyOf(s)
 	out.Problem, s.expires = problemOf(&out, states, time.Now())
 	if out.Update != nil {
 		update := *out.Update
@@ -113,7 +119,7 @@ func (c *cluster) fullService(s *serviceState) *Service {
 	return &out
 }
 
-// count sets Running and Completed. It also sets Desired, unless the spec has a number of replicas.
+// count sets the numbers of tasks. It also sets Desired, unless the spec has a number of replicas.
 func (s *Service) count() {
 	active := 0
 	nodes := map[*Node]bool{} // in an update, a global service has two tasks on a node
@@ -122,8 +128,11 @@ func (s *Service) count() {
 			nodes[t.Node] = true
 			active++
 		}
-		if t.Wanted() && t.Running() {
+		if t.Wanted() && t.Running() && !t.Lost() {
 			s.Running++
+			if t.ImageNotice() != "" {
+				s.ImageNotices++
+			}
 		}
 		ofEarlierRun := t.run != nil && t.run.Index != s.run
 		if t.Wanted() && t.State == string(swarm.TaskStateComplete) && !ofEarlierRun {
@@ -133,7 +142,13 @@ func (s *Service) count() {
 	if s.Mode != "replicated" {
 		s.Desired = active
 	}
+	if s.Mode == "global-job" {
+		s.Completions = active + s.Completed
+	}
 }
+
+// IsJob reports whether the tasks of the service run until they complete.
+func (s *Service) IsJob() bool { return s.Mode == "replicated-job" || s.Mode == "global-job" }
 
 func (s *Service) isGlobal() bool { return s.Mode == "global" || s.Mode == "global-job" }
 
@@ -188,7 +203,7 @@ func slotProblem(s *Service, tasks []*taskState) string {
 		t := &state.base
 		switch {
 		case t.Active() && !t.Running():
-			if t.Error != "" && !extension.IsImageNotice(t.Error) {
+			if t.Error != "" && t.ImageNotice() == "" {
 				return t.Error
 			}
 		case t.Failed():

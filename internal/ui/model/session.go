@@ -114,7 +114,14 @@ func (s *session) run(ctx context.Context) error {
 // markLoaded is called after the initial lists have been read. It clears the problem. After connecting to a
 // different cluster, views keep the old objects until markLoaded is called.
 func (s *session) markLoaded() {
-	s.update(func(c *cluster) { c.loaded, c.problem = true, "" })
+	s.update(func(c *cluster) {
+		c.loaded, c.problem = true, ""
+		var watched time.Time
+		if c.api.watch != nil {
+			watched = time.Now()
+		}
+		c.watchFrom(watched)
+	})
 	close(s.loaded)
 }
 

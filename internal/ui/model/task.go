@@ -14,6 +14,8 @@ type taskState struct {
 	slot          int
 	base          Task  // without Service and Node; Name is the API's, not the displayed one
 	shown         *Task // cache of cluster.task; nil after a change
+
+	started, failed bool // the history of its service has its start, and its failure
 }
 
 func newTaskState(t *swarm.Task) *taskState {
@@ -47,14 +49,12 @@ func (t *taskState) holdsReservations() bool {
 // setTask stores a task.
 func (c *cluster) setTask(now *taskState) {
 	id := now.base.ID
-	if old := c.tasks[id]; old != nil {
+	old := c.tasks[id]
+	if old != nil {
 		if old.version == now.version {
 			return
 		}
 		c.unlinkTask(id)
-		if now.base.Failed() && !old.base.Failed() {
-			defer func() { c.addEvent(c.failure(now)) }()
-		}
 	}
 	c.tasks[id] = now
 	c.service(now.service).tasks[id] = now
@@ -62,6 +62,7 @@ func (c *cluster) setTask(now *taskState) {
 		c.node(now.node).tasks[id] = now
 	}
 	c.invalidate(now)
+	c.record(old, now)
 }
 
 // failure returns an event for a failed task. Docker has no events for tasks.
@@ -70,6 +71,9 @@ func (c *cluster) failure(t *taskState) *Event {
 	ev := &Event{Time: shown.Since, Kind: taskKind, Action: shown.State, ID: shown.ID, Name: shown.Name, Detail: shown.reason()}
 	if shown.Node != nil {
 		ev.Node = shown.Node.Name
+	}
+	if shown.Service != nil {
+		ev.Service = shown.Service.Name
 	}
 	return ev
 }

@@ -31,6 +31,9 @@ func usersOf(object string, sets ...nameSet) []string {
 	return slices.Compact(all)
 }
 
+// ingressKey stands for the ingress network in the sets of users. Services do not name it.
+const ingressKey = "/ingress"
+
 // users records which services or containers use each network, volume, secret and config.
 type users struct{ networks, volumes, secrets, configs nameSet }
 
@@ -42,6 +45,9 @@ func (c *cluster) serviceUsers() users {
 		}
 		for _, n := range s.base.Networks {
 			u.networks.add(n, s.base.Name)
+		}
+		if s.base.usesIngress {
+			u.networks.add(ingressKey, s.base.Name)
 		}
 		for _, n := range s.base.Secrets {
 			u.secrets.add(n, s.base.Name)
@@ -75,8 +81,21 @@ func (c *cluster) containerUsers() users {
 func (c *cluster) setNetworks(all []network.Summary) {
 	c.networks = make([]*Network, 0, len(all))
 	names := make(map[string]string, len(all))
+	named := make(map[string]int, len(all))
 	for _, n := range all {
-		shown := &Network{ID: n.ID, Name: n.Name, Driver: n.Driver, Scope: n.Scope}
+		named[n.Name]++
+	}
+	for _, n := range all {
+		shown := &Network{
+			ID: n.ID, Name: n.Name, Driver: n.Driver, Scope: n.Scope, Stack: n.Labels[stackLabel], key: n.Name,
+			Ingress: n.Ingress, Builtin: slices.Contains(engineNetworks, plainName(n.Name)),
+		}
+		switch {
+		case n.Ingress:
+			shown.key = ingressKey
+		case named[n.Name] > 1 && n.Scope != "swarm":
+			shown.key = n.ID
+		}
 		for _, i := range n.IPAM.Config {
 			if i.Subnet.IsValid() {
 				shown.Subnets = append(shown.Subnets, i.Subnet.String())
@@ -93,7 +112,7 @@ func (c *cluster) viewNetworks(services, containers users) []*Network {
 	out := make([]*Network, len(c.networks))
 	for i, n := range c.networks {
 		shown := *n
-		shown.UsedBy = usersOf(n.Name, services.networks, containers.networks)
+		shown.UsedBy = usersOf(n.key, services.networks, containers.networks)
 		out[i] = &shown
 	}
 	return out
@@ -105,11 +124,16 @@ func (c *cluster) setVolumes(all []volume.Volume) {
 		shown := &Volume{Name: v.Name, Driver: v.Driver}
 		if node, _, named := strings.Cut(v.Name, "/"); named { // NODE/NAME, from skep with --node-names
 			shown.Node = node
+		} else if !c.manyEngines && v.Driver == "local" {
+			shown.Node = c.api.info.Name
 		}
 		c.volumes = append(c.volumes, shown)
 	}
 	slices.SortFunc(c.volumes, func(a, b *Volume) int { return compareNames(a.Name, b.Name) })
 }
+
+// plainName returns the name of a network or volume without NODE/.
+func plainName(name string) string { return name[strings.LastIndexByte(name, '/')+1:] }
 
 func convertSecret(s *swarm.Secret) *Secret {
 	return &Secret{ID: s.ID, Name: s.Spec.Name, Created: s.CreatedAt}

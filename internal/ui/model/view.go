@@ -41,6 +41,8 @@ type View struct {
 	Skep bool
 	// TracksVolumes is set if the managers record where local volumes are, and keep replicas with their data.
 	TracksVolumes bool
+	// OneEngine is set if Containers, Volumes and their events are only those of the server's own machine.
+	OneEngine bool
 
 	Nodes      []*Node      // sorted by name
 	Services   []*Service   // sorted by name
@@ -60,6 +62,8 @@ type Node struct {
 	ID, Name, Addr string
 	Manager        bool
 	Leader         bool
+	Unreachable    bool   // a manager that the other managers cannot reach
+	Closed         bool   // the API cannot enter or change its containers
 	Availability   string // active, pause or drain
 	State          string // ready, down, ...
 	Message        string // details of State, such as why the node is down, or that other managers cannot reach it
@@ -73,6 +77,8 @@ type Node struct {
 	Memory, ReservedMemory int64 // bytes
 
 	Tasks []*Task // active tasks first, then newest first
+
+	engineAPI string // the value of its --engine-api
 }
 
 // Service is a service of a swarm.
@@ -90,8 +96,13 @@ type Service struct {
 
 	Tasks []*Task // sorted by slot, then newest first
 
-	Completed int    // number of completed tasks of a job's current run
-	run       uint64 // the iteration of that run
+	Completed   int    // number of completed tasks of a job's current run
+	Completions int    // number of tasks that must complete in a run; 0 unless it is a job
+	run         uint64 // the iteration of that run
+
+	History      History
+	ImageNotices int  // number of running tasks with an [Task.ImageNotice]
+	usesIngress  bool // it publishes a port on all nodes
 }
 
 // Update is an update or rollback of a service.
@@ -124,6 +135,7 @@ type Container struct {
 	State, Status   string // such as running, "Up 3 minutes (healthy)"
 	Task            string // ID
 	Stack           string // stack or Compose project
+	Closed          bool   // like [Node.Closed], of its node
 	Created         time.Time
 }
 
@@ -132,6 +144,11 @@ type Network struct {
 	ID, Name, Driver, Scope string
 	Subnets                 []string
 	UsedBy                  []string // names of services and containers
+	Stack                   string
+	Ingress                 bool // it carries published ports
+	Builtin                 bool // each engine creates it by itself
+
+	key string // in the sets of users: the name, or the ID if several networks have that name
 }
 
 // Volume is a volume of an engine.
@@ -149,11 +166,15 @@ type Secret struct {
 	UsedBy   []string // names of services
 }
 
-// Event is a Docker event, or the failure of a task.
+// Event is a Docker event, or the failure of a task. It may stand for several that repeat; Time and ID are then
+// those of the last.
 type Event struct {
 	Time         time.Time
 	Kind, Action string // such as "service" and "update"
 	ID, Name     string // of the object
 	Node         string // name
 	Detail       string
+	Service      string    // name, if the object is a task or its container
+	Repeats      int       // number of earlier events that it also stands for
+	First        time.Time // of the earliest of these; zero without
 }

@@ -74,15 +74,21 @@ func (c *cluster) viewVolumes(u users) []*Volume {
 		out = append(out, &v)
 	}
 	for _, v := range c.volumes {
-		add(*v)
-		delete(unlisted, v.Name)
+		name := plainName(v.Name)
+		switch {
+		case c.statuses[name] == nil:
+			add(*v)
+		case unlisted[name] != nil: // with --node-names, the other copies follow; the status has them
+			add(Volume{Name: name, Driver: v.Driver})
+			delete(unlisted, name)
+		}
 	}
 	for name, status := range unlisted {
 		if status.State != volumestatus.Untracked {
 			add(Volume{Name: name, Driver: "local"})
 		}
 	}
-	if len(out) > len(c.volumes) {
+	if len(c.statuses) > 0 {
 		slices.SortFunc(out, func(a, b *Volume) int { return compareNames(a.Name, b.Name) })
 	}
 	return out

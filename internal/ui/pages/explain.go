@@ -58,7 +58,7 @@ var exits = map[int]string{
 
 	125: "The container could not be started.",
 	126: "The command cannot be executed.",
-	127: "The command is not in the image.",
+	127: "A command is not in the image.",
 	134: "The program aborted itself. Its logs should say why.",
 	137: "The program was killed: by a user, or because it ran out of memory.",
 	139: "The program crashed with a memory error.",
@@ -89,17 +89,26 @@ func explainExit(code int) string {
 // reason is why a task does not run: a sentence, and the original message.
 type reason struct{ Sentence, Message string }
 
-// why returns why a task is pending or failed. Both texts are empty if nothing is wrong.
+// otherImage explains the notice of a task about its image.
+const otherImage = "The node's own image is used, which may differ from the one that the service names."
+
+// why returns why a task is pending or failed, or a notice about it. Both texts are empty if nothing is wrong.
 func why(t *model.Task) reason {
 	switch {
+	case t.Lost():
+		return reason{Sentence: "Its node is down, so it is unknown whether the task still runs."}
+	case t.ImageNotice() != "" && !t.Failed():
+		return reason{otherImage, t.ImageNotice()}
 	case t.Running():
 		return reason{}
-	case t.Error != "":
+	case t.Error != "" && t.ImageNotice() == "":
 		return reasonOf(t.Error)
 	case t.Failed() && t.ExitCode != 0:
 		return reason{explainExit(t.ExitCode), t.Message}
 	case t.Failed():
 		return reasonOf(t.Message)
+	case !t.Ended() && (t.Desired == "shutdown" || t.Desired == "remove"):
+		return reason{Sentence: "The task is no longer needed, and will not start."}
 	}
 	return reason{Sentence: waiting[t.State]} // without an error, the message only repeats the state
 }
@@ -111,6 +120,6 @@ var waiting = map[string]string{
 	"assigned":  "The node has not accepted the task yet.",
 	"accepted":  "The node is about to prepare the task.",
 	"preparing": "The node pulls the image and creates the container.",
-	"ready":     "The task waits for the one that it replaces.",
+	"ready":     "The task is prepared. It starts when its restart delay is over, or the task before it has stopped.",
 	"starting":  "The container starts, or its health check has not succeeded yet.",
 }

@@ -93,8 +93,12 @@ func (c *cluster) task(s *model.Service, slot int, n *model.Node, state string, 
 	if state != "pending" {
 		t.Container = c.id() + c.id()
 	}
+	if t.Running() || t.Failed() {
+		s.History.Starts = append(s.History.Starts, t.Created)
+	}
 	if t.Failed() {
 		t.Desired = "shutdown"
+		s.History.Failures = append(s.History.Failures, t.Since)
 	}
 	s.Tasks = append(s.Tasks, t)
 	if n != nil {
@@ -197,13 +201,15 @@ func (c *cluster) objects() {
 	}
 	c.Containers = append(c.Containers, &model.Container{ID: c.id(), Name: "backup", Image: "restic:0.18", Node: "shop-1", State: "exited", Status: "Exited (0) 2 hours ago", Created: c.now.Add(-3 * time.Hour)})
 	c.Networks = []*model.Network{
-		{ID: c.id(), Name: "ingress", Driver: "overlay", Scope: "swarm", Subnets: []string{"10.0.0.0/24"}, UsedBy: []string{"shop_payments", "shop_web"}},
+		{ID: c.id(), Name: "ingress", Ingress: true, Driver: "overlay", Scope: "swarm", Subnets: []string{"10.0.0.0/24"}, UsedBy: []string{"shop_payments", "shop_web"}},
 		{ID: c.id(), Name: "shop_back", Driver: "overlay", Scope: "swarm", Subnets: []string{"10.0.1.0/24"}, UsedBy: []string{"shop_api", "shop_cart", "shop_db", "shop_web"}},
-		{ID: c.id(), Name: "shop_old", Driver: "overlay", Scope: "swarm", Subnets: []string{"10.0.2.0/24"}},
+		{ID: c.id(), Name: "shop_old", Stack: "shop", Driver: "overlay", Scope: "swarm", Subnets: []string{"10.0.2.0/24"}},
 	}
 	c.Volumes = []*model.Volume{{Name: "shop_db", Driver: "local", Node: "shop-3", UsedBy: []string{"shop_db.1"}}, {Name: "shop_db", Driver: "local", Node: "shop-4"}}
 	c.Secrets = []*model.Secret{{ID: c.id(), Name: "shop_card-key", Created: c.now.Add(-90 * 24 * time.Hour), UsedBy: []string{"shop_payments"}}}
 	c.Configs = []*model.Secret{{ID: c.id(), Name: "shop_payments.toml", Created: c.now.Add(-11 * time.Minute), UsedBy: []string{"shop_payments"}}}
+	c.Secrets = append(c.Secrets, &model.Secret{ID: c.id(), Name: "shop_old-key"})
+	c.Configs = append(c.Configs, &model.Secret{ID: c.id(), Name: "shop_old.toml"})
 	for i := range 40 {
 		c.Events = append(c.Events, &model.Event{Time: c.now.Add(-time.Duration(i) * 35 * time.Second), Kind: "container", Action: "die", ID: c.id(), Name: fmt.Sprintf("shop_payments.%d", 3+i%2), Node: "shop-4", Detail: "exit code 137"})
 	}

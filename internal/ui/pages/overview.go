@@ -86,15 +86,27 @@ func nodeProblems(nodes []*model.Node) []problem {
 	}
 	first := all[0]
 	first.ID, first.Name, first.Address = "nodes", plural(len(all), "node", "nodes"), "/nodes?q="+url.QueryEscape(first.State.Word)
+	if slices.ContainsFunc(all, func(p problem) bool { return p.State != first.State }) {
+		first.State.Word, first.Address = "not ready", "/nodes"
+	}
+	if slices.ContainsFunc(all, func(p problem) bool { return p.Reason != first.Reason }) {
+		first.Reason = reason{}
+	}
 	first.Summary = "Among them " + namesOf(all[:manyDown])
 	return []problem{first}
 }
 
 func nodeSummary(n *model.Node) string {
-	if tasks := running(n.Tasks); tasks > 0 {
-		return "Node with " + plural(tasks, "task", "tasks")
+	tasks := 0
+	for _, t := range n.Tasks {
+		if t.Running() {
+			tasks++
+		}
 	}
-	return "Node without tasks"
+	if tasks > 0 {
+		return "Node, last seen with " + plural(tasks, "task", "tasks")
+	}
+	return "Node" // it may have containers, or tasks that the user does not see
 }
 
 func namesOf(all []problem) string {
@@ -115,24 +127,54 @@ func severity(p problem) int {
 	return 2
 }
 
-// missing returns how many tasks a service lacks. Jobs need those that have not completed.
-func missing(s *model.Service) int { return max(0, s.Desired-s.Running-s.Completed) }
+// missing returns how many tasks a service lacks. Desired does not include the completed tasks of jobs.
+func missing(s *model.Service) int { return max(0, s.Desired-s.Running) }
+
+// troubleState returns the state of a service that lacks tasks, or has a problem.
+func troubleState(s *model.Service) state {
+	hasEnded := len(s.Tasks) > 0 && !slices.ContainsFunc(s.Tasks, (*model.Task).Active)
+	switch {
+	case hasEnded && s.IsJob():
+		return state{model.Failed, "failed"}
+	case hasEnded:
+		return state{model.Failed, "stopped"}
+	case isPending(s):
+		out := state{model.Failed, "degraded"}
+		if s.Running == 0 {
+			out.Word = "pending"
+		}
+		if cause := extension.CauseOf(s.Problem); cause == extension.WaitsForService || cause == extension.VolumeBusy {
+			out.Health = model.Waiting
+		}
+		return out
+	case s.Problem != "":
+		return state{model.Failed, "failing"}
+	case s.Update != nil && s.Update.State == "updating":
+		return state{model.Waiting, "updating"}
+	case s.Running == 0:
+		return state{model.Waiting, "starting"}
+	}
+	return state{model.Waiting, "degraded"}
+}
+
+// isPending reports whether the problem of a service is that of a task that waits, and not a failure.
+func isPending(s *model.Service) bool {
+	return s.Problem != "" && slices.ContainsFunc(s.Tasks, func(t *model.Task) bool {
+		return t.Active() && !t.Running() && t.Error == s.Problem
+	})
+}
 
 // problemOf returns what is wrong with a service, if anything is.
 func problemOf(s *model.Service) (problem, bool) {
 	p := problem{Kind: "service", ID: s.ID, Name: s.Name, Address: "/services/" + s.ID}
-	p.State, p.Reason = state{model.Waiting, "degraded"}, reasonOf(s.Problem)
+	p.State, p.Reason = troubleState(s), reasonOf(s.Problem)
 	var summary []string
 	n := missing(s)
 	switch {
-	case n > 0 && s.Problem == "" && s.Update != nil && s.Update.State == "updating":
-		p.State.Word = "updating"
-	case n > 0 && s.Problem == "" && s.Running == 0:
-		p.State.Word = "starting"
-	case n > 0 && s.Running == 0:
-		p.State = state{model.Failed, "stopped"}
+	case n == 0 && isPending(s):
+		summary = append(summary, "A new task waits")
 	case n == 0 && s.Problem != "":
-		summary = append(summary, "Tasks keep failing")
+		summary = append(summary, "A task has failed")
 	}
 	if u := s.Update; u != nil && u.Paused() {
 		p.Paused, p.State = true, state{model.Failed, "update paused"}
@@ -147,10 +189,9 @@ func problemOf(s *model.Service) (problem, bool) {
 	}
 	if n > 0 {
 		summary = append(summary, count(s.Running)+" of "+plural(s.Desired, "task runs", "tasks run"))
-		p.Since = troubleSince(s)
-	}
-	if s.Problem != "" && p.State.Health == model.Waiting {
-		p.State = state{model.Failed, "failing"}
+		if s.Problem == "" || isPending(s) { // in a crash loop, the tasks are younger than the trouble
+			p.Since = troubleSince(s)
+		}
 	}
 	if t := firstWithoutData(s); t != nil {
 		p.LacksData, p.State = true, state{model.Failed, "waits for data"}
@@ -210,13 +251,20 @@ func totalsOf(v *model.View) totals {
 	return t
 }
 
-// serviceState returns the problem of a service, or one that says that it runs.
+// serviceState returns the problem of a service, or one that only has its state.
 func serviceState(s *model.Service) problem {
 	if p, ok := problemOf(s); ok {
 		return p
 	}
-	if s.Completed > 0 && s.Running == 0 {
+	switch {
+	case s.ImageNotices > 0:
+		return problem{State: state{model.Waiting, "running"}, Reason: reason{Sentence: otherImage}}
+	case s.Running > 0:
+		return problem{State: state{model.Healthy, "running"}}
+	case s.Completed > 0 && s.Completed >= s.Completions:
 		return problem{State: state{model.Inactive, "complete"}}
+	case s.IsJob():
+		return problem{State: state{model.Inactive, "idle"}}
 	}
-	return problem{State: state{model.Healthy, "running"}}
+	return problem{State: state{model.Inactive, "no tasks"}}
 }

@@ -16,9 +16,9 @@ func TestProblems_theWorstFirst(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s %s: %s", p.Name, p.State.Word, p.Summary))
 	}
 	want := []string{
-		"shop-6 down: Node without tasks",
+		"shop-6 down: Node",
 		"shop_payments update paused: 1 of 4 tasks updated. 2 of 4 tasks run",
-		"shop_search stopped: 0 of 3 tasks run",
+		"shop_search pending: 0 of 3 tasks run",
 		"shop_mail degraded: 1 of 2 tasks run",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -29,7 +29,7 @@ func TestProblems_theWorstFirst(t *testing.T) {
 func TestProblems_whatIsNone(t *testing.T) {
 	for name, s := range map[string]*model.Service{
 		"a service without tasks": {Mode: "replicated"},
-		"a job that is done":      {Mode: "replicated-job", Desired: 3, Completed: 3},
+		"a job that is done":      {Mode: "replicated-job", Completions: 3, Completed: 3},
 		"an update that goes on":  {Desired: 2, Running: 2, Update: &model.Update{State: "updating"}},
 	} {
 		if p, ok := problemOf(s); ok {
@@ -68,15 +68,14 @@ func TestTopology_seesAnUnevenSpread(t *testing.T) {
 
 func TestTimeline_isAsLongAsNeeded(t *testing.T) {
 	now := time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
-	task := func(ago time.Duration, state string) *model.Task {
-		return &model.Task{State: state, Created: now.Add(-ago), Since: now.Add(-ago + time.Second)}
-	}
-	s := &model.Service{Tasks: []*model.Task{task(time.Minute, "running"), task(5*time.Minute, "failed"), task(9*time.Minute, "failed"), task(900*time.Hour, "shutdown")}}
+	failures := []time.Time{now.Add(-9 * time.Minute), now.Add(-5 * time.Minute)}
+	starts := append([]time.Time{now.Add(-900 * time.Hour), now.Add(-time.Minute)}, failures...)
+	s := &model.Service{History: model.History{Starts: starts, Failures: failures}}
 	l := timelineOf(s, now)
 	if l.Span != "15 minutes" || l.Lanes[1].Total != 3 || l.Lanes[2].Total != 2 {
 		t.Errorf("%+v", l)
 	}
-	s.Tasks = s.Tasks[3:]
+	s.History = model.History{Starts: starts[:1]}
 	if l := timelineOf(s, now); l.Span != "year" || l.Lanes[1].Total != 1 {
 		t.Errorf("%+v", l)
 	}

@@ -21,6 +21,9 @@ func TestPages_offerOnlyWhatTheRoleAllows(t *testing.T) {
 	} {
 		v := shop(time.Now())
 		v.User = &access.User{Name: "ann", Role: role}
+		if role == access.Deployer {
+			v.User.Stacks = []string{"shop"}
+		}
 		h, offered := New(newFakeFeed(v), Options{}), map[string]bool{}
 		for _, path := range paths(v) {
 			w := get(t, h, path)

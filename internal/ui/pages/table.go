@@ -150,7 +150,7 @@ func volumeText(v *model.Volume) string {
 func secretText(s *model.Secret) string { return text(s.Name, strings.Join(s.UsedBy, " "), s.ID) }
 
 func eventText(e *model.Event) string {
-	return text(e.Kind, e.Action, e.Name, e.Node, e.Detail, e.ID)
+	return text(e.Kind, e.Action, e.Name, e.Service, e.Node, e.Detail, e.ID)
 }
 
 // secrets is a table of secrets or of configs.

@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/ui/model"
@@ -23,6 +24,8 @@ type timeline struct {
 	Span  string // such as "6 hours"
 	Lanes []lane
 	Ticks []string // times at equal distances
+	// Gap says which starts and failures may be missing. It is "" if the totals are exact.
+	Gap string
 }
 
 // lane has the moments of one kind.
@@ -41,21 +44,14 @@ type bar struct {
 // timelineOf returns the shortest timeline with most of what has happened to a service, or nil if that is
 // nothing.
 func timelineOf(s *model.Service, now time.Time) *timeline {
-	var starts, failures []time.Time
-	for _, t := range s.Tasks {
-		if !t.Created.IsZero() {
-			starts = append(starts, t.Created)
-		}
-		if t.Failed() {
-			failures = append(failures, t.Since)
-		}
-	}
-	if len(starts) == 0 {
+	starts, failures := s.History.Starts, s.History.Failures
+	all := slices.Concat(starts, failures)
+	if len(all) == 0 {
 		return nil
 	}
 	span := spans[len(spans)-1]
 	for i := len(spans) - 1; i >= 0; i-- {
-		if 4*within(starts, now, spans[i].length) < 3*len(starts) {
+		if 4*within(all, now, spans[i].length) < 3*len(all) {
 			break
 		}
 		span = spans[i]
@@ -64,11 +60,11 @@ func timelineOf(s *model.Service, now time.Time) *timeline {
 	end := now.Truncate(step).Add(step)
 	start := end.Add(-span.length)
 	t := &timeline{Span: span.name, Lanes: []lane{
-		{Name: "Updates", Class: "update", Bars: updateBars(s.Update, start, end, step)},
+		{Name: "Last update", Class: "update", Bars: updateBars(s.Update, start, end, step)},
 		laneOf("Starts", "start", starts, start, step),
 		laneOf("Failures", "failure", failures, start, step),
 	}}
-	t.Lanes[0].Total = len(t.Lanes[0].Bars)
+	t.Gap = gapOf(s, start)
 	format := "15:04"
 	if span.length > 24*time.Hour {
 		format = "2 Jan"
@@ -77,6 +73,18 @@ func timelineOf(s *model.Service, now time.Time) *timeline {
 		t.Ticks = append(t.Ticks, start.Add(span.length*time.Duration(i)/4).Local().Format(format))
 	}
 	return t
+}
+
+// gapOf returns a sentence on what the history of a service may lack after start, or "".
+func gapOf(s *model.Service, start time.Time) string {
+	complete := s.History.Complete
+	switch {
+	case complete.IsZero():
+		return "There may have been more: this API does not report changes of tasks, and the swarm keeps only the last few."
+	case complete.After(start) && complete.After(s.Created):
+		return "All are counted since " + complete.Local().Format("2 Jan 15:04:05") + ". Before that, there may have been more."
+	}
+	return ""
 }
 
 func within(all []time.Time, now time.Time, d time.Duration) (n int) {

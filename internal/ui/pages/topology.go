@@ -54,9 +54,10 @@ type cell struct {
 
 // spread summarizes the task counts of schedulable nodes.
 type spread struct {
-	Least, Median, Most int
-	Uneven              bool
-	Low, High           []cell // nodes with the fewest and most tasks
+	Least, Most int
+	Median      float64
+	Uneven      bool
+	Low, High   []cell // nodes with the fewest and most tasks
 }
 
 func topologyOf(v *model.View, now time.Time) topology {
@@ -77,7 +78,9 @@ func topologyOf(v *model.View, now time.Time) topology {
 		all = append(all, next)
 	}
 	cells := cellsOf(all)
-	t.Spread = spreadOf(all, cells)
+	if v.User.SeesAll() { // a few stacks say nothing about the load of nodes
+		t.Spread = spreadOf(all, cells)
+	}
 	if len(all) > manyNodes || marks > manyMarks {
 		t.Cells = cells
 	} else {
@@ -165,7 +168,8 @@ func spreadOf(nodes []tile, cells []cell) (s spread) {
 		return spread{}
 	}
 	slices.SortStableFunc(usable, func(a, b cell) int { return cmp.Compare(a.Running, b.Running) })
-	s.Least, s.Median, s.Most = usable[0].Running, usable[len(usable)/2].Running, usable[len(usable)-1].Running
+	s.Least, s.Most = usable[0].Running, usable[len(usable)-1].Running
+	s.Median = float64(usable[(len(usable)-1)/2].Running+usable[len(usable)/2].Running) / 2
 	s.Uneven = s.Most > 3 && s.Most > 2*max(s.Least, 1)
 	few := min(3, len(usable)/2)
 	s.Low, s.High = usable[:few], slices.Clone(usable[len(usable)-few:])

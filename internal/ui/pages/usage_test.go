@@ -81,7 +81,7 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 		body, state string
 		want        []string
 	}{
-		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"Everything runs", "every 1 min"}},
+		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"No problems found", "every 1 min"}},
 		"a failure": {500, `{"message":"no"}`, "ready", []string{">1 problem<", "examination failed", "refuses: no"}},
 		"faults": {200, faults, "down", []string{
 			">2 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "First found", "Start the machine.",
@@ -96,7 +96,7 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 			h := New(feed, Options{Doctor: doctor})
 			s := open(t, h, liveAddress(t, h, "/"))
 			defer s.stop()
-			if m := s.next(); m.has("Everything runs") || !m.has("skep doctor is examining") {
+			if m := s.next(); m.has("No problems found") || !m.has("skep doctor is examining") {
 				t.Errorf("%s: before the report, the page is %s", name, m.Main)
 			}
 			began := time.Now()

@@ -2,6 +2,7 @@ package pages
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/skep/skep/internal/swarm/localvolume"
@@ -34,6 +35,11 @@ func placeOf(v *model.Volume) volumePlace {
 	}
 	p.State, p.Sentence = volumeState(s)
 	return p
+}
+
+// hasNodes reports whether the node of any of the volumes is known.
+func hasNodes(all []*model.Volume) bool {
+	return slices.ContainsFunc(all, func(v *model.Volume) bool { return v.Node != "" || v.Status != nil })
 }
 
 func volumeState(s *volumestatus.Volume) (state, string) {

@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"math"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -36,6 +37,8 @@ func functions() template.FuncMap {
 		"serviceState":   serviceState,
 		"explainNode":    explainNode,
 		"placeOf":        placeOf,
+		"eventAddress":   eventAddress,
+		"hasNodes":       hasNodes,
 		"why":            why,
 		"join":           func(all []string) string { return strings.Join(all, ", ") },
 	}
@@ -75,6 +78,9 @@ func key(names ...string) string {
 func formatCPUs(n float64) string {
 	if n >= 1000 {
 		return count(int(n))
+	}
+	if n < 10 { // reservations such as 0.05 are common
+		return strconv.FormatFloat(math.Round(n*1000)/1000, 'f', -1, 64)
 	}
 	return trimZero(n)
 }
@@ -145,7 +151,12 @@ func (s state) Class() string {
 	return [...]string{model.Healthy: "ok", model.Waiting: "wait", model.Failed: "bad", model.Inactive: "done"}[s.Health]
 }
 
-func taskState(t *model.Task) state { return state{t.Health(), t.State} }
+func taskState(t *model.Task) state {
+	if t.Lost() {
+		return state{model.Waiting, "last seen running"}
+	}
+	return state{t.Health(), t.State}
+}
 
 func nodeState(n *model.Node) state { return state{n.Health(), n.State} }
 
@@ -180,10 +191,24 @@ func updateState(name string) string {
 	return name
 }
 
-// running returns how many of the tasks run.
+// eventAddress returns the page of the node or service of an event, or "" if there is none any more. Tasks are
+// soon deleted, so their events lead to their service.
+func eventAddress(v *model.View, e *model.Event) string {
+	switch {
+	case e.Kind == "node" && v.Node(e.ID) != nil:
+		return "/nodes/" + e.ID
+	case e.Kind == "service" && v.Service(e.ID) != nil:
+		return "/services/" + e.ID
+	case e.Service != "" && v.Service(e.Service) != nil:
+		return "/services/" + e.Service
+	}
+	return ""
+}
+
+// running returns how many of the tasks are known to run.
 func running(all []*model.Task) (n int) {
 	for _, t := range all {
-		if t.Running() {
+		if t.Running() && !t.Lost() {
 			n++
 		}
 	}

@@ -68,7 +68,7 @@ func TestWhy(t *testing.T) {
 			model.Task{State: "failed", Error: extension.ExitMessage(137, extension.MessageUnhealthy)},
 			reason{sentences[extension.Unhealthy], "task: non-zero exit (137): dockerexec: unhealthy container"},
 		},
-		{"only the code is known", model.Task{State: "failed", ExitCode: 127}, reason{"The command is not in the image.", ""}},
+		{"only the code is known", model.Task{State: "failed", ExitCode: 127}, reason{"A command is not in the image.", ""}},
 		{"an unknown message stays as it is", model.Task{State: "failed", Error: "<b>odd</b>"}, reason{"", "<b>odd</b>"}},
 		{"a step that takes time", model.Task{State: "preparing", Message: "preparing"}, reason{"The node pulls the image and creates the container.", ""}},
 	} {

@@ -17,7 +17,7 @@ const (
 	// missedLines is how many a page gets that was away. It keeps no more of them.
 	missedLines = "10000"
 	// Lines that come within batchTime are sent together, in the order of their times. Those of several
-	// tasks arrive in any order.
+	// tasks arrive in any order, so the page merges each batch into the lines that it has.
 	batchTime = 100 * time.Millisecond
 	maxBatch  = 1000
 	// keepAlive is the time between signs of life of a stream without lines.
@@ -107,6 +107,7 @@ func (e *eventWriter) follow(lines <-chan line, last time.Time) {
 	alive := time.NewTicker(keepAlive)
 	defer alive.Stop()
 	e.write(": connected\n\n", nil)
+	newest := last // the history of a task may arrive after newer lines of others
 	for e.err == nil {
 		select {
 		case <-alive.C:
@@ -118,7 +119,10 @@ func (e *eventWriter) follow(lines <-chan line, last time.Time) {
 			batch := collect(l, lines)
 			batch = slices.DeleteFunc(batch, func(l line) bool { return !l.Time.IsZero() && !l.Time.After(last) })
 			if len(batch) > 0 {
-				e.send("lines", batch[len(batch)-1].Time.Format(time.RFC3339Nano), batch)
+				if t := batch[len(batch)-1].Time; t.After(newest) {
+					newest = t
+				}
+				e.send("lines", newest.Format(time.RFC3339Nano), batch)
 			}
 		}
 	}
@@ -160,7 +164,11 @@ func (h *handler) downloadLog(find finder) http.HandlerFunc {
 			ended <- log.read(ctx, options{tail: "all"}, lines)
 			close(lines)
 		}()
-		for l := range lines {
+		window := 0
+		if log.Tasks {
+			window = sortWindow
+		}
+		for l := range inOrder(lines, window) {
 			if err := l.writeTo(w); err != nil {
 				cancel()
 			}

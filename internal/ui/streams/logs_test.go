@@ -89,7 +89,7 @@ func TestLogs_continueAfterABreakWithNewLines(t *testing.T) {
 func TestLogs_downloadAsText(t *testing.T) {
 	var asked http.Request
 	server := newServer(t, webView(), serviceDocker(&asked))
-	if text := get(t, server, "/logs/service/web1/text"); text != "2026-01-02T10:00:02Z web.1 on n2 <b>late</b>\n2026-01-02T10:00:01Z 0123456789ab early\n" {
+	if text := get(t, server, "/logs/service/web1/text"); text != "2026-01-02T10:00:01Z 0123456789ab early\n2026-01-02T10:00:02Z web.1 on n2 <b>late</b>\n" {
 		t.Errorf("text is %q", text)
 	}
 }

@@ -18,6 +18,16 @@
     return e;
   }
 
+  // orderOf returns a time as text that sorts. Dates have only milliseconds. Lines without a time come last.
+  let newest = '';
+  function orderOf(time) {
+    if (!time) return newest;
+    const order = new Date(time).toISOString().slice(0, 19) + (/\.(\d+)/.exec(time)?.[1] || '').padEnd(9, '0');
+    if (order > newest) newest = order;
+    return order;
+  }
+  const byTime = (a, b) => a.order < b.order ? -1 : a.order > b.order ? 1 : 0;
+
   function lineOf(l) {
     const li = element('li', l.error ? 'error' : '');
     if (l.time) {
@@ -59,6 +69,7 @@
   // While paused, lines wait, and the oldest of them are dropped as those on the page would be.
   const paused = () => pause.getAttribute('aria-pressed') === 'true';
   function trimWaiting() {
+    waiting.sort(byTime);
     if (waiting.length > maxLines) waiting = waiting.slice(-maxLines);
     let text = 0, i = waiting.length;
     while (i > 0 && text <= maxText) text += waiting[--i].parts?.reduce((sum, p) => sum + p.text.length, 0) || 0;
@@ -79,16 +90,18 @@
       return;
     }
     const began = performance.now();
-    const all = document.createDocumentFragment();
-    for (const l of waiting) {
+    // The history of a task may arrive after newer lines of others, so lines are merged, from the end.
+    let before = list.lastElementChild, after = null;
+    for (const l of waiting.sort(byTime).reverse()) {
       const li = lineOf(l);
+      li.order = l.order;
       count++;
       size += li.textContent.length;
       mark(li);
-      all.append(li);
+      while (before && before.order > l.order) [before, after] = [before.previousElementSibling, before];
+      after = list.insertBefore(li, after);
     }
     waiting = [];
-    list.append(all);
     trim();
     report();
     toEnd(); // which waits for the layout
@@ -112,7 +125,7 @@
     };
     events.addEventListener('lines', e => {
       last = e.lastEventId;
-      waiting.push(...JSON.parse(e.data));
+      for (const l of JSON.parse(e.data)) waiting.push({...l, order: orderOf(l.time)});
       trimWaiting();
       schedule();
     });

@@ -1,0 +1,134 @@
+package pages
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+func TestServiceState_saysWhatItsTasksDo(t *testing.T) {
+	type service = model.Service
+	tasks := func(state, desired, err string) []*model.Task {
+		return []*model.Task{{State: state, Desired: desired, Error: err}}
+	}
+	const job = "replicated-job"
+	for _, test := range []struct {
+		want string
+		s    service
+	}{
+		{"pending", service{Desired: 1, Problem: "no node", Tasks: tasks("pending", "running", "no node")}},
+		{"failing", service{Desired: 1, Problem: "exit 1", Tasks: tasks("ready", "ready", "")}},
+		{"stopped", service{Desired: 1, Tasks: tasks("complete", "shutdown", "")}},
+		{"starting", service{Desired: 1}},
+		{"no tasks", service{}},
+		{"idle", service{Mode: job, Completions: 1}},
+		{"complete", service{Mode: job, Completions: 2, Completed: 2}},
+		{"failed", service{Mode: job, Problem: "exit 1", Tasks: tasks("failed", "shutdown", "exit 1")}},
+		{"starting", service{Mode: job, Completions: 2, Completed: 1, Desired: 1, Tasks: tasks("new", "complete", "")}},
+	} {
+		if got := serviceState(&test.s).State.Word; got != test.want {
+			t.Errorf("got %s, want %s for %+v", got, test.want, test.s)
+		}
+	}
+}
+
+func TestTimeline_saysWhenItsCountsMayBeTooLow(t *testing.T) {
+	now := time.Now()
+	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
+	for name, test := range map[string]struct {
+		created, complete time.Time
+		exact             bool
+	}{
+		"polled":                  {ago(5), time.Time{}, false},
+		"watched for a while":     {ago(60), ago(5), false},
+		"watched for the span":    {ago(60), ago(20), true},
+		"watched since it exists": {ago(4), ago(5), true},
+	} {
+		history := model.History{Starts: []time.Time{ago(1)}, Complete: test.complete}
+		v := &model.View{Services: []*model.Service{{ID: "s", Created: test.created, History: history}}}
+		body := get(t, New(newFakeFeed(v), Options{}), "/services/s").Body.String()
+		if strings.Contains(body, "Starts <b>1</b>") != test.exact || strings.Contains(body, "have been more") == test.exact {
+			t.Errorf("%s:\n%s", name, body)
+		}
+	}
+}
+
+func TestPages_offerOnlyWhatCanSucceed(t *testing.T) {
+	node := func(id string, manager, skep bool) *model.Node {
+		return &model.Node{ID: id, Manager: manager, Skep: skep, State: "ready", Availability: "drain"}
+	}
+	v := &model.View{
+		Kind:  model.Swarm,
+		Nodes: []*model.Node{node("only", true, true), node("worker", false, true), node("engine", false, false)},
+		Containers: []*model.Container{
+			{ID: "paused", State: "paused"}, {ID: "dead", State: "dead"}, {ID: "exited", State: "exited"},
+			{ID: "task", State: "running", Task: "t"}, {ID: "closed", State: "running", Closed: true},
+		},
+		Networks: []*model.Network{{ID: "a", Ingress: true}, {ID: "b", Builtin: true}, {ID: "c", UsedBy: []string{"web"}}, {ID: "d"}},
+		Volumes:  []*model.Volume{{Name: "used", UsedBy: []string{"web"}}, {Name: "n1/free"}},
+		Secrets:  []*model.Secret{{ID: "used", UsedBy: []string{"web"}}, {ID: "free"}},
+	}
+	offers := regexp.MustCompile(`href="/(?:actions/\w+/)?([^/"]+/(?:remove|start|stop|promote|demote)|terminal/\w+)`)
+	for path, want := range map[string]string{
+		"/nodes/only": "", "/nodes/worker": "worker/promote worker/remove", "/nodes/engine": "engine/remove",
+		"/containers":      "paused/stop dead/remove exited/start exited/remove terminal/task",
+		"/containers/task": "terminal/task", "/containers/paused": "paused/stop paused/remove",
+		"/networks": "d/remove", "/volumes": "n1%2Ffree/remove", "/secrets": "free/remove",
+	} {
+		var got []string
+		for _, match := range offers.FindAllStringSubmatch(get(t, New(newFakeFeed(v), Options{}), path).Body.String(), -1) {
+			got = append(got, match[1])
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s offers %q, want %q", path, got, want)
+		}
+	}
+	second, third := node("second", true, true), node("third", true, true)
+	v.Nodes, third.Unreachable = append(v.Nodes, second, third), true
+	if v.CanDemote(second) || !v.CanDemote(third) {
+		t.Error("of three managers, only the one that cannot be reached may be demoted")
+	}
+}
+
+func TestPages_sayThatSumsCoverOnlyTheStacksOfTheUser(t *testing.T) {
+	v := shop(time.Now())
+	for _, stacks := range [][]string{nil, {"shop"}} {
+		v.User = &access.User{Role: access.Viewer, Stacks: stacks}
+		for _, path := range []string{"/", "/nodes", "/nodes/shop-1", "/networks", "/volumes"} {
+			body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
+			if strings.Contains(body, "only your stacks") != (stacks != nil) || stacks != nil && strings.Contains(body, "median") {
+				t.Errorf("%s for the stacks %q:\n%s", path, stacks, body)
+			}
+		}
+	}
+}
+
+func TestPages_highlightTheImageNoticeOfARunningTask(t *testing.T) {
+	v := shop(time.Now())
+	s := v.Services[0]
+	s.Tasks[0].Error, s.ImageNotices = extension.LocalImageNotice("unauthorized"), 1
+	for _, path := range []string{"/services", "/services/" + s.ID, "/tasks", "/tasks/" + s.Tasks[0].ID} {
+		body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
+		if !strings.Contains(body, "own image is used") || strings.Contains(body, "Why it does not run") {
+			t.Errorf("%s:\n%s", path, body)
+		}
+	}
+}
+
+func TestOverview_hasExactNumbers(t *testing.T) {
+	tiles := []tile{{Running: 3}, {Running: 6}}
+	for i := range tiles {
+		tiles[i].Node = &model.Node{State: "ready", Availability: "active"}
+	}
+	if s := spreadOf(tiles, cellsOf(tiles)); s.Median != 4.5 {
+		t.Errorf("the median of 3 and 6 is %v", s.Median)
+	}
+	if got := formatCPUs(0.01 + 0.02); got != "0.03" {
+		t.Errorf("0.03 CPUs are shown as %s", got)
+	}
+}
