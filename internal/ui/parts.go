@@ -6,6 +6,7 @@ import (
 
 	"github.com/skep/skep/internal/ui/actions"
 	"github.com/skep/skep/internal/ui/checkup"
+	"github.com/skep/skep/internal/ui/content"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 	"github.com/skep/skep/internal/ui/pages"
@@ -24,6 +25,9 @@ func assemble(config Config, root string) (http.Handler, []func(context.Context)
 	follow := streams.New(feed, config.API, root, layout)
 	mux.Handle("/logs/", follow)
 	mux.Handle("/terminal/", follow)
+	contents := content.New(feed, config.API, config.ReadOnly, root, layout)
+	mux.Handle("/secrets/{ref}", contents)
+	mux.Handle("/configs/{ref}", contents)
 	deployer := deployments.New(config.API)
 	mux.Handle("/", pages.New(feed, pages.Options{
 		Root: root, ReadOnly: config.ReadOnly, Usage: sampler, Doctor: doctor, Deployments: deployer,

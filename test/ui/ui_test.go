@@ -64,6 +64,7 @@ func TestUI(t *testing.T) {
 	step("other ports get no cookie, and addresses without the secret path lead to the page", func(t *testing.T) {
 		visitOtherPort(t, b)
 	})
+	step("create, edit, move and run", func(t *testing.T) { doDailyWork(t, c, b) })
 	step("drain a node", func(t *testing.T) {
 		b.press(t, "Nodes")
 		b.press(t, "n2")

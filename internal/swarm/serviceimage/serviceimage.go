@@ -41,6 +41,9 @@ type Resolver struct {
 	PreferLocal bool
 }
 
+// KeepParameter is the parameter of a service's update that sets Request.KeepsImage if it is 1.
+const KeepParameter = "keepImage"
+
 // Request is a spec that is about to be stored.
 type Request struct {
 	Spec *swarmv1.ServiceSpec
@@ -50,6 +53,8 @@ type Request struct {
 	// LookedUp is set if the client has just asked the registry about the image. Clients do that when their
 	// user names an image, and not when they scale a service, which is otherwise the same request.
 	LookedUp bool
+	// KeepsImage is set if the client asks that an unchanged name keeps its meaning; see KeepParameter.
+	KeepsImage bool
 	// WantsDigest is set for clients that leave it to the server to add the digest to the name.
 	WantsDigest bool
 	// HasRunningTasks reports whether tasks of Old are running. It is called only for a service that exists.
@@ -123,6 +128,9 @@ func (r *Resolver) resolveAgain(ctx context.Context, req Request) []string {
 	replaces := tasks.ReplacesTasks(req.Old, req.Spec)
 	req.WantsDigest = req.WantsDigest && replaces // to add it would replace them
 	switch {
+	case old != nil && req.KeepsImage:
+		store(req, old)
+		return nil
 	case old == nil && replaces:
 		return r.resolveNew(ctx, req)
 	case old == nil:

@@ -23,6 +23,7 @@ func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serv
 	lookedUp := serviceimage.SameTag(dockerapi.LookedUpImage(r), spec.GetTask().GetContainer().GetImage())
 	return c.images.Resolve(r.Context(), serviceimage.Request{
 		Spec: spec, Old: old, ServiceID: serviceID, LookedUp: lookedUp, WantsDigest: wantsDigest,
+		KeepsImage:      r.URL.Query().Get(serviceimage.KeepParameter) == "1",
 		HasRunningTasks: func() bool { return c.mayHaveRunningTasks(r, serviceID) },
 	})
 }

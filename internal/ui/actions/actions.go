@@ -62,9 +62,8 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 func (h *handler) do(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
-	if err := r.ParseForm(); err != nil {
-		h.fail(w, r, errdefs.ErrInvalidArgument.WithMessage("the form cannot be read: "+err.Error()))
+	if err := readForm(w, r); err != nil {
+		h.fail(w, r, err)
 		return
 	}
 	p, err := h.plan(ctx, r)
@@ -78,10 +77,16 @@ func (h *handler) do(w http.ResponseWriter, r *http.Request) {
 	case p.Refused != "":
 		h.write(w, r, http.StatusConflict, d)
 		return
-	case r.PostForm.Get("state") != p.State:
+	case r.PostForm.Get("state") != p.State || p.isOvertaken(r.PostForm):
 		d.Problem = "This has changed since the page was opened. Nothing was done; below is what would happen now."
 		h.write(w, r, http.StatusConflict, d)
 		return
+	}
+	if p.risks != nil {
+		if d.Risks = p.risks(r.PostForm); len(d.Risks) > 0 && r.PostForm.Get("accepted") != d.Accepted() {
+			h.write(w, r, http.StatusOK, d)
+			return
+		}
 	}
 	warnings, err := p.apply(ctx, r.PostForm)
 	switch {
@@ -110,7 +115,8 @@ func (h *handler) plan(ctx context.Context, r *http.Request) (*plan, error) {
 		return nil, errdefs.ErrPermissionDenied.WithMessage(
 			fmt.Sprintf("this needs the role %s, and user %s has the role %s", needed, view.User.Name, view.User.Role))
 	}
-	p, err := planFor(ctx, &target{api: h.api, view: view, id: r.PathValue("id"), query: r.URL.Query()})
+	id := idOf(view, kind, r.PathValue("id"))
+	p, err := planFor(ctx, &target{api: h.api, view: view, id: id, query: r.URL.Query()})
 	if err == nil && p.home == "" {
 		p.home = "/" + kind + "s"
 	}
@@ -132,7 +138,9 @@ func (h *handler) backFrom(r *http.Request, p *plan) string {
 	if err != nil || from.Host != r.Host || strings.HasPrefix(from.Path, h.root+"/actions/") {
 		return p.home
 	}
-	if id := r.PathValue("id"); p.removes && strings.HasSuffix(from.Path, "/"+id) {
+	// The page may have the object's name in its address, and the action its ID.
+	isOwnPage := strings.HasPrefix(from.Path, h.root+"/"+r.PathValue("kind")+"s/")
+	if p.removes && (isOwnPage || strings.HasSuffix(from.Path, "/"+r.PathValue("id"))) {
 		return p.home
 	}
 	return localPath(strings.TrimPrefix(from.RequestURI(), h.root), p.home)

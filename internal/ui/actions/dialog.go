@@ -13,12 +13,16 @@ var dialogText string
 // dialog is a plan as a page shows it.
 type dialog struct {
 	*plan
-	Problem string // why it was not done
-	Done    bool   // with warnings, which are the plan's effects
-	Root    string // the path before Back and Action
+	Problem string   // why it was not done
+	Risks   []string // of what the user has entered; the form must be sent again
+	Done    bool     // with warnings, which are the plan's effects
+	Root    string   // the path before Back and Action
 	Back    string
 	Action  string // address of the form, which may be shown on any page
 }
+
+// Accepted returns the value with which a form shows that the user has seen the risks.
+func (d dialog) Accepted() string { return fingerprint(d.Risks) }
 
 // write renders a dialog as a page.
 func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, d dialog) {

@@ -24,29 +24,17 @@ type plan struct {
 	Fields  []field
 	Button  string
 	State   string // of the object. A form with another state is out of date.
+	// Base identifies the values that the fields begin with, if the form replaces them as a whole.
+	Base string
+	// Discarded is what the user had entered in a form with another Base.
+	Discarded []field
 
 	home    string // the page to return to if the user comes from nowhere
 	removes bool
+	// risks returns the harm that a form's values would do, a sentence each. It may be nil.
+	risks func(form url.Values) []string
 	// apply does it, and returns Docker's warnings.
 	apply func(ctx context.Context, form url.Values) ([]string, error)
-}
-
-// fill puts into the fields what the user has entered, for forms that are shown again.
-func (p *plan) fill(form url.Values) {
-	for i := range p.Fields {
-		if f := &p.Fields[i]; f.Type == "checkbox" {
-			f.Checked = form.Get(f.Name) != ""
-		} else {
-			f.Value = form.Get(f.Name)
-		}
-	}
-}
-
-// field is an input of a plan's form.
-type field struct {
-	Name, Label, Type, Value, Hint string
-	Min                            string
-	Checked                        bool
 }
 
 // change is a setting with its present and its next value.
@@ -65,27 +53,38 @@ type planner func(context.Context, *target) (*plan, error)
 // planners returns the functions of all actions by kind and name.
 func planners() map[string]planner {
 	return map[string]planner{
-		"service scale":     scaleService,
-		"service image":     updateImage,
-		"service rollback":  rollBackService,
-		"service restart":   restartService,
-		"service remove":    removeService,
-		"stack remove":      removeStack,
-		"node drain":        drainNode,
-		"node pause":        pauseNode,
-		"node activate":     activateNode,
-		"node promote":      promoteNode,
-		"node demote":       demoteNode,
-		"node remove":       removeNode,
-		"task restart":      restartTask,
-		"container start":   startContainer,
-		"container stop":    stopContainer,
-		"container restart": restartContainer,
-		"container remove":  removeContainer,
-		"network remove":    removeNetwork,
-		"volume remove":     removeVolume,
-		"secret remove":     removeSecret,
-		"config remove":     removeConfig,
+		"service scale":       scaleService,
+		"service image":       updateImage,
+		"service rollback":    rollBackService,
+		"service restart":     restartService,
+		"service remove":      removeService,
+		"service environment": editEnvironment,
+		"service limits":      editLimits,
+		"service constraints": editConstraints,
+		"service run":         runJob,
+		"stack remove":        removeStack,
+		"node labels":         editNodeLabels,
+		"node drain":          drainNode,
+		"node pause":          pauseNode,
+		"node activate":       activateNode,
+		"node promote":        promoteNode,
+		"node demote":         demoteNode,
+		"node remove":         removeNode,
+		"task restart":        restartTask,
+		"container start":     startContainer,
+		"container stop":      stopContainer,
+		"container restart":   restartContainer,
+		"container remove":    removeContainer,
+		"network remove":      removeNetwork,
+		"volume remove":       removeVolume,
+		"volume move":         moveVolume,
+		"volume cancel-move":  cancelMove,
+		"secret create":       createSecret,
+		"secret content":      changeSecret,
+		"config create":       createConfig,
+		"config content":      changeConfig,
+		"secret remove":       removeSecret,
+		"config remove":       removeConfig,
 	}
 }
 

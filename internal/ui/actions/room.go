@@ -13,6 +13,9 @@ import (
 	"github.com/skep/skep/internal/ui/model"
 )
 
+// unknownRoom is said in place of the room to users that do not see all tasks.
+const unknownRoom = "The room there also depends on other stacks, which you do not see."
+
 // room is how many more tasks of a service nodes can take, by its constraints and reservations.
 type room struct {
 	Nodes     []nodeRoom // that accept the service, the most room first

@@ -22,7 +22,7 @@ func (t *target) service(ctx context.Context) (*swarm.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &found.Service, nil
+	return &found.Service, checkRole(t.view.User, &found.Service)
 }
 
 // update stores another spec for a service. It fails if the service has changed since it was read.
@@ -92,6 +92,8 @@ func roomTexts(view *model.View, s *swarm.Service) []string {
 		texts = []string{fmt.Sprintf("Its tasks reserve no CPU or memory, so %s can take any number of them.", count(len(r.Nodes), "node"))}
 	case r.total() == 0:
 		texts = []string{"No node has room for another task, so more of them would wait."}
+	case !view.User.SeesAll():
+		texts = []string{count(len(r.Nodes), "node") + choose(len(r.Nodes), " accepts", " accept") + " its tasks. " + unknownRoom}
 	default:
 		texts = []string{fmt.Sprintf("There is room for %d more: %s. What is beyond that waits.", r.total(), list(r.names()))}
 	}

@@ -64,6 +64,9 @@ func sectionOf(path string) string {
 	if kind == "terminal" {
 		return "containers"
 	}
+	if kind == "secrets" || kind == "configs" {
+		return kind
+	}
 	object, _, _ := strings.Cut(rest, "/")
 	return object + "s"
 }

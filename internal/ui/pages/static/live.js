@@ -100,7 +100,7 @@ async function show(request) {
   const title = dialog.querySelector('h1');
   if (title) dialog.setAttribute('aria-label', title.textContent);
   if (!dialog.open) dialog.showModal();
-  dialog.querySelector('input:not([type=hidden]), button, a')?.focus();
+  dialog.querySelector('input:not([type=hidden]), textarea, select, button, a')?.focus();
 }
 
 document.addEventListener('click', (event) => {
@@ -115,14 +115,26 @@ document.addEventListener('click', (event) => {
   }
 });
 
-dialog.addEventListener('click', (event) => { if (event.target === dialog) dialog.close(); });
+// A click beside a dialog closes it, unless that could lose a long text.
+dialog.addEventListener('click', (event) => {
+  if (event.target === dialog && !dialog.querySelector('textarea')) dialog.close();
+});
+
+// The server ends the connection during an upload that is far too large, and the browser would not show its answer.
+document.addEventListener('change', ({ target }) => {
+  const largest = Number(target.dataset.largest);
+  if (largest) target.setCustomValidity(target.files[0]?.size > largest ? `The file has more than ${largest} bytes.` : '');
+});
 
 async function send(form, button) {
-  const answer = await fetch(form.action, { method: 'POST', body: new URLSearchParams(new FormData(form, button)) });
+  const fields = new FormData(form, button);
+  const body = form.enctype === 'multipart/form-data' ? fields : new URLSearchParams(fields);
+  const answer = await fetch(form.action, { method: 'POST', body });
   if (!answer.redirected) return show(answer);
   dialog.close();
   const to = new URL(answer.url);
   if (to.pathname !== location.pathname) location.assign(to);
+  else if (page().querySelector('[data-reload]')) location.reload(); // the page gets no changes from the server
 }
 
 document.addEventListener('submit', (event) => {
