@@ -7,6 +7,7 @@ import (
 	"github.com/skep/skep/internal/ui/actions"
 	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/content"
+	"github.com/skep/skep/internal/ui/definition"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 	"github.com/skep/skep/internal/ui/pages"
@@ -31,6 +32,7 @@ func assemble(config Config, root string) (http.Handler, []func(context.Context)
 	deployer := deployments.New(config.API)
 	mux.Handle("/", pages.New(feed, pages.Options{
 		Root: root, ReadOnly: config.ReadOnly, Usage: sampler, Doctor: doctor, Deployments: deployer,
+		Definitions: definition.NewSource(config.API),
 	}))
 	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run, deployer.Run}
 }

@@ -65,6 +65,9 @@ func TestUI(t *testing.T) {
 		visitOtherPort(t, b)
 	})
 	step("create, edit, move and run", func(t *testing.T) { doDailyWork(t, c, b) })
+	step("read a definition, mend what a node lacks, and tell old tasks from current ones", func(t *testing.T) {
+		readDefinition(t, c, b)
+	})
 	step("drain a node", func(t *testing.T) {
 		b.press(t, "Nodes")
 		b.press(t, "n2")
@@ -104,6 +107,7 @@ func TestUI_dockerSwarm(t *testing.T) {
 	b.press(t, "Services")
 	b.press(t, "web")
 	followLogs(t, b)
+	readDefinition(t, c, b)
 	b.wantText(t, "#log-lines", "on n2")
 }
 

@@ -53,8 +53,13 @@ func unlessEmpty[M proto.Message](m M) (none M) {
 	return m
 }
 
-// diff returns the fields in which two canonical specs differ.
-func diff(from, to swarm.ServiceSpec) (fields []Field) {
+// Changes returns the fields in which two specs differ. Confidential values are hidden unless reveal is set.
+func Changes(from, to *swarmv1.ServiceSpec, reveal bool) []Field {
+	return diff(canonical(from), canonical(to), reveal)
+}
+
+// diff is like Changes, for canonical specs.
+func diff(from, to swarm.ServiceSpec, reveal bool) (fields []Field) {
 	before, after := flatten(from), flatten(to)
 	all := maps.Clone(before)
 	maps.Copy(all, after)
@@ -63,7 +68,7 @@ func diff(from, to swarm.ServiceSpec) (fields []Field) {
 		if f.From == f.To || isRedundant(path) {
 			continue
 		}
-		if isConfidential(path) {
+		if isConfidential(path) && !reveal {
 			f.From, f.To = hide(f.From), hide(f.To)
 		}
 		fields = append(fields, f)
@@ -77,7 +82,7 @@ func isRedundant(path string) bool {
 }
 
 func isConfidential(path string) bool {
-	return strings.HasPrefix(path, "Env.") || strings.HasPrefix(path, "LogDriver.Options.") ||
+	return path == "Env" || strings.HasPrefix(path, "Env.") || strings.HasPrefix(path, "LogDriver.Options.") ||
 		strings.Contains(path, ".DriverConfig.Options.")
 }
 

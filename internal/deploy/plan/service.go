@@ -166,7 +166,7 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	}
 	from, to := canonical(old), canonical(spec)
 	s.Action = Update
-	s.Fields = append(s.Fields, diff(from, to)...)
+	s.Fields = append(s.Fields, diff(from, to, false)...)
 	s.Restart = tasks.ReplacesTasks(old, spec) || !reflect.DeepEqual(from.TaskTemplate.Networks, to.TaskTemplate.Networks)
 	if s.Job {
 		isScheduled := skeplabel.ScheduleOf(spec) != nil

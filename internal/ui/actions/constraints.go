@@ -80,7 +80,7 @@ func parseConstraints(form url.Values) ([]string, error) {
 func acceptingNodes(view *model.View, constraints []string) []*model.Node {
 	set, _ := constraint.Parse(constraints) // after an error no node matches, as in the scheduler
 	return slices.DeleteFunc(slices.Clone(view.Nodes), func(n *model.Node) bool {
-		return !n.Schedulable() || !set.Match(constraintTarget(n))
+		return !n.Schedulable() || !set.Match(n.ConstraintTarget())
 	})
 }
 

@@ -79,7 +79,7 @@ func withLabels(n *model.Node, labels map[string]string) *model.Node {
 
 // unmet returns the constraints of a service that a node does not meet.
 func unmet(n *model.Node, spec *swarm.ServiceSpec) []string {
-	node := constraintTarget(n)
+	node := n.ConstraintTarget()
 	return slices.DeleteFunc(slices.Clone(constraintsOf(spec)), func(c string) bool {
 		set, _ := constraint.Parse([]string{c}) // after an error no node matches
 		return set.Match(node)

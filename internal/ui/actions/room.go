@@ -8,7 +8,6 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -55,7 +54,7 @@ func roomFor(nodes []*model.Node, id string, spec *swarm.ServiceSpec) room {
 		constraints, _ = constraint.Parse(p.Constraints) // after an error no node matches, as in the scheduler
 	}
 	for _, n := range nodes {
-		if !n.Schedulable() || !constraints.Match(constraintTarget(n)) {
+		if !n.Schedulable() || !constraints.Match(n.ConstraintTarget()) {
 			continue
 		}
 		more, limited := moreOn(n, id, spec)
@@ -116,21 +115,4 @@ func publishesOnHost(spec *swarm.ServiceSpec) bool {
 	return spec.EndpointSpec != nil && slices.ContainsFunc(spec.EndpointSpec.Ports, func(p swarm.PortConfig) bool {
 		return p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0
 	})
-}
-
-// constraintTarget returns a node with the attributes that constraints can name.
-func constraintTarget(n *model.Node) *swarmv1.Node {
-	os, architecture, _ := strings.Cut(n.Platform, "/")
-	role := swarmv1.NodeRole_WORKER
-	if n.Manager {
-		role = swarmv1.NodeRole_MANAGER
-	}
-	return &swarmv1.Node{
-		Id: n.ID, Role: role, Status: &swarmv1.NodeStatus{Addr: n.Addr},
-		Spec: &swarmv1.NodeSpec{Annotations: &swarmv1.Annotations{Labels: n.Labels}},
-		Description: &swarmv1.NodeDescription{
-			Hostname: n.Name, Platform: &swarmv1.Platform{Os: os, Architecture: architecture},
-			Engine: &swarmv1.EngineDescription{Labels: n.EngineLabels},
-		},
-	}
 }

@@ -22,7 +22,7 @@ func newTaskState(t *swarm.Task) *taskState {
 	out := &taskState{
 		version: t.Version.Index, service: t.ServiceID, node: t.NodeID, slot: t.Slot,
 		base: Task{
-			ID: t.ID, Name: t.Name, run: t.JobIteration,
+			ID: t.ID, Name: t.Name, Slot: t.Slot, run: t.JobIteration,
 			State: string(t.Status.State), Desired: string(t.DesiredState),
 			Message: t.Status.Message, Error: t.Status.Err, Created: t.CreatedAt, Since: t.Status.Timestamp,
 		},

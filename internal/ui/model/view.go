@@ -96,6 +96,8 @@ type Service struct {
 
 	Tasks []*Task // sorted by slot, then newest first
 
+	HostPorts []string // the fixed ports that each task takes on its node, such as 8080/tcp
+
 	Completed   int    // number of completed tasks of a job's current run
 	Completions int    // number of tasks that must complete in a run; 0 unless it is a job
 	run         uint64 // the iteration of that run
@@ -119,6 +121,7 @@ type Task struct {
 	Service         *Service // nil if removed; without tasks and counts, unlike [View.Service]
 	Node            *Node    // nil if unscheduled or removed; without tasks, unlike [View.Node]
 	Container       string   // ID
+	Slot            int      // 0 in a global service
 	State, Desired  string   // as in docker service ps, in lower case
 	Message, Error  string
 	ExitCode        int

@@ -46,6 +46,7 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) {
 	for {
 		changed := h.feed.Changed()
 		page := h.pageOf(h.feed.View(), address)
+		h.inspect(r.Context(), page, address)
 		content, err := h.render(page)
 		if err != nil {
 			return

@@ -19,6 +19,8 @@ type page struct {
 	Usage  template.HTML // charts; "" if there are none
 	Doctor *diagnosis    // nil if skep doctor is not asked
 
+	Inspected *inspected // on the pages of a service and of its tasks
+
 	template string
 	outdated <-chan struct{} // closed when there is a newer Usage or Doctor; nil for never
 }

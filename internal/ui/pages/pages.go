@@ -25,6 +25,7 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/ui/checkup"
+	"github.com/skep/skep/internal/ui/definition"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 	"github.com/skep/skep/internal/ui/usage"
@@ -39,6 +40,8 @@ type Options struct {
 	Doctor   *checkup.Examiner // for the findings of skep doctor; nil for none
 	// Deployments deploys pasted Compose files; nil for none.
 	Deployments *deployments.Runner
+
+	Definitions *definition.Source // of services; nil for none
 }
 
 type handler struct {
@@ -73,6 +76,7 @@ func (h *handler) routes() http.Handler {
 func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 	view := h.feed.View()
 	page := h.pageOf(view, r.URL)
+	h.inspect(r.Context(), page, r.URL)
 	content, err := h.render(page)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

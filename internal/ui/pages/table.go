@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/skep/skep/internal/ui/definition"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -54,6 +55,8 @@ type filter struct {
 type table[T any] struct {
 	filter
 	Rows []T
+
+	Versions map[string]definition.Version // of tasks by ID, while their service is updated
 }
 
 // tableOf returns the rows whose text contains all words that the query asks for.

@@ -211,7 +211,7 @@ func (g *Group) check(n *swarmv1.Node) reason {
 		return constraints
 	case g.socket && (n.GetRole() != swarmv1.NodeRole_MANAGER || !extension.CapabilitiesOf(n.GetDescription()).Socket):
 		return socket
-	case !g.runsOn(n.GetDescription().GetPlatform()):
+	case !constraint.RunsOn(g.platforms, n.GetDescription().GetPlatform()):
 		return platforms
 	}
 	return fits
@@ -233,16 +233,6 @@ func (g *Group) missingPlugin(engine *swarmv1.EngineDescription) *plugin {
 		}
 	}
 	return nil
-}
-
-func (g *Group) runsOn(has *swarmv1.Platform) bool {
-	for _, p := range g.platforms {
-		if (p.GetOs() == "" || strings.EqualFold(p.GetOs(), has.GetOs())) &&
-			(p.GetArchitecture() == "" || constraint.Architecture(p.GetArchitecture()) == constraint.Architecture(has.GetArchitecture())) {
-			return true
-		}
-	}
-	return len(g.platforms) == 0
 }
 
 // MissingPlugin names a plugin that the group needs and a node lacks, like "log plugin loki", or returns "".

@@ -1,0 +1,122 @@
+package definition
+
+import (
+	"fmt"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// Ability is a label of skep on a service or its containers, and what it does.
+type Ability struct{ Label, Sentence string }
+
+// abilitiesOf returns the labels of skep that have an effect, and warnings about the others.
+func abilitiesOf(spec *swarmv1.ServiceSpec, hasSkepManagers bool) (all []Ability, warnings []string) {
+	labels := map[skeplabel.Object]map[string]string{
+		skeplabel.OnService:   spec.GetAnnotations().GetLabels(),
+		skeplabel.OnContainer: spec.GetTask().GetContainer().GetLabels(),
+	}
+	for _, l := range skeplabel.All() {
+		value, isSet := labels[l.On][l.Name]
+		if !isSet {
+			continue
+		}
+		text := "No effect: the managers of this swarm do not run skep."
+		if hasSkepManagers {
+			text = explainLabel(l.Name, value, spec)
+		}
+		if text != "" {
+			all = append(all, Ability{l.Name + "=" + value, text})
+		}
+	}
+	if hasSkepManagers {
+		warnings = skeplabel.ServiceWarnings(spec)
+	}
+	return all, warnings
+}
+
+// explainLabel returns what a label does, or "" if its value is invalid or changes nothing.
+func explainLabel(name, value string, spec *swarmv1.ServiceSpec) string {
+	a := spec.GetAnnotations()
+	switch name {
+	case skeplabel.Strategy, skeplabel.Ingress, skeplabel.VolumePolicy, skeplabel.Socket:
+		return choices[name+"="+value]
+	case skeplabel.Publish:
+		bindings, err := skeplabel.PublishOf(a)
+		if err != nil {
+			return "The value is invalid, so all published ports stay closed."
+		}
+		return "These published ports are reachable only at: " + join(bindings) + "."
+	case skeplabel.Expose:
+		ports := skeplabel.ExposeOf(a)
+		return when(len(ports) > 0, "Containers also expose "+join(ports)+", which shows when a task is ready.")
+	case skeplabel.Run:
+		return when(skeplabel.RunOf(a) != nil, "Containers get these options of docker run, on nodes with skep only.")
+	case skeplabel.Schedule:
+		return explainSchedule(skeplabel.ScheduleOf(spec))
+	case skeplabel.After:
+		names := skeplabel.AfterOf(a)
+		return when(len(names) > 0, "Tasks wait until these services are ready: "+list(names...)+".")
+	case skeplabel.Autoscale:
+		return explainAutoscale(skeplabel.AutoscaleOf(spec))
+	case skeplabel.Rebalance:
+		n := skeplabel.RebalanceOf(spec)
+		return when(n > 0, "When a node joins or comes back, tasks move to it, "+count(n, "task")+" at a time.")
+	case skeplabel.Drain:
+		if d := skeplabel.DrainOf(a); d != nil {
+			return "Before a task stops, it keeps running for " + d.String() + " without new connections."
+		}
+	}
+	return ""
+}
+
+// choices explains the labels with a fixed set of values. It is never changed.
+var choices = map[string]string{
+	skeplabel.Strategy + "=spread":  "New tasks go to the nodes with the fewest tasks.",
+	skeplabel.Strategy + "=binpack": "New tasks go to the fullest nodes that have room, so that others stay free.",
+
+	skeplabel.Ingress + "=local": "A node passes connections to published ports only to its own tasks, " +
+		"and refuses them if it has none.",
+	skeplabel.Ingress + "=cluster": "Connections to published ports are balanced across the tasks of all nodes.",
+	skeplabel.Ingress + "=proxy":   "Tasks get the address of each client of a published port by the PROXY protocol.",
+
+	skeplabel.VolumePolicy + "=wait":  "A replica never starts without the data of its volume: it waits, or takes it along.",
+	skeplabel.VolumePolicy + "=leave": "A replica that cannot run where its volume is starts elsewhere, without the data.",
+
+	skeplabel.Socket + "=read":    "A mount of docker.sock leads to a socket that only reads.",
+	skeplabel.Socket + "=cluster": "A mount of docker.sock reaches the containers of all nodes, so tasks need a manager.",
+	skeplabel.Socket + "=engine":  "A mount of docker.sock leads to the node's plain engine instead of skep.",
+}
+
+func explainSchedule(s *skeplabel.JobSchedule) string {
+	if s == nil {
+		return ""
+	}
+	overlap, missed := "that run is left out", "are left out"
+	if s.Replace {
+		overlap = "it is stopped"
+	}
+	if s.CatchUp {
+		missed = "are made up for by one run"
+	}
+	return "The job runs by this schedule. If it still runs when the next run is due, " + overlap +
+		". Runs that are missed without a leader " + missed + "."
+}
+
+func explainAutoscale(p *skeplabel.ScalingPolicy) string {
+	if p == nil {
+		return ""
+	}
+	targets := list(when(p.CPU > 0, percent(p.CPU)+" of its CPU"), when(p.Memory > 0, percent(p.Memory)+" of its memory"))
+	return fmt.Sprintf("The managers keep %d to %d replicas, so that each uses about %s. It is not scaled by hand.",
+		p.Min, p.Max, strings.Replace(targets, ", ", " or ", 1))
+}
+
+func join[T fmt.Stringer](all []T) string {
+	var texts []string
+	for _, one := range all {
+		texts = append(texts, one.String())
+	}
+	return list(texts...)
+}
