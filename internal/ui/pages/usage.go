@@ -11,6 +11,8 @@ func (h *handler) addUsage(p *page) {
 	switch data := p.Data.(type) {
 	case service:
 		subject = usage.Subject{Kind: usage.Service, ID: data.ID}
+	case stackPage:
+		subject = usage.Subject{Kind: usage.Stack, ID: data.Name}
 	case node:
 		subject = usage.Subject{Kind: usage.Node, ID: data.ID}
 	case *model.Task:

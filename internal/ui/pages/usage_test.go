@@ -39,6 +39,7 @@ func TestUsage_isOnPagesFromBeforeTheyWereOpened(t *testing.T) {
 		task := v.Services[0].Tasks[0]
 		for path, want := range map[string]string{
 			"/services/shop_api":            "<b>4</b> <small>by 8 containers",
+			"/stacks/shop":                  "by 38 containers",
 			"/nodes/shop-1":                 "the sum of the node&#39;s containers",
 			"/tasks/" + task.ID:             "<b>0.5</b>",
 			"/containers/" + task.Container: "<b>200MiB</b>",

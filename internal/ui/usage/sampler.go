@@ -17,9 +17,9 @@ import (
 
 const (
 	// RequestInterval is the minimum time between two requests. It bounds what measuring costs a manager.
-	RequestInterval = 250 * time.Millisecond
+	RequestInterval = 500 * time.Millisecond
 	// MaxContainers is the most containers in a round. If more run, only those of watched subjects are measured.
-	MaxContainers = 480
+	MaxContainers = 360
 	// minRound is the minimum time between the starts of two rounds.
 	minRound = 10 * time.Second
 	// maxPointTime is the longest time that a point stands for. Rounds take longer if the machine was suspended.

@@ -125,7 +125,7 @@ func TestSampler_boundsRequestsAndMemory(t *testing.T) {
 					t.Errorf("%v: only %d requests", c, len(f.requests))
 				}
 				for i := 1; i < len(f.requests); i++ {
-					if d := f.requests[i].Sub(f.requests[i-1]); d < time.Second/4 {
+					if d := f.requests[i].Sub(f.requests[i-1]); d < time.Second/2 {
 						t.Fatalf("%v: two requests within %s", c, d)
 					}
 				}
@@ -135,7 +135,7 @@ func TestSampler_boundsRequestsAndMemory(t *testing.T) {
 			total := 0
 			for s, points := range f.series {
 				total += len(points)
-				if age := time.Since(points[0].to); age > retention+2*time.Minute {
+				if age := time.Since(points[0].to); age > retention+4*time.Minute {
 					t.Fatalf("%v: %v has a point that is %s old", c, s, age)
 				}
 			}
@@ -149,8 +149,8 @@ func TestSampler_boundsRequestsAndMemory(t *testing.T) {
 func TestSampler_measuresAllOf200TasksWithoutAPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := start(t, swarmOf(10, 20))
-		pass(101 * time.Second)
-		f.want(t, Subject{Stack, "shop"}, "<b>50</b> <small>by 200 containers", "every 50 s", "!only some")
+		pass(201 * time.Second)
+		f.want(t, Subject{Stack, "shop"}, "<b>50</b> <small>by 200 containers", "every 100 s", "!only some")
 		f.want(t, Subject{Service, "s3"}, "<b>2.5</b>", "<b>100MiB</b>", "reserved 5<", "limit 320MiB<")
 		f.want(t, Subject{Node, "n3"}, "<b>5</b>", "capacity 1GiB<", "sum of the node&#39;s containers")
 	})
@@ -173,13 +173,13 @@ func TestSampler_measuresOnlyOpenPagesOf20000Tasks(t *testing.T) {
 		f.want(t, Subject{Node, "n7"}, "under way", "only those of open pages", "!<svg")
 		pass(time.Minute)
 		wantAsked(20)
-		for range 5 {
+		for range 8 {
 			f.history(Subject{Service, "s0"})
 			f.want(t, Subject{Node, "n7"}, "<b>5</b> <small>by 20 containers")
 			pass(time.Minute)
 		}
 		wantAsked(MaxContainers)
-		f.want(t, Subject{Service, "s0"}, "by 461 of 1000 containers", "only some", `!class="line whole"`)
+		f.want(t, Subject{Service, "s0"}, "by 341 of 1000 containers", "only some", `!class="line whole"`)
 		pass(5 * time.Minute)
 		f.locked(func() { clear(f.asked) })
 		pass(5 * time.Minute)
@@ -241,7 +241,7 @@ func TestSampler_isNotDelayedByAFrozenEngine(t *testing.T) {
 				return ctx.Err()
 			}
 		})
-		pass(70 * time.Second)
+		pass(120 * time.Second)
 		f.want(t, Subject{Node, "n1"}, "<b>25</b>")
 		f.want(t, Subject{Node, "n0"}, "The last measurement has no figures", "!<b>0")
 		f.want(t, Subject{Service, "s9"}, "by 1 of 2 containers")
