@@ -20,7 +20,7 @@ func readDefinition(t *testing.T, c *cluster, b *browser) {
 				Image: image, Command: []string{"/bin/tiny", "sleep", "1h"}, Env: []string{"PASSWORD=hush-one"},
 				StopGracePeriod: new(time.Millisecond),
 			},
-			Placement: &swarm.Placement{Constraints: []string{"node.labels.disk==ssd"}},
+			Placement: &swarm.Placement{Constraints: []string{"node.labels.tier==gold"}},
 		},
 		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(2))}},
 		UpdateConfig: &swarm.UpdateConfig{Parallelism: 1, Delay: time.Hour}, // it stays half done
@@ -30,12 +30,12 @@ func readDefinition(t *testing.T, c *cluster, b *browser) {
 	}
 	b.press(t, "Services")
 	b.press(t, "picky")
-	b.wantText(t, "#shortage", "Needs node.labels.disk==ssd · here: not set")
+	b.wantText(t, "#shortage", "Needs node.labels.tier==gold · here: not set")
 	b.wantText(t, "#definition", "/bin/tiny sleep 1h")
 	b.picture(t, "waiting service")
 	b.press(t, "Label n1")
-	b.fill(t, "Labels", "disk=ssd")
-	b.press(t, "Save")
+	b.fill(t, "Labels", "tier=gold")
+	b.save(t, "Save")
 	b.wantText(t, "#summary", "2 of 2")
 
 	found, err := c.api.ServiceInspect(t.Context(), "picky", client.ServiceInspectOptions{})
