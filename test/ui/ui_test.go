@@ -107,8 +107,8 @@ func TestUI_dockerSwarm(t *testing.T) {
 	b.press(t, "Services")
 	b.press(t, "web")
 	followLogs(t, b)
-	readDefinition(t, c, b)
 	b.wantText(t, "#log-lines", "on n2")
+	readDefinition(t, c, b)
 }
 
 // TestUI_manage shows the engines of skep manage, and what their containers reserve.
