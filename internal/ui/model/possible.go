@@ -51,7 +51,7 @@ func (c *cluster) isClosed(n *Node) bool {
 	case !c.manyEngines:
 		return n.ID != c.api.info.Swarm.NodeID
 	case n.Skep:
-		return n.engineAPI != "full" && n.ID != c.api.info.Swarm.NodeID
+		return n.engineAPI != "full"
 	}
 	return n.Labels[skeplabel.Engine] == ""
 }

@@ -86,7 +86,8 @@ func TestEvents_ofACrashLoopAreFoldedAndInOrder(t *testing.T) {
 	c.addEvent(&Event{Time: at(2), Kind: "node", Action: "update"})
 	for i := range 2 * MaxEvents {
 		c.addEvent(&Event{
-			Time: at(10 + i), Kind: "container", Action: "die", Service: "web", Name: fmt.Sprint(i), Node: fmt.Sprint(i % 2),
+			Time: at(10 + i), Kind: "container", Action: "die", Service: "web",
+			Name: fmt.Sprint(i), Node: fmt.Sprint(i % 2),
 		})
 	}
 	c.addEvent(&Event{Time: at(1), Kind: "container", Action: "die", Name: "other"})
@@ -113,7 +114,8 @@ func TestUsers_areFoundWithNodeNames(t *testing.T) {
 	c.setVolumes([]volume.Volume{{Name: "n1/data"}, {Name: "n2/data"}})
 	var networks []network.Summary
 	for i, name := range []string{"ingress", "n1/back", "n2/back", "n2/host", "twice", "twice"} {
-		networks = append(networks, network.Summary{Network: network.Network{ID: fmt.Sprint(i), Name: name, Ingress: i == 0}})
+		n := network.Network{ID: fmt.Sprint(i), Name: name, Ingress: i == 0}
+		networks = append(networks, network.Summary{Network: n})
 	}
 	c.setNetworks(networks)
 	describe := func() (all []string) {
@@ -127,8 +129,8 @@ func TestUsers_areFoundWithNodeNames(t *testing.T) {
 		return all
 	}
 	want := []string{
-		"ingress[web] true", "n1/back[db] false", "n2/back[] false", "n2/host[] true", "twice[] false", "twice[db] false",
-		"n1/data[db] false", "n2/data[] false",
+		"ingress[web] true", "n1/back[db] false", "n2/back[] false", "n2/host[] true",
+		"twice[] false", "twice[db] false", "n1/data[db] false", "n2/data[] false",
 	}
 	if got := describe(); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

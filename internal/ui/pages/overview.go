@@ -134,9 +134,7 @@ func missing(s *model.Service) int { return max(0, s.Desired-s.Running) }
 func troubleState(s *model.Service) state {
 	hasEnded := len(s.Tasks) > 0 && !slices.ContainsFunc(s.Tasks, (*model.Task).Active)
 	switch {
-	case hasEnded && s.IsJob():
-		return state{model.Failed, "failed"}
-	case hasEnded:
+	case hasEnded && s.Problem == "": // between two attempts, a crash loop of skep has no active task either
 		return state{model.Failed, "stopped"}
 	case isPending(s):
 		out := state{model.Failed, "degraded"}
@@ -258,7 +256,7 @@ func serviceState(s *model.Service) problem {
 	}
 	switch {
 	case s.ImageNotices > 0:
-		return problem{State: state{model.Waiting, "running"}, Reason: reason{Sentence: otherImage}}
+		return problem{State: state{model.Healthy, "running"}, Reason: reason{Sentence: otherImage}}
 	case s.Running > 0:
 		return problem{State: state{model.Healthy, "running"}}
 	case s.Completed > 0 && s.Completed >= s.Completions:

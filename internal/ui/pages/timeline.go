@@ -80,9 +80,10 @@ func gapOf(s *model.Service, start time.Time) string {
 	complete := s.History.Complete
 	switch {
 	case complete.IsZero():
-		return "There may have been more: this API does not report changes of tasks, and the swarm keeps only the last few."
+		return "There may have been more: this API reports no changes of tasks, and keeps only the last few."
 	case complete.After(start) && complete.After(s.Created):
-		return "All are counted since " + complete.Local().Format("2 Jan 15:04:05") + ". Before that, there may have been more."
+		since := complete.Local().Format("2 Jan 15:04:05")
+		return "All are counted since " + since + ". Before that, there may have been more."
 	}
 	return ""
 }

@@ -28,7 +28,8 @@ func TestServiceState_saysWhatItsTasksDo(t *testing.T) {
 		{"no tasks", service{}},
 		{"idle", service{Mode: job, Completions: 1}},
 		{"complete", service{Mode: job, Completions: 2, Completed: 2}},
-		{"failed", service{Mode: job, Problem: "exit 1", Tasks: tasks("failed", "shutdown", "exit 1")}},
+		{"failing", service{Desired: 1, Problem: "exit 1", Tasks: tasks("failed", "shutdown", "exit 1")}},
+		{"failing", service{Mode: job, Problem: "exit 1", Tasks: tasks("failed", "shutdown", "exit 1")}},
 		{"starting", service{Mode: job, Completions: 2, Completed: 1, Desired: 1, Tasks: tasks("new", "complete", "")}},
 	} {
 		if got := serviceState(&test.s).State.Word; got != test.want {
@@ -52,7 +53,8 @@ func TestTimeline_saysWhenItsCountsMayBeTooLow(t *testing.T) {
 		history := model.History{Starts: []time.Time{ago(1)}, Complete: test.complete}
 		v := &model.View{Services: []*model.Service{{ID: "s", Created: test.created, History: history}}}
 		body := get(t, New(newFakeFeed(v), Options{}), "/services/s").Body.String()
-		if strings.Contains(body, "Starts <b>1</b>") != test.exact || strings.Contains(body, "have been more") == test.exact {
+		isExact := strings.Contains(body, "Starts <b>1</b>")
+		if isExact != test.exact || strings.Contains(body, "have been more") == test.exact {
 			t.Errorf("%s:\n%s", name, body)
 		}
 	}
@@ -69,9 +71,11 @@ func TestPages_offerOnlyWhatCanSucceed(t *testing.T) {
 			{ID: "paused", State: "paused"}, {ID: "dead", State: "dead"}, {ID: "exited", State: "exited"},
 			{ID: "task", State: "running", Task: "t"}, {ID: "closed", State: "running", Closed: true},
 		},
-		Networks: []*model.Network{{ID: "a", Ingress: true}, {ID: "b", Builtin: true}, {ID: "c", UsedBy: []string{"web"}}, {ID: "d"}},
-		Volumes:  []*model.Volume{{Name: "used", UsedBy: []string{"web"}}, {Name: "n1/free"}},
-		Secrets:  []*model.Secret{{ID: "used", UsedBy: []string{"web"}}, {ID: "free"}},
+		Networks: []*model.Network{
+			{ID: "a", Ingress: true}, {ID: "b", Builtin: true}, {ID: "c", UsedBy: []string{"web"}}, {ID: "d"},
+		},
+		Volumes: []*model.Volume{{Name: "used", UsedBy: []string{"web"}}, {Name: "n1/free"}},
+		Secrets: []*model.Secret{{ID: "used", UsedBy: []string{"web"}}, {ID: "free"}},
 	}
 	offers := regexp.MustCompile(`href="/(?:actions/\w+/)?([^/"]+/(?:remove|start|stop|promote|demote)|terminal/\w+)`)
 	for path, want := range map[string]string{
@@ -81,7 +85,8 @@ func TestPages_offerOnlyWhatCanSucceed(t *testing.T) {
 		"/networks": "d/remove", "/volumes": "n1%2Ffree/remove", "/secrets": "free/remove",
 	} {
 		var got []string
-		for _, match := range offers.FindAllStringSubmatch(get(t, New(newFakeFeed(v), Options{}), path).Body.String(), -1) {
+		body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
+		for _, match := range offers.FindAllStringSubmatch(body, -1) {
 			got = append(got, match[1])
 		}
 		if strings.Join(got, " ") != want {
@@ -101,7 +106,8 @@ func TestPages_sayThatSumsCoverOnlyTheStacksOfTheUser(t *testing.T) {
 		v.User = &access.User{Role: access.Viewer, Stacks: stacks}
 		for _, path := range []string{"/", "/nodes", "/nodes/shop-1", "/networks", "/volumes"} {
 			body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
-			if strings.Contains(body, "only your stacks") != (stacks != nil) || stacks != nil && strings.Contains(body, "median") {
+			limited := stacks != nil
+			if strings.Contains(body, "only your stacks") != limited || limited && strings.Contains(body, "median") {
 				t.Errorf("%s for the stacks %q:\n%s", path, stacks, body)
 			}
 		}
