@@ -2,7 +2,6 @@ package definition
 
 import (
 	"fmt"
-	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -81,11 +80,11 @@ var choices = map[string]string{
 	skeplabel.Ingress + "=cluster": "Connections to published ports are balanced across the tasks of all nodes.",
 	skeplabel.Ingress + "=proxy":   "Tasks get the address of each client of a published port by the PROXY protocol.",
 
-	skeplabel.VolumePolicy + "=wait":  "A replica never starts without the data of its volume: it waits, or takes it along.",
-	skeplabel.VolumePolicy + "=leave": "A replica that cannot run where its volume is starts elsewhere, without the data.",
+	skeplabel.VolumePolicy + "=wait":  "A replica waits for the data of its volume, or takes it along.",
+	skeplabel.VolumePolicy + "=leave": "A replica that cannot get to its volume starts without the data.",
 
 	skeplabel.Socket + "=read":    "A mount of docker.sock leads to a socket that only reads.",
-	skeplabel.Socket + "=cluster": "A mount of docker.sock reaches the containers of all nodes, so tasks need a manager.",
+	skeplabel.Socket + "=cluster": "A mount of docker.sock reaches all nodes, so tasks run only on managers.",
 	skeplabel.Socket + "=engine":  "A mount of docker.sock leads to the node's plain engine instead of skep.",
 }
 
@@ -108,9 +107,10 @@ func explainAutoscale(p *skeplabel.ScalingPolicy) string {
 	if p == nil {
 		return ""
 	}
-	targets := list(when(p.CPU > 0, percent(p.CPU)+" of its CPU"), when(p.Memory > 0, percent(p.Memory)+" of its memory"))
+	targets := when(p.CPU > 0, percent(p.CPU)+" of its CPU") + when(p.CPU > 0 && p.Memory > 0, " or ") +
+		when(p.Memory > 0, percent(p.Memory)+" of its memory")
 	return fmt.Sprintf("The managers keep %d to %d replicas, so that each uses about %s. It is not scaled by hand.",
-		p.Min, p.Max, strings.Replace(targets, ", ", " or ", 1))
+		p.Min, p.Max, targets)
 }
 
 func join[T fmt.Stringer](all []T) string {

@@ -28,7 +28,7 @@ func TestAbilities_eachLabelOfServicesAndContainersHasASentence(t *testing.T) {
 		skeplabel.Publish:   {"127.0.0.1:8099", "only at: 127.0.0.1:8099"},
 		skeplabel.Expose:    {"53/udp", "expose 53/udp"},
 		skeplabel.Run:       {"--privileged", "options of docker run"},
-		skeplabel.Schedule:  {"@daily running=replace missed=skip", "it is stopped. Runs that are missed without a leader are"},
+		skeplabel.Schedule:  {"@daily running=replace missed=skip", "it is stopped. Runs that are missed"},
 		skeplabel.After:     {"db,cache", "ready: db, cache."},
 		skeplabel.Autoscale: {"2-10 cpu=70%", "2 to 10 replicas, so that each uses about 70 % of its CPU."},
 		skeplabel.Rebalance: {"2", "2 tasks at a time"},

@@ -10,6 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -37,7 +38,10 @@ type Description struct {
 // are often passwords: it has them only if reveal is set.
 func (d *Definition) Describe(v *model.View, reveal bool) *Description {
 	out := &Description{Redacted: !v.Allows(access.Deployer), Revealed: reveal, HasPrevious: d.previous != nil}
-	out.Groups = settings{spec: tasks.WithDefaults(d.spec), redacted: out.Redacted, reveal: reveal}.groups()
+	out.Groups = settings{
+		spec: tasks.WithDefaults(d.spec), redacted: out.Redacted, reveal: reveal,
+		ownsVolume: v.TracksVolumes && localvolume.OwnVolume(&swarmv1.Service{Spec: d.spec}) != "",
+	}.groups()
 	out.Abilities, out.Warnings = abilitiesOf(d.spec, v.ManagedBySkep())
 	out.JSON, out.HasValues = formatJSON(d.raw, reveal)
 	if d.previous != nil {

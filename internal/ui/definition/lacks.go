@@ -110,7 +110,8 @@ func (n *needs) attributeLacks(node *model.Node) (all []Lack) {
 		if c.set.Match(target) {
 			continue
 		}
-		l := Lack{Needs: c.text, Has: cmp.Or(constraint.Attribute(c.text, target), "not set"), remedy: changeConstraints}
+		has := cmp.Or(constraint.Attribute(c.text, target), "not set")
+		l := Lack{Needs: c.text, Has: has, remedy: changeConstraints}
 		if constraint.IsOnNodeLabel(c.text) {
 			l.remedy = labelNode
 		}
@@ -118,7 +119,8 @@ func (n *needs) attributeLacks(node *model.Node) (all []Lack) {
 	}
 	platforms := n.spec.GetTask().GetPlacement().GetPlatforms()
 	if !constraint.RunsOn(platforms, target.GetDescription().GetPlatform()) {
-		all = append(all, Lack{Needs: "the platform " + platformsText(platforms), Has: cmp.Or(node.Platform, "unknown")})
+		has := cmp.Or(node.Platform, "unknown")
+		all = append(all, Lack{Needs: "the platform " + platformsText(platforms), Has: has})
 	}
 	if n.skepLabel != "" && !node.Skep {
 		all = append(all, Lack{Needs: "skep, for the label " + n.skepLabel, Has: "a plain Docker Engine"})

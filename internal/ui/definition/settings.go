@@ -38,6 +38,8 @@ const notForRole = "Hidden from your role."
 type settings struct {
 	spec             *swarmv1.ServiceSpec
 	redacted, reveal bool
+	// ownsVolume is set if the managers never run two tasks in one slot, whatever the order of updates.
+	ownsVolume bool
 }
 
 // groups leaves out rows without content, and groups without rows.
@@ -87,7 +89,8 @@ func (s settings) program(c *swarmv1.ContainerSpec) []Row {
 	logs := s.spec.GetTask().GetLogDriver()
 	rows := []Row{
 		command, literal("User", c.GetUser()), literal("Directory", c.GetDir()), literal("Host name", c.GetHostname()),
-		literal("Added capabilities", c.GetCapabilityAdd()...), literal("Dropped capabilities", c.GetCapabilityDrop()...),
+		literal("Added capabilities", c.GetCapabilityAdd()...),
+		literal("Dropped capabilities", c.GetCapabilityDrop()...),
 		literal("Container labels", pairs(c.GetLabels(), true)...),
 		literal("Log driver", append([]string{logs.GetName()}, pairs(logs.GetOptions(), s.reveal)...)...),
 	}
@@ -237,14 +240,14 @@ func (s settings) policies() []Row {
 	stop := sentence(cmp.Or(c.GetStopSignal(), "the image's stop signal"),
 		"then SIGKILL after "+c.GetStopGracePeriod().AsDuration().String())
 	return []Row{
-		{Name: "Update", Words: updateText(s.spec.GetUpdate())},
-		{Name: "Rollback", Words: updateText(s.spec.GetRollback())},
+		{Name: "Update", Words: s.updateText(s.spec.GetUpdate())},
+		{Name: "Rollback", Words: s.updateText(s.spec.GetRollback())},
 		{Name: "Restart", Words: s.restartText()},
 		{Name: "Stop", Words: when(c != nil, stop)},
 	}
 }
 
-func updateText(c *swarmv1.UpdateConfig) string {
+func (s settings) updateText(c *swarmv1.UpdateConfig) string {
 	if c == nil {
 		return "" // a job
 	}
@@ -255,6 +258,9 @@ func updateText(c *swarmv1.UpdateConfig) string {
 	order := "the old one stops first"
 	if c.GetOrder() == swarmv1.UpdateConfig_START_FIRST {
 		order = "the new one starts first"
+		if s.ownsVolume {
+			order = "the old one stops first despite start-first, since it writes to a volume"
+		}
 	}
 	if c.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE {
 		return sentence(pace, order) + " Continues if tasks fail."
@@ -293,7 +299,8 @@ func when(condition bool, text string) string {
 
 // duration formats a duration, or returns "" if it is zero.
 func duration(format string, d *durationpb.Duration) string {
-	return when(d.AsDuration() > 0, fmt.Sprintf(format, d.AsDuration()))
+	text := strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.AsDuration().String())
+	return when(d.AsDuration() > 0, fmt.Sprintf(format, text))
 }
 
 // list joins the parts that are not empty.

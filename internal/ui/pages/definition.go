@@ -33,7 +33,8 @@ func (h *handler) inspect(ctx context.Context, p *page, address *url.URL) {
 			p.Inspected.Description = d.Describe(p.View, address.Query().Has(revealParameter))
 			p.Inspected.Toggle = toggled(address)
 			// The description has them, with their paths.
-			data.Uses = slices.DeleteFunc(data.Uses, func(u use) bool { return u.Name == "Secrets" || u.Name == "Configs" })
+			isFile := func(u use) bool { return u.Name == "Secrets" || u.Name == "Configs" }
+			data.Uses = slices.DeleteFunc(data.Uses, isFile)
 		}
 		p.Data = data
 	case *model.Task:

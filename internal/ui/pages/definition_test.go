@@ -120,6 +120,14 @@ func TestDefinition_isInWords(t *testing.T) {
 		"Raw JSON", "!Show values", "!previous version")
 }
 
+func TestDefinition_saysThatTheWriterOfAVolumeStopsFirst(t *testing.T) {
+	d := newDefinedService(t, `"Mode": {"Replicated": {"Replicas": 1}},
+		"TaskTemplate": {"ContainerSpec": {"Mounts": [{"Type": "volume", "Source": "data", "Target": "/data"}]}},
+		"UpdateConfig": {"Parallelism": 1, "Delay": 3600000000000, "Order": "start-first"}`)
+	d.TracksVolumes = true
+	d.want(webPage, "1h apart, the old one stops first despite start-first")
+}
+
 func TestDefinition_hasConfidentialValuesOnlyWhenAsked(t *testing.T) {
 	const spec = `"TaskTemplate": {"LogDriver": {"Name": "splunk", "Options": {"token": "hush-log%[1]d"}},
 		"ContainerSpec": {"Image": "nginx:%[1]d", "Env": ["PASSWORD=hush-env%[1]d", "=hush-nameless%[1]d"], "Mounts": [{
@@ -159,7 +167,8 @@ func TestDefinition_isReadOnceForEachVersion(t *testing.T) {
 
 func TestDefinition_tellsOldTasksFromCurrentOnesDuringAnUpdate(t *testing.T) {
 	d := newDefinedService(t, plainSpec)
-	old, next := d.task(d.web, 1, d.Nodes[0], "running", time.Second), d.task(d.web, 2, d.Nodes[0], "running", time.Hour)
+	old := d.task(d.web, 1, d.Nodes[0], "running", time.Second)
+	next := d.task(d.web, 2, d.Nodes[0], "running", time.Hour)
 	d.web.Update, d.upToDate = &model.Update{State: "updating"}, []*model.Task{next}
 	d.want(webPage, "shop_web.1 old running", "shop_web.2 current running")
 	d.want("/tasks/"+old.ID, "Version old")
@@ -232,9 +241,12 @@ func TestShortage_namesAllThatEachNodeLacks(t *testing.T) {
 	d.web.HostPorts = []string{"80/tcp"}
 	task := d.pending(noNodeForWeb)
 	for _, path := range []string{webPage, "/tasks/" + task.ID} {
-		d.want(path, "n1 Needs node.labels.disk==ssd · here: not set Label n1", "hdd Needs node.labels.disk==ssd · here: hdd",
-			"arm Needs the platform linux/x86_64 · here: linux/arm64", "busy Needs 2 CPUs · here: 1.5 of 4 unreserved",
-			"full Needs 2GiB of memory · here: 1GiB of 4GiB unreserved", "off Needs a node that is ready · here: down",
+		d.want(path, "n1 Needs node.labels.disk==ssd · here: not set Label n1",
+			"hdd Needs node.labels.disk==ssd · here: hdd",
+			"arm Needs the platform linux/x86_64 · here: linux/arm64",
+			"busy Needs 2 CPUs · here: 1.5 of 4 unreserved",
+			"full Needs 2GiB of memory · here: 1GiB of 4GiB unreserved",
+			"off Needs a node that is ready · here: down",
 			"idle Needs an active node · here: drained", "/actions/node/"+drained.ID+"/activate",
 			"edge Needs the port 80/tcp · here: in use by shop_proxy", "fine Nothing that this page can check.",
 			"in use by shop_web Needs at most 1 replica on a node", "Change the constraints", "Change the reservations")
