@@ -14,7 +14,9 @@ func BenchmarkLarge(b *testing.B) {
 		b.Run(path[:min(len(path), 12)], func(b *testing.B) {
 			address := httptest.NewRequest("GET", path, nil).URL
 			for b.Loop() {
-				content, err := h.render(h.pageOf(v, address))
+				page := h.pageOf(v, address)
+				h.inspect(b.Context(), page, address)
+				content, err := h.render(page)
 				if err != nil {
 					b.Fatal(err)
 				}

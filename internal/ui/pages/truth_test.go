@@ -38,6 +38,14 @@ func TestServiceState_saysWhatItsTasksDo(t *testing.T) {
 	}
 }
 
+func TestService_ofAJobCountsCompletions(t *testing.T) {
+	v := &model.View{Services: []*model.Service{{ID: "s", Mode: "replicated-job", Completed: 2, Completions: 3}}}
+	body := get(t, New(newFakeFeed(v), Options{}), "/services/s").Body.String()
+	if !strings.Contains(body, "2 <small>of 3") || strings.Contains(body, "of 0") {
+		t.Error(body)
+	}
+}
+
 func TestTimeline_saysWhenItsCountsMayBeTooLow(t *testing.T) {
 	now := time.Now()
 	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
