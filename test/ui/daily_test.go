@@ -42,7 +42,7 @@ func doDailyWork(t *testing.T, c *cluster, b *browser) {
 	b.wantText(t, "#details", "disk=ssd")
 	c.wantTask(t, "store", swarm.TaskStateRunning)
 
-	b.openDialog(t, "service/store/constraints")
+	b.openDialog(t, "store", "Constraints")
 	b.fill(t, "Constraints", "node.hostname==n9")
 	b.press(t, "Save")
 	b.wantText(t, "dialog[open]", "No available node meets these constraints")
@@ -58,12 +58,13 @@ func doDailyWork(t *testing.T, c *cluster, b *browser) {
 	b.wantText(t, "#rows", "n1 (older, left by a move)")
 	b.picture(t, "volumes")
 
-	b.openDialog(t, "service/store/environment")
+	b.openDialog(t, "store", "Environment")
 	b.focus(t, "Variables")
 	b.typeText(t, "NEW=1\r")
 	b.picture(t, "environment")
 	b.save(t, "Save")
-	b.openDialog(t, "service/store/limits")
+	b.press(t, "Limits")
+	b.wantText(t, "dialog[open]", "Not reserved by other services")
 	b.fill(t, "Memory reservation", "16m")
 	b.picture(t, "limits")
 	b.save(t, "Save")
@@ -72,11 +73,12 @@ func doDailyWork(t *testing.T, c *cluster, b *browser) {
 		t.Fatal(err)
 	}
 	task := found.Service.Spec.TaskTemplate
-	if !slices.Equal(task.ContainerSpec.Env, []string{"NEW=1", odd}) || task.Resources.Reservations.MemoryBytes != 16<<20 {
+	env, reserved := task.ContainerSpec.Env, task.Resources.Reservations
+	if !slices.Equal(env, []string{"NEW=1", odd}) || reserved.MemoryBytes != 16<<20 {
 		t.Errorf("the service is %s", found.Raw)
 	}
 
-	b.openDialog(t, "service/report/run")
+	b.openDialog(t, "report", "Run now")
 	b.save(t, "Run")
 	c.wantTask(t, "report", swarm.TaskStateComplete)
 
@@ -125,13 +127,30 @@ func createContents(t *testing.T, c *cluster, b *browser) string {
 	return found.Config.ID
 }
 
-// openDialog opens the dialog of an action on the present page.
-func (b *browser) openDialog(t *testing.T, action string) {
-	t.Helper()
-	script := fmt.Sprintf("show(fetch(document.querySelector('.brand').href + %s)), true", quote("actions/"+action))
-	if _, err := evaluate[bool](b, script); err != nil {
-		t.Fatal(err)
+// editOnDocker edits the service web of Docker's own swarm mode, which cannot change secrets.
+func editOnDocker(t *testing.T, c *cluster, b *browser) {
+	b.openDialog(t, "web", "Environment")
+	b.fill(t, "Variables", "A=1\rB=2")
+	b.save(t, "Save")
+	found, err := c.api.ServiceInspect(t.Context(), "web", client.ServiceInspectOptions{})
+	if err != nil || !slices.Equal(found.Service.Spec.TaskTemplate.ContainerSpec.Env, []string{"A=1", "B=2"}) {
+		t.Errorf("the service is %s, %v", found.Raw, err)
 	}
+	b.press(t, "Secrets")
+	b.press(t, "Create a secret")
+	b.fill(t, "Name", "key")
+	b.fill(t, "Text", "s3cret")
+	b.save(t, "Create")
+	b.eventually(t, "a secret without a link to change it",
+		`document.querySelector('#rows a') && !document.querySelector('a[href$="/content"]')`)
+}
+
+// openDialog opens a dialog on the page of a service.
+func (b *browser) openDialog(t *testing.T, service, link string) {
+	t.Helper()
+	b.press(t, "Services")
+	b.press(t, service)
+	b.press(t, link)
 	b.eventually(t, "a dialog", "document.querySelector('dialog[open]')")
 }
 
@@ -157,7 +176,8 @@ func (c *cluster) createFrom(t *testing.T, name, script string, change func(*swa
 func (c *cluster) wantTask(t *testing.T, service string, state swarm.TaskState) {
 	t.Helper()
 	labtest.Eventually(t, waitTimeout, func() error {
-		tasks, err := c.api.TaskList(t.Context(), client.TaskListOptions{Filters: client.Filters{}.Add("service", service)})
+		options := client.TaskListOptions{Filters: client.Filters{}.Add("service", service)}
+		tasks, err := c.api.TaskList(t.Context(), options)
 		if err == nil && !slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool { return t.Status.State == state }) {
 			err = fmt.Errorf("no task of %s is %s", service, state)
 		}

@@ -109,6 +109,7 @@ func TestUI_dockerSwarm(t *testing.T) {
 	followLogs(t, b)
 	b.wantText(t, "#log-lines", "on n2")
 	readDefinition(t, c, b)
+	editOnDocker(t, c, b)
 }
 
 // TestUI_manage shows the engines of skep manage, and what their containers reserve.

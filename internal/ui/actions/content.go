@@ -68,14 +68,16 @@ func (k contentKind) data(form url.Values, shown string) ([]byte, error) {
 
 func createSecret(_ context.Context, t *target) (*plan, error) {
 	return t.createPlan(secretKind, func(ctx context.Context, a swarm.Annotations, data []byte) error {
-		_, err := t.api.SecretCreate(ctx, client.SecretCreateOptions{Spec: swarm.SecretSpec{Annotations: a, Data: data}})
+		spec := swarm.SecretSpec{Annotations: a, Data: data}
+		_, err := t.api.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
 		return err
 	}), nil
 }
 
 func createConfig(_ context.Context, t *target) (*plan, error) {
 	return t.createPlan(configKind, func(ctx context.Context, a swarm.Annotations, data []byte) error {
-		_, err := t.api.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: swarm.ConfigSpec{Annotations: a, Data: data}})
+		spec := swarm.ConfigSpec{Annotations: a, Data: data}
+		_, err := t.api.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
 		return err
 	}), nil
 }
@@ -89,7 +91,7 @@ func (t *target) createPlan(k contentKind, create func(context.Context, swarm.An
 	p.Effects = []string{"Nothing restarts. A service gets it when you add it to that service."}
 	stack := field{
 		Name: "stack", Label: "Stack", Type: "text", Value: t.query.Get("stack"), Optional: true, Half: true,
-		Hint: "Optional. The name then begins with the stack and _, and docker stack rm removes the " + string(k) + ".",
+		Hint: "Optional. The name then begins with the stack and _. It is removed with the stack, or by its --prune.",
 	}
 	if user := t.view.User; !user.IsAdmin() {
 		stack.Type, stack.Hint = "select", "The name begins with the stack and _."

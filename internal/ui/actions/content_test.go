@@ -138,13 +138,15 @@ func TestChange_editsAConfigOnlyIfItsBytesSurvive(t *testing.T) {
 }
 
 func TestDialogs_refuseADeployerAServiceWithMoreThanItsRole(t *testing.T) {
-	for kind, status := range map[mount.Type]int{mount.TypeVolume: http.StatusOK, mount.TypeBind: http.StatusForbidden} {
+	statuses := map[mount.Type]int{mount.TypeVolume: http.StatusOK, mount.TypeBind: http.StatusForbidden}
+	for kind, status := range statuses {
 		p := newPage(t, asDeployer(skepView()), withWeb(func(s *swarm.ServiceSpec) {
 			s.Name, s.Labels = "shop_web", map[string]string{stackLabel: "shop"}
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "net1"}}
 			c := s.TaskTemplate.ContainerSpec
 			c.Mounts = []mount.Mount{{Type: kind, Source: "shop_data", Target: "/data"}}
-			c.Secrets = []*swarm.SecretReference{{SecretID: "sec1", File: &swarm.SecretReferenceFileTarget{Name: "key"}}}
+			file := &swarm.SecretReferenceFileTarget{Name: "key"}
+			c.Secrets = []*swarm.SecretReference{{SecretID: "sec1", File: file}}
 		}), false)
 		for _, action := range []string{"scale", "remove", "environment"} {
 			if w := p.get("/actions/service/web1/" + action); w.Code != status {

@@ -38,7 +38,9 @@ func (t *target) editPlan(ctx context.Context, what string) (*plan, editedServic
 		return nil, editedService{}, err
 	}
 	s := editedService{&found.Service, found.Raw}
-	p := &plan{Title: what + " of " + s.Spec.Name, Button: "Save", State: fingerprint(s.Spec), home: "/services/" + s.ID}
+	p := &plan{
+		Title: what + " of " + s.Spec.Name, Button: "Save", State: fingerprint(s.Spec), home: "/services/" + s.ID,
+	}
 	if s.Spec.TaskTemplate.ContainerSpec == nil {
 		p.Refused = s.Spec.Name + " runs a plugin and has no container."
 	}

@@ -39,7 +39,8 @@ func runJob(ctx context.Context, t *target) (*plan, error) {
 		p.Effects = append(p.Effects, "Its schedule stays: "+s.Spec.Labels[skeplabel.Schedule])
 	}
 	if n := activeTasks(t.view, s.ID); n > 0 {
-		p.Warn = []string{"The present run has not ended: its " + count(n, "task") + choose(n, " is", " are") + " stopped."}
+		tasks := count(n, "task") + choose(n, " is", " are")
+		p.Warn = []string{"The present run has not ended: its " + tasks + " stopped."}
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) { return t.edit(ctx, s, changes) }
 	return p, nil

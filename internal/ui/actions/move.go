@@ -91,7 +91,7 @@ func whyUnmovable(v *volumestatus.Volume) string {
 	case v.Current.Node.Down:
 		return "The data of " + v.Name + " is on " + v.Current.Node.String() + ", which is down."
 	case len(v.Current.Containers) > 0:
-		return v.Name + " is in use by containers that are not tasks. Stop them first: " + list(v.Current.Containers) + "."
+		return v.Name + " is in use. Stop these containers first: " + list(v.Current.Containers) + "."
 	}
 	return ""
 }

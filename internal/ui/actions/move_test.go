@@ -17,7 +17,8 @@ func movePage(t *testing.T, change func(*volumestatus.Volume, *model.View)) *pag
 	view, all := skepView(), objects()
 	view.TracksVolumes = true
 	for _, n := range []string{"3", "4"} {
-		view.Nodes = append(view.Nodes, &model.Node{ID: "node" + n, Name: "n" + n, State: "ready", Availability: "active"})
+		node := &model.Node{ID: "node" + n, Name: "n" + n, State: "ready", Availability: "active"}
+		view.Nodes = append(view.Nodes, node)
 	}
 	var nodes []swarm.Node
 	for _, n := range view.Nodes[:3] {
@@ -50,7 +51,7 @@ func TestMove_offersTheNodesThatCanTakeTheVolume(t *testing.T) {
 func TestMove_refusesWhatCannotSucceed(t *testing.T) {
 	for reason, change := range map[string]func(*volumestatus.Volume, *model.View){
 		"which is down":       func(v *volumestatus.Volume, _ *model.View) { v.Current.Node.Down = true },
-		"Stop them first":     func(v *volumestatus.Volume, _ *model.View) { v.Current.Containers = []string{"tool"} },
+		"containers first":    func(v *volumestatus.Volume, _ *model.View) { v.Current.Containers = []string{"tool"} },
 		"it is untracked":     func(v *volumestatus.Volume, _ *model.View) { v.State = volumestatus.Untracked },
 		"is being moved":      func(v *volumestatus.Volume, _ *model.View) { v.Move = &volumestatus.Move{} },
 		"n3 (takes no tasks)": func(_ *volumestatus.Volume, view *model.View) { view.Nodes[2].Availability = "drain" },
@@ -66,7 +67,8 @@ func TestCancelMove(t *testing.T) {
 	const action = "volume/data/cancel-move"
 	p := movePage(t, func(*volumestatus.Volume, *model.View) {})
 	wantRefusals(t, p, map[string]string{action: "is not being moved"})
-	p = movePage(t, func(v *volumestatus.Volume, _ *model.View) { v.Move = &volumestatus.Move{ID: "m1", Automatic: true} })
+	move := &volumestatus.Move{ID: "m1", Automatic: true}
+	p = movePage(t, func(v *volumestatus.Volume, _ *model.View) { v.Move = move })
 	wantDialogs(t, p, map[string][]string{action: {"The data stays on n2.", "it is tried again"}})
 	wantRequests(t, p, map[string]string{action: "POST /skep/volumes/data/cancel-move?"})
 }

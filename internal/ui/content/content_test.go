@@ -75,7 +75,8 @@ func TestPage(t *testing.T) {
 		view := &model.View{Kind: model.Swarm, Server: c.server, User: c.user}
 		view.Services = []*model.Service{{ID: "web1", Name: "web", Configs: []string{"site"}}}
 		w := httptest.NewRecorder()
-		content.New(fixedFeed{view}, api, c.readOnly, "/r", layout).ServeHTTP(w, httptest.NewRequest("GET", c.path, nil))
+		pages := content.New(fixedFeed{view}, api, c.readOnly, "/r", layout)
+		pages.ServeHTTP(w, httptest.NewRequest("GET", c.path, nil))
 		if w.Code != c.status {
 			t.Errorf("%s: the status is %d, want %d", name, w.Code, c.status)
 		}
