@@ -83,7 +83,8 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := b.createService(ctx); err != nil {
 		return err
 	}
-	fmt.Printf("| %d tasks | manager's skep | its engine | worker's skep | its engine |\n|---|---|---|---|---|\n", b.tasks)
+	fmt.Printf("| %d tasks | manager's skep | its engine | worker's skep | its engine |\n", b.tasks)
+	fmt.Println("|---|---|---|---|---|")
 	if err := b.measure(ctx, "without `skep ui`", ""); err != nil {
 		return err
 	}

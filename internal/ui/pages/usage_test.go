@@ -102,8 +102,9 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 			}
 			began := time.Now()
 			m := s.next()
+			isLate := time.Since(began) > 3*time.Second
 			for _, want := range c.want {
-				if !m.has(want) || m.has("Node n2 is down") || m.has("is examining") || time.Since(began) > 3*time.Second {
+				if !m.has(want) || m.has("Node n2 is down") || m.has("is examining") || isLate {
 					t.Errorf("%s: want %q at once, and n2 only once, in %s", name, want, m.Main)
 				}
 			}

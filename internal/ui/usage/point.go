@@ -47,7 +47,7 @@ func read(ctx context.Context, api API, id string) (reading, error) {
 		return reading{}, errors.New("the container is no running container of Linux")
 	}
 	m := stats.MemoryStats
-	// Files that the kernel can drop from memory at any time are not used memory. The names are of cgroups 2 and 1.
+	// Caches that the kernel can drop at any time are not used memory. The names are of cgroups 2 and 1.
 	if cache := max(m.Stats["inactive_file"], m.Stats["total_inactive_file"]); cache < m.Usage {
 		m.Usage -= cache
 	}

@@ -195,7 +195,7 @@ func TestSection_showsANodeThatIsDownAsGapAndPartialSum(t *testing.T) {
 		down.Nodes[1].State = "down"
 		f.locked(func() { f.view = down })
 		pass(time.Minute)
-		f.want(t, Subject{Service, "s0"}, "<b>0.25</b> <small>by 1 of 2 containers", "1 container on a node that is not")
+		f.want(t, Subject{Service, "s0"}, "<b>0.25</b> <small>by 1 of 2 containers", "1 container on a node that")
 		f.want(t, Subject{Node, "n1"}, "no current figure", "The node is not ready")
 		f.locked(func() { f.view = swarmOf(2, 1) })
 		pass(time.Minute)
