@@ -94,7 +94,11 @@ func examine(ctx context.Context, daemon *extensionClient) doctor.Report {
 	if resp.StatusCode != http.StatusOK {
 		var refusal struct{ Message string }
 		_ = body.Decode(&refusal) // the status is enough
-		return failed("Read the log of skep on that machine.",
+		remedy := "Read the log of skep on that machine."
+		if resp.StatusCode == http.StatusForbidden {
+			remedy = "Nothing was examined: run skep doctor as an admin."
+		}
+		return failed(remedy,
 			"The daemon at %s refuses the examination: %s.", daemon.endpoint, cmp.Or(refusal.Message, resp.Status))
 	}
 	var report doctor.Report

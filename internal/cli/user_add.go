@@ -136,12 +136,13 @@ func addAccount(cmd *cobra.Command, manager userClient, req *users.AddRequest) e
 	fmt.Fprintf(cmd.OutOrStdout(), "Added the %s %s (expires: %s). The account %s connects with one of:\n"+
 		"  docker -H unix://%[5]s\n  docker -H ssh://ACCOUNT@MANAGER%[5]s\n",
 		added.Role, added.Name, expiryOf(&added.Record), req.Account, added.Socket)
+	printWarnings(cmd, added.Warnings...)
 	return nil
 }
 
 // addWithCertificate stores the user only after its file is written. path is empty for standard output.
 func addWithCertificate(cmd *cobra.Command, manager userClient, req *users.AddRequest, path string) error {
-	out, err := openKeyOutput(cmd.OutOrStdout(), path)
+	out, err := openKeyOutput(cmd.OutOrStdout(), path, req.Replace)
 	if err != nil {
 		return err
 	}
@@ -173,10 +174,16 @@ func addWithCertificate(cmd *cobra.Command, manager userClient, req *users.AddRe
 	fmt.Fprintf(cmd.ErrOrStderr(), "Added the %s %s at %s (expires: %s).\n"+
 		"The file has a private key. Its user runs: docker context import NAME FILE\n",
 		added.Role, added.Name, issued.Address, expiryOf(&added.Record))
-	if issued.Warning != "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %s.\n", issued.Warning)
-	}
+	printWarnings(cmd, append(added.Warnings, issued.Warning)...)
 	return nil
+}
+
+func printWarnings(cmd *cobra.Command, warnings ...string) {
+	for _, warning := range warnings {
+		if warning != "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %s.\n", warning)
+		}
+	}
 }
 
 // keyOutput is the destination of a file with a private key.
@@ -186,10 +193,16 @@ type keyOutput struct {
 	path      string
 }
 
-func openKeyOutput(stdout io.Writer, path string) (*keyOutput, error) {
+// openKeyOutput overwrites a file only with replace: it may be the only copy of another key.
+func openKeyOutput(stdout io.Writer, path string, replace bool) (*keyOutput, error) {
 	if path != "" && path != "-" {
-		if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		info, err := os.Lstat(path)
+		switch {
+		case err != nil:
+		case !info.Mode().IsRegular():
 			return nil, fmt.Errorf("--output: %s is not a regular file", path)
+		case info.Size() > 0 && !replace:
+			return nil, fmt.Errorf("--output: %s exists already: choose another file, or renew its user with --replace", path)
 		}
 		file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 		if err != nil {

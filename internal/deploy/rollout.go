@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
@@ -86,10 +87,12 @@ func (r *rollout) reversed() *rollout {
 func (r *rollout) run(ctx context.Context) error {
 	for answered := time.Now(); ; {
 		snapshots, err := r.poll(ctx)
-		if err == nil {
+		switch {
+		case err == nil:
 			answered = time.Now()
 			err = r.advance(ctx, snapshots)
-		} else if time.Since(answered) < outageTime {
+		case errdefs.IsPermissionDenied(err): // the user was removed or has expired, and waiting does not help
+		case time.Since(answered) < outageTime:
 			err = nil
 		}
 		unfinished := r.unfinished()

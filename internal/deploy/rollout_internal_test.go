@@ -3,12 +3,17 @@ package deploy
 import (
 	"context"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/deploy/stack"
 )
 
 func TestAdvance_holdsAServiceBackBehindAJobThatWasCompleteBefore(t *testing.T) {
@@ -45,5 +50,23 @@ func TestAdvance_failsIfAnotherClientReplacesTheSpec(t *testing.T) {
 		if isOurs := image == "ours"; (err == nil) != isOurs || web.sent != isOurs {
 			t.Fatalf("with the image %s: got %v, and a rollback would change it: %v", image, err, web.sent)
 		}
+	}
+}
+
+func TestRun_stopsWhenTheUserIsRefused(t *testing.T) {
+	requests := 0
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests++
+		http.Error(w, "the user ci expired", http.StatusForbidden)
+	}))
+	defer server.Close()
+	api, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.44"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := &step{Service: &plan.Service{Name: "web"}}
+	r := &rollout{Deployment: &Deployment{api: api, stack: &stack.Stack{Name: "shop"}}, steps: []*step{web}}
+	if err := r.run(t.Context()); !errdefs.IsPermissionDenied(err) || requests != 1 {
+		t.Errorf("got %v after %d requests, want the refusal of the first", err, requests)
 	}
 }

@@ -60,7 +60,7 @@ func (s *swarm) testCalls(t *testing.T) {
 	for _, u := range []user{s.viewer, s.auditor} {
 		u.refused(t, "GET /containers/"+own+"/archive?path=/bin", "", "that needs the role deployer")
 		u.refused(t, "GET /containers/"+own+"/attach/ws", "", "that needs the role deployer")
-		u.refused(t, "GET /configs/shop_lent", "", "that needs the role deployer")
+		u.refused(t, "GET /configs", "", "that needs the role deployer")
 	}
 }
 

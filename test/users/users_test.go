@@ -102,7 +102,7 @@ func (s *swarm) testRemove(t *testing.T, ci *usertest.User) {
 	_, err := bob.Docker("service", "ls")
 	mustFail(t, err, "removed or replaced")
 	s.n1.mustHaveLogged(t, audit.Entry{User: "uid 0", Method: "DELETE", Object: "user", Name: "bob"})
-	s.n2.mustHaveLogged(t, audit.Entry{User: "bob", Method: "GET", Object: "service"}) // the refusal
+	s.n2.mustHaveLogged(t, audit.Entry{User: "bob", Method: "GET", Object: "service", Error: "removed or replaced"})
 	s.n2.mustHaveLogged(t, audit.Entry{User: "bob", Method: "POST", Object: "exec"})
 }
 
@@ -116,6 +116,18 @@ func (s *swarm) testReplace(t *testing.T, _ *usertest.User) {
 	must(t, err)
 	mustFail(t, s.n1.get(ops), "removed or replaced")
 	events.mustEnd(t)
+
+	grant := []string{"add", "odd", "--role", "deployer", "--stack", "odd", "--network", "proxxy", "--ports", "1-99"}
+	_, err = s.n1.admin.User(append(grant, "-o", file)...)
+	mustFail(t, err, "ops.zip exists already")
+	out, err := s.n1.admin.User(append(grant, "-o", file+"2")...)
+	if err != nil || !strings.Contains(out, "no network proxxy") || !strings.Contains(out, "the port 22") {
+		t.Errorf("got %v, %q; want warnings about the network and the port", err, out)
+	}
+	const settings = "role=deployer stacks=odd networks=proxxy ports=1-99"
+	s.n1.mustHaveLogged(t, audit.Entry{User: "uid 0", Method: "POST", Object: "user", Name: "odd", Settings: settings})
+	_, err = s.n1.admin.User("rm", "odd")
+	must(t, err)
 	_, err = ops.Docker("context", "import", "renewed", file)
 	must(t, err)
 	_, err = ops.Skep("user", "ls", "--context", "renewed")
@@ -268,7 +280,8 @@ func (s *swarm) testRestore(t *testing.T, ci *usertest.User) {
 	}
 }
 
-// mustHaveLogged waits for an entry of the audit log with the user, method and object of want, and its name if set.
+// mustHaveLogged waits for an entry of the audit log with the user, method and object of want,
+// and with its name, settings and error as far as they are set.
 func (n *node) mustHaveLogged(t *testing.T, want audit.Entry) {
 	t.Helper()
 	eventually(t, func() error {
@@ -278,7 +291,8 @@ func (n *node) mustHaveLogged(t *testing.T, want audit.Entry) {
 			if json.Unmarshal([]byte(line), &e) != nil || want.Name != "" && e.Name != want.Name {
 				continue
 			}
-			if e.User == want.User && e.Method == want.Method && e.Object == want.Object {
+			hasTexts := strings.Contains(e.Settings, want.Settings) && strings.Contains(e.Error, want.Error)
+			if e.User == want.User && e.Method == want.Method && e.Object == want.Object && hasTexts {
 				return nil
 			}
 		}

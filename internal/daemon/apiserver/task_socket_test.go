@@ -72,7 +72,7 @@ func TestOpenTaskSocket_replacesAnUnusedSocket(t *testing.T) {
 		if l == nil || kept {
 			t.Fatalf("OpenTaskSocket = %v, %v; want a new listener and false", l, kept)
 		}
-		l.Close()
+		_ = l.Close()
 		if _, err := os.Lstat(path); err != nil {
 			t.Errorf("the socket file was removed on close, so containers can't mount it: %v", err)
 		}

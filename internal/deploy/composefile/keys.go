@@ -102,7 +102,8 @@ func effects() []Row {
 		{Keys: "devices devices.source devices.target devices.permissions device_cgroup_rules privileged " +
 			"security_opt userns_mode cgroup cgroup_parent shm_size memswap_limit cpuset cpu_shares blkio_config " +
 			"blkio_config.weight runtime storage_opt uts ipc pid",
-			Text: "[`skep.run`](service-labels.md#options-of-docker-run). Namespaces of other containers are refused"},
+			Text: "[`skep.run`](service-labels.md#options-of-docker-run). Namespaces of other containers are refused. " +
+				"`no-new-privileges` needs no label"},
 		{Keys: deviceKeys("gpus") + " " + deviceKeys("deploy.resources.reservations.devices"),
 			Text: "[GPUs](service-labels.md#gpus) by number, and devices of the driver `cdi` by ID"},
 		{Keys: "ports ports.target ports.published ports.protocol ports.mode ports.name",

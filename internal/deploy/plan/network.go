@@ -15,7 +15,8 @@ func (p *planner) planNetworks() {
 		case exists && has.Scope != "swarm":
 			p.refuse("network %s exists on one machine only, perhaps from docker compose: remove it there", want.Name)
 		case want.External && !exists:
-			p.refuse("network %s is external, but does not exist: docker network create -d overlay %[1]s", want.Name)
+			p.refuse("network %s is external, but does not exist: docker network create -d overlay %[1]s%s",
+				want.Name, p.grantAdvice())
 		case want.External:
 		case !exists:
 			p.Networks = append(p.Networks, Network{Name: want.Name, Action: Create, Request: want.CreateRequest})

@@ -11,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
 
@@ -22,6 +23,7 @@ func (p *planner) checkRole() {
 		return
 	}
 	if !slices.Contains(u.Stacks, p.Stack) {
+		p.problems = nil // they follow from the wrong name
 		p.refuse("user %s with the role %s may not deploy the stack %s, only %s",
 			u.Name, u.Role, p.Stack, cmp.Or(strings.Join(u.Stacks, ", "), "none"))
 		return
@@ -50,9 +52,20 @@ func (p *planner) checkRole() {
 			p.refuseIf(p.checkSpec(s.Old.Spec, facts), "only an admin can change service "+s.Name+" as it is now")
 		}
 		if s.Action != Keep && s.Action != Remove {
-			p.refuseIf(p.checkSpec(s.Spec, facts), "service "+s.Name)
+			p.refuseIf(p.checkNewSpec(s, facts), "service "+s.Name)
 		}
 	}
+}
+
+// checkNewSpec names the keys of the file in place of the label that they have become.
+func (p *planner) checkNewSpec(s *Service, facts access.Facts) error {
+	for _, want := range p.want.Services {
+		if u := p.have.User; want.Spec.Name == s.Name && len(want.RunKeys) > 0 {
+			return access.Denied("user %s with the role %s may not use %s (the label %s): ask an admin",
+				u.Name, u.Role, list(want.RunKeys), skeplabel.Run)
+		}
+	}
+	return p.checkSpec(s.Spec, facts)
 }
 
 func (p *planner) refuseIf(err error, subject string) {
@@ -97,4 +110,20 @@ func networkSpec(r network.CreateRequest) *swarmv1.NetworkSpec {
 		}
 	}
 	return spec
+}
+
+// stackFlag returns the flag without which a deployer neither creates nor sees a secret or config, or "".
+func (p *planner) stackFlag() string {
+	if p.have.User.IsAdmin() {
+		return ""
+	}
+	return "--label " + stack.Label + "=" + p.Stack + " "
+}
+
+// grantAdvice returns the end of a sentence about a network that a deployer does not see, or "".
+func (p *planner) grantAdvice() string {
+	if p.have.User.IsAdmin() {
+		return ""
+	}
+	return ", as an admin. If it exists, the grant lacks it: skep user add --replace --network"
 }

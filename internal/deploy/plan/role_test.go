@@ -14,9 +14,13 @@ func TestNew_refusesWhatTheRoleWould(t *testing.T) {
 	for file, want := range map[string]string{
 		web("ports: ['80:80'], volumes: ['data:/data']") + "\nvolumes: {data: {}}": "create service shop_web",
 
+		web("secrets: [a]") + "\nsecrets: {a: {external: true}}":   "create --label com.docker.stack.namespace=shop a FILE",
+		web("networks: [a]") + "\nnetworks: {a: {external: true}}": "the grant lacks it",
+
 		web(bind):               "refused: service shop_web: user ci with the role deployer may not use the type bind",
 		web("ports: ['22:80']"): "may not publish the port 22",
-		web("privileged: true"): `may not set the label "skep.run"`,
+		web("privileged: true"): "may not use privileged (the label skep.run)",
+		web("security_opt: ['no-new-privileges:true']"):                                   "create service shop_web",
 		web("networks: [a]") + "\nnetworks: {a: {ipam: {config: [subnet: 10.9.0.0/24]}}}": "network shop_a: user ci",
 	} {
 		w.want(file, want)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/swarm/runoptions"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -30,7 +31,7 @@ func (w *workload) addRunOptions() {
 	if w.Privileged {
 		w.addRunOption("privileged", "privileged", "true")
 	}
-	w.addRunOption("security_opt", "security-opt", w.SecurityOpt...)
+	w.addSecurityOptions()
 	w.addRunOption("ipc", "ipc", w.Ipc)
 	w.addRunOption("pid", "pid", w.Pid)
 	w.addRunOption("uts", "uts", w.Uts)
@@ -47,6 +48,18 @@ func (w *workload) addRunOptions() {
 	w.addRunOption("runtime", "runtime", w.Runtime)
 	for _, name := range slices.Sorted(maps.Keys(w.StorageOpt)) {
 		w.addRunOption("storage_opt", "storage-opt", name+"="+w.StorageOpt[name])
+	}
+}
+
+// addSecurityOptions puts no-new-privileges into the spec's own field, which deployers may set.
+func (w *workload) addSecurityOptions() {
+	for _, option := range w.SecurityOpt {
+		if slices.Contains([]string{"no-new-privileges", "no-new-privileges:true", "no-new-privileges=true"}, option) {
+			w.needsAPI(44, "security_opt")
+			w.spec.TaskTemplate.ContainerSpec.Privileges = &swarm.Privileges{NoNewPrivileges: true}
+			continue
+		}
+		w.addRunOption("security_opt", "security-opt", option)
 	}
 }
 
@@ -67,6 +80,7 @@ func (w *workload) addRunOption(key, option string, values ...string) {
 		default:
 			w.needsSkep(path...)
 			w.addToLabel(skeplabel.Run, " ", word)
+			w.runKeys = append(w.runKeys, key)
 		}
 	}
 }

@@ -28,6 +28,7 @@ type workload struct {
 	imageOf string
 	others  map[string]*workload
 	spec    swarm.ServiceSpec
+	runKeys []string
 }
 
 // refuse records a refusal of one of the workload's keys, or of the workload itself.
@@ -97,6 +98,7 @@ func (w *workload) service() *Service {
 	after := w.dependencies()
 	return &Service{
 		Spec: w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
+		RunKeys: slices.Compact(w.runKeys),
 	}
 }
 

@@ -49,6 +49,8 @@ type Service struct {
 	KeepsImage bool
 	// Manual is set for a job that only users start.
 	Manual bool
+	// RunKeys are the keys of the file that have become the label skep.run.
+	RunKeys []string
 }
 
 // Network is a network that the stack creates, or an external one.

@@ -3,6 +3,7 @@ package dockerapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -95,6 +96,16 @@ func Identify(ctx context.Context, id, name string) {
 	}
 }
 
+// recordReason gives the audit log the reason of an error that offers one. The texts of other errors may have secrets.
+func recordReason(ctx context.Context, err error) {
+	var explained interface{ AuditReason() string }
+	if record := recordOf(ctx); record != nil && errors.As(err, &explained) {
+		record.mu.Lock()
+		defer record.mu.Unlock()
+		record.reason = explained.AuditReason()
+	}
+}
+
 type auditKey struct{}
 
 // recordOf returns the record of the request of ctx; nil without an audit log.
@@ -119,6 +130,7 @@ type auditRecord struct {
 	mu       sync.Mutex // guards the fields below, which start reads from a timer
 	status   int
 	id, name string
+	reason   string
 }
 
 // start writes the entry for the start of the request, unless there is one or the request has ended.
@@ -139,7 +151,8 @@ func (a *auditRecord) end() {
 	entry := a.entry()
 	var listed []string
 	if a.response != nil {
-		entry.Outcome, entry.Error = a.response.outcome()
+		outcome, reason := a.response.outcome()
+		entry.Outcome, entry.Error = outcome, cmp.Or(reason, entry.Error)
 		entry.ID = cmp.Or(entry.ID, plainName(a.response.found.id))
 		entry.Name = cmp.Or(entry.Name, plainName(a.response.found.name))
 		listed = a.response.found.listed
@@ -183,5 +196,6 @@ func (a *auditRecord) entry() audit.Entry {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	entry.Status, entry.ID, entry.Name = a.status, a.id, cmp.Or(a.name, plainName(s.name))
+	entry.Error = a.reason
 	return entry
 }

@@ -89,7 +89,7 @@ func subjectOf(r *http.Request) subject {
 	case "skep users":
 		s.object = "user"
 		s.fromBody = func(s *subject, body bodyNames) {
-			s.name, s.settings = body.Name, "role="+oneOf(body.Role, "viewer", "deployer", "admin")
+			s.name, s.settings = body.Name, userSettings(body)
 		}
 	case "skep networks":
 		s.object, s.name = "node", query.Get("node")
@@ -161,6 +161,12 @@ type bodyNames struct {
 	Role, Availability string
 	EncryptionConfig   struct{ AutoLockManagers bool }
 	CAConfig           struct{ ForceRotate uint64 }
+
+	// The grant of a user. Networks has objects in the spec of a service, which are not decoded.
+	Stacks, Networks []string
+	Ports            []struct{ First, Last uint16 }
+	Account          string
+	Replace          bool
 }
 
 // oneOf returns a value in lower case if it is a known one, and "" otherwise.
@@ -169,6 +175,28 @@ func oneOf(value string, known ...string) string {
 		return value
 	}
 	return ""
+}
+
+// userSettings describes the grant of a new user.
+func userSettings(body bodyNames) string {
+	var ports []string
+	for _, p := range body.Ports {
+		ports = append(ports, fmt.Sprintf("%d-%d", p.First, p.Last))
+	}
+	settings := "role=" + oneOf(body.Role, "viewer", "deployer", "admin")
+	add := func(name string, values ...string) {
+		if text := strings.Join(values, ","); text != "" {
+			settings += " " + name + "=" + text
+		}
+	}
+	add("stacks", body.Stacks...)
+	add("networks", body.Networks...)
+	add("ports", ports...)
+	add("uid", body.Account)
+	if body.Replace {
+		settings += " replace"
+	}
+	return settings
 }
 
 // swarmSettings describes an update of the swarm. ForceRotate grows with each rotation of the root certificate.

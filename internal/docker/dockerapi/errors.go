@@ -72,6 +72,7 @@ func WriteError(w http.ResponseWriter, r *http.Request, err error) {
 		w.WriteHeader(statusClientGone)
 		return
 	}
+	recordReason(r.Context(), err)
 	writeError(w, StatusOf(err), err.Error())
 }
 

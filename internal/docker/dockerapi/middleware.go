@@ -64,6 +64,7 @@ func (o Options) permitted(next http.Handler) http.Handler {
 			return
 		}
 		refuse := func(w http.ResponseWriter, _ *http.Request) { writeError(w, StatusOf(err), err.Error()) }
+		recordReason(r.Context(), err)
 		o.Audit.responses(http.HandlerFunc(refuse)).ServeHTTP(w, r)
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -86,7 +85,10 @@ func (u *User) checkOwner(kind string, a *swarmv1.Annotations) error {
 	switch {
 	case u.Role != Deployer:
 		return u.deny("create or change a %s: that needs the role %s", kind, Deployer)
-	case !u.owns(a.GetLabels()):
+	case stack != "" && !u.owns(a.GetLabels()):
+		return u.deny("create or change a %s outside its stacks: the label %s is %q, and its stacks are %s",
+			kind, swarmv1.LabelStack, stack, strings.Join(u.Stacks, ", "))
+	case stack == "":
 		return u.deny("create or change a %s outside its stacks: set the label %s=%s",
 			kind, swarmv1.LabelStack, strings.Join(u.Stacks, " or "))
 	case !strings.HasPrefix(a.GetName(), stack+"_"):
@@ -162,6 +164,5 @@ func messagesIn(f protoreflect.FieldDescriptor, value protoreflect.Value) (all [
 
 // deny returns a permission error. format continues the sentence "user ci with the role deployer may not".
 func (u *User) deny(format string, args ...any) error {
-	return errdefs.ErrPermissionDenied.WithMessage(
-		fmt.Sprintf("user %s with the role %s may not ", u.Name, u.Role) + fmt.Sprintf(format, args...))
+	return Denied("user %s with the role %s may not %s", u.Name, u.Role, fmt.Sprintf(format, args...))
 }

@@ -46,6 +46,7 @@ func limitedPaths() map[string]choices {
 		"endpoint.ports.published_port": of("8000 8099", "0 22 7999 8100"),
 		"task.log_driver.name":          of("local none json-file", "syslog gelf"),
 		"task.log_driver.options":       of("max-size=1m", "syslog-address=x"),
+		"c.capability_add":              of("CAP_CHOWN setuid", "ALL CAP_ALL CAP_SYS_ADMIN net_admin"),
 		"c.oom_score_adj":               of("0 500", "-1"),
 		"c.ulimits.name":                of("nofile", "rtprio nice"),
 		"c.mounts.type":                 of("1 2", "0 3 4 5"),

@@ -43,6 +43,7 @@ func CheckService(u *User, spec *swarmv1.ServiceSpec, facts Facts) error {
 		u.checkContainerLabels(task.GetContainer().GetLabels(), a.GetLabels()[swarmv1.LabelStack]),
 		u.checkMounts(task.GetContainer().GetMounts(), facts.ForeignVolumes),
 		u.checkFields(spec, serviceFields),
+		u.checkCapabilities(task.GetContainer().GetCapabilityAdd()),
 		u.checkPriority(task.GetContainer()),
 		u.checkLogDriver(task.GetLogDriver()),
 		u.checkAttachments(slices.Concat(task.GetNetworks(), spec.GetNetworks()), facts.Networks),
@@ -58,6 +59,20 @@ func (u *User) checkContainerLabels(labels map[string]string, stack string) erro
 			swarmv1.LabelStack, other, containerPath, stack)
 	}
 	return u.checkLabels(skeplabel.OnContainer, containerPath+"Labels", labels)
+}
+
+// checkCapabilities allows those that engines give to every container, so that a service can drop all others.
+func (u *User) checkCapabilities(added []string) error {
+	defaults := []string{
+		"AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "NET_RAW",
+		"SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
+	}
+	for _, name := range added {
+		if !slices.Contains(defaults, strings.TrimPrefix(strings.ToUpper(name), "CAP_")) {
+			return u.deny("set %q in %sCapabilityAdd (--cap-add): add only Docker's default capabilities", name, containerPath)
+		}
+	}
+	return nil
 }
 
 // checkPriority refuses settings that put a container ahead of the node's own processes. The ulimit memlock is

@@ -85,7 +85,7 @@ func TestCheckService_namesTheFieldAndTheRole(t *testing.T) {
 		{inContainer(`privileges{credential_spec{} selinux_context{} seccomp{} apparmor{}} dns_config{}`), ""},
 		{inContainer(`privileges{no_new_privileges:true} capability_drop:"ALL" oom_score_adj:5`), ""},
 		{`annotations{name:"shopping"}`, "begin it with shop_"},
-		{labelled(stack, "bank"), "set the label com.docker.stack.namespace=shop"},
+		{labelled(stack, "bank"), `is "bank", and its stacks are shop`},
 		{`annotations{indices{key:"a"}}`, "set Indices"},
 
 		{inContainer(`mounts{type:BIND source:"/" bind_options{}}`), "type bind in TaskTemplate.ContainerSpec.Mounts"},
@@ -111,7 +111,9 @@ func TestCheckService_namesTheFieldAndTheRole(t *testing.T) {
 		{volumeMount(`volume_options{driver_config{` + entry("options", "o", "bind") + `}}`), "DriverConfig.Options"},
 		{volumeMount(`volume_options{` + entry("labels", stack, "bank") + `}`), "VolumeOptions.Labels"},
 
-		{inContainer(`capability_add:"ALL"`), "set TaskTemplate.ContainerSpec.CapabilityAdd (--cap-add): leave it out"},
+		{inContainer(`capability_add:"ALL"`), `set "ALL" in TaskTemplate.ContainerSpec.CapabilityAdd (--cap-add)`},
+		{inContainer(`capability_drop:"ALL" capability_add:"CAP_NET_BIND_SERVICE"`), ""},
+		{inContainer(`sysctls{key:"a"}`), "set TaskTemplate.ContainerSpec.Sysctls (--sysctl): leave it out"},
 		{inContainer(`privileges{seccomp{mode:UNCONFINED}}`), "Privileges.Seccomp.Mode"},
 		{inContainer(`privileges{apparmor{mode:DISABLED}}`), "Privileges.AppArmor.Mode"},
 		{inContainer(`privileges{selinux_context{type:"spc_t"}}`), "Privileges.SELinuxContext.Type"},
@@ -129,6 +131,7 @@ func TestCheckService_namesTheFieldAndTheRole(t *testing.T) {
 		{labelled("skep.drain", "5"), ""},
 		{labelled("com.docker.stack.image", "nginx"), ""},
 		{labelled("skep.run", "--privileged"), `label "skep.run" in Labels`},
+		{labelled("skep.shedule", "@daily"), "the nearest known name is skep.schedule"},
 		{labelled("Skep.Drain", "5"), "Skep.Drain"},
 		{labelled("skep.later", "5"), "skep.later"},
 		{inContainer(entry("labels", "skep.socket", "read")), `"skep.socket" in TaskTemplate.ContainerSpec.Labels`},

@@ -127,7 +127,7 @@ var containerFields = fields{
 	"hostname": allowed("Hostname"), "hosts": allowed("Hosts"), "read_only": allowed("ReadOnly"),
 	"stop_signal": allowed("StopSignal"), "stop_grace_period": duration("StopGracePeriod"), "init": wrapper("Init"),
 	"pidsLimit": allowed("PidsLimit"), "oom_score_adj": allowed("OomScoreAdj"),
-	"capability_drop": allowed("CapabilityDrop"), "capability_add": denied("CapabilityAdd", "--cap-add"),
+	"capability_drop": allowed("CapabilityDrop"), "capability_add": allowed("CapabilityAdd"),
 	"sysctls": denied("Sysctls", "--sysctl"), "isolation": denied("Isolation", "--isolation"),
 	"mounts":     allowed("Mounts").with(mountFields),
 	"privileges": allowed("Privileges").with(privilegeFields),

@@ -56,7 +56,7 @@ func (u *User) checkLabels(on skeplabel.Object, path string, labels map[string]s
 		case name == swarmv1.LabelStack && !u.owns(labels):
 			return u.deny("set the label %s=%q in %s: use %s", name, labels[name], path, strings.Join(u.Stacks, " or "))
 		case !labelAllowed(name, on):
-			return u.deny("set the label %q in %s: remove it, or ask an admin", name, path)
+			return u.deny("set the label %q in %s: %s", name, path, labelAdvice(name, on))
 		}
 	}
 	return nil
@@ -72,4 +72,14 @@ func labelAllowed(name string, on skeplabel.Object) bool {
 		return name == swarmv1.LabelStack || name == "com.docker.stack.image"
 	}
 	return true
+}
+
+// labelAdvice says what to do about a label that is not allowed. Most unknown or misplaced ones are mistakes.
+func labelAdvice(name string, on skeplabel.Object) string {
+	if _, known := deployerLabels[labelOn{name, on}]; !known {
+		if warnings := skeplabel.Warnings(on, map[string]string{name: ""}); len(warnings) > 0 {
+			return warnings[0]
+		}
+	}
+	return "remove it, or ask an admin"
 }

@@ -72,11 +72,11 @@ func (u *User) SeesNetwork(spec *swarmv1.NetworkSpec) bool {
 	return u.Sees(a.GetLabels()) || spec.GetIngress() || slices.Contains(u.Networks, a.GetName())
 }
 
-// SeesVolume reports whether u sees a local volume. Volumes belong to stacks by their names.
-func (u *User) SeesVolume(name string) bool {
-	return u.SeesAll() || slices.ContainsFunc(u.Stacks, func(stack string) bool {
-		return strings.HasPrefix(name, stack+"_")
-	})
+// SeesVolume reports whether u sees a local volume. A volume belongs to the stack that its name begins with, unless it
+// has the label of another one.
+func (u *User) SeesVolume(name string, labels map[string]string) bool {
+	hasName := slices.ContainsFunc(u.Stacks, func(stack string) bool { return strings.HasPrefix(name, stack+"_") })
+	return u.SeesAll() || hasName && (labels[swarmv1.LabelStack] == "" || u.Sees(labels))
 }
 
 type (

@@ -57,6 +57,9 @@ func isAboutAllEngines(path string) bool {
 // go to all engines, on workers to this node's.
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	_, asked, _ := apiversion.CutPath(r.URL.Path)
+	if err := refuseReadLabel(r, asked); err != nil {
+		return err
+	}
 	switch {
 	case !p.servesAllEngines():
 		if err := p.refuseClusterVolumes(r); err != nil {

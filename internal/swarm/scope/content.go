@@ -143,7 +143,7 @@ func (c *Client) checkUsers(ctx context.Context, kind, id string, idsOf func(*sw
 			_, err = c.judge(ctx, s.GetPreviousSpec())
 		}
 		if errdefs.IsPermissionDenied(err) {
-			return denied("the role %s does not allow changing the Data of this %s, or removing it: "+
+			return access.Denied("the role %s does not allow changing the Data of this %s, or removing it: "+
 				"a service that only an admin can change uses it, or would after a rollback", c.user.Role, kind)
 		}
 		if err != nil {

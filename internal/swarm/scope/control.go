@@ -2,9 +2,7 @@ package scope
 
 import (
 	"context"
-	"fmt"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -40,17 +38,13 @@ func Control(leader swarmv1.ControlClient, u *access.User, local Local) *Client 
 type denier struct{ user *access.User }
 
 func (d denier) Invoke(_ context.Context, method string, _, _ any, _ ...grpc.CallOption) error {
-	return denied("the role %s does not allow the call %s", d.user.Role, method)
+	return access.Denied("the role %s does not allow the call %s", d.user.Role, method)
 }
 
 func (d denier) NewStream(
 	ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
 	return nil, d.Invoke(ctx, method, nil, nil)
-}
-
-func denied(format string, args ...any) error {
-	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(format, args...))
 }
 
 // notFound returns the error of the leader for a missing object.

@@ -30,7 +30,7 @@ func (c *Client) RemoveNetwork(
 	spec := found.GetNetwork().GetSpec()
 	isOwn := c.user.Role.Includes(access.Deployer) && c.user.Sees(spec.GetAnnotations().GetLabels())
 	if !isOwn || spec.GetIngress() {
-		return nil, denied("the role %s does not allow removing network %s, which is not part of the user's stacks",
+		return nil, access.Denied("the role %s does not allow removing network %s, which is not part of the user's stacks",
 			c.user.Role, spec.GetAnnotations().GetName())
 	}
 	return c.leader.RemoveNetwork(ctx, &swarmv1.RemoveNetworkRequest{NetworkId: found.GetNetwork().GetId()})

@@ -10,21 +10,27 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/access"
 )
 
 // CreateService implements swarmv1.ControlClient.
 func (c *Client) CreateService(
 	ctx context.Context, r *swarmv1.CreateServiceRequest, _ ...grpc.CallOption,
 ) (*swarmv1.CreateServiceResponse, error) {
-	if err := c.CheckSpec(ctx, r.GetSpec()); err != nil {
+	if err := c.CheckSpec(ctx, nil, r.GetSpec()); err != nil {
 		return nil, err
 	}
 	return c.leader.CreateService(ctx, r)
 }
 
-// CheckSpec returns an error if the user may not store a spec. Otherwise it replaces the names of the spec's
-// networks by their IDs, so that the leader uses the networks that were checked.
-func (c *Client) CheckSpec(ctx context.Context, spec *swarmv1.ServiceSpec) error {
+// CheckSpec returns an error if the user may not give a spec to a service, which is nil if it is new. Otherwise it
+// replaces the names of the spec's networks by their IDs, so that the leader uses the networks that were checked.
+func (c *Client) CheckSpec(ctx context.Context, service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
+	if service != nil {
+		if _, err := c.changeable(ctx, service.GetId()); err != nil {
+			return err
+		}
+	}
 	networkIDs, err := c.judge(ctx, spec)
 	if err != nil {
 		return err
@@ -48,7 +54,7 @@ func (c *Client) UpdateService(
 		return nil, err
 	}
 	if r.GetRollback() == swarmv1.UpdateServiceRequest_NONE {
-		if err := c.CheckSpec(ctx, r.GetSpec()); err != nil {
+		if err := c.CheckSpec(ctx, nil, r.GetSpec()); err != nil {
 			return nil, err
 		}
 	}
@@ -120,7 +126,7 @@ func (c *Client) changeable(ctx context.Context, id string) (*swarmv1.Service, e
 // because puts the consequence of a refusal before it, and returns other errors unchanged.
 func because(err error, consequence string) error {
 	if errdefs.IsPermissionDenied(err) {
-		return denied("%s: %v", consequence, err)
+		return access.Denied("%s: %v", consequence, err)
 	}
 	return err
 }

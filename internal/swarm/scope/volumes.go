@@ -11,28 +11,34 @@ import (
 )
 
 // Volumes returns a client that lists the volumes that u sees, and denies all other calls.
-func Volumes(leader skepv1.VolumesClient, u *access.User) skepv1.VolumesClient {
-	return volumeLister{skepv1.NewVolumesClient(denier{u}), leader, u}
+func Volumes(leader skepv1.VolumesClient, u *access.User, local Local) skepv1.VolumesClient {
+	return volumeLister{skepv1.NewVolumesClient(denier{u}), view{u, local}, leader}
 }
 
 type volumeLister struct {
 	skepv1.VolumesClient // denies all calls
 
+	view
 	leader skepv1.VolumesClient
-	user   *access.User
 }
 
 func (l volumeLister) List(
 	ctx context.Context, r *skepv1.ListVolumesRequest, _ ...grpc.CallOption,
 ) (*skepv1.ListVolumesResponse, error) {
-	if name := r.GetVolume(); name != "" && !l.user.SeesVolume(name) {
+	labels := map[string]map[string]string{} // by name; of any copy that is hidden
+	for _, v := range l.local.EngineVolumes(ctx) {
+		if !l.user.SeesVolume(v.Name, v.Labels) {
+			labels[v.Name] = v.Labels
+		}
+	}
+	if name := r.GetVolume(); name != "" && !l.user.SeesVolume(name, labels[name]) {
 		return nil, notFound("volume", name)
 	}
 	all, err := l.leader.List(ctx, r)
 	shown := &skepv1.ListVolumesResponse{}
 	for _, encoded := range all.GetVolumes() {
 		var v struct{ Name string }
-		if json.Unmarshal(encoded, &v) == nil && l.user.SeesVolume(v.Name) {
+		if json.Unmarshal(encoded, &v) == nil && l.user.SeesVolume(v.Name, labels[v.Name]) {
 			shown.Volumes = append(shown.Volumes, encoded)
 		}
 	}

@@ -108,7 +108,7 @@ var table = []Label{
 	{Socket, OnContainer, "`read`, `cluster`, `engine`",
 		"a mount of `docker.sock` [leads to](services.md#programs-that-ask-the-swarm) a socket that only reads, to " +
 			"the containers of all nodes, or to the plain engine. Only for the tasks of services: " +
-			"`docker run` ignores it",
+			"`docker run` ignores it, and refuses `read`",
 		checkBy(parseSocket, nil)},
 	{Engine, OnNode, "`tcp://HOST:PORT`",
 		"where managers reach the engine of [a node without skep](one-api.md#docker-engines-without-skep)",

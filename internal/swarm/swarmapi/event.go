@@ -47,7 +47,7 @@ func (e Event) IsVisibleTo(u *access.User) bool {
 	case events.SecretEventType, events.ConfigEventType:
 		return u.SeesContent(e.annotations.GetLabels())
 	case events.VolumeEventType:
-		return u.SeesVolume(e.Actor.ID)
+		return u.SeesVolume(e.Actor.ID, nil)
 	default:
 		return u.IsAdmin()
 	}

@@ -71,7 +71,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkRole(spec); err != nil {
+	if err := c.checkRole(nil, spec); err != nil {
 		return err
 	}
 	if err := c.checkManagersSupport(nil, spec); err != nil {
@@ -130,7 +130,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		if request.Spec, err = want.stored(service.GetSpec()); err != nil {
 			return err
 		}
-		if err := c.checkRole(request.Spec); err != nil {
+		if err := c.checkRole(service, request.Spec); err != nil {
 			return err
 		}
 		from, err := specToContinue(r, service)
@@ -169,9 +169,9 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 }
 
 // checkRole makes the check of a user's client early, so that no registry is asked about a spec that is refused.
-func (c call) checkRole(spec *swarmv1.ServiceSpec) error {
+func (c call) checkRole(service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
 	if scoped, ok := c.control.(*scope.Client); ok {
-		return scoped.CheckSpec(c.ctx, spec)
+		return scoped.CheckSpec(c.ctx, service, spec)
 	}
 	return nil
 }

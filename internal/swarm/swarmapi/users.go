@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"net/http"
@@ -144,7 +145,27 @@ func (s *Router) addUser(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return dockerapi.WriteJSON(w, http.StatusCreated, users.Status{Record: record, Socket: socket})
+	added := users.Status{Record: record, Socket: socket, Warnings: grantWarnings(c, &record.User)}
+	return dockerapi.WriteJSON(w, http.StatusCreated, added)
+}
+
+// grantWarnings returns a warning for each network of a grant that does not exist, and for each port of the nodes.
+func grantWarnings(c call, u *access.User) []string {
+	var all []string
+	for _, name := range u.Networks {
+		filters := &swarmv1.ListNetworksRequest_Filters{Names: []string{name}}
+		found, err := c.control.ListNetworks(c.ctx, &swarmv1.ListNetworksRequest{Filters: filters})
+		hasName := func(n *swarmv1.Network) bool { return n.GetSpec().GetAnnotations().GetName() == name }
+		if err == nil && !slices.ContainsFunc(found.GetNetworks(), hasName) {
+			all = append(all, "the swarm has no network "+name+" yet")
+		}
+	}
+	for _, port := range []uint16{22, 2376, 2377, 4789} {
+		if slices.ContainsFunc(u.Ports, func(r access.PortRange) bool { return r.First <= port && port <= r.Last }) {
+			all = append(all, fmt.Sprintf("a service on the port %d would take it from ssh or the swarm on every node", port))
+		}
+	}
+	return all
 }
 
 // accountOf returns the account on this node that a request names, and the socket at which it connects.

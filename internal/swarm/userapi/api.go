@@ -3,7 +3,6 @@ package userapi
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"path"
 	"time"
@@ -97,14 +96,10 @@ func (a *API) match(r *http.Request) (*route, map[string]string, error) {
 
 func refusal(u *access.User, method, asked string, needed access.Role) error {
 	if u.Role == access.Reader {
-		return denied("this socket only reads (skep.socket=read), and does not allow %s %s", method, asked)
+		return access.Denied("this socket only reads (skep.socket=read), and does not allow %s %s", method, asked)
 	}
-	return denied("user %s has the role %s, which does not allow %s %s; that needs the role %s",
+	return access.Denied("user %s has the role %s, which does not allow %s %s; that needs the role %s",
 		u.Name, cmp.Or(u.Role, "none"), method, asked, needed)
-}
-
-func denied(format string, args ...any) error {
-	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(format, args...))
 }
 
 // request is a request that its route allows.

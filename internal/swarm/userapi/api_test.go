@@ -9,8 +9,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/scope"
 	"github.com/skep/skep/internal/swarm/userapi"
 )
 
@@ -45,6 +47,15 @@ func TestAPI_namesTheRoleThatARouteNeeds(t *testing.T) {
 	}
 }
 
+func TestAPI_letsDockerInspectTryEachKind(t *testing.T) {
+	m := newManager(t)
+	m.twoStacks()
+	for _, path := range []string{"images/x/json", "plugins/x/json", "secrets/shop_key", "configs/shop_file"} {
+		m.refused(viewer(), "GET /"+path, "", 404, "the role viewer sees none")
+	}
+	m.must(deployer(), "GET /secrets/shop_key", "")
+}
+
 func TestAPI_answersWithTheRefusalOfTheListener(t *testing.T) {
 	m := newManager(t)
 	ctx := access.WithRefusal(context.Background(), errdefs.ErrUnauthenticated.WithMessage("user ci was removed"))
@@ -70,8 +81,14 @@ func TestInfo_omitsProxiesAndWarnings(t *testing.T) {
 
 func TestVolumes_belongToStacksByName(t *testing.T) {
 	m := newManager(t)
+	labelled := object("bank_data", `"Name":"shop_eu_data"`)
 	own := `{"Name":"shop_data","Options":{"o":"password"}}`
-	m.answers["/volumes"] = `{"Volumes":[` + own + `,{"Name":"n2/shop_logs"},{"Name":"bank_data"}],"Warnings":["bank"]}`
+	m.answers["/volumes"] = `{"Volumes":[` + own + `,{"Name":"n2/shop_logs"},{"Name":"bank_data"},` + labelled + `],` +
+		`"Warnings":["bank"]}`
+	m.answers["/volumes/shop_eu_data"] = labelled
+	m.volumes = []scope.Volume{{Name: "shop_eu_data", Labels: map[string]string{swarmv1.LabelStack: "bank"}}}
+	m.refused(viewer(), "GET /volumes/shop_eu_data", "", 404, "no such volume")
+	m.refused(viewer(), "GET /skep/volumes/shop_eu_data", "", 404, "volume shop_eu_data not found")
 	m.answers["/volumes/shop_data"], m.answers["/volumes/bank_data"] = own, `{"Name":"bank_data"}`
 	hasOnly(t, m.must(viewer(), "GET /volumes", ""), []string{"shop_data", "shop_logs"}, "password", "bank")
 	hasOnly(t, m.must(viewer(), "GET /volumes/shop_data", ""), []string{"shop_data"}, "password")

@@ -131,7 +131,7 @@ func (a *API) enter(suffix string) handler {
 // top refuses options, because the engine runs ps as root on the machine, and ps can show environments.
 func (a *API) top(w http.ResponseWriter, r request) error {
 	if r.URL.Query().Get("ps_args") != "" {
-		return denied("the role %s does not allow ps_args: run docker top without options of ps", r.user.Role)
+		return access.Denied("the role %s does not allow ps_args: run docker top without options of ps", r.user.Role)
 	}
 	r.Request = plainGet(r.Request)
 	r.URL.RawQuery = ""

@@ -69,7 +69,7 @@ func (a *API) seesEvent(r request, ev events.Message) bool {
 	case ev.Scope == "swarm" || r.user.SeesAll():
 		return true
 	case ev.Type == events.VolumeEventType:
-		return r.seesVolume(ev.Actor.ID)
+		return r.seesVolume(ev.Actor.ID, nil)
 	case ev.Type != events.ContainerEventType:
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/access"
 )
 
 // execFields are the fields that users may set in a new exec.
@@ -39,7 +40,7 @@ func (a *API) createExec(w http.ResponseWriter, r request) error {
 			continue
 		}
 		if !slices.Contains([]string{"null", "false", "0", `""`, "[]", "{}"}, string(given[name])) {
-			return denied("the role %s does not allow the field %s in an exec", r.user.Role, name)
+			return access.Denied("the role %s does not allow the field %s in an exec", r.user.Role, name)
 		}
 		delete(given, name)
 	}
@@ -77,7 +78,7 @@ func (a *API) useExec(w http.ResponseWriter, r request) error {
 	case err != nil:
 		return err
 	case exec.ProcessConfig.Privileged:
-		return denied("the role %s does not allow the field Privileged in an exec", r.user.Role)
+		return access.Denied("the role %s does not allow the field Privileged in an exec", r.user.Role)
 	}
 	return a.pass(w, r)
 }

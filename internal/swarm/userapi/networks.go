@@ -6,6 +6,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/access"
 )
 
 // The networks of engines belong to no stack, so users with stacks get only those of the swarm.
@@ -43,7 +44,7 @@ func (a *API) createNetwork(w http.ResponseWriter, r request) error {
 	}
 	var want struct{ Driver string }
 	if json.Unmarshal(body, &want) == nil && want.Driver != "overlay" { // without one, it would be a bridge
-		return denied("the role %s allows only networks with the Driver overlay: add --driver overlay", r.user.Role)
+		return access.Denied("the role %s allows only networks with the Driver overlay: add --driver overlay", r.user.Role)
 	}
 	made, err := a.swarm.CreateNetwork(r.Context(), body)
 	if err != nil {

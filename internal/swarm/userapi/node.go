@@ -39,7 +39,7 @@ func (n Node) Watch(ctx context.Context) (swarmv1.WatchClient, error) {
 func (n Node) Volumes(ctx context.Context) (skepv1.VolumesClient, error) {
 	client, err := n.Node.Volumes(ctx)
 	if user := access.UserOf(ctx); err == nil && !user.IsAdmin() {
-		return scope.Volumes(client, user), nil
+		return scope.Volumes(client, user, n), nil
 	}
 	return client, err
 }

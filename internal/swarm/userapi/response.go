@@ -3,7 +3,6 @@ package userapi
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/http"
 
@@ -42,11 +41,12 @@ func (a *API) filter(w http.ResponseWriter, r *http.Request, keep func(body []by
 	answer := a.ask(r)
 	body := answer.Bytes()
 	if answer.status == http.StatusOK {
-		kept, err := keep(body)
+		var err error
+		body, err = keep(body)
 		if err != nil {
-			return fmt.Errorf("cannot decode the engine's response: %w", err)
+			return err
 		}
-		body = append(kept, '\n')
+		body = append(body, '\n')
 	}
 	answer.header.Del("Content-Length")
 	maps.Copy(w.Header(), answer.header)

@@ -1,6 +1,7 @@
 package userapi
 
 import (
+	"fmt"
 	"net/http"
 
 	"github.com/containerd/errdefs"
@@ -43,7 +44,7 @@ func (a *API) allowedRoutes() []route {
 	allow(reader, a.pass, head, "/_ping")
 	allow(viewer, a.pass, get, "/services/{id}/logs", "/tasks/{id}/logs", swarmapi.WatchPath)
 	allow(viewer, a.pass, get, volumestatus.Path, volumestatus.Path+"/{name}")
-	allow(deployer, a.pass, get, "/secrets", "/secrets/{id}", "/configs", "/configs/{id}")
+	allow(deployer, a.pass, get, "/secrets", "/configs")
 	allow(deployer, a.pass, get, "/distribution/{name:.*}/json", serviceimage.CheckPath)
 	allow(deployer, a.pass, post, "/services/create", "/secrets/create", "/configs/create", "/auth")
 	allow(deployer, a.pass, post, "/services/{id}/update", "/secrets/{id}/update", "/configs/{id}/update")
@@ -76,7 +77,10 @@ func (a *API) allowedRoutes() []route {
 
 	allow(viewer, a.listVolumes, get, "/volumes")
 	allow(viewer, a.inspectVolume, get, "/volumes/{name:.*}")
-	allow(viewer, hideImage, get, "/images/{name:.*}/json")
+	allow(viewer, a.hideBelow(access.Admin, "image"), get, "/images/{name:.*}/json")
+	allow(viewer, a.hideBelow(access.Admin, "plugin"), get, "/plugins/{name:.*}/json")
+	allow(viewer, a.hideBelow(deployer, "secret"), get, "/secrets/{name}")
+	allow(viewer, a.hideBelow(deployer, "config"), get, "/configs/{name}")
 	return all
 }
 
@@ -86,7 +90,14 @@ func (a *API) pass(w http.ResponseWriter, r request) error {
 	return nil
 }
 
-// hideImage answers 404 instead of 403, at which docker inspect would not go on to look for a service of that name.
-func hideImage(_ http.ResponseWriter, r request) error {
-	return errdefs.ErrNotFound.WithMessage("No such image: " + r.name + " (the role " + string(r.user.Role) + " sees none)")
+// hideBelow returns a handler that answers 404 to the roles below role. After a 403, docker inspect would not go on
+// to look for other kinds of objects with that name.
+func (a *API) hideBelow(role access.Role, kind string) handler {
+	return func(w http.ResponseWriter, r request) error {
+		if r.user.Role.Includes(role) {
+			return a.pass(w, r)
+		}
+		text := fmt.Sprintf("No such %s: %s (the role %s sees none)", kind, r.name, r.user.Role)
+		return errdefs.ErrNotFound.WithMessage(text)
+	}
 }

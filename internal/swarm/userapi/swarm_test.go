@@ -102,6 +102,7 @@ func TestService_isJudgedAtCreateUpdateAndRollback(t *testing.T) {
 	m.create("services", service("shop_web", bindMount))
 	for _, request := range []string{m.update("services", "shop_web"), "DELETE /services/shop_web"} {
 		m.refused(deployer(), request, service("shop_web"), 403, "only an admin can change")
+		m.refused(deployer(), request, service("shop_web", bindMount), 403, "only an admin can change") // as in a scale
 	}
 	m.must(nil, m.update("services", "shop_web"), service("shop_web"))
 	m.refused(deployer(), m.update("services", "shop_web")+"&rollback=previous", "{}", 403, "previous version")

@@ -22,9 +22,8 @@ func (a *API) listVolumes(w http.ResponseWriter, r request) error {
 		}
 		var err error
 		list.Volumes, err = keepEach(list.Volumes, func(volume []byte) ([]byte, error) {
-			var v struct{ Name string }
-			if err := json.Unmarshal(volume, &v); err != nil || !r.seesVolume(v.Name) {
-				return nil, err
+			if !r.seesEncodedVolume(volume) {
+				return nil, nil
 			}
 			return shown.keep(volume)
 		})
@@ -36,11 +35,27 @@ func (a *API) listVolumes(w http.ResponseWriter, r request) error {
 }
 
 func (a *API) inspectVolume(w http.ResponseWriter, r request) error {
-	if !r.seesVolume(r.name) {
-		return errdefs.ErrNotFound.WithMessage("get " + r.name + ": no such volume")
+	missing := errdefs.ErrNotFound.WithMessage("get " + r.name + ": no such volume")
+	if !r.seesVolume(r.name, nil) {
+		return missing
 	}
-	return a.filter(w, r.Request, volumeFields().keep)
+	return a.filter(w, r.Request, func(body []byte) ([]byte, error) {
+		if !r.seesEncodedVolume(body) {
+			return nil, missing
+		}
+		return volumeFields().keep(body)
+	})
 }
 
 // seesVolume reports whether the user sees the volume NAME or NODE/NAME.
-func (r request) seesVolume(name string) bool { return r.user.SeesVolume(path.Base(name)) }
+func (r request) seesVolume(name string, labels map[string]string) bool {
+	return r.user.SeesVolume(path.Base(name), labels)
+}
+
+func (r request) seesEncodedVolume(encoded []byte) bool {
+	var v struct {
+		Name   string
+		Labels map[string]string
+	}
+	return json.Unmarshal(encoded, &v) == nil && r.seesVolume(v.Name, v.Labels)
+}

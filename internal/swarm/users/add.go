@@ -28,6 +28,9 @@ func (r *Registry) Check(record *Record, replace bool, stacks []string) error {
 		other := &r.Users[i]
 		switch {
 		case other.Name == record.Name && replace:
+			if slices.Equal(other.Stacks, record.Stacks) {
+				stacks = nil // a stack that was deployed since must not keep a key from being renewed
+			}
 			continue
 		case other.Name == record.Name:
 			return Errorf(errdefs.ErrConflict, "the user %s exists already: --replace gives it a new grant and "+

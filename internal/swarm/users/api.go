@@ -55,6 +55,8 @@ type Status struct {
 	Node string `json:",omitempty"`
 	// Socket is the path of the socket for accounts. It is set only when a user with an account is added.
 	Socket string `json:",omitempty"`
+	// Warnings are about likely mistakes in the grant. They are set only when a user is added.
+	Warnings []string `json:",omitempty"`
 }
 
 var hostName = regexp.MustCompile(`^[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*$`)

@@ -50,6 +50,18 @@ func TestBind_takesOnlyTheUsersOwnCertificateOfThisSwarm(t *testing.T) {
 	}
 }
 
+func TestCheck_renewsAUserBesideANewerStack(t *testing.T) {
+	ci := users.Record{User: access.User{Name: "ci", Role: access.Deployer, Stacks: []string{"shop"}}}
+	registry, stacks := users.Registry{}, []string{"shop", "shop_eu"}
+	if registry.Check(&ci, true, stacks) == nil {
+		t.Error("a new user gets an ambiguous stack")
+	}
+	registry.Put(ci)
+	if err := registry.Check(&ci, true, stacks); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestIssueUser_givesNoServerCertificate(t *testing.T) {
 	ca := must(users.NewCA(time.Now()))
 	roots := x509.NewCertPool()

@@ -36,7 +36,9 @@ type Authenticator struct {
 	node    Node
 	logger  *slog.Logger
 	decoded atomic.Pointer[decoded]
-	opened  wake.Signal // a session was added
+	// refusedAt is when a request was last refused for lack of a majority; nil if one has answered since.
+	refusedAt atomic.Pointer[time.Time]
+	opened    wake.Signal // a session was added
 
 	mu       sync.Mutex // guards sessions
 	sessions map[*session]struct{}
@@ -52,7 +54,9 @@ const (
 	// quorumTimeout is how long a manager serves open requests, and lets new ones wait, without a majority of the
 	// managers. It cannot learn of removed users then. An election takes far less.
 	quorumTimeout = 10 * time.Second
-	retryDelay    = 100 * time.Millisecond
+	// shortTimeout takes its place once a request has been refused: one docker command sends several.
+	shortTimeout = 500 * time.Millisecond
+	retryDelay   = 100 * time.Millisecond
 )
 
 // New returns an Authenticator.
@@ -88,6 +92,7 @@ func (a *Authenticator) authenticate(r *http.Request) (*users.Record, error) {
 	}
 	// A client may close its side for writing, which cancels the request's context.
 	if err := a.catchUp(context.WithoutCancel(r.Context()), quorumTimeout); err != nil {
+		a.refusedAt.Store(new(time.Now()))
 		return nil, err
 	}
 	registry, err := a.registry()
@@ -99,7 +104,7 @@ func (a *Authenticator) authenticate(r *http.Request) (*users.Record, error) {
 		return nil, unknown
 	}
 	if record.IsExpired(time.Now()) {
-		return nil, denied("the user %s expired at %s: an admin can renew it with skep user add --replace",
+		return nil, access.Denied("the user %s expired at %s: an admin can renew it with skep user add --replace",
 			record.Name, record.Expires.UTC().Format(time.RFC3339))
 	}
 	return record, nil
@@ -110,23 +115,26 @@ func (a *Authenticator) credentialOf(r *http.Request) (matches func(*users.Recor
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		certificate := r.TLS.PeerCertificates[0]
 		fingerprint := users.Fingerprint(certificate.Raw)
-		unknown = denied("this certificate of the user %s is not valid any more: the user was removed or replaced. "+
+		unknown = access.Denied("this certificate of the user %s is not valid any more: the user was removed or replaced. "+
 			"Ask an admin for a new file", certificate.Subject.CommonName)
 		return func(u *users.Record) bool { return u.Certificate == fingerprint }, unknown, nil
 	}
 	uid, ok := dockerapi.HostAccount(r.Context())
 	if !ok {
 		// Root in a container can take any UID.
-		return nil, nil, denied("this socket is for accounts of this machine, and the client runs in a container " +
+		return nil, nil, access.Denied("this socket is for accounts of this machine, and the client runs in a container " +
 			"or cannot be identified")
 	}
 	account := users.Account{UID: uid, NodeID: a.node.Local().NodeID}
-	unknown = denied("uid %d is no user of the swarm on this node: an admin can add it with skep user add --uid", uid)
+	unknown = access.Denied("uid %d is no user of the swarm on this node: an admin can add it with skep user add --uid", uid)
 	return func(u *users.Record) bool { return u.Account != nil && *u.Account == account }, unknown, nil
 }
 
 // catchUp blocks until this manager knows all users that were added or removed before the call.
 func (a *Authenticator) catchUp(ctx context.Context, timeout time.Duration) error {
+	if at := a.refusedAt.Load(); at != nil && time.Since(*at) < time.Minute {
+		timeout = min(timeout, shortTimeout)
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
@@ -134,6 +142,7 @@ func (a *Authenticator) catchUp(ctx context.Context, timeout time.Duration) erro
 			return err
 		}
 		if a.node.CatchUp(ctx) == nil {
+			a.refusedAt.Store(nil)
 			return nil
 		}
 		if backoff.Sleep(ctx, retryDelay) != nil {
@@ -159,8 +168,4 @@ func (a *Authenticator) registry() (*users.Registry, error) {
 	}
 	a.decoded.Store(&decoded{resource, registry})
 	return registry, nil
-}
-
-func denied(format string, args ...any) error {
-	return users.Errorf(errdefs.ErrPermissionDenied, format, args...)
 }

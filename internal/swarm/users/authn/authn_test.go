@@ -175,6 +175,19 @@ func TestWrap_waitsForAnElection(t *testing.T) {
 	})
 }
 
+func TestWrap_waitsForAMajorityOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		f.change(func(f *follower) { f.cutOff = true })
+		for _, want := range []time.Duration{10 * time.Second, time.Second / 2} {
+			began := time.Now()
+			if err := f.request(t.Context(), func(context.Context) {}); err == nil || time.Since(began) != want {
+				t.Errorf("got %v after %v, want a refusal after %v", err, time.Since(began), want)
+			}
+		}
+	})
+}
+
 func TestWrap_refusesAClientWithoutACredential(t *testing.T) {
 	newFollower(t).auth.Wrap(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if access.RefusalOf(r.Context()) == nil {
