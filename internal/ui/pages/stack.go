@@ -138,7 +138,7 @@ func stackState(s *stack) state {
 	}
 	switch {
 	case counts[model.Failed] > 0:
-		return state{model.Failed, plural(counts[model.Failed], "service fails", "services fail")}
+		return state{model.Failed, plural(counts[model.Failed], "service has a problem", "services have problems")}
 	case counts[model.Waiting] > 0:
 		return state{model.Waiting, plural(counts[model.Waiting], "service is not ready", "services are not ready")}
 	case s.Running > 0:

@@ -71,7 +71,7 @@ func pictureOf(v *model.View, s *stack, networks []stackNetwork) picture {
 	if len(s.Services) > maxPictured || len(networks) > maxPictured {
 		return picture{}
 	}
-	p := picture{Rows: rowsOf(v, s)}
+	p := picture{Rows: grouped(rowsOf(v, s))}
 	top := margin + len(networks)*labelHeight
 	byName := map[string]*pictureRow{}
 	for i, row := range p.Rows {
@@ -143,6 +143,28 @@ func rowsOf(v *model.View, s *stack) (rows []*pictureRow) {
 		visit(service.Name)
 	}
 	return rows
+}
+
+// grouped moves each row up to the last one that it waits for, which keeps the lines short.
+func grouped(rows []*pictureRow) (sorted []*pictureRow) {
+	placed := map[string]bool{}
+	isMissing := func(name string) bool { return !placed[name] }
+	var place func(row *pictureRow)
+	place = func(row *pictureRow) {
+		if placed[row.Name] {
+			return
+		}
+		placed[row.Name], sorted = true, append(sorted, row)
+		for _, other := range rows {
+			if slices.Contains(other.After, row.Name) && !slices.ContainsFunc(other.After, isMissing) {
+				place(other)
+			}
+		}
+	}
+	for _, row := range rows {
+		place(row)
+	}
+	return sorted
 }
 
 // addWaits gives each awaited service a vertical lane, and sets BoxX. Lines that do not overlap share a lane.

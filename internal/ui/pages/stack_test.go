@@ -72,7 +72,7 @@ func TestPicture_linesOfDifferentServicesNeverMerge(t *testing.T) {
 			v.Services[0].Labels = map[string]string{"skep.after": "s9"} // a cycle
 		}
 		p := stackPageOf(v, stacksOf(v, nil)["shop"], false).Picture
-		if len(p.Rows) != n || p.Width > 360 {
+		if len(p.Rows) != n || p.Width > 300 {
 			t.Fatalf("%d services have %d rows and a width of %d", n, len(p.Rows), p.Width)
 		}
 		used := map[[2]int]bool{}
