@@ -24,8 +24,6 @@ const chatter = `i=0; while :; do i=$((i+1)); printf 'request %s \033[32m<b>GET<
 // TestUI uses all that skep ui offers, on a swarm of skep. Its steps depend on each other.
 func TestUI(t *testing.T) {
 	c := newCluster(t, true)
-	c.service(t, "web", chatter, 2)
-	c.service(t, "broken", "echo cannot find the database; exit 3", 1)
 	b := newBrowser(t, c.startUI(t))
 	step := func(sentence string, do func(t *testing.T)) {
 		if !t.Failed() {
@@ -33,6 +31,9 @@ func TestUI(t *testing.T) {
 		}
 	}
 
+	step("deploy a stack by pasting, and mend it", func(t *testing.T) { deployStack(t, c, b) })
+	c.service(t, "web", chatter, 2)
+	c.service(t, "broken", "echo cannot find the database; exit 3", 1)
 	step("a service whose tasks fail says why", func(t *testing.T) {
 		b.press(t, "Services")
 		b.wantText(t, "main", "web")
