@@ -36,6 +36,7 @@ func doDailyWork(t *testing.T, c *cluster, b *browser) {
 	b.press(t, "Nodes")
 	b.press(t, "n1")
 	b.press(t, "Labels")
+	b.wantText(t, "dialog[open]", "Labels of n1") // before that, fill would find the link
 	b.fill(t, "Labels", "disk=ssd")
 	b.picture(t, "labels")
 	b.save(t, "Save")
