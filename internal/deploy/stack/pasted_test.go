@@ -50,7 +50,8 @@ func outcomeOf(project *composefile.Project, err error) string {
 
 // paste returns the stack of a text, or its refusal.
 func paste(tb testing.TB, compose, variables string) string {
-	return outcomeOf(composefile.LoadPasted(tb.Context(), composefile.Pasted{Name: "shop", Compose: compose, Variables: variables}))
+	pasted := composefile.Pasted{Name: "shop", Compose: compose, Variables: variables}
+	return outcomeOf(composefile.LoadPasted(tb.Context(), pasted))
 }
 
 // attempts returns files that would read something, with a part of the expected result.

@@ -13,7 +13,9 @@ import (
 
 func TestRemoveStack_removesAllButVolumes(t *testing.T) {
 	db := swarm.Service{ID: "s1", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "shop_db"}}}
-	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}}
+	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+		Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}},
+	}
 	p := newPage(t, &model.View{}, map[string]any{
 		"/services": []swarm.Service{db}, "/secrets": []swarm.Secret{{ID: "x1"}}, "/configs": []swarm.Config{{ID: "c1"}},
 		"/networks": []map[string]string{{"Id": "n1", "Name": "shop_default"}},

@@ -52,9 +52,12 @@ func TestStack_showsItsParts(t *testing.T) {
 	v.Services[1].Running, v.Services[1].Ports = 0, []string{"80->80/tcp"}
 	v.Services[2].Labels["skep.after"] = "s0, proxy,<gone>"
 	v.Services = append(v.Services, &model.Service{ID: "p", Name: "proxy"}, &model.Service{ID: "o", Name: "s0"})
-	v.Volumes = []*model.Volume{{Name: "shop_data", UsedBy: []string{"shop_s0"}}, {Name: "shop_other", UsedBy: []string{"proxy"}}}
+	v.Volumes = []*model.Volume{
+		{Name: "shop_data", UsedBy: []string{"shop_s0"}}, {Name: "shop_other", UsedBy: []string{"proxy"}},
+	}
 	h := New(newFakeFeed(v), Options{})
-	wantInPage(t, get(t, h, "/stacks"), http.StatusOK, `href="/stacks/shop"`, "2/3", "1 service is not ready", "80->80/tcp")
+	wantInPage(t, get(t, h, "/stacks"), http.StatusOK, `href="/stacks/shop"`, "2/3",
+		"1 service is not ready", "80->80/tcp")
 	w := get(t, h, "/stacks/shop")
 	wantInPage(t, w, http.StatusOK, "/logs/stack/shop", "shop_data", "<gone> (not found) is not in this stack",
 		"waits for shop_s0, proxy, <gone>, and is on shop_default, shop_net2.")
@@ -168,13 +171,15 @@ func TestDeploy_appliesOnlyThePlanThatWasShown(t *testing.T) {
 	w := postDeploy(t, h, "compose", "old", "compose-file", utf16, "variables", "A=1\nS=1")
 	wantInPage(t, w, http.StatusOK, "create  service shop_web", pastedFile, "count as empty: NONE.")
 	apply := func(variables, digest string) *httptest.ResponseRecorder {
-		return postDeploy(t, h, "compose", strings.ReplaceAll(pastedFile, "\n", "\r\n"), "variables", variables, "apply", digest)
+		return postDeploy(t, h, "compose", strings.ReplaceAll(pastedFile, "\n", "\r\n"),
+			"variables", variables, "apply", digest)
 	}
 	for _, hiddenChange := range []string{"A=2\nS=1", "A=1\nS=2"} {
 		wantInPage(t, apply(hiddenChange, digestOf(w)), http.StatusConflict, "This is the plan now")
 	}
 	swarm.mu.Lock()
-	swarm.networks = `{"Id":"n","Name":"shop_default","Driver":"overlay","Scope":"swarm","Labels":{"com.docker.stack.namespace":"shop"}}`
+	swarm.networks = `{"Id":"n","Name":"shop_default","Driver":"overlay","Scope":"swarm",
+		"Labels":{"com.docker.stack.namespace":"shop"}}`
 	swarm.mu.Unlock()
 	w = apply("A=1\nS=1", digestOf(w))
 	wantInPage(t, w, http.StatusConflict, "This is the plan now")
@@ -189,7 +194,8 @@ func TestDeploy_appliesOnlyThePlanThatWasShown(t *testing.T) {
 	for changed := runner.Changed(); runner.List()[0].Running(); changed = runner.Changed() {
 		<-changed
 	}
-	wantInPage(t, get(t, h, w.Header().Get("Location")), http.StatusOK, "failed", "create secret shop_s", "the disk is full")
+	wantInPage(t, get(t, h, w.Header().Get("Location")), http.StatusOK, "failed",
+		"create secret shop_s", "the disk is full")
 }
 
 func TestDeploy_keepsTheTextOfARefusedFile(t *testing.T) {

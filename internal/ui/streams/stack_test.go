@@ -28,7 +28,7 @@ func TestLogs_ofAStackAreMerged(t *testing.T) {
 		t.Errorf("no line names the missing log:\n%s", stream)
 	}
 	text := get(t, server, "/logs/stack/shop/text")
-	if !strings.Contains(text, "between") || !strings.Contains(text, "early") || !strings.Contains(text, "not complete: mute") {
+	if !regexp.MustCompile(`(?s)early.*between.*late.*not complete: mute`).MatchString(text) {
 		t.Errorf("the download is:\n%s", text)
 	}
 }
