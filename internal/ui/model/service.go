@@ -111,7 +111,9 @@ func (c *cluster) fullService(s *serviceState) *Service {
 	}
 	out.count()
 	out.History = c.historyOf(s)
-	out.Problem, s.expires = problemOf(&out, states, time.Now())
+	var worst problem
+	worst, s.expires = problemOf(&out, states, time.Now())
+	out.Problem, out.Pending = worst.reason, worst.pending
 	if out.Update != nil {
 		update := *out.Update
 		update.count(&out, states)
@@ -162,10 +164,16 @@ func (s *Service) sameSlot(a, b *taskState) bool {
 // Without it, the problem of a crash-looping service would flap.
 const settleTime = 10 * time.Second
 
+// problem is a reason why a task does not run. The zero value means none.
+type problem struct {
+	reason  string
+	pending bool // the task waits, and has not failed
+}
+
 // problemOf returns the most frequent reason why tasks of a service do not run. tasks must be sorted by slot,
 // then newest first. expires is when the result must be computed again, or zero; see settleTime.
-func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, expires time.Time) {
-	reasons := map[string]int{}
+func problemOf(s *Service, tasks []*taskState, now time.Time) (worst problem, expires time.Time) {
+	reasons := map[problem]int{}
 	for i := 0; i < len(tasks); {
 		end := i + 1
 		for end < len(tasks) && s.sameSlot(tasks[end], tasks[i]) {
@@ -174,49 +182,49 @@ func problemOf(s *Service, tasks []*taskState, now time.Time) (problem string, e
 		t := &tasks[i].base
 		why := slotProblem(s, tasks[i:end])
 		replacesFailed := t.Active() && end > i+1 && tasks[i+1].base.Failed()
-		if why == "" && replacesFailed && now.Sub(t.Since).Abs() < settleTime {
-			why = tasks[i+1].base.reason()
+		if why.reason == "" && replacesFailed && now.Sub(t.Since).Abs() < settleTime {
+			why.reason = tasks[i+1].base.reason()
 			if settled := t.Since.Add(settleTime); expires.IsZero() || settled.Before(expires) {
 				expires = settled
 			}
 		}
-		if why != "" {
+		if why.reason != "" {
 			reasons[why]++
 		}
 		i = end
 	}
 	for why, n := range reasons {
-		if problem == "" || n > reasons[problem] || n == reasons[problem] && why < problem {
-			problem = why
+		if n > reasons[worst] || n == reasons[worst] && why.reason < worst.reason {
+			worst = why
 		}
 	}
-	return problem, expires
+	return worst, expires
 }
 
 // reason returns why the task has failed.
 func (t *Task) reason() string { return cmp.Or(t.Error, t.Message, t.State) }
 
 // slotProblem returns why the newest task of a slot does not run: its own error, or else that of the failed
-// task it replaces. It returns "" if there is no such error, or if the newest task has failed but a replicated
+// task it replaces. It returns none if there is no such error, or if the newest task has failed but a replicated
 // service has all its replicas running.
-func slotProblem(s *Service, tasks []*taskState) string {
+func slotProblem(s *Service, tasks []*taskState) problem {
 	for i, state := range tasks {
 		t := &state.base
 		switch {
 		case t.Active() && !t.Running():
 			if t.Error != "" && t.ImageNotice() == "" {
-				return t.Error
+				return problem{reason: t.Error, pending: true}
 			}
 		case t.Failed():
 			if i == 0 && s.Mode == "replicated" && s.Running >= s.Desired {
-				return "" // the service has been scaled down since
+				return problem{} // the service has been scaled down since
 			}
-			return t.reason()
+			return problem{reason: t.reason()}
 		default:
-			return ""
+			return problem{}
 		}
 	}
-	return ""
+	return problem{}
 }
 
 // count sets the progress of an update. A running task counts as updated if it was created after the update

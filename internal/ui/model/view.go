@@ -87,6 +87,7 @@ type Service struct {
 	Mode                   string // replicated, global, replicated-job or global-job
 	Desired, Running       int    // numbers of tasks
 	Problem                string // the most frequent error of pending or failed tasks; "" if there is none
+	Pending                bool   // Problem is that of a task that waits, and not a failure
 	Ports                  []string
 	Networks               []string // names
 	Secrets, Configs       []string // names

@@ -180,7 +180,7 @@ func (c *cluster) trouble() {
 		t := c.task(search, slot, nil, "pending", 26*time.Minute)
 		t.Message, t.Error = "pending task scheduling", "no suitable node (insufficient resources on 5 nodes; 2 nodes not available for new tasks)"
 	}
-	search.Problem = search.Tasks[0].Error
+	search.Problem, search.Pending = search.Tasks[0].Error, true
 
 	mail := find("mail")
 	t := c.task(mail, 2, c.Nodes[0], "preparing", 40*time.Second)

@@ -136,7 +136,7 @@ func troubleState(s *model.Service) state {
 	switch {
 	case hasEnded && s.Problem == "": // between two attempts, a crash loop of skep has no active task either
 		return state{model.Failed, "stopped"}
-	case isPending(s):
+	case s.Pending:
 		out := state{model.Failed, "degraded"}
 		if s.Running == 0 {
 			out.Word = "pending"
@@ -155,13 +155,6 @@ func troubleState(s *model.Service) state {
 	return state{model.Waiting, "degraded"}
 }
 
-// isPending reports whether the problem of a service is that of a task that waits, and not a failure.
-func isPending(s *model.Service) bool {
-	return s.Problem != "" && slices.ContainsFunc(s.Tasks, func(t *model.Task) bool {
-		return t.Active() && !t.Running() && t.Error == s.Problem
-	})
-}
-
 // problemOf returns what is wrong with a service, if anything is.
 func problemOf(s *model.Service) (problem, bool) {
 	p := problem{Kind: "service", ID: s.ID, Name: s.Name, Address: "/services/" + s.ID}
@@ -169,7 +162,7 @@ func problemOf(s *model.Service) (problem, bool) {
 	var summary []string
 	n := missing(s)
 	switch {
-	case n == 0 && isPending(s):
+	case n == 0 && s.Pending:
 		summary = append(summary, "A new task waits")
 	case n == 0 && s.Problem != "":
 		summary = append(summary, "A task has failed")
@@ -187,7 +180,7 @@ func problemOf(s *model.Service) (problem, bool) {
 	}
 	if n > 0 {
 		summary = append(summary, count(s.Running)+" of "+plural(s.Desired, "task runs", "tasks run"))
-		if s.Problem == "" || isPending(s) { // in a crash loop, the tasks are younger than the trouble
+		if s.Problem == "" || s.Pending { // in a crash loop, the tasks are younger than the trouble
 			p.Since = troubleSince(s)
 		}
 	}

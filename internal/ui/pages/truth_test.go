@@ -21,7 +21,7 @@ func TestServiceState_saysWhatItsTasksDo(t *testing.T) {
 		want string
 		s    service
 	}{
-		{"pending", service{Desired: 1, Problem: "no node", Tasks: tasks("pending", "running", "no node")}},
+		{"pending", service{Desired: 1, Problem: "no node", Pending: true, Tasks: tasks("pending", "running", "no node")}},
 		{"failing", service{Desired: 1, Problem: "exit 1", Tasks: tasks("ready", "ready", "")}},
 		{"stopped", service{Desired: 1, Tasks: tasks("complete", "shutdown", "")}},
 		{"starting", service{Desired: 1}},
