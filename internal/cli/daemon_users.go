@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/daemon"
+	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/users"
 )
 
@@ -34,6 +35,9 @@ func (f *userListenFlags) apply(cfg *daemon.DaemonConfig) error {
 	if f.listen != "" {
 		if _, err := users.SplitAddress(listen); err != nil {
 			return fmt.Errorf("--user-listen: %w", err)
+		}
+		if strings.HasSuffix(listen, ":"+node.DefaultPort) {
+			return fmt.Errorf("--user-listen: the port %s is for nodes: choose another, such as 2376", node.DefaultPort)
 		}
 	} else if len(f.hostnames) > 0 {
 		return errors.New("--user-hostname needs --user-listen")

@@ -78,6 +78,7 @@ func TestDaemon_checksTheListenersForUsers(t *testing.T) {
 	for args, why := range map[string]string{
 		"--user-listen 2376":                      "HOST:PORT",
 		"--user-listen :0":                        "HOST:PORT",
+		"--user-listen :2377":                     "is for nodes",
 		"--user-hostname m1":                      "needs --user-listen",
 		"--user-listen :1 --user-hostname m1:443": "without a port",
 		"--user-socket users.sock":                "absolute",

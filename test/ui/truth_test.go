@@ -5,6 +5,7 @@ package ui_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/cookiejar"
@@ -126,7 +127,10 @@ func compareTimelines(t *testing.T, api *client.Client, r *reader) error {
 			if a := e.Actor.Attributes; e.Type == "container" && a["exitCode"] != "0" {
 				counts[a["com.docker.swarm.service.name"]+" "+string(e.Action)]++
 			}
-		case <-past.Err:
+		case err := <-past.Err:
+			if !errors.Is(err, io.EOF) {
+				return err
+			}
 			more = false
 		}
 	}

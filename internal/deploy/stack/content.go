@@ -50,6 +50,9 @@ func (w *workload) addReferences() {
 	c := w.spec.TaskTemplate.ContainerSpec
 	for _, given := range w.Secrets {
 		name := w.addContent(Secret, given.Source, types.FileObjectConfig(w.project.Secrets[given.Source]))
+		if given.Target == "/run/secrets/"+given.Source {
+			given.Target = given.Source // the default; templates ask for a secret by its target as it is stored
+		}
 		file := fileTarget(types.FileReferenceConfig(given))
 		c.Secrets = append(c.Secrets, &swarm.SecretReference{SecretName: name, File: &file})
 	}

@@ -97,7 +97,7 @@ func TestEnvironment_keepsTheValuesThatAreNotEdited(t *testing.T) {
 	wantNothingDone(t, p, p.post(path, form), http.StatusSeeOther)
 	form.Set("environment", form.Get("environment")+"\r\nNEW=1\r\nLINES=\"a\\nb\"\r\n")
 	got := sentSpec(t, p, p.post(path, form)).TaskTemplate.ContainerSpec.Env
-	if want := append(env, "NEW=1", "LINES=a\nb"); !slices.Equal(got, want) {
+	if want := slices.Concat(env, []string{"NEW=1", "LINES=a\nb"}); !slices.Equal(got, want) {
 		t.Errorf("the environment is %q, want %q", got, want)
 	}
 }
