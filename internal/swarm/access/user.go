@@ -75,8 +75,11 @@ func (u *User) SeesNetwork(spec *swarmv1.NetworkSpec) bool {
 // SeesVolume reports whether u sees a local volume. A volume belongs to the stack that its name begins with, unless it
 // has the label of another one.
 func (u *User) SeesVolume(name string, labels map[string]string) bool {
+	if u.SeesAll() {
+		return true
+	}
 	hasName := slices.ContainsFunc(u.Stacks, func(stack string) bool { return strings.HasPrefix(name, stack+"_") })
-	return u.SeesAll() || hasName && (labels[swarmv1.LabelStack] == "" || u.Sees(labels))
+	return hasName && (labels[swarmv1.LabelStack] == "" || u.Sees(labels))
 }
 
 type (

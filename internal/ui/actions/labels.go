@@ -60,7 +60,7 @@ func parseLabels(form url.Values) (map[string]string, error) {
 	pairs, err := parsePairs(textOf(form, "labels"), nil)
 	labels := map[string]string{}
 	for _, p := range pairs {
-		if strings.HasPrefix(p.value, "=") && strings.HasPrefix(p.name, nodeLabelPrefix) {
+		if strings.HasPrefix(p.value, "=") {
 			return nil, invalid("%s=%s is a constraint; the label that meets it is %s%[2]s",
 				p.name, p.value, strings.TrimPrefix(p.name, nodeLabelPrefix))
 		}

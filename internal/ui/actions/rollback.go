@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"reflect"
@@ -27,7 +28,12 @@ func rollBackService(ctx context.Context, t *target) (*plan, error) {
 		p.Effects = []string{"The previous settings are the same as the present ones."}
 	}
 	if replacesTasks(&s.Spec, s.PreviousSpec) {
-		p.Effects = append(p.Effects, pace(t.view, s, s.Spec.RollbackConfig, "rollback")...)
+		effects := pace(t.view, s, s.Spec.RollbackConfig, "rollback")
+		state := cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State
+		if len(effects) > 1 && (state == swarm.UpdateStateUpdating || state == swarm.UpdateStatePaused) {
+			effects[0] = "The update has not finished: tasks with the previous settings stay, and the others are replaced."
+		}
+		p.Effects = append(p.Effects, effects...)
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		return t.update(ctx, s, client.ServiceUpdateOptions{Spec: s.Spec, Rollback: "previous"})

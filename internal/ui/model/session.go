@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -211,7 +212,7 @@ func (s *session) ping(ctx context.Context) (identity, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return identity{}, errors.New(resp.Status)
+		return identity{}, errorOf(resp)
 	}
 	if _, err := io.Copy(io.Discard, resp.Body); err != nil { // drain it, so that the connection is reused
 		return identity{}, err
@@ -237,7 +238,9 @@ func (s *session) get(ctx context.Context, path string) (*http.Response, error) 
 // errorOf returns the status and the start of the body of a failed response.
 func errorOf(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status is enough if this fails
-	return fmt.Errorf("%s: %s", resp.Status, strings.TrimSpace(string(text)))
+	refusal := struct{ Message string }{strings.TrimSpace(string(text))}
+	_ = json.Unmarshal(text, &refusal) // proxies answer in plain text
+	return fmt.Errorf("%s: %s", resp.Status, refusal.Message)
 }
 
 // watchdog pings the API. It returns an error when a ping fails, or when the server's version or role changes.

@@ -54,6 +54,9 @@ type View struct {
 	Events     []*Event     // newest first, at most MaxEvents
 }
 
+// IsEmpty reports whether nothing has been read from the API yet. Problem then says why.
+func (v *View) IsEmpty() bool { return v.Kind == "" && v.Problem != "" }
+
 // MaxEvents is how many events a view keeps.
 const MaxEvents = 500
 

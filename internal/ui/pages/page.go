@@ -30,6 +30,10 @@ func (h *handler) pageOf(v *model.View, u *url.URL) *page {
 	section, id, _ := strings.Cut(strings.Trim(u.Path, "/"), "/")
 	p := &page{Section: section, View: v, rights: rightsOf(v, h.options.ReadOnly), template: section}
 	q := queryOf(u, p.rights)
+	if v.IsEmpty() { // any other page would say that there is nothing, or nothing wrong
+		p.Title, p.template = "Not connected", "unconnected"
+		return p
+	}
 	if isHidden(v, section) {
 		p.missing("The role " + string(v.User.Role) + " does not allow this page.")
 		return p

@@ -144,7 +144,7 @@ func TestPages_withoutASwarm(t *testing.T) {
 		Containers: []*model.Container{{ID: "c", Name: "web", State: "running"}},
 	}
 	h := New(newFakeFeed(v), Options{})
-	for path, want := range map[string]string{"/": `title="web: running"`, "/nodes": `<td class="number">1</td>`, "/nodes/n": `<a href="/containers/c">`} {
+	for path, want := range map[string]string{"/": `title="web: running"`, "/nodes": `data-label="Running">1</td>`, "/nodes/n": `<a href="/containers/c">`} {
 		body := get(t, h, path).Body.String()
 		if strings.Contains(body, "/services") || !strings.Contains(body, want) {
 			t.Errorf("%s of an engine has services or no %s:\n%s", path, want, body)

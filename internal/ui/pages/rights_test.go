@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/ui/model"
 )
 
 func TestPages_offerOnlyWhatTheRoleAllows(t *testing.T) {
@@ -40,6 +41,16 @@ func TestPages_offerOnlyWhatTheRoleAllows(t *testing.T) {
 		}
 		if got := strings.Join(slices.Sorted(maps.Keys(offered)), " "); got != want {
 			t.Errorf("%s is offered %q, want %q", role, got, want)
+		}
+	}
+}
+
+func TestPages_claimNothingBeforeTheFirstAnswer(t *testing.T) {
+	h := New(newFakeFeed(&model.View{Problem: "the user ci expired"}), Options{})
+	for _, path := range []string{"/", "/secrets", "/stacks", "/services/web"} {
+		body := get(t, h, path).Body.String()
+		if !strings.Contains(body, "<h1>Not connected</h1>") || !strings.Contains(body, "the user ci expired") {
+			t.Errorf("%s: %s", path, body)
 		}
 	}
 }
