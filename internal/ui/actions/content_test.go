@@ -140,13 +140,15 @@ func TestChange_editsAConfigOnlyIfItsBytesSurvive(t *testing.T) {
 func TestDialogs_refuseADeployerAServiceWithMoreThanItsRole(t *testing.T) {
 	statuses := map[mount.Type]int{mount.TypeVolume: http.StatusOK, mount.TypeBind: http.StatusForbidden}
 	for kind, status := range statuses {
-		p := newPage(t, asDeployer(skepView()), withWeb(func(s *swarm.ServiceSpec) {
+		view := asDeployer(skepView())
+		view.Networks[0].Stack, view.Networks[0].Driver = "shop", "overlay"
+		p := newPage(t, view, withWeb(func(s *swarm.ServiceSpec) {
 			s.Name, s.Labels = "shop_web", map[string]string{stackLabel: "shop"}
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "net1"}}
 			c := s.TaskTemplate.ContainerSpec
 			c.Mounts = []mount.Mount{{Type: kind, Source: "shop_data", Target: "/data"}}
 			file := &swarm.SecretReferenceFileTarget{Name: "key"}
-			c.Secrets = []*swarm.SecretReference{{SecretID: "sec1", File: file}}
+			c.Secrets = []*swarm.SecretReference{{SecretID: "sec1", SecretName: "key", File: file}}
 		}), false)
 		for _, action := range []string{"scale", "remove", "environment"} {
 			if w := p.get("/actions/service/web1/" + action); w.Code != status {

@@ -44,7 +44,7 @@ func (t *target) editPlan(ctx context.Context, what string) (*plan, editedServic
 	if s.Spec.TaskTemplate.ContainerSpec == nil {
 		p.Refused = s.Spec.Name + " runs a plugin and has no container."
 	}
-	return p, s, checkRole(t.view.User, s.Service)
+	return p, s, checkRole(t.view, s.Service)
 }
 
 // edit stores the spec of a service with these edits. It fails if the service has changed since it was read.

@@ -22,7 +22,7 @@ func (t *target) service(ctx context.Context) (*swarm.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &found.Service, checkRole(t.view.User, &found.Service)
+	return &found.Service, checkRole(t.view, &found.Service)
 }
 
 // update stores another spec for a service. It fails if the service has changed since it was read.

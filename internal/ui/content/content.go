@@ -57,6 +57,7 @@ type page struct {
 	Problem        string // why there is nothing to show
 	Templating     *swarm.Driver
 	UsedBy         []*model.Service
+	FormerUsers    []string // see model.Secret
 
 	Size int    // of a config, in bytes
 	Text string // of a config; "" if it is binary
@@ -75,9 +76,14 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request, kind string) {
 		p.Name, p.Problem, status = "This cannot be shown", err.Error(), http.StatusBadGateway
 	default:
 		p.UsedBy = usersOf(view, kind, p.Name)
+		for _, listed := range slices.Concat(view.Secrets, view.Configs) {
+			if listed.ID == p.ID {
+				p.FormerUsers = listed.FormerUsers
+			}
+		}
 		isFormer := p.Labels[skeplabel.FormerOf] != ""
 		p.CanChange = !h.readOnly && !isFormer && view.ManagedBySkep()
-		p.CanRemove = !h.readOnly && !isFormer && len(p.UsedBy) == 0
+		p.CanRemove = !h.readOnly && !isFormer && len(p.UsedBy)+len(p.FormerUsers) == 0
 	}
 	var text strings.Builder
 	if err := h.template.Execute(&text, p); err != nil {

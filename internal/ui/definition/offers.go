@@ -5,6 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -25,16 +26,16 @@ func OffersOf(v *model.View, s *model.Service, d *Definition) Offers {
 	if v.ManagedBySkep() && skeplabel.AutoscaleOf(d.spec) != nil {
 		o.Scale = false
 	}
-	if err := checkRole(v, d.spec); err != nil && v.Allows(access.Deployer) {
+	if err := CheckRole(v, d.spec); err != nil && v.Allows(access.Deployer) {
 		return Offers{AdminOnly: err.Error()}
 	}
-	o.RollBack = d.previous != nil && checkRole(v, d.previous) == nil
+	o.RollBack = d.previous != nil && CheckRole(v, d.previous) == nil
 	return o
 }
 
-// checkRole returns the error with which managers refuse a spec for the user's role. A deployer sees only the
+// CheckRole returns the error with which managers refuse a spec for the user's role. A deployer sees only the
 // secrets and configs that it may use. Only the managers know of the volumes and services of other stacks.
-func checkRole(v *model.View, spec *swarmv1.ServiceSpec) error {
+func CheckRole(v *model.View, spec *swarmv1.ServiceSpec) error {
 	if v.User.IsAdmin() {
 		return nil
 	}
@@ -49,9 +50,10 @@ func checkRole(v *model.View, spec *swarmv1.ServiceSpec) error {
 			DriverConfig: &swarmv1.Driver{Name: n.Driver}, Ingress: n.Ingress,
 		}
 	}
-	// They are found by name, because a spec may have the ID of a former content.
 	sees := func(all []*model.Secret, name string) bool {
-		return slices.ContainsFunc(all, func(s *model.Secret) bool { return s.Name == name })
+		return slices.ContainsFunc(all, func(s *model.Secret) bool {
+			return s.Name == name || extension.IsFormerName(name, s.Name)
+		})
 	}
 	for _, r := range spec.GetTask().GetContainer().GetSecrets() {
 		if sees(v.Secrets, r.GetSecretName()) {

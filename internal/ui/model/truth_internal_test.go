@@ -165,3 +165,14 @@ func TestNodes_areClosedIfTheAPICannotEnterTheirContainers(t *testing.T) {
 		}
 	}
 }
+
+func TestUsers_ofAFormerContentAreNamedBesideTheOriginal(t *testing.T) {
+	used := nameSet{}
+	used.add("index", "web")
+	used.add("index.aaaaabbbbbcccccdddddeeeee", "old")
+	used.add("index.v2", "new")
+	got := withUsers(map[string]*Secret{"1": {Name: "index"}}, used)[0]
+	if !slices.Equal(got.UsedBy, []string{"web"}) || !slices.Equal(got.FormerUsers, []string{"old"}) {
+		t.Errorf("got %+v", got)
+	}
+}

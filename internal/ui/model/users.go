@@ -8,6 +8,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/volume"
+
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // nameSet maps the name of an object to the names of the services or containers that use it.
@@ -144,10 +146,20 @@ func convertConfig(s *swarm.Config) *Secret {
 }
 
 func withUsers(all map[string]*Secret, u nameSet) []*Secret {
+	others := maps.Clone(u)
+	for _, s := range all {
+		delete(others, s.Name)
+	}
+	unlisted := slices.Sorted(maps.Keys(others)) // lists omit former contents
 	out := make([]*Secret, 0, len(all))
 	for _, s := range all {
 		shown := *s
 		shown.UsedBy = usersOf(s.Name, u)
+		for _, name := range unlisted {
+			if extension.IsFormerName(name, s.Name) {
+				shown.FormerUsers = append(shown.FormerUsers, usersOf(name, u)...)
+			}
+		}
 		out = append(out, &shown)
 	}
 	slices.SortFunc(out, func(a, b *Secret) int { return compareNames(a.Name+" "+a.ID, b.Name+" "+b.ID) })

@@ -171,6 +171,8 @@ type Secret struct {
 	ID, Name string
 	Created  time.Time
 	UsedBy   []string // names of services
+	// FormerUsers are the names of services that were rolled back to a former content.
+	FormerUsers []string
 }
 
 // Event is a Docker event, or the failure of a task. It may stand for several that repeat; Time and ID are then

@@ -200,7 +200,7 @@ func TestDefinition_offersOnlyWhatCanSucceed(t *testing.T) {
 func TestDefinition_offersADeployerNothingOnAServiceOfAnAdmin(t *testing.T) {
 	const (
 		own = `"TaskTemplate": {"Networks": [{"Target": "net1"}], "ContainerSpec": {"Image": "nginx:1",
-			"Secrets": [{"SecretID": "former", "SecretName": "shop_key", "File": {"Name": "key"}}]}}`
+			"Secrets": [{"SecretID": "former", "SecretName": "shop_key.aaaaabbbbbcccccdddddeeeee", "File": {"Name": "key"}}]}}`
 		bind = `"TaskTemplate": {"ContainerSpec": {"Mounts": [{"Type": "bind", "Source": "/", "Target": "/host"}]}}`
 	)
 	d := newDefinedService(t, own)

@@ -183,6 +183,9 @@ func problemOf(s *model.Service) (problem, bool) {
 		if s.Problem == "" || s.Pending { // in a crash loop, the tasks are younger than the trouble
 			p.Since = troubleSince(s)
 		}
+		if p.Reason == (reason{}) && slices.ContainsFunc(s.Tasks, (*model.Task).Lost) {
+			p.Reason.Sentence = "A node with one of its tasks is down."
+		}
 	}
 	if t := firstWithoutData(s); t != nil {
 		p.LacksData, p.State = true, state{model.Failed, "waits for data"}

@@ -130,7 +130,7 @@ func stacksOf(v *model.View, deployed []*deployment) map[string]*stack {
 	return stacks
 }
 
-// stackState counts the services in the worst state.
+// stackState returns the worst state of the services, with the number of those that the first page lists.
 func stackState(s *stack) state {
 	counts := map[model.Health]int{}
 	for _, service := range s.Services {
@@ -138,7 +138,8 @@ func stackState(s *stack) state {
 	}
 	switch {
 	case counts[model.Failed] > 0:
-		return state{model.Failed, plural(counts[model.Failed], "service has a problem", "services have problems")}
+		troubled := counts[model.Failed] + counts[model.Waiting]
+		return state{model.Failed, plural(troubled, "service has a problem", "services have problems")}
 	case counts[model.Waiting] > 0:
 		return state{model.Waiting, plural(counts[model.Waiting], "service is not ready", "services are not ready")}
 	case s.Running > 0:

@@ -38,6 +38,14 @@ func TestServiceState_saysWhatItsTasksDo(t *testing.T) {
 	}
 }
 
+func TestProblem_namesANodeThatIsDown(t *testing.T) {
+	lost := &model.Task{State: "running", Desired: "running", Node: &model.Node{State: "down"}}
+	p, _ := problemOf(&model.Service{Mode: "global", Desired: 2, Running: 1, Tasks: []*model.Task{lost}})
+	if !strings.Contains(p.Reason.Sentence, "is down") {
+		t.Errorf("got %+v", p)
+	}
+}
+
 func TestService_ofAJobCountsCompletions(t *testing.T) {
 	v := &model.View{Services: []*model.Service{{ID: "s", Mode: "replicated-job", Completed: 2, Completions: 3}}}
 	body := get(t, New(newFakeFeed(v), Options{}), "/services/s").Body.String()

@@ -28,9 +28,6 @@ type content struct {
 	id, name string
 }
 
-// maxFormerName leaves room for a dot and an ID in a name of 64 characters.
-const maxFormerName = 64 - 26
-
 // updateContent runs a transaction that may give a config or secret new data. If it does, updateContent also
 // keeps the former content, and updates the services that use it.
 func (s *Server) updateContent(ctx context.Context, c content, data []byte, write func(*store.Tx) error) error {
@@ -77,8 +74,8 @@ func isUsed(services iter.Seq[*swarmv1.Service]) bool {
 func (c content) copy(view *store.View) (store.Object, []byte) {
 	id := randomid.New()
 	a := func(old *swarmv1.Annotations) *swarmv1.Annotations {
-		name := old.GetName()
-		return &swarmv1.Annotations{Name: name[:min(len(name), maxFormerName)] + "." + id, Labels: map[string]string{skeplabel.FormerOf: c.id}}
+		name := extension.FormerName(old.GetName(), id)
+		return &swarmv1.Annotations{Name: name, Labels: map[string]string{skeplabel.FormerOf: c.id}}
 	}
 	if c.kind == store.KindSecret {
 		spec := view.Secrets.Get(c.id).GetSpec()
