@@ -91,7 +91,7 @@ func (h *handler) do(w http.ResponseWriter, r *http.Request) {
 	warnings, err := p.apply(ctx, r.PostForm)
 	switch {
 	case err != nil:
-		d.Problem = err.Error()
+		d.Problem = sentenceOf(err)
 		h.write(w, r, statusOf(err), d)
 	case len(warnings) > 0:
 		h.write(w, r, http.StatusOK, dialog{plan: &plan{Title: p.Title, Effects: warnings}, Done: true, Back: d.Back})

@@ -4,6 +4,7 @@ import (
 	_ "embed"
 	"html/template"
 	"net/http"
+	"regexp"
 	"strings"
 )
 
@@ -42,8 +43,13 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, d di
 
 // fail writes why there is no plan.
 func (h *handler) fail(w http.ResponseWriter, r *http.Request, err error) {
-	h.write(w, r, statusOf(err), dialog{plan: &plan{Title: "This cannot be done", Refused: err.Error()}, Back: localPath(r.PostForm.Get("back"), "/")})
+	h.write(w, r, statusOf(err), dialog{plan: &plan{Title: "This cannot be done", Refused: sentenceOf(err)}, Back: localPath(r.PostForm.Get("back"), "/")})
 }
+
+// wrapping matches what the client and the manager put around the sentence of an error.
+var wrapping = regexp.MustCompile(`Error response from daemon: |rpc error: code = \w+ desc = |: invalid argument$`)
+
+func sentenceOf(err error) string { return wrapping.ReplaceAllString(err.Error(), "") }
 
 // statusWriter sends another status than 200 OK with a page of the layout.
 type statusWriter struct {

@@ -120,7 +120,7 @@ func labelEffects(view *model.View, n *model.Node, services []swarm.Service) []s
 	if len(running) > 0 {
 		return append(effects, "Tasks stop here if their constraints are no longer met: "+list(running)+".")
 	}
-	return append(effects, "No task on "+n.Name+" has a constraint on its labels.")
+	return append(effects, "The tasks that run on "+n.Name+" do not depend on its labels.")
 }
 
 // evictions says which tasks stop when a node gets other labels.

@@ -18,6 +18,9 @@ func promoteNode(ctx context.Context, t *target) (*plan, error) {
 		p.Refused = seen.Name + " is a manager already."
 		return p, nil
 	}
+	if n.Status.State == swarm.NodeStateDown {
+		p.Warn = []string{seen.Name + " is down, and becomes a manager only when it returns."}
+	}
 	managers, err := t.managers(ctx)
 	if err != nil {
 		return nil, err

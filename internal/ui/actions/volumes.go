@@ -71,7 +71,7 @@ func drainedVolumes(view *model.View, n *model.Node, services []swarm.Service) (
 	case n.Skep && n.Health() == model.Healthy:
 		warn = append(warn, "Volumes move along with their replicas, which are down during the copy: "+list(awaited)+".",
 			"If a volume is larger than the managers' --volume-move-limit, or cannot be copied, its replica waits: "+
-				"run `skep volume move`, or activate "+n.Name+" again."+leaveNote)
+				"move it on the page Volumes, or activate "+n.Name+" again."+leaveNote)
 	default:
 		warn = append(warn, "Volumes cannot be copied from "+n.Name+", so their replicas wait for it: "+
 			list(awaited)+"."+leaveNote)

@@ -102,8 +102,8 @@ func (c *cluster) setNode(id string, base *Node) {
 	if reflect.DeepEqual(n.base, base) {
 		return
 	}
-	if wasClosed, isClosed := n.base != nil && n.base.Closed, base != nil && base.Closed; wasClosed != isClosed {
-		c.sorted = nil
+	if n.base == nil || base == nil || n.base.Closed != base.Closed || n.base.Health() != base.Health() {
+		c.sorted = nil // containers show these
 	}
 	n.base, n.full = base, nil
 	for _, t := range n.tasks {

@@ -101,18 +101,19 @@ func (c *cluster) viewContainers() []*Container {
 	if c.sorted != nil {
 		return c.sorted
 	}
-	open := map[string]bool{} // by the name of a node; after a takeover, two nodes have the same
+	open, up := map[string]bool{}, map[string]bool{} // by the name of a node; after a takeover, two nodes have the same
 	for _, n := range c.nodes {
 		if n.base != nil {
 			open[n.base.Name] = open[n.base.Name] || !n.base.Closed
+			up[n.base.Name] = up[n.base.Name] || n.base.Health() != Failed
 		}
 	}
 	all := make([]*Container, 0, len(c.containers))
 	for _, s := range c.containers {
 		shown := s.shown
-		if isOpen, known := open[shown.Node]; known && !isOpen {
+		if isOpen, known := open[shown.Node]; known && (!isOpen || !up[shown.Node]) {
 			shown = new(*shown)
-			shown.Closed = true
+			shown.Closed, shown.Lost = true, !up[shown.Node]
 		}
 		all = append(all, shown)
 	}

@@ -24,9 +24,10 @@ func (v *View) NetworkRefusal(n *Network) string {
 	return ""
 }
 
-// CanPromote reports whether a node may become a manager. Managers of skep refuse plain Docker Engines.
+// CanPromote reports whether a node can become a manager now. Managers of skep refuse plain Docker Engines.
 func (v *View) CanPromote(n *Node) bool {
-	return !n.Manager && (n.Skep || !slices.ContainsFunc(v.Nodes, func(m *Node) bool { return m.Manager && m.Skep }))
+	fits := n.Skep || !slices.ContainsFunc(v.Nodes, func(m *Node) bool { return m.Manager && m.Skep })
+	return fits && !n.Manager && n.Health() == Healthy
 }
 
 // CanDemote reports whether a node is a manager, and a majority of the other managers can be reached.

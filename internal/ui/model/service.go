@@ -43,6 +43,9 @@ func convertService(s *swarm.Service, networkNames map[string]string) *Service {
 	out.usesIngress = slices.ContainsFunc(s.Endpoint.Ports, func(p swarm.PortConfig) bool {
 		return p.PublishMode != swarm.PortConfigPublishModeHost
 	})
+	if policy := s.Spec.TaskTemplate.RestartPolicy; policy != nil {
+		out.runsOnce = policy.Condition == swarm.RestartPolicyConditionNone && !out.IsJob()
+	}
 	if s.JobStatus != nil {
 		out.run = s.JobStatus.JobIteration.Index
 	}
@@ -110,6 +113,12 @@ func (c *cluster) fullService(s *serviceState) *Service {
 		out.Tasks[i] = c.task(t)
 	}
 	out.count()
+	for i, t := range states {
+		isNewest := i == 0 || !out.sameSlot(t, states[i-1])
+		if out.runsOnce && isNewest && t.base.State == string(swarm.TaskStateComplete) {
+			out.Finished++
+		}
+	}
 	out.History = c.historyOf(s)
 	var worst problem
 	worst, s.expires = problemOf(&out, states, time.Now())

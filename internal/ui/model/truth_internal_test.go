@@ -176,3 +176,29 @@ func TestUsers_ofAFormerContentAreNamedBesideTheOriginal(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestContainers_ofANodeThatIsDownAreLost(t *testing.T) {
+	c := withService()
+	c.api.kind, c.manyEngines = Swarm, true
+	c.setContainers([]container.Summary{{ID: "c", Names: []string{"/n/db"}, State: "running"}})
+	for _, state := range []string{"ready", "down", "ready"} {
+		c.setNode("n", &Node{Name: "n", State: state, Skep: true, engineAPI: "full"})
+		v, isDown := c.next(), state == "down"
+		if got := v.Containers[0]; got.Lost != isDown || got.CanEnter() == isDown || v.CanPromote(v.Nodes[0]) == isDown {
+			t.Errorf("on a node that is %s: %+v", state, got)
+		}
+	}
+}
+
+func TestService_thatIsNeverRestartedFinishes(t *testing.T) {
+	for condition, want := range map[swarm.RestartPolicyCondition]int{"none": 1, "any": 0} {
+		c, s := withService(), &swarm.Service{ID: "s"}
+		s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: condition}
+		c.setService("s", s)
+		pass(c, "a", time.Unix(1, 0), "", "running", "complete")
+		pass(c, "b", time.Unix(2, 0), "", "running", "complete")
+		if got := c.viewServices()[0].Finished; got != want {
+			t.Errorf("with the condition %s, %d replicas have finished", condition, got)
+		}
+	}
+}

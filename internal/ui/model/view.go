@@ -91,6 +91,7 @@ type Service struct {
 	Desired, Running       int    // numbers of tasks
 	Problem                string // the most frequent error of pending or failed tasks; "" if there is none
 	Pending                bool   // Problem is that of a task that waits, and not a failure
+	Finished               int    // replicas that have exited with 0, and are not meant to start again
 	Ports                  []string
 	Networks               []string // names
 	Secrets, Configs       []string // names
@@ -109,6 +110,7 @@ type Service struct {
 	History      History
 	ImageNotices int  // number of running tasks with an [Task.ImageNotice]
 	usesIngress  bool // it publishes a port on all nodes
+	runsOnce     bool // its restart policy is none
 }
 
 // Update is an update or rollback of a service.
@@ -143,6 +145,7 @@ type Container struct {
 	Task            string // ID
 	Stack           string // stack or Compose project
 	Closed          bool   // like [Node.Closed], of its node
+	Lost            bool   // its node is down, so State is the last that is known
 	Created         time.Time
 }
 

@@ -128,7 +128,7 @@ func severity(p problem) int {
 }
 
 // missing returns how many tasks a service lacks. Desired does not include the completed tasks of jobs.
-func missing(s *model.Service) int { return max(0, s.Desired-s.Running) }
+func missing(s *model.Service) int { return max(0, s.Desired-s.Running-s.Finished) }
 
 // troubleState returns the state of a service that lacks tasks, or has a problem.
 func troubleState(s *model.Service) state {
@@ -255,7 +255,7 @@ func serviceState(s *model.Service) problem {
 		return problem{State: state{model.Healthy, "running"}, Reason: reason{Sentence: otherImage}}
 	case s.Running > 0:
 		return problem{State: state{model.Healthy, "running"}}
-	case s.Completed > 0 && s.Completed >= s.Completions:
+	case s.Finished > 0, s.Completed > 0 && s.Completed >= s.Completions:
 		return problem{State: state{model.Inactive, "complete"}}
 	case s.IsJob():
 		return problem{State: state{model.Inactive, "idle"}}

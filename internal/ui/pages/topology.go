@@ -109,7 +109,7 @@ func containersByNode(v *model.View) map[string][]*model.Container {
 func (t *tile) addTasks(now time.Time) {
 	for _, task := range t.Tasks {
 		failedLately := task.Failed() && recently(task.Since, now)
-		if task.Running() || task.Active() || failedLately {
+		if !task.Lost() && (task.Running() || task.Active()) || failedLately {
 			t.add(mark{task.Name, "/tasks/" + task.ID, taskState(task)})
 		}
 	}
@@ -119,7 +119,7 @@ func (t *tile) addTasks(now time.Time) {
 // addContainers adds the containers that have not ended.
 func (t *tile) addContainers(all []*model.Container) {
 	for _, c := range all {
-		if c.Health() != model.Inactive && c.State != "created" {
+		if c.Health() != model.Inactive && c.State != "created" && !c.Lost {
 			t.add(mark{c.Name, "/containers/" + c.ID, state{c.Health(), c.State}})
 		}
 	}

@@ -163,6 +163,9 @@ func nodeState(n *model.Node) state { return state{n.Health(), n.State} }
 // containerState returns how a container is shown. Of its status, such as "Up 3 hours (healthy)", only
 // the health or exit code is used: the time was true when the engine was asked.
 func containerState(c *model.Container) state {
+	if c.Lost && c.Health() == model.Healthy {
+		return state{model.Waiting, "last seen running"}
+	}
 	s := state{c.Health(), c.State}
 	_, detail, _ := strings.Cut(c.Status, "(")
 	detail, _, _ = strings.Cut(detail, ")")

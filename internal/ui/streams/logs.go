@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -29,12 +30,13 @@ func (h *handler) showLog(find finder) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		data := struct {
 			*source
-			Problem, Path, Assets string
+			Problem, Path, Assets, Down string
 		}{Path: r.URL.EscapedPath(), Assets: h.assets}
 		var err error
 		if data.source, err = find(r.Context(), r.PathValue("id")); err != nil {
 			data.source, data.Problem = &source{Title: "unknown"}, h.explain(err, r.PathValue("id"))
 		}
+		data.Down = strings.Join(data.downNodes(h.feed.View()), ", ")
 		h.write(w, r, "logs.html", "Logs of "+data.Title, data)
 	}
 }

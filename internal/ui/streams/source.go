@@ -1,8 +1,10 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
@@ -18,6 +20,7 @@ type source struct {
 	tty   bool   // Docker sends lines as they are, and not in frames for each output
 	open  func(context.Context, options) (io.ReadCloser, error)
 	names *taskNames
+	task  string    // the ID, in the log of one task
 	parts []*source // of a merged log, which has no open
 }
 
@@ -53,12 +56,32 @@ func (h *handler) taskLog(ctx context.Context, id string) (*source, error) {
 	names := &taskNames{feed: h.feed, service: found.Task.ServiceID}
 	return &source{
 		Title: names.of(id), Home: "/tasks/" + found.Task.ID, tty: hasTTY(&found.Task.Spec), names: names,
+		task: found.Task.ID,
 		open: func(ctx context.Context, o options) (io.ReadCloser, error) {
 			return h.api.TaskLogs(ctx, id, client.TaskLogsOptions{
 				ShowStdout: true, ShowStderr: true, Timestamps: true, Follow: o.follow, Tail: o.tail, Since: o.since,
 			})
 		},
 	}, nil
+}
+
+// downNodes returns the names of the nodes that are down and have tasks of the log. Docker says nothing of them in a
+// log that is followed.
+func (s *source) downNodes(view *model.View) []string {
+	var names []string
+	for _, part := range s.parts {
+		names = append(names, part.downNodes(view)...)
+	}
+	if s.names != nil {
+		for _, t := range cmp.Or(view.Service(s.names.service), &model.Service{}).Tasks {
+			isIncluded := t.Container != "" && (s.task == "" || s.task == t.ID)
+			if isIncluded && t.Node != nil && t.Node.Health() == model.Failed {
+				names = append(names, t.Node.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func hasTTY(t *swarm.TaskSpec) bool { return t.ContainerSpec != nil && t.ContainerSpec.TTY }
