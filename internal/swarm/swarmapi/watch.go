@@ -97,9 +97,11 @@ func (s *Router) passChanges(ctx context.Context, out *watchWriter, messages <-c
 				out.change(change)
 			}
 		case <-tick.C:
-			// Without a leader, the managers' last status stays.
-			if all, err := s.listManagers(ctx); err == nil {
-				out.updateManagers(all)
+			all, err := s.listManagers(ctx)
+			out.updateManagers(all) // without a leader, their last status stays
+			if stale := err != nil; stale != out.stale {
+				out.stale = stale
+				out.line(watchLine{Stale: &stale})
 			}
 		}
 		if out.flush() != nil {
@@ -124,6 +126,7 @@ type watchWriter struct {
 	w        http.ResponseWriter
 	json     *jsonWriter
 	begun    bool                              // the response has started
+	stale    bool                              // as sent last
 	err      error                             // of the last write
 	managers map[string]*swarmv1.ManagerStatus // by node ID, as sent last
 }

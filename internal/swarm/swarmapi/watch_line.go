@@ -23,6 +23,8 @@ type watchLine struct {
 	Config   *api.Config      `json:",omitempty"`
 	Removed  *removal         `json:",omitempty"`
 	Complete bool             `json:",omitempty"`
+	// Stale becomes true when no leader answers, and false when one does again.
+	Stale *bool `json:",omitempty"`
 }
 
 type removal struct{ Type, ID string }

@@ -24,6 +24,7 @@ type watched struct {
 	Config   *api.Config
 	Removed  *struct{ Type, ID string }
 	Complete bool
+	Stale    *bool
 }
 
 func TestWatch_sendsAllObjectsAndThenChanges(t *testing.T) {
@@ -125,6 +126,25 @@ func TestWatch_sendsAllObjectsAndThenChanges(t *testing.T) {
 	}
 	if strings.Contains(text.String(), hidden) {
 		t.Error("the stream has the content of secrets, configs or environments")
+	}
+}
+
+func TestWatch_saysWhenNoLeaderAnswers(t *testing.T) {
+	d := openWithSwarm(t)
+	resp := d.Do(t.Context(), http.MethodGet, swarmapi.WatchPath, http.NoBody)
+	defer func() { _ = resp.Body.Close() }()
+	lines := json.NewDecoder(resp.Body)
+	for _, refusal := range []error{swarmtest.ErrNoManager, nil} {
+		d.node.Set(d.node.Local(), refusal)
+		var l watched
+		for l.Stale == nil {
+			if err := lines.Decode(&l); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if *l.Stale != (refusal != nil) {
+			t.Errorf("with the error %v, Stale is %v", refusal, *l.Stale)
+		}
 	}
 }
 

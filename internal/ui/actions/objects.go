@@ -87,5 +87,6 @@ func removeStored(t *target, kind string, all []*model.Secret, remove func(conte
 		return nil, errdefs.ErrNotFound.WithMessage("there is no such " + kind + " any more")
 	}
 	s := all[i]
-	return removal(kind, s.Name, s.UsedBy, []string{"No service uses it."}, func(ctx context.Context) error { return remove(ctx, s.ID) }), nil
+	effects := []string{"No service uses it. One that did before its last update can no longer be rolled back."}
+	return removal(kind, s.Name, s.UsedBy, effects, func(ctx context.Context) error { return remove(ctx, s.ID) }), nil
 }

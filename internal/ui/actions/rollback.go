@@ -11,6 +11,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/ui/definition"
 )
 
 func rollBackService(ctx context.Context, t *target) (*plan, error) {
@@ -21,6 +23,10 @@ func rollBackService(ctx context.Context, t *target) (*plan, error) {
 	p := &plan{Title: "Roll back " + s.Spec.Name, Button: "Roll back", State: fingerprint([]any{s.Spec, s.PreviousSpec}), home: "/services/" + s.ID}
 	if s.PreviousSpec == nil {
 		p.Refused = s.Spec.Name + " has no previous settings: it has not been updated yet, or was rolled back."
+		return p, nil
+	}
+	if gone := definition.MissingContent(t.view, storedService(s.ID, *s.PreviousSpec).GetSpec()); gone != "" {
+		p.Refused = "The previous settings need the " + gone + ", which has been removed."
 		return p, nil
 	}
 	p.Changes = differences(&s.Spec, s.PreviousSpec)

@@ -34,6 +34,15 @@ func TestRollback_ofAPausedUpdateKeepsTheOldTasks(t *testing.T) {
 	wantText(t, p.get("/actions/service/web1/rollback"), "tasks with the previous settings stay")
 }
 
+func TestRollback_isRefusedWithoutItsSecret(t *testing.T) {
+	p := withService(t, func(s *swarm.Service) {
+		file := &swarm.SecretReferenceFileTarget{Name: "key"}
+		gone := &swarm.SecretReference{SecretID: "gone", SecretName: "key", File: file}
+		s.PreviousSpec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{gone}
+	})
+	wantText(t, p.get("/actions/service/web1/rollback"), "need the secret key, which has been removed")
+}
+
 func TestRollback_isDoneByDocker(t *testing.T) {
 	p := withService(t, func(s *swarm.Service) {
 		s.Spec.TaskTemplate.ContainerSpec.Env = []string{"ADDED=1"}

@@ -29,7 +29,7 @@ func OffersOf(v *model.View, s *model.Service, d *Definition) Offers {
 	if err := CheckRole(v, d.spec); err != nil && v.Allows(access.Deployer) {
 		return Offers{AdminOnly: err.Error()}
 	}
-	o.RollBack = d.previous != nil && CheckRole(v, d.previous) == nil
+	o.RollBack = d.previous != nil && CheckRole(v, d.previous) == nil && MissingContent(v, d.previous) == ""
 	return o
 }
 
@@ -50,20 +50,37 @@ func CheckRole(v *model.View, spec *swarmv1.ServiceSpec) error {
 			DriverConfig: &swarmv1.Driver{Name: n.Driver}, Ingress: n.Ingress,
 		}
 	}
-	sees := func(all []*model.Secret, name string) bool {
-		return slices.ContainsFunc(all, func(s *model.Secret) bool {
-			return s.Name == name || extension.IsFormerName(name, s.Name)
-		})
-	}
 	for _, r := range spec.GetTask().GetContainer().GetSecrets() {
-		if sees(v.Secrets, r.GetSecretName()) {
+		if isListed(v.Secrets, r.GetSecretId(), r.GetSecretName()) {
 			facts.Secrets[r.GetSecretId()] = own
 		}
 	}
 	for _, r := range spec.GetTask().GetContainer().GetConfigs() {
-		if sees(v.Configs, r.GetConfigName()) {
+		if isListed(v.Configs, r.GetConfigId(), r.GetConfigName()) {
 			facts.Configs[r.GetConfigId()] = own
 		}
 	}
 	return access.CheckService(v.User, spec, facts)
+}
+
+// MissingContent returns a secret or config of a spec that has been removed, such as "secret key", or "".
+func MissingContent(v *model.View, spec *swarmv1.ServiceSpec) string {
+	for _, r := range spec.GetTask().GetContainer().GetSecrets() {
+		if !isListed(v.Secrets, r.GetSecretId(), r.GetSecretName()) {
+			return "secret " + r.GetSecretName()
+		}
+	}
+	for _, r := range spec.GetTask().GetContainer().GetConfigs() {
+		if !isListed(v.Configs, r.GetConfigId(), r.GetConfigName()) {
+			return "config " + r.GetConfigName()
+		}
+	}
+	return ""
+}
+
+// isListed reports whether a secret or config is in a list, or is a former content of one that is.
+func isListed(all []*model.Secret, id, name string) bool {
+	return slices.ContainsFunc(all, func(s *model.Secret) bool {
+		return s.ID == id || extension.IsFormerName(name, s.Name)
+	})
 }

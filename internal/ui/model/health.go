@@ -1,6 +1,8 @@
 package model
 
 import (
+	"slices"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/swarm/extension"
@@ -73,6 +75,11 @@ func (n *Node) Health() Health {
 		return Failed
 	}
 	return Inactive
+}
+
+// HasDownNode reports whether a node is down.
+func (v *View) HasDownNode() bool {
+	return slices.ContainsFunc(v.Nodes, func(n *Node) bool { return n.Health() == Failed })
 }
 
 // Schedulable reports whether the node accepts new tasks.

@@ -202,3 +202,13 @@ func TestService_thatIsNeverRestartedFinishes(t *testing.T) {
 		}
 	}
 }
+
+func TestView_hasAProblemWhileNoLeaderAnswers(t *testing.T) {
+	c := withService()
+	for _, stale := range []bool{true, false} {
+		c.apply(&watchLine{Stale: &stale})
+		if got := c.next().Problem; (got != "") != stale {
+			t.Errorf("stale is %v, and the problem %q", stale, got)
+		}
+	}
+}

@@ -26,7 +26,8 @@ type watchLine struct {
 	Secret   *swarm.Secret
 	Config   *swarm.Config
 	Removed  *struct{ Type, ID string }
-	Complete bool // all objects have been sent; changes follow
+	Complete bool  // all objects have been sent; changes follow
+	Stale    *bool // no leader answers; false when one does again
 }
 
 // watch opens the stream, and returns it with the server's name and version. The stream is nil if the manager
@@ -92,11 +93,15 @@ func (c *cluster) apply(l *watchLine) (id string) {
 	case l.Config != nil:
 		c.configs[l.Config.ID] = convertConfig(l.Config)
 		return l.Config.ID
+	case l.Stale != nil && *l.Stale:
+		c.problem = "no leader of the swarm answers, so nothing can be changed: a majority of its managers must run"
+	case l.Stale != nil:
+		c.problem = ""
 	case l.Removed != nil:
 		c.remove(l.Removed.Type, l.Removed.ID)
 		return l.Removed.ID
 	}
-	return "" // an unknown type of line, from a newer manager
+	return "" // also for an unknown type of line, from a newer manager
 }
 
 func (c *cluster) remove(kind, id string) {

@@ -223,7 +223,7 @@ func totalsOf(v *model.View) totals {
 	t := totals{Services: len(v.Services), Nodes: len(v.Nodes), Containers: len(v.Containers)}
 	for _, s := range v.Services {
 		t.Running += s.Running
-		t.Desired += s.Desired
+		t.Desired += max(0, s.Desired-s.Finished)
 	}
 	for _, c := range v.Containers {
 		if c.State == "running" {

@@ -113,7 +113,7 @@ func stacksOf(v *model.View, deployed []*deployment) map[string]*stack {
 		stacks[s.Name] = s
 		s.Services = append(s.Services, service)
 		s.Running += service.Running
-		s.Desired += service.Desired
+		s.Desired += max(0, service.Desired-service.Finished)
 		s.Ports = append(s.Ports, service.Ports...)
 		if service.Updated.After(s.Updated) {
 			s.Updated = service.Updated
