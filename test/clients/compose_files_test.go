@@ -159,6 +159,11 @@ func (c container) fields(t *testing.T, root string) map[string]any {
 	for _, name := range []string{"Config.Env", "HostConfig.ExtraHosts", "HostConfig.Ulimits", "HostConfig.CapAdd"} {
 		slices.SortFunc(list(all[name]), func(a, b any) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 	}
+	for i, option := range list(all["HostConfig.SecurityOpt"]) {
+		if option == "no-new-privileges:true" { // engines take both spellings
+			list(all["HostConfig.SecurityOpt"])[i] = "no-new-privileges=true"
+		}
+	}
 	all["HostConfig.Mounts"] = c.mounts(t, root)
 	delete(all, "HostConfig.Binds")
 	delete(all, "HostConfig.Tmpfs")

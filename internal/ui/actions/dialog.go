@@ -43,7 +43,8 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, d di
 
 // fail writes why there is no plan.
 func (h *handler) fail(w http.ResponseWriter, r *http.Request, err error) {
-	h.write(w, r, statusOf(err), dialog{plan: &plan{Title: "This cannot be done", Refused: sentenceOf(err)}, Back: localPath(r.PostForm.Get("back"), "/")})
+	refused := &plan{Title: "This cannot be done", Refused: sentenceOf(err)}
+	h.write(w, r, statusOf(err), dialog{plan: refused, Back: localPath(r.PostForm.Get("back"), "/")})
 }
 
 // wrapping matches what the client and the manager put around the sentence of an error.

@@ -198,7 +198,8 @@ func removeNode(ctx context.Context, t *target) (*plan, error) {
 	}
 	p.Effects = []string{seen.Name + " is no longer a part of the swarm. To return, it has to join again."}
 	if n.Status.State != swarm.NodeStateDown {
-		p.Warn = []string{seen.Name + " is " + string(n.Status.State) + ". It is better to run docker swarm leave on it first; otherwise its containers may keep running there."}
+		p.Warn = []string{seen.Name + " is " + string(n.Status.State) + ". " +
+			"It is better to run docker swarm leave on it first; otherwise its containers may keep running there."}
 		p.Fields = []field{{Name: "force", Type: "checkbox", Label: "Remove it although it is not down"}}
 	}
 	if names := currentVolumes(t.view, n.ID); len(names) > 0 {

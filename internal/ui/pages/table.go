@@ -72,7 +72,9 @@ func tableOf[T any](all []T, q query, text func(T) string) table[T] {
 	}
 	from := min(q.from, max(0, len(found)-1)/pageRows*pageRows)
 	to := min(from+pageRows, len(found))
-	t := table[T]{Rows: found[from:to], filter: filter{Path: q.path, Find: q.find, All: len(all), Found: len(found), From: from + 1, To: to, rights: q.rights}}
+	t := table[T]{Rows: found[from:to], filter: filter{
+		Path: q.path, Find: q.find, All: len(all), Found: len(found), From: from + 1, To: to, rights: q.rights,
+	}}
 	if from > 0 {
 		t.Previous = q.at(max(0, from-pageRows))
 	}
