@@ -2,7 +2,7 @@
 //
 //	make setup-tests build; sudo go run ./bench/ui
 //
-// It starts a lab with one manager and one worker of skep, and a service whose tasks are idle. It then reads from
+// It starts a lab with one manager and one worker of skep, and a service with idle tasks. It then reads from
 // /proc the processor time of skep and of the engine (dockerd, containerd and its shims) on both machines: without
 // skep ui, with it, and with its first page open, which lets skep doctor examine the swarm.
 //

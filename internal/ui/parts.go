@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/ui/actions"
 	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/content"
@@ -19,7 +20,7 @@ import (
 // is done. Links begin with root.
 func assemble(config Config, root string) (http.Handler, []func(context.Context) error) {
 	feed := model.New(config.API, config.Logger)
-	sampler, doctor := usage.New(feed, config.API), checkup.New(feed, config.API.Dialer())
+	sampler, doctor := usage.New(feed, config.API), checkup.New(feed, dockerhost.RawClient(config.API))
 	layout := pages.Layout(feed, root)
 	mux := http.NewServeMux()
 	mux.Handle("/actions/", actions.New(feed, config.API, config.ReadOnly, root, layout))

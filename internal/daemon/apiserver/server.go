@@ -127,12 +127,17 @@ func (s *Server) Serve(ctx context.Context, h http.Handler) error {
 	return server.Serve(ctx, s.listeners...)
 }
 
+// maxUserConnections bounds what clients can occupy before they are authenticated.
+const maxUserConnections = 4096
+
 // ServeUsers is like Serve for the listeners of users. h must authenticate their clients.
 func (s *Server) ServeUsers(ctx context.Context, h http.Handler, listeners []net.Listener) {
 	for _, l := range listeners {
 		s.logger.Info("listening for users", "address", l.Addr().String())
 	}
-	if err := s.newServer(h).Serve(ctx, listeners...); err != nil {
+	server := s.newServer(h)
+	server.MaxConnections = maxUserConnections
+	if err := server.Serve(ctx, listeners...); err != nil {
 		s.logger.Error("cannot serve users any more; restart skep", "err", err)
 	}
 }

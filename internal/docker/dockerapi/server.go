@@ -28,10 +28,14 @@ type Server struct {
 	// canceled. It must be set before Serve is called. GET requests, which include logs
 	// and events, and raw streams are canceled after a fifth of it.
 	Grace time.Duration
+	// MaxConnections limits the open connections that are not hijacked; further ones are closed at once. It must be
+	// set before Serve is called. Zero means no limit.
+	MaxConnections int64
 
-	handler atomic.Pointer[http.Handler]
-	logger  *slog.Logger
-	serving wake.Counter
+	connections atomic.Int64
+	handler     atomic.Pointer[http.Handler]
+	logger      *slog.Logger
+	serving     wake.Counter
 }
 
 // NewServer returns a server for h.
@@ -70,6 +74,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		Handler: s, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		BaseContext: func(net.Listener) context.Context { return rawstream.WithStop(base, streaming) },
 		ConnContext: withConnection,
+		ConnState:   s.countConnection,
 		ErrorLog:    slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),
 	}
 	errs := make(chan error, len(listeners))
@@ -105,6 +110,19 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		}
 	}
 	return err
+}
+
+// countConnection enforces MaxConnections.
+func (s *Server) countConnection(conn net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		if open := s.connections.Add(1); s.MaxConnections > 0 && open > s.MaxConnections {
+			_ = conn.Close()
+		}
+	case http.StateClosed, http.StateHijacked:
+		s.connections.Add(-1)
+	case http.StateActive, http.StateIdle:
+	}
 }
 
 // streamGrace is how long streams have to end after the grace period, when they are

@@ -149,3 +149,35 @@ func TestServe_stopsIfOneListenerFails(t *testing.T) {
 		t.Error("the other listener is still open")
 	}
 }
+
+func TestServe_closesConnectionsAboveItsLimit(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := dockerapi.NewServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
+	server.MaxConnections = 1
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(t.Context(), l) })
+	t.Cleanup(serving.Wait)
+	isServed := func() (net.Conn, bool) {
+		conn, err := net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n") // the read fails too
+		_, err = conn.Read(make([]byte, 1))
+		return conn, err == nil
+	}
+	first, firstServed := isServed()
+	second, secondServed := isServed()
+	if !firstServed || secondServed {
+		t.Errorf("the first connection is served: %v, and the second: %v", firstServed, secondServed)
+	}
+	_, _ = first.Close(), second.Close()
+	for served := false; !served; { // until the server has noticed that
+		var next net.Conn
+		next, served = isServed()
+		_ = next.Close()
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -107,12 +107,7 @@ func (t *target) send(ctx context.Context, method, path string, query url.Values
 		return err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	dial := t.api.Dialer()
-	transport := &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-	}
-	defer transport.CloseIdleConnections()
-	resp, err := transport.RoundTrip(r)
+	resp, err := dockerhost.RawClient(t.api).Transport.RoundTrip(r) // its error has no URL
 	if err != nil {
 		return fmt.Errorf("no answer from the Docker API: %w", err)
 	}

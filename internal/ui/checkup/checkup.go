@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -52,13 +51,9 @@ type report struct {
 	Nodes                      []struct{}
 }
 
-// New returns an Examiner of the Docker API that dial connects to.
-func New(feed model.Feed, dial func(context.Context) (net.Conn, error)) *Examiner {
-	transport := &http.Transport{
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-		DisableKeepAlives: true,
-	}
-	return &Examiner{feed: feed, client: &http.Client{Transport: transport}, wanted: wake.New()}
+// New returns an Examiner of the Docker API that client connects to, whatever the host in a request.
+func New(feed model.Feed, client *http.Client) *Examiner {
+	return &Examiner{feed: feed, client: client, wanted: wake.New()}
 }
 
 // Changed returns a channel that is closed at the end of the next examination.

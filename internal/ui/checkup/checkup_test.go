@@ -35,7 +35,7 @@ func swarmOf(nodes int) *model.View {
 // start runs an Examiner of a manager that has one fault, and counts its examinations.
 func start(t *testing.T, v *model.View) (*Examiner, *atomic.Int32) {
 	var count atomic.Int32
-	e := New(fixedFeed{v}, func(context.Context) (net.Conn, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) {
 		ours, theirs := net.Pipe()
 		go func() {
 			defer theirs.Close()
@@ -50,7 +50,8 @@ func start(t *testing.T, v *model.View) (*Examiner, *atomic.Int32) {
 			})
 		}()
 		return ours, nil
-	})
+	}
+	e := New(fixedFeed{v}, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}})
 	go func() { _ = e.Run(t.Context()) }()
 	return e, &count
 }

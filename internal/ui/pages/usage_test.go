@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -59,9 +60,9 @@ func TestUsage_isOnPagesFromBeforeTheyWereOpened(t *testing.T) {
 	})
 }
 
-// doctorWith returns a dialer of a manager that answers after three seconds.
-func doctorWith(status int, body string) func(context.Context) (net.Conn, error) {
-	return func(context.Context) (net.Conn, error) {
+// doctorWith returns a client of a manager that answers after three seconds.
+func doctorWith(status int, body string) *http.Client {
+	dial := func(context.Context, string, string) (net.Conn, error) {
 		ours, theirs := net.Pipe()
 		go func() {
 			defer theirs.Close()
@@ -71,6 +72,7 @@ func doctorWith(status int, body string) func(context.Context) (net.Conn, error)
 		}()
 		return ours, nil
 	}
+	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 }
 
 func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
