@@ -141,15 +141,20 @@ func (s *Swarm) Output(cmd *exec.Cmd) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// HelloLayer builds the program of the demo in dir, and returns a layer that has it as /hello.
-func HelloLayer(ctx context.Context, dir string) (registry.Layer, error) {
+// Hello builds the program of the demo in dir, and returns its content.
+func Hello(ctx context.Context, dir string) ([]byte, error) {
 	exe := filepath.Join(dir, "hello")
 	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", exe, "./demo/hello")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		return registry.Layer{}, fmt.Errorf("%s: %w\n%s", build, err, out)
+		return nil, fmt.Errorf("%s: %w\n%s", build, err, out)
 	}
-	content, err := os.ReadFile(exe)
+	return os.ReadFile(exe)
+}
+
+// HelloLayer returns a layer that has the result of Hello as /hello.
+func HelloLayer(ctx context.Context, dir string) (registry.Layer, error) {
+	content, err := Hello(ctx, dir)
 	if err != nil {
 		return registry.Layer{}, err
 	}

@@ -1,0 +1,259 @@
+// Images measures how long an image takes from one node to the others without a registry.
+//
+//	make setup-tests build; sudo go run ./bench/images
+//
+// It starts a lab with one manager of skep. One worker holds an image of random bytes, and the other nodes get it in
+// two ways, which take turns: with docker load of the same file on all at once, and for the tasks of a global service.
+// Each way is timed until a container of the image runs on all of them. The table has the median, the shortest and the
+// longest time, and the most bytes that the holder's network device has sent, as a multiple of the image's size.
+//
+// The goal is at most 1.3 times the time of docker load, with at most three sends. The lab needs free disk space of
+// three times the image's size for each node, and is removed at the end.
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lab/labtest"
+)
+
+const (
+	image   = "large:1"
+	program = "/hello"
+	name    = "large" // of the service and the containers
+)
+
+func main() {
+	var b bench
+	flag.IntVar(&b.runs, "runs", 3, "number of measurements of each way")
+	flag.IntVar(&b.megabytes, "size", 500, "size of the image in MB")
+	flag.IntVar(&b.nodes, "nodes", 8, "number of nodes that get the image")
+	flag.BoolVar(&b.onManager, "on-manager", false, "let the manager hold the image, and not a worker")
+	flag.StringVar(&b.exe, "skep", "bin/skep", "the skep executable to measure (make build)")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := b.run(ctx)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench/images:", err)
+		os.Exit(1)
+	}
+}
+
+type bench struct {
+	runs, megabytes, nodes int
+	onManager              bool
+	exe                    string
+
+	swarm     *labswarm.Swarm
+	holder    lab.Machine
+	receivers []lab.Machine
+	archive   string // the path of the image's file
+	size      int64  // of that file
+	id        string // of the image
+}
+
+// row is one of the measured ways.
+type row struct {
+	name        string
+	start, stop func(context.Context) error
+	times       []time.Duration
+	sends       []float64
+}
+
+func (b *bench) run(ctx context.Context) (err error) {
+	if b.runs < 1 || b.megabytes < 1 || b.nodes < 1 {
+		return errors.New("-runs, -size and -nodes must be positive")
+	}
+	b.exe, err = filepath.Abs(b.exe)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "bimg")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if err := b.writeImage(ctx, dir); err != nil {
+		return err
+	}
+	b.swarm, err = labswarm.Start(ctx, labswarm.Config{Name: "bimg", Exe: b.exe, Dir: dir, Workers: b.nodes})
+	defer func() { err = errors.Join(err, b.swarm.Remove()) }()
+	if err != nil {
+		return err
+	}
+	if err := b.loadOnHolder(ctx); err != nil {
+		return err
+	}
+	rows := []*row{
+		{name: "`docker load` and `docker run`", start: b.loadAndRun, stop: b.removeContainers},
+		{name: "`docker service create`", start: b.createService, stop: b.removeService},
+	}
+	for range b.runs {
+		for _, r := range rows {
+			if err := b.measure(ctx, r); err != nil {
+				return fmt.Errorf("%s: %w", r.name, err)
+			}
+		}
+	}
+	b.print(rows)
+	return nil
+}
+
+func (b *bench) writeImage(ctx context.Context, dir string) error {
+	var disk syscall.Statfs_t
+	if err := syscall.Statfs(dir, &disk); err != nil {
+		return err
+	}
+	free, needed := int(disk.Bavail*uint64(disk.Bsize)/1e6), 3*b.megabytes*(b.nodes+1)
+	if free < needed {
+		return fmt.Errorf("%s has %d MB free, and %d MB are needed; set TMPDIR, or lower -size", dir, free, needed)
+	}
+	hello, err := labswarm.Hello(ctx, dir)
+	if err != nil {
+		return err
+	}
+	random := make([]byte, max(0, b.megabytes*1e6-len(hello)))
+	if _, err := rand.Read(random); err != nil {
+		return err
+	}
+	b.archive, b.size = filepath.Join(dir, "image.tar"), int64(len(hello)+len(random))
+	return labtest.SaveImage(b.archive, map[string][]byte{program[1:]: hello, "random": random}, image)
+}
+
+// loadOnHolder loads the image on one node, and makes the managers accept it.
+func (b *bench) loadOnHolder(ctx context.Context) (err error) {
+	machines, i := b.swarm.Lab.Machines(), 1
+	if b.onManager {
+		i = 0
+	}
+	b.holder = machines[i]
+	b.receivers = slices.Delete(machines, i, i+1)
+	if err := b.swarm.Lab.Load(ctx, b.archive, b.holder.Name); err != nil {
+		return err
+	}
+	b.id, err = b.swarm.Docker(ctx, "-H", b.holder.Host(), "image", "inspect", "--format", "{{.Id}}", image)
+	if err != nil {
+		return err
+	}
+	return labswarm.Retry(ctx, func() error {
+		_, err := b.swarm.Docker(ctx, "tag", b.id, image)
+		return err
+	})
+}
+
+// measure times one way, and then removes the image from the receivers.
+func (b *bench) measure(ctx context.Context, r *row) error {
+	before, err := b.sentByHolder(ctx)
+	if err != nil {
+		return err
+	}
+	syscall.Sync() // the disk is not to be busy with the last measurement
+	began := time.Now()
+	if err := r.start(ctx); err != nil {
+		return err
+	}
+	r.times = append(r.times, time.Since(began))
+	after, err := b.sentByHolder(ctx)
+	if err != nil {
+		return err
+	}
+	r.sends = append(r.sends, float64(after-before)/float64(b.size))
+	if err := r.stop(ctx); err != nil {
+		return err
+	}
+	// This fails until the image's containers are gone.
+	return b.onReceivers(func(m lab.Machine) error {
+		return labswarm.Retry(ctx, func() error { return b.docker(ctx, m, "rmi", b.id) })
+	})
+}
+
+func (b *bench) sentByHolder(ctx context.Context) (int64, error) {
+	const counter = "/sys/class/net/eth0/statistics/tx_bytes"
+	out, err := b.swarm.Lab.Command(ctx, b.holder.Name, "cat", counter).Output()
+	if err != nil {
+		return 0, fmt.Errorf("read %s: %w", counter, err)
+	}
+	return strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
+}
+
+func (b *bench) loadAndRun(ctx context.Context) error {
+	return b.onReceivers(func(m lab.Machine) error {
+		if err := b.docker(ctx, m, "load", "--quiet", "--input", b.archive); err != nil {
+			return err
+		}
+		return b.docker(ctx, m, "run", "--detach", "--name", name, image, program)
+	})
+}
+
+func (b *bench) removeContainers(ctx context.Context) error {
+	return b.onReceivers(func(m lab.Machine) error { return b.docker(ctx, m, "rm", "--force", name) })
+}
+
+func (b *bench) createService(ctx context.Context) error {
+	_, err := b.swarm.Docker(ctx, "service", "create", "--detach", "--no-resolve-image", "--name", name,
+		"--mode", "global", "--constraint", "node.hostname!="+b.holder.Name, image, program)
+	if err != nil {
+		return err
+	}
+	return labswarm.Retry(ctx, func() error {
+		tasks, err := labtest.Tasks(b.swarm.Hosts[0], name)
+		if err != nil {
+			return err
+		}
+		waiting := slices.ContainsFunc(tasks, func(task labtest.Task) bool { return task.State != "running" })
+		if waiting || len(tasks) != b.nodes {
+			return fmt.Errorf("the tasks are %+v, and %d are to run", tasks, b.nodes)
+		}
+		return nil
+	})
+}
+
+func (b *bench) removeService(ctx context.Context) error {
+	_, err := b.swarm.Docker(ctx, "service", "rm", name)
+	return err
+}
+
+// onReceivers calls do for all receivers concurrently.
+func (b *bench) onReceivers(do func(lab.Machine) error) error {
+	errs := make([]error, len(b.receivers))
+	var wg sync.WaitGroup
+	for i, m := range b.receivers {
+		wg.Go(func() { errs[i] = do(m) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// docker runs a command on a machine's own engine.
+func (b *bench) docker(ctx context.Context, m lab.Machine, args ...string) error {
+	_, err := b.swarm.Docker(ctx, append([]string{"-H", m.Host()}, args...)...)
+	return err
+}
+
+func (b *bench) print(rows []*row) {
+	fmt.Printf("| %d MB to %d nodes | until all run | ratio | sends by the holder |\n", b.megabytes, b.nodes)
+	fmt.Println("|---|---|---|---|")
+	for _, r := range rows {
+		slices.Sort(r.times)
+		median, shortest, longest := r.times[b.runs/2].Seconds(), r.times[0].Seconds(), r.times[b.runs-1].Seconds()
+		ratio := median / rows[0].times[b.runs/2].Seconds()
+		fmt.Printf("| %s | %.1f s (%.1f–%.1f) | %.2f | %.1f |\n",
+			r.name, median, shortest, longest, ratio, slices.Max(r.sends))
+	}
+}
