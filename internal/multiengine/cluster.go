@@ -143,6 +143,7 @@ func New(cfg Config) (*Cluster, error) {
 // Run applies the lists of engine addresses from discovery until ctx is done, then disconnects
 // all engines. It keeps the last list if the channel is closed.
 func (c *Cluster) Run(ctx context.Context, lists <-chan []string) {
+	defer c.Images.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { c.Rescheduler.Run(ctx) })

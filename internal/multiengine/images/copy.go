@@ -173,7 +173,20 @@ var loadedImageID = regexp.MustCompile(`^Loaded image(?: ID)?: (sha256:[0-9a-f]{
 func (im *Images) transferImage(ctx context.Context, from source, to *engine.Engine, platform ocispec.Platform) (string, error) {
 	ctx, stop := engineContext(ctx, to)
 	defer stop()
-	saved, err := im.save(ctx, from, "", platform)
+	if im.cluster.InSwarm() {
+		id, err := loadSaved(ctx, to, func() (io.ReadCloser, error) { return im.saveShared(ctx, from, platform) })
+		if !errors.Is(err, errNotBuffered) {
+			return id, err
+		}
+		im.cluster.Config.Logger.Warn("buffering an image failed; its source sends it once for each node",
+			"image", from.image.ID, "from", from.Name(), "to", to.Name(), "err", err)
+	}
+	return loadSaved(ctx, to, func() (io.ReadCloser, error) { return im.save(ctx, from, "", platform) })
+}
+
+// loadSaved loads the archive that open returns, and returns the ID of its image on the engine.
+func loadSaved(ctx context.Context, to *engine.Engine, open func() (io.ReadCloser, error)) (string, error) {
+	saved, err := open()
 	if err != nil {
 		return "", err
 	}

@@ -16,6 +16,7 @@ type Images struct {
 	merged   imageCache
 	origins  imageOrigins
 	copies   imageCopies
+	exports  exportCache
 	expected expectedPulls
 }
 
@@ -26,3 +27,6 @@ func New(c *state.Cluster) *Images {
 	}
 	return &Images{cluster: c, records: &memoryRecords{}}
 }
+
+// Close releases the archives that are kept for further copies. Copies still work afterwards.
+func (im *Images) Close() { im.exports.stop() }

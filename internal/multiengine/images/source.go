@@ -48,6 +48,7 @@ func (im *Images) sourcesOf(
 			unsuitable = incompleteError(holders[0].Engine, m.ref.given)
 		}
 		holders = slices.DeleteFunc(holders, func(h imageHolder) bool { return !canExport(h) })
+		holders = im.exportedFirst(holders, platform)
 		var found []source
 		for _, h := range holders[:min(len(holders), maxSources)] {
 			// Without a swarm, an image that is emulated on one engine may be on others like it.
@@ -66,6 +67,23 @@ func (im *Images) sourcesOf(
 		return nil, unsuitable
 	}
 	return nil, im.noSource(ctx, m)
+}
+
+// exportedFirst returns the holders from which the manager has a verified archive, followed by the others.
+func (im *Images) exportedFirst(holders []imageHolder, platform ocispec.Platform) []imageHolder {
+	var exported, others []imageHolder
+	for _, h := range holders {
+		if im.exports.has(exportKeyOf(h.Engine, h.image.ID, platform)) {
+			exported = append(exported, h)
+		} else {
+			others = append(others, h)
+		}
+	}
+	return append(exported, others...)
+}
+
+func exportKeyOf(from *engine.Engine, imageID string, p ocispec.Platform) exportKey {
+	return exportKey{from: from.Address(), imageID: imageID, platform: p.OS + "/" + p.Architecture + "/" + p.Variant}
 }
 
 func canExport(h imageHolder) bool { return !h.image.Incomplete }
@@ -195,6 +213,17 @@ func (im *Images) save(ctx context.Context, from source, tag string, platform oc
 		saved.Close()
 		<-done
 	}}, nil
+}
+
+// saveShared is like save without a tag, but all its callers share one save. It is only for a swarm: an archive
+// that is not verified may be broken, and must not be kept.
+func (im *Images) saveShared(ctx context.Context, from source, platform ocispec.Platform) (io.ReadCloser, error) {
+	size := from.image.Size
+	if listed := from.Images().ByID(from.image.ID); size == 0 && listed != nil {
+		size = listed.Size
+	}
+	save := func(ctx context.Context) (io.ReadCloser, error) { return im.save(ctx, from, "", platform) }
+	return im.exports.open(ctx, exportKeyOf(from.Engine, from.image.ID, platform), size, save)
 }
 
 // saveUnchecked returns an engine's archive of the image with this name or ID.

@@ -23,6 +23,7 @@ type spool struct {
 	file *os.File
 	// space returns the free and the total size of the file system in bytes.
 	space     func() (free, total int64, err error)
+	limit     int64 // of the size in bytes; 0 for none
 	unchecked int64 // bytes written since the last call of space; used by the writer only
 
 	mu    sync.Mutex

@@ -14,9 +14,12 @@ const (
 	spaceCheckInterval = 8 << 20
 )
 
-// checkSpace returns an error if writing n more bytes would leave too little free space. Only
-// the writer calls it.
+// checkSpace returns an error if writing n more bytes would leave too little free space, or exceed the
+// spool's limit. Only the writer calls it.
 func (s *spool) checkSpace(n int) error {
+	if s.limit > 0 && s.written()+int64(n) > s.limit {
+		return spoolError(fmt.Errorf("%w: it has more than %d MB", syscall.ENOSPC, s.limit>>20))
+	}
 	if s.unchecked += int64(n); s.unchecked < spaceCheckInterval || s.space == nil {
 		return nil
 	}
