@@ -1,61 +1,97 @@
-// Services compares skep with the swarm mode of Docker Engine: on the same engines, alternately, in
-// repeated runs.
+// Services compares skep with the swarm mode of Docker Engine, and with Nomad if that is installed: on the
+// same engines, in turns, in repeated runs.
 //
-//	sudo go run ./bench/services -runs 5
+//	sudo go run ./bench/services -runs 3 -picture services.png
+//	sudo go run ./bench/services -runs 1 -rows create100,network -systems skep,engines
 //
 // It starts a lab of five machines, each with a Docker Engine: three managers and two workers, all
-// of which run tasks. The engines form a swarm by themselves, and alternately through a `skep
-// daemon` next to each of them. The engines alone, with as many containers and no swarm, show how
+// of which run tasks. The engines alone, with as many containers and no orchestrator, show how
 // much of the time is the start of containers. The lab is removed at the end.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
+
+	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/lab"
 )
 
 func main() {
 	var b bench
-	flag.IntVar(&b.runs, "runs", 5, "number of measurements of each system")
+	flag.IntVar(&b.runs, "runs", 3, "number of measurements of each system")
 	flag.StringVar(&b.exe, "skep", "bin/skep", "the skep executable to measure (make build)")
-	flag.StringVar(&b.only, "only", "", "measure only skep or docker")
-	flag.BoolVar(&b.short, "short", false, "measure only the creation of 100 replicas")
+	flag.StringVar(&b.nomadExe, "nomad", "", "the Nomad executable to measure (default: nomad, if it is in $PATH)")
+	flag.StringVar(&b.picture, "picture", "", "draw the comparison into this .png or .svg `file`")
+	flag.Func("rows", "measure only these `rows`: "+join(allRows()), func(list string) (err error) {
+		b.rows, err = choose(list, allRows())
+		return err
+	})
+	flag.Func("systems", "measure only these `systems`: "+join(allSystems()), func(list string) (err error) {
+		b.systems, err = choose(list, allSystems())
+		return err
+	})
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := b.run(ctx); err != nil {
+	err := b.run(ctx)
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench/services:", err)
 		os.Exit(1)
 	}
 }
 
-type bench struct {
-	runs      int
-	exe, only string
-	short     bool
-
-	dir  string
-	lab  *lab.Lab
-	seen table
+// choose returns the names in a list with commas, in the order of known.
+func choose[T ~string](list string, known []T) ([]T, error) {
+	names := strings.Split(list, ",")
+	for _, name := range names {
+		if !slices.Contains(known, T(name)) {
+			return nil, fmt.Errorf("%q is none of %s", name, join(known))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(known), func(k T) bool { return !slices.Contains(names, string(k)) }), nil
 }
 
-const machines = 5
+func join[T ~string](names []T) string {
+	var all []string
+	for _, name := range names {
+		all = append(all, string(name))
+	}
+	return strings.Join(all, ",")
+}
+
+type bench struct {
+	runs          int
+	exe, nomadExe string
+	picture       string
+	rows          []row
+	systems       []system
+
+	dir      string
+	lab      *lab.Lab
+	machines []lab.Machine
+	engines  []*client.Client // of the machines, in their order
+	results  results
+}
+
+// The first machines are the managers.
+const machines, managers = 5, 3
 
 func (b *bench) run(ctx context.Context) (err error) {
-	if b.exe, err = filepath.Abs(b.exe); err != nil {
+	if err := b.complete(); err != nil {
 		return err
-	}
-	if _, err := os.Stat(b.exe); err != nil {
-		return fmt.Errorf("%w; make build makes it", err)
 	}
 	if b.dir, err = os.MkdirTemp("", "bsv"); err != nil {
 		return err
@@ -77,25 +113,68 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := b.lab.Up(ctx, machines); err != nil {
 		return err
 	}
-	// Warm up: the first containers of an engine take longer.
-	if _, err := b.plain(ctx, 10*machines); err != nil {
+	b.machines = b.lab.Machines()
+	for _, m := range b.machines {
+		engine, err := client.New(client.WithHost(m.Host()))
+		if err != nil {
+			return err
+		}
+		defer engine.Close()
+		b.engines = append(b.engines, engine)
+	}
+	err = b.takeTurns(ctx)
+	b.results.print(os.Stdout) // also those before an error
+	if err != nil || b.picture == "" {
+		return err
+	}
+	return b.results.draw(b.picture)
+}
+
+// complete checks the flags, and sets the defaults.
+func (b *bench) complete() (err error) {
+	if b.exe, err = filepath.Abs(b.exe); err != nil {
+		return err
+	}
+	if _, err := os.Stat(b.exe); err != nil {
+		return fmt.Errorf("%w; make build makes it", err)
+	}
+	if b.picture != "" && !slices.Contains([]string{".png", ".svg"}, filepath.Ext(b.picture)) {
+		return fmt.Errorf("the picture %s must end in .png or .svg", b.picture)
+	}
+	needsNomad := b.nomadExe != "" || slices.Contains(b.systems, nomad)
+	if b.rows == nil {
+		b.rows = allRows()
+	}
+	if b.systems == nil {
+		b.systems = allSystems()
+	}
+	path, err := exec.LookPath(cmp.Or(b.nomadExe, "nomad"))
+	if err != nil && !needsNomad {
+		b.systems = slices.DeleteFunc(b.systems, func(s system) bool { return s == nomad })
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	b.nomadExe, err = filepath.Abs(path)
+	return err
+}
+
+// takeTurns measures each system once in each run. Each run begins with another system, so that none always
+// follows the same one.
+func (b *bench) takeTurns(ctx context.Context) error {
+	// The first containers of an engine take longer.
+	if err := errors.Join(b.startContainers(ctx, service{replicas: 2 * machines}), b.resetEngines(ctx)); err != nil {
 		return err
 	}
 	for run := range b.runs {
-		for _, variant := range []string{docker, skep} {
-			if b.only != "" && b.only != variant {
-				continue
+		for i := range b.systems {
+			t := &turn{bench: b, system: b.systems[(run+i)%len(b.systems)]}
+			fmt.Fprintf(os.Stderr, "%s run %d of %d: %s\n", time.Now().Format(time.TimeOnly), run+1, b.runs, t.system.title())
+			if err := errors.Join(t.run(ctx), t.close()); err != nil {
+				return fmt.Errorf("%s: %w", t.system.title(), err)
 			}
-			fmt.Fprintf(os.Stderr, "run %d of %d: %s\n", run+1, b.runs, variant)
-			if err := b.measure(ctx, variant); err != nil {
-				return fmt.Errorf("%s: %w", variant, err)
-			}
-		}
-		fmt.Fprintf(os.Stderr, "run %d of %d: the engines alone\n", run+1, b.runs)
-		if err := b.measureEngines(ctx); err != nil {
-			return fmt.Errorf("the engines alone: %w", err)
 		}
 	}
-	b.seen.print(os.Stdout)
 	return nil
 }

@@ -4,102 +4,72 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/lab"
 )
 
-// The systems that are compared.
-const (
-	docker = "docker"
-	skep   = "skep"
-)
-
-// managers is the number of managers, which are the first machines.
-const managers = 3
-
-// testSwarm is a swarm of all machines, managed by one of the systems.
+// testSwarm is a swarm of all machines, managed by skep or by the engines' swarm mode.
 type testSwarm struct {
-	*bench
-	variant string
-	nodes   []*node
-	daemons []*exec.Cmd
+	nodes     []node
+	machineOf map[string]string // by node ID
 }
 
 type node struct {
 	lab.Machine
 	api *client.Client
-	id  string
 }
 
-// newTestSwarm creates a swarm; close removes it.
-func (b *bench) newTestSwarm(ctx context.Context, variant string) (*testSwarm, error) {
-	a := &testSwarm{bench: b, variant: variant}
-	for _, m := range b.lab.Machines() {
-		n := &node{Machine: m}
-		a.nodes = append(a.nodes, n)
+// startSwarm creates a swarm. Its clients are closed with the turn.
+func (t *turn) startSwarm(ctx context.Context) (*testSwarm, error) {
+	s := &testSwarm{machineOf: map[string]string{}}
+	for _, m := range t.machines {
 		host := m.Host()
-		if variant == skep {
-			host = "unix://" + filepath.Join(b.dir, m.Name+".sock")
-			if err := a.serve(m, host); err != nil {
-				return a, err
+		if t.system == skep {
+			host = "unix://" + filepath.Join(t.dir, m.Name+".sock")
+			if err := t.startDaemon(m, t.exe, "daemon", "-H", host, "--state-dir", t.stateDir(m)); err != nil {
+				return nil, err
 			}
 		}
-		var err error
-		if n.api, err = client.New(client.WithHost(host)); err != nil {
-			return a, err
+		api, err := client.New(client.WithHost(host))
+		if err != nil {
+			return nil, err
 		}
+		t.clients = append(t.clients, api)
+		s.nodes = append(s.nodes, node{m, api})
 		if err := until(ctx, func(ctx context.Context) (bool, error) {
-			_, err := n.api.Ping(ctx, client.PingOptions{})
-			return err == nil, nil
+			_, err := api.Ping(ctx, client.PingOptions{})
+			return err == nil, err
 		}); err != nil {
-			return a, fmt.Errorf("wait for %s: %w", m.Name, err)
+			return nil, fmt.Errorf("wait for %s: %w", m.Name, err)
 		}
 	}
-	return a, a.createSwarm(ctx)
+	return s, s.join(ctx)
 }
 
-// serve starts a skep daemon next to the engine of a machine.
-func (a *testSwarm) serve(m lab.Machine, host string) error {
-	log, err := os.Create(filepath.Join(a.dir, m.Name+".log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	// It runs until close: a context would end the processes in another order.
-	cmd := a.lab.Command(context.Background(), m.Name, a.exe, "daemon", "-H", host, "--state-dir", filepath.Join(a.dir, m.Name))
-	cmd.Env = append(os.Environ(), "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1") // like the lab's engines
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	a.daemons = append(a.daemons, cmd)
-	return nil
-}
-
-func (a *testSwarm) createSwarm(ctx context.Context) error {
-	first := a.nodes[0]
-	if _, err := first.api.SwarmInit(ctx, client.SwarmInitOptions{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: first.Addr.String()}); err != nil {
+func (s *testSwarm) join(ctx context.Context) error {
+	first := s.nodes[0]
+	options := client.SwarmInitOptions{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: first.Addr.String()}
+	if _, err := first.api.SwarmInit(ctx, options); err != nil {
 		return err
 	}
 	is, err := first.api.SwarmInspect(ctx, client.SwarmInspectOptions{})
 	if err != nil {
 		return err
 	}
-	for i, n := range a.nodes[1:] {
+	for i, n := range s.nodes[1:] {
 		token := is.Swarm.JoinTokens.Worker
 		if i+1 < managers {
 			token = is.Swarm.JoinTokens.Manager
 		}
 		if _, err := n.api.SwarmJoin(ctx, client.SwarmJoinOptions{
-			ListenAddr: "0.0.0.0:2377", AdvertiseAddr: n.Addr.String(), RemoteAddrs: []string{first.Addr.String() + ":2377"}, JoinToken: token,
+			ListenAddr: "0.0.0.0:2377", AdvertiseAddr: n.Addr.String(),
+			RemoteAddrs: []string{first.Addr.String() + ":2377"}, JoinToken: token,
 		}); err != nil {
 			return fmt.Errorf("%s joins: %w", n.Name, err)
 		}
@@ -114,101 +84,89 @@ func (a *testSwarm) createSwarm(ctx context.Context) error {
 			if m.Status.State == swarm.NodeStateReady {
 				ready++
 			}
-			for _, n := range a.nodes {
-				if n.Name == m.Description.Hostname {
-					n.id = m.ID
-				}
-			}
+			s.machineOf[m.ID] = m.Description.Hostname
 		}
-		return ready == len(a.nodes), nil
+		return ready == len(s.nodes), nil
 	})
 }
 
-// leader returns the machine of the leader, as reported by another node.
-func (a *testSwarm) leader(ctx context.Context, asked *node) (*node, error) {
-	list, err := asked.api.NodeList(ctx, client.NodeListOptions{})
-	if err != nil {
-		return nil, err
+// swarmSpec returns the spec of the service. Its tasks restart without a delay.
+func swarmSpec(want service) swarm.ServiceSpec {
+	spec := swarm.ServiceSpec{
+		Annotations: swarm.Annotations{Name: serviceName},
+		TaskTemplate: swarm.TaskSpec{
+			ContainerSpec: &swarm.ContainerSpec{Image: want.image, Command: []string{program}, Args: []string{"serve"}},
+			RestartPolicy: &swarm.RestartPolicy{Delay: new(time.Duration(0))},
+		},
+		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(want.replicas))}},
+		UpdateConfig: &swarm.UpdateConfig{Parallelism: updateParallelism},
 	}
-	for _, m := range list.Items {
-		if m.ManagerStatus == nil || !m.ManagerStatus.Leader {
-			continue
-		}
-		for _, n := range a.nodes {
-			if n.id == m.ID {
-				return n, nil
-			}
+	if want.published {
+		spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: networkName}}
+		spec.EndpointSpec = &swarm.EndpointSpec{
+			Ports: []swarm.PortConfig{{Protocol: network.TCP, TargetPort: targetPort, PublishedPort: publishedPort}},
 		}
 	}
-	return nil, errors.New("there is no leader")
+	return spec
 }
 
-// close removes the swarm, boots machines that are off, and cleans up the engines.
-func (a *testSwarm) close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	defer cancel()
-	var names []string
-	for _, n := range a.nodes {
-		names = append(names, n.Name)
-	}
-	errs := []error{a.lab.Start(ctx, names...)}
-	for _, cmd := range a.daemons {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait() // it may have ended with its machine
-	}
-	for _, n := range a.nodes {
-		if n.api != nil {
-			n.api.Close()
+func (s *testSwarm) create(ctx context.Context, want service) error {
+	api := s.nodes[0].api
+	if want.published {
+		if _, err := api.NetworkCreate(ctx, networkName, client.NetworkCreateOptions{Driver: "overlay"}); err != nil {
+			return err
 		}
-		errs = append(errs, a.resetEngine(ctx, n.Machine), os.RemoveAll(filepath.Join(a.dir, n.Name)))
 	}
-	return errors.Join(errs...)
+	_, err := api.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: swarmSpec(want)})
+	return err
 }
 
-// resetEngine makes an engine leave its swarm, and removes its containers.
-func (b *bench) resetEngine(ctx context.Context, m lab.Machine) error {
-	engine, err := client.New(client.WithHost(m.Host()))
+func (s *testSwarm) change(ctx context.Context, manager int, want service) error {
+	api := s.nodes[manager].api
+	is, err := api.ServiceInspect(ctx, serviceName, client.ServiceInspectOptions{})
 	if err != nil {
 		return err
 	}
-	defer engine.Close()
-	_, _ = engine.SwarmLeave(ctx, client.SwarmLeaveOptions{Force: true}) // fails if it is in none
-	return until(ctx, func(ctx context.Context) (bool, error) {
-		list, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true})
-		if err != nil {
-			return false, err
-		}
-		for _, c := range list.Items {
-			_, _ = engine.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true}) // errors show in the next list
-		}
-		return len(list.Items) == 0, nil
-	})
+	spec := is.Service.Spec
+	spec.Mode.Replicated.Replicas, spec.TaskTemplate.ContainerSpec.Image = new(uint64(want.replicas)), want.image
+	_, err = api.ServiceUpdate(ctx, is.Service.ID, client.ServiceUpdateOptions{Version: is.Service.Version, Spec: spec})
+	return err
 }
 
-const (
-	// waitTimeout bounds each wait.
-	waitTimeout = 5 * time.Minute
-	// pollInterval is the delay between checks, and so the resolution of all figures.
-	pollInterval = 100 * time.Millisecond
-	// requestTimeout bounds a single request, in case a manager is down.
-	requestTimeout = 2 * time.Second
-)
+func (s *testSwarm) remove(ctx context.Context) error {
+	_, err := s.nodes[0].api.ServiceRemove(ctx, serviceName, client.ServiceRemoveOptions{})
+	return err
+}
 
-var errTimeout = errors.New("timeout")
+func (s *testSwarm) countRunning(ctx context.Context) (int, error) {
+	list, err := s.nodes[0].api.ServiceList(ctx, client.ServiceListOptions{Status: true})
+	if err != nil || len(list.Items) == 0 || list.Items[0].ServiceStatus == nil {
+		return 0, err
+	}
+	return int(list.Items[0].ServiceStatus.RunningTasks), nil
+}
 
-// until waits until a check returns true.
-func until(ctx context.Context, is func(context.Context) (bool, error)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, waitTimeout, errTimeout)
-	defer cancel()
-	for {
-		yes, err := is(ctx)
-		if yes {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(context.Cause(ctx), err)
-		case <-time.After(pollInterval):
+func (s *testSwarm) listRunning(ctx context.Context, manager int) ([]task, error) {
+	filters := client.Filters{}.Add("service", serviceName).Add("desired-state", "running")
+	list, err := s.nodes[manager].api.TaskList(ctx, client.TaskListOptions{Filters: filters})
+	var running []task
+	for _, t := range list.Items {
+		if t.Status.State == swarm.TaskStateRunning {
+			running = append(running, task{machine: s.machineOf[t.NodeID], image: t.Spec.ContainerSpec.Image})
 		}
 	}
+	return running, err
+}
+
+func (s *testSwarm) leader(ctx context.Context) (string, error) {
+	list, err := s.nodes[0].api.NodeList(ctx, client.NodeListOptions{})
+	if err != nil {
+		return "", err
+	}
+	for _, n := range list.Items {
+		if n.ManagerStatus != nil && n.ManagerStatus.Leader {
+			return s.machineOf[n.ID], nil
+		}
+	}
+	return "", errors.New("there is no leader")
 }

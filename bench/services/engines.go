@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+)
+
+// startsAtATime is how many containers each of the engines alone starts concurrently. That is fastest.
+const startsAtATime = 2
+
+// measureEngines starts the same containers without an orchestrator.
+func (t *turn) measureEngines(ctx context.Context) error {
+	wanted := map[row]service{
+		create30: {replicas: 30}, create100: {replicas: 100}, withNetwork: {replicas: 100, published: true},
+	}
+	for _, r := range allRows() {
+		if !t.wants(r) {
+			continue
+		}
+		if err := t.measure(r, func() error { return t.startContainers(ctx, wanted[r]) }); err != nil {
+			return err
+		}
+		if err := t.resetEngines(ctx); err != nil {
+			return err
+		}
+	}
+	if t.wants(withNetwork) {
+		t.results.note("In the row with a network, the engines alone have a bridge each, and a port for each container.")
+	}
+	return nil
+}
+
+// startContainers starts an equal share of the replicas on each engine.
+func (b *bench) startContainers(ctx context.Context, want service) error {
+	return b.onEachEngine(ctx, func(ctx context.Context, engine *client.Client) error {
+		options := client.ContainerCreateOptions{
+			Config: &container.Config{Image: image, Entrypoint: []string{program}, Cmd: []string{"serve"}},
+		}
+		if want.published {
+			if _, err := engine.NetworkCreate(ctx, networkName, client.NetworkCreateOptions{Driver: "bridge"}); err != nil {
+				return err
+			}
+			port, _ := network.PortFrom(targetPort, network.TCP)
+			options.Config.ExposedPorts = network.PortSet{port: {}}
+			options.HostConfig = &container.HostConfig{NetworkMode: networkName, PortBindings: network.PortMap{port: {{}}}}
+		}
+		var starts errgroup.Group
+		starts.SetLimit(startsAtATime)
+		for range want.replicas / machines {
+			starts.Go(func() error {
+				c, err := engine.ContainerCreate(ctx, options)
+				if err == nil {
+					_, err = engine.ContainerStart(ctx, c.ID, client.ContainerStartOptions{})
+				}
+				return err
+			})
+		}
+		return starts.Wait()
+	})
+}
+
+// onEachEngine calls do for all engines concurrently.
+func (b *bench) onEachEngine(ctx context.Context, do func(context.Context, *client.Client) error) error {
+	var all errgroup.Group
+	for i, engine := range b.engines {
+		all.Go(func() error {
+			if err := do(ctx, engine); err != nil {
+				return fmt.Errorf("%s: %w", b.machines[i].Name, err)
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// resetEngines makes the engines leave their swarm, and removes their containers and networks.
+func (b *bench) resetEngines(ctx context.Context) error {
+	return b.onEachEngine(ctx, func(ctx context.Context, engine *client.Client) error {
+		_, _ = engine.SwarmLeave(ctx, client.SwarmLeaveOptions{Force: true}) // fails if it is in none
+		if err := until(ctx, func(ctx context.Context) (bool, error) {
+			list, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true})
+			for _, c := range list.Items {
+				_, _ = engine.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true}) // see the next list
+			}
+			return err == nil && len(list.Items) == 0, err
+		}); err != nil {
+			return err
+		}
+		_, err := engine.NetworkPrune(ctx, client.NetworkPruneOptions{})
+		return err
+	})
+}
+
+func awaitNoContainers(ctx context.Context, engine *client.Client) error {
+	return until(ctx, func(ctx context.Context) (bool, error) {
+		list, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true, Limit: 1})
+		return err == nil && len(list.Items) == 0, err
+	})
+}

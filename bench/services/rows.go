@@ -1,0 +1,62 @@
+package main
+
+import "slices"
+
+// system is a column of the comparison.
+type system string
+
+const (
+	skep    system = "skep"
+	docker  system = "docker"
+	nomad   system = "nomad"
+	engines system = "engines" // no orchestrator, as a lower bound
+)
+
+func allSystems() []system { return []system{skep, docker, nomad, engines} }
+
+func (s system) title() string {
+	return map[system]string{skep: "skep", docker: "Docker's swarm mode", nomad: "Nomad", engines: "the engines alone"}[s]
+}
+
+// has reports whether a row is measured with the system. Nomad has no overlay networks, and its rows are few
+// because they take long.
+func (s system) has(r row) bool {
+	switch s {
+	case engines:
+		return slices.Contains([]row{create30, create100, withNetwork}, r)
+	case nomad:
+		return slices.Contains([]row{create30, create100, update, lostWorker}, r)
+	}
+	return true
+}
+
+// row is a figure of the comparison.
+type row string
+
+const (
+	create30    row = "create30"
+	create100   row = "create100"
+	withNetwork row = "network"
+	scale       row = "scale"
+	update      row = "update"
+	lostWorker  row = "worker"
+	lostLeader  row = "leader"
+	recovered   row = "recovery"
+)
+
+func allRows() []row {
+	return []row{create30, create100, withNetwork, scale, update, lostWorker, lostLeader, recovered}
+}
+
+func (r row) title() string {
+	return map[row]string{
+		create30:    "30 replicas created → all run",
+		create100:   "100 replicas created → all run",
+		withNetwork: "100 replicas with an overlay network and a published port",
+		scale:       "scaled from 10 to 100 → all run",
+		update:      "30 replicas updated, 10 at a time",
+		lostWorker:  "a worker loses power → 30 replicas run elsewhere",
+		lostLeader:  "the leader loses power → a scale is accepted",
+		recovered:   "the leader loses power → 40 replicas run elsewhere",
+	}[r]
+}
