@@ -4,8 +4,10 @@
 //
 // It starts a lab with one manager of skep. One worker holds an image of random bytes, and the other nodes get it in
 // two ways, which take turns: with docker load of the same file on all at once, and for the tasks of a global service.
-// Each way is timed until a container of the image runs on all of them. The table has the median, the shortest and the
-// longest time, and the most bytes that the holder's network device has sent, as a multiple of the image's size.
+// Each way is timed until a container of the image runs on all of them. A last row has the export alone, which only
+// the service needs. The table has the median, the shortest and the longest time; the median processor time of all
+// skep daemons and of all engines; and the most bytes that the holder's network device has sent, as a multiple of
+// the image's size.
 //
 // The goal is at most 1.3 times the time of docker load, with at most three sends. The lab needs free disk space of
 // three times the image's size for each node, and is removed at the end.
@@ -18,14 +20,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/internal/lab"
@@ -68,14 +68,6 @@ type bench struct {
 	id        string // of the image
 }
 
-// row is one of the measured ways.
-type row struct {
-	name        string
-	start, stop func(context.Context) error
-	times       []time.Duration
-	sends       []float64
-}
-
 func (b *bench) run(ctx context.Context) (err error) {
 	if b.runs < 1 || b.megabytes < 1 || b.nodes < 1 {
 		return errors.New("-runs, -size and -nodes must be positive")
@@ -89,7 +81,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if err := b.writeImage(ctx, dir); err != nil {
+	if err := b.checkSpace(dir); err != nil {
 		return err
 	}
 	b.swarm, err = labswarm.Start(ctx, labswarm.Config{Name: "bimg", Exe: b.exe, Dir: dir, Workers: b.nodes})
@@ -97,14 +89,19 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := b.loadOnHolder(ctx); err != nil {
-		return err
-	}
 	rows := []*row{
 		{name: "`docker load` and `docker run`", start: b.loadAndRun, stop: b.removeContainers},
 		{name: "`docker service create`", start: b.createService, stop: b.removeService},
+		{name: "of that, `docker save` on the holder", start: b.save},
 	}
 	for range b.runs {
+		// Each run has a new image: the manager keeps the archive of the last one for a while.
+		if err := b.writeImage(ctx, dir); err != nil {
+			return err
+		}
+		if err := b.loadOnHolder(ctx); err != nil {
+			return err
+		}
 		for _, r := range rows {
 			if err := b.measure(ctx, r); err != nil {
 				return fmt.Errorf("%s: %w", r.name, err)
@@ -115,15 +112,19 @@ func (b *bench) run(ctx context.Context) (err error) {
 	return nil
 }
 
-func (b *bench) writeImage(ctx context.Context, dir string) error {
+func (b *bench) checkSpace(dir string) error {
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(dir, &disk); err != nil {
 		return err
 	}
-	free, needed := int(disk.Bavail*uint64(disk.Bsize)/1e6), 3*b.megabytes*(b.nodes+1)
+	free, needed := int(disk.Bavail*uint64(disk.Bsize)/1e6), b.megabytes*(3*(b.nodes+1)+b.runs)
 	if free < needed {
 		return fmt.Errorf("%s has %d MB free, and %d MB are needed; set TMPDIR, or lower -size", dir, free, needed)
 	}
+	return nil
+}
+
+func (b *bench) writeImage(ctx context.Context, dir string) error {
 	hello, err := labswarm.Hello(ctx, dir)
 	if err != nil {
 		return err
@@ -157,41 +158,6 @@ func (b *bench) loadOnHolder(ctx context.Context) (err error) {
 	})
 }
 
-// measure times one way, and then removes the image from the receivers.
-func (b *bench) measure(ctx context.Context, r *row) error {
-	before, err := b.sentByHolder(ctx)
-	if err != nil {
-		return err
-	}
-	syscall.Sync() // the disk is not to be busy with the last measurement
-	began := time.Now()
-	if err := r.start(ctx); err != nil {
-		return err
-	}
-	r.times = append(r.times, time.Since(began))
-	after, err := b.sentByHolder(ctx)
-	if err != nil {
-		return err
-	}
-	r.sends = append(r.sends, float64(after-before)/float64(b.size))
-	if err := r.stop(ctx); err != nil {
-		return err
-	}
-	// This fails until the image's containers are gone.
-	return b.onReceivers(func(m lab.Machine) error {
-		return labswarm.Retry(ctx, func() error { return b.docker(ctx, m, "rmi", b.id) })
-	})
-}
-
-func (b *bench) sentByHolder(ctx context.Context) (int64, error) {
-	const counter = "/sys/class/net/eth0/statistics/tx_bytes"
-	out, err := b.swarm.Lab.Command(ctx, b.holder.Name, "cat", counter).Output()
-	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", counter, err)
-	}
-	return strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
-}
-
 func (b *bench) loadAndRun(ctx context.Context) error {
 	return b.onReceivers(func(m lab.Machine) error {
 		if err := b.docker(ctx, m, "load", "--quiet", "--input", b.archive); err != nil {
@@ -202,7 +168,11 @@ func (b *bench) loadAndRun(ctx context.Context) error {
 }
 
 func (b *bench) removeContainers(ctx context.Context) error {
-	return b.onReceivers(func(m lab.Machine) error { return b.docker(ctx, m, "rm", "--force", name) })
+	err := b.onReceivers(func(m lab.Machine) error { return b.docker(ctx, m, "rm", "--force", name) })
+	if err != nil {
+		return err
+	}
+	return b.removeImages(ctx)
 }
 
 func (b *bench) createService(ctx context.Context) error {
@@ -225,8 +195,22 @@ func (b *bench) createService(ctx context.Context) error {
 }
 
 func (b *bench) removeService(ctx context.Context) error {
-	_, err := b.swarm.Docker(ctx, "service", "rm", name)
-	return err
+	if _, err := b.swarm.Docker(ctx, "service", "rm", name); err != nil {
+		return err
+	}
+	return b.removeImages(ctx)
+}
+
+// removeImages removes the image from the receivers, once its containers are gone.
+func (b *bench) removeImages(ctx context.Context) error {
+	return b.onReceivers(func(m lab.Machine) error {
+		return labswarm.Retry(ctx, func() error { return b.docker(ctx, m, "rmi", b.id) })
+	})
+}
+
+// save exports the image, and discards the archive.
+func (b *bench) save(ctx context.Context) error {
+	return exec.CommandContext(ctx, "docker", "-H", b.holder.Host(), "save", b.id).Run()
 }
 
 // onReceivers calls do for all receivers concurrently.
@@ -244,16 +228,4 @@ func (b *bench) onReceivers(do func(lab.Machine) error) error {
 func (b *bench) docker(ctx context.Context, m lab.Machine, args ...string) error {
 	_, err := b.swarm.Docker(ctx, append([]string{"-H", m.Host()}, args...)...)
 	return err
-}
-
-func (b *bench) print(rows []*row) {
-	fmt.Printf("| %d MB to %d nodes | until all run | ratio | sends by the holder |\n", b.megabytes, b.nodes)
-	fmt.Println("|---|---|---|---|")
-	for _, r := range rows {
-		slices.Sort(r.times)
-		median, shortest, longest := r.times[b.runs/2].Seconds(), r.times[0].Seconds(), r.times[b.runs-1].Seconds()
-		ratio := median / rows[0].times[b.runs/2].Seconds()
-		fmt.Printf("| %s | %.1f s (%.1f–%.1f) | %.2f | %.1f |\n",
-			r.name, median, shortest, longest, ratio, slices.Max(r.sends))
-	}
 }
