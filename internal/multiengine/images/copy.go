@@ -17,6 +17,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawstream"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -193,7 +194,8 @@ func loadSaved(ctx context.Context, to *engine.Engine, open func() (io.ReadClose
 	defer saved.Close()
 	loaded, err := to.Do(ctx, engine.Request{
 		Method: http.MethodPost, Path: "/images/load", Query: url.Values{"quiet": {"1"}},
-		Header: http.Header{"Content-Type": {"application/x-tar"}}, Body: io.NopCloser(saved), Length: -1,
+		Header: http.Header{"Content-Type": {"application/x-tar"}},
+		Body:   rawstream.Batched(io.NopCloser(saved)), Length: -1,
 	})
 	if refused, ok := errors.AsType[*sourceError](err); ok {
 		return "", refused // the target has not failed
