@@ -1,6 +1,6 @@
 // Images measures how long an image takes from one node to the others without a registry.
 //
-//	make setup-tests build; sudo go run ./bench/images
+//	make build; sudo go run ./bench/images
 //
 // It starts a lab with one manager of skep. One worker holds an image of random bytes, and the other nodes get it in
 // two ways, which take turns: with docker load of the same file on all at once, and for the tasks of a global service.
@@ -84,7 +84,9 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := b.checkSpace(dir); err != nil {
 		return err
 	}
-	b.swarm, err = labswarm.Start(ctx, labswarm.Config{Name: "bimg", Exe: b.exe, Dir: dir, Workers: b.nodes})
+	b.swarm, err = labswarm.Start(ctx, labswarm.Config{
+		Name: "bimg", Exe: b.exe, Dir: dir, Workers: b.nodes, WithoutRegistry: true,
+	})
 	defer func() { err = errors.Join(err, b.swarm.Remove()) }()
 	if err != nil {
 		return err

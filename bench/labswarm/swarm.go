@@ -20,7 +20,7 @@ import (
 // Swarm is a lab with one manager, workers and a registry, to which its clients are logged in.
 type Swarm struct {
 	Lab      *lab.Lab
-	Registry *registry.Registry
+	Registry *registry.Registry // nil with Config.WithoutRegistry
 	// Hosts are the addresses of the nodes, as in DOCKER_HOST; the manager's first.
 	Hosts []string
 
@@ -35,6 +35,10 @@ type Config struct {
 	Dir     string // an empty directory, which the caller removes
 	Workers int
 	Dockerd string // "" for $DOCKERD
+	// Images are files for docker load, which all engines get.
+	Images []string
+	// WithoutRegistry starts no registry.
+	WithoutRegistry bool
 	// WithoutSkep lets the engines form the swarm.
 	WithoutSkep bool
 	// DaemonFlags and InitFlags are added to skep daemon and docker swarm init.
@@ -52,7 +56,7 @@ func Start(ctx context.Context, cfg Config) (*Swarm, error) {
 			return s, err
 		}
 	}
-	if err := s.join(ctx); err != nil {
+	if err := s.join(ctx); err != nil || cfg.WithoutRegistry {
 		return s, err
 	}
 	_, err := s.Docker(ctx, "login", "--username", registry.User, "--password", s.Registry.Password(), registry.Host)
@@ -62,12 +66,12 @@ func Start(ctx context.Context, cfg Config) (*Swarm, error) {
 func (s *Swarm) startLab(ctx context.Context) (err error) {
 	s.Lab, err = lab.New(lab.Config{
 		Name: s.cfg.Name, Dir: filepath.Join(s.cfg.Dir, "lab"), Exe: s.cfg.Exe,
-		Dockerd: s.cfg.Dockerd, DockerdFlags: []string{registry.EngineFlag},
+		Dockerd: s.cfg.Dockerd, DockerdFlags: []string{registry.EngineFlag}, Images: s.cfg.Images,
 	})
 	if err != nil {
 		return err
 	}
-	if err := s.Lab.Up(ctx, 1+s.cfg.Workers); err != nil {
+	if err := s.Lab.Up(ctx, 1+s.cfg.Workers); err != nil || s.cfg.WithoutRegistry {
 		return err
 	}
 	s.Registry, err = registry.Start(ctx, s.Lab, "bench")
@@ -82,13 +86,21 @@ func (s *Swarm) startNode(ctx context.Context, m lab.Machine) error {
 	state := filepath.Join(s.cfg.Dir, m.Name)
 	host := "unix://" + state + ".sock"
 	args := append([]string{"daemon", "-H", host, "--state-dir", state}, s.cfg.DaemonFlags...)
-	// It runs until Remove: the context would end it before the lab.
-	daemon := s.Lab.Command(context.Background(), m.Name, s.cfg.Exe, args...)
+	if err := s.StartDaemon(m.Name, s.cfg.Exe, args...); err != nil {
+		return err
+	}
+	s.Hosts = append(s.Hosts, host)
+	return Retry(ctx, func() error { return labtest.Get(host, "/_ping", nil) })
+}
+
+// StartDaemon starts a program on a machine. It runs until Remove: a context would end it before the lab.
+func (s *Swarm) StartDaemon(machine, program string, args ...string) error {
+	daemon := s.Lab.Command(context.Background(), machine, program, args...)
 	if err := daemon.Start(); err != nil {
 		return err
 	}
-	s.daemons, s.Hosts = append(s.daemons, daemon), append(s.Hosts, host)
-	return Retry(ctx, func() error { return labtest.Get(host, "/_ping", nil) })
+	s.daemons = append(s.daemons, daemon)
+	return nil
 }
 
 func (s *Swarm) join(ctx context.Context) error {

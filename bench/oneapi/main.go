@@ -22,12 +22,11 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
-	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/internal/lab/labtest"
 )
 
@@ -65,9 +64,8 @@ type bench struct {
 	runs, size, parallel int
 	exe, only            string
 
-	dir     string
-	lab     *lab.Lab
-	daemons []*exec.Cmd
+	dir   string
+	swarm *labswarm.Swarm
 }
 
 func (b *bench) run(ctx context.Context) (err error) {
@@ -82,28 +80,23 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	b.lab, err = lab.New(lab.Config{Name: "boa", Dir: filepath.Join(b.dir, "lab"), Exe: b.exe, Images: []string{tar}})
+	b.swarm, err = labswarm.Start(ctx, labswarm.Config{
+		Name: "boa", Exe: b.exe, Dir: b.dir, Workers: 1, Images: []string{tar}, WithoutRegistry: true,
+	})
+	defer func() { err = errors.Join(err, b.swarm.Remove()) }()
 	if err != nil {
 		return err
 	}
-	defer func() {
-		for _, cmd := range b.daemons {
-			_ = cmd.Process.Signal(syscall.SIGTERM)
-			_ = cmd.Wait() // it was terminated
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		err = errors.Join(err, b.lab.Down(ctx))
-	}()
-	if err := b.lab.Up(ctx, 2); err != nil {
-		return err
-	}
-	manager, err := b.found(ctx)
+	manager, err := client.New(client.WithHost(b.swarm.Hosts[0]))
 	if err != nil {
 		return err
 	}
 	defer manager.Close()
-	engine, err := client.New(client.WithHost(b.lab.Machines()[1].Host()))
+	worker := b.swarm.Lab.Machines()[1]
+	if err := startContainers(ctx, manager, worker.Name); err != nil {
+		return err
+	}
+	engine, err := client.New(client.WithHost(worker.Host()))
 	if err != nil {
 		return err
 	}
@@ -130,59 +123,20 @@ func (b *bench) saveImage(ctx context.Context) (tar string, err error) {
 	return tar, labtest.SaveImage(tar, map[string][]byte{"bin/tiny": text}, image)
 }
 
-// startDaemon starts a program on a machine. It runs until the end of the benchmark: a context would end
-// it before the lab.
-func (b *bench) startDaemon(machine, program string, args ...string) error {
-	cmd := b.lab.Command(context.Background(), machine, program, args...)
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	b.daemons = append(b.daemons, cmd)
-	return nil
-}
-
-// found creates a swarm of both machines, and starts the containers on the second one.
-func (b *bench) found(ctx context.Context) (*client.Client, error) {
-	machines := b.lab.Machines()
-	var nodes []*client.Client
-	for _, m := range machines {
-		host := "unix://" + filepath.Join(b.dir, m.Name+".sock")
-		if err := b.startDaemon(m.Name, b.exe, "daemon", "-H", host, "--state-dir", filepath.Join(b.dir, m.Name)); err != nil {
-			return nil, err
-		}
-		api, err := client.New(client.WithHost(host))
-		if err != nil {
-			return nil, err
-		}
-		nodes = append(nodes, api)
-		if err := until(ctx, func() error { _, err := api.Ping(ctx, client.PingOptions{}); return err }); err != nil {
-			return nil, err
-		}
-	}
-	manager, worker := nodes[0], nodes[1]
-	defer worker.Close()
-	at := machines[0].Addr.String()
-	if _, err := manager.SwarmInit(ctx, client.SwarmInitOptions{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: at}); err != nil {
-		return manager, err
-	}
-	is, err := manager.SwarmInspect(ctx, client.SwarmInspectOptions{})
-	if err != nil {
-		return manager, err
-	}
-	if _, err := worker.SwarmJoin(ctx, client.SwarmJoinOptions{RemoteAddrs: []string{at + ":2377"}, JoinToken: is.Swarm.JoinTokens.Worker}); err != nil {
-		return manager, err
-	}
+// startContainers starts the containers on a node, and waits until talker has written its output.
+func startContainers(ctx context.Context, manager *client.Client, node string) error {
 	for name, cmd := range map[string][]string{box: {"tiny", "sleep"}, talker: {"tiny", "spam", fmt.Sprint(lines)}} {
-		if err := until(ctx, func() error { return runOn(ctx, manager, machines[1].Name, name, cmd) }); err != nil {
-			return manager, err
+		if err := labswarm.Retry(ctx, func() error { return runOn(ctx, manager, node, name, cmd) }); err != nil {
+			return err
 		}
 	}
 	wait := manager.ContainerWait(ctx, talker, client.ContainerWaitOptions{})
 	select {
-	case err = <-wait.Error:
+	case err := <-wait.Error:
+		return err
 	case <-wait.Result:
+		return nil
 	}
-	return manager, err
 }
 
 func runOn(ctx context.Context, api *client.Client, node, name string, cmd []string) error {
@@ -194,21 +148,4 @@ func runOn(ctx context.Context, api *client.Client, node, name string, cmd []str
 	}
 	_, err = api.ContainerStart(ctx, name, client.ContainerStartOptions{})
 	return err
-}
-
-// until retries for up to a minute.
-func until(ctx context.Context, try func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return err
-		}
-	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/internal/docker/rawstream"
 )
 
@@ -28,19 +29,19 @@ func (b *bench) startRelay(ctx context.Context) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	manager, worker := b.lab.Machines()[0], b.lab.Machines()[1]
+	manager, worker := b.swarm.Lab.Machines()[0], b.swarm.Lab.Machines()[1]
 	near, far := filepath.Join(b.dir, "relay.sock"), netip.AddrPortFrom(worker.Addr, relayPort).String()
-	if err := b.startDaemon(worker.Name, self, "relay", far, worker.Socket); err != nil {
+	if err := b.swarm.StartDaemon(worker.Name, self, "relay", far, worker.Socket); err != nil {
 		return nil, err
 	}
-	if err := b.startDaemon(manager.Name, self, "relay", near, far); err != nil {
+	if err := b.swarm.StartDaemon(manager.Name, self, "relay", near, far); err != nil {
 		return nil, err
 	}
 	api, err := client.New(client.WithHost("unix://" + near))
 	if err != nil {
 		return nil, err
 	}
-	return api, until(ctx, func() error { _, err := api.Ping(ctx, client.PingOptions{}); return err })
+	return api, labswarm.Retry(ctx, func() error { _, err := api.Ping(ctx, client.PingOptions{}); return err })
 }
 
 // relay is one end of the relay. Of from and to, one is the path of a unix socket, and the other a TCP

@@ -76,9 +76,9 @@ func (b *bench) measure(ctx context.Context, w *workload, volume string, run int
 		cmd   *exec.Cmd
 		times *[]time.Duration
 	}{
-		{b.lab.Command(ctx, source, b.self, "send", b.address(target), dir, copies+"/direct"), &w.direct},
-		{b.lab.Command(ctx, source, b.self, "send", b.address(leader), dir, copies+"/relayed"), &w.relayed},
-		{b.lab.Command(ctx, leader, b.exe, "volume", "move", "-H", "unix://"+b.socket(leader), volume, target), &w.moved},
+		{b.swarm.Lab.Command(ctx, source, b.self, "send", b.address(target), dir, copies+"/direct"), &w.direct},
+		{b.swarm.Lab.Command(ctx, source, b.self, "send", b.address(leader), dir, copies+"/relayed"), &w.relayed},
+		{b.swarm.Lab.Command(ctx, leader, b.exe, "volume", "move", "-H", b.host(leader), volume, target), &w.moved},
 	}
 	if _, err := b.takePeakMemory(); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (b *bench) measure(ctx context.Context, w *workload, volume string, run int
 			return err
 		}
 	}
-	_, err = output(b.lab.Command(ctx, target, "rm", "-r", copies))
+	_, err = output(b.swarm.Lab.Command(ctx, target, "rm", "-r", copies))
 	return err
 }
 
@@ -129,14 +129,14 @@ func (b *bench) createVolume(ctx context.Context, w *workload, volume string) (d
 	if _, err := b.docker(ctx, leader, "service", "rm", volume); err != nil {
 		return "", err
 	}
-	_, err = output(b.lab.Command(ctx, source, b.self, "fill", dir, strconv.Itoa(w.files), strconv.Itoa(w.size)))
+	_, err = output(b.swarm.Lab.Command(ctx, source, b.self, "fill", dir, strconv.Itoa(w.files), strconv.Itoa(w.size)))
 	return dir, err
 }
 
 // takePeakMemory returns the most resident MiB of the source, the leader and the target since the last call.
 func (b *bench) takePeakMemory() (peak [3]int, err error) {
 	for i, machine := range []string{source, leader, target} {
-		pid, err := labtest.ServerOf(b.socket(machine))
+		pid, err := labtest.ServerOf(strings.TrimPrefix(b.host(machine), "unix://"))
 		if err != nil {
 			return peak, err
 		}

@@ -21,11 +21,11 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
-	"time"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/internal/lab/labtest"
 )
 
@@ -66,9 +66,8 @@ type bench struct {
 	runs, size, files int
 	exe, self         string
 
-	dir     string
-	lab     *lab.Lab
-	daemons []*exec.Cmd
+	dir   string
+	swarm *labswarm.Swarm
 }
 
 func (b *bench) run(ctx context.Context) (err error) {
@@ -89,76 +88,45 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	b.lab, err = lab.New(lab.Config{Name: "bvo", Dir: filepath.Join(b.dir, "lab"), Exe: b.exe, Images: []string{images}})
+	b.swarm, err = labswarm.Start(ctx, labswarm.Config{
+		Name: "bvo", Exe: b.exe, Dir: b.dir, Workers: 2, Images: []string{images}, WithoutRegistry: true,
+	})
+	defer func() { err = errors.Join(err, b.swarm.Remove()) }()
 	if err != nil {
 		return err
 	}
-	defer func() {
-		for _, cmd := range b.daemons {
-			_ = cmd.Process.Signal(syscall.SIGTERM)
-			_ = cmd.Wait() // it was terminated
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
-		defer cancel()
-		err = errors.Join(err, b.lab.Down(ctx))
-	}()
-	if err := b.lab.Up(ctx, 3); err != nil {
+	if err := b.swarm.StartDaemon(target, b.self, "receive", b.address(target)); err != nil {
 		return err
 	}
-	if err := b.createSwarm(ctx); err != nil {
-		return err
-	}
-	if err := b.startDaemon(target, b.self, "receive", b.address(target)); err != nil {
-		return err
-	}
-	if err := b.startDaemon(leader, b.self, "relay", b.address(leader), b.address(target)); err != nil {
+	if err := b.swarm.StartDaemon(leader, b.self, "relay", b.address(leader), b.address(target)); err != nil {
 		return err
 	}
 	return b.compare(ctx)
 }
 
 func (b *bench) saveImage(ctx context.Context) (tar string, err error) {
-	exe, tar := filepath.Join(b.dir, "hello"), filepath.Join(b.dir, "hello.tar")
-	build := exec.CommandContext(ctx, "go", "build", "-o", exe, "./demo/hello")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if _, err := output(build); err != nil {
-		return "", err
-	}
-	text, err := os.ReadFile(exe)
+	hello, err := labswarm.Hello(ctx, b.dir)
 	if err != nil {
 		return "", err
 	}
-	return tar, labtest.SaveImage(tar, map[string][]byte{"hello": text}, image)
+	tar = filepath.Join(b.dir, "hello.tar")
+	return tar, labtest.SaveImage(tar, map[string][]byte{"hello": hello}, image)
 }
 
-func (b *bench) socket(machine string) string { return filepath.Join(b.dir, machine+".sock") }
+// index returns a machine's position in the lab and among the swarm's hosts.
+func index(machine string) int { return slices.Index([]string{leader, source, target}, machine) }
 
-func (b *bench) ip(machine string) string {
-	for _, m := range b.lab.Machines() {
-		if m.Name == machine {
-			return m.Addr.String()
-		}
-	}
-	return ""
-}
+// host returns the address of a machine's skep daemon, as in DOCKER_HOST.
+func (b *bench) host(machine string) string { return b.swarm.Hosts[index(machine)] }
 
 // address returns where a machine listens for tar.
-func (b *bench) address(machine string) string { return b.ip(machine) + ":2400" }
-
-// startDaemon starts a program on a machine. It runs until the end of the benchmark: a context would end it before
-// the lab.
-func (b *bench) startDaemon(machine, program string, args ...string) error {
-	cmd := b.lab.Command(context.Background(), machine, program, args...)
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	b.daemons = append(b.daemons, cmd)
-	return nil
+func (b *bench) address(machine string) string {
+	return b.swarm.Lab.Machines()[index(machine)].Addr.String() + ":2400"
 }
 
 // docker runs the docker command on the skep daemon of a machine.
 func (b *bench) docker(ctx context.Context, machine string, args ...string) (string, error) {
-	return output(exec.CommandContext(ctx, "docker", append([]string{"-H", "unix://" + b.socket(machine)}, args...)...))
+	return output(exec.CommandContext(ctx, "docker", append([]string{"-H", b.host(machine)}, args...)...))
 }
 
 func output(cmd *exec.Cmd) (string, error) {
@@ -171,44 +139,10 @@ func output(cmd *exec.Cmd) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-func (b *bench) createSwarm(ctx context.Context) error {
-	for _, m := range []string{leader, source, target} {
-		err := b.startDaemon(m, b.exe, "daemon", "-H", "unix://"+b.socket(m), "--state-dir", filepath.Join(b.dir, m))
-		if err != nil {
-			return err
-		}
-		if err := b.retryDocker(ctx, m, "version"); err != nil {
-			return err
-		}
-	}
-	if _, err := b.docker(ctx, leader, "swarm", "init", "--advertise-addr", b.ip(leader)); err != nil {
-		return err
-	}
-	token, err := b.docker(ctx, leader, "swarm", "join-token", "--quiet", "worker")
-	if err != nil {
-		return err
-	}
-	for _, m := range []string{source, target} {
-		if _, err := b.docker(ctx, m, "swarm", "join", "--token", token, b.ip(leader)+":2377"); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// retryDocker runs the docker command until it succeeds, for up to a minute.
+// retryDocker runs the docker command until it succeeds.
 func (b *bench) retryDocker(ctx context.Context, machine string, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for {
+	return labswarm.Retry(ctx, func() error {
 		_, err := b.docker(ctx, machine, args...)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return err
-		}
-	}
+		return err
+	})
 }
