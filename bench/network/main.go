@@ -10,6 +10,8 @@
 //	scale     what a node needs for 1,000 services with 10 tasks each
 //	networks  what a node needs to be in 200 networks
 //
+// With -paths, only some paths are measured: -only paths -paths encrypted.
+//
 // Paths and networks start a lab of real engines with skep daemons; rules and scale use their own
 // network namespaces. Everything is removed at the end.
 package main
@@ -41,6 +43,7 @@ func main() {
 	flag.IntVar(&b.rounds, "rounds", 11, "number of measurements of each path, and of complete updates")
 	flag.DurationVar(&b.time, "time", time.Second/2, "duration of each latency and throughput measurement")
 	flag.StringVar(&b.only, "only", "", "measure one `section`: "+strings.Join(names(), ", "))
+	flag.StringVar(&b.pathFilter, "paths", "", "measure only the paths with this `text` in their names")
 	flag.IntVar(&b.networks, "networks", 200, "number of networks of a node")
 	flag.StringVar(&b.exe, "skep", "bin/skep", "the skep executable to measure (make build)")
 	flag.Parse()
@@ -63,6 +66,7 @@ type bench struct {
 	rounds, networks int
 	time             time.Duration
 	only, exe        string
+	pathFilter       string
 
 	self string // path of this program
 	dir  string

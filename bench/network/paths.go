@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/skep/skep/internal/lab"
@@ -62,7 +63,10 @@ func (b *bench) paths(ctx context.Context) (r report, err error) {
 	if err != nil {
 		return r, err
 	}
-	all := s.allPaths()
+	all := slices.DeleteFunc(s.allPaths(), func(p *path) bool { return !strings.Contains(p.name, b.pathFilter) })
+	if len(all) == 0 {
+		return r, fmt.Errorf("no path has %q in its name", b.pathFilter)
+	}
 	for _, p := range all { // the first packets trigger ARP and connection tracking
 		if _, err := s.measure(ctx, p, b.time/10); err != nil {
 			return r, err
@@ -133,6 +137,9 @@ func compare(all []*path) report {
 		r.note("This kernel has no WireGuard: skep itself encrypts, at a fraction of the speed.")
 	}
 	for _, with := range []string{bare, bridged, peer} {
+		if by[service] == nil || by[with] == nil {
+			continue
+		}
 		slower, fewer := ratio(by[service], by[with], p50), ratio(by[with], by[service], connects)
 		verdict := ""
 		if with == bare {
