@@ -4,8 +4,8 @@
 // creates no VXLANs, and does not select the peers. The node's agent uses it as soon as the
 // node has an encrypted network.
 //
-// WireGuard runs in the kernel if that supports it. Otherwise it runs in this process, much
-// slower, and the interface ends with the process.
+// WireGuard runs in the kernel if that supports it. Otherwise it runs in this process, which
+// is slower, and the interface ends with the process.
 //
 // # Addresses
 //

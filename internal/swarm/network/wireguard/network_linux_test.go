@@ -267,7 +267,11 @@ func send(t *testing.T, from, to *host, address netip.Addr, size int) float64 {
 		return err
 	}))
 	start := time.Now()
-	_, err := c.Write(make([]byte, size))
+	var err error
+	block := make([]byte, 128<<10)
+	for left := size; left > 0 && err == nil; left -= len(block) {
+		_, err = c.Write(block[:min(left, len(block))])
+	}
 	c.Close()
 	if n := <-received; err != nil || n != int64(size) {
 		t.Fatalf("%d of %d bytes arrived: %v", n, size, err)

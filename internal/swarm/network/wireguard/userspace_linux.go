@@ -19,6 +19,10 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
+// queueLength is the number of packets that may wait at the interface; the kernel drops further ones.
+// With the default of 500, one TCP stream loses 2% of its packets.
+const queueLength = 2000
+
 // userspaceTunnel is an interface of the WireGuard implementation in this process.
 type userspaceTunnel struct {
 	device *device.Device
@@ -45,7 +49,15 @@ func openUserspace(routes *netlink.Handle, cfg Config) (tunnel, error) {
 		packets.Close()
 		return nil, fmt.Errorf("set the MTU of the interface %s to %d: %w", cfg.Name, cfg.MTU, err)
 	}
-	u := &userspaceTunnel{device.NewDevice(packets, conn.NewStdNetBind(), logTo(cfg.Logger))}
+	batches, socket, err := withBatches(packets, conn.NewStdNetBind())
+	if err == nil {
+		err = routes.LinkSetTxQLen(link, queueLength)
+	}
+	if err != nil {
+		_ = packets.Close()
+		return nil, fmt.Errorf("configure the interface %s: %w", cfg.Name, err)
+	}
+	u := &userspaceTunnel{device.NewDevice(batches, socket, logTo(cfg.Logger))}
 	port := int(cfg.Port)
 	err = u.configure(wgtypes.Config{PrivateKey: &cfg.Key, ListenPort: &port})
 	if err == nil {
