@@ -186,8 +186,40 @@ func (r *networkView) updateBackends(s *skepv1.Balanced) {
 				}
 			}
 		}
+		b.Ready = keepPlaces(r.backends[virtual].Ready, b.Ready)
 		r.backends[virtual] = b
 	}
+}
+
+// keepPlaces returns the addresses of now, with as many as possible at the index that they had before. Each
+// index is an entry in the kernel's table of each container, so one more backend must not shift the others.
+func keepPlaces(before, now []netip.Addr) []netip.Addr {
+	if len(before) == 0 || len(now) == 0 {
+		return now
+	}
+	unplaced := make(map[netip.Addr]int, len(now))
+	for _, a := range now {
+		unplaced[a]++
+	}
+	placed := make([]netip.Addr, len(now))
+	for i, a := range before[:min(len(before), len(now))] {
+		if unplaced[a] > 0 {
+			placed[i] = a
+			unplaced[a]--
+		}
+	}
+	free := 0
+	for _, a := range now {
+		if unplaced[a] == 0 {
+			continue
+		}
+		for placed[free].IsValid() {
+			free++
+		}
+		placed[free] = a
+		unplaced[a]--
+	}
+	return placed
 }
 
 func parseAddrs(all [][]byte) []netip.Addr {

@@ -140,8 +140,14 @@ func snapshot(r *networkView) map[string]any {
 		}
 		slices.Sort(names[name])
 	}
+	backends := maps.Clone(r.backends)
+	for virtual, b := range backends { // their order depends on the history
+		b.Ready = slices.SortedFunc(slices.Values(b.Ready), netip.Addr.Compare)
+		backends[virtual] = b
+	}
 	return map[string]any{
-		"name": r.name, "members": r.members, "services": r.services, "tasks": r.tasks, "names": names, "owners": r.owners, "virtual": r.backends,
+		"name": r.name, "members": r.members, "services": r.services, "tasks": r.tasks, "names": names, "owners": r.owners,
+		"virtual": backends,
 	}
 }
 
@@ -198,6 +204,26 @@ func TestNetworkView_hasTheSubnetsOfBothPartsWhileTasksMove(t *testing.T) {
 		n.Settings.Options = map[string]string{extension.OptionCarrier: carrier, extension.OptionSubnet: "10.0.7.0/24"}
 		if r := viewOf(n); r.skep.String() != want[0] || r.engines.String() != want[1] {
 			t.Errorf("%s: got the subnets %s of skep and %s of engines", carrier, r.skep, r.engines)
+		}
+	}
+}
+
+func TestNetworkView_aChangedTaskShiftsNoOtherBackends(t *testing.T) {
+	first := networkWith(member("t2", "web", 2, ready), member("t4", "web", 4, ready), member("t6", "web", 6, ready))
+	first.Services["web"] = &skepv1.Balanced{Id: "web", Name: "web", Addresses: [][]byte{{10, 0, 1, 1}}}
+	web, m, t1 := first.Services["web"], first.Members, member("t1", "web", 1, ready)
+	r := viewOf(first)
+	for _, step := range []struct {
+		network *networkclient.Network
+		want    string
+	}{
+		{networkWith(web, t1, m["t2"], m["t4"], m["t6"]), "[10.0.0.2 10.0.0.4 10.0.0.6 10.0.0.1]"},
+		{networkWith(web, t1, m["t4"], m["t6"]), "[10.0.0.1 10.0.0.4 10.0.0.6]"},
+		{networkWith(web, t1, m["t2"], m["t6"]), "[10.0.0.1 10.0.0.2 10.0.0.6]"},
+	} {
+		got := r.update(step.network).set[netip.MustParseAddr("10.0.1.1")].Ready
+		if fmt.Sprint(got) != step.want {
+			t.Errorf("the backends are %v, want %s", got, step.want)
 		}
 	}
 }
