@@ -10,7 +10,7 @@ const (
 	// waitTimeout bounds each wait.
 	waitTimeout = 5 * time.Minute
 	// pollInterval is the delay between checks, and so the resolution of all figures.
-	pollInterval = 50 * time.Millisecond
+	pollInterval = 100 * time.Millisecond
 	// requestTimeout bounds a single request, in case a manager is down.
 	requestTimeout = 2 * time.Second
 )
