@@ -40,9 +40,9 @@ func (e *Executor) setEngineRoot(ctx context.Context) {
 	}
 	limited, cancel := context.WithTimeout(ctx, engineRootTimeout)
 	defer cancel()
-	found, err := e.engine.api().Info(limited, client.InfoOptions{})
+	found, err := e.settings(limited)
 	if err == nil {
-		err = e.networks.carrier.SetEngineRoot(found.Info.DockerRootDir)
+		err = e.networks.carrier.SetEngineRoot(found.DockerRootDir)
 	}
 	if err != nil && ctx.Err() == nil {
 		e.log.Warn("cannot find the engine's data directory; "+

@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 )
 
@@ -87,8 +88,12 @@ type Executor struct {
 	resolve       func(ctx context.Context, t *swarmv1.Task, pulled bool) (*skepv1.ResolveResponse, error)
 	bring         func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
 	watch         watch
+	snapshots     snapshots
+	checked       preflight.Cache
+	engineRun     atomic.Pointer[engineRun] // nil while no stream of events is open
 	files         files
 	pulls         *pulls
+	starts        startLimit
 	networks      *networks
 	ingress       *ingress.Ingress
 	recovery      *recovery              // nil without Config.Recovery
@@ -118,6 +123,7 @@ func New(cfg Config) (*Executor, error) {
 		pulls:    newPulls(eng, cfg.Login, cfg.Logger),
 		networks: newNetworks(eng, cfg.Carrier),
 		ingress:  cfg.Ingress,
+		starts:   newStartLimit(),
 	}
 	e.pulls.pulling = cfg.Pulling
 	if cfg.Recovery != nil {

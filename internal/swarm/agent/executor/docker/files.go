@@ -54,7 +54,7 @@ func (e *Executor) labelFiles(ctx context.Context, t *swarmv1.Task, mounted []mo
 	if len(mounted) == 0 {
 		return nil
 	}
-	c, err := e.find(ctx, t)
+	c, err := e.findAndKeep(ctx, t)
 	if err != nil || c == nil || c.MountLabel == "" {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
@@ -21,7 +23,7 @@ import (
 )
 
 // memory returns a folder for files. It is on a disk if a tmpfs can be mounted, else in memory.
-func memoryDir(t *testing.T) string {
+func memoryDir(t testing.TB) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "files")
 	if os.Geteuid() != 0 {
@@ -149,4 +151,25 @@ func TestPrepare_givesFilesTheSELinuxLabelOfTheirContainer(t *testing.T) {
 	if err != nil || strings.TrimRight(string(got[:n]), "\x00") != label {
 		t.Errorf("got the label %q, %v; want %q", got[:max(n, 0)], err, label)
 	}
+}
+
+func TestPrepare_asksForTheMappingOfOwnersOnceForEachRunOfTheEngine(t *testing.T) {
+	dir := memoryDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		engine := newFake(t, "app:1")
+		e := run(t, engine, func(c *docker.Config) { c.Files, c.PreferLocal = dir, true })
+		file := executor.File{Path: "/x", UID: fmt.Sprint(os.Geteuid()), GID: fmt.Sprint(os.Getegid())}
+		prepare := func(id string) error {
+			time.Sleep(time.Second) // the stream of events opens
+			return e.Prepare(t.Context(), task(id, &swarmv1.ContainerSpec{Image: "app:1"}), []executor.File{file})
+		}
+		if err := errors.Join(prepare("t1"), prepare("t2")); err != nil || len(engine.Requests("GET /info")) != 1 {
+			t.Errorf("got the requests %v and the error %v, want one request", engine.Requests("GET /info"), err)
+		}
+		engine.Say("/info", map[string]any{"SecurityOptions": []string{"name=userns"}, "DockerRootDir": "/other"})
+		engine.Cut()
+		if err := prepare("t3"); err == nil || !strings.Contains(err.Error(), "userns-remap") {
+			t.Errorf("Prepare = %v after a restart of the engine with userns-remap", err)
+		}
+	})
 }

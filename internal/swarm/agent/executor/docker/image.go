@@ -33,7 +33,7 @@ type taskImage struct {
 
 // ImageNotice implements [executor.Executor].
 func (e *Executor) ImageNotice(ctx context.Context, t *swarmv1.Task) (string, error) {
-	c, err := e.find(ctx, t)
+	c, err := e.findAndKeep(ctx, t)
 	if err != nil || c == nil {
 		return "", err
 	}
@@ -103,7 +103,7 @@ func (e *Executor) createResolved(
 		return err
 	}
 	// A build or a pull may have taken the tag meanwhile.
-	c, err := e.find(ctx, t)
+	c, err := e.findAndKeep(ctx, t)
 	if err != nil || c == nil || c.Image == image.id || c.State.Status != container.StateCreated {
 		return err
 	}

@@ -12,25 +12,23 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/client"
 )
 
 // owners maps the users and groups of a container to those of its machine. The zero value maps each to itself.
 type owners struct{ users, groups idMap }
 
-// ownersOf returns the mapping that the engine gives to a container. The engine is asked each time, because
-// it may have restarted with another userns-remap.
+// ownersOf returns the mapping that the engine gives to a container.
 func (e *Executor) ownersOf(ctx context.Context, host *container.HostConfig) (owners, error) {
 	if host.UsernsMode.IsHost() {
 		return owners{}, nil
 	}
-	answer, err := e.engine.api().Info(ctx, client.InfoOptions{})
-	if err != nil || !slices.Contains(answer.Info.SecurityOptions, "name=userns") {
-		return owners{}, engineError(ctx, err)
+	info, err := e.settings(ctx)
+	if err != nil || !slices.Contains(info.SecurityOptions, "name=userns") {
+		return owners{}, err
 	}
 	// The API tells the IDs of root only by the name of the engine's directory.
 	var uid, gid int
-	dir := answer.Info.DockerRootDir
+	dir := info.DockerRootDir
 	if _, err := fmt.Sscanf(path.Base(dir), "%d.%d", &uid, &gid); err != nil {
 		return owners{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("cannot set the owners of secrets and "+
 			"configs: the engine has userns-remap, but its directory %s is not named UID.GID", dir))

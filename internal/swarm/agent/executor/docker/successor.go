@@ -19,16 +19,18 @@ func (e *Executor) checkSuccessor(ctx context.Context, t *swarmv1.Task) error {
 	if extension.Predecessor(t) == "" {
 		return nil
 	}
-	c, err := e.find(ctx, t)
+	c, err := e.findAndKeep(ctx, t)
 	if err != nil || c == nil || c.HostConfig == nil || c.State.Status != container.StateCreated {
 		return err
 	}
-	old, err := e.findRunning(ctx, extension.Predecessor(t))
-	if err != nil {
-		return err
+	var old *container.InspectResponse
+	if preflight.NeedsPredecessor(c) {
+		if old, err = e.findRunning(ctx, extension.Predecessor(t)); err != nil {
+			return err
+		}
 	}
 	return preflight.Check{
-		Engine: e.engine.api(), Container: c, Predecessor: old, Logger: e.log,
+		Engine: e.engine.api(), Container: c, Predecessor: old, Cache: &e.checked, Logger: e.log,
 		// No task has this ID, so Clean removes the probes that a crash has left.
 		ProbeLabels: map[string]string{skeplabel.Task: t.GetId() + "-check", labelNodeID: t.GetNodeId()},
 	}.Run(ctx)

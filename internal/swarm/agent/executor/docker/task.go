@@ -73,6 +73,7 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 // createContainer creates the task's container with the local image, and connects it to its
 // networks. It completes what an earlier call has created.
 func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
+	e.snapshots.drop(t.GetId())
 	host, err := e.resolveVolumes(ctx, t, *options.HostConfig)
 	if err != nil {
 		return err
@@ -140,7 +141,7 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 	if t.GetSpec().GetAttachment() != nil {
 		return extension.Started, nil
 	}
-	c, err := e.find(ctx, t)
+	c, err := e.findAndDrop(ctx, t)
 	if err != nil {
 		return extension.Started, err
 	}
@@ -184,6 +185,11 @@ const (
 // startContainer starts a container. An engine releases ports shortly after it has reported the end of
 // their container, which may be the task that this one replaces.
 func (e *Executor) startContainer(ctx context.Context, id string) error {
+	release, err := e.starts.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
 	for began := time.Now(); ; {
 		_, err := e.engine.api().ContainerStart(ctx, id, client.ContainerStartOptions{})
 		if err == nil || !strings.Contains(err.Error(), "port is already allocated") || time.Since(began) >= portPatience {
@@ -220,7 +226,7 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 	defer forget()
 	stopped := false
 	for {
-		c, err := e.find(ctx, t)
+		c, err := e.findAndDrop(ctx, t)
 		if err == nil {
 			e.updateIngress(t, c)
 		}
@@ -278,6 +284,7 @@ func exitResult(s *container.State, stopped bool) error {
 // Stop stops the task's container after draining its connections. The container is killed after
 // its grace period.
 func (e *Executor) Stop(ctx context.Context, t *swarmv1.Task) error {
+	e.snapshots.drop(t.GetId())
 	c, err := e.find(ctx, t)
 	if err == nil && c != nil && c.State.Running {
 		e.ingress.DrainTask(t.GetId())
@@ -311,6 +318,7 @@ func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 	if t.GetSpec().GetAttachment() != nil {
 		return e.networks.removeUnused(ctx)
 	}
+	e.snapshots.drop(t.GetId())
 	c, err := e.find(ctx, t)
 	if err != nil {
 		return err
@@ -330,6 +338,7 @@ func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 // remove blocks until a container is removed, even if another client is removing it.
 func (e *Executor) remove(ctx context.Context, taskID, id string) error {
 	e.ingress.RemoveTask(taskID)
+	e.snapshots.drop(taskID)
 	wake, forget := e.watch.on(taskID)
 	defer forget()
 	for {
@@ -351,9 +360,13 @@ func (e *Executor) remove(ctx context.Context, taskID, id string) error {
 
 // Status returns the state of the task's container.
 func (e *Executor) Status(ctx context.Context, t *swarmv1.Task) (*swarmv1.ContainerStatus, *swarmv1.PortStatus, error) {
-	c, err := e.find(ctx, t)
+	e.snapshots.drop(t.GetId())
+	c, err := e.findAndKeep(ctx, t)
 	if err != nil || c == nil {
 		return nil, nil, err
+	}
+	if !c.State.Running { // it may be stopped before its start, and then stays for long
+		e.snapshots.drop(t.GetId())
 	}
 	status := &swarmv1.ContainerStatus{ContainerId: c.ID, Pid: int32(c.State.Pid), ExitCode: int32(c.State.ExitCode)}
 	return status, portStatus(t, c.NetworkSettings), nil

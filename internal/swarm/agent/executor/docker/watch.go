@@ -124,6 +124,8 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 		return false, err
 	default:
 	}
+	e.engineRun.Store(&engineRun{})
+	defer e.engineRun.Store(nil)
 	e.watch.notifyAll(nil)
 	e.setEngineRoot(ctx)
 	if e.recovery != nil {

@@ -3,6 +3,8 @@ package docker_test
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/testing/enginetest"
 )
 
 func TestWait_noticesAnEndWithoutAnEvent(t *testing.T) {
@@ -84,6 +87,29 @@ func TestWait_retriesSlowlyIfTheEngineCannotStopAnUnhealthyTask(t *testing.T) {
 		}
 		if stops := strings.Count(strings.Join(engine.Requests("POST"), " "), "/stop"); stops < 2 || stops > 20 {
 			t.Errorf("the engine received %d stop requests in a minute, want 2 to 20", stops)
+		}
+	})
+}
+
+func TestStart_doesNotRunAgainWhatAUserHasRunSincePrepare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engine := &fake{Engine: enginetest.Start(t, enginetest.Config{})} // it sends events
+		engine.AddImage(enginetest.Image{Digests: []string{"app@" + digest}})
+		e, job := run(t, engine), task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
+		synctest.Wait()
+		if err := e.Prepare(t.Context(), job, nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, action := range []string{"start", "stop"} {
+			request := httptest.NewRequest(http.MethodPost, "/containers/web.3.t1/"+action, nil)
+			engine.Answer(httptest.NewRecorder(), request)
+		}
+		synctest.Wait()
+		if _, err := e.Start(t.Context(), job); err != nil {
+			t.Fatal(err)
+		}
+		if starts := engine.Requests("POST /containers"); len(starts) != 1 {
+			t.Errorf("got the requests %v, want only the creation", starts)
 		}
 	})
 }

@@ -83,6 +83,11 @@ func mountsOf(c *container.InspectResponse) []mount.Mount {
 	return all
 }
 
+// NeedsPredecessor reports whether the check of a container depends on [Check.Predecessor].
+func NeedsPredecessor(c *container.InspectResponse) bool {
+	return slices.ContainsFunc(c.HostConfig.Mounts, func(m mount.Mount) bool { return subpathOf(m) != "" })
+}
+
 func subpathOf(m mount.Mount) string {
 	if m.VolumeOptions == nil {
 		return ""

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -40,6 +41,7 @@ type Check struct {
 	Predecessor *container.InspectResponse
 	// ProbeLabels are the labels of probes, by which the caller removes those that a crash has left.
 	ProbeLabels map[string]string
+	Cache       *Cache // may be nil
 	Logger      *slog.Logger
 }
 
@@ -76,28 +78,47 @@ func (c Check) Run(ctx context.Context) error {
 // The container itself serves only if it has no mounts. To answer, the engine would mount all of them,
 // including volumes that bear only one user, and create the mount points of nested ones in live data.
 func (c Check) withImage(ctx context.Context, f func(*rootFS) error) error {
-	read := func(id string) error {
-		image := newRootFS(c.Engine, id)
-		err := f(image)
-		if err == nil {
-			return nil
+	var id string // stays empty if the cache has everything
+	open := sync.OnceValues(func() (_ string, err error) {
+		if id = c.Container.ID; len(c.Container.Mounts) > 0 {
+			id, err = c.createProbe(ctx, nil)
 		}
+		return id, err
+	})
+	key := imageKey{c.Container.Image, c.Container.Config.WorkingDir}
+	image := newRootFS(c.Engine, open, c.Cache.get(key))
+	err := f(image)
+	if id == "" {
+		return err
+	}
+	if id != c.Container.ID {
+		defer c.removeProbe(ctx, id)
+	}
+	if image.missed {
 		// A container that is gone gives the same answer as a file that is missing.
 		if _, gone := c.Engine.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: "/"}); gone != nil {
 			return fmt.Errorf("read the image: %w", gone)
 		}
-		return err
 	}
-	if len(c.Container.Mounts) == 0 {
-		return read(c.Container.ID)
+	if err == nil {
+		c.Cache.put(key, image.knownFiles)
 	}
-	return c.withProbe(ctx, nil, read)
+	return err
 }
 
 // withProbe calls f with the ID of a container that has the same image, and only the given mounts.
 func (c Check) withProbe(ctx context.Context, mounts []mount.Mount, f func(id string) error) error {
+	id, err := c.createProbe(ctx, mounts)
+	if err != nil {
+		return err
+	}
+	defer c.removeProbe(ctx, id)
+	return f(id)
+}
+
+func (c Check) createProbe(ctx context.Context, mounts []mount.Mount) (id string, _ error) {
 	if ctx.Err() != nil {
-		return ctx.Err()
+		return "", ctx.Err()
 	}
 	for target := range c.Container.Config.Volumes { // or the engine would create and fill a volume for each
 		mounts = append(mounts, mount.Mount{Type: mount.TypeTmpfs, Target: target})
@@ -114,10 +135,9 @@ func (c Check) withProbe(ctx context.Context, mounts []mount.Mount, f func(id st
 		HostConfig: &container.HostConfig{Mounts: mounts, NetworkMode: "none"},
 	})
 	if err != nil {
-		return fmt.Errorf("create a probe: %w", err)
+		return "", fmt.Errorf("create a probe: %w", err)
 	}
-	defer c.removeProbe(ctx, probe.ID)
-	return f(probe.ID)
+	return probe.ID, nil
 }
 
 func (c Check) removeProbe(ctx context.Context, id string) {

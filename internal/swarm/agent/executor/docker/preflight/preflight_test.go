@@ -42,6 +42,8 @@ type engine struct {
 	mountError string
 	gone       bool // containers have been removed
 
+	reads   int           // requests for the files of containers
+	created int           // probes
 	probes  int           // that exist
 	mounts  []mount.Mount // of the last probe
 	mounted []mount.Mount // by all requests
@@ -57,6 +59,7 @@ func (e *engine) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		e.probes, e.mounts = e.probes+1, body.HostConfig.Mounts
+		e.created++
 		answer = container.CreateResponse{ID: "probe"}
 	case r.Method == http.MethodDelete:
 		e.probes, e.mounts = e.probes-1, nil
@@ -90,6 +93,7 @@ func (e *engine) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (e *engine) archive(w http.ResponseWriter, name string) error {
+	e.reads++
 	f, ok := e.files[name]
 	if len(e.mounts) > 0 && name == e.mounts[0].Target {
 		f, ok = e.files["/"], true
@@ -125,8 +129,9 @@ func program(machine elf.Machine) imageFile {
 // setup is a check that passes, until a test changes it.
 type setup struct {
 	engine
-	c   container.InspectResponse
-	old *container.InspectResponse
+	c     container.InspectResponse
+	old   *container.InspectResponse
+	cache *preflight.Cache
 }
 
 func newSetup() *setup {
@@ -162,6 +167,7 @@ func (s *setup) wantRefusal(t *testing.T, text string) {
 		t.Fatal(err)
 	}
 	check := preflight.Check{Engine: api, Container: &s.c, Predecessor: s.old, Logger: slog.New(slog.DiscardHandler)}
+	check.Cache = s.cache
 	err = check.Run(t.Context())
 	if (err == nil) != (text == "") || (err != nil && !strings.Contains(err.Error(), text)) {
 		t.Errorf("Run = %v, want %q", err, text)
@@ -290,4 +296,29 @@ func TestRun_passesIfAMountHasNoResult(t *testing.T) {
 			s.wantRefusal(t, "")
 		})
 	}
+}
+
+func TestRun_readsAnImageOnce(t *testing.T) {
+	s := newSetup()
+	s.cache, s.c.Config.User = &preflight.Cache{}, "app"
+	mountVolume(&s.c, "/data", "")
+	s.wantRefusal(t, "")
+	s.reads, s.created = 0, 0
+	if s.wantRefusal(t, ""); s.reads > 0 || s.created > 0 {
+		t.Errorf("the second check made %d probes and read %d files", s.created, s.reads)
+	}
+	s.c.Config.User = "other"
+	s.wantRefusal(t, "unable to find user other")
+	s.c.Config.User, s.c.Image = "", "another image"
+	delete(s.files, "/usr/bin/app")
+	s.wantRefusal(t, "executable file not found")
+}
+
+func TestRun_keepsNothingOfAContainerThatIsGone(t *testing.T) {
+	s := newSetup()
+	s.cache, s.gone, s.c.HostConfig.Runtime = &preflight.Cache{}, true, "other"
+	mountVolume(&s.c, "/usr/data", "")
+	s.wantRefusal(t, "")
+	s.gone, s.c.HostConfig.Runtime = false, "runc"
+	s.wantRefusal(t, "")
 }

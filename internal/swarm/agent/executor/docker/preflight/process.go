@@ -44,7 +44,7 @@ func checkName(ctx context.Context, image *rootFS, what, name, database string) 
 	}
 	var content []byte
 	if found.exists {
-		_, content, err = image.read(ctx, found.path, maxNamesFile)
+		content, err = image.read(ctx, found.path, maxNamesFile)
 		if err != nil || len(content) == maxNamesFile {
 			return err
 		}
@@ -108,7 +108,7 @@ func (c Check) absolute(name string) string {
 // platform in an image's configuration is no proof: images for one are often built with the label of another.
 func (c Check) checkFormat(ctx context.Context, image *rootFS, program string) error {
 	for range maxInterpreters + 1 {
-		_, head, err := image.read(ctx, program, headSize)
+		head, err := image.read(ctx, program, headSize)
 		if err != nil {
 			return err
 		}

@@ -23,10 +23,11 @@ var errCovered = errors.New("the path is in a mount")
 
 // rootFS reads the files of an image from a container without mounts.
 type rootFS struct {
+	knownFiles
 	engine    *client.Client
-	container string
-	covered   []string         // the resolved targets of the checked container's mounts
-	entries   map[string]entry // a cache, by resolved path
+	container func() (id string, _ error) // may create it
+	covered   []string                    // the resolved targets of the checked container's mounts
+	missed    bool                        // the engine has answered that a file does not exist
 }
 
 // entry is what an image has at a path.
@@ -37,10 +38,10 @@ type entry struct {
 	link   string // the target of a symbolic link
 }
 
-func newRootFS(engine *client.Client, container string) *rootFS {
+func newRootFS(engine *client.Client, container func() (string, error), known knownFiles) *rootFS {
+	known.entries["/"] = entry{path: "/", exists: true, mode: fs.ModeDir}
 	return &rootFS{
-		engine: engine, container: container,
-		entries: map[string]entry{"/": {path: "/", exists: true, mode: fs.ModeDir}},
+		knownFiles: known, engine: engine, container: container,
 		covered: []string{"/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"},
 	}
 }
@@ -80,14 +81,19 @@ func (r *rootFS) lstat(ctx context.Context, name string) (entry, error) {
 	if known, ok := r.entries[name]; ok {
 		return known, nil
 	}
-	answer, err := r.engine.ContainerStatPath(ctx, r.container, client.ContainerStatPathOptions{Path: name})
+	id, err := r.container()
+	if err != nil {
+		return entry{}, err
+	}
+	answer, err := r.engine.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: name})
 	if err != nil && !errdefs.IsNotFound(err) {
 		return entry{}, fmt.Errorf("stat %s: %w", name, err)
 	}
 	found := entry{path: name, exists: err == nil, mode: answer.Stat.Mode}
+	r.missed = r.missed || !found.exists
 	if found.mode&fs.ModeSymlink != 0 {
 		// The answer has only the end of a chain of links.
-		header, _, err := r.read(ctx, name, 0)
+		header, _, err := r.download(ctx, name, 0)
 		if err != nil {
 			return entry{}, err
 		}
@@ -97,9 +103,26 @@ func (r *rootFS) lstat(ctx context.Context, name string) (entry, error) {
 	return found, nil
 }
 
-// read returns the header of a file, and up to limit bytes of its content.
-func (r *rootFS) read(ctx context.Context, name string, limit int64) (*tar.Header, []byte, error) {
-	answer, err := r.engine.CopyFromContainer(ctx, r.container, client.CopyFromContainerOptions{SourcePath: name})
+// read returns up to limit bytes of a file, which must not be modified.
+func (r *rootFS) read(ctx context.Context, name string, limit int64) ([]byte, error) {
+	key := contentKey{name, limit}
+	if known, ok := r.contents[key]; ok {
+		return known, nil
+	}
+	_, content, err := r.download(ctx, name, limit)
+	if err == nil {
+		r.contents[key] = content
+	}
+	return content, err
+}
+
+// download returns the header of a file, and up to limit bytes of its content.
+func (r *rootFS) download(ctx context.Context, name string, limit int64) (*tar.Header, []byte, error) {
+	id, err := r.container()
+	if err != nil {
+		return nil, nil, err
+	}
+	answer, err := r.engine.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: name})
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", name, err)
 	}
