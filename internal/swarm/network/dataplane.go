@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/network/dns"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
@@ -68,12 +69,14 @@ type DataPlane struct {
 	ctx        context.Context // for all background work; canceled when Run returns
 	cancel     context.CancelFunc
 	background sync.WaitGroup
+	growthWake wake.Signal // grown has an entry
 
 	mu          sync.RWMutex // guards all below
 	node        string       // this node's ID, "" outside of a swarm
 	synced      bool         // a manager has sent its whole state since the start; only Follow writes it
 	networks    map[string]*networkView
 	containers  map[string]*container // by the path of their namespace
+	grown       map[string]bool       // networks with backends that their containers lack
 	tunnel      netip.Addr            // local address of this node's tunnels
 	lastMessage time.Time             // time of the last message from a manager
 	connect     func(context.Context) (*grpc.ClientConn, func(bool), error)
@@ -85,7 +88,7 @@ type DataPlane struct {
 func New(cfg Config) (_ *DataPlane, err error) {
 	p := &DataPlane{
 		cfg: cfg, log: cfg.Logger, remoteTasks: map[string]bool{}, portKnown: make(chan struct{}), firstSync: make(chan struct{}), networks: map[string]*networkView{}, containers: map[string]*container{},
-		listened: make(chan struct{}),
+		listened: make(chan struct{}), grown: map[string]bool{}, growthWake: wake.New(),
 	}
 	p.log = cmp.Or(p.log, slog.New(slog.DiscardHandler))
 	p.cfg.Plugins = cmp.Or(cfg.Plugins, "/run/docker/plugins")
@@ -147,6 +150,7 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	p.background.Go(func() { p.addresses.run(p.ctx) })
 	p.background.Go(p.watchFirewall)
 	p.background.Go(p.runProbes)
+	p.background.Go(p.runGrowth)
 	p.background.Go(func() {
 		for backoff.Sleep(p.ctx, repairInterval) == nil {
 			p.checkOverlaps()
@@ -265,28 +269,44 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 		if p.networks[id] == nil {
 			p.networks[id] = newNetworkView()
 		}
-		shifts[id] = p.networks[id].update(s[id])
-	}
-	var touched []*container
-	for _, c := range p.containers {
-		if slices.ContainsFunc(changed, c.isIn) {
-			touched = append(touched, c)
+		if shift := p.networks[id].update(s[id]); shift.canWait {
+			p.deferGrowth(id)
+		} else {
+			shifts[id] = shift
 		}
 	}
+	touched := p.containersIn(changed)
 	p.mu.Unlock()
-	// Each change of rules blocks in the kernel, for tens of milliseconds if it is busy.
+	p.updateEach(touched, func(c *container) error { return p.applyChanges(c, shifts) })
+	p.log.Debug("applied changes of networks", "networks", len(changed), "containers", len(touched), "took", time.Since(began))
+}
+
+// containersIn returns the containers that are in one of the networks. p.mu is held.
+func (p *DataPlane) containersIn(networks []string) []*container {
+	var found []*container
+	for _, c := range p.containers {
+		if slices.ContainsFunc(networks, c.isIn) {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// updateEach changes the rules of containers concurrently: each change blocks in the kernel, for tens of
+// milliseconds if it is busy.
+func (p *DataPlane) updateEach(containers []*container, update func(*container) error) {
 	var changing errgroup.Group
 	changing.SetLimit(maxParallelUpdates)
-	for _, c := range touched {
+	for _, c := range containers {
 		changing.Go(func() error {
-			if err := p.applyChanges(c, shifts); err != nil {
-				p.log.Error("cannot update load balancing for a container; it may reach outdated tasks", "container", c.sandbox, "err", err)
+			if err := update(c); err != nil {
+				p.log.Error("cannot update load balancing for a container; it may reach outdated tasks",
+					"container", c.sandbox, "err", err)
 			}
 			return nil
 		})
 	}
 	_ = changing.Wait()
-	p.log.Debug("applied changes of networks", "networks", len(changed), "containers", len(touched), "took", time.Since(began))
 }
 
 // onSynced is called when a manager has sent its whole state. Until then, the kernel's

@@ -141,11 +141,14 @@ func (p *DataPlane) checkContainer(c *container, mend bool) string {
 		return err.Error()
 	}
 	defer ns.Close()
+	want, known := p.wantedBackends(c)
+	if known && c.synced { // backends that wait for runGrowth are no fault
+		c.synced = c.balancer.Set(want) == nil
+	}
 	has, err := loadbalancer.ReadVIPs(ns)
 	if err != nil {
 		return err.Error()
 	}
-	want, _ := p.wantedBackends(c)
 	wrong := 0
 	for vip, backends := range want {
 		if !has[vip].Same(backends) {

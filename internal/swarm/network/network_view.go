@@ -43,6 +43,25 @@ func newNetworkView() *networkView {
 type backendChanges struct {
 	set     map[netip.Addr]loadbalancer.Backends
 	removed []netip.Addr
+	// canWait is set if large services have gained backends, and nothing else has changed.
+	canWait bool
+}
+
+// manyBackends is the number of ready backends from which a service can do without further ones for a moment.
+const manyBackends = 10
+
+// onlyGrows reports whether a large service keeps all of its backends, and the ready ones stay ready. keepPlaces
+// has ordered those.
+func onlyGrows(before, now loadbalancer.Backends) bool {
+	ready := len(before.Ready)
+	if ready < manyBackends || len(now.Ready) < ready || !slices.Equal(before.Ready, now.Ready[:ready]) {
+		return false
+	}
+	others := map[netip.Addr]bool{}
+	for _, a := range slices.Concat(now.Ready[ready:], now.Leaving) {
+		others[a] = true
+	}
+	return !slices.ContainsFunc(before.Leaving, func(a netip.Addr) bool { return !others[a] })
 }
 
 // update applies a new state of the network, and returns the changed backends. Unchanged
@@ -80,15 +99,17 @@ func (r *networkView) update(n *networkclient.Network) backendChanges {
 			stirred[m.GetServiceId()] = true
 		}
 	}
+	canWait := len(moved) == 0
 	for id := range stirred {
 		if s := r.services[id]; s != nil {
-			r.updateBackends(s)
+			canWait = r.updateBackends(s) && canWait
 			for _, a := range parseAddrs(s.GetAddresses()) {
 				moved[a] = true
 			}
 		}
 	}
 	s := backendChanges{set: make(map[netip.Addr]loadbalancer.Backends, len(moved))}
+	s.canWait = canWait && len(moved) > 0
 	for a := range moved {
 		if b, there := r.backends[a]; there {
 			s.set[a] = b
@@ -169,8 +190,9 @@ func (r *networkView) removeService(s *skepv1.Balanced) {
 	}
 }
 
-// updateBackends computes the backends of a service's virtual IPs.
-func (r *networkView) updateBackends(s *skepv1.Balanced) {
+// updateBackends computes the backends of a service's virtual IPs, and reports whether that change can wait.
+func (r *networkView) updateBackends(s *skepv1.Balanced) (canWait bool) {
+	canWait = true
 	serving := max(portsClosed, bestOf(maps.Values(r.tasks[s.GetId()])))
 	for _, virtual := range parseAddrs(s.GetAddresses()) {
 		var b loadbalancer.Backends
@@ -187,8 +209,10 @@ func (r *networkView) updateBackends(s *skepv1.Balanced) {
 			}
 		}
 		b.Ready = keepPlaces(r.backends[virtual].Ready, b.Ready)
+		canWait = canWait && onlyGrows(r.backends[virtual], b)
 		r.backends[virtual] = b
 	}
+	return canWait
 }
 
 // keepPlaces returns the addresses of now, with as many as possible at the index that they had before. Each

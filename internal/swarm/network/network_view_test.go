@@ -227,3 +227,31 @@ func TestNetworkView_aChangedTaskShiftsNoOtherBackends(t *testing.T) {
 		}
 	}
 }
+
+func TestNetworkView_onlyFurtherBackendsOfALargeServiceCanWait(t *testing.T) {
+	web, leaving := virtual("web", 1), member("leaving", "web", 100, present)
+	stateOf := func(tasks int, more ...any) *networkclient.Network {
+		for i := range tasks {
+			more = append(more, member(fmt.Sprint("t", i), "web", byte(1+i), ready))
+		}
+		return networkWith(more...)
+	}
+	small, large := stateOf(manyBackends-1, web), stateOf(manyBackends+1, web, leaving)
+	for name, test := range map[string]struct {
+		before, after *networkclient.Network
+		want          bool
+	}{
+		"a further task":         {large, stateOf(manyBackends+2, web, leaving), true},
+		"a task becomes ready":   {large, stateOf(manyBackends+1, web, member("leaving", "web", 100, ready)), true},
+		"of a small service":     {small, stateOf(manyBackends, web), false},
+		"a task is gone":         {large, stateOf(manyBackends, web, leaving), false},
+		"a task is replaced":     {large, stateOf(manyBackends, web, leaving, member("new", "web", 99, ready)), false},
+		"a leaving task is gone": {large, stateOf(manyBackends+2, web), false},
+		"and a new service":      {large, stateOf(manyBackends+2, web, leaving, virtual("db", 2)), false},
+		"the service is gone":    {large, stateOf(manyBackends+1, leaving), false},
+	} {
+		if got := viewOf(test.before).update(test.after).canWait; got != test.want {
+			t.Errorf("%s: canWait = %t, want %t", name, got, test.want)
+		}
+	}
+}

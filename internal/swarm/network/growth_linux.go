@@ -1,0 +1,38 @@
+package network
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+// growthDelay is how long further backends of a large service are collected before containers get them. While
+// such a service starts, each of its tasks would else change the rules of all containers.
+const growthDelay = time.Second
+
+// deferGrowth makes runGrowth update the containers of a network soon. p.mu is held.
+func (p *DataPlane) deferGrowth(network string) {
+	p.grown[network] = true
+	p.growthWake.Notify()
+}
+
+// runGrowth applies deferred changes of backends until the data plane ends.
+func (p *DataPlane) runGrowth() {
+	for {
+		select {
+		case <-p.growthWake:
+		case <-p.ctx.Done():
+			return
+		}
+		if backoff.Sleep(p.ctx, growthDelay) != nil {
+			return
+		}
+		p.mu.Lock()
+		touched := p.containersIn(slices.Collect(maps.Keys(p.grown)))
+		clear(p.grown)
+		p.mu.Unlock()
+		p.updateEach(touched, p.syncBackends)
+	}
+}
