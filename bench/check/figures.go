@@ -13,12 +13,13 @@ import (
 // units are the units that are compared. A figure may grow by the tolerance, or by the slack if it
 // is small, because the runtime sometimes allocates too.
 var units = map[string]struct{ tolerance, slack float64 }{
-	"allocs/op":   {0.1, 2},
-	"allocs/task": {0.1, 0.5},
-	"B/op":        {0.15, 256},
-	"B-live/task": {0.2, 64},
-	"bytes":       {0.05, 0},
-	"messages":    {0, 0},
+	"allocs/op":     {0.1, 2},
+	"allocs/task":   {0.1, 0.5},
+	"B/op":          {0.15, 256},
+	"B-live/task":   {0.2, 64},
+	"bytes":         {0.05, 0},
+	"requests/task": {0, 0.5},
+	"messages":      {0, 0},
 }
 
 // figures are indexed by benchmark and unit.

@@ -27,6 +27,7 @@ var suites = []struct{ pkg, pattern, times string }{
 	{"swarm/manager/allocator", "Attach", "100x"},
 	{"swarm/manager/dispatcher", "Tasks", "1x"},
 	{"swarm/agent", "Heartbeat$", "1000x"},
+	{"swarm/agent/executor/docker", "Requests", "20x"},
 	{"swarm/manager/networkdb", "NetworkState", "10x"},
 	{"swarm/swarmapi", "Lists/(service_ls|nodes|node_ps)", "1000x"},
 	{"swarm/swarmapi", "Lists/(service_ps|progress)", "10x"},
