@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"image/color"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"gonum.org/v1/plot"
@@ -71,5 +73,24 @@ func (r *results) draw(file string) error {
 	p.X.Min, p.X.Max = 0, 1.02*p.X.Max
 	p.Y.Min, p.Y.Max = y+1, 0.5
 	p.Y.Tick.Marker, p.Y.Tick.Length, p.Y.Width, p.Y.Padding = names, 0, 0, vg.Points(8)
-	return p.Save(22*vg.Centimeter, vg.Points(40-15*y), file)
+	return save(p, 24*vg.Centimeter, vg.Points(60-15*y), file)
+}
+
+// save writes a plot with a white margin.
+func save(p *plot.Plot, width, height vg.Length, file string) error {
+	const margin = vg.Centimeter / 2
+	picture, err := draw.NewFormattedCanvas(width, height, strings.TrimPrefix(filepath.Ext(file), "."))
+	if err != nil {
+		return err
+	}
+	canvas := draw.New(picture)
+	canvas.SetColor(color.White)
+	canvas.Fill(canvas.Rectangle.Path())
+	p.Draw(draw.Crop(canvas, margin, -margin, margin, -margin))
+	f, err := os.Create(file)
+	if err != nil {
+		return err
+	}
+	_, err = picture.WriteTo(f)
+	return errors.Join(err, f.Close())
 }
