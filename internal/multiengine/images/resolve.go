@@ -23,6 +23,11 @@ type Resolved struct {
 // engine has one that counts.
 func (im *Images) Resolve(ctx context.Context, name string) (Resolved, error) {
 	im.cluster.RefreshEach(ctx, "images", im.cluster.TrustedEngines(), (*engine.Engine).RefreshImages)
+	return im.LastKnown(ctx, name)
+}
+
+// LastKnown is like Resolve, but relies on the events of the engines.
+func (im *Images) LastKnown(ctx context.Context, name string) (Resolved, error) {
 	im.RecordChanges(ctx)
 	m := im.decide(parseImageRef(name))
 	if len(m.images) == 0 {

@@ -18,3 +18,13 @@ func TestResolve_keepsTheImageOnRequestAlthoughTasksAreReplaced(t *testing.T) {
 		}
 	}
 }
+
+// A manager's engine that has just lost power would delay the request by seconds.
+func TestResolve_asksNoEngineToScaleAService(t *testing.T) {
+	old := spec("app:1")
+	world{held: built("first")}.resolve(t, serviceimage.Request{Spec: old})
+	w := world{held: built("second"), onRefresh: func() { t.Error("the engines were asked") }}
+	if warning := w.resolve(t, serviceimage.Request{Spec: spec("app:1"), Old: old, ServiceID: "web"}); warning == "" {
+		t.Error("no warning of the newer image")
+	}
+}

@@ -29,6 +29,9 @@ type Registry interface {
 type Engines interface {
 	// ResolveImage returns the image that `docker image inspect` shows for a name.
 	ResolveImage(ctx context.Context, name string) (images.Resolved, error)
+	// LastKnownImage is like ResolveImage, but does not ask the engines again, so it never waits for one that has
+	// just failed.
+	LastKnownImage(ctx context.Context, name string) (images.Resolved, error)
 	// ImagesOfService returns the image IDs of a service's running containers.
 	ImagesOfService(serviceID string) []string
 }
@@ -224,9 +227,21 @@ func (r *Resolver) inSwarm(ctx context.Context, name string) images.Resolved {
 	return held
 }
 
+// lastKnown is inSwarm for warnings, which must not delay a request.
+func (r *Resolver) lastKnown(ctx context.Context, name string) images.Resolved {
+	if r.Engines == nil {
+		return images.Resolved{}
+	}
+	held, err := r.Engines.LastKnownImage(ctx, name)
+	if err != nil {
+		return images.Resolved{}
+	}
+	return held
+}
+
 // warnOfNewBuild warns if a service keeps its image although a user has given the name to another one.
 func (r *Resolver) warnOfNewBuild(ctx context.Context, req Request, kept *swarmv1.ResolvedImage) []string {
-	held := r.inSwarm(ctx, kept.GetName())
+	held := r.lastKnown(ctx, kept.GetName())
 	if !held.Local || extension.SameImage(kept, &swarmv1.ResolvedImage{Ids: held.IDs}) {
 		return nil
 	}
@@ -241,7 +256,7 @@ func (r *Resolver) warnOfUnpushed(ctx context.Context, req Request, digest strin
 		return nil
 	}
 	name, _, _ := strings.Cut(req.Spec.GetTask().GetContainer().GetImage(), "@")
-	if held := r.inSwarm(ctx, name); !held.Local || slices.Contains(held.IDs, digest) {
+	if held := r.lastKnown(ctx, name); !held.Local || slices.Contains(held.IDs, digest) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the service gets the registry's %s, not the one that was built or loaded in the "+

@@ -21,6 +21,8 @@ type world struct {
 	digest  string // "" if the registry is down
 	held    images.Resolved
 	running []string // image IDs of the service's containers
+	// onRefresh is called when the engines are asked again; may be nil.
+	onRefresh func()
 }
 
 func (w world) Digest(context.Context, string, string) (string, error) {
@@ -30,7 +32,14 @@ func (w world) Digest(context.Context, string, string) (string, error) {
 	return w.digest, nil
 }
 
-func (w world) ResolveImage(context.Context, string) (images.Resolved, error) {
+func (w world) ResolveImage(ctx context.Context, name string) (images.Resolved, error) {
+	if w.onRefresh != nil {
+		w.onRefresh()
+	}
+	return w.LastKnownImage(ctx, name)
+}
+
+func (w world) LastKnownImage(context.Context, string) (images.Resolved, error) {
 	if len(w.held.IDs) == 0 {
 		return w.held, errdefs.ErrNotFound
 	}

@@ -29,6 +29,12 @@ func (e *Engine) ResolveImage(ctx context.Context, name string) (images.Resolved
 	return e.cluster.Images.Resolve(ctx, name)
 }
 
+// LastKnownImage implements serviceimage.Engines.
+func (e *Engine) LastKnownImage(ctx context.Context, name string) (images.Resolved, error) {
+	e.Ready(ctx)
+	return e.cluster.Images.LastKnown(ctx, name)
+}
+
 // ImagesOfService implements serviceimage.Engines.
 func (e *Engine) ImagesOfService(serviceID string) (ids []string) {
 	e.cluster.EachContainer(func(c *state.Container) bool {
