@@ -19,6 +19,7 @@ type Peer struct {
 
 	chain []*x509.Certificate
 	last  atomic.Pointer[verification]
+	pem   atomic.Pointer[[]byte] // the last chain for which Is has returned true
 }
 
 // verification is a result of SignedBy.
@@ -53,6 +54,19 @@ func (p *Peer) SignedBy(roots []byte) bool {
 	}
 	p.last.Store(&verification{roots: roots, signed: err == nil})
 	return err == nil
+}
+
+// Is reports whether a chain in PEM begins with the peer's certificate. The last one that does is cached, so
+// callers must not modify it.
+func (p *Peer) Is(chain []byte) bool {
+	if known := p.pem.Load(); known != nil && bytes.Equal(*known, chain) {
+		return true
+	}
+	if p.Fingerprint != FingerprintOf(chain) {
+		return false
+	}
+	p.pem.Store(new(chain))
+	return true
 }
 
 // Fingerprint identifies a certificate: it is its SHA-256 digest in hex. Empty means no certificate.

@@ -38,7 +38,7 @@ func (i *Issuer) isHeldBy(node *swarmv1.Node, peer *ca.Peer) bool {
 	if peer.Role == swarmv1.NodeRole_MANAGER && node.GetRole() != swarmv1.NodeRole_MANAGER {
 		return false
 	}
-	if peer.Fingerprint == ca.FingerprintOf(node.GetCertificate().GetCertificate()) {
+	if peer.Is(node.GetCertificate().GetCertificate()) {
 		return true
 	}
 	if !isRecorded(node.GetCertificate(), peer.Fingerprint) {
