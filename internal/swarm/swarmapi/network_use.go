@@ -18,7 +18,7 @@ func usedNetworks(ctx context.Context, control swarmv1.ControlClient) (map[strin
 	if err != nil {
 		return nil, err
 	}
-	containers, err := control.ListTasks(ctx, &swarmv1.ListTasksRequest{Filters: &swarmv1.ListTasksRequest_Filters{Runtimes: []string{"attachment"}}})
+	containers, err := attachedContainers(ctx, control)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,7 @@ func usedNetworks(ctx context.Context, control swarmv1.ControlClient) (map[strin
 			used[a.GetTarget()] = true
 		}
 	}
-	for _, t := range containers.GetTasks() {
+	for _, t := range containers {
 		for _, a := range t.GetNetworks() {
 			used[a.GetNetwork().GetId()] = true
 		}
@@ -43,19 +43,48 @@ func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *netw
 	if err != nil {
 		return err
 	}
-	hosts := map[string]string{}
-	for _, node := range nodes.GetNodes() {
-		hosts[node.GetId()] = node.GetStatus().GetAddr()
-		for _, a := range node.GetAttachments() {
-			if a.GetNetwork().GetId() == n.ID {
-				ip, _ := netip.ParseAddr(node.GetStatus().GetAddr())
-				n.Peers = append(n.Peers, network.PeerInfo{Name: node.GetId()[:min(12, len(node.GetId()))], IP: ip})
-			}
+	containers, err := attachedContainers(ctx, control)
+	if err != nil {
+		return err
+	}
+	tasks, err := describeServices(ctx, control, n, nodes.GetNodes())
+	if err != nil {
+		return err
+	}
+	used := map[string]bool{} // by node ID
+	for _, t := range slices.Concat(tasks, containers) {
+		if _, on := networkTask(n, t); on && t.GetStatus().GetState() <= swarmv1.TaskState_RUNNING {
+			used[t.GetNodeId()] = true
 		}
+	}
+	isThis := func(a *swarmv1.NetworkAttachment) bool { return a.GetNetwork().GetId() == n.ID }
+	for _, node := range nodes.GetNodes() {
+		if used[node.GetId()] || slices.ContainsFunc(node.GetAttachments(), isThis) {
+			ip, _ := netip.ParseAddr(node.GetStatus().GetAddr())
+			n.Peers = append(n.Peers, network.PeerInfo{Name: node.GetId()[:min(12, len(node.GetId()))], IP: ip})
+		}
+	}
+	return nil
+}
+
+// attachedContainers returns the tasks that stand for containers in attachable networks.
+func attachedContainers(ctx context.Context, control swarmv1.ControlClient) ([]*swarmv1.Task, error) {
+	filters := &swarmv1.ListTasksRequest_Filters{Runtimes: []string{"attachment"}}
+	list, err := control.ListTasks(ctx, &swarmv1.ListTasksRequest{Filters: filters})
+	return list.GetTasks(), err
+}
+
+// describeServices adds the services on a network and their running tasks. It returns all their wanted tasks.
+func describeServices(
+	ctx context.Context, control swarmv1.ControlClient, n *network.Inspect, nodes []*swarmv1.Node,
+) ([]*swarmv1.Task, error) {
+	hosts := map[string]string{}
+	for _, node := range nodes {
+		hosts[node.GetId()] = node.GetStatus().GetAddr()
 	}
 	services, err := control.ListServices(ctx, &swarmv1.ListServicesRequest{})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	n.Services = map[string]network.ServiceInfo{}
 	names := map[string]string{}
@@ -66,7 +95,7 @@ func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *netw
 		}
 	}
 	if len(names) == 0 {
-		return nil
+		return nil, nil
 	}
 	request := &swarmv1.ListTasksRequest{Filters: &swarmv1.ListTasksRequest_Filters{DesiredStates: []swarmv1.TaskState{swarmv1.TaskState_RUNNING, swarmv1.TaskState_COMPLETE}}}
 	for id := range names {
@@ -74,7 +103,7 @@ func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *netw
 	}
 	tasks, err := control.ListTasks(ctx, request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, t := range tasks.GetTasks() {
 		if backend, on := networkTask(n, t); on && t.GetStatus().GetState() == swarmv1.TaskState_RUNNING {
@@ -84,7 +113,7 @@ func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *netw
 			n.Services[names[t.GetServiceId()]] = info
 		}
 	}
-	return nil
+	return tasks.GetTasks(), nil
 }
 
 // networkService returns the description of a service on a network. on reports whether the

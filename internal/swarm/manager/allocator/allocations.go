@@ -90,9 +90,10 @@ type idleAttachment struct {
 
 // lease has the resources of one task.
 type lease struct {
-	node    string
-	own     []address
-	virtual []address // shared with the service
+	attached []*network // those in which the task keeps an address of its node
+	node     string
+	own      []address
+	virtual  []address // shared with the service
 }
 
 func newAllocations(pools []netip.Prefix, bits int) *allocations {

@@ -152,6 +152,7 @@ func (al *allocations) readTask(t *swarmv1.Task, last lastAddresses) {
 	for in := range l.networks {
 		if s := al.nodes[l.node][in.id]; s != nil {
 			s.tasks++
+			l.attached = append(l.attached, in)
 		}
 	}
 	l.virtual = al.shareVirtual(t.GetEndpoint())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -14,8 +15,8 @@ import (
 // another one follows at once, and reuses the node's network setup.
 const idleTimeout = 15 * time.Second
 
-// attachNode allocates an address for the node of a lease in each of its networks, unless it has
-// one. Engines need that to start a task.
+// attachNode allocates an address for the node of a lease in each of its networks that needs one, unless it has
+// one.
 func (al *allocations) attachNode(tx *store.Tx, l *lease) error {
 	node := tx.Nodes.Get(l.node)
 	if node == nil {
@@ -23,7 +24,12 @@ func (al *allocations) attachNode(tx *store.Tx, l *lease) error {
 	}
 	var fresh []*nodeAttachment
 	attachments := node.GetAttachments()
+	var networks []*network
 	for in := range l.networks {
+		if !needsAddress(node, tx.Networks.Get(in.id)) {
+			continue
+		}
+		networks = append(networks, in)
 		s := al.nodes[l.node][in.id]
 		if s == nil {
 			v4, _ := in.poolsFor(node)
@@ -47,10 +53,18 @@ func (al *allocations) attachNode(tx *store.Tx, l *lease) error {
 			return err
 		}
 	}
-	for in := range l.networks {
+	for _, in := range networks {
 		al.nodes[l.node][in.id].tasks++
 	}
+	l.attached = networks
 	return nil
+}
+
+// needsAddress reports whether a node needs an address of its own to run tasks in a network. Engines do, and skep
+// does in the ingress network. Each address is a write of the whole node, which grows with it.
+func needsAddress(node *swarmv1.Node, n *swarmv1.Network) bool {
+	return n.GetSpec().GetIngress() || extension.CarrierOf(n) != extension.CarrierSkep ||
+		!extension.CapabilitiesOf(node.GetDescription()).Networks
 }
 
 // networks yields the networks of a lease, each once: a task has exactly one IPv4 address in each.
@@ -91,7 +105,7 @@ func (al *allocations) detach(node string, seats []*nodeAttachment) {
 
 // releaseNetworks removes one task from the node attachments of a lease.
 func (al *allocations) releaseNetworks(l *lease, now time.Time) {
-	for in := range l.networks {
+	for _, in := range l.attached {
 		s := al.nodes[l.node][in.id]
 		if s == nil {
 			continue // the node or the network was deleted

@@ -361,3 +361,21 @@ func TestRun_choosesTheCarrierOfNewNetworks(t *testing.T) {
 		}
 	})
 }
+
+func TestAttach_leavesANodeAloneThatNeedsNoAddress(t *testing.T) {
+	lead(t, func(s *swarm) {
+		engine := &swarmv1.EngineDescription{Plugins: extension.Capabilities{Skep: true, Networks: true}.Plugins()}
+		byEngines := &swarmv1.Driver{Name: "overlay", Options: map[string]string{extension.OptionCarrier: extension.CarrierEngines}}
+		s.create(network("ingress", &swarmv1.NetworkSpec{Ingress: true}), network("a", nil),
+			network("old", &swarmv1.NetworkSpec{DriverConfig: byEngines}),
+			&swarmv1.Node{Id: "n1", Description: &swarmv1.NodeDescription{Engine: engine}})
+		s.create(web("web", []*swarmv1.PortConfig{{TargetPort: 80}}, "a"), web("other", nil, "old"))
+		before := s.store.View().Nodes.Get("n1")
+		if _, err := s.run("web", "n1"); err != nil || s.store.View().Nodes.Get("n1") != before {
+			t.Errorf("got error %v and the node %v, want it unchanged", err, s.store.View().Nodes.Get("n1"))
+		}
+		if _, err := s.run("other", "n1"); err != nil || len(s.store.View().Nodes.Get("n1").GetAttachments()) != 2 {
+			t.Errorf("got error %v and the node %v, want an address in the engines' network", err, s.store.View().Nodes.Get("n1"))
+		}
+	})
+}
