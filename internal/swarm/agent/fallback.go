@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,6 +25,13 @@ const (
 	fallbackLimit = 30 * time.Second
 	// fallbackTimeout bounds one round of fallback heartbeats.
 	fallbackTimeout = 2 * time.Second
+	// A round costs each manager a handshake, and busy managers answer the heartbeats of all nodes late. So that
+	// they can recover, a node sends fallbackBurst rounds, and then one in fallbackPerNode for each node of the swarm.
+	fallbackBurst   = 2
+	fallbackPerNode = 50 * time.Millisecond
+	// unknownSize stands for the number of nodes until a manager has sent it.
+	unknownSize     = 40
+	patiencePerNode = 2 * time.Millisecond
 )
 
 // contact describes the last heartbeat that was answered in a session.
@@ -59,21 +68,31 @@ func (l *lastContact) get() contact {
 // frozen, or cut off from the leader. Large swarms do without, because the handshakes of all their
 // nodes would delay an election.
 func (a *Agent) sendFallbackHeartbeats(ctx context.Context) {
+	rounds := rate.NewLimiter(1, fallbackBurst)
 	for ctx.Err() == nil {
 		last := a.contact.get()
+		rounds.SetLimit(rate.Every(time.Duration(cmp.Or(last.swarmSize, unknownSize)) * fallbackPerNode))
 		var overdue <-chan time.Time
 		if last.swarmSize < skepv1.LargeSwarm && time.Since(last.at) < fallbackLimit {
-			overdue = time.After(time.Until(last.at.Add(last.period * 3 / 2)))
+			overdue = time.After(time.Until(last.overdueAt()))
 		}
 		select {
 		case <-overdue:
 			next := time.Now().Add(last.period / 2)
-			a.raceHeartbeat(ctx, last.sessionID)
+			if rounds.Allow() {
+				a.raceHeartbeat(ctx, last.sessionID)
+			}
 			_ = backoff.Sleep(ctx, time.Until(next))
 		case <-a.contact.changed:
 		case <-ctx.Done():
 		}
 	}
+}
+
+// overdueAt returns when the answer to the next heartbeat is half a period late. In larger swarms it may be up to a
+// whole period late, which leaves one until the leader gives up on the node.
+func (c contact) overdueAt() time.Time {
+	return c.at.Add(c.period*3/2 + min(time.Duration(c.swarmSize)*patiencePerNode, c.period/2))
 }
 
 func (a *Agent) raceHeartbeat(ctx context.Context, sessionID string) {
