@@ -113,7 +113,9 @@ type FollowRequest struct {
 	Epoch string `protobuf:"bytes,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// By the ID of the network: what the node knows in the first request, later what its
 	// kernel and its name service have taken.
-	Versions      map[string]uint64 `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Versions map[string]uint64 `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// In the first request: the node obeys keepalive_ms. Earlier releases do not set the field.
+	Patient       bool `protobuf:"varint,3,opt,name=patient,proto3" json:"patient,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,13 +164,22 @@ func (x *FollowRequest) GetVersions() map[string]uint64 {
 	return nil
 }
 
+func (x *FollowRequest) GetPatient() bool {
+	if x != nil {
+		return x.Patient
+	}
+	return false
+}
+
 type FollowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the first answer only.
 	Epoch    string           `protobuf:"bytes,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Networks []*NetworkUpdate `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`
 	// IDs of networks in which the node has nothing any more.
-	Left          []string `protobuf:"bytes,3,rep,name=left,proto3" json:"left,omitempty"`
+	Left []string `protobuf:"bytes,3,rep,name=left,proto3" json:"left,omitempty"`
+	// The longest time until the next answer, if that is more than a second.
+	KeepaliveMs   uint32 `protobuf:"varint,4,opt,name=keepalive_ms,json=keepaliveMs,proto3" json:"keepalive_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,6 +233,13 @@ func (x *FollowResponse) GetLeft() []string {
 		return x.Left
 	}
 	return nil
+}
+
+func (x *FollowResponse) GetKeepaliveMs() uint32 {
+	if x != nil {
+		return x.KeepaliveMs
+	}
+	return 0
 }
 
 type NetworkUpdate struct {
@@ -990,17 +1008,19 @@ var File_api_skep_v1_networks_proto protoreflect.FileDescriptor
 const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x1aapi/skep/v1/networks.proto\x12\askep.v1\x1a\x1aapi/swarm/v1/objects.proto\"\r\n" +
-	"\vLookRequest\"\xa4\x01\n" +
+	"\vLookRequest\"\xbe\x01\n" +
 	"\rFollowRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12@\n" +
-	"\bversions\x18\x02 \x03(\v2$.skep.v1.FollowRequest.VersionsEntryR\bversions\x1a;\n" +
+	"\bversions\x18\x02 \x03(\v2$.skep.v1.FollowRequest.VersionsEntryR\bversions\x12\x18\n" +
+	"\apatient\x18\x03 \x01(\bR\apatient\x1a;\n" +
 	"\rVersionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"n\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x91\x01\n" +
 	"\x0eFollowResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x122\n" +
 	"\bnetworks\x18\x02 \x03(\v2\x16.skep.v1.NetworkUpdateR\bnetworks\x12\x12\n" +
-	"\x04left\x18\x03 \x03(\tR\x04left\"\x9e\x02\n" +
+	"\x04left\x18\x03 \x03(\tR\x04left\x12!\n" +
+	"\fkeepalive_ms\x18\x04 \x01(\rR\vkeepaliveMs\"\x9e\x02\n" +
 	"\rNetworkUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +

@@ -36,7 +36,7 @@ const (
 type NetworksClient interface {
 	// Follow tells a node who is where in each of its networks, and every change. The
 	// first request says what the node knows already, each later one what it has done. An
-	// answer without networks is a sign of life: there is one each second, at least.
+	// answer without networks is a sign of life: there is one each second, or as keepalive_ms says.
 	Follow(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowRequest, FollowResponse], error)
 	// Look tells the same once, in full, for who wants to check what he has.
 	Look(ctx context.Context, in *LookRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FollowResponse], error)
@@ -116,7 +116,7 @@ func (c *networksClient) Find(ctx context.Context, in *FindRequest, opts ...grpc
 type NetworksServer interface {
 	// Follow tells a node who is where in each of its networks, and every change. The
 	// first request says what the node knows already, each later one what it has done. An
-	// answer without networks is a sign of life: there is one each second, at least.
+	// answer without networks is a sign of life: there is one each second, or as keepalive_ms says.
 	Follow(grpc.BidiStreamingServer[FollowRequest, FollowResponse]) error
 	// Look tells the same once, in full, for who wants to check what he has.
 	Look(*LookRequest, grpc.ServerStreamingServer[FollowResponse]) error

@@ -53,13 +53,14 @@ type DataPlane struct {
 	encryption *encryption
 	portRules  portRules
 	probes     *probes
-	unlock     func()        // releases the lock on RunDir
-	portKnown  chan struct{} // closed by the first SetPort
-	portOnce   sync.Once     // closes portKnown
-	firstSync  chan struct{} // closed when a manager has sent its whole state for the first time
-	listened   chan struct{} // closed when Run has opened the plugin's socket, or failed to
-	serves     bool          // it has opened it; written before listened is closed
-	syncOnce   sync.Once     // closes firstSync
+	unlock     func()         // releases the lock on RunDir
+	portKnown  chan struct{}  // closed by the first SetPort
+	portOnce   sync.Once      // closes portKnown
+	firstSync  chan struct{}  // closed when a manager has sent its whole state for the first time
+	listened   chan struct{}  // closed when Run has opened the plugin's socket, or failed to
+	serves     bool           // it has opened it; written before listened is closed
+	syncOnce   sync.Once      // closes firstSync
+	applied    wake.Broadcast // notified after each change of networks
 
 	// Used by Follow alone: the ID of the ingress network, and the tasks on other nodes to
 	// which published ports forward, with whether they accept new connections.
@@ -240,6 +241,7 @@ func (p *DataPlane) onMessage() {
 // applyState updates the kernel and the DNS server for the networks that have changed.
 func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 	began := time.Now()
+	defer p.applied.Notify()
 	defer p.probes.wake()
 	defer p.checkAttachments() // before a restored manager gives their addresses to others
 	if err := p.encryption.setPeers(p.encryptionPeers(s)); err != nil {

@@ -32,6 +32,7 @@ func (*DataPlane) Leave()                                               {}
 func (*DataPlane) Warnings() []string                                   { return nil }
 func (*DataPlane) AwaitTasks(context.Context)                           {}
 func (*DataPlane) Examine(context.Context, bool) Report                 { return Report{} }
+func (*DataPlane) AwaitNetworks(context.Context, *swarmv1.Task)         {}
 func (*DataPlane) Drain(context.Context, *swarmv1.Task)                 {}
 func (*DataPlane) Keys() (now, other string)                            { return "", "" }
 func (*DataPlane) Expect(*swarmv1.Task)                                 {}

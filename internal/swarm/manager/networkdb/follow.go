@@ -12,15 +12,23 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/rpc"
 )
 
 const (
-	// heartbeatInterval is the longest time between two messages.
+	// heartbeatInterval is the longest time between two messages. For nodes that allow it, the time grows by
+	// heartbeatPerNode up to maxHeartbeat: in a large swarm, nodes that give up on a busy manager make it busier.
 	heartbeatInterval = time.Second
+	heartbeatPerNode  = 5 * time.Millisecond
+	maxHeartbeat      = 4 * time.Second
 	// minInterval is the shortest time between two messages.
 	minInterval = 20 * time.Millisecond
+	// messagesPerSecond limits the messages with changes over all streams, after the first messagesAtOnce.
+	// When many networks change for long, nodes then get fewer messages, with only the last state of each task.
+	messagesPerSecond = 50
+	messagesAtOnce    = 500
 	// leaderTimeout is how long a manager may be without a leader before it ends the streams, so
 	// that nodes connect to another manager.
 	leaderTimeout = 3 * time.Second
@@ -31,6 +39,7 @@ var errReplaced = status.Error(codes.Aborted, "replaced by a newer stream of thi
 // follower is the stream of one node.
 type follower struct {
 	node    string
+	patient bool // see skepv1.FollowRequest
 	cancel  context.CancelCauseFunc
 	changed wake.Signal // there may be an update
 
@@ -38,6 +47,9 @@ type follower struct {
 	// that is closed at the next acknowledgment or when the stream ends.
 	sent, acked map[string]uint64
 	ackReceived wake.Broadcast
+	// Also guarded by it: a stopping task waits for the next message, and hurry ends the wait for that.
+	awaited bool
+	hurry   context.CancelFunc
 }
 
 // Follow streams the state of a node's networks, until the node disconnects or opens another
@@ -69,7 +81,7 @@ func (s *Server) Follow(stream grpc.BidiStreamingServer[skepv1.FollowRequest, sk
 // register adds a follower, which replaces an older stream of its node.
 func (s *Server) register(node string, first *skepv1.FollowRequest, end context.CancelCauseFunc) *follower {
 	f := &follower{
-		node: node, cancel: end, changed: wake.New(),
+		node: node, patient: first.GetPatient(), cancel: end, changed: wake.New(),
 		sent: map[string]uint64{}, acked: map[string]uint64{},
 	}
 	for id, version := range first.GetVersions() {
@@ -126,12 +138,16 @@ func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiS
 	messages := s.nextMessages(f)
 	messages[0].Epoch = s.epoch
 	for hadLeader := time.Now(); ; messages = s.nextMessages(f) {
+		heartbeat := s.heartbeatOf(f)
 		for _, m := range messages {
+			if heartbeat > heartbeatInterval {
+				m.KeepaliveMs = uint32(heartbeat.Milliseconds())
+			}
 			if err := stream.Send(m); err != nil {
 				return err
 			}
 		}
-		if err := s.waitForNext(ctx, f); err != nil {
+		if err := s.waitForNext(ctx, f, heartbeat); err != nil {
 			return err
 		}
 		if s.cfg.HasLeader() {
@@ -142,28 +158,49 @@ func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiS
 	}
 }
 
+// heartbeatOf returns the longest time between two messages to a node.
+func (s *Server) heartbeatOf(f *follower) time.Duration {
+	if !f.patient {
+		return heartbeatInterval
+	}
+	return min(max(heartbeatInterval, time.Duration(s.cfg.Store.View().Nodes.Len())*heartbeatPerNode), maxHeartbeat)
+}
+
 func (s *Server) nextMessages(f *follower) []*skepv1.FollowResponse {
 	s.mu.Lock()
 	updates, left := s.state.diff(f.node, f.sent)
+	f.awaited = false
 	s.mu.Unlock()
 	return pack(updates, left, maxMessage)
 }
 
-// waitForNext blocks until the next message is due.
-func (s *Server) waitForNext(ctx context.Context, f *follower) error {
-	soon, late := time.After(minInterval), time.After(heartbeatInterval)
-	for due, news := (<-chan time.Time)(nil), f.changed; ; {
-		select {
-		case <-news:
-			due, news = soon, nil
-		case <-due:
-			return nil
-		case <-late:
-			return nil
-		case <-s.done:
-			return errStopped
-		case <-ctx.Done():
-			return context.Cause(ctx)
+// waitForNext blocks until the next message is due: for a change when it is the stream's turn, or when a stopping
+// task waits for it, and otherwise after heartbeat.
+func (s *Server) waitForNext(ctx context.Context, f *follower, heartbeat time.Duration) error {
+	earliest := time.Now().Add(minInterval)
+	waiting, hurry := context.WithTimeout(ctx, heartbeat)
+	defer hurry()
+	s.mu.Lock()
+	if f.hurry = hurry; f.awaited {
+		hurry()
+	}
+	s.mu.Unlock()
+	select {
+	case <-f.changed:
+		if s.pace.Wait(waiting) != nil { // the heartbeat comes first
+			<-waiting.Done()
 		}
+	case <-waiting.Done():
+	case <-s.done:
+		return errStopped
+	}
+	_ = backoff.Sleep(ctx, time.Until(earliest)) // it fails only if ctx is done
+	return context.Cause(ctx)
+}
+
+// skipQueue makes the stream send its next message without waiting for its turn. The caller holds the server's mutex.
+func (f *follower) skipQueue() {
+	if f.awaited = true; f.hurry != nil {
+		f.hurry()
 	}
 }

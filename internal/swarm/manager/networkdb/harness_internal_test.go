@@ -22,10 +22,11 @@ import (
 
 // manager serves the Networks service over a connection in memory. Callers choose their node ID.
 type manager struct {
-	t     testing.TB
-	store *store.Store
-	api   skepv1.NetworksClient
-	stop  func() // ends the server's Run, not the connection
+	t      testing.TB
+	store  *store.Store
+	server *Server
+	api    skepv1.NetworksClient
+	stop   func() // ends the server's Run, not the connection
 }
 
 func hasLeader() bool { return true }
@@ -35,7 +36,7 @@ func startManager(t testing.TB, informed func() bool, objects ...store.Object) *
 	m.write(objects...)
 	s := New(Config{Store: m.store, HasLeader: informed})
 	ctx, stop := context.WithCancel(context.Background())
-	m.stop = stop
+	m.stop, m.server = stop, s
 	listener := bufconn.Listen(1 << 16)
 	server := grpc.NewServer(
 		grpc.UnaryInterceptor(func(ctx context.Context, r any, _ *grpc.UnaryServerInfo, serve grpc.UnaryHandler) (any, error) {

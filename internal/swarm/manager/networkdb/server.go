@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -44,6 +45,7 @@ type Server struct {
 	cfg     Config
 	log     *slog.Logger
 	epoch   string
+	pace    *rate.Limiter
 	started chan struct{} // closed once state is set
 	done    chan struct{} // closed when Run returns
 
@@ -60,7 +62,7 @@ func New(cfg Config) *Server {
 	return &Server{
 		cfg: cfg, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), epoch: randomid.New(),
 		started: make(chan struct{}), done: make(chan struct{}),
-		followers: map[string]*follower{},
+		followers: map[string]*follower{}, pace: rate.NewLimiter(messagesPerSecond, messagesAtOnce),
 	}
 }
 

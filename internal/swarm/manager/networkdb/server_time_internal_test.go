@@ -14,6 +14,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
 func TestFollow_sendsHeartbeats(t *testing.T) {
@@ -173,5 +174,64 @@ func TestFollow_doesNotWaitForASlowReader(t *testing.T) {
 			m, _ := l["red"].items["t1"].(*skepv1.Member)
 			return m != nil && m.GetAliases()[0] == fmt.Sprintf("%0100000d", 99)
 		})
+	})
+}
+
+func TestFollow_sendsFewerHeartbeatsInALargeSwarmOnlyToNodesThatExpectIt(t *testing.T) {
+	for patient, want := range map[bool]time.Duration{false: heartbeatInterval, true: maxHeartbeat} {
+		synctest.Test(t, func(t *testing.T) {
+			var nodes []store.Object
+			for i := range 1000 {
+				nodes = append(nodes, node(fmt.Sprint("n", i)))
+			}
+			m := startManager(t, hasLeader, nodes...)
+			stream, err := m.api.Follow(m.as("n1"))
+			must(t, err)
+			must(t, stream.Send(&skepv1.FollowRequest{Patient: patient}))
+			f := &client{manager: m, stream: stream, replica: replica{}}
+			announced, began := time.Duration(f.next().GetKeepaliveMs())*time.Millisecond, time.Now()
+			f.next()
+			if took := time.Since(began); took != want || max(announced, heartbeatInterval) != want {
+				t.Errorf("patient %v: a heartbeat after %v, announced as %v, want %v", patient, took, announced, want)
+			}
+		})
+	}
+}
+
+// exhaustPace makes all changes wait for the next heartbeat, as in a burst.
+func (m *manager) exhaustPace() {
+	for m.server.pace.Reserve().Delay() < time.Minute {
+	}
+}
+
+func TestFollow_sendsChangesOfABurstWithTheHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startManager(t, hasLeader, overlay("red"), node("n1", "red"))
+		m.exhaustPace()
+		f := m.follow("n1", "", replica{})
+		f.next()
+		began := time.Now()
+		m.write(task("t1", "n1", running, "red"))
+		if f.next(); stateOf(f.replica, "red", "t1") == "" || time.Since(began) != heartbeatInterval {
+			t.Errorf("got %v after %v, want the task after %v", f.replica, time.Since(began), heartbeatInterval)
+		}
+	})
+}
+
+func TestSettle_isNotDelayedByABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startManager(t, hasLeader, overlay("red"), node("n1"), node("n2", "red"), task("t1", "n1", running, "red"))
+		m.exhaustPace()
+		f := m.follow("n2", "", replica{})
+		f.next()
+		stopping := task("t1", "n1", running, "red")
+		leaving(stopping)
+		m.write(stopping)
+		go func() { f.next(); f.ack() }()
+		began := time.Now()
+		r, err := m.api.Settle(m.as("n1"), &skepv1.SettleRequest{TaskId: "t1"})
+		if took := time.Since(began); err != nil || len(r.GetSilent()) > 0 || took > minInterval {
+			t.Errorf("got %v, %v after %v, want no silent nodes within %v", r, err, took, minInterval)
+		}
 	})
 }

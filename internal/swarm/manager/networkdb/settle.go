@@ -103,8 +103,13 @@ func (s *Server) pendingAcks(points []itemVersion, never bool) []pendingAck {
 			p.version = math.MaxUint64
 		}
 		s.state.forEachNode(n, func(node string) {
-			if s.followers[node] != nil {
-				debts = append(debts, pendingAck{node, p})
+			f := s.followers[node]
+			if f == nil {
+				return
+			}
+			debts = append(debts, pendingAck{node, p})
+			if f.sent[p.network] < p.version {
+				f.skipQueue()
 			}
 		})
 	}

@@ -20,12 +20,13 @@ import (
 
 const (
 	// silenceLimit is the time without a message after which another manager is tried. Managers
-	// send a keepalive each second; TCP would notice a lost connection only minutes later.
+	// send a keepalive each second; TCP would notice a lost connection only minutes later. In large
+	// swarms they announce longer times, and the limit grows alike, up to maxAnswer.
 	silenceLimit = 2500 * time.Millisecond
 	// connectLimit is short, so that a node that was cut off is up to date within a second of
 	// its return: TCP itself would wait longer before it retries. A manager that is connected
-	// has answerLimit for its first response, and twice as much after each timeout, up to
-	// maxAnswer.
+	// has answerLimit for its first response. Both double after each timeout, up to maxAnswer:
+	// nodes that keep starting over would keep an overloaded manager overloaded.
 	connectLimit = 700 * time.Millisecond
 	answerLimit  = 2 * time.Second
 	maxAnswer    = 20 * time.Second
@@ -58,19 +59,20 @@ type Config struct {
 
 // Client keeps a copy of the state of this node's networks, which it receives from a manager.
 type Client struct {
-	cfg          Config
-	log          *slog.Logger
-	state        State
-	epoch        string // of the manager that the state's versions are from
-	saved        time.Time
-	unsaved      bool          // the state has changed since then
-	firstTimeout time.Duration // for the first response of the next manager
-	synced       bool          // a manager has sent its whole state
+	cfg            Config
+	log            *slog.Logger
+	state          State
+	epoch          string // of the manager that the state's versions are from
+	saved          time.Time
+	unsaved        bool          // the state has changed since then
+	connectTimeout time.Duration // for the connection to the next manager
+	firstTimeout   time.Duration // for the first response of the next manager
+	synced         bool          // a manager has sent its whole state
 }
 
 // New returns a client. Run restores the state that an earlier client stored.
 func New(cfg Config) *Client {
-	c := &Client{cfg: cfg, log: cfg.Logger, state: State{}, firstTimeout: answerLimit}
+	c := &Client{cfg: cfg, log: cfg.Logger, state: State{}, connectTimeout: connectLimit, firstTimeout: answerLimit}
 	c.log = cmp.Or(c.log, slog.New(slog.DiscardHandler))
 	return c
 }
@@ -111,7 +113,7 @@ var (
 func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(connectLimit, func() { cancel(errSlow) })
+	late := time.AfterFunc(c.connectTimeout, func() { cancel(errSlow) })
 	defer late.Stop()
 	why := func(err error) error {
 		if cause := context.Cause(ctx); cause != nil {
@@ -130,10 +132,15 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 		}
 		done(heard && !silent)
 	}()
-	if !rpc.WaitReady(ctx, conn) {
+	connected := rpc.WaitReady(ctx, conn)
+	if late.Stop() { // connected, or failed at once
+		c.connectTimeout = connectLimit
+	} else {
+		c.connectTimeout = min(2*c.connectTimeout, maxAnswer)
+	}
+	if !connected {
 		return false, why(errSlow)
 	}
-	late.Stop()
 	late = time.AfterFunc(c.firstTimeout, func() { cancel(errSilent) })
 	defer func() { late.Stop() }()
 	stream, err := skepv1.NewNetworksClient(conn).Follow(ctx)
@@ -144,7 +151,7 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 		return nil // the stream has ended, and Recv returns the reason
 	}
 	if err == nil {
-		err = say(&skepv1.FollowRequest{Epoch: c.epoch, Versions: c.state.versions()})
+		err = say(&skepv1.FollowRequest{Epoch: c.epoch, Versions: c.state.versions(), Patient: true})
 	}
 	if err != nil {
 		return false, why(err)
@@ -157,17 +164,31 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 		defer close(words)
 		cancel(receive(ctx, stream, words, late))
 	})
+	var acked map[string]uint64
 	for r := range words {
 		if !heard {
 			heard, c.epoch, c.firstTimeout = true, r.GetEpoch(), answerLimit
 		}
 		if changed := c.process(r, words); len(changed) > 0 || r.GetEpoch() != "" {
-			if err = say(&skepv1.FollowRequest{Versions: c.state.versions()}); err != nil {
+			versions := c.state.versions()
+			if err = say(&skepv1.FollowRequest{Versions: changedSince(acked, versions)}); err != nil {
 				break
 			}
+			acked = versions
 		}
 	}
 	return heard, why(err)
+}
+
+// changedSince returns the versions that differ from earlier ones.
+func changedSince(before, now map[string]uint64) map[string]uint64 {
+	changed := map[string]uint64{}
+	for id, version := range now {
+		if was, known := before[id]; !known || was != version {
+			changed[id] = version
+		}
+	}
+	return changed
 }
 
 // receive queues the messages of a manager, and returns the error that ends the stream. While
@@ -184,7 +205,7 @@ func receive(ctx context.Context, stream grpc.ServerStreamingClient[skepv1.Follo
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		late.Reset(silenceLimit)
+		late.Reset(min(max(silenceLimit, time.Duration(r.GetKeepaliveMs())*(silenceLimit/1000)), maxAnswer))
 	}
 }
 

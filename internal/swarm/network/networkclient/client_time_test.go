@@ -2,6 +2,7 @@ package networkclient
 
 import (
 	"context"
+	"net"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -10,9 +11,11 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 func TestClient_switchesManagerAfterSilence(t *testing.T) {
@@ -111,5 +114,45 @@ func TestClient_storesEachChangeWithinItsLimit(t *testing.T) {
 		if later.restore(); later.state["red"] == nil || later.state["red"].Version != 6 {
 			t.Errorf("after %v the file contains the state %v, want version 6", saveEvery, later.state["red"])
 		}
+	})
+}
+
+func TestClient_waitsLongerIfTheManagerSaysSo(t *testing.T) {
+	for keepalive, want := range map[uint32]time.Duration{4000: 10 * time.Second, 1 << 31: maxAnswer} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newManager(t)
+			follow(t, Config{Connect: m.connect})
+			c := <-m.calls
+			first := firstResponse("one")
+			first.KeepaliveMs = keepalive
+			c.send(first)
+			began := time.Now()
+			<-m.calls
+			if took := time.Since(began); !c.first.GetPatient() || took < want || took > want+2*minPause {
+				t.Errorf("the client switched managers after %v, want about %v", took, want)
+			}
+		})
+	}
+}
+
+func TestClient_givesAnOverloadedManagerMoreTimeForTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, tries := newManager(t), 0
+		slowly := func(ctx context.Context, _ string) (net.Conn, error) {
+			if err := backoff.Sleep(ctx, 4*time.Second); err != nil {
+				return nil, err
+			}
+			return m.net.DialContext(ctx)
+		}
+		follow(t, Config{Connect: func(context.Context) (*grpc.ClientConn, func(bool), error) {
+			if tries++; tries == 10 {
+				t.Error("the client keeps starting over")
+				return m.connect(t.Context())
+			}
+			conn, err := grpc.NewClient("passthrough:manager",
+				grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(slowly))
+			return conn, func(bool) { _ = conn.Close() }, err
+		}})
+		<-m.calls
 	})
 }

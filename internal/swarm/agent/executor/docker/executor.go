@@ -65,6 +65,8 @@ type Carrier interface {
 	// when it no longer uses them.
 	Expect(*swarmv1.Task)
 	Forget(taskID string)
+	// AwaitNetworks blocks until the names in a task's networks can be resolved.
+	AwaitNetworks(context.Context, *swarmv1.Task)
 	// Drain blocks until a stopping task has had no new connections for the time that its service
 	// configures.
 	Drain(context.Context, *swarmv1.Task)

@@ -168,6 +168,8 @@ func (carrier) SetPort(uint32)                       {}
 func (carrier) SetEngineRoot(string) error           { return nil }
 func (carrier) Expect(*swarmv1.Task)                 {}
 func (carrier) Forget(string)                        {}
+func (carrier) AwaitNetworks(context.Context, *swarmv1.Task) {}
+
 func (carrier) Drain(context.Context, *swarmv1.Task) {}
 func (carrier) Reach(string) netip.Addr              { return netip.Addr{} }
 func (c carrier) Listening(_, protocol string) (map[uint16]bool, error) {

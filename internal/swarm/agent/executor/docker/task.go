@@ -154,6 +154,9 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		if e.hasFullSocket(t, c) {
 			return extension.Started, errFullSocket
 		}
+		if carrier := e.networks.carrier; carrier != nil {
+			carrier.AwaitNetworks(ctx, t)
+		}
 		if err := e.startContainer(ctx, c.ID); err != nil {
 			return extension.Started, startFailure(ctx, err)
 		}
