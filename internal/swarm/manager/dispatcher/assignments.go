@@ -16,7 +16,7 @@ const maxChanges = 3 << 20
 
 // Assignments streams a node's tasks, with the secrets and configs that they need: first the
 // complete set, then changes. A change is sent at once, unless many nodes have changes: see
-// paceInterval. Changes that arrive meanwhile go together into one message. The stream stays open
+// newPace. Changes that arrive meanwhile go together into one message. The stream stays open
 // without tasks, because nodes treat its end as the end of their session.
 //
 // The first message is never split, whatever its size: nodes stop all tasks that are not in it.

@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"sync"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
@@ -21,6 +22,7 @@ type taskChanges struct {
 	// queue has the nodes with changes whose streams are not woken yet, each once, in order.
 	queue  []*nodeChanges
 	queued wake.Signal // queue is not empty
+	burst  burst
 }
 
 // nodeChanges collects the changed tasks of one node since the last call of take.
@@ -28,6 +30,7 @@ type nodeChanges struct {
 	pending  wake.Signal   // there are changes to take
 	replaced chan struct{} // closed when another stream of the node has subscribed
 	queued   bool          // in taskChanges.queue
+	held     bool          // in burst.held
 	resync   bool          // compare all tasks of the node
 	// changed has the version of each task's last change that the node must receive, by task ID.
 	// The version is 0 if only the task's dependencies have to be released: it has ended, as the
@@ -36,7 +39,10 @@ type nodeChanges struct {
 }
 
 func newTaskChanges() *taskChanges {
-	return &taskChanges{limit: maxChanged, nodes: map[string]*nodeChanges{}, queued: wake.New()}
+	return &taskChanges{
+		limit: maxChanged, nodes: map[string]*nodeChanges{}, queued: wake.New(),
+		burst: burst{grown: wake.New()},
+	}
 }
 
 // subscribe starts to collect changes for a node, beginning with a full comparison. It replaces an
@@ -76,11 +82,16 @@ func (m *taskChanges) take(b *nodeChanges) (changed map[string]uint64, all bool)
 func (m *taskChanges) add(commit *store.Commit) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	now := time.Now()
 	for _, e := range commit.Events {
-		if t, ok := e.Object.(*swarmv1.Task); ok {
-			if b := m.nodes[t.GetNodeId()]; b != nil && b.add(e, t, m.limit) {
-				m.enqueue(b)
-			}
+		t, _ := e.Object.(*swarmv1.Task)
+		old, _ := e.Old.(*swarmv1.Task)
+		switch b := m.nodes[t.GetNodeId()]; {
+		case b == nil || !b.add(e, t, m.limit):
+		case e.Action != store.Remove && isAdditional(old, t):
+			m.hold(b, now)
+		default:
+			m.enqueue(b)
 		}
 	}
 }

@@ -2,21 +2,21 @@ package dispatcher
 
 import (
 	"context"
-	"runtime"
+	"sync"
 	"time"
 
-	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/pace"
 )
 
-// In each paceInterval, streams are woken until workPerProcessor is spent for each processor. If
-// thousands were woken at once, users' requests would wait behind them and the nodes' reports. And a
-// node that waits for its turn gets more tasks in one message, which saves work on both sides.
-const (
-	paceInterval = 10 * time.Millisecond
-	// Work is measured in changed tasks. A message and its report cost as much as messageWork of them.
-	workPerProcessor = 150
-	messageWork      = 20
-)
+// messageWork is what a message and its report cost, in the unit of the pace: a changed task.
+const messageWork = 20
+
+// newPace returns the pace at which streams are woken. If thousands were woken at once, users' requests would wait
+// behind them and the nodes' reports. And a node that waits for its turn gets more tasks in one message, which
+// saves work on both sides.
+func newPace() *pace.Limiter {
+	return pace.New(pace.Config{Min: 10_000, Start: 100_000, Max: 400_000, Tolerance: 5 * time.Millisecond})
+}
 
 // enqueue adds a node to the queue, unless it is there. The caller must hold m.mu.
 func (m *taskChanges) enqueue(b *nodeChanges) {
@@ -29,35 +29,32 @@ func (m *taskChanges) enqueue(b *nodeChanges) {
 
 // run wakes the streams of queued nodes until ctx is canceled.
 func (m *taskChanges) run(ctx context.Context) error {
-	var end time.Time // of the interval
-	for left := 0; ; {
+	var bursts sync.WaitGroup
+	defer bursts.Wait()
+	bursts.Go(func() { m.runBurst(ctx) })
+	for limiter := newPace(); ; {
 		select {
 		case <-m.queued:
 		case <-ctx.Done():
 			return nil
 		}
-		if left <= 0 && backoff.Sleep(ctx, time.Until(end)) != nil {
-			return nil
+		for work := m.wakeFirst(); work > 0; work = m.wakeFirst() {
+			if limiter.Wait(ctx, work) != nil {
+				return nil
+			}
 		}
-		if now := time.Now(); !now.Before(end) {
-			end, left = now.Add(paceInterval), workPerProcessor*runtime.GOMAXPROCS(0)
-		}
-		left -= m.wakeFirst(left)
 	}
 }
 
-// wakeFirst wakes streams until their work has reached limit, and returns that work.
-func (m *taskChanges) wakeFirst(limit int) (work int) {
+// wakeFirst wakes the first stream in the queue, and returns its work; 0 if there is none.
+func (m *taskChanges) wakeFirst() (work int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for ; work < limit && len(m.queue) > 0; m.queue = m.queue[1:] {
-		b := m.queue[0]
-		work += messageWork + len(b.changed)
-		b.queued = false
-		b.pending.Notify()
+	if len(m.queue) == 0 {
+		return 0
 	}
-	if len(m.queue) > 0 {
-		m.queued.Notify()
-	}
-	return work
+	b := m.queue[0]
+	m.queue, b.queued = m.queue[1:], false
+	b.pending.Notify()
+	return messageWork + len(b.changed)
 }

@@ -1,0 +1,89 @@
+// Package pace limits background work to what the processors can do without delaying other work.
+//
+// Work that waits for its turn is usually merged with later work, so a slower pace also means less work in all.
+package pace
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/skep/skep/internal/lib/backoff"
+)
+
+const (
+	// interval is the time for which work is admitted at once.
+	interval = 10 * time.Millisecond
+	// After each interval, the rate is multiplied by one of these.
+	faster, slower = 1.25, 0.7
+	// restartAfter is the idle time after which the last rate says nothing about the load any more.
+	restartAfter = time.Second
+)
+
+// Config configures a Limiter. Rates are in units of work per second.
+type Config struct {
+	// The rate is Start after an idle time, and then adapts between Min and Max.
+	Min, Start, Max float64
+	// Tolerance is how long a goroutine may wait for a processor before the rate falls. Of two limiters, the one
+	// with the lower tolerance gives way.
+	Tolerance time.Duration
+}
+
+// Limiter admits work in the order of its arrival. It measures the load by how late its own sleeps end, which
+// includes the load of other processes. Its methods are safe for concurrent use.
+type Limiter struct {
+	cfg  Config
+	turn chan struct{} // full while a caller has the fields below
+	// sleep is replaced in tests.
+	sleep func(ctx context.Context, until time.Time) error
+
+	rate float64
+	left float64   // the work that may still begin in this interval; negative after an excess
+	end  time.Time // of this interval
+}
+
+// New returns a limiter.
+func New(cfg Config) *Limiter { return &Limiter{cfg: cfg, turn: make(chan struct{}, 1), sleep: sleep} }
+
+// Wait blocks until work of a given size may begin. It returns an error only if ctx is done first.
+func (l *Limiter) Wait(ctx context.Context, work int) error {
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if now := time.Now(); now.Sub(l.end) > restartAfter {
+		l.rate, l.left, l.end = l.cfg.Start, 0, now
+		l.nextInterval(now)
+	}
+	for l.left <= 0 {
+		due := time.Now()
+		if l.end.After(due) {
+			due = l.end
+		}
+		if err := l.sleep(ctx, due); err != nil {
+			return err
+		}
+		now, change := time.Now(), faster
+		if now.Sub(due) > l.cfg.Tolerance {
+			change = slower
+		}
+		l.rate = min(max(l.rate*change, l.cfg.Min), l.cfg.Max)
+		l.nextInterval(now)
+	}
+	l.left -= float64(work)
+	return nil
+}
+
+// nextInterval begins an interval. The minimum rate also holds for the time since the last one has ended.
+func (l *Limiter) nextInterval(now time.Time) {
+	l.left += max(l.rate*interval.Seconds(), l.cfg.Min*(now.Sub(l.end)+interval).Seconds())
+	l.end = now.Add(interval)
+}
+
+func sleep(ctx context.Context, until time.Time) error {
+	err := backoff.Sleep(ctx, time.Until(until))
+	runtime.Gosched() // a goroutine that a timer has woken runs before all others that wait
+	return err
+}
