@@ -266,7 +266,7 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 
 // engineAPI returns the access that the swarm's managers have to the local engine.
 func (d *nodeDaemon) engineAPI() node.EngineAPI {
-	api := node.EngineAPI{Access: string(d.cfg.EngineAPI), MovesVolumes: d.volumes.CanCopy()}
+	api := node.EngineAPI{Access: string(d.cfg.EngineAPI), MovesVolumes: d.volumes.CanCopy(), Multiplexes: true}
 	if d.cfg.EngineAPI != engineproxy.None {
 		api.Serve = func(ctx context.Context, managers net.Listener) {
 			d.serveManagers(ctx, managers, d.handler.ManagerHandler(d.cfg.EngineAPI))
@@ -279,6 +279,7 @@ func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener, h
 	s := dockerapi.NewServer(handler, d.cfg.Logger)
 	// A stopping node has no session any more, and managers notice that within seconds.
 	s.Grace = engineAPIGrace
+	s.Multiplexes = true
 	if err := s.Serve(ctx, managers); err != nil {
 		d.cfg.Logger.Error("cannot serve the engine API to managers any more", "err", err)
 	}

@@ -28,10 +28,14 @@ func connectionOf(r *http.Request) *connection {
 	return new(connection)
 }
 
-// beginRequest must be called once for each request of a connection.
-func beginRequest(r *http.Request) {
+// beginRequest must be called once for each request of a connection. It returns the request to serve.
+func beginRequest(r *http.Request) *http.Request {
 	c := connectionOf(r)
+	if r.ProtoMajor > 1 { // such requests are concurrent, and share nothing
+		return r.WithContext(context.WithValue(r.Context(), connectionKey{}, &connection{conn: c.conn}))
+	}
 	c.previousImage, c.currentImage = c.currentImage, ""
+	return r
 }
 
 // SetLookedUpImage records that a request asks a registry about an image.

@@ -31,6 +31,8 @@ type Server struct {
 	// MaxConnections limits the open connections that are not hijacked; further ones are closed at once. It must be
 	// set before Serve is called. Zero means no limit.
 	MaxConnections int64
+	// Multiplexes also accepts HTTP/2 on connections without TLS. It must be set before Serve is called.
+	Multiplexes bool
 
 	connections atomic.Int64
 	handler     atomic.Pointer[http.Handler]
@@ -51,7 +53,7 @@ func (s *Server) Swap(h http.Handler) { s.handler.Store(&h) }
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.serving.Add()
 	defer s.serving.Done()
-	beginRequest(r)
+	r = beginRequest(r)
 	if r.Method == http.MethodGet {
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
@@ -76,6 +78,11 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		ConnContext: withConnection,
 		ConnState:   s.countConnection,
 		ErrorLog:    slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),
+	}
+	if s.Multiplexes {
+		server.Protocols = new(http.Protocols)
+		server.Protocols.SetHTTP1(true)
+		server.Protocols.SetUnencryptedHTTP2(true)
 	}
 	errs := make(chan error, len(listeners))
 	var wg sync.WaitGroup

@@ -28,6 +28,8 @@ type Request struct {
 	// Unversioned sends the request without a version. It is for requests that identify or probe
 	// the engine: after an upgrade, the engine may refuse all versions that it supported before.
 	Unversioned bool
+
+	own bool // it is one of the engine client itself
 }
 
 // maxAnswer limits the size of responses that skep itself reads into memory. The limit is lower for
@@ -134,7 +136,7 @@ func (e *Engine) send(ctx context.Context, r Request) (*http.Response, error) {
 		return nil, err
 	}
 	stop := context.AfterFunc(e.aliveContext(), func() { cancel(errStoppedAnswering) })
-	resp, err := e.transport.RoundTrip(req)
+	resp, err := e.transportFor(&r).RoundTrip(req)
 	stop()
 	if err != nil {
 		err = e.callError(ctx, err)
@@ -267,12 +269,12 @@ func tooLarge(limit int64) error { return fmt.Errorf("answer is larger than %d M
 
 // get sends a GET request of the engine client itself.
 func (e *Engine) get(ctx context.Context, path string, query url.Values, out any) error {
-	_, err := e.call(ctx, Request{Method: http.MethodGet, Path: path, Query: query}, nil, out)
+	_, err := e.call(ctx, Request{Method: http.MethodGet, Path: path, Query: query, own: true}, nil, out)
 	return err
 }
 
 // getUnversioned is like get, for endpoints that must work with any API version.
 func (e *Engine) getUnversioned(ctx context.Context, path string, out any) error {
-	_, err := e.call(ctx, Request{Method: http.MethodGet, Path: path, Unversioned: true}, nil, out)
+	_, err := e.call(ctx, Request{Method: http.MethodGet, Path: path, Unversioned: true, own: true}, nil, out)
 	return err
 }

@@ -28,6 +28,12 @@ func (d *dirtySet) container(id string, seq uint64) {
 	d.containers[id] = max(d.containers[id], seq)
 }
 
+func (d *dirtySet) isEmpty() bool { return !d.hasContainers() && !d.hasRest() }
+
+func (d *dirtySet) hasContainers() bool { return d.allContainers || len(d.containers) > 0 }
+
+func (d *dirtySet) hasRest() bool { return d.images || d.networks || d.volumes || d.identity }
+
 // add merges o into d.
 func (d *dirtySet) add(o dirtySet) {
 	d.allContainers = d.allContainers || o.allContainers
@@ -84,8 +90,7 @@ func newDirtyQueue() *dirtyQueue {
 func (q *dirtyQueue) mark(change func(*dirtySet)) {
 	q.mu.Lock()
 	change(&q.set)
-	containers := q.set.allContainers || len(q.set.containers) > 0
-	rest := q.set.images || q.set.networks || q.set.volumes || q.set.identity
+	containers, rest := q.set.hasContainers(), q.set.hasRest()
 	q.mu.Unlock()
 	if containers {
 		q.ready[containersShare].Notify()

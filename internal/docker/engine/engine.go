@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 )
@@ -50,6 +52,8 @@ type Config struct {
 	// Node returns the ID and the name under which a swarm knows the engine's node. They replace
 	// those that the engine reports. Nil for an engine outside a swarm.
 	Node func() (id, name string)
+	// Multiplexes reports whether the engine's node accepts HTTP/2 without TLS; nil means that it does not.
+	Multiplexes func() bool
 	// Sent is called after each request sent through [Engine.Do], [Engine.Call] or
 	// [Engine.Hijack], with the status of the response, or an error if there was none. May be
 	// nil.
@@ -59,6 +63,9 @@ type Config struct {
 	// Inventories limits how many engines that share it read their first inventory at the same
 	// time; may be nil.
 	Inventories Limiter
+	// TaskPace limits how often the containers of a swarm's tasks are read, over all engines that share it. If it
+	// is nil, or the address is not that of a node, they are read like all others.
+	TaskPace *rate.Limiter
 	// Shared holds memory shared with other engines; nil means that nothing is shared.
 	Shared *Shared
 
@@ -117,13 +124,15 @@ var errAnotherEngine = errors.New("another engine answers at this address")
 
 // Engine is the client for one Docker Engine. Its methods are safe for concurrent use.
 type Engine struct {
-	cfg       Config
-	addr      Address
-	transport *http.Transport
+	cfg         Config
+	addr        Address
+	transport   *http.Transport
+	multiplexed *multiplexed
 
 	identity atomic.Pointer[Identity]
 	seq      atomic.Uint64 // sequence number of the last inventory request
 	dirty    *dirtyQueue
+	tasks    taskEvents
 	poke     wake.Signal
 	seed     maphash.Seed // for the hashes of responses
 	// answers is read without locking, because callers check it for each of ten thousand
@@ -131,6 +140,7 @@ type Engine struct {
 	answers atomic.Bool
 	// probeInterval is a time.Duration.
 	probeInterval atomic.Int64
+	refreshFactor atomic.Int64
 
 	containers *containerTable
 	images     versioned[ImageSet]
@@ -162,12 +172,15 @@ func New(cfg Config) (*Engine, error) {
 		return nil, errors.New("engine needs an observer")
 	}
 	cfg.setDefaults()
+	if addr.Network != NodeNetwork {
+		cfg.TaskPace = nil
+	}
 	if cfg.RefreshMax < cfg.RefreshMin {
 		return nil, errors.New("max refresh interval cannot be less than min refresh interval")
 	}
 	e := &Engine{cfg: cfg, addr: addr, dirty: newDirtyQueue(), poke: wake.New(), seed: maphash.MakeSeed(), updated: time.Now()}
-	e.transport = e.newTransport()
-	e.probeInterval.Store(int64(cfg.ProbeInterval))
+	e.transport, e.multiplexed, e.tasks.changed = e.newTransport(), e.newMultiplexed(), wake.New()
+	e.SetIntervals(cfg.ProbeInterval, 1)
 	e.containers = newContainerTable(func(put, gone []*Container) { cfg.Observer.EngineContainers(e, put, gone) })
 	told := func() { cfg.Observer.EngineObjects(e) }
 	e.images.changed, e.networks.changed, e.volumes.changed = told, told, told
@@ -238,6 +251,9 @@ func (e *Engine) connectAndServe(ctx context.Context) error {
 	for s := range shares {
 		wg.Go(func() { e.refresher(ctx, s, changedID) })
 	}
+	if e.cfg.TaskPace != nil {
+		wg.Go(func() { e.paceTasks(ctx) })
+	}
 	return e.probeUntil(ctx, changedID)
 }
 
@@ -301,12 +317,15 @@ func (e *Engine) refreshDelay() time.Duration {
 	if spread := e.cfg.RefreshMax - e.cfg.RefreshMin; spread > 0 {
 		d += rand.N(spread)
 	}
-	return d
+	return d * time.Duration(e.refreshFactor.Load())
 }
 
-// SetProbeInterval sets the time between probes of a healthy engine. It applies after the next
-// probe. d must be positive.
-func (e *Engine) SetProbeInterval(d time.Duration) { e.probeInterval.Store(int64(d)) }
+// SetIntervals sets the time between probes of a healthy engine, and a factor for the time between full
+// refreshes. They apply after the next probe or refresh, and must be positive.
+func (e *Engine) SetIntervals(probe time.Duration, refreshFactor int) {
+	e.probeInterval.Store(int64(probe))
+	e.refreshFactor.Store(int64(refreshFactor))
+}
 
 // waitForProbe waits until the next probe is due. It returns false if ctx has ended. A failed
 // request triggers the first probe early, but no further ones: otherwise many simultaneous

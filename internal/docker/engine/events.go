@@ -160,7 +160,8 @@ func (e *Engine) openEvents(ctx context.Context, log *eventLog) (io.ReadCloser, 
 		cancel(fmt.Errorf("its event stream did not open within %s", e.cfg.CallTimeout))
 	})
 	defer late.Stop()
-	resp, err := e.send(ctx, Request{Method: http.MethodGet, Path: "/events", Query: url.Values{"since": {log.since()}}})
+	query := url.Values{"since": {log.since()}}
+	resp, err := e.send(ctx, Request{Method: http.MethodGet, Path: "/events", Query: query, own: true})
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = ReadError(resp)
 	}
@@ -177,7 +178,7 @@ func (e *Engine) passEvents(log *eventLog, stream io.Reader) error {
 		if !log.first(&ev) {
 			return
 		}
-		e.noteEvent(ev, log.precedesStart(&ev))
+		e.noteEvent(&ev, log.precedesStart(&ev))
 		e.cfg.Observer.EngineEvent(e, ev)
 	}, func(err error) {
 		e.cfg.Logger.Warn("event cannot be read", "engine", e.Name(), "err", err)
@@ -273,57 +274,64 @@ func (e *Engine) PastEvents(ctx context.Context, query url.Values) ([]Event, err
 	return events, err
 }
 
-// noteEvent marks the parts of the inventory that an event affects. If a start event is about to follow,
-// the container is left to that one.
-func (e *Engine) noteEvent(ev Event, precedesStart bool) {
+// noteEvent marks the parts of the inventory that an event affects.
+func (e *Engine) noteEvent(ev *Event, precedesStart bool) {
+	id, ofTask := e.isOfTask(ev)
+	switch {
+	case ev.Type == "volume":
+		e.removals.note(*ev)
+		ofTask = false // managers decide by volumes where tasks may run
+	case ev.Type == "container" && ev.Action == "destroy" && ev.Actor.ID != "":
+		e.ForgetContainer(ev.Actor.ID) // final, although the response to an earlier request may still list the container
+	}
+	marks := e.marksOf(ev, precedesStart)
+	if ofTask {
+		e.tasks.note(id, ev, marks)
+	} else if !marks.isEmpty() {
+		e.dirty.mark(func(d *dirtySet) { d.add(marks) })
+	}
+}
+
+// marksOf returns what must be read again after an event. If a start event is about to follow, the container is
+// left to that one.
+func (e *Engine) marksOf(ev *Event, precedesStart bool) (d dirtySet) {
 	switch ev.Type {
 	case "container":
-		e.noteContainerEvent(ev)
+		switch {
+		case isIgnored(ev.Action):
+		case ev.Actor.ID == "":
+			d.allContainers = true
+		case ev.Action != "destroy":
+			d.container(ev.Actor.ID, e.markedAt(ev.Action))
+			d.images = ev.Action == "commit"
+		}
 	case "image":
-		e.dirty.mark(func(d *dirtySet) { d.images = true })
+		d.images = true
 	case "network":
 		id := ev.Actor.Attributes["container"]
 		// Lists of networks do not show containers. But for a network of many nodes, an engine may create
 		// docker_gwbridge without an event.
-		sameList := id != "" && slices.ContainsFunc(e.Networks(), func(n *Network) bool { return n.ID == ev.Actor.ID && n.Driver == "bridge" })
-		e.dirty.mark(func(d *dirtySet) {
-			d.networks = d.networks || !sameList
-			if id != "" && !precedesStart {
-				d.container(id, e.seq.Load())
-			}
-		})
+		isBridge := func(n *Network) bool { return n.ID == ev.Actor.ID && n.Driver == "bridge" }
+		d.networks = id == "" || !slices.ContainsFunc(e.Networks(), isBridge)
+		if id != "" && !precedesStart {
+			d.container(id, e.seq.Load())
+		}
 	case "volume":
-		e.removals.note(ev)
-		e.dirty.mark(func(d *dirtySet) { d.volumes = true })
+		d.volumes = true
 	case "daemon":
-		e.dirty.mark(func(d *dirtySet) { d.identity = true })
+		d.identity = true
 	}
+	return d
 }
 
 // ignoredActions contains the container actions that do not change the inventory.
 var ignoredActions = map[string]bool{
 	"top": true, "resize": true, "export": true, "attach": true, "detach": true,
-	"extract-to-dir": true, "archive-path": true, "copy": true, "exec_detach": true,
+	"extract-to-dir": true, "archive-path": true, "copy": true,
 }
 
-func (e *Engine) noteContainerEvent(ev Event) {
-	// exec_create and similar actions include the command after a colon.
-	action, _, _ := strings.Cut(ev.Action, ":")
-	if ignoredActions[action] || strings.HasPrefix(action, "exec_") {
-		return
-	}
-	if action == "destroy" && ev.Actor.ID != "" {
-		e.ForgetContainer(ev.Actor.ID) // final, although the response to an earlier request may still list the container
-		return
-	}
-	e.dirty.mark(func(d *dirtySet) {
-		if ev.Actor.ID == "" {
-			d.allContainers = true
-			return
-		}
-		d.container(ev.Actor.ID, e.markedAt(action))
-		if action == "commit" {
-			d.images = true
-		}
-	})
+func isIgnored(action string) bool {
+	// Some actions have details after a colon.
+	action, _, _ = strings.Cut(action, ":")
+	return ignoredActions[action] || strings.HasPrefix(action, "exec_")
 }

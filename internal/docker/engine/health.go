@@ -64,6 +64,7 @@ func (e *Engine) disconnect() {
 	e.move(Disconnected, nil)
 	e.forget()
 	e.transport.CloseIdleConnections()
+	e.multiplexed.close()
 }
 
 // forget clears the inventory, because outdated objects must not be shown.
@@ -88,10 +89,13 @@ func (e *Engine) probeSucceeded() {
 func (e *Engine) probeFailed(err error) {
 	e.mu.Lock()
 	e.failures++
-	condemned := e.failures >= e.cfg.FailureRetry
+	condemned, first := e.failures >= e.cfg.FailureRetry, e.failures == e.cfg.FailureRetry
 	e.lastErr = err
 	e.mu.Unlock()
 	e.cfg.Observer.EngineObjects(e)
+	if first { // the node may be back at another address
+		e.multiplexed.close()
+	}
 	if condemned {
 		e.transport.CloseIdleConnections()
 		e.move(Unhealthy, fmt.Errorf("%d probes in a row failed, the last: %w", e.cfg.FailureRetry, err))

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -149,12 +150,15 @@ type Volume struct {
 }
 
 type listedContainer struct {
+	entry listEntry
+
 	ID              string `json:"Id"`
 	Names           []string
 	Image           string
 	ImageID         string
 	Created         int64
-	State           string
+	State, Status   string
+	HostConfig      struct{ NetworkMode string }
 	Labels          map[string]string
 	Ports           []PublishedPort
 	Mounts          []Mount
@@ -175,16 +179,20 @@ type inspectedContainer struct {
 	}
 }
 
-// newContainer combines a list entry with the result of inspect, which is newer and takes
-// precedence. inspected is nil if inspecting the container has failed.
-func newContainer(entry listEntry, inspected *inspectedContainer, words *interner) (*Container, error) {
-	var listed listedContainer
-	if err := json.Unmarshal(entry.raw, &listed); err != nil {
+func decodeListed(entry listEntry) (*listedContainer, error) {
+	listed := &listedContainer{entry: entry}
+	if err := json.Unmarshal(entry.raw, listed); err != nil {
 		return nil, fmt.Errorf("decode listed container: %w", err)
 	}
 	if listed.ID == "" {
-		return nil, fmt.Errorf("listed container has no Id")
+		return nil, errors.New("listed container has no Id")
 	}
+	return listed, nil
+}
+
+// newContainer combines a list entry with the result of inspect, which is newer and takes
+// precedence. inspected is nil if inspecting the container has failed.
+func newContainer(listed *listedContainer, inspected *inspectedContainer, words *interner) (*Container, error) {
 	listedOnly := inspected == nil
 	if listedOnly {
 		inspected = &inspectedContainer{State: listed.state()}
@@ -203,7 +211,7 @@ func newContainer(entry listEntry, inspected *inspectedContainer, words *interne
 		Host:     inspected.HostConfig,
 		Exposed:  sortedKeys(inspected.Config.ExposedPorts),
 
-		sum:        entry.sum,
+		sum:        listed.entry.sum,
 		listedOnly: listedOnly,
 	}
 	if c.Labels == nil {
@@ -212,7 +220,7 @@ func newContainer(entry listEntry, inspected *inspectedContainer, words *interne
 	if !inspected.Created.IsZero() {
 		c.Created = inspected.Created // the list has only whole seconds, which is too coarse for sorting
 	}
-	if err := c.keepEntry(entry.raw); err != nil {
+	if err := c.keepEntry(listed.entry.raw); err != nil {
 		return nil, fmt.Errorf("keep listed container: %w", err)
 	}
 	words.share(c)

@@ -40,7 +40,7 @@ func keep(t *testing.T, e *Engine, n int) []*Container {
 		if err := json.Unmarshal([]byte(inspect), &inspected); err != nil {
 			t.Fatal(err)
 		}
-		if kept[i], err = newContainer(list[0], &inspected, &e.cfg.Shared.words); err != nil {
+		if kept[i], err = newContainer(mustDecode(t, list[0]), &inspected, &e.cfg.Shared.words); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -118,7 +118,7 @@ func TestReadList_keepsOtherEntriesIfOneHasDuplicateKeys(t *testing.T) {
 	if err != nil || len(list) != 2 || list[0].id != "c1" || list[1].id != "c2" {
 		t.Fatal(list, err)
 	}
-	c, err := newContainer(list[0], nil, &e.cfg.Shared.words)
+	c, err := newContainer(mustDecode(t, list[0]), nil, &e.cfg.Shared.words)
 	if err != nil || !strings.Contains(string(c.Raw), `"Id":"c1"`) {
 		t.Errorf("%s, %v", c.Raw, err)
 	}
@@ -141,10 +141,23 @@ func FuzzReadList(f *testing.F) {
 			return
 		}
 		for _, l := range list {
-			c, err := newContainer(l, nil, &e.cfg.Shared.words)
+			listed, err := decodeListed(l)
+			if err != nil {
+				continue
+			}
+			c, err := newContainer(listed, nil, &e.cfg.Shared.words)
 			if err == nil && (!json.Valid(c.Raw) || c.RawPorts != nil && !json.Valid(c.RawPorts)) {
 				t.Fatalf("%s resulted in invalid JSON: %s, %s", l.raw, c.Raw, c.RawPorts)
 			}
 		}
 	})
+}
+
+func mustDecode(t testing.TB, entry listEntry) *listedContainer {
+	t.Helper()
+	listed, err := decodeListed(entry)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return listed
 }

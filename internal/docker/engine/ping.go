@@ -35,6 +35,12 @@ const (
 // *UnreachableError, or the error of ctx if that was canceled.
 func (p *pinger) ping(ctx context.Context, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout)
+	if p.engine.multiplexes() {
+		p.close()
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		return p.engine.getUnversioned(ctx, "/_ping", nil)
+	}
 	kept := p.conn != nil
 	err := p.exchange(ctx, deadline)
 	if kept && errors.Is(err, errConnClosed) && ctx.Err() == nil {

@@ -19,8 +19,6 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
-// inspectParallel bounds the inspects one engine is asked for at a time. Through a
-// swarm, a connection costs both ends as much as some fifty answers.
 const (
 	// inspectParallel is the maximum number of concurrent inspects per engine. Through a swarm
 	// it is lower, because a connection costs both ends as much as some fifty responses.
@@ -281,14 +279,9 @@ func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []listEntry) (
 	}
 	for _, l := range list {
 		g.Go(func() error {
-			c, err := e.inspect(ctx, l)
+			c, err := e.complete(ctx, l)
 			if errdefs.IsNotFound(err) {
 				return nil
-			}
-			if err != nil && !notReached(ctx, err) {
-				// A single broken container must not hide the others of this engine.
-				e.cfg.Logger.Warn("inspecting a container failed; showing only its list entry", "engine", e.Name(), "err", err)
-				c, err = newContainer(l, nil, &e.cfg.Shared.words)
 			}
 			if err != nil {
 				return err
@@ -303,16 +296,35 @@ func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []listEntry) (
 	return fresh, g.Wait()
 }
 
-func (e *Engine) inspect(ctx context.Context, l listEntry) (*Container, error) {
+// complete adds to a list entry what only an inspect shows.
+func (e *Engine) complete(ctx context.Context, l listEntry) (*Container, error) {
+	listed, err := decodeListed(l)
+	if err != nil {
+		return nil, err
+	}
+	inspected := e.startedTask(listed)
+	if inspected == nil {
+		inspected, err = e.inspect(ctx, l.id)
+	}
+	if errdefs.IsNotFound(err) || err != nil && notReached(ctx, err) {
+		return nil, err
+	}
+	if err != nil { // a single broken container must not hide the others of this engine
+		e.cfg.Logger.Warn("inspecting a container failed; showing only its list entry", "engine", e.Name(), "err", err)
+	}
+	return newContainer(listed, inspected, &e.cfg.Shared.words)
+}
+
+func (e *Engine) inspect(ctx context.Context, id string) (*inspectedContainer, error) {
 	if err := e.cfg.Inspects.Acquire(ctx); err != nil {
 		return nil, err
 	}
 	defer e.cfg.Inspects.Release()
 	var inspected inspectedContainer
-	if err := e.get(ctx, "/containers/"+l.id+"/json", nil, &inspected); err != nil {
+	if err := e.get(ctx, "/containers/"+id+"/json", nil, &inspected); err != nil {
 		return nil, err
 	}
-	return newContainer(l, &inspected, &e.cfg.Shared.words)
+	return &inspected, nil
 }
 
 // notReached reports whether the engine did not respond, as opposed to responding with an error.

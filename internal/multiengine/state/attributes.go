@@ -24,6 +24,10 @@ type NodeAttributes struct {
 	Unschedulable bool
 	// ReadOnly engines refuse all changes.
 	ReadOnly bool
+	// Down is set if the swarm has missed the node's heartbeats.
+	Down bool
+	// Multiplexes is set if the node accepts HTTP/2 for its engine.
+	Multiplexes bool
 	// Reserved are the resources reserved by the swarm's tasks, including tasks whose containers
 	// don't exist yet; nil for none.
 	Reserved *Resources
@@ -80,6 +84,12 @@ func (c *Cluster) nodeOf(m *Member) func() (id, name string) {
 	}
 }
 
+// multiplexes is the function for engine.Config.Multiplexes.
+func (m *Member) multiplexes() bool {
+	at := m.attributes.Load()
+	return at != nil && at.Multiplexes
+}
+
 // Writable returns the answering engines that accept changes, sorted by name.
 func (c *Cluster) Writable() []*engine.Engine {
 	var engines []*engine.Engine
@@ -120,8 +130,12 @@ func (c *Cluster) NodeAttributesChanged(address string) {
 	if m == nil || at == nil {
 		return
 	}
-	if before := m.attributes.Swap(at); before != nil && (before.ID != at.ID || before.Name != at.Name) {
+	before := m.attributes.Swap(at)
+	if before != nil && (before.ID != at.ID || before.Name != at.Name) {
 		m.ReadIdentitySoon()
+	}
+	if before != nil && before.Down != at.Down {
+		m.RetryNow()
 	}
 	m.view.objectsChanged()
 	c.roster.mark(m)

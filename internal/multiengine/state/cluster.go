@@ -17,6 +17,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"golang.org/x/time/rate"
+
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/placement"
 )
@@ -72,6 +74,7 @@ type Cluster struct {
 	// Config must not be changed.
 	Config   Config
 	inspects engine.Limiter
+	taskPace *rate.Limiter
 	// inventories limits the concurrent first inventories.
 	inventories engine.Limiter
 	shared      engine.Shared
@@ -132,6 +135,7 @@ func New(cfg Config) (*Cluster, error) {
 	return &Cluster{
 		Config:      cfg,
 		inspects:    engine.NewLimiter(maxInspects),
+		taskPace:    engine.NewTaskPace(),
 		inventories: engine.NewLimiter(maxInventories),
 		reserved:    map[*Reservation]struct{}{},
 		roster:      newNodeSet(),
@@ -213,10 +217,10 @@ func (c *Cluster) add(ctx context.Context, addr string) error {
 	m := &Member{view: newNodeCache(&c.Config)}
 	m.attributes.Store(c.attributesOf(addr))
 	e, err := engine.New(engine.Config{
-		Sent: c.Config.OnRequest, IP: c.addressOf(m), Node: c.nodeOf(m),
+		Sent: c.Config.OnRequest, IP: c.addressOf(m), Node: c.nodeOf(m), Multiplexes: m.multiplexes,
 		Address: addr, TLS: c.Config.TLS, Observer: (*observer)(c), Admit: c.admit,
 		Logger: c.Config.Logger, Dial: c.Config.Dial, Inspects: c.inspects, Inventories: c.inventories, Shared: &c.shared,
-		RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,
+		TaskPace: c.taskPace, RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,
 		ProbeInterval: c.Config.ProbeInterval, FailureRetry: c.Config.FailureRetry,
 	})
 	if err != nil {

@@ -11,6 +11,14 @@ const (
 	// intervals after the last one. Together with the three failed probes of 2 s each that it
 	// takes, an engine that hangs is detected within 15 s.
 	maxProbeInterval = 6500 * time.Millisecond
+
+	// In a swarm, the heartbeats of a node end when its machine or its engine fails, and then the engine is probed
+	// at once. Regular probes only find a broken path from this manager, so there are fewer.
+	nodeProbesPerSecond  = 30
+	maxNodeProbeInterval = 30 * time.Second
+	// Full refreshes are rarer by one more factor for that many nodes, up to maxRefreshFactor.
+	nodesPerRefreshFactor = 200
+	maxRefreshFactor      = 10
 )
 
 // probeInterval returns the time between probes of one engine, given the number of engines.
@@ -18,7 +26,12 @@ func probeInterval(engines int) time.Duration {
 	return min(max(minProbeInterval, time.Duration(engines)*time.Second/probesPerSecond), maxProbeInterval)
 }
 
-// updateProbeIntervals adapts the probe interval to the number of engines, unless one is
+// nodeProbeInterval is probeInterval for the nodes of a swarm.
+func nodeProbeInterval(nodes int) time.Duration {
+	return min(max(minProbeInterval, time.Duration(nodes)*time.Second/nodeProbesPerSecond), maxNodeProbeInterval)
+}
+
+// updateProbeIntervals adapts the intervals of probes and full refreshes to the number of engines, unless one is
 // configured.
 func (c *Cluster) updateProbeIntervals() {
 	if c.Config.ProbeInterval != 0 {
@@ -26,8 +39,12 @@ func (c *Cluster) updateProbeIntervals() {
 	}
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	interval := probeInterval(len(c.members))
+	interval, refreshFactor := probeInterval(len(c.members)), 1
+	if c.InSwarm() {
+		interval = nodeProbeInterval(len(c.members))
+		refreshFactor = min(1+len(c.members)/nodesPerRefreshFactor, maxRefreshFactor)
+	}
 	for _, m := range c.members {
-		m.SetProbeInterval(interval)
+		m.SetIntervals(interval, refreshFactor)
 	}
 }

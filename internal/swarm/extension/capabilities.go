@@ -16,6 +16,8 @@ type Capabilities struct {
 	Skep bool
 	// EngineAPI is the access that managers have to the node's engine: the value of --engine-api.
 	EngineAPI string
+	// Multiplexes is set if managers may use HTTP/2 for that.
+	Multiplexes bool
 	// CanManage is set if the node may be promoted.
 	CanManage bool
 	// RunOptions is set if the node supports the service label skep.run. Other nodes would ignore it.
@@ -41,6 +43,7 @@ type Capabilities struct {
 // Each capability is the type of a plugin. Its value is the plugin's name.
 const (
 	pluginEngineAPI     = "Engine API"
+	pluginProtocol      = "Engine protocol"
 	pluginManager       = "Manager"
 	pluginServiceLabel  = "Service label"
 	pluginTaskSocket    = "Task socket"
@@ -74,6 +77,8 @@ func (c *Capabilities) decode(kind, name string) {
 	switch {
 	case strings.EqualFold(kind, pluginEngineAPI):
 		c.Skep, c.EngineAPI = true, name
+	case kind == pluginProtocol && name == "h2":
+		c.Multiplexes = true
 	case kind == pluginManager && name == "skep":
 		c.CanManage = true
 	case kind == pluginServiceLabel && name == skeplabel.Run:
@@ -109,6 +114,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	}
 	add(c.CanManage, pluginManager, "skep")
 	add(c.Skep, pluginEngineAPI, cmp.Or(c.EngineAPI, "none"))
+	add(c.Multiplexes, pluginProtocol, "h2")
 	add(c.RunOptions, pluginServiceLabel, skeplabel.Run)
 	add(c.Publish, pluginServiceLabel, skeplabel.Publish)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)

@@ -98,6 +98,7 @@ func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
 	readOnly := m.Skep && m.EngineAPI != string(engineproxy.Full)
 	now := &engineEntry{held: m.Reserved, NodeAttributes: state.NodeAttributes{
 		ID: m.ID, Name: m.Name, IP: m.Addr, Labels: m.Labels, ReadOnly: readOnly, Unschedulable: readOnly || !m.Active,
+		Down: m.Down, Multiplexes: m.Skep && m.Multiplexes,
 	}}
 	for _, r := range m.Generic {
 		if gpu := r.GetNamedResourceSpec(); runoptions.IsGPU(gpu.GetKind()) {
@@ -112,7 +113,8 @@ func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
 	if before != nil && before.held == now.held {
 		now.Reserved = before.Reserved
 		sameNode := before.ID == now.ID && before.Name == now.Name && before.IP == now.IP
-		sameAccess := before.Unschedulable == now.Unschedulable && before.ReadOnly == now.ReadOnly
+		sameAccess := before.Unschedulable == now.Unschedulable && before.ReadOnly == now.ReadOnly &&
+			before.Down == now.Down && before.Multiplexes == now.Multiplexes
 		sameEquipment := slices.Equal(before.GPUs, now.GPUs) && slices.Equal(before.Plugins, now.Plugins)
 		if sameNode && sameAccess && sameEquipment && maps.Equal(before.Labels, now.Labels) {
 			return before

@@ -161,6 +161,10 @@ func (e *Engine) Run(ctx context.Context) {
 }
 
 func (e *Engine) updateNodes(ctx context.Context, all []node.Machine, lists chan<- []string) {
+	own := e.node.Local().NodeID
+	if i := slices.IndexFunc(all, func(m node.Machine) bool { return m.ID == own }); i >= 0 {
+		all[i].Multiplexes = false // its engine is dialed directly
+	}
 	addresses, others, changed := e.engines.update(all)
 	if others || len(changed) > 0 {
 		e.volumes.setNodes(e.engines.nodeIDs())

@@ -16,8 +16,12 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-// reservationInterval is the minimum time between two updates of the reservations.
-const reservationInterval = 10 * time.Millisecond
+// reservationInterval is the minimum time between two updates of the reservations. An update reads all nodes, so
+// in large swarms the time is reservationPerNode for each.
+const (
+	reservationInterval = 10 * time.Millisecond
+	reservationPerNode  = 200 * time.Microsecond
+)
 
 // reservations reports the resources used by containers outside of services to the service
 // scheduler, by node.
@@ -49,8 +53,9 @@ func (r *reservations) run(ctx context.Context, c *multiengine.Cluster, engines 
 		case <-ctx.Done():
 			return
 		}
-		r.update(c.ReservedResources(), engines.nodeIDs())
-		if backoff.Sleep(ctx, reservationInterval) != nil {
+		nodes := engines.nodeIDs()
+		r.update(c.ReservedResources(), nodes)
+		if backoff.Sleep(ctx, max(reservationInterval, time.Duration(len(nodes))*reservationPerNode)) != nil {
 			return
 		}
 	}

@@ -159,9 +159,7 @@ func (e *Engine) changeContainer(w http.ResponseWriter, r *http.Request, ref, ve
 			w.WriteHeader(http.StatusNotModified)
 			return
 		}
-		e.signal(c, "15")
-		e.stopped(c, 137)
-		e.emitContainer(c, "stop", nil)
+		e.stop(c)
 	case "kill":
 		if !alive {
 			conflict("not running")
@@ -246,6 +244,13 @@ func (e *Engine) start(c *container) error {
 		e.stopped(c, 1)
 	}
 	return nil
+}
+
+// stop stops a running container; mu must be held.
+func (e *Engine) stop(c *container) {
+	e.signal(c, "15")
+	e.stopped(c, 137)
+	e.emitContainer(c, "stop", nil)
 }
 
 // stopped ends the container's simulated process; mu must be held.

@@ -69,20 +69,27 @@ func (e *Engine) emit(kind, action, id string, attributes map[string]string) {
 }
 
 func (e *Engine) makeEvent(kind, action, id string, attributes map[string]string) {
-	if attributes == nil {
-		attributes = map[string]string{}
-	}
 	h := &e.events
 	h.lastNano = max(h.lastNano+1, time.Now().UnixNano())
-	message := map[string]any{
-		"Type": kind, "Action": action, "scope": "local", "time": h.lastNano / int64(time.Second), "timeNano": h.lastNano,
-		"Actor": map[string]any{"ID": id, "Attributes": attributes},
+	ev := &event{kind: kind, action: action, id: id, attributes: attributes, nano: h.lastNano}
+	ev.line = ev.appendLine(make([]byte, 0, 768))
+	e.send(ev)
+}
+
+// appendLine appends the event as JSON. Like lists, it is written by hand for speed.
+func (ev *event) appendLine(b []byte) []byte {
+	text := func(key, value string) { b = append(appendText(append(b, key...), value), ',') }
+	b = append(b, '{')
+	if ev.kind == "container" {
+		text(`"status":`, ev.action)
+		text(`"id":`, ev.id)
+		text(`"from":`, ev.attributes["image"])
 	}
-	if kind == "container" {
-		message["status"], message["id"], message["from"] = action, id, attributes["image"]
-	}
-	line, _ := json.Marshal(message) // maps of strings and numbers can always be encoded
-	e.send(&event{kind, action, id, attributes, h.lastNano, append(line, '\n')})
+	text(`"Type":`, ev.kind)
+	text(`"Action":`, ev.action)
+	text(`"Actor":{"ID":`, ev.id)
+	b = appendMap(append(b, `"Attributes":`...), ev.attributes)
+	return fmt.Appendf(b, `},"scope":"local","time":%d,"timeNano":%d}`+"\n", ev.nano/int64(time.Second), ev.nano)
 }
 
 // send stores an event and sends it to all listeners; mu must be held.

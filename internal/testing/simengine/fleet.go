@@ -95,6 +95,9 @@ func (f *Fleet) Run(ctx context.Context) {
 func Serve(ctx context.Context, engine http.Handler, l net.Listener) {
 	var conns sync.WaitGroup
 	defer conns.Wait()
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
+	protocols.SetUnencryptedHTTP2(true) // as the nodes of a swarm
 	server := &http.Server{
 		// Hijacked requests are also waited for. Their connection is still counted when they start,
 		// so the counter is never incremented from zero.
@@ -104,6 +107,7 @@ func Serve(ctx context.Context, engine http.Handler, l net.Listener) {
 			engine.ServeHTTP(w, r)
 		}),
 		BaseContext: func(net.Listener) context.Context { return ctx },
+		Protocols:   protocols,
 		ConnState: func(_ net.Conn, state http.ConnState) {
 			switch state {
 			case http.StateNew: // called before Serve accepts the next connection, and so before the wait

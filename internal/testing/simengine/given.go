@@ -106,3 +106,27 @@ func (e *Engine) Containers() map[string]Container {
 	}
 	return out
 }
+
+// StartContainer starts a container, with the event that connects it to the default network.
+func (e *Engine) StartContainer(ref string) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c, err := e.find(ref)
+	if err != nil || c.alive() {
+		return err
+	}
+	if len(e.networks) > 0 {
+		n := e.networks[0]
+		e.emit("network", "connect", n.ID, map[string]string{"container": c.id, "name": n.Name, "type": n.Driver})
+	}
+	return e.start(c)
+}
+
+// StopContainer stops a container, if it runs.
+func (e *Engine) StopContainer(ref string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if c, err := e.find(ref); err == nil && c.alive() {
+		e.stop(c)
+	}
+}

@@ -24,10 +24,13 @@ type Node struct {
 	Addr     string            // IP address, "" if unknown
 	Labels   map[string]string // the node's labels; must not be modified
 	Active   bool              // the node's availability is active
+	Down     bool              // its heartbeats are missing
 	// Skep reports whether the node runs skep's daemon. EngineAPI is the access that managers have
 	// to its engine: full, read or none.
 	Skep      bool
 	EngineAPI string
+	// Multiplexes is set if managers may use HTTP/2 for that.
+	Multiplexes bool
 	// Generic are the node's generic resources; they must not be modified.
 	Generic []*swarmv1.GenericResource
 	// Plugins are those of the node's engine; they must not be modified.
@@ -210,10 +213,11 @@ func (p *reservations) result() *Reserved {
 func machineOf(n *swarmv1.Node) Node {
 	can := extension.CapabilitiesOf(n.GetDescription())
 	return Node{
-		Skep: can.Skep, EngineAPI: can.EngineAPI,
+		Skep: can.Skep, EngineAPI: can.EngineAPI, Multiplexes: can.Multiplexes,
 		ID: n.GetId(), Name: n.GetDescription().GetHostname(), Addr: n.GetStatus().GetAddr(),
 		Labels:  n.GetSpec().GetAnnotations().GetLabels(),
 		Active:  n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE,
+		Down:    tasks.NodeDown(n),
 		Generic: n.GetDescription().GetResources().GetGeneric(),
 		Plugins: n.GetDescription().GetEngine().GetPlugins(),
 	}

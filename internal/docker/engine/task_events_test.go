@@ -1,0 +1,174 @@
+package engine_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+// asNode configures the engine of a swarm's node, as a manager follows it.
+func asNode(_ *fake, cfg *engine.Config) {
+	cfg.Address, cfg.TaskPace = "node://n7", engine.NewTaskPace()
+	cfg.Node = func() (id, name string) { return "n7", "seven" }
+	cfg.Multiplexes = func() bool { return true }
+}
+
+// task is the container of a task on a fake.
+type task struct {
+	*fake
+	id string
+}
+
+func (t task) labels() map[string]string { return map[string]string{"com.docker.swarm.task": ""} }
+
+func (t task) emit(action string) { t.Emit("container", action, t.id, t.labels()) }
+
+func (f *fake) createTask(id string) task {
+	t := task{f, id}
+	f.AddContainer(enginetest.Container{ID: id, Name: id, Labels: t.labels()})
+	t.emit("create")
+	return t
+}
+
+func (t task) start(state container.State) {
+	t.SetState(t.id, state)
+	t.Emit("network", "connect", "net1", map[string]string{"container": t.id})
+	t.emit("start")
+}
+
+func TestTasks_areReadOnceForTheirStart(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		f.ForgetRequests()
+		created := time.Now()
+		web := f.createTask("web")
+		advance(500 * time.Millisecond)
+		started := time.Now()
+		web.start(container.State{Status: container.StateRunning})
+		advance(50 * time.Millisecond)
+		c := e.Container("web")
+		if c == nil || !c.State.Running || !c.State.StartedAt.Round(time.Millisecond).Equal(started.Round(time.Millisecond)) ||
+			!c.Created.Round(time.Millisecond).Equal(created.Round(time.Millisecond)) {
+			t.Fatalf("got %+v, want a container that was created at %v, and has run since %v", c, created, started)
+		}
+		advance(2 * time.Minute) // with full refreshes
+		if got := f.Requests("GET /v1.44/containers/web"); len(got) != 0 {
+			t.Errorf("the container was inspected: %v", got)
+		}
+
+		f.SetState("web", container.State{Status: container.StateExited, ExitCode: 3})
+		web.emit("die")
+		advance(50 * time.Millisecond)
+		if got := e.Container("web").State; got.Running || got.ExitCode != 3 {
+			t.Errorf("after its end, the state is %+v, want the exit code 3", got)
+		}
+	})
+}
+
+func TestTasks_areInspectedIfTheListDoesNotTellAll(t *testing.T) {
+	for name, state := range map[string]container.State{
+		"with a health check": {Status: container.StateRunning, Health: &container.Health{Status: container.Starting}},
+		"ended at once":       {Status: container.StateExited, ExitCode: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+				f.createTask("web").start(state)
+				advance(50 * time.Millisecond)
+				got := e.Container("web").State
+				if got.ExitCode != state.ExitCode || (got.Health.Status == "") != (state.Health == nil) {
+					t.Errorf("got the state %+v, want %+v", got, state)
+				}
+			})
+		})
+	}
+}
+
+func TestTasks_areShownWithoutAStart(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		web := f.createTask("web")
+		advance(1500 * time.Millisecond)
+		if c := e.Container("web"); c == nil || c.State.Status != "created" {
+			t.Fatalf("got %+v, want a created container", c)
+		}
+		web.start(container.State{Status: container.StateRunning})
+		advance(50 * time.Millisecond)
+		if !e.Container("web").State.Running {
+			t.Error("a late start is not shown")
+		}
+	})
+}
+
+func TestTasks_waitForTheirTurnAndOtherContainersDoNot(t *testing.T) {
+	busy := func(f *fake, cfg *engine.Config) {
+		asNode(f, cfg)
+		for cfg.TaskPace.Reserve().Delay() < 5*time.Second { // other engines wait, too
+		}
+	}
+	inVirtualTime(t, busy, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		f.ForgetRequests()
+		for i := range 20 {
+			f.createTask(fmt.Sprint("web", i, "x")).start(container.State{Status: container.StateRunning})
+			advance(10 * time.Millisecond)
+		}
+		f.put(fakeContainer{ID: "own"})
+		f.emit("start", "own")
+		advance(50 * time.Millisecond)
+		if len(e.Containers()) != 1 {
+			t.Fatalf("%d containers are known, want only the one of the user", len(e.Containers()))
+		}
+		advance(6 * time.Second)
+		if lists := f.asked("GET /v1.44/containers/json"); len(e.Containers()) != 21 || lists != 2 {
+			t.Errorf("%d containers are known after %d lists, want 21 after 2", len(e.Containers()), lists)
+		}
+	})
+}
+
+func TestMultiplexed_keepsOneConnectionThroughTimeouts(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		for range 5 {
+			f.Freeze()
+			for e.Status().Failures == 0 {
+				advance(100 * time.Millisecond)
+			}
+			f.Thaw()
+			advance(time.Minute)
+		}
+		if f.Dials() != 1 || e.State() != engine.Healthy {
+			t.Errorf("the engine is %s after %d connections, want healthy after 1", e.State(), f.Dials())
+		}
+		err := e.Call(t.Context(), engine.Request{Method: http.MethodGet, Path: "/info"}, nil, nil)
+		if err != nil || f.Dials() != 2 {
+			t.Errorf("a user's request: got error %v and %d connections, want one of its own", err, f.Dials())
+		}
+	})
+}
+
+func TestMultiplexed_recoversFromAnOutage(t *testing.T) {
+	for name, outage := range map[string][2]func(*enginetest.Engine){
+		"frozen": {(*enginetest.Engine).Freeze, (*enginetest.Engine).Thaw},
+		"down":   {(*enginetest.Engine).Down, (*enginetest.Engine).Up},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, o *recorder) {
+				outage[0](f.Engine)
+				advance(20 * time.Second)
+				if e.State() != engine.Unhealthy {
+					t.Fatalf("the engine is %s", e.State())
+				}
+				outage[1](f.Engine)
+				advance(10 * time.Second)
+				f.emit("start", "after")
+				advance(time.Second)
+				if e.State() != engine.Healthy || !slices.Contains(o.Actions(), "start:after") {
+					t.Errorf("the engine is %s, with the events %v", e.State(), o.Actions())
+				}
+			})
+		})
+	}
+}
