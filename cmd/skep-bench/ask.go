@@ -9,11 +9,13 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
 )
 
 // latencies are the durations of the API requests that succeeded.
@@ -22,15 +24,31 @@ type latencies struct {
 	Failed        int
 }
 
-// askPause is the least delay between rounds of requests. It is longer after a slow list, so that the
-// requests cause no significant load.
-const askPause = 25 * time.Millisecond
+// enoughRequests is the least number of requests from which percentiles are taken.
+const enoughRequests = 1000
+
+// manner says when rounds of requests are sent.
+type manner string
+
+const (
+	// politely sends a round after the last one and a pause. The pause is longer after a slow round, so that the
+	// requests cause no significant load.
+	politely manner = "politely"
+	// steadily sends a round in each pause, whether or not earlier ones have ended. So a manager that stalls
+	// delays as many requests as it would for independent users.
+	steadily manner = "steadily"
+
+	askPause = 25 * time.Millisecond
+	// maxRounds is the most rounds that wait for responses.
+	maxRounds = 64
+)
 
 // runAsk lists services, and creates and removes a config, until its input ends. It prints an empty line
 // when it begins, and the latencies at the end.
 func runAsk(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("skep-bench ask", flag.ContinueOnError)
 	host := flags.String("H", "unix:///run/docker.sock", "the manager's socket")
+	how := flags.String("manner", string(politely), "politely or steadily")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -45,49 +63,109 @@ func runAsk(ctx context.Context, args []string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 	}()
 	fmt.Println()
-	var seen latencies
+	a := asker{api: api}
+	var rounds errgroup.Group
+	rounds.SetLimit(maxRounds)
 	for pause := askPause; ; {
 		select {
 		case <-time.After(pause):
 		case <-ended:
-			return json.NewEncoder(os.Stdout).Encode(seen)
+			return errors.Join(rounds.Wait(), json.NewEncoder(os.Stdout).Encode(&a.seen))
 		case <-ctx.Done():
-			return ctx.Err()
+			return errors.Join(rounds.Wait(), ctx.Err())
 		}
-		pause = max(askPause, 4*seen.measure(&seen.Reads, func() error {
-			_, err := api.ServiceList(ctx, client.ServiceListOptions{Status: true}) // as docker service ls asks
-			return err
-		}))
-		name := fmt.Sprint(label, "-", time.Now().UnixNano())
-		seen.measure(&seen.Writes, func() error {
-			_, err := api.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: config(name)})
-			return err
-		})
-		_, _ = api.ConfigRemove(context.WithoutCancel(ctx), name, client.ConfigRemoveOptions{})
+		if manner(*how) == steadily {
+			rounds.Go(func() error { a.round(ctx); return nil })
+		} else {
+			pause = max(askPause, 4*a.round(ctx))
+		}
 	}
 }
 
+// asker sends requests and records their latencies.
+type asker struct {
+	api  *client.Client
+	mu   sync.Mutex
+	seen latencies // guarded by mu
+}
+
+// round sends each kind of request once, and returns the duration of the list.
+func (a *asker) round(ctx context.Context) time.Duration {
+	took := a.measure(&a.seen.Reads, func() error {
+		return read(ctx, a.api, "/services?status=true") // as docker service ls asks
+	})
+	name := fmt.Sprint(label, "-", time.Now().UnixNano())
+	a.measure(&a.seen.Writes, func() error {
+		_, err := a.api.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: config(name)})
+		return err
+	})
+	_, _ = a.api.ConfigRemove(context.WithoutCancel(ctx), name, client.ConfigRemoveOptions{})
+	return took
+}
+
 // measure returns the duration of request, and appends it to into if the request succeeds.
-func (a *latencies) measure(into *[]time.Duration, request func() error) time.Duration {
+func (a *asker) measure(into *[]time.Duration, request func() error) time.Duration {
 	began := time.Now()
 	err := request()
 	took := time.Since(began)
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	if err != nil {
-		a.Failed++
+		a.seen.Failed++
 	} else {
 		*into = append(*into, took)
 	}
 	return took
 }
 
+// measureLatency creates and removes all services until enough requests have been sent while tasks start.
+func (l *load) measureLatency(ctx context.Context) error {
+	var all latencies
+	for len(all.Reads) < enoughRequests || len(all.Writes) < enoughRequests {
+		runtime.GC() // now rather than during the measurement
+		stop, err := l.startAsking(ctx, steadily)
+		if err != nil {
+			return err
+		}
+		err = l.createServices(ctx)
+		seen, askErr := stop()
+		if err := errors.Join(err, askErr); err != nil {
+			return err
+		}
+		if len(seen.Reads) == 0 || len(seen.Writes) == 0 {
+			return fmt.Errorf("too few requests were answered while tasks started (%d failed): use more tasks", seen.Failed)
+		}
+		all = latencies{slices.Concat(all.Reads, seen.Reads), slices.Concat(all.Writes, seen.Writes), all.Failed + seen.Failed}
+		if err := l.removeServices(ctx, 0); err != nil {
+			return err
+		}
+		if err := l.awaitRest(ctx); err != nil {
+			return err
+		}
+	}
+	all.report(l)
+	return nil
+}
+
+// awaitRest waits until the managers have no tasks left.
+func (l *load) awaitRest(ctx context.Context) error {
+	return untilSparingly(ctx, func(ctx context.Context) error {
+		left, err := l.api().TaskList(ctx, client.TaskListOptions{})
+		if err == nil && len(left.Items) > 0 {
+			err = fmt.Errorf("%d tasks are left", len(left.Items))
+		}
+		return err
+	})
+}
+
 // startAsking starts runAsk in another process: in this one, a response would wait behind the
 // goroutines of all simulated nodes. stop may be called more than once.
-func (l *load) startAsking(ctx context.Context) (stop func() (latencies, error), err error) {
+func (l *load) startAsking(ctx context.Context, how manner) (stop func() (latencies, error), err error) {
 	own, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, own, "ask", "-H", l.api().DaemonHost())
+	cmd := exec.CommandContext(ctx, own, "ask", "-H", l.api().DaemonHost(), "-manner", string(how))
 	cmd.Stderr = os.Stderr
 	input, inErr := cmd.StdinPipe()
 	output, outErr := cmd.StdoutPipe()
@@ -105,6 +183,7 @@ func (l *load) startAsking(ctx context.Context) (stop func() (latencies, error),
 	}), nil
 }
 
+// report records percentiles if there are enough requests, and otherwise the median and the slowest.
 func (a *latencies) report(l *load) {
 	for _, of := range []struct {
 		what string
@@ -114,8 +193,12 @@ func (a *latencies) report(l *load) {
 			continue
 		}
 		slices.Sort(of.took)
-		l.record(of.what+" while tasks start: p50", 1000*quantile(of.took, 0.5).Seconds(), "ms", false)
-		l.record(of.what+" while tasks start: p99", 1000*quantile(of.took, 0.99).Seconds(), "ms", false)
+		middle, high, share := "median", "slowest", 1.0
+		if len(of.took) >= enoughRequests {
+			middle, high, share = "p50", "p99", 0.99
+		}
+		l.record(of.what+" while tasks start: "+middle, 1000*quantile(of.took, 0.5).Seconds(), "ms", false)
+		l.record(of.what+" while tasks start: "+high, 1000*quantile(of.took, share).Seconds(), "ms", false)
 	}
 	if a.Failed > 0 {
 		l.record("requests that failed while tasks start", float64(a.Failed), "", false)

@@ -15,7 +15,7 @@ import (
 // trialFlags defines the flags that compare and growth share.
 func (t *trial) trialFlags(flags *flag.FlagSet) (only, out *string) {
 	flags.StringVar(&t.exe, "skep", "bin/skep", "the skep executable to measure (make build)")
-	flags.IntVar(&t.managers, "managers", 1, "number of managers, 1 or 3")
+	flags.IntVar(&t.managers, "managers", 3, "number of managers, 1 or 3")
 	return flags.String("only", "", "measure only skep or docker"), flags.String("out", ".", "the directory for the results")
 }
 
@@ -127,9 +127,7 @@ const minAdvantage = 1.05
 func (c comparison) print(w io.Writer) {
 	for _, kind := range []string{docker, skep} {
 		if all := c[kind]; len(all) > 0 {
-			r := all[0]
-			fmt.Fprintf(w, "%s: %s; %d nodes, %d tasks of %d services; %s; medians of %d, with the least and the most\n\n",
-				kind, r.Managers, r.Nodes, r.Tasks, r.Services, r.Machine, len(all))
+			fmt.Fprintf(w, "%s: %s; medians of %d, with the least and the most\n\n", kind, all[0].setting(), len(all))
 		}
 	}
 	fmt.Fprintln(w, "| | Docker's swarm mode | skep | times better |\n|---|---|---|---|")

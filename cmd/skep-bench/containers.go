@@ -1,37 +1,33 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"log"
-	"net"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/client"
-
-	"github.com/skep/skep/internal/swarm/node"
-	"github.com/skep/skep/internal/testing/simengine"
 )
 
-// listed is the number of container lists that are requested from a manager.
-const listed = 500
-
-// engineAPI makes a simulated engine with containers available to the managers, like a real skep
-// node.
-func (l *load) engineAPI(name string) node.EngineAPI {
-	if l.containers == 0 {
-		return node.EngineAPI{}
+// awaitContainers waits until each manager shows the running containers of all nodes.
+func (l *load) awaitContainers(ctx context.Context) error {
+	want := l.containers*l.nodes + l.started
+	for _, m := range l.managers {
+		if err := untilSparingly(ctx, func(ctx context.Context) error {
+			info, err := m.api.Info(ctx, client.InfoOptions{})
+			if err == nil && info.Info.ContainersRunning != want {
+				err = fmt.Errorf("%s shows %d of %d containers", m.host, info.Info.ContainersRunning, want)
+			}
+			return err
+		}); err != nil {
+			return err
+		}
 	}
-	engine := simengine.New(simengine.Config{Name: name, Containers: l.containers})
-	return node.EngineAPI{Access: "full", Serve: func(ctx context.Context, managers net.Listener) {
-		server := &http.Server{Handler: engine, ReadHeaderTimeout: time.Minute, ErrorLog: log.New(io.Discard, "", 0)}
-		defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-		_ = server.Serve(managers)
-	}}
+	return nil
 }
 
 // list measures `docker ps -a` on a follower, if there is one.
@@ -40,16 +36,8 @@ func (l *load) list(ctx context.Context) error {
 		return errors.New("the nodes have no containers: give them some with -containers")
 	}
 	began := time.Now()
-	for _, m := range l.managers {
-		if err := untilSparingly(ctx, func(ctx context.Context) error {
-			all, err := m.api.ContainerList(ctx, client.ContainerListOptions{All: true})
-			if err == nil && len(all.Items) != l.containers*l.nodes {
-				err = fmt.Errorf("%s lists %d of %d containers", m.host, len(all.Items), l.containers*l.nodes)
-			}
-			return err
-		}); err != nil {
-			return err
-		}
+	if err := l.awaitContainers(ctx); err != nil {
+		return err
 	}
 	l.recordTime("all nodes ready → all managers list all containers", time.Since(began))
 	select { // wait until the work caused by joining is done
@@ -67,10 +55,10 @@ func (l *load) list(ctx context.Context) error {
 			break
 		}
 	}
-	took := make([]time.Duration, listed)
+	took := make([]time.Duration, enoughRequests)
 	for i := range took {
 		began := time.Now()
-		if err := asked.read(ctx, "/containers/json?all=1"); err != nil {
+		if err := read(ctx, asked.api, "/containers/json?all=1"); err != nil {
 			return err
 		}
 		took[i] = time.Since(began)
@@ -81,10 +69,9 @@ func (l *load) list(ctx context.Context) error {
 	return l.recordMemory("with all containers")
 }
 
-// read sends a request and discards the response: this process runs all simulated nodes, and
-// garbage collection would distort the measurement.
-func (m *manager) read(ctx context.Context, path string) error {
-	conn, err := m.api.Dialer()(ctx)
+// read sends a request and discards the response: decoding it would take longer than the manager did.
+func read(ctx context.Context, api *client.Client, path string) error {
+	conn, err := api.Dialer()(ctx)
 	if err != nil {
 		return err
 	}
@@ -92,6 +79,14 @@ func (m *manager) read(ctx context.Context, path string) error {
 	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: skep\r\nConnection: close\r\n\r\n", path); err != nil {
 		return err
 	}
-	_, err = io.Copy(io.Discard, conn)
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("GET %s: %s", path, resp.Status)
+	}
+	_, err = io.Copy(io.Discard, resp.Body)
 	return err
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,20 +16,21 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/node"
 )
 
 // label is an engine label of simulated nodes, so that services can be kept off real ones.
 const label = "skep-bench"
 
-// fleet is a set of nodes without engines. They are real members of the swarm, with certificates,
+// fleet is a set of nodes without real engines. They are real members of the swarm, with certificates,
 // sessions, heartbeats and reported tasks.
 type fleet struct {
 	dir     string
 	running sync.WaitGroup
 	nodes   []*worker
 	starts  starts
+	// witnesses are the nodes that keep the members of their networks.
+	witnesses []*follower
 }
 
 type worker struct {
@@ -34,20 +38,6 @@ type worker struct {
 	node   *node.Node
 	stop   context.CancelFunc
 	cable  cable
-}
-
-// engine records when tasks have started.
-type engine struct {
-	*sim.Executor
-	starts *starts
-}
-
-func (e engine) Start(ctx context.Context, task *swarmv1.Task) (extension.Readiness, error) {
-	readiness, err := e.Executor.Start(ctx, task)
-	if err == nil {
-		e.starts.add(task.GetServiceAnnotations().GetName())
-	}
-	return readiness, err
 }
 
 // newFleet creates the directory for the nodes' files, in memory where possible: thousands of nodes
@@ -61,30 +51,55 @@ func newFleet() (*fleet, error) {
 	return &fleet{dir: dir}, err
 }
 
+// equipment says what simulated nodes have besides tasks.
+type equipment struct {
+	timing     sim.Timing
+	networks   bool // they follow their networks
+	engine     bool // managers follow their containers
+	containers int  // that each engine has besides those of tasks
+}
+
+// add creates a node, and returns what it runs with.
+func (f *fleet) add(with equipment) (*worker, node.Components) {
+	name := fmt.Sprint(label, "-", len(f.nodes))
+	w := &worker{engine: sim.New(with.timing)}
+	options := []grpc.DialOption{grpc.WithContextDialer(w.cable.dial)}
+	components := node.Components{
+		Executor: timedEngine{w.engine, &f.starts},
+		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name), nil },
+	}
+	if with.engine {
+		shown := newShownEngine(w.engine, name, with.containers)
+		components.Executor, components.EngineAPI = timedEngine{shown, &f.starts}, shown.engineAPI()
+	}
+	if with.networks {
+		networks := &follower{ready: map[string]map[string]int{}}
+		components.Networks = networks
+		if len(f.nodes)%witnessEvery == 0 {
+			f.witnesses = append(f.witnesses, networks)
+		} else {
+			options = append(options, dropMembers())
+		}
+	}
+	w.node = node.New(node.Config{Dir: filepath.Join(f.dir, name), Ephemeral: true, DialOptions: options})
+	f.nodes = append(f.nodes, w)
+	return w, components
+}
+
 // join adds nodes to the swarm, atATime of them concurrently. They run until ctx is done.
-func (f *fleet) join(ctx context.Context, number, atATime int, timing sim.Timing, api func(name string) node.EngineAPI, to node.JoinRequest) error {
+func (f *fleet) join(ctx context.Context, number, atATime int, with equipment, to node.JoinRequest) error {
 	failed := make([]error, number)
 	slots := make(chan struct{}, atATime)
 	var joining sync.WaitGroup
 	for i := range number {
-		name := fmt.Sprint(label, "-", i)
+		w, components := f.add(with)
 		ctx, off := context.WithCancel(ctx)
-		w := &worker{engine: sim.New(timing), stop: off}
-		f.nodes = append(f.nodes, w)
-		n := node.New(node.Config{
-			Dir: filepath.Join(f.dir, name), Ephemeral: true,
-			DialOptions: []grpc.DialOption{grpc.WithContextDialer(w.cable.dial)},
-		})
-		components := node.Components{
-			Executor: engine{w.engine, &f.starts}, EngineAPI: api(name),
-			Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name), nil },
-		}
-		w.node = n
+		w.stop = off
 		slots <- struct{}{}
-		f.running.Go(func() { _ = n.Run(ctx, components) })
+		f.running.Go(func() { _ = w.node.Run(ctx, components) })
 		joining.Go(func() {
 			defer func() { <-slots }()
-			failed[i] = n.Join(ctx, to)
+			failed[i] = w.node.Join(ctx, to)
 		})
 	}
 	joining.Wait()
@@ -161,15 +176,16 @@ func (f *fleet) close() error {
 // their nodes.
 type starts struct {
 	mu      sync.Mutex
-	ordered map[string]time.Time // by service; guarded by mu
-	took    []time.Duration      // guarded by mu
+	ordered map[string]time.Time     // by service; guarded by mu
+	took    []time.Duration          // guarded by mu
+	first   map[string]time.Duration // of the first task, by service; guarded by mu
 }
 
 // reset starts a new measurement.
 func (s *starts) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ordered, s.took = map[string]time.Time{}, nil
+	s.ordered, s.took, s.first = map[string]time.Time{}, nil, map[string]time.Duration{}
 }
 
 // markRequested marks the time at which tasks of a service were requested.
@@ -184,14 +200,15 @@ func (s *starts) add(service string) {
 	defer s.mu.Unlock()
 	if at, ok := s.ordered[service]; ok {
 		s.took = append(s.took, time.Since(at))
+		s.first[service] = cmp.Or(s.first[service], time.Since(at))
 	}
 }
 
-// list returns the durations in no particular order.
-func (s *starts) list() []time.Duration {
+// sorted returns the durations of all tasks, and those of the first task of each service.
+func (s *starts) sorted() (all, first []time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]time.Duration(nil), s.took...)
+	return slices.Sorted(slices.Values(s.took)), slices.Sorted(maps.Values(s.first))
 }
 
 func (s *starts) count() int {

@@ -27,17 +27,20 @@ type load struct {
 	tidy                 bool
 	nodes, joiners       int
 	tasks, services      int
-	containers           int
+	networks, containers int
+	bare                 bool
 	rest, heartbeat      time.Duration
 	timingFile, jsonFile string
 
-	managers []*manager
-	fleet    *fleet
-	timing   sim.Timing
-	wire     networkDevice
-	names    []string // of the services
-	started  int      // expected number of running tasks
-	seen     result
+	managers   []*manager
+	fleet      *fleet
+	timing     sim.Timing
+	wire       networkDevice
+	names      []string // of the services
+	networkIDs []string
+	isSkep     bool
+	started    int // expected number of running tasks
+	seen       result
 }
 
 // manager is one of the managers under measurement.
@@ -85,6 +88,8 @@ func (l *load) sizeFlags(flags *flag.FlagSet) {
 
 func (l *load) otherFlags(flags *flag.FlagSet, steps string) {
 	flags.IntVar(&l.joiners, "joiners", 64, "number of nodes that join concurrently")
+	flags.IntVar(&l.networks, "networks", 20, "number of overlay networks; each service is in one of them")
+	flags.BoolVar(&l.bare, "bare", false, "services have no networks and ports, and nodes show no containers of tasks")
 	flags.IntVar(&l.containers, "containers", 0, "number of containers of each simulated engine, for the step list")
 	flags.DurationVar(&l.rest, "rest", 30*time.Second, "duration of the step rest")
 	flags.DurationVar(&l.heartbeat, "heartbeat", 0, "heartbeat period to set in the swarm before the nodes join; 0: no change")
@@ -98,6 +103,7 @@ func (l *load) args() []string {
 	return []string{
 		"-nodes", strconv.Itoa(l.nodes), "-tasks", strconv.Itoa(l.tasks), "-services", strconv.Itoa(l.services),
 		"-joiners", strconv.Itoa(l.joiners), "-containers", strconv.Itoa(l.containers), "-rest", l.rest.String(),
+		"-networks", strconv.Itoa(l.networks), "-bare=" + strconv.FormatBool(l.bare),
 		"-heartbeat", l.heartbeat.String(), "-timing", l.timingFile, "-profiles", l.profiles, "-steps", l.steps,
 	}
 }
@@ -109,6 +115,9 @@ func (l *load) run(ctx context.Context) (err error) {
 	}
 	if l.nodes < 1 || l.services < 1 || l.tasks < l.services {
 		return errors.New("there must be a node, a service, and a task for each service")
+	}
+	if l.bare {
+		l.networks = 0
 	}
 	l.tasks -= l.tasks % l.services // all services have the same size
 	if err := l.connect(ctx); err != nil {
@@ -178,9 +187,10 @@ func (l *load) connect(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("ask the program of %s for its version, which takes its user's rights: %w", hosts[0], err)
 	}
+	l.isSkep = !strings.HasPrefix(string(name), "Docker")
 	l.seen = result{
 		Managers: fmt.Sprintf("%d × %s", len(l.managers), strings.TrimSpace(string(name))), Machine: machine(), At: time.Now().UTC().Truncate(time.Second),
-		Nodes: l.nodes, Tasks: l.tasks, Services: l.services,
+		Nodes: l.nodes, Tasks: l.tasks, Services: l.services, Networks: l.networks,
 	}
 	return nil
 }
@@ -211,12 +221,20 @@ func (l *load) join(ctx context.Context) error {
 	if l.wire, err = deviceTo(to.RemoteAddrs[0]); err != nil {
 		return err
 	}
+	if err := l.createNetworks(ctx); err != nil {
+		return err
+	}
+	// Docker's managers neither send networks to nodes nor follow their containers.
+	with := equipment{
+		timing: l.timing, containers: l.containers,
+		networks: l.isSkep && !l.bare, engine: l.isSkep && (!l.bare || l.containers > 0),
+	}
 	before, err := l.processor()
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	if err := l.fleet.join(ctx, l.nodes, l.joiners, l.timing, l.engineAPI, to); err != nil {
+	if err := l.fleet.join(ctx, l.nodes, l.joiners, with, to); err != nil {
 		return err
 	}
 	if err := untilSparingly(ctx, func(ctx context.Context) error { return l.ready(ctx) }); err != nil {
@@ -282,7 +300,7 @@ func (l *load) processor() (all time.Duration, err error) {
 
 // recordMemory records the memory of the manager that uses most.
 func (l *load) recordMemory(when string) error {
-	most := int64(0)
+	var most, peak int64
 	for _, m := range l.managers {
 		if m.dead {
 			continue
@@ -291,13 +309,16 @@ func (l *load) recordMemory(when string) error {
 		if err != nil {
 			return err
 		}
-		most = max(most, u.memory)
+		most, peak = max(most, u.memory), max(peak, u.peakMemory)
+	}
+	if when == withTasks {
+		defer l.record("highest memory of a manager until then", float64(peak)/(1<<20), "MiB", false)
 	}
 	l.record("memory of a manager "+when, float64(most)/(1<<20), "MiB", false)
 	return nil
 }
 
-// cleanUp removes the run's services and nodes from the swarm.
+// cleanUp removes the run's services, networks and nodes from the swarm.
 func (l *load) cleanUp() error {
 	ctx, cancel := context.WithTimeout(context.Background(), changeTimeout)
 	defer cancel()
@@ -305,6 +326,12 @@ func (l *load) cleanUp() error {
 	for _, name := range l.names {
 		_, err := l.api().ServiceRemove(ctx, name, client.ServiceRemoveOptions{})
 		errs = append(errs, err)
+	}
+	for _, id := range l.networkIDs {
+		errs = append(errs, until(ctx, 100*time.Millisecond, func(ctx context.Context) error { // tasks take time to go
+			_, err := l.api().NetworkRemove(ctx, id, client.NetworkRemoveOptions{})
+			return err
+		}))
 	}
 	list, err := l.api().NodeList(ctx, client.NodeListOptions{})
 	errs = append(errs, err)

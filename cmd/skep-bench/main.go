@@ -11,8 +11,13 @@
 // kinds, one after the other, in a lab that they remove. timing measures on a real engine how
 // long simulated tasks should take; without its result, they start at once.
 //
+// Each service is in an overlay network, and every tenth publishes a port. With skep, the nodes follow their
+// networks, and each task has a container on a simulated engine, which all managers follow. Docker's managers
+// do neither. -bare leaves all of that out.
+//
 // After the nodes have joined, -steps selects what is measured:
 //
+//	latency create is repeated until a client has sent 1,000 requests, 40 a second, while tasks start
 //	create  services are created until all tasks run, while a client sends API requests
 //	rest    the managers are idle
 //	scale   a service gets twice as many tasks

@@ -40,8 +40,8 @@ func collectRarely() {
 
 // usage is the resource usage of a process.
 type usage struct {
-	processor time.Duration
-	memory    int64 // bytes, resident
+	processor          time.Duration
+	memory, peakMemory int64 // bytes, resident
 }
 
 func usageOf(pid int) (usage, error) {
@@ -53,7 +53,11 @@ func usageOf(pid int) (usage, error) {
 	if err != nil {
 		return usage{}, err
 	}
-	return usage{time.Duration(stat.CPUTime() * float64(time.Second)), int64(stat.ResidentMemory())}, nil
+	status, err := p.NewStatus()
+	if err != nil {
+		return usage{}, err
+	}
+	return usage{time.Duration(stat.CPUTime() * float64(time.Second)), int64(status.VmRSS), int64(status.VmHWM)}, nil
 }
 
 // networkDevice is the name of a network device of this machine.

@@ -16,8 +16,8 @@ type result struct {
 	Machine  string
 	At       time.Time
 
-	Nodes, Tasks, Services int
-	Figures                []figure
+	Nodes, Tasks, Services, Networks int
+	Figures                          []figure
 }
 
 // figure is a measured value. Lower is better, unless More is set.
@@ -52,8 +52,14 @@ func (r *result) find(what string) (figure, bool) {
 	return r.Figures[i], true
 }
 
+// setting says what was measured, and where.
+func (r *result) setting() string {
+	return fmt.Sprintf("%s; %d simulated nodes, %d tasks of %d services in %d networks; %s",
+		r.Managers, r.Nodes, r.Tasks, r.Services, r.Networks, r.Machine)
+}
+
 func (r *result) print(w io.Writer) {
-	fmt.Fprintf(w, "%s; %d nodes, %d tasks of %d services; %s\n\n| figure | measured |\n|---|---|\n", r.Managers, r.Nodes, r.Tasks, r.Services, r.Machine)
+	fmt.Fprintf(w, "%s\n\n| figure | measured |\n|---|---|\n", r.setting())
 	for _, f := range r.Figures {
 		fmt.Fprintf(w, "| %s | %s |\n", f.What, f)
 	}

@@ -23,7 +23,8 @@ type step struct {
 // steps returns all steps in the order of their execution.
 func steps() []step {
 	return []step{
-		{"list", (*load).list}, {"create", (*load).create}, {"rest", (*load).measureIdle}, {"scale", (*load).scale}, {"update", (*load).update},
+		{"list", (*load).list}, {"latency", (*load).measureLatency},
+		{"create", (*load).create}, {"rest", (*load).measureIdle}, {"scale", (*load).scale}, {"update", (*load).update},
 		{"rotate", (*load).rotate}, {"remove", (*load).remove}, {"lose", (*load).lose}, {"reset", (*load).reset}, {"kill", (*load).kill},
 	}
 }
@@ -72,7 +73,36 @@ func service(name string, replicas int) swarm.ServiceSpec {
 	}
 }
 
-// create creates the services while a client sends API requests.
+// publishEvery says how many services publish a port: one of that many. All nodes learn of all their tasks.
+const publishEvery = 10
+
+// createServices creates all services, and waits until their tasks run.
+func (l *load) createServices(ctx context.Context) error {
+	l.fleet.starts.reset()
+	for i := range l.services {
+		name := fmt.Sprint(label, "-", i)
+		spec := service(name, l.tasks/l.services)
+		if l.networks > 0 {
+			spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: l.networkIDs[i%l.networks]}}
+		}
+		if !l.bare && i%publishEvery == 0 {
+			spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80}}}
+		}
+		l.fleet.starts.markRequested(name)
+		if _, err := l.api().ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec}); err != nil {
+			return err
+		}
+		l.names = append(l.names, name)
+	}
+	fmt.Fprintf(os.Stderr, "%s all services are created\n", time.Now().Format(time.TimeOnly))
+	l.started = l.tasks
+	if err := l.awaitStarts(ctx, l.tasks); err != nil {
+		return err
+	}
+	return untilSparingly(ctx, l.allRun)
+}
+
+// create measures createServices, and how long it takes until the rest of the swarm knows of the tasks.
 func (l *load) create(ctx context.Context) error {
 	runtime.GC() // now rather than during the measurement
 	before, err := l.processor()
@@ -83,26 +113,13 @@ func (l *load) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stopAsking, err := l.startAsking(ctx)
+	stopAsking, err := l.startAsking(ctx, politely)
 	if err != nil {
 		return err
 	}
 	defer stopAsking()
-	l.fleet.starts.reset()
 	began := time.Now()
-	for i := range l.services {
-		name := fmt.Sprint(label, "-", i)
-		l.fleet.starts.markRequested(name)
-		if _, err := l.api().ServiceCreate(ctx, client.ServiceCreateOptions{Spec: service(name, l.tasks/l.services)}); err != nil {
-			return err
-		}
-		l.names = append(l.names, name)
-	}
-	l.started = l.tasks
-	if err := l.awaitStarts(ctx, l.tasks); err != nil {
-		return err
-	}
-	if err := untilSparingly(ctx, l.allRun); err != nil {
+	if err := l.createServices(ctx); err != nil {
 		return err
 	}
 	l.recordTime(created, time.Since(began))
@@ -110,10 +127,13 @@ func (l *load) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	took := slices.Sorted(slices.Values(l.fleet.starts.list()))
-	l.recordTime("service created → a task of it has started: p50", quantile(took, 0.5))
-	l.recordTime("service created → a task of it has started: p99", quantile(took, 0.99))
-	l.recordTime("service created → a task of it has started: the last one", took[len(took)-1])
+	if err := l.awaitSpread(ctx, began); err != nil {
+		return err
+	}
+	all, first := l.fleet.starts.sorted()
+	l.recordTime("service created → its first task has started: median", quantile(first, 0.5))
+	l.recordTime("service created → a task of it has started: p50", quantile(all, 0.5))
+	l.recordTime("service created → a task of it has started: p99", quantile(all, 0.99))
 	now, err := l.wire.bytes()
 	if err != nil {
 		return err
@@ -126,6 +146,25 @@ func (l *load) create(ctx context.Context) error {
 	l.recordTime(createdBy, after-before)
 	asked.report(l)
 	return l.recordMemory(withTasks)
+}
+
+// awaitSpread waits until nodes know all tasks in their networks, and managers all containers.
+func (l *load) awaitSpread(ctx context.Context, began time.Time) error {
+	if !l.isSkep || l.bare {
+		return nil
+	}
+	for _, w := range l.fleet.witnesses {
+		err := until(ctx, 10*time.Millisecond, func(context.Context) error { return w.knows(l.tasks / l.services) })
+		if err != nil {
+			return err
+		}
+	}
+	l.recordTime("all services created → nodes know all tasks in their networks", time.Since(began))
+	if err := l.awaitContainers(ctx); err != nil {
+		return err
+	}
+	l.recordTime("all services created → all managers show all containers", time.Since(began))
+	return nil
 }
 
 // Names of figures that growth also uses.
@@ -290,20 +329,7 @@ func (l *load) remove(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	for len(l.names) > kept {
-		last := len(l.names) - 1
-		if _, err := l.api().ServiceRemove(ctx, l.names[last], client.ServiceRemoveOptions{}); err != nil {
-			return err
-		}
-		l.names = l.names[:last]
-	}
-	l.started -= gone
-	if err := until(ctx, 50*time.Millisecond, func(context.Context) error {
-		if n := l.fleet.tasks(); n > l.started {
-			return fmt.Errorf("%d tasks still run", n-l.started)
-		}
-		return nil
-	}); err != nil {
+	if err := l.removeServices(ctx, kept); err != nil {
 		return err
 	}
 	l.recordTime(fmt.Sprintf("services with %d tasks removed → none of them runs", gone), time.Since(began))
@@ -313,6 +339,24 @@ func (l *load) remove(ctx context.Context) error {
 	}
 	l.recordTime("processor time of managers until they are removed", after-before)
 	return nil
+}
+
+// removeServices removes all but the first services, and waits until their tasks have stopped.
+func (l *load) removeServices(ctx context.Context, kept int) error {
+	for len(l.names) > kept {
+		last := len(l.names) - 1
+		if _, err := l.api().ServiceRemove(ctx, l.names[last], client.ServiceRemoveOptions{}); err != nil {
+			return err
+		}
+		l.names = l.names[:last]
+		l.started -= l.tasks / l.services
+	}
+	return until(ctx, 50*time.Millisecond, func(context.Context) error {
+		if n := l.fleet.tasks(); n > l.started {
+			return fmt.Errorf("%d tasks still run", n-l.started)
+		}
+		return nil
+	})
 }
 
 func config(name string) swarm.ConfigSpec {
