@@ -21,16 +21,17 @@ const (
 	// Further ones are sent at burstRate each second, but each node gets one within burstRound.
 	burstRate  = 100
 	burstRound = 5 * time.Second
-	// A burst is over when no task has been added for gapPerNode for each node, up to maxGap.
-	gapPerNode = 200 * time.Microsecond
-	maxGap     = 250 * time.Millisecond
+	// A burst is over when no task has been added for twice its longest pause so far, but at least for minGap and
+	// at most for maxGap: the busier the managers are, the more slowly services are created.
+	minGap, maxGap = 50 * time.Millisecond, 2 * time.Second
 )
 
 // burst has the nodes that wait for additional tasks. taskChanges.mu guards its fields, except grown.
 type burst struct {
 	held  []*nodeChanges
-	last  time.Time   // when a task was added last
-	grown wake.Signal // held is not empty
+	last  time.Time     // when a task was added last
+	pause time.Duration // the longest one between two additions
+	grown wake.Signal   // held is not empty
 }
 
 // isAdditional reports whether a change gives a node a task that is to start, and that no update waits for.
@@ -41,6 +42,11 @@ func isAdditional(old, t *swarmv1.Task) bool {
 
 // hold adds a node to the burst. The caller must hold m.mu.
 func (m *taskChanges) hold(b *nodeChanges, now time.Time) {
+	if pause := now.Sub(m.burst.last); pause > maxGap {
+		m.burst.pause = 0
+	} else {
+		m.burst.pause = max(m.burst.pause, pause)
+	}
 	m.burst.last = now
 	if !b.held && !b.queued {
 		b.held = true
@@ -70,7 +76,7 @@ func (m *taskChanges) release(turns *rate.Limiter) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	turns.SetLimit(max(burstRate, rate.Limit(float64(len(m.nodes))/burstRound.Seconds())))
-	isOver := time.Since(m.burst.last) >= min(time.Duration(len(m.nodes))*gapPerNode, maxGap)
+	isOver := time.Since(m.burst.last) >= min(max(minGap, 2*m.burst.pause), maxGap)
 	for ; len(m.burst.held) > 0 && (isOver || turns.Allow()); m.burst.held = m.burst.held[1:] {
 		b := m.burst.held[0]
 		if b.held = false; len(b.changed) > 0 || b.resync { // else they were sent with other changes

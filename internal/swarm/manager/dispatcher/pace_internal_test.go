@@ -97,11 +97,25 @@ func TestBurst_sendsFewMessagesAndDelaysNothingElse(t *testing.T) {
 	})
 }
 
+func TestBurst_lastsWhileServicesAreCreatedSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startStreams(t, 1000)
+		for range 20 {
+			s.assign(0, 1000, swarmv1.TaskState_RUNNING)
+			time.Sleep(500 * time.Millisecond)
+		}
+		time.Sleep(maxGap)
+		if messages, tasks := s.messages.Load(), s.tasks.Load(); messages > 5000 || tasks != 20_000 {
+			t.Errorf("%d tasks were sent in %d messages, want 20,000 in at most 5,000", tasks, messages)
+		}
+	})
+}
+
 func TestBurst_thatNeverEndsStillReachesAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startStreams(t, 3000)
 		s.assign(0, 3000, swarmv1.TaskState_RUNNING)
-		for began := time.Now(); time.Since(began) < burstRound; time.Sleep(maxGap / 2) {
+		for began := time.Now(); time.Since(began) < burstRound; time.Sleep(minGap / 2) {
 			s.assign(0, 1, swarmv1.TaskState_RUNNING)
 		}
 		if got := s.tasks.Load(); got < 3000 {

@@ -9,13 +9,14 @@ const dockerTick = 10
 func (c *core) tick(takeover bool) {
 	c.ticks++
 	c.takeover = takeover
-	leader, extra := c.leader(), uint64(suspectSpeed-1)
+	leader, extra := c.leader(), uint64(suspectSpeed)
 	if leader != 0 {
 		extra += c.extraTicks
 	}
 	c.extraTicks = 0
-	if !takeover || c.ticks%dockerTick == 0 {
+	if c.ticks%c.slowdown() == 0 {
 		c.raw.Tick()
+		extra--
 	}
 	// The extra ticks may start an election, but must not also make it time out.
 	for ; extra > 0 && c.suspectsLeader() && c.leader() == leader; extra-- {
@@ -26,6 +27,18 @@ func (c *core) tick(takeover bool) {
 		clear(c.removalClaims)
 	}
 	c.reads.tick(c)
+}
+
+// The clock is slower by one for each nodesPerSlowdown, up to maxSlowdown. A manager of many nodes can be busy for a
+// second, and after a needless election all of them connect again.
+const nodesPerSlowdown, maxSlowdown = 400, 3
+
+// slowdown returns how many ticks make one of Raft's.
+func (c *core) slowdown() uint64 {
+	if c.takeover {
+		return dockerTick
+	}
+	return uint64(min(1+c.nodes/nodesPerSlowdown, maxSlowdown))
 }
 
 // suspectSpeed is how many times faster a follower's clock runs while its leader is suspect.
@@ -42,7 +55,8 @@ func (c *core) unreachable(id uint64) {
 	if !c.suspectsLeader() {
 		// The time since the leader's last message counts at the higher speed too: the kernel may need
 		// half a second to close the connections of a leader with thousands of nodes.
-		c.extraTicks = (suspectSpeed - 1) * (c.ticks - c.lastSeen[id])
+		silent := c.ticks - c.lastSeen[id]
+		c.extraTicks = suspectSpeed*silent - silent/c.slowdown()
 	}
 	c.suspectUntil = c.ticks + uint64(c.election)
 }

@@ -61,3 +61,22 @@ func TestUnreachable_leaderStaysIfOneMemberHasLostIt(t *testing.T) {
 		t.Errorf("the leader of term %d was replaced", term)
 	}
 }
+
+func TestTick_leaderOfManyNodesMayBeBusyForLonger(t *testing.T) {
+	for nodes, stays := range map[int]bool{10: false, 1000: true} {
+		w := newSimulation(t, 1, 3)
+		w.run(5000)
+		leader := w.awaitLeader()
+		term := leader.core.term
+		for id := range leader.core.config.members {
+			w.node(id).core.nodes = nodes
+			w.cut[[2]uint64{leader.id, id}], w.cut[[2]uint64{id, leader.id}] = true, true
+		}
+		w.run(2500)
+		clear(w.cut)
+		w.run(5000)
+		if got := w.awaitLeader().core.term == term; got != stays {
+			t.Errorf("with %d nodes, the leader has stayed: %v, want %v", nodes, got, stays)
+		}
+	}
+}

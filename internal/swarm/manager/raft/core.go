@@ -37,6 +37,7 @@ type core struct {
 	logger   *slog.Logger
 	me       uint64
 	election int // ticks
+	nodes    int // of the swarm; see slowdown
 
 	takeover bool // Docker's managers may be members
 	ticks    uint64
@@ -440,10 +441,7 @@ func (c *core) leader() uint64 { return c.raw.BasicStatus().Lead }
 // active reports whether a member has sent a message within an election timeout.
 func (c *core) active(id uint64) bool {
 	at, ok := c.lastSeen[id]
-	timeout := uint64(c.election)
-	if c.takeover {
-		timeout *= dockerTick
-	}
+	timeout := uint64(c.election) * c.slowdown()
 	return id == c.me || ok && c.ticks-at <= timeout
 }
 

@@ -205,6 +205,7 @@ func (n *Node) runCore(ctx context.Context, stop context.CancelCauseFunc) {
 			}
 			return
 		case <-ticker.C:
+			n.core.nodes = n.cfg.Store.View().Nodes.Len()
 			n.core.tick(n.machine.InTakeover())
 			n.proposeAddresses()
 			n.transferIfDiskHangs()
