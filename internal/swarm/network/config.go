@@ -27,6 +27,7 @@ type Config struct {
 
 // Ports manages the published ports of this node. ingress.Ingress implements it.
 type Ports interface {
+	ChangeRemoteTasks(change func())
 	AddTask(ingress.Task)
 	SetClosed(taskID string, closed bool)
 	DrainTask(taskID string)

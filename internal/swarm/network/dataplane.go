@@ -253,7 +253,7 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 			p.ingressID = id
 			err := p.joinIngress(id, n)
 			p.reportIngress(err)
-			p.setRemoteTasks(n)
+			p.cfg.Ports.ChangeRemoteTasks(func() { p.setRemoteTasks(n) })
 		case n == nil && id == p.ingressID:
 			p.leaveIngress()
 		}

@@ -66,15 +66,16 @@ func computeRouting(at Port, backends []*backend) (c routing) {
 	// Only this process can send the PROXY protocol, not the kernel.
 	c.proxied = owner.Mode == skeplabel.IngressProxy && at.Network == "tcp"
 	c.targets.Bound = boundAddresses(at, owner.Service, backends)
+	outside, inside := backendsOf(c.outside), backendsOf(c.inside)
 	for _, m := range backends {
 		if m.Service != owner.Service && !m.draining {
 			continue
 		}
 		t := Target{Addr: m.Ports[at], Remote: m.Remote}
-		if t.Leaving = !has(c.outside, m); !c.proxied {
+		if t.Leaving = !outside[m]; !c.proxied {
 			c.targets.Outside = append(c.targets.Outside, t)
 		}
-		if t.Leaving = !has(c.inside, m); !m.Remote {
+		if t.Leaving = !inside[m]; !m.Remote {
 			c.targets.Inside = append(c.targets.Inside, t)
 		}
 	}
@@ -97,6 +98,10 @@ func boundAddresses(at Port, service string, backends []*backend) []netip.Addr {
 	return newest.Bound[at]
 }
 
-func has(all []target, m *backend) bool {
-	return slices.ContainsFunc(all, func(t target) bool { return t.backend == m })
+func backendsOf(all []target) map[*backend]bool {
+	set := make(map[*backend]bool, len(all))
+	for _, t := range all {
+		set[t.backend] = true
+	}
+	return set
 }

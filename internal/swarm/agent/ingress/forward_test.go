@@ -3,6 +3,7 @@ package ingress_test
 import (
 	"context"
 	"maps"
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -28,5 +29,30 @@ func TestForward_isNotCalledBeforeAllTasksAreKnown(t *testing.T) {
 	close(known)
 	if ports := slices.Collect(maps.Keys(<-forwarded)); len(ports) != 2 {
 		t.Errorf("the first call of Forward got the ports %v, want both", ports)
+	}
+}
+
+func TestChangeRemoteTasks_updatesAPortOnceAndDelaysNoLocalChange(t *testing.T) {
+	forwarded := make(chan map[ingress.Port]ingress.PortTargets, 2000)
+	i, _ := start(t, ingress.Config{Forward: func(all map[ingress.Port]ingress.PortTargets) { forwarded <- all }})
+	<-forwarded
+	port := ingress.Port{Network: "sctp", Number: 80}
+	add := func(number int, remote bool) {
+		to := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(number >> 8), byte(number)}), 80)
+		i.AddTask(ingress.Task{
+			ID: to.String(), Service: "web", Remote: remote, Ports: map[ingress.Port]netip.AddrPort{port: to},
+		})
+	}
+	i.ChangeRemoteTasks(func() {
+		add(0, false)
+		if got := (<-forwarded)[port].Outside; len(got) != 1 {
+			t.Errorf("got the targets %v, want the local task", got)
+		}
+		for number := range 1000 {
+			add(1+number, true)
+		}
+	})
+	if got := len((<-forwarded)[port].Outside); got != 1001 {
+		t.Errorf("the next update has %d targets, want all 1,001", got)
 	}
 }

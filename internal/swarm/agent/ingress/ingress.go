@@ -83,6 +83,8 @@ type Ingress struct {
 	tasks  map[string]*backend
 	ports  map[Port]*port
 	closed map[string]bool // by task ID; see SetClosed
+	// outdated has the ports that ChangeRemoteTasks must still update; it is nil at other times.
+	outdated map[*port]bool
 }
 
 // backend is a task that has not ended.
@@ -204,11 +206,29 @@ func (i *Ingress) AddTask(t Task) {
 		}
 		if i.ports[at] == nil {
 			i.ports[at] = &port{Port: at, listeners: map[socket]io.Closer{}}
+			i.ports[at].routing.Store(new(routing))
 		}
 		i.ports[at].backends = append(i.ports[at].backends, m)
-		i.updatePort(i.ports[at])
 	}
+	i.updatePorts(m)
 	i.removeBackend(before)
+}
+
+// ChangeRemoteTasks calls change, whose changes of remote tasks then take effect together. Each update of a port
+// takes time for all its tasks, and a service may have thousands. Calls must not overlap.
+func (i *Ingress) ChangeRemoteTasks(change func()) {
+	i.mu.Lock()
+	i.outdated = map[*port]bool{}
+	i.mu.Unlock()
+	change()
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for p := range i.outdated {
+		if i.ports[p.Port] == p { // else the end of a local task has removed it
+			i.updatePort(p)
+		}
+	}
+	i.outdated = nil
 }
 
 func (m *backend) hasRoutesOf(t Task) bool {
@@ -298,7 +318,11 @@ func (i *Ingress) removeBackend(m *backend) {
 
 func (i *Ingress) updatePorts(m *backend) {
 	for at := range m.Ports {
-		if p := i.ports[at]; p != nil {
+		switch p := i.ports[at]; {
+		case p == nil:
+		case m.Remote && i.outdated != nil:
+			i.outdated[p] = true
+		default:
 			i.updatePort(p)
 		}
 	}
