@@ -16,7 +16,7 @@ import (
 // many times more than one for all, also because they then follow each container by itself. So during such a burst,
 // nodes get their additional tasks at a low rate, and all at once when it is over. Other changes never wait for it.
 const (
-	// burstAllowance is the number of messages that are sent at once.
+	// burstAllowance is the default number of messages that are sent at once.
 	burstAllowance = 200
 	// Further ones are sent at burstRate each second, but each node gets one within burstRound.
 	burstRate  = 100
@@ -28,6 +28,8 @@ const (
 
 // burst has the nodes that wait for additional tasks. taskChanges.mu guards its fields, except grown.
 type burst struct {
+	allowance int // never changes
+
 	held  []*nodeChanges
 	last  time.Time     // when a task was added last
 	pause time.Duration // the longest one between two additions
@@ -57,7 +59,7 @@ func (m *taskChanges) hold(b *nodeChanges, now time.Time) {
 
 // runBurst moves the nodes of bursts to the queue until ctx is canceled.
 func (m *taskChanges) runBurst(ctx context.Context) {
-	for turns := rate.NewLimiter(burstRate, burstAllowance); ; {
+	for turns := rate.NewLimiter(burstRate, m.burst.allowance); ; {
 		select {
 		case <-m.burst.grown:
 		case <-ctx.Done():

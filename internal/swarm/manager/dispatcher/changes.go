@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -38,10 +39,10 @@ type nodeChanges struct {
 	changed map[string]uint64
 }
 
-func newTaskChanges() *taskChanges {
+func newTaskChanges(allowance int) *taskChanges {
 	return &taskChanges{
 		limit: maxChanged, nodes: map[string]*nodeChanges{}, queued: wake.New(),
-		burst: burst{grown: wake.New()},
+		burst: burst{allowance: cmp.Or(allowance, burstAllowance), grown: wake.New()},
 	}
 }
 

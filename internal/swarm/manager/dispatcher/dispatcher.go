@@ -32,7 +32,10 @@ type Config struct {
 	// Started is called with the time from a task's creation until it ran. It must not block, and
 	// may be nil.
 	Started func(took time.Duration)
-	Logger  *slog.Logger
+	// BurstAllowance is the number of messages with additional tasks that are sent before nodes have to wait for
+	// their turn; 0 means the default.
+	BurstAllowance int
+	Logger         *slog.Logger
 }
 
 // Dispatcher implements SwarmKit's Dispatcher service while this manager leads.

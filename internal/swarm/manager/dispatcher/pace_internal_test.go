@@ -19,7 +19,7 @@ type streams struct {
 }
 
 func startStreams(t *testing.T, nodes int) *streams {
-	s := &streams{taskChanges: newTaskChanges()}
+	s := &streams{taskChanges: newTaskChanges(0)}
 	for i := range nodes {
 		b := s.subscribe(fmt.Sprint(i))
 		<-b.pending

@@ -17,6 +17,10 @@
 //	make simulate ARGS='-seed 2403'   one run, with its transcript
 //	SKEP_TEST_LONG=1 make simulate    10,000 new runs
 //
+// In half of the lives, the dispatcher holds back bursts of tasks after the first message.
+//
+// For make bench-check, latency_test.go measures latency in a large swarm without faults.
+//
 // # Combinations
 //
 // In combined lives, each service draws all labels, update settings and scarce resources independently, and users

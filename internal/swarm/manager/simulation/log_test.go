@@ -23,6 +23,7 @@ type raftLog struct {
 	leader         *manager      // nil if there is none
 	termEnded      chan struct{} // closed at the end of the leader's term
 	commitDelay    time.Duration // the longest time to commit an entry
+	reliable       bool          // no proposal is refused
 	committedStore *store.Store  // has all committed entries
 	watch          *store.Watch
 }
@@ -59,7 +60,7 @@ func (p *proposer) Propose(req *swarmv1.InternalRaftRequest, done func(uint64, e
 		panic(err)
 	}
 	p.log.mu.Lock()
-	if p.closed || p.log.rng.IntN(1000) == 0 { // as an overloaded Raft node does
+	if p.closed || !p.log.reliable && p.log.rng.IntN(1000) == 0 { // as an overloaded Raft node does
 		p.log.mu.Unlock()
 		done(0, store.ErrNotLeader)
 		return

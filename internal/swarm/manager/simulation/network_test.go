@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -29,6 +30,8 @@ const (
 // network carries messages between machines. It delays them, and drops them between machines that
 // are partitioned.
 type network struct {
+	assignments atomic.Int64 // messages that managers have sent in streams of assignments
+
 	mu    sync.Mutex // guards the fields below
 	rng   *rand.Rand
 	delay time.Duration // the longest time that a message takes

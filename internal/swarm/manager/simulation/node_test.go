@@ -300,11 +300,7 @@ func (n *node) startAgent() {
 		return
 	}
 	a := agent.New(agent.Config{
-		Connect: func(context.Context) (*grpc.ClientConn, func(bool), error) {
-			m := n.swarm.managers[n.rng.IntN(len(n.swarm.managers))]
-			conn, line, err := n.swarm.network.dial(n.id, m.id, func() (servers, string, <-chan struct{}, error) { return n.swarm.serverFor(m) })
-			return conn, func(bool) { line.close(); _ = conn.Close() }, err
-		},
+		Connect:  n.connect,
 		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(n.hostname), nil },
 		Messages: func(*swarmv1.SessionMessage) {},
 		Executor: n.engine, Dir: n.dir, Logger: n.log,
@@ -317,6 +313,14 @@ func (n *node) startAgent() {
 			n.swarm.rules.violation("the agent of %s has given up: %v", n.id, err)
 		}
 	})
+}
+
+// connect connects the agent to a random manager.
+func (n *node) connect(context.Context) (*grpc.ClientConn, func(bool), error) {
+	m := n.swarm.managers[n.rng.IntN(len(n.swarm.managers))]
+	via := func() (servers, string, <-chan struct{}, error) { return n.swarm.serverFor(m) }
+	conn, line, err := n.swarm.network.dial(n.id, m.id, via)
+	return conn, func(bool) { line.close(); _ = conn.Close() }, err
 }
 
 // stopAgent stops the agent. Its containers continue to run.

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 // stream is a call with one request and any number of responses.
@@ -121,6 +123,9 @@ func (s *serverSide) SendMsg(m any) error {
 	data, err := encode(m)
 	if err != nil {
 		return err
+	}
+	if s.method == swarmv1.Dispatcher_Assignments_FullMethodName {
+		s.line.network.assignments.Add(1)
 	}
 	arrives := time.Now().Add(s.line.network.latency())
 	s.mu.Lock()
