@@ -177,7 +177,8 @@ durations:
 bench:
 	$(GO) test -run '^$$' -bench . -benchmem $(UNIT)
 
-# Fails if managers need more allocations, memory or messages than is recorded.
+# Fails if managers need more allocations, memory, messages or requests to engines than is recorded, or if their
+# latency under load is higher, in virtual time.
 bench-check:
 	$(GO) run ./bench/check
 

@@ -20,6 +20,11 @@ var units = map[string]struct{ tolerance, slack float64 }{
 	"bytes":         {0.05, 0},
 	"requests/task": {0, 0.5},
 	"messages":      {0, 0},
+
+	// In virtual time, the order of goroutines and the phase of timers still differ between runs.
+	"virtual-ms":         {0.15, 1},
+	"messages/burst":     {0.15, 0},
+	"requests/100-tasks": {0.1, 3},
 }
 
 // figures are indexed by benchmark and unit.

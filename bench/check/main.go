@@ -1,6 +1,6 @@
 // Check runs benchmarks of the managers' most frequent operations, and fails if one of them needs
-// more allocations, memory, bytes or messages than recorded. These are nearly the same on every
-// machine, under load or not. Times are not compared.
+// more allocations, memory, bytes, messages, requests to engines or virtual time than recorded.
+// These are nearly the same on every machine, under load or not. Real times are not compared.
 //
 //	go run ./bench/check           compare with bench/check/recorded.txt
 //	go run ./bench/check -update   record the current figures
@@ -33,6 +33,10 @@ var suites = []struct{ pkg, pattern, times string }{
 	{"swarm/swarmapi", "Lists/(service_ps|progress)", "10x"},
 }
 
+// virtualTimeSuites are packages that measure in virtual time. Only tests can do that, so with -figures their
+// tests named TestFigures_ print the lines that benchmarks would.
+var virtualTimeSuites = []string{"docker/engine", "swarm/manager/simulation"}
+
 func main() {
 	file := flag.String("file", "bench/check/recorded.txt", "file with the recorded figures")
 	update := flag.Bool("update", false, "record the current figures")
@@ -47,12 +51,8 @@ func main() {
 
 func run(ctx context.Context, file string, update bool) error {
 	var out bytes.Buffer
-	for _, s := range suites {
-		cmd := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", s.pattern, "-benchtime", s.times, "-benchmem", "-cpu", "2", "./internal/"+s.pkg)
-		cmd.Stdout, cmd.Stderr = io.MultiWriter(&out, os.Stdout), os.Stderr
-		if err := cmd.Run(); err != nil {
-			return fmt.Errorf("benchmarks of %s: %w", s.pkg, err)
-		}
+	if err := measure(ctx, io.MultiWriter(&out, os.Stdout)); err != nil {
+		return err
 	}
 	found, err := read(&out, "the benchmarks")
 	if err != nil {
@@ -80,5 +80,30 @@ func run(ctx context.Context, file string, update bool) error {
 		return fmt.Errorf("%d figures are worse than in %s; if they have to be, record them with -update", len(worse), file)
 	}
 	fmt.Printf("none of %d benchmarks needs more than is recorded\n", len(found))
+	return nil
+}
+
+// measure runs all suites, and writes what they print to out.
+func measure(ctx context.Context, out io.Writer) error {
+	for _, s := range suites {
+		err := goTest(ctx, out, s.pkg, "-run", "^$", "-bench", s.pattern, "-benchtime", s.times, "-benchmem")
+		if err != nil {
+			return err
+		}
+	}
+	for _, pkg := range virtualTimeSuites {
+		if err := goTest(ctx, out, pkg, "-run", "^TestFigures_", "-v", "-count", "1", "-figures"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func goTest(ctx context.Context, out io.Writer, pkg string, flags ...string) error {
+	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./internal/" + pkg, "-cpu", "2"}, flags...)...)
+	cmd.Stdout, cmd.Stderr = out, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("benchmarks of %s: %w", pkg, err)
+	}
 	return nil
 }
