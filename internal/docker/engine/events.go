@@ -55,10 +55,9 @@ const (
 // once.
 type eventLog struct {
 	last time.Time // of the newest event, by the engine's clock
-	// seen contains hashes instead of events, because events can be long and there are many
-	// engines.
+	// ring contains hashes instead of events, and has no index, because events can be long and
+	// there are many engines.
 	seed maphash.Seed
-	seen map[uint64]struct{}
 	ring []uint64 // of at most seenEvents; grows, since most engines are quiet
 	next int      // where ring begins, once it is full
 	// created has the IDs of at most seenEvents containers whose last event was their creation.
@@ -66,7 +65,7 @@ type eventLog struct {
 }
 
 func newEventLog(start time.Time) *eventLog {
-	return &eventLog{last: start, seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}, created: map[string]bool{}}
+	return &eventLog{last: start, seed: maphash.MakeSeed(), created: map[string]bool{}}
 }
 
 // since returns the time from which to resume, in the format of the API.
@@ -78,17 +77,15 @@ func (l *eventLog) since() string {
 // first records an event and reports whether it is new.
 func (l *eventLog) first(ev *Event) bool {
 	key := maphash.Bytes(l.seed, ev.Raw)
-	if _, ok := l.seen[key]; ok {
+	if slices.Contains(l.ring, key) {
 		return false
 	}
 	if len(l.ring) < seenEvents {
 		l.ring = append(l.ring, key)
 	} else {
-		delete(l.seen, l.ring[l.next])
 		l.ring[l.next] = key
 		l.next = (l.next + 1) % seenEvents
 	}
-	l.seen[key] = struct{}{}
 	if t := time.Unix(0, ev.TimeNano); t.After(l.last) {
 		l.last = t
 	}

@@ -26,11 +26,11 @@ type Container struct {
 	Ports    []PublishedPort
 	Mounts   []Mount
 	Networks []NetworkAttachment // by name
-	Host     HostConfig
-	Exposed  []string // "80/tcp", sorted
-	// Raw is the container's entry in the engine's list, with the labels and the
+	Host     *HostConfig         // never nil; shared with other containers
+	Exposed  []string            // "80/tcp", sorted
+	// Entry is the container's entry in the engine's list, with the labels and the
 	// state that inspect shows, and without Names, Ports and Status.
-	Raw json.RawMessage
+	Entry PackedEntry
 	// RawPorts is the entry's Ports; nil for none.
 	RawPorts json.RawMessage
 
@@ -192,7 +192,7 @@ func decodeListed(entry listEntry) (*listedContainer, error) {
 
 // newContainer combines a list entry with the result of inspect, which is newer and takes
 // precedence. inspected is nil if inspecting the container has failed.
-func newContainer(listed *listedContainer, inspected *inspectedContainer, words *interner) (*Container, error) {
+func newContainer(listed *listedContainer, inspected *inspectedContainer, hosts *hostTable) (*Container, error) {
 	listedOnly := inspected == nil
 	if listedOnly {
 		inspected = &inspectedContainer{State: listed.state()}
@@ -208,7 +208,7 @@ func newContainer(listed *listedContainer, inspected *inspectedContainer, words 
 		Ports:    slices.Clone(listed.Ports), // drops the spare capacity left by decoding
 		Mounts:   slices.Clone(listed.Mounts),
 		Networks: listed.networks(),
-		Host:     inspected.HostConfig,
+		Host:     hosts.share(inspected.HostConfig),
 		Exposed:  sortedKeys(inspected.Config.ExposedPorts),
 
 		sum:        listed.entry.sum,
@@ -220,10 +220,10 @@ func newContainer(listed *listedContainer, inspected *inspectedContainer, words 
 	if !inspected.Created.IsZero() {
 		c.Created = inspected.Created // the list has only whole seconds, which is too coarse for sorting
 	}
-	if err := c.keepEntry(listed.entry.raw); err != nil {
+	if err := c.keepEntry(listed); err != nil {
 		return nil, fmt.Errorf("keep listed container: %w", err)
 	}
-	words.share(c)
+	c.shareStrings()
 	return c, nil
 }
 

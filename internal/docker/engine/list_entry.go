@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"strings"
 
 	"github.com/skep/skep/internal/docker/rawjson"
@@ -14,6 +15,8 @@ import (
 type listEntry struct {
 	id  string
 	raw json.RawMessage // refers to the response buffer; copy it to keep it
+	// object is raw, parsed; nil if it has a duplicate key. keepEntry modifies it.
+	object *rawjson.Object
 	// sum is the hash of the entry without the parts that change only with time.
 	sum uint64
 }
@@ -43,6 +46,7 @@ func (e *Engine) readEntry(element rawjson.Element) (l listEntry, err error) {
 		l.id, l.sum = head.ID, maphash.Bytes(e.seed, l.raw)
 		return l, err
 	}
+	l.object = element.Object
 	if _, err := element.Object.Decode("Id", &l.id); err != nil {
 		return l, err
 	}
@@ -86,9 +90,10 @@ func stableStatus(status string) string {
 
 // keepEntry sets the raw fields of c from its list entry, updated with the result of inspect.
 // Data that has its own field is removed, because there are many containers.
-func (c *Container) keepEntry(raw json.RawMessage) error {
-	o, err := rawjson.ParseObject(raw)
-	if err != nil { // a duplicate key
+func (c *Container) keepEntry(listed *listedContainer) error {
+	o := listed.entry.object
+	ambiguous := o == nil
+	if ambiguous {
 		o = new(rawjson.Object)
 		for key, value := range map[string]any{"Id": c.ID, "Image": c.Image, "Created": c.Created.Unix()} {
 			if err := o.Set(key, value); err != nil {
@@ -96,10 +101,12 @@ func (c *Container) keepEntry(raw json.RawMessage) error {
 			}
 		}
 	}
-	if err := o.Set("Labels", c.Labels); err != nil {
-		return err
+	if ambiguous || len(c.Labels) == 0 || !maps.Equal(c.Labels, listed.Labels) {
+		if err := o.Set("Labels", c.Labels); err != nil {
+			return err
+		}
 	}
-	if c.State.Status != "" {
+	if c.State.Status != "" && (ambiguous || c.State.Status != listed.State) {
 		// Inspect shows a pause before the list does.
 		if err := o.Set("State", c.State.Status); err != nil {
 			return err
@@ -111,6 +118,6 @@ func (c *Container) keepEntry(raw json.RawMessage) error {
 	}
 	o.Delete("Names")
 	o.Delete("Status")
-	c.Raw = bytes.Clone(o.Bytes())
+	c.Entry = pack(o.Bytes())
 	return nil
 }

@@ -40,14 +40,14 @@ func keep(t *testing.T, e *Engine, n int) []*Container {
 		if err := json.Unmarshal([]byte(inspect), &inspected); err != nil {
 			t.Fatal(err)
 		}
-		if kept[i], err = newContainer(mustDecode(t, list[0]), &inspected, &e.cfg.Shared.words); err != nil {
+		if kept[i], err = newContainer(mustDecode(t, list[0]), &inspected, &e.cfg.Shared.hosts); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return kept
 }
 
-func newTestEngine(t *testing.T) *Engine {
+func newTestEngine(t testing.TB) *Engine {
 	e, err := New(Config{Address: "a:1", Observer: &silentObserver{}})
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func newTestEngine(t *testing.T) *Engine {
 
 // A manager holds the containers of a thousand engines.
 func TestContainer_takesLittleMemory(t *testing.T) {
-	const n, most = 2000, 2500
+	const n, most = 2000, 1400
 	e := newTestEngine(t)
 	heap := func() uint64 {
 		var m runtime.MemStats
@@ -77,7 +77,7 @@ func TestContainer_takesLittleMemory(t *testing.T) {
 
 func TestContainer_keepsOnlyFieldsThatAreNotStoredElsewhere(t *testing.T) {
 	c := keep(t, newTestEngine(t), 1)[0]
-	o, err := rawjson.ParseObject(c.Raw)
+	o, err := rawjson.ParseObject(c.Entry.AppendTo(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,9 +118,9 @@ func TestReadList_keepsOtherEntriesIfOneHasDuplicateKeys(t *testing.T) {
 	if err != nil || len(list) != 2 || list[0].id != "c1" || list[1].id != "c2" {
 		t.Fatal(list, err)
 	}
-	c, err := newContainer(mustDecode(t, list[0]), nil, &e.cfg.Shared.words)
-	if err != nil || !strings.Contains(string(c.Raw), `"Id":"c1"`) {
-		t.Errorf("%s, %v", c.Raw, err)
+	c, err := newContainer(mustDecode(t, list[0]), nil, &e.cfg.Shared.hosts)
+	if err != nil || !strings.Contains(string(c.Entry.AppendTo(nil)), `"Id":"c1"`) {
+		t.Errorf("%s, %v", c.Entry.AppendTo(nil), err)
 	}
 	for _, body := range []string{`{}`, `[1]`, `[{"Id":1}]`, `[{"Id":"c1","Status":1}]`, `[`} {
 		if list, err := e.readList([]byte(body)); err == nil {
@@ -145,10 +145,25 @@ func FuzzReadList(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			c, err := newContainer(listed, nil, &e.cfg.Shared.words)
-			if err == nil && (!json.Valid(c.Raw) || c.RawPorts != nil && !json.Valid(c.RawPorts)) {
-				t.Fatalf("%s resulted in invalid JSON: %s, %s", l.raw, c.Raw, c.RawPorts)
+			c, err := newContainer(listed, nil, &e.cfg.Shared.hosts)
+			if err == nil && (!json.Valid(c.Entry.AppendTo(nil)) || c.RawPorts != nil && !json.Valid(c.RawPorts)) {
+				t.Fatalf("%s resulted in invalid JSON: %s, %s", l.raw, c.Entry.AppendTo(nil), c.RawPorts)
 			}
+		}
+	})
+}
+
+func FuzzPack(f *testing.F) {
+	entry, _ := taskJSON(1)
+	for _, s := range []string{entry, `{}`, `{"Id":{"Id":"a,b"},"Name":1}`, `"\"Id\":"`, `{"Id": "\u0000","Id":[]}`} {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, entry []byte) {
+		if !json.Valid(entry) {
+			return
+		}
+		if got := pack(entry).AppendTo([]byte("[")); string(got) != "["+string(entry) {
+			t.Errorf("got %s, want [%s", got, entry)
 		}
 	})
 }

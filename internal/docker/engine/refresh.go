@@ -312,7 +312,7 @@ func (e *Engine) complete(ctx context.Context, l listEntry) (*Container, error) 
 	if err != nil { // a single broken container must not hide the others of this engine
 		e.cfg.Logger.Warn("inspecting a container failed; showing only its list entry", "engine", e.Name(), "err", err)
 	}
-	return newContainer(listed, inspected, &e.cfg.Shared.words)
+	return newContainer(listed, inspected, &e.cfg.Shared.hosts)
 }
 
 func (e *Engine) inspect(ctx context.Context, id string) (*inspectedContainer, error) {

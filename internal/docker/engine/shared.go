@@ -7,10 +7,10 @@ import (
 	"sync"
 )
 
-// Shared holds buffers and strings that the engines of a cluster share to save memory. The zero
+// Shared holds buffers and values that the engines of a cluster share to save memory. The zero
 // value is ready to use.
 type Shared struct {
-	words   interner
+	hosts   hostTable
 	bodies  bufferPool
 	readers pingReaders
 }
@@ -54,61 +54,36 @@ func (r *pingReaders) put(b *bufio.Reader) {
 	r.pool.Put(b)
 }
 
-// maxWords is the maximum number of interned strings. When it is reached, the table is cleared,
-// so that unique strings do not accumulate.
-const maxWords = 16 << 10
+// maxHosts is the maximum size of a hostTable. When it is reached, the table is cleared, so that
+// unused entries do not accumulate.
+const maxHosts = 4096
 
-// interner interns strings that many containers have in common: image names, label keys, network
-// IDs.
-type interner struct {
+// hostTable keeps one copy of each HostConfig that has no ports, links, volumes or devices.
+type hostTable struct {
 	mu    sync.Mutex
-	known map[string]string // guarded by mu
+	known map[hostKey]*HostConfig // guarded by mu
 }
 
-// intern returns the interned copy of s.
-func (w *interner) intern(s string) string {
-	if s == "" {
-		return s
+// hostKey has the comparable fields of a HostConfig.
+type hostKey struct {
+	memory, nanoCPUs, cpuShares              int64
+	networkMode, ipcMode, pidMode, isolation string
+}
+
+// share returns a copy of h, which other containers may have too.
+func (t *hostTable) share(h HostConfig) *HostConfig {
+	if len(h.PortBindings)+len(h.VolumesFrom)+len(h.Links)+len(h.Devices)+len(h.DeviceRequests) > 0 {
+		return new(h)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if known, ok := w.known[s]; ok {
+	key := hostKey{h.Memory, h.NanoCpus, h.CpuShares, h.NetworkMode, h.IpcMode, h.PidMode, h.Isolation}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if known := t.known[key]; known != nil {
 		return known
 	}
-	if w.known == nil || len(w.known) >= maxWords {
-		w.known = make(map[string]string)
+	if t.known == nil || len(t.known) >= maxHosts {
+		t.known = map[hostKey]*HostConfig{}
 	}
-	w.known[s] = s
-	return s
-}
-
-// share replaces the strings of c by interned copies.
-func (w *interner) share(c *Container) {
-	each := func(strings ...*string) {
-		for _, s := range strings {
-			*s = w.intern(*s)
-		}
-	}
-	each(&c.Image, &c.ImageID, &c.State.Status, &c.State.Health.Status,
-		&c.Host.NetworkMode, &c.Host.IpcMode, &c.Host.PidMode, &c.Host.Isolation)
-	for i := range c.Ports {
-		each(&c.Ports[i].IP, &c.Ports[i].Type)
-	}
-	for i := range c.Mounts {
-		each(&c.Mounts[i].Type)
-	}
-	for i := range c.Networks {
-		each(&c.Networks[i].Name, &c.Networks[i].NetworkID)
-	}
-	for i := range c.Exposed {
-		each(&c.Exposed[i])
-	}
-	if len(c.Labels) == 0 {
-		return
-	}
-	labels := make(map[string]string, len(c.Labels))
-	for key, value := range c.Labels {
-		labels[w.intern(key)] = w.intern(value)
-	}
-	c.Labels = labels
+	t.known[key] = new(h)
+	return t.known[key]
 }

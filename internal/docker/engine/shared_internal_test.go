@@ -2,23 +2,41 @@ package engine
 
 import (
 	"bytes"
-	"fmt"
-	"strings"
+	"reflect"
 	"testing"
-	"unsafe"
 )
 
-func TestInterner_keepsOneCopyAndIsBounded(t *testing.T) {
-	var w interner
-	first := w.intern(strings.Clone("web"))
-	if again := w.intern(strings.Clone("web")); unsafe.StringData(again) != unsafe.StringData(first) {
-		t.Error("intern returned another copy of the same string")
+func TestHostTable_keepsOneCopyAndIsBounded(t *testing.T) {
+	var table hostTable
+	if first := table.share(HostConfig{Memory: 1}); table.share(HostConfig{Memory: 1}) != first {
+		t.Error("share returned another copy of the same configuration")
 	}
-	for i := range 3 * maxWords {
-		w.intern(fmt.Sprint(i))
+	for i := range int64(3 * maxHosts) {
+		table.share(HostConfig{Memory: i})
 	}
-	if len(w.known) > maxWords {
-		t.Errorf("%d strings are interned, want at most %d", len(w.known), maxWords)
+	if len(table.known) > maxHosts {
+		t.Errorf("%d configurations are kept, want at most %d", len(table.known), maxHosts)
+	}
+}
+
+func TestHostTable_tellsEveryFieldApart(t *testing.T) {
+	var table hostTable
+	empty := table.share(HostConfig{})
+	for field := range reflect.TypeFor[HostConfig]().Fields() {
+		var h HostConfig
+		switch v := reflect.ValueOf(&h).Elem().FieldByIndex(field.Index); v.Kind() {
+		case reflect.String:
+			v.SetString("x")
+		case reflect.Slice:
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		case reflect.Map:
+			v.Set(reflect.ValueOf(map[string][]PortBinding{"80/tcp": nil}))
+		default:
+			v.SetInt(1)
+		}
+		if table.share(h) == empty {
+			t.Errorf("%s is lost", field.Name)
+		}
 	}
 }
 

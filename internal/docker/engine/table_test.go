@@ -190,7 +190,7 @@ func (q engineSnapshot) answer(about []string) []*Container {
 	var out []*Container
 	for _, id := range about {
 		if v := q.versions[id]; v != 0 {
-			out = append(out, &Container{ID: id, Host: HostConfig{Memory: int64(v)}, seq: q.seq})
+			out = append(out, &Container{ID: id, Host: &HostConfig{Memory: int64(v)}, seq: q.seq})
 		}
 	}
 	return out
@@ -260,8 +260,8 @@ func TestEventLog_passesEachEventOnceAndRemembersABoundedNumber(t *testing.T) {
 			t.Fatalf("event %d was passed on again 300 events later", i-300)
 		}
 	}
-	if len(log.seen) > seenEvents {
-		t.Errorf("%d events are remembered, want at most %d", len(log.seen), seenEvents)
+	if len(log.ring) > seenEvents {
+		t.Errorf("%d events are remembered, want at most %d", len(log.ring), seenEvents)
 	}
 	if got := log.since(); got != "1700004997.000000000" {
 		t.Errorf("since %s", got)

@@ -25,7 +25,7 @@ func (cs *Containers) appendEntry(dst []byte, c *state.Container) []byte {
 		status = statusText(&c.State, state.EngineNow(c.Engine))
 	}
 	start := len(dst)
-	dst = append(dst, bytes.TrimSuffix(c.Raw, []byte("}"))...)
+	dst = bytes.TrimSuffix(c.Entry.AppendTo(dst), []byte("}"))
 	for i := range c.Networks {
 		on := &c.Networks[i]
 		entry := networks.ReplaceID(dst[start:], on.NetworkID, networks.ShownID(cs.cluster, c.Engine, on.Name, on.NetworkID))

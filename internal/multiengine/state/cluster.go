@@ -141,7 +141,7 @@ func New(cfg Config) (*Cluster, error) {
 		roster:      newNodeSet(),
 		members:     map[string]*Member{},
 		admitted:    map[string]*Member{},
-		index:       newIndex(),
+		index:       newIndex(cfg.Swarm != nil),
 	}, nil
 }
 

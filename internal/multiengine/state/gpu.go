@@ -131,7 +131,7 @@ func (c *Cluster) gpuUsers(m *Member, r *Request) map[string]string {
 		if replaced || other.Labels[LabelSwarmID] == r.SwarmID || IsTaskContainer(other) {
 			continue
 		}
-		for _, g := range RequestedGPUs(&other.Host).held(m.gpus()) {
+		for _, g := range RequestedGPUs(other.Host).held(m.gpus()) {
 			users[g.Name] = "container " + other.Name()
 		}
 	}

@@ -38,7 +38,7 @@ func (c *Cluster) hideReplacedLocked(ec *engine.Container) {
 				c.hidden = map[string]bool{}
 			}
 			c.hidden[other.ID] = true
-			c.index.remove(other.key)
+			c.index.remove(other)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func (c *Cluster) Hide(ids map[string]bool) {
 	c.hidden = ids
 	for id := range ids {
 		for _, found := range c.index.withID(id) {
-			c.index.remove(found.key)
+			c.index.remove(found)
 		}
 	}
 	for id := range before {

@@ -2,7 +2,9 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,19 +36,17 @@ type Container struct {
 	// Here is set if the manager acts as the container's engine; see Cluster.ActsAsOwn.
 	Here bool
 
-	key string // see containerKey
+	// target is the engine's address. With the ID it identifies the container in the index, so that
+	// an engine cannot replace a container of another one by listing its ID.
+	target string
 }
 
 func (c *Cluster) newContainer(e *engine.Engine, ec *engine.Container) *Container {
 	return &Container{
-		Container: ec, Engine: e, SwarmID: SwarmIDOf(ec.Labels), key: containerKey(e, ec.ID),
+		Container: ec, Engine: e, SwarmID: SwarmIDOf(ec.Labels), target: e.Address().Target,
 		ShownPorts: SetAddress(ec.RawPorts, "IP", c.ShownIP(e)), Here: c.ActsAsOwn(e),
 	}
 }
-
-// containerKey identifies a container in the index. It includes the engine, so that an engine
-// cannot replace a container of another one by listing its ID.
-func containerKey(e *engine.Engine, id string) string { return id + "\x00" + e.Address().Target }
 
 // FullName returns NODE/name, which is unique in the cluster. The name alone may not be.
 func (c *Container) FullName() string { return FullName(c.Engine, c.Name()) }
@@ -54,16 +54,18 @@ func (c *Container) FullName() string { return FullName(c.Engine, c.Name()) }
 // index finds containers by ID, name and task. It has no lock; its owner must synchronize
 // access.
 type index struct {
-	byID      *btree.Map[string, *Container] // key: containerKey
-	bySwarmID *btree.Map[string, *Container] // key: swarm ID, NUL, containerKey
+	inSwarm   bool
+	byID      *btree.BTreeG[*Container]
+	bySwarmID *btree.Map[string, *Container] // key: swarmKey
 	byName    map[string][]*Container        // each name and alias, without the node
-	byTask    map[string][]*Container        // each of taskNames
+	byTask    map[string][]*Container        // each of taskKeys
 	byAge     *btree.BTreeG[*Container]      // newest first
 }
 
-func newIndex() index {
+func newIndex(inSwarm bool) index {
 	return index{
-		byID:      btree.NewMap[string, *Container](0),
+		inSwarm:   inSwarm,
+		byID:      btree.NewBTreeGOptions(lowerID, btree.Options{NoLocks: true}),
 		bySwarmID: btree.NewMap[string, *Container](0),
 		byName:    map[string][]*Container{},
 		byTask:    map[string][]*Container{},
@@ -76,14 +78,32 @@ func Newer(a, b *Container) bool {
 	if !a.Created.Equal(b.Created) {
 		return a.Created.After(b.Created)
 	}
-	return a.key < b.key
+	return lowerID(a, b)
 }
 
-func swarmKey(c *Container) string { return c.SwarmID + "\x00" + c.key }
+func lowerID(a, b *Container) bool {
+	return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.target, b.target)) < 0
+}
+
+// pivot returns a container to search index.byID with.
+func pivot(id, target string) *Container {
+	return &Container{Container: &engine.Container{ID: id}, target: target}
+}
+
+func swarmKey(c *Container) string { return c.SwarmID + "\x00" + c.ID + "\x00" + c.target }
+
+// taskKeys returns the keys of c in byTask. In a swarm, the managers' state resolves all names of a task to its ID.
+func (x *index) taskKeys(c *Container) []string {
+	names := taskNames(c.Labels)
+	if x.inSwarm && len(names) > 0 {
+		return names[:1]
+	}
+	return names
+}
 
 func (x *index) put(c *Container) {
-	x.remove(c.key)
-	x.byID.Set(c.key, c)
+	x.remove(c)
+	x.byID.Set(c)
 	x.byAge.Set(c)
 	if c.SwarmID != "" {
 		x.bySwarmID.Set(swarmKey(c), c)
@@ -91,16 +111,32 @@ func (x *index) put(c *Container) {
 	for _, n := range c.Names {
 		x.byName[n] = append(x.byName[n], c)
 	}
-	for _, n := range taskNames(c.Labels) {
+	for _, n := range x.taskKeys(c) {
 		x.byTask[n] = append(x.byTask[n], c)
 	}
 }
 
-// withID returns the containers with exactly this ID.
-func (x *index) withID(id string) []*Container { return withPrefix(x.byID, id+"\x00", maxMatches) }
+// withID returns the containers with exactly this ID, at most maxMatches of them.
+func (x *index) withID(id string) []*Container {
+	return slices.DeleteFunc(x.withIDPrefix(id, maxMatches), func(c *Container) bool { return c.ID != id })
+}
 
-func (x *index) remove(key string) {
-	c, ok := x.byID.Delete(key)
+// withIDPrefix returns at most limit containers whose ID starts with prefix.
+func (x *index) withIDPrefix(prefix string, limit int) []*Container {
+	var out []*Container
+	x.byID.Ascend(pivot(prefix, ""), func(c *Container) bool {
+		if !strings.HasPrefix(c.ID, prefix) {
+			return false
+		}
+		out = append(out, c)
+		return len(out) < limit
+	})
+	return out
+}
+
+// remove removes the container that has the same ID and engine as like.
+func (x *index) remove(like *Container) {
+	c, ok := x.byID.Delete(like)
 	if !ok {
 		return
 	}
@@ -111,7 +147,7 @@ func (x *index) remove(key string) {
 	for _, n := range c.Names {
 		removeFromList(x.byName, n, c)
 	}
-	for _, n := range taskNames(c.Labels) {
+	for _, n := range x.taskKeys(c) {
 		removeFromList(x.byTask, n, c)
 	}
 }

@@ -74,7 +74,7 @@ func TestIndex_matchesALinearSearch(tb *testing.T) {
 			}
 			names, swarmIDs := 0, 0
 			for _, x := range model {
-				if got, _ := c.index.byID.Get(x.key); got != x {
+				if got, _ := c.index.byID.Get(x); got != x {
 					t.Fatalf("%s is not what was put", x.ID)
 				}
 				for _, n := range x.Names {
@@ -108,12 +108,12 @@ func TestIndex_matchesALinearSearch(tb *testing.T) {
 				}
 				x := new(Cluster).newContainer(rapid.SampledFrom(engines).Draw(t, "engine"), ec)
 				c.index.put(x)
-				model[x.key] = x
+				model[x.ID+x.target] = x
 			},
 			"remove": func(t *rapid.T) {
-				gone := containerKey(rapid.SampledFrom(engines).Draw(t, "engine"), id.Draw(t, "id"))
+				gone := pivot(id.Draw(t, "id"), rapid.SampledFrom(engines).Draw(t, "engine").Address().Target)
 				c.index.remove(gone)
-				delete(model, gone)
+				delete(model, gone.ID+gone.target)
 			},
 			"find": func(t *rapid.T) {
 				given := ref.Draw(t, "ref")

@@ -74,7 +74,7 @@ func (c *Cluster) WithSwarmID(id string) []*Container {
 func (c *Cluster) ByIDPrefix(prefix string) *Container {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if found := withPrefix(c.index.byID, prefix, 2); len(found) == 1 && prefix != "" {
+	if found := c.index.withIDPrefix(prefix, 2); len(found) == 1 && prefix != "" {
 		return found[0]
 	}
 	return nil
@@ -116,7 +116,7 @@ func (c *Cluster) findLocked(ref string) []*Container {
 	if found := latest(c.index.byTask[ref]); len(found) > 0 && !c.InSwarm() {
 		return found
 	}
-	found := withPrefix(c.index.byID, ref, maxMatches)
+	found := c.index.withIDPrefix(ref, maxMatches)
 	for _, s := range withPrefix(c.index.bySwarmID, ref, maxMatches) {
 		if !slices.Contains(found, s) {
 			found = append(found, s)
@@ -131,7 +131,7 @@ func (c *Cluster) findExact(ref string) []*Container {
 	if len(ref) != FullIDLen && len(ref) != ShortIDLen {
 		return c.findByName(ref)
 	}
-	found := withPrefix(c.index.byID, ref, maxMatches)
+	found := c.index.withIDPrefix(ref, maxMatches)
 	for _, next := range [][]*Container{withPrefix(c.index.bySwarmID, ref, maxMatches), c.findByName(ref)} {
 		if len(found) == 0 {
 			found = next

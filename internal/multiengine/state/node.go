@@ -206,7 +206,7 @@ func (v *nodeCache) readContainers(e *engine.Engine, processors int) {
 	for _, c := range fresh {
 		var size reservedSize
 		if !v.swarm || !hasTaskLabel(c.Labels) { // see NodeAttributes.Reserved
-			size = reservedSize{v.shares.reserved(&c.Host, processors), max(c.Host.Memory, 0), RequestedGPUs(&c.Host)}
+			size = reservedSize{v.shares.reserved(c.Host, processors), max(c.Host.Memory, 0), RequestedGPUs(c.Host)}
 		}
 		v.workloads, v.sizes = append(v.workloads, workloadOf(c)), append(v.sizes, size)
 	}
@@ -231,7 +231,7 @@ func workloadOf(c *engine.Container) *placement.Workload {
 	if len(c.Names) > 1 {
 		w.Aliases = c.Names[1:]
 	}
-	w.HostNetwork, w.Ports = RequestedPorts(&c.Host, c.Exposed)
+	w.HostNetwork, w.Ports = RequestedPorts(c.Host, c.Exposed)
 	if !w.HostNetwork {
 		for _, p := range c.Ports {
 			if p.PublicPort != 0 {

@@ -72,7 +72,7 @@ func (o *observer) EngineContainers(e *engine.Engine, put, gone []*engine.Contai
 // dropContainers removes containers of an engine from the index; c.mu must be held.
 func (c *Cluster) dropContainers(e *engine.Engine, gone []*engine.Container) {
 	for _, ec := range gone {
-		c.index.remove(containerKey(e, ec.ID))
+		c.index.remove(&Container{Container: ec, target: e.Address().Target})
 	}
 }
 

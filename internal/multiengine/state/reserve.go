@@ -154,7 +154,7 @@ func (c *Cluster) checkEngine(e *engine.Engine, only map[*engine.Engine]bool, r 
 		isOld := func(w *placement.Workload) bool { return w.ID == old.ID }
 		if slices.ContainsFunc(node.Workloads, isOld) {
 			node.Workloads = slices.DeleteFunc(slices.Clone(node.Workloads), isOld)
-			node.UsedCPU -= c.Shares().reserved(&old.Host, m.Identity().CPUs)
+			node.UsedCPU -= c.Shares().reserved(old.Host, m.Identity().CPUs)
 			node.UsedMemory -= max(old.Host.Memory, 0)
 		}
 	}

@@ -18,7 +18,7 @@ const (
 	labelServiceName = "com.docker.swarm.service.name"
 )
 
-// taskNames returns the names by which users refer to a container's task: its ID, in full and
+// taskNames returns the names by which users refer to a container's task: first its ID, in full and
 // shortened as in task lists, and SERVICE.SLOT, such as web.3.
 func taskNames(labels map[string]string) []string {
 	id, name := labels[labelTaskID], labels[labelTaskName]
