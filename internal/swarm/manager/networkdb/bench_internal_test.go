@@ -2,11 +2,13 @@ package networkdb
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
 // benchState returns a network of services with ten tasks each, on 100 nodes.
@@ -79,5 +81,41 @@ func BenchmarkNetworkState_newNode(b *testing.B) {
 func BenchmarkNetworkState_start(b *testing.B) {
 	for b.Loop() {
 		benchState(1000)
+	}
+}
+
+func liveHeap() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+// 5,000 tasks start in 100 networks, each the only one of its node in its network. The store's objects are not counted.
+func BenchmarkNetworkState_memory(b *testing.B) {
+	const nodes, networks, tasks = 100, 100, 5000
+	id := func(kind string, i int) string { return fmt.Sprintf("%s%024d", kind, i) }
+	var objects []store.Object
+	for i := range networks {
+		objects = append(objects, overlay(id("o", i)))
+	}
+	for i := range nodes {
+		objects = append(objects, node(id("n", i)))
+	}
+	for _, state := range []swarmv1.TaskState{swarmv1.TaskState_STARTING, swarmv1.TaskState_RUNNING} {
+		for i := range tasks {
+			t := task(id("t", i), id("n", i%nodes), state, id("o", i*networks/tasks))
+			t.ServiceId = id("s", i*networks/tasks)
+			objects = append(objects, t)
+		}
+	}
+	for b.Loop() {
+		before := liveHeap()
+		state := stateWith()
+		for _, o := range objects {
+			change(state, o)
+		}
+		b.ReportMetric(float64(liveHeap()-before)/tasks, "B-live/task")
+		runtime.KeepAlive(state)
 	}
 }

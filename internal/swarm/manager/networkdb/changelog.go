@@ -17,27 +17,39 @@ const minLog = 256
 type entry struct {
 	version uint64
 	id      string
-	item    proto.Message // *skepv1.Member, Balanced or Host
-	deleted bool          // item is then the last state
-	// The encoded skepv1.NetworkUpdate with only this entry.
-	wire []byte
+	wire    string // the encoded skepv1.NetworkUpdate with only this entry
+	node    string // of a member, also if it is deleted
+	ready   bool   // it is a member that accepts connections
+	deleted bool
 }
 
-func newEntry(version uint64, id string, item proto.Message, gone bool) *entry {
-	u := &skepv1.NetworkUpdate{}
+// newEntry returns the entry of a *skepv1.Member, Balanced or Host.
+func newEntry(version uint64, id string, item proto.Message) *entry {
+	e, u := &entry{version: version, id: id}, &skepv1.NetworkUpdate{}
 	switch item := item.(type) {
 	case *skepv1.Member:
 		u.Members = []*skepv1.Member{item}
+		e.node, e.ready = item.GetNodeId(), item.GetState() == skepv1.Member_READY
 	case *skepv1.Balanced:
 		u.Services = []*skepv1.Balanced{item}
 	case *skepv1.Host:
 		u.Hosts = []*skepv1.Host{item}
 	}
-	if gone {
-		u = &skepv1.NetworkUpdate{Gone: []string{id}}
-	}
-	wire, _ := proto.Marshal(u) // fails only for invalid UTF-8, which the store rejects
-	return &entry{version, id, item, gone, wire}
+	e.wire = encode(u)
+	return e
+}
+
+// deletion returns the entry that replaces e when its item is deleted.
+func (e *entry) deletion(version uint64) *entry {
+	wire := encode(&skepv1.NetworkUpdate{Gone: []string{e.id}})
+	return &entry{version: version, id: e.id, wire: wire, node: e.node, deleted: true}
+}
+
+// encode returns the same bytes for equal updates.
+func encode(u *skepv1.NetworkUpdate) string {
+	// It fails only for invalid UTF-8, which the store rejects.
+	wire, _ := proto.MarshalOptions{Deterministic: true}.Marshal(u)
+	return string(wire)
 }
 
 // changeLog has all entries of a network, and the recent changes in their order.
@@ -52,7 +64,8 @@ type changeLog struct {
 	// Cached result of allEntries; nil after a change.
 	all []*entry
 	// Oldest first. Entries that are not in the map have been replaced.
-	log []*entry
+	log      []*entry
+	replaced int // at least the number of those
 }
 
 // put records the new state of an item, or its deletion if item is nil. It reports whether anything
@@ -62,24 +75,37 @@ func (j *changeLog) put(version uint64, id string, item proto.Message) bool {
 	was := old != nil && !old.deleted
 	var e *entry
 	switch {
-	case item == nil && !was, item != nil && was && proto.Equal(old.item, item):
+	case item == nil && !was:
 		return false
 	case item == nil:
-		e = newEntry(version, id, old.item, true)
+		e = old.deletion(version)
 		j.live--
 	default:
-		e = newEntry(version, id, item, false)
+		e = newEntry(version, id, item)
 		if !was {
 			j.live++
+		} else if e.wire == old.wire {
+			return false
 		}
 	}
 	j.entries[id], j.all = e, nil
 	j.log = append(j.log, e)
 	j.last = version
+	if old != nil {
+		j.noteReplaced()
+	}
 	if len(j.log) > 2*j.live+minLog {
 		j.truncate(len(j.log) / 2)
 	}
 	return true
+}
+
+// noteReplaced counts a replaced entry, and drops all of them once they may be an eighth of the log.
+func (j *changeLog) noteReplaced() {
+	if j.replaced++; j.replaced > len(j.log)/8 {
+		j.log = slices.DeleteFunc(j.log, func(e *entry) bool { return j.entries[e.id] != e })
+		j.replaced = 0
+	}
 }
 
 // truncate drops the n oldest changes.

@@ -1,6 +1,10 @@
 package networkdb
 
-import skepv1 "github.com/skep/skep/api/skep/v1"
+import (
+	"iter"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+)
 
 // update is the change of one network that a node must receive.
 type update struct {
@@ -14,45 +18,53 @@ type update struct {
 // diff returns the updates that bring a node up to date, and the networks that it no longer needs.
 // sent has the versions sent before, and is updated.
 func (b *networkState) diff(node string, sent map[string]uint64) (updates []update, left []string) {
-	needs := b.networksFor(node)
 	for id := range sent {
-		if needs[id] == nil {
+		if !b.needs(node, id) {
 			left = append(left, id)
 			delete(sent, id)
 		}
 	}
-	for id, n := range needs {
-		version, known := sent[id]
+	for n := range b.networksFor(node) {
+		version, known := sent[n.id]
 		if known && version == n.last {
 			continue
 		}
-		u := update{id: id, version: n.last}
+		u := update{id: n.id, version: n.last}
 		if u.changed, u.complete = n.after(version); u.complete || n.settingsVersion > version {
 			u.settings = n.settings
 		}
 		updates = append(updates, u)
-		sent[id] = n.last
+		sent[n.id] = n.last
 	}
 	return updates, left
 }
 
 // networksFor returns the networks in which a node has endpoints, and the ingress networks. A node
 // receives nothing about other networks.
-func (b *networkState) networksFor(node string) map[string]*network {
-	needs := map[string]*network{}
-	p := b.nodes[node]
-	if p == nil {
-		return needs
-	}
-	for id := range p.endpoints {
-		if n := b.networks[id]; allocated(n.object) {
-			needs[id] = n
+func (b *networkState) networksFor(node string) iter.Seq[*network] {
+	return func(yield func(*network) bool) {
+		p := b.nodes[node]
+		if p == nil {
+			return
 		}
-	}
-	if p.node != nil {
+		for id := range p.endpoints {
+			if n := b.networks[id]; allocated(n.object) && !yield(n) {
+				return
+			}
+		}
 		for n := range b.ingress {
-			needs[n.id] = n
+			if p.node != nil && p.endpoints[n.id] == 0 && !yield(n) {
+				return
+			}
 		}
 	}
-	return needs
+}
+
+// needs reports whether a network is one of networksFor(node).
+func (b *networkState) needs(node, network string) bool {
+	p, n := b.nodes[node], b.networks[network]
+	if p == nil || n == nil {
+		return false
+	}
+	return p.endpoints[network] != 0 && allocated(n.object) || p.node != nil && b.ingress[n]
 }

@@ -123,7 +123,7 @@ func (s *Server) pending(d pendingAck) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[d.node]
-	if f == nil || f.acked[d.network] >= d.version || s.state.networksFor(d.node)[d.network] == nil {
+	if f == nil || f.acked[d.network] >= d.version || !s.state.needs(d.node, d.network) {
 		return nil
 	}
 	return f.ackReceived.Next()
@@ -147,10 +147,9 @@ func (b *networkState) itemVersions(node, task string) (points []itemVersion, re
 		if n == nil || !allocated(n.object) || n.entries[task] == nil {
 			return
 		}
-		e := n.entries[task]
-		if m, is := e.item.(*skepv1.Member); is && m.GetNodeId() == node {
+		if e := n.entries[task]; e.node == node {
 			points = append(points, itemVersion{n.id, e.version})
-			ready = ready || !e.deleted && m.GetState() == skepv1.Member_READY
+			ready = ready || e.ready
 		}
 	}
 	if t := b.tasks[task]; t != nil {
