@@ -17,6 +17,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
@@ -26,7 +27,7 @@ type Event struct {
 	Action string
 	Actor  struct {
 		ID         string
-		Attributes map[string]string
+		Attributes rawjson.StringMap
 	}
 	Scope    string `json:"scope"`
 	Time     int64  `json:"time"`
@@ -37,7 +38,7 @@ type Event struct {
 
 const (
 	maxEvent   = 1 << 20 // maximum size of an event in bytes
-	lineBuffer = 512     // bytes; allocated for the lifetime of each engine
+	lineBuffer = 1024    // bytes; allocated for the lifetime of each engine
 	// resumeOverlap is subtracted from the time of the last event when the stream is resumed,
 	// because engines assign timestamps before they order events.
 	resumeOverlap = 2 * time.Second
@@ -210,12 +211,15 @@ func readEvents(r io.Reader, each func(Event), skipped func(error)) error {
 var errLongLine = errors.New("line is too long")
 
 // readLine reads up to the next newline. Lines longer than limit are skipped and return
-// errLongLine.
+// errLongLine. The result may be valid only until the next read.
 func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 	var line []byte
 	long := false
 	for {
 		part, err := r.ReadSlice('\n')
+		if line == nil && !long && err == nil && len(part) <= limit {
+			return part, nil
+		}
 		if long = long || len(line)+len(part) > limit; !long {
 			line = append(line, part...)
 		}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/skep/skep/internal/docker/rawjson"
 )
 
 // The objects of an inventory are immutable: a change replaces the object. Raw
@@ -159,7 +161,7 @@ type listedContainer struct {
 	Created         int64
 	State, Status   string
 	HostConfig      struct{ NetworkMode string }
-	Labels          map[string]string
+	Labels          rawjson.StringMap
 	Ports           []PublishedPort
 	Mounts          []Mount
 	NetworkSettings struct {

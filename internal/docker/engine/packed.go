@@ -65,8 +65,11 @@ const maxSearched = 16 << 10
 
 // share returns a string that equals s, and takes no memory of its own if the entry contains it.
 func (p PackedEntry) share(s string) string {
+	if s == "" {
+		return "" // s may point into a longer string, and keep that alive
+	}
 	template := p.template.Value()
-	if s == "" || len(template)+len(p.values) > maxSearched {
+	if len(template)+len(p.values) > maxSearched {
 		return s
 	}
 	for _, text := range []string{p.values, template} {

@@ -39,14 +39,29 @@ type sourcedEvent struct {
 	at   time.Time
 }
 
+// recentEvent is a sourcedEvent that is kept without its decoded fields, because few are read again.
+type recentEvent struct {
+	raw      json.RawMessage
+	timeNano int64
+	from     *engine.Engine
+	at       time.Time
+}
+
+func (ev sourcedEvent) recent() recentEvent { return recentEvent{ev.Raw, ev.TimeNano, ev.from, ev.at} }
+
+func (r recentEvent) decode() sourcedEvent {
+	ev, _ := engine.ParseEvent(r.raw) // cannot fail: it was decoded before
+	return sourcedEvent{ev, r.from, r.at}
+}
+
 // Broker broadcasts the events of the engines and of the cluster itself to its subscribers.
 type Broker struct {
 	cluster *state.Cluster
 
 	mu           sync.Mutex
 	subscribers  map[*subscriber]struct{} // guarded by mu
-	ownEvents    []sourcedEvent           // the cluster's own; guarded by mu
-	engineEvents []sourcedEvent           // recent ones, the oldest first; guarded by mu
+	ownEvents    []recentEvent            // the cluster's own; guarded by mu
+	engineEvents []recentEvent            // recent ones, the oldest first; guarded by mu
 }
 
 // New returns a broker for the events of a cluster.
@@ -93,7 +108,9 @@ func (b *Broker) EngineEvent(from *engine.Engine, ev engine.Event) {
 	defer b.mu.Unlock()
 	now := time.Now()
 	sourced := sourcedEvent{ev, from, now}
-	b.engineEvents = append(b.engineEvents[b.countExpired(now):], sourced)
+	expired := b.countExpired(now)
+	clear(b.engineEvents[:expired]) // the array would keep them alive
+	b.engineEvents = append(b.engineEvents[expired:], sourced.recent())
 	b.publishLocked(sourced)
 }
 
@@ -145,12 +162,12 @@ func (b *Broker) Publish(action string, e *engine.Engine, id string, attributes 
 	if len(b.ownEvents) == maxOwnEvents {
 		b.ownEvents = append(b.ownEvents[:0:0], b.ownEvents[1:]...)
 	}
-	b.ownEvents = append(b.ownEvents, sourced)
+	b.ownEvents = append(b.ownEvents, sourced.recent())
 	b.publishLocked(sourced)
 }
 
 // buffered returns the recent events of the engines and of the cluster itself.
-func (b *Broker) buffered() []sourcedEvent {
+func (b *Broker) buffered() []recentEvent {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Concat(b.engineEvents, b.ownEvents)

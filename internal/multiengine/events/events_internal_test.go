@@ -73,7 +73,7 @@ func TestBroker_limitsEventsByNumberAndAge(t *testing.T) {
 			t.Fatalf("%d are kept", len(b.engineEvents))
 		}
 	}
-	if first, last := b.engineEvents[0].Actor.ID, b.engineEvents[len(b.engineEvents)-1].Actor.ID; first != fmt.Sprint("c", 2*maxEngineEvents) || last != fmt.Sprint("c", 3*maxEngineEvents-1) {
+	if first, last := b.engineEvents[0].decode().Actor.ID, b.engineEvents[len(b.engineEvents)-1].decode().Actor.ID; first != fmt.Sprint("c", 2*maxEngineEvents) || last != fmt.Sprint("c", 3*maxEngineEvents-1) {
 		t.Errorf("from %s to %s", first, last)
 	}
 	for i := range b.engineEvents[:maxEngineEvents/2] {

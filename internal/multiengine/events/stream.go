@@ -142,8 +142,8 @@ func (b *Broker) pastEvents(ctx context.Context, o Options) []sourcedEvent {
 		}
 	}
 	for _, ev := range b.buffered() {
-		if ev.TimeNano >= o.Since.UnixNano() && (o.Until.IsZero() || ev.TimeNano <= o.Until.UnixNano()) {
-			past = append(past, ev)
+		if ev.timeNano >= o.Since.UnixNano() && (o.Until.IsZero() || ev.timeNano <= o.Until.UnixNano()) {
+			past = append(past, ev.decode())
 		}
 	}
 	// Stable, to keep an engine's own order of events with equal times.
