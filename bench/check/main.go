@@ -29,6 +29,8 @@ var suites = []struct{ pkg, pattern, times string }{
 	{"swarm/agent", "Heartbeat$", "1000x"},
 	{"swarm/agent/executor/docker", "Requests", "20x"},
 	{"swarm/manager/networkdb", "NetworkState", "10x"},
+	{"docker/engine", "TaskContainers|TaskEvents", "3x"},
+	{"multiengine/state", "TaskIndex", "3x"},
 	{"swarm/swarmapi", "Lists/(service_ls|nodes|node_ps)", "1000x"},
 	{"swarm/swarmapi", "Lists/(service_ps|progress)", "10x"},
 }
