@@ -82,13 +82,13 @@ func runLoad(ctx context.Context, args []string) (err error) {
 func (l *load) sizeFlags(flags *flag.FlagSet) {
 	flags.IntVar(&l.nodes, "nodes", 500, "number of simulated nodes")
 	flags.IntVar(&l.tasks, "tasks", 20000, "number of tasks")
-	flags.IntVar(&l.services, "services", 20, "number of services")
+	flags.IntVar(&l.services, "services", 200, "number of services")
 	l.otherFlags(flags, defaultSteps)
 }
 
 func (l *load) otherFlags(flags *flag.FlagSet, steps string) {
 	flags.IntVar(&l.joiners, "joiners", 64, "number of nodes that join concurrently")
-	flags.IntVar(&l.networks, "networks", 20, "number of overlay networks; each service is in one of them")
+	flags.IntVar(&l.networks, "networks", 200, "number of overlay networks; each service is in one of them")
 	flags.BoolVar(&l.bare, "bare", false, "services have no networks and ports, and nodes show no containers of tasks")
 	flags.IntVar(&l.containers, "containers", 0, "number of containers of each simulated engine, for the step list")
 	flags.DurationVar(&l.rest, "rest", 30*time.Second, "duration of the step rest")
