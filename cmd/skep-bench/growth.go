@@ -74,7 +74,7 @@ func runGrowth(ctx context.Context, args []string) error {
 	nodeList := flags.String("nodes", "10,100,1000,3000", "the numbers of nodes, each with the middle number of tasks")
 	taskList := flags.String("tasks", "1000,10000,100000", "the numbers of tasks, each with the middle number of nodes")
 	add := flags.Bool("add", false, "add to the results of earlier runs in -out")
-	flags.IntVar(&t.load.services, "services", 200, "number of services")
+	flags.IntVar(&t.load.services, "services", 20, "number of services")
 	t.load.otherFlags(flags, "create,rest")
 	if err := flags.Parse(args); err != nil {
 		return err

@@ -37,9 +37,10 @@ type burst struct {
 }
 
 // isAdditional reports whether a change gives a node a task that is to start, and that no update waits for.
+// The first replica is not: with it the service is up, or shows why not.
 func isAdditional(old, t *swarmv1.Task) bool {
 	starts := t.GetDesiredState() == swarmv1.TaskState_RUNNING || t.GetDesiredState() == swarmv1.TaskState_COMPLETE
-	return !assigned(old) && starts && extension.NotesOf(t).Succeeds == ""
+	return !assigned(old) && starts && t.GetSlot() != 1 && extension.NotesOf(t).Succeeds == ""
 }
 
 // hold adds a node to the burst. The caller must hold m.mu.

@@ -15,7 +15,7 @@ const messageWork = 20
 // behind them and the nodes' reports. And a node that waits for its turn gets more tasks in one message, which
 // saves work on both sides.
 func newPace() *pace.Limiter {
-	return pace.New(pace.Config{Min: 10_000, Start: 100_000, Max: 400_000, Tolerance: 5 * time.Millisecond})
+	return pace.New(pace.Config{Min: 30_000, Start: 100_000, Max: 400_000, Tolerance: 5 * time.Millisecond})
 }
 
 // enqueue adds a node to the queue, unless it is there. The caller must hold m.mu.
