@@ -41,7 +41,7 @@ func full(t *testing.T, tasks int) (*store.Store, *store.Commit) {
 
 func TestTaskChanges_areBoundedForABlockedNode(t *testing.T) {
 	s, commit := full(t, few+1)
-	m := newTaskChanges(0)
+	m := newTaskChanges()
 	m.limit = few
 	b := m.subscribe("n")
 	m.take(b)

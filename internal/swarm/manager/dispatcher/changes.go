@@ -1,9 +1,7 @@
 package dispatcher
 
 import (
-	"cmp"
 	"sync"
-	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
@@ -20,30 +18,25 @@ type taskChanges struct {
 	limit int        // maxChanged
 	mu    sync.Mutex // guards the fields below, and the fields of each nodeChanges but its channels
 	nodes map[string]*nodeChanges
-	// queue has the nodes with changes whose streams are not woken yet, each once, in order.
-	queue  []*nodeChanges
-	queued wake.Signal // queue is not empty
-	burst  burst
+	// The queues have the nodes with changes whose streams are not woken yet, each once, in order.
+	queues [priorities][]*nodeChanges
+	queued wake.Signal // one of them is not empty
 }
 
 // nodeChanges collects the changed tasks of one node since the last call of take.
 type nodeChanges struct {
-	pending  wake.Signal   // there are changes to take
-	replaced chan struct{} // closed when another stream of the node has subscribed
-	queued   bool          // in taskChanges.queue
-	held     bool          // in burst.held
-	resync   bool          // compare all tasks of the node
+	pending  wake.Signal      // there are changes to take
+	replaced chan struct{}    // closed when another stream of the node has subscribed
+	queued   [priorities]bool // in taskChanges.queues
+	resync   bool             // compare all tasks of the node
 	// changed has the version of each task's last change that the node must receive, by task ID.
 	// The version is 0 if only the task's dependencies have to be released: it has ended, as the
 	// node itself has reported.
 	changed map[string]uint64
 }
 
-func newTaskChanges(allowance int) *taskChanges {
-	return &taskChanges{
-		limit: maxChanged, nodes: map[string]*nodeChanges{}, queued: wake.New(),
-		burst: burst{allowance: cmp.Or(allowance, burstAllowance), grown: wake.New()},
-	}
+func newTaskChanges() *taskChanges {
+	return &taskChanges{limit: maxChanged, nodes: map[string]*nodeChanges{}, queued: wake.New()}
 }
 
 // subscribe starts to collect changes for a node, beginning with a full comparison. It replaces an
@@ -83,16 +76,11 @@ func (m *taskChanges) take(b *nodeChanges) (changed map[string]uint64, all bool)
 func (m *taskChanges) add(commit *store.Commit) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Now()
 	for _, e := range commit.Events {
-		t, _ := e.Object.(*swarmv1.Task)
-		old, _ := e.Old.(*swarmv1.Task)
-		switch b := m.nodes[t.GetNodeId()]; {
-		case b == nil || !b.add(e, t, m.limit):
-		case e.Action != store.Remove && isAdditional(old, t):
-			m.hold(b, now)
-		default:
-			m.enqueue(b)
+		if t, ok := e.Object.(*swarmv1.Task); ok {
+			if b := m.nodes[t.GetNodeId()]; b != nil && b.add(e, t, m.limit) {
+				m.enqueue(b, priorityOf(e, t))
+			}
 		}
 	}
 }
@@ -103,7 +91,7 @@ func (m *taskChanges) resyncAll() {
 	defer m.mu.Unlock()
 	for _, b := range m.nodes {
 		b.requireResync()
-		m.enqueue(b)
+		m.enqueue(b, normal)
 	}
 }
 

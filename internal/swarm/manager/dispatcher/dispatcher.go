@@ -32,10 +32,7 @@ type Config struct {
 	// Started is called with the time from a task's creation until it ran. It must not block, and
 	// may be nil.
 	Started func(took time.Duration)
-	// BurstAllowance is the number of messages with additional tasks that are sent before nodes have to wait for
-	// their turn; 0 means the default.
-	BurstAllowance int
-	Logger         *slog.Logger
+	Logger  *slog.Logger
 }
 
 // Dispatcher implements SwarmKit's Dispatcher service while this manager leads.

@@ -51,7 +51,7 @@ type sharedInfo struct {
 func newLeaderState(cfg Config, former *previousPeriod) *leaderState {
 	over := make(chan struct{})
 	return &leaderState{
-		cfg: cfg, sessions: newSessionTracker(), changes: newTaskChanges(cfg.BurstAllowance),
+		cfg: cfg, sessions: newSessionTracker(), changes: newTaskChanges(),
 		nodeWriter: newNodeWriter(cfg), statusWriter: newStatusWriter(cfg, over),
 		done: over, previous: former,
 	}

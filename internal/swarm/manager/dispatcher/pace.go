@@ -2,10 +2,11 @@ package dispatcher
 
 import (
 	"context"
-	"sync"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/pace"
+	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
 // messageWork is what a message and its report cost, in the unit of the pace: a changed task.
@@ -15,23 +16,37 @@ const messageWork = 20
 // behind them and the nodes' reports. And a node that waits for its turn gets more tasks in one message, which
 // saves work on both sides.
 func newPace() *pace.Limiter {
-	return pace.New(pace.Config{Min: 30_000, Start: 100_000, Max: 400_000, Tolerance: 5 * time.Millisecond})
+	return pace.New(pace.Config{Min: 30_000, Start: 50_000, Max: 400_000, Tolerance: 2 * time.Millisecond})
 }
 
-// enqueue adds a node to the queue, unless it is there. The caller must hold m.mu.
-func (m *taskChanges) enqueue(b *nodeChanges) {
-	if !b.queued {
-		b.queued = true
-		m.queue = append(m.queue, b)
+// priority selects one of the queues of nodes.
+type priority int
+
+const (
+	// high is for the first replica of a service: with it the service is up, or shows why not.
+	high priority = iota
+	normal
+	priorities
+)
+
+func priorityOf(e store.Event, t *swarmv1.Task) priority {
+	if old, _ := e.Old.(*swarmv1.Task); t.GetSlot() == 1 && e.Action != store.Remove && !assigned(old) {
+		return high
+	}
+	return normal
+}
+
+// enqueue adds a node to a queue, unless it is there. The caller must hold m.mu.
+func (m *taskChanges) enqueue(b *nodeChanges, p priority) {
+	if !b.queued[p] {
+		b.queued[p] = true
+		m.queues[p] = append(m.queues[p], b)
 		m.queued.Notify()
 	}
 }
 
 // run wakes the streams of queued nodes until ctx is canceled.
 func (m *taskChanges) run(ctx context.Context) error {
-	var bursts sync.WaitGroup
-	defer bursts.Wait()
-	bursts.Go(func() { m.runBurst(ctx) })
 	for limiter := newPace(); ; {
 		select {
 		case <-m.queued:
@@ -46,15 +61,17 @@ func (m *taskChanges) run(ctx context.Context) error {
 	}
 }
 
-// wakeFirst wakes the first stream in the queue, and returns its work; 0 if there is none.
+// wakeFirst wakes the stream that is next, and returns its work; 0 if there is none.
 func (m *taskChanges) wakeFirst() (work int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.queue) == 0 {
-		return 0
+	for p, queue := range m.queues {
+		if len(queue) > 0 {
+			b := queue[0]
+			m.queues[p], b.queued[p] = queue[1:], false
+			b.pending.Notify()
+			return messageWork + len(b.changed)
+		}
 	}
-	b := m.queue[0]
-	m.queue, b.queued = m.queue[1:], false
-	b.pending.Notify()
-	return messageWork + len(b.changed)
+	return 0
 }

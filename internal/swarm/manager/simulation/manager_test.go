@@ -49,11 +49,9 @@ type manager struct {
 	working sync.WaitGroup
 }
 
-func newManager(id string, members func() []*swarmv1.WeightedPeer, burstAllowance int, log *slog.Logger) *manager {
+func newManager(id string, members func() []*swarmv1.WeightedPeer, log *slog.Logger) *manager {
 	m := &manager{id: id, log: log.With("at", id), store: store.New(), answers: servers{}}
-	m.dispatcher = dispatcher.New(dispatcher.Config{
-		Store: m.store, Members: members, NodeID: id, BurstAllowance: burstAllowance, Logger: m.log,
-	})
+	m.dispatcher = dispatcher.New(dispatcher.Config{Store: m.store, Members: members, NodeID: id, Logger: m.log})
 	m.allocator = allocator.New(allocator.Config{Store: m.store, Logger: m.log})
 	m.control = control.New(control.Config{Store: m.store, Raft: fakeRaft{}, Logger: m.log})
 	swarmv1.RegisterDispatcherServer(m.answers, m.dispatcher)

@@ -71,10 +71,8 @@ func newSimulatedSwarm(seed uint64, dir func() string) *simulatedSwarm {
 	w.rules.storage = w.storage
 	log := slog.New(logs{transcript: t})
 	does := &load{view: w.log.committedStore.View, used: map[string]usage{}}
-	// With the default, which is 0 here, a swarm of this size would never hold back a task.
-	burstAllowance := newRNG(seed, "bursts").IntN(2)
 	for i := range 3 {
-		w.managers = append(w.managers, newManager(fmt.Sprintf("m%d", i+1), w.members, burstAllowance, log))
+		w.managers = append(w.managers, newManager(fmt.Sprintf("m%d", i+1), w.members, log))
 		w.managers[i].measure = does.measure
 		w.managers[i].engines = w.storage.newClient(w.managers[i].id)
 	}
