@@ -3,8 +3,10 @@ package images
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/fanout"
 )
 
 // Resolved is the image that a name means in the cluster: the one that `docker image inspect` shows.
@@ -23,11 +25,18 @@ type Resolved struct {
 // engine has one that counts.
 func (im *Images) Resolve(ctx context.Context, name string) (Resolved, error) {
 	im.cluster.RefreshEach(ctx, "images", im.cluster.TrustedEngines(), (*engine.Engine).RefreshImages)
-	return im.LastKnown(ctx, name)
+	return im.resolve(ctx, name, fanout.AnswerTimeout)
 }
 
-// LastKnown is like Resolve, but relies on the events of the engines.
+// shortPatience is how long LastKnown waits for an engine to say where it has got an image.
+const shortPatience = 200 * time.Millisecond
+
+// LastKnown is like Resolve, but relies on the events of the engines, and hardly waits for one that has just failed.
 func (im *Images) LastKnown(ctx context.Context, name string) (Resolved, error) {
+	return im.resolve(ctx, name, shortPatience)
+}
+
+func (im *Images) resolve(ctx context.Context, name string, patience time.Duration) (Resolved, error) {
 	im.RecordChanges(ctx)
 	m := im.decide(parseImageRef(name))
 	if len(m.images) == 0 {
@@ -40,7 +49,7 @@ func (im *Images) LastKnown(ctx context.Context, name string) (Resolved, error) 
 	case m.record.isLocal():
 		r.Local = m.digest == m.record.Digest // a new digest is the trace of a push
 	case r.Digest == "":
-		r.Digest = im.manifestInRegistry(ctx, m)
+		r.Digest = im.manifestInRegistry(ctx, m, patience)
 		r.Local = r.Digest == "" && !m.record.Pulled &&
 			slices.ContainsFunc(holdersBy(im.cluster.TrustedEngines(), m.underName), wouldShowDigest)
 	}
@@ -53,9 +62,12 @@ func wouldShowDigest(h imageHolder) bool { return !h.image.IDIsManifest }
 
 // manifestInRegistry returns the image's ID in containerd's store if it is known to be a digest in
 // the name's repository, else "".
-func (im *Images) manifestInRegistry(ctx context.Context, m *Meaning) string {
+func (im *Images) manifestInRegistry(ctx context.Context, m *Meaning, patience time.Duration) string {
 	for _, h := range holdersBy(im.cluster.TrustedEngines(), m.on) {
-		if h.image.IDIsManifest && (m.record.Pulled || h.Answers() && im.origins.inRegistry(ctx, m.ref, h)) {
+		asking, cancel := context.WithTimeout(ctx, patience)
+		known := h.image.IDIsManifest && (m.record.Pulled || h.Answers() && im.origins.inRegistry(asking, m.ref, h))
+		cancel()
+		if known {
 			return h.image.ID
 		}
 	}
