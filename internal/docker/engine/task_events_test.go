@@ -107,7 +107,8 @@ func TestTasks_areShownWithoutAStart(t *testing.T) {
 func TestTasks_waitForTheirTurnAndOtherContainersDoNot(t *testing.T) {
 	busy := func(f *fake, cfg *engine.Config) {
 		asNode(f, cfg)
-		for cfg.TaskPace.Reserve().Delay() < 5*time.Second { // other engines wait, too
+		for cfg.TaskPace.Tokens() > -5*float64(cfg.TaskPace.Limit()) { // other engines wait for five seconds
+			cfg.TaskPace.Reserve()
 		}
 	}
 	inVirtualTime(t, busy, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {

@@ -200,7 +200,8 @@ func TestFollow_sendsFewerHeartbeatsInALargeSwarmOnlyToNodesThatExpectIt(t *test
 
 // exhaustPace makes all changes wait for the next heartbeat, as in a burst.
 func (m *manager) exhaustPace() {
-	for m.server.pace.Reserve().Delay() < time.Minute {
+	for range messagesAtOnce + 60*messagesPerSecond {
+		m.server.pace.Reserve()
 	}
 }
 

@@ -133,7 +133,7 @@ func startLoadedSwarm(t *testing.T, seed uint64) *loadedSwarm {
 	w.log.commitDelay, w.log.reliable = loadedCommitDelay, true
 	log := slog.New(slog.DiscardHandler)
 	for i := range 3 {
-		w.managers = append(w.managers, newManager(fmt.Sprint("m", i+1), w.members, 0, log))
+		w.managers = append(w.managers, newManager(fmt.Sprint("m", i+1), w.members, log))
 	}
 	w.leader = w.managers[0]
 	w.leader.engines = newStorage(newRNG(seed, "storage"), nil, w.network).newClient(w.leader.id)

@@ -164,10 +164,10 @@ var _ docker.Carrier = carrier{}
 func (carrier) Options(n *swarmv1.Network) (string, map[string]string, map[string]string, error) {
 	return "carrier", map[string]string{"carries": n.GetId()}, map[string]string{"gives": n.GetId()}, nil
 }
-func (carrier) SetPort(uint32)                       {}
-func (carrier) SetEngineRoot(string) error           { return nil }
-func (carrier) Expect(*swarmv1.Task)                 {}
-func (carrier) Forget(string)                        {}
+func (carrier) SetPort(uint32)                               {}
+func (carrier) SetEngineRoot(string) error                   { return nil }
+func (carrier) Expect(*swarmv1.Task)                         {}
+func (carrier) Forget(string)                                {}
 func (carrier) AwaitNetworks(context.Context, *swarmv1.Task) {}
 
 func (carrier) Drain(context.Context, *swarmv1.Task) {}
