@@ -17,6 +17,9 @@ const (
 	// it has no information.
 	virtioHeaderSize = 10
 
+	// safeSize is the size up to which an encrypted packet fits on any path.
+	safeSize = 512
+
 	// unbatchedTime is how long packets are read one by one after the backlog has stalled. wireguard-go
 	// keeps 128 batches for each peer without a session, so these must be small.
 	unbatchedTime = 250 * time.Millisecond
@@ -125,6 +128,21 @@ func splitsForTunnels(release string) bool {
 // Send sends encrypted packets to a peer.
 func (b *limitedBind) Send(buffers [][]byte, to conn.Endpoint) error {
 	b.outbound.remove(buffers)
+	// The kernel merges a packet with the larger ones before it, and a virtual link keeps them so. Where large
+	// packets are dropped, the small one would be lost too, and probes would not show that size is the cause.
+	first := 0
+	for i := 1; i < len(buffers); i++ {
+		if len(buffers[i-1]) > safeSize && len(buffers[i]) <= safeSize {
+			if err := b.sendBatch(buffers[first:i], to); err != nil {
+				return err
+			}
+			first = i
+		}
+	}
+	return b.sendBatch(buffers[first:], to)
+}
+
+func (b *limitedBind) sendBatch(buffers [][]byte, to conn.Endpoint) error {
 	err := b.Bind.Send(buffers, to)
 	tooLarge := errors.Is(err, unix.EMSGSIZE) || errors.Is(err, unix.EINVAL) // the latter on older kernels
 	if !tooLarge || len(buffers) == 1 {

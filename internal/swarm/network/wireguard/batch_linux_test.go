@@ -116,6 +116,26 @@ func TestWrite_mergesPacketsOnlyOnNewKernels(t *testing.T) {
 	}
 }
 
+type capturedBind struct {
+	conn.Bind
+	batches []int
+}
+
+func (c *capturedBind) Send(buffers [][]byte, _ conn.Endpoint) error {
+	c.batches = append(c.batches, len(buffers))
+	return nil
+}
+
+func TestSend_neverPutsASmallPacketBehindALargeOne(t *testing.T) {
+	kernel := &capturedBind{}
+	socket := &limitedBind{Bind: kernel, outbound: newBacklog()}
+	small, large := make([]byte, 100), make([]byte, 1400)
+	must(t, socket.Send([][]byte{small, large, large, small, small}, nil))
+	if !slices.Equal(kernel.batches, []int{3, 2}) {
+		t.Errorf("batches of %v, want 3 and 2", kernel.batches)
+	}
+}
+
 func TestSend_fragmentsBatchesOnASmallUnderlay(t *testing.T) {
 	h := connect(t, "10.96.1.1")[0]
 	loopback, err := h.links.LinkByName("lo")
