@@ -24,16 +24,13 @@ const (
 type Config struct {
 	// The rate is Start after an idle time, and then adapts between Min and Max.
 	Min, Start, Max float64
-	// Tolerance is how long a goroutine may wait for a processor before the rate falls. Of two limiters, the one
-	// with the lower tolerance gives way.
+	// Tolerance is how long a goroutine may wait for a processor before the rate falls.
 	Tolerance time.Duration
 }
 
-// Limiter admits work in the order of its arrival. It measures the load by how late its own sleeps end, which
-// includes the load of other processes. Its methods are safe for concurrent use.
+// Limiter paces the work of one goroutine. It measures the load by how late its own sleeps end.
 type Limiter struct {
-	cfg  Config
-	turn chan struct{} // full while a caller has the fields below
+	cfg Config
 	// sleep is replaced in tests.
 	sleep func(ctx context.Context, until time.Time) error
 
@@ -43,16 +40,10 @@ type Limiter struct {
 }
 
 // New returns a limiter.
-func New(cfg Config) *Limiter { return &Limiter{cfg: cfg, turn: make(chan struct{}, 1), sleep: sleep} }
+func New(cfg Config) *Limiter { return &Limiter{cfg: cfg, sleep: sleep} }
 
 // Wait blocks until work of a given size may begin. It returns an error only if ctx is done first.
 func (l *Limiter) Wait(ctx context.Context, work int) error {
-	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 	if now := time.Now(); now.Sub(l.end) > restartAfter {
 		l.rate, l.left, l.end = l.cfg.Start, 0, now
 		l.nextInterval(now)

@@ -108,7 +108,7 @@ func (s *Server) pendingAcks(points []itemVersion, never bool) []pendingAck {
 				return
 			}
 			debts = append(debts, pendingAck{node, p})
-			if f.sent[p.network] < p.version {
+			if !never && f.sent[p.network] < p.version { // a node's call alone hurries no message
 				f.skipQueue()
 			}
 		})
