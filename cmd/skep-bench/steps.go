@@ -12,6 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
 )
 
 // step is one measurement.
@@ -55,6 +56,9 @@ func chosen(list string) ([]step, error) {
 	return slices.DeleteFunc(steps(), func(s step) bool { return !slices.Contains(names, s.name) }), nil
 }
 
+// pinnedImage has a digest, as `docker service create` sends it. For a tag, managers would ask a registry.
+const pinnedImage = "nothing:1@sha256:0000000000000000000000000000000000000000000000000000000000000001"
+
 // service returns the spec of a service for simulated nodes. Its tasks are restarted without a
 // delay.
 func service(name string, replicas int) swarm.ServiceSpec {
@@ -62,7 +66,7 @@ func service(name string, replicas int) swarm.ServiceSpec {
 	return swarm.ServiceSpec{
 		Annotations: swarm.Annotations{Name: name},
 		TaskTemplate: swarm.TaskSpec{
-			ContainerSpec: &swarm.ContainerSpec{Image: "nothing:1", Env: []string{"A=1", "B=2"}},
+			ContainerSpec: &swarm.ContainerSpec{Image: pinnedImage, Env: []string{"A=1", "B=2"}},
 			Placement:     &swarm.Placement{Constraints: []string{"engine.labels." + label + "==yes"}},
 			RestartPolicy: &swarm.RestartPolicy{Delay: &at},
 		},
@@ -76,9 +80,15 @@ func service(name string, replicas int) swarm.ServiceSpec {
 // publishEvery says how many services publish a port: one of that many. All nodes learn of all their tasks.
 const publishEvery = 10
 
+// createRounds is how many requests in a row create all services. With more than that many services, requests are
+// concurrent: else the figures would show how long responses wait behind the simulated nodes of this process.
+const createRounds = 20
+
 // createServices creates all services, and waits until their tasks run.
 func (l *load) createServices(ctx context.Context) error {
 	l.fleet.starts.reset()
+	var creating errgroup.Group
+	creating.SetLimit(max(1, l.services/createRounds))
 	for i := range l.services {
 		name := fmt.Sprint(label, "-", i)
 		spec := service(name, l.tasks/l.services)
@@ -88,11 +98,15 @@ func (l *load) createServices(ctx context.Context) error {
 		if !l.bare && i%publishEvery == 0 {
 			spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80}}}
 		}
-		l.fleet.starts.markRequested(name)
-		if _, err := l.api().ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec}); err != nil {
-			return err
-		}
 		l.names = append(l.names, name)
+		creating.Go(func() error {
+			l.fleet.starts.markRequested(name)
+			_, err := l.api().ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec})
+			return err
+		})
+	}
+	if err := creating.Wait(); err != nil {
+		return err
 	}
 	fmt.Fprintf(os.Stderr, "%s all services are created\n", time.Now().Format(time.TimeOnly))
 	l.started = l.tasks

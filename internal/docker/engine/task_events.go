@@ -23,8 +23,10 @@ const (
 	// taskReadsAtOnce. An engine that waits for its turn returns more containers in one response.
 	taskReadsPerSecond = 100
 	taskReadsAtOnce    = 200
-	// startPatience is how long a new container is not read, because its start is expected.
-	startPatience = time.Second
+	// startPatience is how long a new container is not read, because its start is expected. Containers start in
+	// turn, so each other new one adds that much, up to maxStartPatience.
+	startPatience    = time.Second
+	maxStartPatience = 20 * time.Second
 	// maxNewTasks is the number of new containers that are tracked for each engine. Others are read at each event.
 	maxNewTasks = 1024
 )
@@ -78,11 +80,14 @@ func (t *taskEvents) note(id string, ev *Event, marks dirtySet) {
 		if t.new == nil {
 			t.new = map[string]newTask{}
 		}
-		t.new[id] = newTask{created: time.Unix(0, ev.TimeNano), due: time.Now().Add(startPatience)}
+		patience := min(time.Duration(1+len(t.new))*startPatience, maxStartPatience)
+		t.new[id] = newTask{created: time.Unix(0, ev.TimeNano), due: time.Now().Add(patience)}
 		marks.containers = nil
 	case ev.Action == "start" && isNew && task.started.IsZero():
 		task.started = time.Unix(0, ev.TimeNano)
 		t.new[id] = task
+	case ev.Action == "kill", ev.Action == "stop":
+		marks.containers = nil // a task has no restart policy, so only its die changes its state
 	case isNew && !isIgnored(ev.Action):
 		delete(t.new, id)
 	}

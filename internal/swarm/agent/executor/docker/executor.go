@@ -14,6 +14,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/registryauth"
+	"github.com/skep/skep/internal/lib/coalesce"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
@@ -101,6 +102,8 @@ type Executor struct {
 	recovery      *recovery              // nil without Config.Recovery
 	node          atomic.Pointer[string] // ID of this node; nil before Configure
 	architecture  atomic.Pointer[string] // of the engine; nil until it is needed
+	imageReads    coalesce.Group[*client.ImageInspectResult]
+	versionReads  coalesce.Group[string]
 	localSocket   Socket
 	clusterSocket Socket
 	readSocket    Socket

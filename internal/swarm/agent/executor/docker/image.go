@@ -210,19 +210,23 @@ func (e *Executor) findResolved(ctx context.Context, want *swarmv1.ResolvedImage
 
 // foreignArchitecture returns the architecture of an image if it is known not to be the engine's.
 func (e *Executor) foreignArchitecture(ctx context.Context, image *client.ImageInspectResult) string {
-	own := e.architecture.Load()
-	if own == nil {
-		version, err := e.engine.api().ServerVersion(ctx, client.ServerVersionOptions{})
-		if err != nil || version.Arch == "" {
-			return ""
-		}
-		own = &version.Arch
-		e.architecture.Store(own)
-	}
-	if image.Architecture == *own {
+	own, err := e.versionReads.Do(ctx, "", e.ownArchitecture)
+	if err != nil || own == "" || image.Architecture == own {
 		return ""
 	}
 	return image.Architecture
+}
+
+// ownArchitecture returns the engine's architecture, or "" if it does not say.
+func (e *Executor) ownArchitecture(ctx context.Context) (string, error) {
+	if known := e.architecture.Load(); known != nil {
+		return *known, nil
+	}
+	version, err := e.engine.api().ServerVersion(ctx, client.ServerVersionOptions{})
+	if version.Arch != "" {
+		e.architecture.Store(&version.Arch)
+	}
+	return version.Arch, err
 }
 
 func isResolved(image *client.ImageInspectResult, want *swarmv1.ResolvedImage) bool {
@@ -293,16 +297,18 @@ func wasPulled(image *client.ImageInspectResult, repository reference.Named) boo
 	})
 }
 
-// inspectImage returns an image of this node, or nil if there is none.
+// inspectImage returns an image of this node, or nil if there is none. The result must not be modified.
 func (e *Executor) inspectImage(ctx context.Context, ref string) (*client.ImageInspectResult, error) {
-	found, err := e.engine.api().ImageInspect(ctx, ref)
-	if errdefs.IsNotFound(err) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, engineError(ctx, err)
-	}
-	return &found, nil
+	return e.imageReads.Do(ctx, ref, func(ctx context.Context) (*client.ImageInspectResult, error) {
+		found, err := e.engine.api().ImageInspect(ctx, ref)
+		if errdefs.IsNotFound(err) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, engineError(ctx, err)
+		}
+		return &found, nil
+	})
 }
 
 // copyLocal copies an image that is in no registry from another node.
