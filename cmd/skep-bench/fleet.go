@@ -30,7 +30,8 @@ type fleet struct {
 	nodes   []*worker
 	starts  starts
 	// witnesses are the nodes that keep the members of their networks.
-	witnesses []*follower
+	witnesses   []*follower
+	dropMembers grpc.DialOption // for all others
 }
 
 type worker struct {
@@ -48,7 +49,7 @@ func newFleet() (*fleet, error) {
 		parent = ""
 	}
 	dir, err := os.MkdirTemp(parent, "skep-bench")
-	return &fleet{dir: dir}, err
+	return &fleet{dir: dir, dropMembers: dropMembers()}, err
 }
 
 // equipment says what simulated nodes have besides tasks.
@@ -78,7 +79,7 @@ func (f *fleet) add(with equipment) (*worker, node.Components) {
 		if len(f.nodes)%witnessEvery == 0 {
 			f.witnesses = append(f.witnesses, networks)
 		} else {
-			options = append(options, dropMembers())
+			options = append(options, f.dropMembers)
 		}
 	}
 	w.node = node.New(node.Config{Dir: filepath.Join(f.dir, name), Ephemeral: true, DialOptions: options})

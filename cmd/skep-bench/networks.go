@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 
 	"github.com/moby/moby/api/types/network"
@@ -83,18 +84,21 @@ func (f *follower) knows(replicas int) error {
 
 // dropMembers makes a connection discard the members and hosts of networks before they are decoded.
 func dropMembers() grpc.DialOption {
+	codec := versionsCodec{&sync.Pool{New: func() any { return new([]byte) }}}
 	return grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn,
 		method string, next grpc.Streamer, options ...grpc.CallOption,
 	) (grpc.ClientStream, error) {
 		if method == skepv1.Networks_Follow_FullMethodName {
-			options = append(options, grpc.ForceCodecV2(versionsCodec{}))
+			options = append(options, grpc.ForceCodecV2(codec))
 		}
 		return next(ctx, desc, conn, method, options...)
 	})
 }
 
 // versionsCodec decodes of each update of a network only what a node needs to acknowledge it.
-type versionsCodec struct{}
+type versionsCodec struct {
+	buffers *sync.Pool // of *[]byte; the pool of gRPC would clear a megabyte for each message
+}
 
 // Numbers of fields in networks.proto.
 const (
@@ -109,11 +113,13 @@ func (versionsCodec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(wire)}, err
 }
 
-func (versionsCodec) Unmarshal(data mem.BufferSlice, v any) error {
-	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
-	defer buffer.Free()
+func (c versionsCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	buffer := c.buffers.Get().(*[]byte)
+	defer c.buffers.Put(buffer)
+	*buffer = slices.Grow((*buffer)[:0], data.Len())[:data.Len()]
+	data.CopyTo(*buffer)
 	var kept []byte
-	for wire := buffer.ReadOnlyData(); len(wire) > 0; {
+	for wire := *buffer; len(wire) > 0; {
 		number, _, size := protowire.ConsumeField(wire)
 		if size < 0 {
 			return protowire.ParseError(size)

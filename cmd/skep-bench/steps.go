@@ -127,6 +127,10 @@ func (l *load) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	nodesBefore, err := usageOf(os.Getpid())
+	if err != nil {
+		return err
+	}
 	stopAsking, err := l.startAsking(ctx, politely)
 	if err != nil {
 		return err
@@ -158,6 +162,11 @@ func (l *load) create(ctx context.Context) error {
 		return err
 	}
 	l.recordTime(createdBy, after-before)
+	nodesAfter, err := usageOf(os.Getpid())
+	if err != nil {
+		return err
+	}
+	l.recordTime("processor time of the simulated nodes meanwhile", nodesAfter.processor-nodesBefore.processor)
 	asked.report(l)
 	return l.recordMemory(withTasks)
 }

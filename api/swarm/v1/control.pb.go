@@ -1092,8 +1092,10 @@ func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
 }
 
 type ListServicesRequest struct {
-	state         protoimpl.MessageState       `protogen:"open.v1"`
-	Filters       *ListServicesRequest_Filters `protobuf:"bytes,1,opt,name=filters,proto3" json:"filters,omitempty"`
+	state   protoimpl.MessageState       `protogen:"open.v1"`
+	Filters *ListServicesRequest_Filters `protobuf:"bytes,1,opt,name=filters,proto3" json:"filters,omitempty"`
+	// Only skep has this field: it saves a call of ListServiceStatuses.
+	WithStatuses  bool `protobuf:"varint,1000,opt,name=with_statuses,json=withStatuses,proto3" json:"with_statuses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1135,9 +1137,18 @@ func (x *ListServicesRequest) GetFilters() *ListServicesRequest_Filters {
 	return nil
 }
 
+func (x *ListServicesRequest) GetWithStatuses() bool {
+	if x != nil {
+		return x.WithStatuses
+	}
+	return false
+}
+
 type ListServicesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Services      []*Service             `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Services []*Service             `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
+	// Only skep has this field. Older releases leave it empty.
+	Statuses      []*ListServiceStatusesResponse_ServiceStatus `protobuf:"bytes,1000,rep,name=statuses,proto3" json:"statuses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1175,6 +1186,13 @@ func (*ListServicesResponse) Descriptor() ([]byte, []int) {
 func (x *ListServicesResponse) GetServices() []*Service {
 	if x != nil {
 		return x.Services
+	}
+	return nil
+}
+
+func (x *ListServicesResponse) GetStatuses() []*ListServiceStatusesResponse_ServiceStatus {
+	if x != nil {
+		return x.Statuses
 	}
 	return nil
 }
@@ -4961,9 +4979,10 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x14RemoveServiceRequest\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\"\x17\n" +
-	"\x15RemoveServiceResponse\"\xf4\x02\n" +
+	"\x15RemoveServiceResponse\"\x9a\x03\n" +
 	"\x13ListServicesRequest\x12I\n" +
-	"\afilters\x18\x01 \x01(\v2/.docker.swarmkit.v1.ListServicesRequest.FiltersR\afilters\x1a\x91\x02\n" +
+	"\afilters\x18\x01 \x01(\v2/.docker.swarmkit.v1.ListServicesRequest.FiltersR\afilters\x12$\n" +
+	"\rwith_statuses\x18\xe8\a \x01(\bR\fwithStatuses\x1a\x91\x02\n" +
 	"\aFilters\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1f\n" +
 	"\vid_prefixes\x18\x02 \x03(\tR\n" +
@@ -4973,9 +4992,10 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\bruntimes\x18\x05 \x03(\tR\bruntimes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x01\n" +
 	"\x14ListServicesResponse\x127\n" +
-	"\bservices\x18\x01 \x03(\v2\x1b.docker.swarmkit.v1.ServiceR\bservices\"8\n" +
+	"\bservices\x18\x01 \x03(\v2\x1b.docker.swarmkit.v1.ServiceR\bservices\x12Z\n" +
+	"\bstatuses\x18\xe8\a \x03(\v2=.docker.swarmkit.v1.ListServiceStatusesResponse.ServiceStatusR\bstatuses\"8\n" +
 	"\x1aListServiceStatusesRequest\x12\x1a\n" +
 	"\bservices\x18\x01 \x03(\tR\bservices\"\x9c\x02\n" +
 	"\x1bListServiceStatusesResponse\x12Y\n" +
@@ -5405,162 +5425,163 @@ var file_api_swarm_v1_control_proto_depIdxs = []int32{
 	113, // 15: docker.swarmkit.v1.UpdateServiceResponse.service:type_name -> docker.swarmkit.v1.Service
 	93,  // 16: docker.swarmkit.v1.ListServicesRequest.filters:type_name -> docker.swarmkit.v1.ListServicesRequest.Filters
 	113, // 17: docker.swarmkit.v1.ListServicesResponse.services:type_name -> docker.swarmkit.v1.Service
-	95,  // 18: docker.swarmkit.v1.ListServiceStatusesResponse.statuses:type_name -> docker.swarmkit.v1.ListServiceStatusesResponse.ServiceStatus
-	114, // 19: docker.swarmkit.v1.CreateNetworkRequest.spec:type_name -> docker.swarmkit.v1.NetworkSpec
-	115, // 20: docker.swarmkit.v1.CreateNetworkResponse.network:type_name -> docker.swarmkit.v1.Network
-	116, // 21: docker.swarmkit.v1.GetNetworkRequest.appdata:type_name -> google.protobuf.Any
-	115, // 22: docker.swarmkit.v1.GetNetworkResponse.network:type_name -> docker.swarmkit.v1.Network
-	96,  // 23: docker.swarmkit.v1.ListNetworksRequest.filters:type_name -> docker.swarmkit.v1.ListNetworksRequest.Filters
-	116, // 24: docker.swarmkit.v1.ListNetworksRequest.appdata:type_name -> google.protobuf.Any
-	115, // 25: docker.swarmkit.v1.ListNetworksResponse.networks:type_name -> docker.swarmkit.v1.Network
-	117, // 26: docker.swarmkit.v1.GetClusterResponse.cluster:type_name -> docker.swarmkit.v1.Cluster
-	98,  // 27: docker.swarmkit.v1.ListClustersRequest.filters:type_name -> docker.swarmkit.v1.ListClustersRequest.Filters
-	117, // 28: docker.swarmkit.v1.ListClustersResponse.clusters:type_name -> docker.swarmkit.v1.Cluster
-	109, // 29: docker.swarmkit.v1.UpdateClusterRequest.cluster_version:type_name -> docker.swarmkit.v1.Version
-	118, // 30: docker.swarmkit.v1.UpdateClusterRequest.spec:type_name -> docker.swarmkit.v1.ClusterSpec
-	39,  // 31: docker.swarmkit.v1.UpdateClusterRequest.rotation:type_name -> docker.swarmkit.v1.KeyRotation
-	117, // 32: docker.swarmkit.v1.UpdateClusterResponse.cluster:type_name -> docker.swarmkit.v1.Cluster
-	119, // 33: docker.swarmkit.v1.GetSecretResponse.secret:type_name -> docker.swarmkit.v1.Secret
-	109, // 34: docker.swarmkit.v1.UpdateSecretRequest.secret_version:type_name -> docker.swarmkit.v1.Version
-	120, // 35: docker.swarmkit.v1.UpdateSecretRequest.spec:type_name -> docker.swarmkit.v1.SecretSpec
-	119, // 36: docker.swarmkit.v1.UpdateSecretResponse.secret:type_name -> docker.swarmkit.v1.Secret
-	100, // 37: docker.swarmkit.v1.ListSecretsRequest.filters:type_name -> docker.swarmkit.v1.ListSecretsRequest.Filters
-	119, // 38: docker.swarmkit.v1.ListSecretsResponse.secrets:type_name -> docker.swarmkit.v1.Secret
-	120, // 39: docker.swarmkit.v1.CreateSecretRequest.spec:type_name -> docker.swarmkit.v1.SecretSpec
-	119, // 40: docker.swarmkit.v1.CreateSecretResponse.secret:type_name -> docker.swarmkit.v1.Secret
-	121, // 41: docker.swarmkit.v1.GetConfigResponse.config:type_name -> docker.swarmkit.v1.Config
-	109, // 42: docker.swarmkit.v1.UpdateConfigRequest.config_version:type_name -> docker.swarmkit.v1.Version
-	122, // 43: docker.swarmkit.v1.UpdateConfigRequest.spec:type_name -> docker.swarmkit.v1.ConfigSpec
-	121, // 44: docker.swarmkit.v1.UpdateConfigResponse.config:type_name -> docker.swarmkit.v1.Config
-	102, // 45: docker.swarmkit.v1.ListConfigsRequest.filters:type_name -> docker.swarmkit.v1.ListConfigsRequest.Filters
-	121, // 46: docker.swarmkit.v1.ListConfigsResponse.configs:type_name -> docker.swarmkit.v1.Config
-	122, // 47: docker.swarmkit.v1.CreateConfigRequest.spec:type_name -> docker.swarmkit.v1.ConfigSpec
-	121, // 48: docker.swarmkit.v1.CreateConfigResponse.config:type_name -> docker.swarmkit.v1.Config
-	123, // 49: docker.swarmkit.v1.CreateExtensionRequest.annotations:type_name -> docker.swarmkit.v1.Annotations
-	124, // 50: docker.swarmkit.v1.CreateExtensionResponse.extension:type_name -> docker.swarmkit.v1.Extension
-	124, // 51: docker.swarmkit.v1.GetExtensionResponse.extension:type_name -> docker.swarmkit.v1.Extension
-	123, // 52: docker.swarmkit.v1.CreateResourceRequest.annotations:type_name -> docker.swarmkit.v1.Annotations
-	116, // 53: docker.swarmkit.v1.CreateResourceRequest.payload:type_name -> google.protobuf.Any
-	125, // 54: docker.swarmkit.v1.CreateResourceResponse.resource:type_name -> docker.swarmkit.v1.Resource
-	109, // 55: docker.swarmkit.v1.UpdateResourceRequest.resource_version:type_name -> docker.swarmkit.v1.Version
-	123, // 56: docker.swarmkit.v1.UpdateResourceRequest.annotations:type_name -> docker.swarmkit.v1.Annotations
-	116, // 57: docker.swarmkit.v1.UpdateResourceRequest.payload:type_name -> google.protobuf.Any
-	125, // 58: docker.swarmkit.v1.UpdateResourceResponse.resource:type_name -> docker.swarmkit.v1.Resource
-	125, // 59: docker.swarmkit.v1.GetResourceResponse.resource:type_name -> docker.swarmkit.v1.Resource
-	104, // 60: docker.swarmkit.v1.ListResourcesRequest.filters:type_name -> docker.swarmkit.v1.ListResourcesRequest.Filters
-	125, // 61: docker.swarmkit.v1.ListResourcesResponse.resources:type_name -> docker.swarmkit.v1.Resource
-	126, // 62: docker.swarmkit.v1.CreateVolumeRequest.spec:type_name -> docker.swarmkit.v1.VolumeSpec
-	127, // 63: docker.swarmkit.v1.CreateVolumeResponse.volume:type_name -> docker.swarmkit.v1.Volume
-	127, // 64: docker.swarmkit.v1.GetVolumeResponse.volume:type_name -> docker.swarmkit.v1.Volume
-	109, // 65: docker.swarmkit.v1.UpdateVolumeRequest.volume_version:type_name -> docker.swarmkit.v1.Version
-	126, // 66: docker.swarmkit.v1.UpdateVolumeRequest.spec:type_name -> docker.swarmkit.v1.VolumeSpec
-	127, // 67: docker.swarmkit.v1.UpdateVolumeResponse.volume:type_name -> docker.swarmkit.v1.Volume
-	106, // 68: docker.swarmkit.v1.ListVolumesRequest.filters:type_name -> docker.swarmkit.v1.ListVolumesRequest.Filters
-	127, // 69: docker.swarmkit.v1.ListVolumesResponse.volumes:type_name -> docker.swarmkit.v1.Volume
-	89,  // 70: docker.swarmkit.v1.ListNodesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListNodesRequest.Filters.LabelsEntry
-	128, // 71: docker.swarmkit.v1.ListNodesRequest.Filters.memberships:type_name -> docker.swarmkit.v1.NodeSpec.Membership
-	129, // 72: docker.swarmkit.v1.ListNodesRequest.Filters.roles:type_name -> docker.swarmkit.v1.NodeRole
-	90,  // 73: docker.swarmkit.v1.ListNodesRequest.Filters.node_labels:type_name -> docker.swarmkit.v1.ListNodesRequest.Filters.NodeLabelsEntry
-	92,  // 74: docker.swarmkit.v1.ListTasksRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListTasksRequest.Filters.LabelsEntry
-	130, // 75: docker.swarmkit.v1.ListTasksRequest.Filters.desired_states:type_name -> docker.swarmkit.v1.TaskState
-	94,  // 76: docker.swarmkit.v1.ListServicesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListServicesRequest.Filters.LabelsEntry
-	97,  // 77: docker.swarmkit.v1.ListNetworksRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListNetworksRequest.Filters.LabelsEntry
-	99,  // 78: docker.swarmkit.v1.ListClustersRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListClustersRequest.Filters.LabelsEntry
-	101, // 79: docker.swarmkit.v1.ListSecretsRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListSecretsRequest.Filters.LabelsEntry
-	103, // 80: docker.swarmkit.v1.ListConfigsRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListConfigsRequest.Filters.LabelsEntry
-	105, // 81: docker.swarmkit.v1.ListResourcesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListResourcesRequest.Filters.LabelsEntry
-	107, // 82: docker.swarmkit.v1.ListVolumesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListVolumesRequest.Filters.LabelsEntry
-	1,   // 83: docker.swarmkit.v1.Control.GetNode:input_type -> docker.swarmkit.v1.GetNodeRequest
-	3,   // 84: docker.swarmkit.v1.Control.ListNodes:input_type -> docker.swarmkit.v1.ListNodesRequest
-	5,   // 85: docker.swarmkit.v1.Control.UpdateNode:input_type -> docker.swarmkit.v1.UpdateNodeRequest
-	7,   // 86: docker.swarmkit.v1.Control.RemoveNode:input_type -> docker.swarmkit.v1.RemoveNodeRequest
-	9,   // 87: docker.swarmkit.v1.Control.GetTask:input_type -> docker.swarmkit.v1.GetTaskRequest
-	13,  // 88: docker.swarmkit.v1.Control.ListTasks:input_type -> docker.swarmkit.v1.ListTasksRequest
-	11,  // 89: docker.swarmkit.v1.Control.RemoveTask:input_type -> docker.swarmkit.v1.RemoveTaskRequest
-	17,  // 90: docker.swarmkit.v1.Control.GetService:input_type -> docker.swarmkit.v1.GetServiceRequest
-	23,  // 91: docker.swarmkit.v1.Control.ListServices:input_type -> docker.swarmkit.v1.ListServicesRequest
-	15,  // 92: docker.swarmkit.v1.Control.CreateService:input_type -> docker.swarmkit.v1.CreateServiceRequest
-	19,  // 93: docker.swarmkit.v1.Control.UpdateService:input_type -> docker.swarmkit.v1.UpdateServiceRequest
-	21,  // 94: docker.swarmkit.v1.Control.RemoveService:input_type -> docker.swarmkit.v1.RemoveServiceRequest
-	25,  // 95: docker.swarmkit.v1.Control.ListServiceStatuses:input_type -> docker.swarmkit.v1.ListServiceStatusesRequest
-	29,  // 96: docker.swarmkit.v1.Control.GetNetwork:input_type -> docker.swarmkit.v1.GetNetworkRequest
-	33,  // 97: docker.swarmkit.v1.Control.ListNetworks:input_type -> docker.swarmkit.v1.ListNetworksRequest
-	27,  // 98: docker.swarmkit.v1.Control.CreateNetwork:input_type -> docker.swarmkit.v1.CreateNetworkRequest
-	31,  // 99: docker.swarmkit.v1.Control.RemoveNetwork:input_type -> docker.swarmkit.v1.RemoveNetworkRequest
-	35,  // 100: docker.swarmkit.v1.Control.GetCluster:input_type -> docker.swarmkit.v1.GetClusterRequest
-	37,  // 101: docker.swarmkit.v1.Control.ListClusters:input_type -> docker.swarmkit.v1.ListClustersRequest
-	40,  // 102: docker.swarmkit.v1.Control.UpdateCluster:input_type -> docker.swarmkit.v1.UpdateClusterRequest
-	42,  // 103: docker.swarmkit.v1.Control.GetSecret:input_type -> docker.swarmkit.v1.GetSecretRequest
-	44,  // 104: docker.swarmkit.v1.Control.UpdateSecret:input_type -> docker.swarmkit.v1.UpdateSecretRequest
-	46,  // 105: docker.swarmkit.v1.Control.ListSecrets:input_type -> docker.swarmkit.v1.ListSecretsRequest
-	48,  // 106: docker.swarmkit.v1.Control.CreateSecret:input_type -> docker.swarmkit.v1.CreateSecretRequest
-	50,  // 107: docker.swarmkit.v1.Control.RemoveSecret:input_type -> docker.swarmkit.v1.RemoveSecretRequest
-	52,  // 108: docker.swarmkit.v1.Control.GetConfig:input_type -> docker.swarmkit.v1.GetConfigRequest
-	54,  // 109: docker.swarmkit.v1.Control.UpdateConfig:input_type -> docker.swarmkit.v1.UpdateConfigRequest
-	56,  // 110: docker.swarmkit.v1.Control.ListConfigs:input_type -> docker.swarmkit.v1.ListConfigsRequest
-	58,  // 111: docker.swarmkit.v1.Control.CreateConfig:input_type -> docker.swarmkit.v1.CreateConfigRequest
-	60,  // 112: docker.swarmkit.v1.Control.RemoveConfig:input_type -> docker.swarmkit.v1.RemoveConfigRequest
-	66,  // 113: docker.swarmkit.v1.Control.GetExtension:input_type -> docker.swarmkit.v1.GetExtensionRequest
-	62,  // 114: docker.swarmkit.v1.Control.CreateExtension:input_type -> docker.swarmkit.v1.CreateExtensionRequest
-	64,  // 115: docker.swarmkit.v1.Control.RemoveExtension:input_type -> docker.swarmkit.v1.RemoveExtensionRequest
-	74,  // 116: docker.swarmkit.v1.Control.GetResource:input_type -> docker.swarmkit.v1.GetResourceRequest
-	72,  // 117: docker.swarmkit.v1.Control.UpdateResource:input_type -> docker.swarmkit.v1.UpdateResourceRequest
-	76,  // 118: docker.swarmkit.v1.Control.ListResources:input_type -> docker.swarmkit.v1.ListResourcesRequest
-	68,  // 119: docker.swarmkit.v1.Control.CreateResource:input_type -> docker.swarmkit.v1.CreateResourceRequest
-	70,  // 120: docker.swarmkit.v1.Control.RemoveResource:input_type -> docker.swarmkit.v1.RemoveResourceRequest
-	80,  // 121: docker.swarmkit.v1.Control.GetVolume:input_type -> docker.swarmkit.v1.GetVolumeRequest
-	82,  // 122: docker.swarmkit.v1.Control.UpdateVolume:input_type -> docker.swarmkit.v1.UpdateVolumeRequest
-	84,  // 123: docker.swarmkit.v1.Control.ListVolumes:input_type -> docker.swarmkit.v1.ListVolumesRequest
-	78,  // 124: docker.swarmkit.v1.Control.CreateVolume:input_type -> docker.swarmkit.v1.CreateVolumeRequest
-	86,  // 125: docker.swarmkit.v1.Control.RemoveVolume:input_type -> docker.swarmkit.v1.RemoveVolumeRequest
-	2,   // 126: docker.swarmkit.v1.Control.GetNode:output_type -> docker.swarmkit.v1.GetNodeResponse
-	4,   // 127: docker.swarmkit.v1.Control.ListNodes:output_type -> docker.swarmkit.v1.ListNodesResponse
-	6,   // 128: docker.swarmkit.v1.Control.UpdateNode:output_type -> docker.swarmkit.v1.UpdateNodeResponse
-	8,   // 129: docker.swarmkit.v1.Control.RemoveNode:output_type -> docker.swarmkit.v1.RemoveNodeResponse
-	10,  // 130: docker.swarmkit.v1.Control.GetTask:output_type -> docker.swarmkit.v1.GetTaskResponse
-	14,  // 131: docker.swarmkit.v1.Control.ListTasks:output_type -> docker.swarmkit.v1.ListTasksResponse
-	12,  // 132: docker.swarmkit.v1.Control.RemoveTask:output_type -> docker.swarmkit.v1.RemoveTaskResponse
-	18,  // 133: docker.swarmkit.v1.Control.GetService:output_type -> docker.swarmkit.v1.GetServiceResponse
-	24,  // 134: docker.swarmkit.v1.Control.ListServices:output_type -> docker.swarmkit.v1.ListServicesResponse
-	16,  // 135: docker.swarmkit.v1.Control.CreateService:output_type -> docker.swarmkit.v1.CreateServiceResponse
-	20,  // 136: docker.swarmkit.v1.Control.UpdateService:output_type -> docker.swarmkit.v1.UpdateServiceResponse
-	22,  // 137: docker.swarmkit.v1.Control.RemoveService:output_type -> docker.swarmkit.v1.RemoveServiceResponse
-	26,  // 138: docker.swarmkit.v1.Control.ListServiceStatuses:output_type -> docker.swarmkit.v1.ListServiceStatusesResponse
-	30,  // 139: docker.swarmkit.v1.Control.GetNetwork:output_type -> docker.swarmkit.v1.GetNetworkResponse
-	34,  // 140: docker.swarmkit.v1.Control.ListNetworks:output_type -> docker.swarmkit.v1.ListNetworksResponse
-	28,  // 141: docker.swarmkit.v1.Control.CreateNetwork:output_type -> docker.swarmkit.v1.CreateNetworkResponse
-	32,  // 142: docker.swarmkit.v1.Control.RemoveNetwork:output_type -> docker.swarmkit.v1.RemoveNetworkResponse
-	36,  // 143: docker.swarmkit.v1.Control.GetCluster:output_type -> docker.swarmkit.v1.GetClusterResponse
-	38,  // 144: docker.swarmkit.v1.Control.ListClusters:output_type -> docker.swarmkit.v1.ListClustersResponse
-	41,  // 145: docker.swarmkit.v1.Control.UpdateCluster:output_type -> docker.swarmkit.v1.UpdateClusterResponse
-	43,  // 146: docker.swarmkit.v1.Control.GetSecret:output_type -> docker.swarmkit.v1.GetSecretResponse
-	45,  // 147: docker.swarmkit.v1.Control.UpdateSecret:output_type -> docker.swarmkit.v1.UpdateSecretResponse
-	47,  // 148: docker.swarmkit.v1.Control.ListSecrets:output_type -> docker.swarmkit.v1.ListSecretsResponse
-	49,  // 149: docker.swarmkit.v1.Control.CreateSecret:output_type -> docker.swarmkit.v1.CreateSecretResponse
-	51,  // 150: docker.swarmkit.v1.Control.RemoveSecret:output_type -> docker.swarmkit.v1.RemoveSecretResponse
-	53,  // 151: docker.swarmkit.v1.Control.GetConfig:output_type -> docker.swarmkit.v1.GetConfigResponse
-	55,  // 152: docker.swarmkit.v1.Control.UpdateConfig:output_type -> docker.swarmkit.v1.UpdateConfigResponse
-	57,  // 153: docker.swarmkit.v1.Control.ListConfigs:output_type -> docker.swarmkit.v1.ListConfigsResponse
-	59,  // 154: docker.swarmkit.v1.Control.CreateConfig:output_type -> docker.swarmkit.v1.CreateConfigResponse
-	61,  // 155: docker.swarmkit.v1.Control.RemoveConfig:output_type -> docker.swarmkit.v1.RemoveConfigResponse
-	67,  // 156: docker.swarmkit.v1.Control.GetExtension:output_type -> docker.swarmkit.v1.GetExtensionResponse
-	63,  // 157: docker.swarmkit.v1.Control.CreateExtension:output_type -> docker.swarmkit.v1.CreateExtensionResponse
-	65,  // 158: docker.swarmkit.v1.Control.RemoveExtension:output_type -> docker.swarmkit.v1.RemoveExtensionResponse
-	75,  // 159: docker.swarmkit.v1.Control.GetResource:output_type -> docker.swarmkit.v1.GetResourceResponse
-	73,  // 160: docker.swarmkit.v1.Control.UpdateResource:output_type -> docker.swarmkit.v1.UpdateResourceResponse
-	77,  // 161: docker.swarmkit.v1.Control.ListResources:output_type -> docker.swarmkit.v1.ListResourcesResponse
-	69,  // 162: docker.swarmkit.v1.Control.CreateResource:output_type -> docker.swarmkit.v1.CreateResourceResponse
-	71,  // 163: docker.swarmkit.v1.Control.RemoveResource:output_type -> docker.swarmkit.v1.RemoveResourceResponse
-	81,  // 164: docker.swarmkit.v1.Control.GetVolume:output_type -> docker.swarmkit.v1.GetVolumeResponse
-	83,  // 165: docker.swarmkit.v1.Control.UpdateVolume:output_type -> docker.swarmkit.v1.UpdateVolumeResponse
-	85,  // 166: docker.swarmkit.v1.Control.ListVolumes:output_type -> docker.swarmkit.v1.ListVolumesResponse
-	79,  // 167: docker.swarmkit.v1.Control.CreateVolume:output_type -> docker.swarmkit.v1.CreateVolumeResponse
-	87,  // 168: docker.swarmkit.v1.Control.RemoveVolume:output_type -> docker.swarmkit.v1.RemoveVolumeResponse
-	126, // [126:169] is the sub-list for method output_type
-	83,  // [83:126] is the sub-list for method input_type
-	83,  // [83:83] is the sub-list for extension type_name
-	83,  // [83:83] is the sub-list for extension extendee
-	0,   // [0:83] is the sub-list for field type_name
+	95,  // 18: docker.swarmkit.v1.ListServicesResponse.statuses:type_name -> docker.swarmkit.v1.ListServiceStatusesResponse.ServiceStatus
+	95,  // 19: docker.swarmkit.v1.ListServiceStatusesResponse.statuses:type_name -> docker.swarmkit.v1.ListServiceStatusesResponse.ServiceStatus
+	114, // 20: docker.swarmkit.v1.CreateNetworkRequest.spec:type_name -> docker.swarmkit.v1.NetworkSpec
+	115, // 21: docker.swarmkit.v1.CreateNetworkResponse.network:type_name -> docker.swarmkit.v1.Network
+	116, // 22: docker.swarmkit.v1.GetNetworkRequest.appdata:type_name -> google.protobuf.Any
+	115, // 23: docker.swarmkit.v1.GetNetworkResponse.network:type_name -> docker.swarmkit.v1.Network
+	96,  // 24: docker.swarmkit.v1.ListNetworksRequest.filters:type_name -> docker.swarmkit.v1.ListNetworksRequest.Filters
+	116, // 25: docker.swarmkit.v1.ListNetworksRequest.appdata:type_name -> google.protobuf.Any
+	115, // 26: docker.swarmkit.v1.ListNetworksResponse.networks:type_name -> docker.swarmkit.v1.Network
+	117, // 27: docker.swarmkit.v1.GetClusterResponse.cluster:type_name -> docker.swarmkit.v1.Cluster
+	98,  // 28: docker.swarmkit.v1.ListClustersRequest.filters:type_name -> docker.swarmkit.v1.ListClustersRequest.Filters
+	117, // 29: docker.swarmkit.v1.ListClustersResponse.clusters:type_name -> docker.swarmkit.v1.Cluster
+	109, // 30: docker.swarmkit.v1.UpdateClusterRequest.cluster_version:type_name -> docker.swarmkit.v1.Version
+	118, // 31: docker.swarmkit.v1.UpdateClusterRequest.spec:type_name -> docker.swarmkit.v1.ClusterSpec
+	39,  // 32: docker.swarmkit.v1.UpdateClusterRequest.rotation:type_name -> docker.swarmkit.v1.KeyRotation
+	117, // 33: docker.swarmkit.v1.UpdateClusterResponse.cluster:type_name -> docker.swarmkit.v1.Cluster
+	119, // 34: docker.swarmkit.v1.GetSecretResponse.secret:type_name -> docker.swarmkit.v1.Secret
+	109, // 35: docker.swarmkit.v1.UpdateSecretRequest.secret_version:type_name -> docker.swarmkit.v1.Version
+	120, // 36: docker.swarmkit.v1.UpdateSecretRequest.spec:type_name -> docker.swarmkit.v1.SecretSpec
+	119, // 37: docker.swarmkit.v1.UpdateSecretResponse.secret:type_name -> docker.swarmkit.v1.Secret
+	100, // 38: docker.swarmkit.v1.ListSecretsRequest.filters:type_name -> docker.swarmkit.v1.ListSecretsRequest.Filters
+	119, // 39: docker.swarmkit.v1.ListSecretsResponse.secrets:type_name -> docker.swarmkit.v1.Secret
+	120, // 40: docker.swarmkit.v1.CreateSecretRequest.spec:type_name -> docker.swarmkit.v1.SecretSpec
+	119, // 41: docker.swarmkit.v1.CreateSecretResponse.secret:type_name -> docker.swarmkit.v1.Secret
+	121, // 42: docker.swarmkit.v1.GetConfigResponse.config:type_name -> docker.swarmkit.v1.Config
+	109, // 43: docker.swarmkit.v1.UpdateConfigRequest.config_version:type_name -> docker.swarmkit.v1.Version
+	122, // 44: docker.swarmkit.v1.UpdateConfigRequest.spec:type_name -> docker.swarmkit.v1.ConfigSpec
+	121, // 45: docker.swarmkit.v1.UpdateConfigResponse.config:type_name -> docker.swarmkit.v1.Config
+	102, // 46: docker.swarmkit.v1.ListConfigsRequest.filters:type_name -> docker.swarmkit.v1.ListConfigsRequest.Filters
+	121, // 47: docker.swarmkit.v1.ListConfigsResponse.configs:type_name -> docker.swarmkit.v1.Config
+	122, // 48: docker.swarmkit.v1.CreateConfigRequest.spec:type_name -> docker.swarmkit.v1.ConfigSpec
+	121, // 49: docker.swarmkit.v1.CreateConfigResponse.config:type_name -> docker.swarmkit.v1.Config
+	123, // 50: docker.swarmkit.v1.CreateExtensionRequest.annotations:type_name -> docker.swarmkit.v1.Annotations
+	124, // 51: docker.swarmkit.v1.CreateExtensionResponse.extension:type_name -> docker.swarmkit.v1.Extension
+	124, // 52: docker.swarmkit.v1.GetExtensionResponse.extension:type_name -> docker.swarmkit.v1.Extension
+	123, // 53: docker.swarmkit.v1.CreateResourceRequest.annotations:type_name -> docker.swarmkit.v1.Annotations
+	116, // 54: docker.swarmkit.v1.CreateResourceRequest.payload:type_name -> google.protobuf.Any
+	125, // 55: docker.swarmkit.v1.CreateResourceResponse.resource:type_name -> docker.swarmkit.v1.Resource
+	109, // 56: docker.swarmkit.v1.UpdateResourceRequest.resource_version:type_name -> docker.swarmkit.v1.Version
+	123, // 57: docker.swarmkit.v1.UpdateResourceRequest.annotations:type_name -> docker.swarmkit.v1.Annotations
+	116, // 58: docker.swarmkit.v1.UpdateResourceRequest.payload:type_name -> google.protobuf.Any
+	125, // 59: docker.swarmkit.v1.UpdateResourceResponse.resource:type_name -> docker.swarmkit.v1.Resource
+	125, // 60: docker.swarmkit.v1.GetResourceResponse.resource:type_name -> docker.swarmkit.v1.Resource
+	104, // 61: docker.swarmkit.v1.ListResourcesRequest.filters:type_name -> docker.swarmkit.v1.ListResourcesRequest.Filters
+	125, // 62: docker.swarmkit.v1.ListResourcesResponse.resources:type_name -> docker.swarmkit.v1.Resource
+	126, // 63: docker.swarmkit.v1.CreateVolumeRequest.spec:type_name -> docker.swarmkit.v1.VolumeSpec
+	127, // 64: docker.swarmkit.v1.CreateVolumeResponse.volume:type_name -> docker.swarmkit.v1.Volume
+	127, // 65: docker.swarmkit.v1.GetVolumeResponse.volume:type_name -> docker.swarmkit.v1.Volume
+	109, // 66: docker.swarmkit.v1.UpdateVolumeRequest.volume_version:type_name -> docker.swarmkit.v1.Version
+	126, // 67: docker.swarmkit.v1.UpdateVolumeRequest.spec:type_name -> docker.swarmkit.v1.VolumeSpec
+	127, // 68: docker.swarmkit.v1.UpdateVolumeResponse.volume:type_name -> docker.swarmkit.v1.Volume
+	106, // 69: docker.swarmkit.v1.ListVolumesRequest.filters:type_name -> docker.swarmkit.v1.ListVolumesRequest.Filters
+	127, // 70: docker.swarmkit.v1.ListVolumesResponse.volumes:type_name -> docker.swarmkit.v1.Volume
+	89,  // 71: docker.swarmkit.v1.ListNodesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListNodesRequest.Filters.LabelsEntry
+	128, // 72: docker.swarmkit.v1.ListNodesRequest.Filters.memberships:type_name -> docker.swarmkit.v1.NodeSpec.Membership
+	129, // 73: docker.swarmkit.v1.ListNodesRequest.Filters.roles:type_name -> docker.swarmkit.v1.NodeRole
+	90,  // 74: docker.swarmkit.v1.ListNodesRequest.Filters.node_labels:type_name -> docker.swarmkit.v1.ListNodesRequest.Filters.NodeLabelsEntry
+	92,  // 75: docker.swarmkit.v1.ListTasksRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListTasksRequest.Filters.LabelsEntry
+	130, // 76: docker.swarmkit.v1.ListTasksRequest.Filters.desired_states:type_name -> docker.swarmkit.v1.TaskState
+	94,  // 77: docker.swarmkit.v1.ListServicesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListServicesRequest.Filters.LabelsEntry
+	97,  // 78: docker.swarmkit.v1.ListNetworksRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListNetworksRequest.Filters.LabelsEntry
+	99,  // 79: docker.swarmkit.v1.ListClustersRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListClustersRequest.Filters.LabelsEntry
+	101, // 80: docker.swarmkit.v1.ListSecretsRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListSecretsRequest.Filters.LabelsEntry
+	103, // 81: docker.swarmkit.v1.ListConfigsRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListConfigsRequest.Filters.LabelsEntry
+	105, // 82: docker.swarmkit.v1.ListResourcesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListResourcesRequest.Filters.LabelsEntry
+	107, // 83: docker.swarmkit.v1.ListVolumesRequest.Filters.labels:type_name -> docker.swarmkit.v1.ListVolumesRequest.Filters.LabelsEntry
+	1,   // 84: docker.swarmkit.v1.Control.GetNode:input_type -> docker.swarmkit.v1.GetNodeRequest
+	3,   // 85: docker.swarmkit.v1.Control.ListNodes:input_type -> docker.swarmkit.v1.ListNodesRequest
+	5,   // 86: docker.swarmkit.v1.Control.UpdateNode:input_type -> docker.swarmkit.v1.UpdateNodeRequest
+	7,   // 87: docker.swarmkit.v1.Control.RemoveNode:input_type -> docker.swarmkit.v1.RemoveNodeRequest
+	9,   // 88: docker.swarmkit.v1.Control.GetTask:input_type -> docker.swarmkit.v1.GetTaskRequest
+	13,  // 89: docker.swarmkit.v1.Control.ListTasks:input_type -> docker.swarmkit.v1.ListTasksRequest
+	11,  // 90: docker.swarmkit.v1.Control.RemoveTask:input_type -> docker.swarmkit.v1.RemoveTaskRequest
+	17,  // 91: docker.swarmkit.v1.Control.GetService:input_type -> docker.swarmkit.v1.GetServiceRequest
+	23,  // 92: docker.swarmkit.v1.Control.ListServices:input_type -> docker.swarmkit.v1.ListServicesRequest
+	15,  // 93: docker.swarmkit.v1.Control.CreateService:input_type -> docker.swarmkit.v1.CreateServiceRequest
+	19,  // 94: docker.swarmkit.v1.Control.UpdateService:input_type -> docker.swarmkit.v1.UpdateServiceRequest
+	21,  // 95: docker.swarmkit.v1.Control.RemoveService:input_type -> docker.swarmkit.v1.RemoveServiceRequest
+	25,  // 96: docker.swarmkit.v1.Control.ListServiceStatuses:input_type -> docker.swarmkit.v1.ListServiceStatusesRequest
+	29,  // 97: docker.swarmkit.v1.Control.GetNetwork:input_type -> docker.swarmkit.v1.GetNetworkRequest
+	33,  // 98: docker.swarmkit.v1.Control.ListNetworks:input_type -> docker.swarmkit.v1.ListNetworksRequest
+	27,  // 99: docker.swarmkit.v1.Control.CreateNetwork:input_type -> docker.swarmkit.v1.CreateNetworkRequest
+	31,  // 100: docker.swarmkit.v1.Control.RemoveNetwork:input_type -> docker.swarmkit.v1.RemoveNetworkRequest
+	35,  // 101: docker.swarmkit.v1.Control.GetCluster:input_type -> docker.swarmkit.v1.GetClusterRequest
+	37,  // 102: docker.swarmkit.v1.Control.ListClusters:input_type -> docker.swarmkit.v1.ListClustersRequest
+	40,  // 103: docker.swarmkit.v1.Control.UpdateCluster:input_type -> docker.swarmkit.v1.UpdateClusterRequest
+	42,  // 104: docker.swarmkit.v1.Control.GetSecret:input_type -> docker.swarmkit.v1.GetSecretRequest
+	44,  // 105: docker.swarmkit.v1.Control.UpdateSecret:input_type -> docker.swarmkit.v1.UpdateSecretRequest
+	46,  // 106: docker.swarmkit.v1.Control.ListSecrets:input_type -> docker.swarmkit.v1.ListSecretsRequest
+	48,  // 107: docker.swarmkit.v1.Control.CreateSecret:input_type -> docker.swarmkit.v1.CreateSecretRequest
+	50,  // 108: docker.swarmkit.v1.Control.RemoveSecret:input_type -> docker.swarmkit.v1.RemoveSecretRequest
+	52,  // 109: docker.swarmkit.v1.Control.GetConfig:input_type -> docker.swarmkit.v1.GetConfigRequest
+	54,  // 110: docker.swarmkit.v1.Control.UpdateConfig:input_type -> docker.swarmkit.v1.UpdateConfigRequest
+	56,  // 111: docker.swarmkit.v1.Control.ListConfigs:input_type -> docker.swarmkit.v1.ListConfigsRequest
+	58,  // 112: docker.swarmkit.v1.Control.CreateConfig:input_type -> docker.swarmkit.v1.CreateConfigRequest
+	60,  // 113: docker.swarmkit.v1.Control.RemoveConfig:input_type -> docker.swarmkit.v1.RemoveConfigRequest
+	66,  // 114: docker.swarmkit.v1.Control.GetExtension:input_type -> docker.swarmkit.v1.GetExtensionRequest
+	62,  // 115: docker.swarmkit.v1.Control.CreateExtension:input_type -> docker.swarmkit.v1.CreateExtensionRequest
+	64,  // 116: docker.swarmkit.v1.Control.RemoveExtension:input_type -> docker.swarmkit.v1.RemoveExtensionRequest
+	74,  // 117: docker.swarmkit.v1.Control.GetResource:input_type -> docker.swarmkit.v1.GetResourceRequest
+	72,  // 118: docker.swarmkit.v1.Control.UpdateResource:input_type -> docker.swarmkit.v1.UpdateResourceRequest
+	76,  // 119: docker.swarmkit.v1.Control.ListResources:input_type -> docker.swarmkit.v1.ListResourcesRequest
+	68,  // 120: docker.swarmkit.v1.Control.CreateResource:input_type -> docker.swarmkit.v1.CreateResourceRequest
+	70,  // 121: docker.swarmkit.v1.Control.RemoveResource:input_type -> docker.swarmkit.v1.RemoveResourceRequest
+	80,  // 122: docker.swarmkit.v1.Control.GetVolume:input_type -> docker.swarmkit.v1.GetVolumeRequest
+	82,  // 123: docker.swarmkit.v1.Control.UpdateVolume:input_type -> docker.swarmkit.v1.UpdateVolumeRequest
+	84,  // 124: docker.swarmkit.v1.Control.ListVolumes:input_type -> docker.swarmkit.v1.ListVolumesRequest
+	78,  // 125: docker.swarmkit.v1.Control.CreateVolume:input_type -> docker.swarmkit.v1.CreateVolumeRequest
+	86,  // 126: docker.swarmkit.v1.Control.RemoveVolume:input_type -> docker.swarmkit.v1.RemoveVolumeRequest
+	2,   // 127: docker.swarmkit.v1.Control.GetNode:output_type -> docker.swarmkit.v1.GetNodeResponse
+	4,   // 128: docker.swarmkit.v1.Control.ListNodes:output_type -> docker.swarmkit.v1.ListNodesResponse
+	6,   // 129: docker.swarmkit.v1.Control.UpdateNode:output_type -> docker.swarmkit.v1.UpdateNodeResponse
+	8,   // 130: docker.swarmkit.v1.Control.RemoveNode:output_type -> docker.swarmkit.v1.RemoveNodeResponse
+	10,  // 131: docker.swarmkit.v1.Control.GetTask:output_type -> docker.swarmkit.v1.GetTaskResponse
+	14,  // 132: docker.swarmkit.v1.Control.ListTasks:output_type -> docker.swarmkit.v1.ListTasksResponse
+	12,  // 133: docker.swarmkit.v1.Control.RemoveTask:output_type -> docker.swarmkit.v1.RemoveTaskResponse
+	18,  // 134: docker.swarmkit.v1.Control.GetService:output_type -> docker.swarmkit.v1.GetServiceResponse
+	24,  // 135: docker.swarmkit.v1.Control.ListServices:output_type -> docker.swarmkit.v1.ListServicesResponse
+	16,  // 136: docker.swarmkit.v1.Control.CreateService:output_type -> docker.swarmkit.v1.CreateServiceResponse
+	20,  // 137: docker.swarmkit.v1.Control.UpdateService:output_type -> docker.swarmkit.v1.UpdateServiceResponse
+	22,  // 138: docker.swarmkit.v1.Control.RemoveService:output_type -> docker.swarmkit.v1.RemoveServiceResponse
+	26,  // 139: docker.swarmkit.v1.Control.ListServiceStatuses:output_type -> docker.swarmkit.v1.ListServiceStatusesResponse
+	30,  // 140: docker.swarmkit.v1.Control.GetNetwork:output_type -> docker.swarmkit.v1.GetNetworkResponse
+	34,  // 141: docker.swarmkit.v1.Control.ListNetworks:output_type -> docker.swarmkit.v1.ListNetworksResponse
+	28,  // 142: docker.swarmkit.v1.Control.CreateNetwork:output_type -> docker.swarmkit.v1.CreateNetworkResponse
+	32,  // 143: docker.swarmkit.v1.Control.RemoveNetwork:output_type -> docker.swarmkit.v1.RemoveNetworkResponse
+	36,  // 144: docker.swarmkit.v1.Control.GetCluster:output_type -> docker.swarmkit.v1.GetClusterResponse
+	38,  // 145: docker.swarmkit.v1.Control.ListClusters:output_type -> docker.swarmkit.v1.ListClustersResponse
+	41,  // 146: docker.swarmkit.v1.Control.UpdateCluster:output_type -> docker.swarmkit.v1.UpdateClusterResponse
+	43,  // 147: docker.swarmkit.v1.Control.GetSecret:output_type -> docker.swarmkit.v1.GetSecretResponse
+	45,  // 148: docker.swarmkit.v1.Control.UpdateSecret:output_type -> docker.swarmkit.v1.UpdateSecretResponse
+	47,  // 149: docker.swarmkit.v1.Control.ListSecrets:output_type -> docker.swarmkit.v1.ListSecretsResponse
+	49,  // 150: docker.swarmkit.v1.Control.CreateSecret:output_type -> docker.swarmkit.v1.CreateSecretResponse
+	51,  // 151: docker.swarmkit.v1.Control.RemoveSecret:output_type -> docker.swarmkit.v1.RemoveSecretResponse
+	53,  // 152: docker.swarmkit.v1.Control.GetConfig:output_type -> docker.swarmkit.v1.GetConfigResponse
+	55,  // 153: docker.swarmkit.v1.Control.UpdateConfig:output_type -> docker.swarmkit.v1.UpdateConfigResponse
+	57,  // 154: docker.swarmkit.v1.Control.ListConfigs:output_type -> docker.swarmkit.v1.ListConfigsResponse
+	59,  // 155: docker.swarmkit.v1.Control.CreateConfig:output_type -> docker.swarmkit.v1.CreateConfigResponse
+	61,  // 156: docker.swarmkit.v1.Control.RemoveConfig:output_type -> docker.swarmkit.v1.RemoveConfigResponse
+	67,  // 157: docker.swarmkit.v1.Control.GetExtension:output_type -> docker.swarmkit.v1.GetExtensionResponse
+	63,  // 158: docker.swarmkit.v1.Control.CreateExtension:output_type -> docker.swarmkit.v1.CreateExtensionResponse
+	65,  // 159: docker.swarmkit.v1.Control.RemoveExtension:output_type -> docker.swarmkit.v1.RemoveExtensionResponse
+	75,  // 160: docker.swarmkit.v1.Control.GetResource:output_type -> docker.swarmkit.v1.GetResourceResponse
+	73,  // 161: docker.swarmkit.v1.Control.UpdateResource:output_type -> docker.swarmkit.v1.UpdateResourceResponse
+	77,  // 162: docker.swarmkit.v1.Control.ListResources:output_type -> docker.swarmkit.v1.ListResourcesResponse
+	69,  // 163: docker.swarmkit.v1.Control.CreateResource:output_type -> docker.swarmkit.v1.CreateResourceResponse
+	71,  // 164: docker.swarmkit.v1.Control.RemoveResource:output_type -> docker.swarmkit.v1.RemoveResourceResponse
+	81,  // 165: docker.swarmkit.v1.Control.GetVolume:output_type -> docker.swarmkit.v1.GetVolumeResponse
+	83,  // 166: docker.swarmkit.v1.Control.UpdateVolume:output_type -> docker.swarmkit.v1.UpdateVolumeResponse
+	85,  // 167: docker.swarmkit.v1.Control.ListVolumes:output_type -> docker.swarmkit.v1.ListVolumesResponse
+	79,  // 168: docker.swarmkit.v1.Control.CreateVolume:output_type -> docker.swarmkit.v1.CreateVolumeResponse
+	87,  // 169: docker.swarmkit.v1.Control.RemoveVolume:output_type -> docker.swarmkit.v1.RemoveVolumeResponse
+	127, // [127:170] is the sub-list for method output_type
+	84,  // [84:127] is the sub-list for method input_type
+	84,  // [84:84] is the sub-list for extension type_name
+	84,  // [84:84] is the sub-list for extension extendee
+	0,   // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_control_proto_init() }

@@ -37,13 +37,18 @@ func newNodeSet() nodeSet {
 
 // mark records that an engine or its reservations have changed.
 func (r *nodeSet) mark(m *Member) {
+	r.markQuietly(m)
+	r.changed.Notify()
+}
+
+// markQuietly records a change of an engine that cannot affect its reservations.
+func (r *nodeSet) markQuietly(m *Member) {
 	if m.removed.Load() {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.outdated[m] = struct{}{}
-	r.changed.Notify()
 }
 
 func (r *nodeSet) takeOutdated() map[*Member]struct{} {

@@ -30,9 +30,10 @@ func listServices(c call, w http.ResponseWriter, r *http.Request) error {
 	if labelFilter(f, "label")[swarmv1.LabelStack] != "" && strings.HasPrefix(r.UserAgent(), "Docker-Client/") {
 		dockerapi.SetDeployment(r, randomid.New())
 	}
-	all, err := c.control.ListServices(c.ctx, &swarmv1.ListServicesRequest{Filters: &swarmv1.ListServicesRequest_Filters{
+	filters := &swarmv1.ListServicesRequest_Filters{
 		IdPrefixes: f.Get("id"), NamePrefixes: f.Get("name"), Labels: labelFilter(f, "label"), Runtimes: runtimes(f),
-	}})
+	}
+	all, err := c.control.ListServices(c.ctx, &swarmv1.ListServicesRequest{Filters: filters, WithStatuses: counted})
 	if err != nil {
 		return err
 	}
@@ -45,7 +46,7 @@ func listServices(c call, w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if counted {
-		if err := countTasks(c, out); err != nil {
+		if err := countTasks(c, out, all.GetStatuses()); err != nil {
 			return err
 		}
 	}
@@ -73,18 +74,22 @@ func modeName(s *swarmv1.ServiceSpec) string {
 	return "replicated"
 }
 
-// countTasks adds the numbers of running, desired and completed tasks to each service.
-func countTasks(c call, services []api.Service) error {
+// countTasks adds the numbers of running, desired and completed tasks to each service. It asks for them if the
+// list has come without statuses.
+func countTasks(c call, services []api.Service, statuses []*swarmv1.ListServiceStatusesResponse_ServiceStatus) error {
 	request, at := &swarmv1.ListServiceStatusesRequest{}, map[string]*api.Service{}
 	for i := range services {
 		request.Services = append(request.Services, services[i].ID)
 		at[services[i].ID] = &services[i]
 	}
-	counted, err := c.control.ListServiceStatuses(c.ctx, request)
-	if err != nil {
-		return err
+	if len(statuses) == 0 && len(services) > 0 {
+		counted, err := c.control.ListServiceStatuses(c.ctx, request)
+		if err != nil {
+			return err
+		}
+		statuses = counted.GetStatuses()
 	}
-	for _, n := range counted.GetStatuses() {
+	for _, n := range statuses {
 		if s := at[n.GetServiceId()]; s != nil {
 			s.ServiceStatus = &api.ServiceStatus{RunningTasks: n.GetRunningTasks(), DesiredTasks: n.GetDesiredTasks(), CompletedTasks: n.GetCompletedTasks()}
 		}

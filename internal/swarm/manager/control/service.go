@@ -41,9 +41,16 @@ func (s *Server) ListServices(ctx context.Context, req *swarmv1.ListServicesRequ
 		return nil, err
 	}
 	f := req.GetFilters()
-	return &swarmv1.ListServicesResponse{Services: list(view.Services, f, func(s *swarmv1.Service) bool {
+	answer := &swarmv1.ListServicesResponse{Services: list(view.Services, f, func(s *swarmv1.Service) bool {
 		return anyOf(f.GetRuntimes(), runtime(s.GetSpec().GetTask())) && matches(f, s.GetId(), s.GetSpec().GetAnnotations())
-	})}, nil
+	})}
+	if req.GetWithStatuses() {
+		unreachable := runningOnDownNodes(view)
+		for _, service := range answer.GetServices() {
+			answer.Statuses = append(answer.Statuses, statusOf(view, service.GetId(), unreachable))
+		}
+	}
+	return answer, nil
 }
 
 // runtime returns the kind of a task, as filters name it.
