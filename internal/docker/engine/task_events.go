@@ -23,8 +23,8 @@ const (
 	// taskReadsAtOnce. An engine that waits for its turn returns more containers in one response.
 	taskReadsPerSecond = 100
 	taskReadsAtOnce    = 200
-	// startPatience is how long a new container is not read, because its start is expected. Containers start in
-	// turn, so each other new one adds that much, up to maxStartPatience.
+	// A new container is not read while its start is expected. Containers start in turn, so that is until the
+	// engine's tasks have had no event for startPatience for each new container, but at most for maxStartPatience.
 	startPatience    = time.Second
 	maxStartPatience = 20 * time.Second
 	// maxNewTasks is the number of new containers that are tracked for each engine. Others are read at each event.
@@ -41,12 +41,13 @@ type taskEvents struct {
 	mu    sync.Mutex
 	marks dirtySet           // guarded by mu
 	new   map[string]newTask // by the container's ID; guarded by mu
+	last  time.Time          // of the latest event, by this machine's clock; guarded by mu
 }
 
 // newTask is a container that has had no events but its creation and its first start, and was not read yet.
 type newTask struct {
 	created, started time.Time // by the engine's clock
-	due              time.Time // when it is read without a start, by this machine's clock
+	due              time.Time // when it is read at the latest, by this machine's clock
 }
 
 // isOfTask reports whether an event is about a task's container, and returns the container's ID.
@@ -73,6 +74,7 @@ func (e *Engine) isOfTask(ev *Event) (id string, ok bool) {
 func (t *taskEvents) note(id string, ev *Event, marks dirtySet) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.last = time.Now()
 	task, isNew := t.new[id]
 	switch {
 	case ev.Type != "container":
@@ -80,8 +82,7 @@ func (t *taskEvents) note(id string, ev *Event, marks dirtySet) {
 		if t.new == nil {
 			t.new = map[string]newTask{}
 		}
-		patience := min(time.Duration(1+len(t.new))*startPatience, maxStartPatience)
-		t.new[id] = newTask{created: time.Unix(0, ev.TimeNano), due: time.Now().Add(patience)}
+		t.new[id] = newTask{created: time.Unix(0, ev.TimeNano), due: t.last.Add(maxStartPatience)}
 		marks.containers = nil
 	case ev.Action == "start" && isNew && task.started.IsZero():
 		task.started = time.Unix(0, ev.TimeNano)
@@ -100,10 +101,11 @@ func (t *taskEvents) note(id string, ev *Event, marks dirtySet) {
 func (t *taskEvents) markUnstarted(now time.Time) (marked, waiting bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	busy := now.Sub(t.last) < time.Duration(len(t.new))*startPatience
 	for id, task := range t.new {
 		switch {
 		case !task.started.IsZero():
-		case now.Before(task.due):
+		case busy && now.Before(task.due):
 			waiting = true
 		default:
 			t.marks.container(id, 0)

@@ -104,6 +104,56 @@ func TestTasks_areShownWithoutAStart(t *testing.T) {
 	})
 }
 
+func TestTasks_areReadOnceIfTheyStartInTurn(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		f.ForgetRequests()
+		var created []task
+		for i := range 10 {
+			created = append(created, f.createTask(fmt.Sprint("web", i)))
+		}
+		for _, web := range created {
+			advance(800 * time.Millisecond)
+			web.start(container.State{Status: container.StateRunning})
+		}
+		advance(50 * time.Millisecond)
+		if got := f.Requests("GET /v1.44/containers/web"); len(got) != 0 || len(e.Containers()) != 10 {
+			t.Errorf("%d containers are known after the inspects %v, want 10 after none", len(e.Containers()), got)
+		}
+	})
+}
+
+func TestTasks_areShownWithoutAStartOnABusyEngine(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		f.createTask("waits")
+		for i := range 42 {
+			f.createTask(fmt.Sprint("web", i, "x")).start(container.State{Status: container.StateRunning})
+			advance(500 * time.Millisecond)
+		}
+		if e.Container("waits") == nil {
+			t.Error("a created container is not shown after 21 s")
+		}
+	})
+}
+
+func TestTasks_areReadOnceForTheirStop(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		web := f.createTask("web")
+		web.start(container.State{Status: container.StateRunning})
+		advance(50 * time.Millisecond)
+		f.ForgetRequests()
+		web.emit("kill")
+		advance(50 * time.Millisecond)
+		f.SetState("web", container.State{Status: container.StateExited, ExitCode: 143})
+		for _, action := range []string{"die", "stop"} {
+			web.emit(action)
+			advance(50 * time.Millisecond)
+		}
+		if got := f.Requests("GET /v1.44/containers/web"); len(got) != 1 || e.Container("web").State.ExitCode != 143 {
+			t.Errorf("the state is %+v after the inspects %v, want exit code 143 after one", e.Container("web").State, got)
+		}
+	})
+}
+
 func TestTasks_waitForTheirTurnAndOtherContainersDoNot(t *testing.T) {
 	busy := func(f *fake, cfg *engine.Config) {
 		asNode(f, cfg)

@@ -102,3 +102,21 @@ func TestReservedResources_countsEachOnce(t *testing.T) {
 		t.Errorf("beside a drained node: %v", err)
 	}
 }
+
+func TestReservationsChanged_ignoresTasks(t *testing.T) {
+	node := enginetest.StartMany(t, 1)[0]
+	c := enginetest.Cluster(t, multiengine.Config{Swarm: &clustertest.Swarm{}}, node)
+	for name, labels := range map[string]map[string]string{"task": taskLabels("web", "1", "a"), "own": nil} {
+		select {
+		case <-c.ReservationsChanged():
+		default:
+		}
+		id := node.AddContainer(enginetest.Container{Name: name, Labels: labels, Running: true})
+		if err := c.Engines()[0].RefreshContainer(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		if signaled := len(c.ReservationsChanged()) > 0; signaled != (labels == nil) {
+			t.Errorf("after the container %s, a change was signaled: %v", name, signaled)
+		}
+	}
+}
