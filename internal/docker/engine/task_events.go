@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -154,6 +155,9 @@ func (e *Engine) paceTasks(ctx context.Context) {
 		}
 		marks := e.tasks.takeMarks()
 		e.dirty.mark(func(d *dirtySet) { d.add(marks) })
+		if waiting && backoff.Sleep(ctx, startPatience) != nil { // more starts follow: read them together
+			return
+		}
 	}
 }
 

@@ -112,10 +112,13 @@ func TestTasks_areReadOnceIfTheyStartInTurn(t *testing.T) {
 			created = append(created, f.createTask(fmt.Sprint("web", i)))
 		}
 		for _, web := range created {
-			advance(800 * time.Millisecond)
+			advance(400 * time.Millisecond)
 			web.start(container.State{Status: container.StateRunning})
 		}
-		advance(50 * time.Millisecond)
+		advance(time.Second)
+		if lists := f.asked("GET /v1.44/containers/json"); lists > 5 {
+			t.Errorf("got %d lists in 5 s, want at most 5", lists)
+		}
 		if got := f.Requests("GET /v1.44/containers/web"); len(got) != 0 || len(e.Containers()) != 10 {
 			t.Errorf("%d containers are known after the inspects %v, want 10 after none", len(e.Containers()), got)
 		}
@@ -125,12 +128,12 @@ func TestTasks_areReadOnceIfTheyStartInTurn(t *testing.T) {
 func TestTasks_areShownWithoutAStartOnABusyEngine(t *testing.T) {
 	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
 		f.createTask("waits")
-		for i := range 42 {
+		for i := range 44 {
 			f.createTask(fmt.Sprint("web", i, "x")).start(container.State{Status: container.StateRunning})
 			advance(500 * time.Millisecond)
 		}
 		if e.Container("waits") == nil {
-			t.Error("a created container is not shown after 21 s")
+			t.Error("a created container is not shown after 22 s")
 		}
 	})
 }
