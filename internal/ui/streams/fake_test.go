@@ -22,6 +22,11 @@ func (f fixedFeed) Changed() <-chan struct{} { return nil }
 // newServer serves the handler under test with a Docker API that has these routes, without a version.
 func newServer(t *testing.T, view *model.View, docker map[string]http.HandlerFunc) *httptest.Server {
 	t.Helper()
+	return newServerWithFeed(t, fixedFeed{view}, docker)
+}
+
+func newServerWithFeed(t *testing.T, feed model.Feed, docker map[string]http.HandlerFunc) *httptest.Server {
+	t.Helper()
 	mux := http.NewServeMux()
 	for pattern, h := range docker {
 		mux.HandleFunc(pattern, h)
@@ -46,7 +51,7 @@ func newServer(t *testing.T, view *model.View, docker map[string]http.HandlerFun
 	layout := func(w http.ResponseWriter, _ *http.Request, _ string, content template.HTML) {
 		_, _ = io.WriteString(w, string(content))
 	}
-	server := httptest.NewServer(New(fixedFeed{view}, api, "", layout))
+	server := httptest.NewServer(New(feed, api, "", layout))
 	t.Cleanup(server.Close)
 	return server
 }

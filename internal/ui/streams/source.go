@@ -20,8 +20,12 @@ type source struct {
 	tty   bool   // Docker sends lines as they are, and not in frames for each output
 	open  func(context.Context, options) (io.ReadCloser, error)
 	names *taskNames
-	task  string    // the ID, in the log of one task
-	parts []*source // of a merged log, which has no open
+	task  string // the ID, in the log of one task
+
+	// The merged log of a stack has these instead of open. Its Title is the name of the stack.
+	parts    []*source  // the logs of the services that the stack had at first
+	feed     model.Feed // shows the services that are added later
+	findPart finder     // returns the log of such a service
 }
 
 type options struct {
