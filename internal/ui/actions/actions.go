@@ -28,8 +28,14 @@ type Layout func(w http.ResponseWriter, r *http.Request, title string, content t
 // period.
 const requestTimeout = 2 * time.Minute
 
+// Feed provides views, and is told of the tasks that actions stop. [model.Model] implements it.
+type Feed interface {
+	model.Feed
+	ExpectStop(task string) (cancel func())
+}
+
 type handler struct {
-	feed     model.Feed
+	feed     Feed
 	api      *client.Client
 	readOnly bool
 	root     string
@@ -38,7 +44,7 @@ type handler struct {
 
 // New returns the handler of everything below /actions/. With readOnly it refuses all actions. Links begin
 // with root.
-func New(feed model.Feed, api *client.Client, readOnly bool, root string, layout Layout) http.Handler {
+func New(feed Feed, api *client.Client, readOnly bool, root string, layout Layout) http.Handler {
 	h := &handler{feed: feed, api: api, readOnly: readOnly, root: root, layout: layout}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /actions/{kind}/{id}/{action}", h.show)
@@ -116,7 +122,7 @@ func (h *handler) plan(ctx context.Context, r *http.Request) (*plan, error) {
 			fmt.Sprintf("this needs the role %s, and user %s has the role %s", needed, view.User.Name, view.User.Role))
 	}
 	id := idOf(view, kind, r.PathValue("id"))
-	p, err := planFor(ctx, &target{api: h.api, view: view, id: id, query: r.URL.Query()})
+	p, err := planFor(ctx, &target{api: h.api, feed: h.feed, view: view, id: id, query: r.URL.Query()})
 	if err == nil && p.home == "" {
 		p.home = "/" + kind + "s"
 	}

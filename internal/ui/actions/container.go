@@ -47,7 +47,11 @@ func restartTask(ctx context.Context, t *target) (*plan, error) {
 		p.Effects = append(p.Effects, "A new task takes its place, maybe on another node.")
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
+		cancel := t.feed.ExpectStop(task.ID)
 		_, err := t.api.ContainerStop(ctx, id, client.ContainerStopOptions{})
+		if err != nil && ctx.Err() == nil { // an engine goes on with the stop when its client leaves
+			cancel()
+		}
 		return nil, err
 	}
 	return p, nil

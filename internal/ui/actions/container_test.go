@@ -86,3 +86,14 @@ func TestRestartTask_saysWhetherThereIsASuccessor(t *testing.T) {
 	})
 	wantNoText(t, p.get("/actions/task/once/restart"), "A new task takes its place")
 }
+
+func TestRestartTask_expectsTheStopUnlessItIsRefused(t *testing.T) {
+	for refusal, want := range map[string]bool{"": true, "the engine is busy": false} {
+		p := containers(t)
+		p.docker.refuse = refusal
+		p.submit("/actions/task/3/restart")
+		if got := p.feed.expected["3"]; got != want {
+			t.Errorf("with the refusal %q, the stop is expected: %t", refusal, got)
+		}
+	}
+}

@@ -61,15 +61,24 @@ func (f *fakeDocker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"Warnings": f.warns})
 }
 
-type fixedFeed struct{ view *model.View }
+type fixedFeed struct {
+	view     *model.View
+	expected map[string]bool // the tasks that are expected to stop
+}
 
 func (f fixedFeed) View() *model.View        { return f.view }
 func (f fixedFeed) Changed() <-chan struct{} { return nil }
+
+func (f fixedFeed) ExpectStop(task string) func() {
+	f.expected[task] = true
+	return func() { delete(f.expected, task) }
+}
 
 // page is the handler under test, with a browser that has no scripts.
 type page struct {
 	http.Handler
 	docker *fakeDocker
+	feed   fixedFeed
 	from   string // the page with the link to the action
 }
 
@@ -86,7 +95,8 @@ func newPage(t *testing.T, view *model.View, objects map[string]any, readOnly bo
 	layout := func(w http.ResponseWriter, _ *http.Request, title string, content template.HTML) {
 		_, _ = io.WriteString(w, "<title>"+template.HTMLEscapeString(title)+"</title>"+string(content))
 	}
-	return &page{New(fixedFeed{view}, api, readOnly, "", layout), docker, "http://example.com/nodes?sort=name"}
+	feed := fixedFeed{view, map[string]bool{}}
+	return &page{New(feed, api, readOnly, "", layout), docker, feed, "http://example.com/nodes?sort=name"}
 }
 
 func (p *page) get(path string) *httptest.ResponseRecorder {

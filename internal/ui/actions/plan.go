@@ -43,6 +43,7 @@ type change struct{ Name, Now, Next string }
 // target is the object of an action.
 type target struct {
 	api   *client.Client
+	feed  Feed
 	view  *model.View
 	id    string
 	query url.Values

@@ -21,6 +21,9 @@ const (
 
 // Health returns the group of the task's state.
 func (t *Task) Health() Health {
+	if t.Stopped {
+		return Inactive
+	}
 	switch swarm.TaskState(t.State) {
 	case swarm.TaskStateRunning:
 		return Healthy
@@ -46,7 +49,7 @@ func (t *Task) ImageNotice() string {
 	return ""
 }
 
-// Failed reports whether the task's state is failed, rejected or orphaned.
+// Failed reports whether the task's state is failed, rejected or orphaned, unless it is Stopped.
 func (t *Task) Failed() bool { return t.Health() == Failed }
 
 // Ended reports whether the task is in a terminal state.

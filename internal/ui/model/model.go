@@ -53,6 +53,20 @@ func (m *Model) View() *View {
 // Changed implements [Feed].
 func (m *Model) Changed() <-chan struct{} { return m.newView.Next() }
 
+// ExpectStop records that a user is about to stop the container of a task. The swarm reports the exit as a failure,
+// and views then do not. The caller calls cancel if the container could not be stopped.
+func (m *Model) ExpectStop(task string) (cancel func()) {
+	expect := func(expected bool) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if t := m.cluster.tasks[task]; t != nil {
+			t.stopExpected = expected || t.base.Stopped
+		}
+	}
+	expect(true)
+	return func() { expect(false) }
+}
+
 // Run watches the cluster until ctx is done. It reconnects after errors.
 func (m *Model) Run(ctx context.Context) error {
 	var publishing sync.WaitGroup

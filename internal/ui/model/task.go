@@ -5,6 +5,8 @@ import (
 	"strconv"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // taskState is a task of a swarm.
@@ -16,6 +18,7 @@ type taskState struct {
 	shown         *Task // cache of cluster.task; nil after a change
 
 	started, failed bool // the history of its service has its start, and its failure
+	stopExpected    bool // see [Model.ExpectStop]
 }
 
 func newTaskState(t *swarm.Task) *taskState {
@@ -55,6 +58,10 @@ func (c *cluster) setTask(now *taskState) {
 			return
 		}
 		c.unlinkTask(id)
+		now.stopExpected = old.stopExpected
+	}
+	if now.stopExpected {
+		_, now.base.Stopped = extension.ExitCode(now.base.Error)
 	}
 	c.tasks[id] = now
 	c.service(now.service).tasks[id] = now

@@ -212,3 +212,33 @@ func TestView_hasAProblemWhileNoLeaderAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestTask_thatAUserStopsIsNoFailure(t *testing.T) {
+	exit := extension.ExitMessage(143, "")
+	for name, test := range map[string]struct {
+		task, err string
+		cancel    bool
+		failures  int
+	}{
+		"stopped":          {"a", exit, false, 0},
+		"killed at last":   {"a", extension.ExitMessage(137, ""), false, 0},
+		"another task":     {"b", exit, false, 1},
+		"stop was refused": {"a", exit, true, 1},
+		"another error":    {"a", "no such container", false, 1},
+	} {
+		c, now := withService(), time.Now()
+		pass(c, "a", now, "", "running")
+		if cancel := (&Model{cluster: c}).ExpectStop(test.task); test.cancel {
+			cancel()
+		}
+		pass(c, "a", now, test.err, "running", "failed", "failed")
+		pass(c, "successor", now.Add(time.Second), "", "running")
+		s, failed := c.viewServices()[0], test.failures > 0
+		if len(s.History.Failures) != test.failures || len(c.events) != test.failures {
+			t.Errorf("%s: got %d failures and %d events", name, len(s.History.Failures), len(c.events))
+		}
+		if (s.Problem != "") != failed || s.Tasks[1].Failed() != failed {
+			t.Errorf("%s: got the problem %q and %+v", name, s.Problem, s.Tasks[1])
+		}
+	}
+}

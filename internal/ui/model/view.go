@@ -133,6 +133,8 @@ type Task struct {
 	ExitCode        int
 	Created, Since  time.Time // Since is the time of the last state change
 	Resources       Resources
+	// Stopped is set if the task has exited after [Model.ExpectStop]. Its State is failed, but it is no failure.
+	Stopped bool
 
 	run *swarm.Version // the iteration of its job; nil if unknown
 }

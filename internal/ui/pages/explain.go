@@ -97,6 +97,8 @@ func why(t *model.Task) reason {
 	switch {
 	case t.Lost():
 		return reason{Sentence: "Its node is down, so it is unknown whether the task still runs."}
+	case t.Stopped:
+		return reason{Sentence: "The task was stopped with Restart on this page."}
 	case t.ImageNotice() != "" && !t.Failed():
 		return reason{otherImage, t.ImageNotice()}
 	case t.Running():

@@ -155,3 +155,13 @@ func TestOverview_hasExactNumbers(t *testing.T) {
 		t.Errorf("0.03 CPUs are shown as %s", got)
 	}
 }
+
+func TestTask_thatAUserHasStoppedIsNotRed(t *testing.T) {
+	task := &model.Task{State: "failed", Error: extension.ExitMessage(143, ""), Stopped: true}
+	if got := taskState(task); got != (state{model.Inactive, "stopped"}) {
+		t.Errorf("the state is %+v", got)
+	}
+	if got := why(task); !strings.Contains(got.Sentence, "Restart") || got.Message != "" {
+		t.Errorf("the reason is %+v", got)
+	}
+}

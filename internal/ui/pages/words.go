@@ -155,6 +155,9 @@ func taskState(t *model.Task) state {
 	if t.Lost() {
 		return state{model.Waiting, "last seen running"}
 	}
+	if t.Stopped {
+		return state{t.Health(), "stopped"}
+	}
 	return state{t.Health(), t.State}
 }
 
