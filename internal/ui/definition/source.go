@@ -29,7 +29,7 @@ const (
 	// retryInterval is the time after a failed request in which it is not repeated.
 	retryInterval = 5 * time.Second
 	// maxServices and maxTasks limit the cache. A full cache starts again empty.
-	maxServices = 64
+	maxServices = 256  // more than the rows of a list, which may each need a service
 	maxTasks    = 5000 // for each service
 )
 

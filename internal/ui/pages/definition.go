@@ -23,8 +23,9 @@ type inspected struct {
 	Toggle      string                  // address of the same page with the values shown, or hidden again
 }
 
-// inspect completes the page of a service or task.
+// inspect completes a page with what only the definitions of services show.
 func (h *handler) inspect(ctx context.Context, p *page, address *url.URL) {
+	h.limitTerminals(ctx, p)
 	switch data := p.Data.(type) {
 	case service:
 		d, versions := h.inspectService(ctx, p, data.Service, data.Tasks.Rows, data.Service.Tasks)

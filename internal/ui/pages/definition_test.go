@@ -216,6 +216,30 @@ func TestDefinition_offersADeployerNothingOnAServiceOfAnAdmin(t *testing.T) {
 	}
 }
 
+func TestLists_offerADeployerNoTerminalsInAServiceOfAnAdmin(t *testing.T) {
+	d := newDefinedService(t, `"TaskTemplate": {"ContainerSpec": {"Image": "nginx:1"}}`)
+	task := d.task(d.web, 1, d.Nodes[0], "running", time.Hour)
+	d.Containers = []*model.Container{{ID: task.Container, Name: task.Name, Task: task.ID, State: "running"}}
+	wantEverywhere := func(part string) {
+		t.Helper()
+		for _, path := range []string{"/tasks", "/nodes/n1", "/containers", "/containers/" + task.Container} {
+			d.want(path, part, "/logs/")
+		}
+	}
+	wantEverywhere("/terminal/")
+	if d.inspects != 0 {
+		t.Errorf("the lists of an admin have inspected %d services", d.inspects)
+	}
+	d.User = &access.User{Name: "ann", Role: access.Deployer, Stacks: []string{"shop"}}
+	wantEverywhere("/terminal/")
+	d.spec = `"TaskTemplate": {"ContainerSpec": {"Mounts": [{"Type": "bind", "Source": "/", "Target": "/host"}]}}`
+	d.changed()
+	wantEverywhere("!/terminal/")
+	if d.inspects != 2 {
+		t.Errorf("two versions of a service were inspected %d times", d.inspects)
+	}
+}
+
 func TestShortage_namesAllThatEachNodeLacks(t *testing.T) {
 	d := newDefinedService(t, `"TaskTemplate": {"ContainerSpec": {"Image": "nginx:1"},
 		"Resources": {"Reservations": {"NanoCPUs": 2000000000, "MemoryBytes": 2147483648}},

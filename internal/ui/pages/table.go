@@ -57,6 +57,8 @@ type table[T any] struct {
 	Rows []T
 
 	Versions map[string]definition.Version // of tasks by ID, while their service is updated
+	// NoTerminal has the IDs of the tasks that the user's role may not enter.
+	NoTerminal map[string]bool
 }
 
 // tableOf returns the rows whose text contains all words that the query asks for.
