@@ -65,16 +65,23 @@ func CheckUser(u *User, others []*User, existingStacks []string) error {
 // checkUnambiguous checks that no name of an object could belong both to a granted stack and to another one.
 func checkUnambiguous(granted, all []string) error {
 	for _, stack := range granted {
-		a := strings.ToLower(stack) + "_" // the store ignores the case of names
 		for _, other := range all {
-			b := strings.ToLower(other) + "_"
-			if other != stack && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a)) {
-				return invalid("the stack %s cannot be granted beside the stack %s, since a name such as %sdata "+
-					"could belong to both: rename one of them", stack, other, max(a, b))
+			if name := SharedName(stack, other); name != "" {
+				return invalid("the stack %s cannot be granted beside the stack %s, since a name such as %s "+
+					"could belong to both: rename one of them", stack, other, name)
 			}
 		}
 	}
 	return nil
+}
+
+// SharedName returns an example of a name that could belong to two different stacks, or "" if there is none.
+func SharedName(stack, other string) string {
+	a, b := strings.ToLower(stack)+"_", strings.ToLower(other)+"_" // the store ignores the case of names
+	if stack != other && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a)) {
+		return max(a, b) + "data"
+	}
+	return ""
 }
 
 // ParsePorts parses a port such as "80", or a range such as "8000-8099".

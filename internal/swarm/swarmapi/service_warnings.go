@@ -7,8 +7,10 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/users"
 )
 
 // networkWarnings returns the warnings about the networks of a stored service: problems that are not certain, and
@@ -29,6 +31,29 @@ func (c call) networkWarnings(spec *swarmv1.ServiceSpec) []string {
 	}
 	if problem, _ := validate.PortProblem(networks); problem != "" && len(spec.GetEndpoint().GetPorts()) > 0 {
 		all = append(all, "published ports may not work: "+problem)
+	}
+	return all
+}
+
+// stackWarnings returns a warning for each grant of a stack that shares names with the stack of a stored service.
+// Only admins get them: other users must not learn of grants, and their stacks overlap no other grant.
+func (c call) stackWarnings(spec *swarmv1.ServiceSpec) []string {
+	stack := spec.GetAnnotations().GetLabels()[swarmv1.LabelStack]
+	if stack == "" || !access.UserOf(c.ctx).IsAdmin() {
+		return nil
+	}
+	registry, err := users.Load(c.ctx, c.control)
+	if err != nil {
+		return []string{fmt.Sprintf("the service is stored, but its stack was not checked: %v", err)}
+	}
+	var all []string
+	for _, u := range registry.Users {
+		for _, granted := range u.Stacks {
+			if name := access.SharedName(stack, granted); name != "" {
+				all = append(all, fmt.Sprintf("the stack %s overlaps the stack %s of the user %s: a name such as %s "+
+					"could belong to both; rename one of them", stack, granted, u.Name, name))
+			}
+		}
 	}
 	return all
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	api "github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/swarm/users"
 )
 
 // mounting returns the spec of a service with one mount. more has further fields, each with a comma before it.
@@ -61,4 +63,22 @@ func TestUpdateService_warnsWhenReplicasBeginToShareAVolumeName(t *testing.T) {
 	wantWarning(t, "1 to 2", scale(2), "several replicas now use the local volume data")
 	wantWarning(t, "2 to 3", scale(3), "")
 	wantWarning(t, "3 to 1", scale(1), "")
+}
+
+func TestCreateService_warnsOfAStackThatOverlapsAGrant(t *testing.T) {
+	d := openForUsers(t)
+	const ci = `{"Name":"ci","Role":"deployer","Stacks":["shop","my_blog"],"Account":"1000"}`
+	ask[any](d, "POST", users.Path, ci, 201)
+	for stack, want := range map[string]string{
+		"shop_eu":  "the stack shop_eu overlaps the stack shop of the user ci: a name such as shop_eu_data",
+		"my":       "the stack my overlaps the stack my_blog of the user ci: a name such as my_blog_data",
+		"Shop":     "the stack Shop overlaps the stack shop",
+		"shop":     "",
+		"shopping": "",
+		"":         "",
+	} {
+		spec := fmt.Sprintf(`{"Labels":{"com.docker.stack.namespace":%q},
+			"TaskTemplate":{"ContainerSpec":{"Image":"web"}}}`, stack)
+		wantWarning(t, stack, ask[api.ServiceCreateResponse](d, "POST", "/services/create", spec, 201).Warnings, want)
+	}
 }

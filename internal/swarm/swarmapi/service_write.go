@@ -87,6 +87,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	warnings = append(warnings, dataWarnings(nil, made)...)
 	warnings = append(warnings, c.networkWarnings(made.GetSpec())...)
+	warnings = append(warnings, c.stackWarnings(made.GetSpec())...)
 	return dockerapi.WriteJSON(w, http.StatusCreated, api.ServiceCreateResponse{ID: made.GetId(), Warnings: warnings})
 }
 
