@@ -135,7 +135,7 @@ func (l *load) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer stopAsking()
+	defer func() { _, _ = stopAsking() }() // after a failure
 	began := time.Now()
 	if err := l.createServices(ctx); err != nil {
 		return err

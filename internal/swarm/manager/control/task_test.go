@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -111,6 +112,15 @@ func TestServiceStatuses_countTasks(t *testing.T) {
 	for i, g := range got {
 		if g.GetServiceId() != ids[i] || [3]uint64{g.GetDesiredTasks(), g.GetRunningTasks(), g.GetCompletedTasks()} != want[i] {
 			t.Errorf("%d: got %v, want %v", i, g, want[i])
+		}
+	}
+	request := &swarmv1.ListServicesRequest{WithStatuses: true}
+	listed := must[*swarmv1.ListServicesResponse](t)(s.ListServices(t.Context(), request)).GetStatuses()
+	for _, g := range got[:4] {
+		if !slices.ContainsFunc(listed, func(l *swarmv1.ListServiceStatusesResponse_ServiceStatus) bool {
+			return proto.Equal(l, g)
+		}) {
+			t.Errorf("the list of services has the statuses %v, want %v among them", listed, g)
 		}
 	}
 }

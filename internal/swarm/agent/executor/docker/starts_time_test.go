@@ -48,3 +48,30 @@ func TestStart_limitsConcurrentStartsButDoesNotWaitForThoseThatHang(t *testing.T
 		starts.Wait()
 	})
 }
+
+func TestPrepare_sharesLookupsOfAnImageAmongConcurrentTasks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engine, hang := newFake(t, "app@"+digest), make(chan struct{})
+		engine.Handle("GET", "/images/{name}/json", func(w http.ResponseWriter, r *http.Request) {
+			<-hang
+			engine.Answer(w, r)
+		})
+		e := run(t, engine)
+		var tasks sync.WaitGroup
+		for i := range 20 {
+			tasks.Go(func() {
+				given := task(fmt.Sprint("t", i), &swarmv1.ContainerSpec{Image: "app@" + digest})
+				if err := e.Prepare(t.Context(), given, nil); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		close(hang)
+		tasks.Wait()
+		images, versions := len(engine.Requests("GET /images/app")), len(engine.Requests("GET /version"))
+		if images < 1 || images > 2 || versions != 1 {
+			t.Errorf("got %d requests for the image and %d for the version, want 1 or 2, and 1", images, versions)
+		}
+	})
+}
