@@ -129,12 +129,13 @@ type Engine struct {
 	transport   *http.Transport
 	multiplexed *multiplexed
 
-	identity atomic.Pointer[Identity]
-	seq      atomic.Uint64 // sequence number of the last inventory request
-	dirty    *dirtyQueue
-	tasks    taskEvents
-	poke     wake.Signal
-	seed     maphash.Seed // for the hashes of responses
+	identity  atomic.Pointer[Identity]
+	seq       atomic.Uint64 // sequence number of the last inventory request
+	dirty     *dirtyQueue
+	tasks     taskEvents
+	announced announcements
+	poke      wake.Signal
+	seed      maphash.Seed // for the hashes of responses
 	// answers is read without locking, because callers check it for each of ten thousand
 	// containers.
 	answers atomic.Bool

@@ -286,6 +286,10 @@ func (e *Engine) noteEvent(ev *Event, precedesStart bool) {
 		e.ForgetContainer(ev.Actor.ID) // final, although the response to an earlier request may still list the container
 	}
 	marks := e.marksOf(ev, precedesStart)
+	if ofTask && (ev.Action == "kill" || ev.Action == "stop") {
+		return // a task has no restart policy, so only its die changes its state
+	}
+	e.announce(marks.containers)
 	if ofTask {
 		e.tasks.note(id, ev, marks)
 	} else if !marks.isEmpty() {

@@ -101,6 +101,16 @@ func (t *containerTable) applied(id string) uint64 {
 	return t.appliedLocked(id)
 }
 
+// readSince reports whether a response to a later request than seq has told about id.
+func (t *containerTable) readSince(id string, seq uint64) bool {
+	t.order.Lock() // so that observers know of the response, too
+	defer t.order.Unlock()
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	// For 0, any response must have listed the container; see markedAt.
+	return t.appliedLocked(id) > seq || seq > 0 && t.full > seq
+}
+
 func (t *containerTable) appliedLocked(id string) uint64 {
 	if c := t.byID[id]; c != nil {
 		return c.seq

@@ -363,6 +363,7 @@ func (e *Engine) refresher(ctx context.Context, s share, changedID chan<- error)
 			set, failed, retry = failed, dirtySet{}, nil
 		}
 		left, err := e.refresh(ctx, set)
+		e.forgetRead()
 		switch {
 		case ctx.Err() != nil:
 			return

@@ -88,8 +88,6 @@ func (t *taskEvents) note(id string, ev *Event, marks dirtySet) {
 	case ev.Action == "start" && isNew && task.started.IsZero():
 		task.started = time.Unix(0, ev.TimeNano)
 		t.new[id] = task
-	case ev.Action == "kill", ev.Action == "stop":
-		marks.containers = nil // a task has no restart policy, so only its die changes its state
 	case isNew && !isIgnored(ev.Action):
 		delete(t.new, id)
 	}

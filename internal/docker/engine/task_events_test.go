@@ -226,3 +226,32 @@ func TestMultiplexed_recoversFromAnOutage(t *testing.T) {
 		})
 	}
 }
+
+func TestAnnounced_hasContainersUntilTheyAreRead(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		web := f.createTask("web")
+		advance(time.Millisecond)
+		if got := e.Announced(); !slices.Equal(got, []string{"web"}) {
+			t.Fatalf("after a create, %v are announced", got)
+		}
+		if err := e.ReadAnnounced(t.Context()); err != nil || e.Container("web") == nil || e.Announced() != nil {
+			t.Fatalf("after the read: %v, and %v are announced", err, e.Announced())
+		}
+		web.start(container.State{Status: container.StateRunning})
+		advance(time.Millisecond)
+		if got := e.Announced(); len(got) != 1 {
+			t.Errorf("after a start, %v are announced", got)
+		}
+		advance(2 * time.Second)
+		if got := e.Announced(); got != nil {
+			t.Errorf("after the read in the background, %v are announced", got)
+		}
+
+		f.Handle("GET", "/containers/json", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "broken", 500) })
+		web.emit("die")
+		advance(31 * time.Second)
+		if got := e.Announced(); got != nil {
+			t.Errorf("requests still wait for %v, which cannot be read", got)
+		}
+	})
+}

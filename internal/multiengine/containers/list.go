@@ -39,6 +39,7 @@ type Listing struct {
 // List selects the containers of a list.
 func (cs *Containers) List(ctx context.Context, o ListOptions) (*Listing, error) {
 	cs.cluster.RefreshEach(ctx, "list", cs.enginesToRefresh(&o), (*engine.Engine).RefreshAll)
+	cs.cluster.CatchUp(ctx)
 	match, err := cs.newContainerMatch(o)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ var _ userapi.Engines = (*Engine)(nil)
 // assigned to the container's node, and must not have another container.
 func (e *Engine) ContainerTask(ctx context.Context, ref string) (id string, task *swarmv1.Task, err error) {
 	e.Ready(ctx)
+	e.cluster.CatchUpOn(ctx, ref)
 	found, err := e.cluster.Container(ref)
 	if err != nil {
 		return "", nil, err

@@ -48,11 +48,25 @@ func (c *Router) Routes() []dockerapi.Route {
 	for _, suffix := range []string{"kill", "pause", "unpause", "stop"} {
 		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.operate("/" + suffix)})
 	}
-	return append(routes,
+	routes = append(routes,
 		dockerapi.Route{Method: http.MethodHead, Path: name + "/archive", Handler: c.forward("/archive")},
 		dockerapi.Route{Method: http.MethodPut, Path: name + "/archive", Handler: c.forward("/archive")},
 		dockerapi.Route{Method: http.MethodDelete, Path: name, Handler: c.remove},
 	)
+	for i := range routes {
+		routes[i].Handler = c.caughtUp(routes[i].Handler)
+	}
+	return routes
+}
+
+// caughtUp returns a handler that calls next when the container in the path is known, if an event has announced it.
+func (c *Router) caughtUp(next dockerapi.Handler) dockerapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+		if name := vars["name"]; name != "" {
+			c.cluster.CatchUpOn(r.Context(), name)
+		}
+		return next(w, r, vars)
+	}
 }
 
 func path(found *state.Container, suffix string) string { return "/containers/" + found.ID + suffix }

@@ -1,0 +1,52 @@
+package container_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/dockerapi/routertest"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/events"
+	"github.com/skep/skep/internal/multiengine/router/container"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+// announceTasks creates the container of a task on each of some engines, and returns the IDs when the cluster has
+// published their events. In the background, they are read only a second later. The task of n1 is web.1.
+func announceTasks(t *testing.T, nodes int) (*client, []string) {
+	engines := enginetest.StartMany(t, nodes)
+	swarm := &clustertest.Swarm{Slots: map[string][]state.Task{"web.1": {{ID: "task0", NodeID: "n1"}}}}
+	c := swarm.Manage(t, multiengine.Config{}, engines...)
+	stream := clustertest.Listen(t, c, events.Options{})
+	var ids []string
+	for i, e := range engines {
+		labels := map[string]string{"com.docker.swarm.task": "", "com.docker.swarm.task.id": fmt.Sprint("task", i)}
+		ids = append(ids, e.AddContainer(enginetest.Container{Name: fmt.Sprint("name", i), Labels: labels}))
+		e.Emit("container", "create", ids[i], labels)
+	}
+	stream.Next(nodes)
+	return &client{routertest.Open(t, dockerapi.Options{APIVersion: c.APIVersion}, container.New(c)), t}, ids
+}
+
+func TestContainers_areKnownOnceTheirEventIs(t *testing.T) {
+	for _, tc := range []struct {
+		nodes int
+		path  string
+	}{
+		{2, "/containers/json?all=1"}, {2, "/containers/name0/json"}, {2, "/containers/ID/json"},
+		{2, "/containers/web.1/json"}, {70, "/containers/ID/json"}, {70, "/containers/web.1/json"},
+	} {
+		t.Run(fmt.Sprint(tc.nodes, tc.path), func(t *testing.T) {
+			c, ids := announceTasks(t, tc.nodes)
+			status, body := c.ask("GET "+strings.Replace(tc.path, "ID", ids[0], 1), "")
+			if status != http.StatusOK || !strings.Contains(body, ids[0]) {
+				t.Errorf("got %d %s, want the container %s", status, body, ids[0])
+			}
+		})
+	}
+}
