@@ -92,6 +92,7 @@ type Executor struct {
 	bring         func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
 	watch         watch
 	snapshots     snapshots
+	containerIDs  sync.Map // by task ID, until the container is gone
 	checked       preflight.Cache
 	engineRun     atomic.Pointer[engineRun] // nil while no stream of events is open
 	files         files

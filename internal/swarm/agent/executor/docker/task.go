@@ -119,10 +119,24 @@ func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options
 	return e.joinEngines(ctx, t, id)
 }
 
-// find returns a task's container, or nil if there is none. A container with the right name but
-// without the label belongs to a user.
+// find returns a task's container, or nil if there is none. It also finds one that a user has renamed since the
+// last call.
 func (e *Executor) find(ctx context.Context, t *swarmv1.Task) (*container.InspectResponse, error) {
-	found, err := e.engine.api().ContainerInspect(ctx, swarmv1.TaskName(t), client.ContainerInspectOptions{})
+	c, err := e.findAs(ctx, t, swarmv1.TaskName(t))
+	if id, known := e.containerIDs.Load(t.GetId()); known && c == nil && err == nil {
+		c, err = e.findAs(ctx, t, id.(string))
+	}
+	if c != nil {
+		e.containerIDs.Store(t.GetId(), c.ID)
+	} else if err == nil {
+		e.containerIDs.Delete(t.GetId())
+	}
+	return c, err
+}
+
+// findAs is like find, with a name or ID. A container without the task's label belongs to a user.
+func (e *Executor) findAs(ctx context.Context, t *swarmv1.Task, ref string) (*container.InspectResponse, error) {
+	found, err := e.engine.api().ContainerInspect(ctx, ref, client.ContainerInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return nil, nil
 	}
@@ -346,6 +360,9 @@ func (e *Executor) remove(ctx context.Context, taskID, id string) error {
 	defer forget()
 	for {
 		_, err := e.engine.api().ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+		if err == nil || errdefs.IsNotFound(err) {
+			e.containerIDs.CompareAndDelete(taskID, id)
+		}
 		switch {
 		case errdefs.IsNotFound(err):
 			return nil
