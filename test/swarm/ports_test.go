@@ -75,12 +75,28 @@ func TestPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	create("--name", "large", "--constraint", "node.role==worker", "--reserve-memory", fmt.Sprint(memory*2/3),
-		"--publish", "mode=host,target=80,published=8083", image, "tiny", "serve")
+		"--restart-delay", "8s", "--publish", "mode=host,target=80,published=8083", image, "tiny", "serve")
 	before := visitor.waitForAll(t, nodes[1:], "8083", 1)
 	mgr.docker("service", "update", "--detach=false", "--force", "--update-order", "start-first", "--update-monitor", "1s", "large").ok(t)
 	if after := visitor.waitForAll(t, nodes[1:], "8083", 1); maps.Equal(after, before) {
 		t.Errorf("the old task still answers: %v", after)
 	}
+
+	// A container takes the port of a task that waits for its restart. The task must not run without a network.
+	second.engine("kill", second.engine("ps", "-q", "--filter", "name=large").ok(t)).ok(t)
+	eventually(t, func() error {
+		if second.engine("ps", "-aq", "--filter", "name=large", "--filter", "status=created").ok(t) == "" {
+			return errors.New("the next task has no container yet")
+		}
+		return nil
+	})
+	second.engine("run", "-d", "--name", "other", "-p", "8083:80", image, "tiny", "serve").ok(t)
+	eventually(t, func() error {
+		if tasks := mgr.docker("service", "ps", "--no-trunc", "large").ok(t); !strings.Contains(tasks, "already allocated") {
+			return fmt.Errorf("no task has failed for its port:\n%s", tasks)
+		}
+		return nil
+	})
 
 	mgr.docker("service", "rm", "web", "own", "large").ok(t)
 	visitor.waitForRefused(t, nodes, "8081")

@@ -266,10 +266,7 @@ func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.T
 		err = retry(ctx, isPermanent, func() error { return w.exec.Wait(ctx, filled) })
 	case stepStart:
 		if err == nil {
-			err = retry(ctx, isPermanent, func() (err error) {
-				readiness, err = w.exec.Start(ctx, filled)
-				return err
-			})
+			readiness, err = w.startTask(ctx, c, filled)
 		}
 	case stepPrepare:
 		if err == nil {
@@ -280,6 +277,31 @@ func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.T
 		_ = w.stopTask(ctx, c, filled)
 	}
 	return readiness, err
+}
+
+// A task whose host port is taken tries again portRetries times. An engine releases ports shortly after it has
+// reported the end of their container, which may be the task that this one replaces.
+const (
+	portRetries    = 5
+	portRetryDelay = 500 * time.Millisecond
+)
+
+func (w *worker) startTask(ctx context.Context, c *taskState, t *swarmv1.Task) (readiness extension.Readiness, _ error) {
+	for retries := 0; ; retries++ {
+		err := retry(ctx, isPermanent, func() (err error) {
+			readiness, err = w.exec.Start(ctx, t)
+			return err
+		})
+		if taken := (*executor.PortError)(nil); !errors.As(err, &taken) || retries == portRetries {
+			return readiness, err
+		}
+		if err := backoff.Sleep(ctx, portRetryDelay); err != nil {
+			return readiness, err
+		}
+		if err := w.prepareTask(ctx, c, t); err != nil {
+			return readiness, err
+		}
+	}
 }
 
 // isTaskExit reports whether an error says how the task has ended.

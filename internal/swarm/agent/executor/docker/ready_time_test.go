@@ -187,33 +187,3 @@ func (f *fake) inspects(change func(*container.InspectResponse)) {
 		_ = json.NewEncoder(w).Encode(found)
 	})
 }
-
-func TestStart_waitsForThePortsOfTheTaskBefore(t *testing.T) {
-	for _, c := range []struct {
-		taken, after time.Duration
-		fails        bool
-	}{{taken: time.Second, after: time.Second}, {taken: time.Minute, after: 3 * time.Second, fails: true}} {
-		synctest.Test(t, func(t *testing.T) {
-			engine := newFake(t, "app@"+digest)
-			e := run(t, engine)
-			web := task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
-			if err := e.Prepare(t.Context(), web, nil); err != nil {
-				t.Fatal(err)
-			}
-			began := time.Now()
-			engine.Handle("POST", "/containers/{id}/start", func(w http.ResponseWriter, r *http.Request) {
-				if time.Since(began) >= c.taken {
-					engine.Answer(w, r)
-					return
-				}
-				w.Header().Set("Content-Type", "application/json")
-				w.WriteHeader(http.StatusInternalServerError)
-				_, _ = w.Write([]byte(`{"message": "Bind for 0.0.0.0:80 failed: port is already allocated"}`))
-			})
-			_, err := e.Start(t.Context(), web)
-			if took := time.Since(began); took.Round(time.Second) != c.after || (err != nil) != c.fails {
-				t.Errorf("a port that is taken for %v: the start ended after %v with error %v, want %v and an error: %t", c.taken, took, err, c.after, c.fails)
-			}
-		})
-	}
-}

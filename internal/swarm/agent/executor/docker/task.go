@@ -15,7 +15,6 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -93,19 +92,12 @@ func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options
 		joined[eps[0].network] = eps[0].settings
 		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: joined}
 	}
-	made, err := e.engine.api().ContainerCreate(ctx, options)
-	id := made.ID
-	if errdefs.IsConflict(err) {
-		existing, lookErr := e.find(ctx, t)
-		if lookErr != nil {
-			return lookErr
-		}
-		if existing != nil { // otherwise another container has the name
-			id, joined, err = existing.ID, existing.NetworkSettings.Networks, nil
-		}
-	}
+	id, existing, err := e.createOrFind(ctx, t, options)
 	if err != nil {
-		return engineError(ctx, err)
+		return err
+	}
+	if existing != nil {
+		joined = existing.NetworkSettings.Networks
 	}
 	for _, ep := range eps {
 		if joined[ep.network] != nil {
@@ -117,6 +109,29 @@ func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options
 		}
 	}
 	return e.joinEngines(ctx, t, id)
+}
+
+// createOrFind returns the ID of a task's container, and the container if an earlier call has created it. It replaces
+// one that has failed to start.
+func (e *Executor) createOrFind(
+	ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions,
+) (id string, existing *container.InspectResponse, err error) {
+	made, err := e.engine.api().ContainerCreate(ctx, options)
+	if !errdefs.IsConflict(err) {
+		return made.ID, nil, engineError(ctx, err)
+	}
+	existing, lookErr := e.find(ctx, t)
+	switch {
+	case existing == nil: // another container has the name
+		return "", nil, cmp.Or(lookErr, engineError(ctx, err))
+	case !hasFailedToStart(existing):
+		return existing.ID, existing, nil
+	}
+	if err := e.remove(ctx, t.GetId(), existing.ID); err != nil {
+		return "", nil, err
+	}
+	made, err = e.engine.api().ContainerCreate(ctx, options)
+	return made.ID, nil, engineError(ctx, err)
 }
 
 // find returns a task's container, or nil if there is none. It also finds one that a user has renamed since the
@@ -171,7 +186,7 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		if carrier := e.networks.carrier; carrier != nil {
 			carrier.AwaitNetworks(ctx, t)
 		}
-		if err := e.startContainer(ctx, c.ID); err != nil {
+		if err := e.startContainer(ctx, c); err != nil {
 			return extension.Started, startFailure(ctx, err)
 		}
 	}
@@ -193,36 +208,35 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 	return extension.Ready, err
 }
 
-const (
-	// portPatience is how long a task waits for a port of its node that another container has.
-	portPatience = 3 * time.Second
-	portRetry    = 200 * time.Millisecond
-)
+// hasFailedToStart reports whether a container must not be started again: after a start has failed because of a port,
+// some engines run the container without any network, and without an error. If only containerd was away, the
+// engine has not got to the networks.
+func hasFailedToStart(c *container.InspectResponse) bool {
+	return c.State.Status == container.StateCreated && c.State.Error != "" && !isContainerdError(c.State.Error)
+}
 
-// startContainer starts a container. An engine releases ports shortly after it has reported the end of
-// their container, which may be the task that this one replaces.
-func (e *Executor) startContainer(ctx context.Context, id string) error {
+func (e *Executor) startContainer(ctx context.Context, c *container.InspectResponse) error {
+	if hasFailedToStart(c) {
+		return errors.New(c.State.Error)
+	}
 	release, err := e.starts.acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
-	for began := time.Now(); ; {
-		_, err := e.engine.api().ContainerStart(ctx, id, client.ContainerStartOptions{})
-		if err == nil || !strings.Contains(err.Error(), "port is already allocated") || time.Since(began) >= portPatience {
-			return err
-		}
-		if backoff.Sleep(ctx, portRetry) != nil {
-			return err
-		}
-	}
+	_, err = e.engine.api().ContainerStart(ctx, c.ID, client.ContainerStartOptions{})
+	return engineError(ctx, err)
 }
 
 func startFailure(ctx context.Context, err error) error {
-	if err = engineError(ctx, err); errdefs.IsUnavailable(err) || ctx.Err() != nil {
+	if errdefs.IsUnavailable(err) || ctx.Err() != nil {
 		return err
 	}
-	return fmt.Errorf("starting container failed: %w", err)
+	err = fmt.Errorf("starting container failed: %w", err)
+	if strings.Contains(err.Error(), "port is already allocated") {
+		return &executor.PortError{Err: err}
+	}
+	return err
 }
 
 // Wait blocks until the task's container has ended.

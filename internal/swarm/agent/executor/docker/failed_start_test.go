@@ -1,0 +1,47 @@
+package docker_test
+
+import (
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/moby/moby/api/types/container"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
+)
+
+func TestStart_needsANewContainerAfterAPortWasTaken(t *testing.T) {
+	const taken = "Bind for 0.0.0.0:80 failed: port is already allocated"
+	engine := newFake(t, "app@"+digest)
+	e, web := run(t, engine), task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
+	if err := e.Prepare(t.Context(), web, nil); err != nil {
+		t.Fatal(err)
+	}
+	first := slices.Collect(maps.Values(engine.Containers()))[0].ID
+	engine.Handle("POST", "/containers/"+first+"/start", func(w http.ResponseWriter, _ *http.Request) {
+		engine.SetState(first, container.State{Status: container.StateCreated, ExitCode: 128, Error: taken})
+		http.Error(w, taken, http.StatusInternalServerError)
+	})
+	for range 2 { // the second call is that of a skep that has restarted
+		_, err := e.Start(t.Context(), web)
+		if port := (*executor.PortError)(nil); !errors.As(err, &port) {
+			t.Fatalf("got %v, want a PortError", err)
+		}
+	}
+	if starts := engine.Requests("POST /containers/" + first + "/start"); len(starts) != 1 {
+		t.Errorf("the container was started %d times, want once", len(starts))
+	}
+
+	if err := e.Prepare(t.Context(), web, nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := e.Start(t.Context(), web); err != nil {
+		t.Fatal(err)
+	}
+	if now := slices.Collect(maps.Values(engine.Containers())); len(now) != 1 || now[0].ID == first {
+		t.Errorf("got the containers %v, want only a new one", now)
+	}
+}
