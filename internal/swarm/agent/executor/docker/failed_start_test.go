@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/moby/moby/api/types/container"
@@ -21,8 +22,14 @@ func TestStart_needsANewContainerAfterAPortWasTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := slices.Collect(maps.Values(engine.Containers()))[0].ID
+	var failed atomic.Bool
+	engine.inspects(func(c *container.InspectResponse) {
+		if c.ID == first && failed.Load() {
+			c.State.Error = taken
+		}
+	})
 	engine.Handle("POST", "/containers/"+first+"/start", func(w http.ResponseWriter, _ *http.Request) {
-		engine.SetState(first, container.State{Status: container.StateCreated, ExitCode: 128, Error: taken})
+		failed.Store(true)
 		http.Error(w, taken, http.StatusInternalServerError)
 	})
 	for range 2 { // the second call is that of a skep that has restarted
