@@ -21,6 +21,7 @@ func (ns *Networks) ConnectNetwork(ctx context.Context, ref string, body []byte,
 	if err != nil {
 		return err
 	}
+	ns.cluster.CatchUpOn(ctx, a.container)
 	found, err := ns.cluster.Reachable(a.container)
 	if err != nil {
 		return err
@@ -53,6 +54,7 @@ func (ns *Networks) DisconnectNetwork(ctx context.Context, ref string, body []by
 	if err != nil {
 		return err
 	}
+	ns.cluster.CatchUpOn(ctx, a.container)
 	found, err := ns.cluster.Reachable(a.container)
 	if errdefs.IsNotFound(err) && a.force {
 		return ns.disconnectStale(ctx, ref, a, v)

@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/multiengine/events"
 	"github.com/skep/skep/internal/multiengine/router/container"
+	"github.com/skep/skep/internal/multiengine/router/network"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
@@ -30,7 +31,8 @@ func announceTasks(t *testing.T, nodes int) (*client, []string) {
 		e.Emit("container", "create", ids[i], labels)
 	}
 	stream.Next(nodes)
-	return &client{routertest.Open(t, dockerapi.Options{APIVersion: c.APIVersion}, container.New(c)), t}, ids
+	routers := []dockerapi.Router{container.New(c), network.New(c.Networks)}
+	return &client{routertest.Open(t, dockerapi.Options{APIVersion: c.APIVersion}, routers...), t}, ids
 }
 
 func TestContainers_areKnownOnceTheirEventIs(t *testing.T) {
@@ -46,6 +48,20 @@ func TestContainers_areKnownOnceTheirEventIs(t *testing.T) {
 			status, body := c.ask("GET "+strings.Replace(tc.path, "ID", ids[0], 1), "")
 			if status != http.StatusOK || !strings.Contains(body, ids[0]) {
 				t.Errorf("got %d %s, want the container %s", status, body, ids[0])
+			}
+		})
+	}
+}
+
+func TestContainers_inQueriesAndBodiesAreKnownOnceTheirEventIs(t *testing.T) {
+	for _, request := range []string{
+		"POST /commit?container=web.1", "POST /networks/bridge/connect", "POST /networks/bridge/disconnect",
+	} {
+		t.Run(request, func(t *testing.T) {
+			c, _ := announceTasks(t, 2)
+			c.Header = http.Header{"Content-Type": {"application/json"}}
+			if status, body := c.ask(request, `{"Container":"web.1"}`); strings.Contains(body, "No such container") {
+				t.Errorf("got %d %s", status, body)
 			}
 		})
 	}

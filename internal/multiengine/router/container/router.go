@@ -148,6 +148,7 @@ func (c *Router) deleteCheckpoint(w http.ResponseWriter, r *http.Request, vars m
 
 func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	query := r.URL.Query()
+	c.cluster.CatchUpOn(r.Context(), query.Get("container"))
 	found, err := c.cluster.Reachable(query.Get("container"))
 	if err != nil {
 		return err
