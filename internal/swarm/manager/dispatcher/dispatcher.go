@@ -87,7 +87,7 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 // nodes learned from the previous one.
 func (d *Dispatcher) PeriodChanged() {
 	view := d.cfg.Store.View()
-	d.previous.record(time.Now(), period(view.Cluster(), view.Nodes.Len()))
+	d.previous.record(time.Now(), period(view.Cluster(), view.Nodes.Len(), false))
 }
 
 // currentLeader returns the state of the current leadership term. It waits a short time for a term

@@ -81,7 +81,7 @@ func (r *leaderState) takeOver(grace time.Duration) {
 
 func (r *leaderState) period() time.Duration {
 	view := r.cfg.Store.View()
-	return period(view.Cluster(), view.Nodes.Len())
+	return period(view.Cluster(), view.Nodes.Len(), r.sessions.overload.active(time.Now()))
 }
 
 // refresh updates the shared part of the session messages, and wakes all sessions if it has

@@ -43,10 +43,13 @@ const (
 )
 
 // period returns the time between two heartbeats of a node: the configured one, else one that grows
-// with the number of nodes.
-func period(c *swarmv1.Cluster, nodes int) time.Duration {
+// with the number of nodes and with an overload.
+func period(c *swarmv1.Cluster, nodes int, overloaded bool) time.Duration {
 	if set := c.GetSpec().GetDispatcher().GetHeartbeatPeriod().AsDuration(); set > 0 {
 		return max(set, minUserPeriod)
+	}
+	if overloaded {
+		return overloadPeriod
 	}
 	return min(max(time.Duration(nodes)*perNode, minPeriod), maxPeriod)
 }
@@ -66,6 +69,15 @@ func (f *previousPeriod) record(at time.Time, period time.Duration) {
 		f.until = later(f.until, at.Add(f.current))
 	}
 	f.current = period
+}
+
+// recordAnswer records the period that a node receives, which is longer than the configured one in an overload.
+func (f *previousPeriod) recordAnswer(at time.Time, period time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if period == overloadPeriod && period > f.current {
+		f.until = later(f.until, at.Add(2*period)) // a node notices the loss of its manager within two periods
+	}
 }
 
 // remaining returns how long nodes may still use the longer period.

@@ -37,6 +37,7 @@ func (d *Dispatcher) Exchange(stream grpc.BidiStreamingServer[skepv1.ExchangeReq
 		if err != nil {
 			return err
 		}
+		d.previous.recordAnswer(time.Now(), period) // in case this manager becomes the leader
 		response := &skepv1.ExchangeResponse{PeriodNanoseconds: int64(jitter(period)), Nodes: uint32(d.cfg.Store.View().Nodes.Len())}
 		if err := stream.Send(response); err != nil {
 			return err

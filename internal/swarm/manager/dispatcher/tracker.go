@@ -41,6 +41,7 @@ type sessionTracker struct {
 	// Until lenientUntil, missed heartbeats are probably not the nodes' fault: this manager was
 	// late, or a large swarm is still reconnecting.
 	lenientUntil time.Time
+	overload     overload
 }
 
 // nodeSession is the state of one node. Without a session, the node is expected to start one.
@@ -56,6 +57,7 @@ type nodeSession struct {
 	// period is the heartbeat period that the node received last. A changed setting counts for a
 	// node only once the node has received it.
 	period time.Duration
+	lateAt time.Time              // when its next heartbeat is late; zero before the first one of a session
 	starts [maxSessions]time.Time // start times of the last sessions, oldest first
 	index  int                    // in the heap; -1 if the node has no deadline
 }
@@ -92,7 +94,7 @@ func (r *sessionTracker) open(nodeID, sessionID string, now time.Time, period ti
 	defer r.mu.Unlock()
 	a := r.session(nodeID)
 	// The request proves that the node is alive, even if it is rejected for its rate.
-	a.lastSeen, a.period = now, period
+	a.lastSeen, a.period, a.lateAt = now, period, time.Time{}
 	r.setDeadline(a, now.Add(missedHeartbeats*period+writeTimeout))
 	if sessionID == "" || sessionID != a.sessionID {
 		if now.Sub(a.starts[0]) < sessionWindow {
@@ -129,7 +131,10 @@ func (r *sessionTracker) heartbeat(nodeID, sessionID string, now time.Time, peri
 		return nil, errNoSession
 	}
 	if period > 0 {
-		a.period = period
+		if !a.lateAt.IsZero() && now.After(a.lateAt) {
+			r.overload.recordLate(now)
+		}
+		a.period, a.lateAt = period, now.Add(period+lateAfter)
 	}
 	a.lastSeen = now
 	if a.check(sessionID) == nil {
