@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -25,8 +24,6 @@ const (
 	// maxPending is how many tasks may have a status that waits to be written. Further reports
 	// block.
 	maxPending = 20_000
-	// statusWriters is the number of concurrent transactions in a batch.
-	statusWriters = 4
 	// maxText is the length in bytes to which a status's message and error are cut.
 	maxText = 8 << 10
 )
@@ -140,29 +137,25 @@ func (r *statusWriter) run(ctx context.Context) error {
 
 // write is idempotent, so it may be retried after an error.
 func (r *statusWriter) write(ctx context.Context, batch map[string]*swarmv1.TaskStatus) error {
-	view := r.store.View()
-	writers, ctx := errgroup.WithContext(ctx)
-	writers.SetLimit(statusWriters)
+	view, writes := r.store.View(), r.store.Pipeline()
 	// Sorted, so that tasks which are stored side by side are written together.
 	ids := slices.Sorted(maps.Keys(batch))
 	for part := range batches(ids, store.BatchSize, func(id string) int { return view.Tasks.Get(id).SizeVT() + batch[id].SizeVT() }) {
-		writers.Go(func() error {
-			err := r.store.UpdateBatch(ctx, func(tx *store.Tx) error {
-				for _, id := range part {
-					if err := applyStatus(tx, id, batch[id]); err != nil {
-						return err
-					}
+		err := writes.Update(ctx, func(tx *store.Tx) error {
+			for _, id := range part {
+				if err := applyStatus(tx, id, batch[id]); err != nil {
+					return err
 				}
-				return nil
-			})
-			if errors.Is(err, store.ErrTooLarge) { // a single task: batches are smaller than that
-				r.log.Error("cannot store the status of a task: its spec is too large; dropping the status", "task", part[0])
-				return nil
 			}
-			return err
+			return nil
 		})
+		if errors.Is(err, store.ErrTooLarge) { // a single task: batches are smaller than that
+			r.log.Error("cannot store the status of a task: its spec is too large; dropping the status", "task", part[0])
+		} else if err != nil {
+			return err
+		}
 	}
-	return writers.Wait()
+	return writes.Wait(ctx)
 }
 
 // applyStatus sets a task's status, if that has something new. A task that is to be removed once it

@@ -41,9 +41,10 @@ func appendActions(actions []action, id string, service *swarmv1.Service, plan r
 // which need a new plan.
 func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[string]bool, err error) {
 	stale = make(map[string]bool)
+	batches := o.store.Pipeline()
 	for len(actions) > 0 {
 		n, skipped := 0, make(map[string]bool)
-		err := o.store.UpdateBatch(ctx, func(tx *store.Tx) error {
+		err := batches.Update(ctx, func(tx *store.Tx) error {
 			for size := 0; n < len(actions); n++ {
 				size += actions[n].size()
 				if n > 0 && size > store.BatchSize {
@@ -71,6 +72,9 @@ func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[s
 			stale[id] = true
 		}
 		actions = actions[n:]
+	}
+	if err := batches.Wait(ctx); err != nil {
+		return nil, fmt.Errorf("store changes of services: %w", err)
 	}
 	return stale, nil
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -14,41 +12,25 @@ import (
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
-const (
-	// maxConcurrentWrites limits the transactions in flight. With more than one, the next transaction
-	// is prepared while Raft replicates the previous one.
-	maxConcurrentWrites = 3
-	// A round uses one more concurrent writer for every minBatchTasks updates.
-	minBatchTasks = 500
-)
-
 // apply commits the updates of r in batches. It then releases the reservations made by plan: onCommit
 // allocates the resources again when the watch delivers the assigned tasks.
 func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error {
-	// The store runs the callbacks of UpdateBatch one at a time, so rest needs no lock.
-	rest := r.updates
-	var writing errgroup.Group
-	for range min(maxConcurrentWrites, 1+len(r.updates)/minBatchTasks) {
-		writing.Go(func() error {
-			for more := true; more; {
-				var batch []statusUpdate
-				err := s.store.UpdateBatch(ctx, func(tx *store.Tx) error {
-					n := s.fillBatch(tx, rest)
-					batch, rest = rest[:n], rest[n:]
-					more = len(rest) > 0
-					return nil
-				})
-				if errors.Is(err, store.ErrTooLarge) {
-					err = s.split(ctx, batch)
-				}
-				if err != nil {
-					return err
-				}
-			}
+	batches := s.store.Pipeline()
+	for rest := r.updates; len(rest) > 0; {
+		n := 0
+		err := batches.Update(ctx, func(tx *store.Tx) error {
+			n = s.fillBatch(tx, rest)
 			return nil
 		})
+		if errors.Is(err, store.ErrTooLarge) {
+			err = s.split(ctx, rest[:n])
+		}
+		if err != nil {
+			return err
+		}
+		rest = rest[n:]
 	}
-	if err := writing.Wait(); err != nil {
+	if err := batches.Wait(ctx); err != nil {
 		return err
 	}
 	for i := range r.updates {

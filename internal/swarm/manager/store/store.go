@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -16,13 +15,6 @@ import (
 
 // MaxTransaction is the size limit of a transaction's changes, in bytes.
 const MaxTransaction = 3 << 19
-
-// BatchSize is the size in bytes at which a transaction of [Store.UpdateBatch] should take no more
-// changes. Other transactions then wait a few milliseconds for it.
-const BatchSize = 128 << 10
-
-// maxBatchPause limits the time between two batches.
-const maxBatchPause = 20 * time.Millisecond
 
 // Store is a replicated, transactional object store. It is safe for concurrent use.
 type Store struct {
@@ -61,42 +53,31 @@ func (s *Store) Snapshot() *View { return s.View() }
 // ErrNotLeader and ErrTooLarge mean that nothing was changed. After ErrLeadershipLost or the error
 // of ctx, the result is unknown.
 func (s *Store) Update(ctx context.Context, f func(tx *Tx) error) error {
-	l, e, changed, result := s.execute(ctx, f)
-	return s.await(ctx, l, e, changed, result)
+	return s.await(ctx, s.execute(ctx, f))
 }
 
-// UpdateBatch is Update for background work, such as starting thousands of tasks. However many batches
-// wait, a call of Update waits for only one of them. After a large batch, the next one waits twice as
-// long as that took, which leaves processors for requests and heartbeats.
-func (s *Store) UpdateBatch(ctx context.Context, f func(tx *Tx) error) error {
-	select {
-	case s.batchTurn <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	began := time.Now()
-	l, e, changed, result := s.execute(ctx, f)
-	if took := time.Since(began); took < time.Millisecond {
-		<-s.batchTurn
-	} else {
-		time.AfterFunc(min(2*took, maxBatchPause), func() { <-s.batchTurn })
-	}
-	return s.await(ctx, l, e, changed, result)
+// executed is a transaction whose function has returned.
+type executed struct {
+	term    *leaderTerm
+	entry   *entry // must be committed before result may be returned; nil if that can be returned at once
+	changed bool
+	result  error
 }
 
-// await takes the results of execute, and returns that of the transaction once e is committed.
-func (s *Store) await(ctx context.Context, l *leaderTerm, e *entry, changed bool, result error) error {
+// await returns the result of a transaction once its entry is committed.
+func (s *Store) await(ctx context.Context, x executed) error {
+	e := x.entry
 	if e == nil {
-		return result
+		return x.result
 	}
-	s.propose(l)
+	s.propose(x.term)
 	select {
 	case <-e.done:
 	default:
 		select {
 		case <-e.done:
 		case <-ctx.Done():
-			if changed {
+			if x.changed {
 				return fmt.Errorf("stopped waiting for the majority of managers, the change may still be made: %w", ctx.Err())
 			}
 			return ctx.Err()
@@ -104,20 +85,19 @@ func (s *Store) await(ctx context.Context, l *leaderTerm, e *entry, changed bool
 	}
 	switch {
 	case e.err == nil:
-		return result
-	case !changed:
+		return x.result
+	case !x.changed:
 		return ErrNotLeader
 	default:
 		return e.err
 	}
 }
 
-// execute runs f, and returns the entry that must be committed before result may be returned, or
-// nil if it can be returned at once.
-func (s *Store) execute(ctx context.Context, f func(tx *Tx) error) (l *leaderTerm, e *entry, changed bool, result error) {
+// execute runs f, and queues its changes for the log.
+func (s *Store) execute(ctx context.Context, f func(tx *Tx) error) executed {
 	l, err := s.lockTx(ctx)
 	if err != nil {
-		return nil, nil, false, err
+		return executed{result: err}
 	}
 	defer s.txMu.Unlock()
 	// Only execute changes the head, and only while it holds txMu.
@@ -135,7 +115,7 @@ func (s *Store) execute(ctx context.Context, f func(tx *Tx) error) (l *leaderTer
 	if err == nil {
 		err = tx.err
 	}
-	changed = err == nil && len(tx.actions) > 0
+	changed := err == nil && len(tx.actions) > 0
 	if changed {
 		tx.finish()
 	}
@@ -143,13 +123,13 @@ func (s *Store) execute(ctx context.Context, f func(tx *Tx) error) (l *leaderTer
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.term != l {
-		return nil, nil, false, ErrNotLeader
+		return executed{result: ErrNotLeader}
 	}
 	if changed {
 		l.add(tx)
 	}
 	accepted = err == nil
-	return l, l.last, changed, err
+	return executed{term: l, entry: l.last, changed: changed, result: err}
 }
 
 // lockTx locks txMu once the next transaction may start, and returns the current term.
