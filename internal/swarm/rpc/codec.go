@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc/encoding"
 	_ "google.golang.org/grpc/encoding/proto" // the codec below wraps it
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
@@ -27,7 +28,17 @@ type Encoded interface {
 
 // codec is gRPC's protobuf codec, but passes frames through unchanged, and encodes assignments,
 // which are most of what managers send, without reflection.
-type codec struct{}
+type codec struct {
+	// buffers is optional. gRPC's own pool takes and clears a megabyte for each message of more than 32 KiB.
+	buffers mem.BufferPool
+}
+
+// largeMessage is that size.
+const largeMessage = 32 << 10
+
+func newServerCodec() codec {
+	return codec{buffers: mem.NewTieredBufferPool(64<<10, 128<<10, 256<<10, 512<<10, 1<<20)}
+}
 
 var _ encoding.CodecV2 = codec{}
 
@@ -35,7 +46,7 @@ var _ encoding.CodecV2 = codec{}
 func (codec) Name() string { return "proto" }
 
 // Marshal implements encoding.CodecV2.
-func (codec) Marshal(v any) (mem.BufferSlice, error) {
+func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	if f, ok := v.(*frame); ok {
 		f.data.Ref() // gRPC frees buffers after sending
 		return f.data, nil
@@ -47,7 +58,18 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 		data, err := m.MarshalVT()
 		return mem.BufferSlice{mem.SliceBuffer(data)}, err
 	}
+	if m, ok := v.(proto.Message); ok && c.buffers != nil && proto.Size(m) > largeMessage {
+		return c.marshalPooled(m)
+	}
 	return encoding.GetCodecV2("proto").Marshal(v)
+}
+
+func (c codec) marshalPooled(m proto.Message) (_ mem.BufferSlice, err error) {
+	buffer := c.buffers.Get(proto.Size(m))
+	if *buffer, err = (proto.MarshalOptions{UseCachedSize: true}).MarshalAppend((*buffer)[:0], m); err != nil {
+		return nil, err
+	}
+	return mem.BufferSlice{mem.NewBuffer(buffer, c.buffers)}, nil
 }
 
 // Unmarshal implements encoding.CodecV2.

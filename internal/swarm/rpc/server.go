@@ -115,7 +115,7 @@ func newServer(cfg ServerConfig, local bool) *Server {
 	}
 	options := []grpc.ServerOption{
 		grpc.Creds(newServerCredentials(s)),
-		grpc.ForceServerCodecV2(codec{}),
+		grpc.ForceServerCodecV2(newServerCodec()),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.MaxRecvMsgSize(maxMessage),
 		grpc.MaxSendMsgSize(math.MaxInt32),

@@ -135,17 +135,10 @@ func (s *Server) recordAck(f *follower, versions map[string]uint64) {
 // sendUpdates sends changes as fast as the node receives them. Without changes, it sends empty
 // messages as heartbeats.
 func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiStreamingServer[skepv1.FollowRequest, skepv1.FollowResponse]) error {
-	messages := s.nextMessages(f)
-	messages[0].Epoch = s.epoch
-	for hadLeader := time.Now(); ; messages = s.nextMessages(f) {
+	for epoch, hadLeader := s.epoch, time.Now(); ; epoch = "" {
 		heartbeat := s.heartbeatOf(f)
-		for _, m := range messages {
-			if heartbeat > heartbeatInterval {
-				m.KeepaliveMs = uint32(heartbeat.Milliseconds())
-			}
-			if err := stream.Send(m); err != nil {
-				return err
-			}
+		if err := s.sendNext(f, stream, epoch, heartbeat); err != nil {
+			return err
 		}
 		if err := s.waitForNext(ctx, f, heartbeat); err != nil {
 			return err
@@ -166,12 +159,25 @@ func (s *Server) heartbeatOf(f *follower) time.Duration {
 	return min(max(heartbeatInterval, time.Duration(s.cfg.Store.View().Nodes.Len())*heartbeatPerNode), maxHeartbeat)
 }
 
-func (s *Server) nextMessages(f *follower) []*skepv1.FollowResponse {
+// sendNext sends what has changed, or an empty message. epoch is set only for the first call of a stream.
+func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.FollowResponse], epoch string, heartbeat time.Duration) error {
 	s.mu.Lock()
 	updates, left := s.state.diff(f.node, f.sent)
 	f.awaited = false
 	s.mu.Unlock()
-	return pack(updates, left, maxMessage)
+	p := s.packers.Get().(*packer)
+	defer s.packers.Put(p)
+	messages := p.pack(updates, left, maxMessage)
+	messages[0].Epoch = epoch
+	for _, m := range messages {
+		if heartbeat > heartbeatInterval {
+			m.KeepaliveMs = uint32(heartbeat.Milliseconds())
+		}
+		if err := stream.Send(m); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // waitForNext blocks until the next message is due: for a change when it is the stream's turn, or when a stopping

@@ -1,6 +1,8 @@
 package networkdb
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
@@ -14,8 +16,10 @@ const maxMessage = 1 << 20
 //
 // All complete updates start in the first message. After it, a node has no versions left from
 // another manager.
-func pack(updates []update, left []string, limit int) []*skepv1.FollowResponse {
-	p := &packer{limit: limit, all: []*skepv1.FollowResponse{{Left: left}}}
+//
+// The messages are valid until the next call.
+func (p *packer) pack(updates []update, left []string, limit int) []*skepv1.FollowResponse {
+	*p = packer{limit: limit, all: []*skepv1.FollowResponse{{Left: left}}, wire: slices.Grow(p.wire[:0], wireSize(updates))}
 	for _, u := range updates {
 		part := &skepv1.NetworkUpdate{Id: u.id, Complete: u.complete, Settings: u.settings}
 		rest := p.add(part, u.changed)
@@ -28,11 +32,22 @@ func pack(updates []update, left []string, limit int) []*skepv1.FollowResponse {
 	return p.all
 }
 
-// packer collects messages of limited size.
+func wireSize(updates []update) (size int) {
+	for _, u := range updates {
+		for _, e := range u.changed {
+			size += len(e.wire)
+		}
+	}
+	return size
+}
+
+// packer collects messages of limited size. It reuses the memory of their entries, which would otherwise be a
+// quarter of a busy manager's garbage. The zero value is ready for use.
 type packer struct {
 	limit int
 	all   []*skepv1.FollowResponse
-	size  int // of the last message
+	size  int    // of the last message
+	wire  []byte // the entries of all messages
 }
 
 // add appends a part to the last message, or to a new one if that is full. It includes at least one
@@ -55,11 +70,10 @@ func (p *packer) add(part *skepv1.NetworkUpdate, entries []*entry) (rest []*entr
 	}
 	// Entries are encoded once for all nodes: concatenated protobuf messages are merged when they
 	// are decoded, and unknown fields are sent unchanged.
-	wire := make([]byte, 0, size)
 	for _, e := range entries[:n] {
-		wire = append(wire, e.wire...)
+		p.wire = append(p.wire, e.wire...)
 	}
-	part.ProtoReflect().SetUnknown(wire)
+	part.ProtoReflect().SetUnknown(p.wire[len(p.wire)-size:])
 	if p.size += size; n < len(entries) {
 		p.size = p.limit
 	}

@@ -77,7 +77,7 @@ func (l replica) catchUp(b *networkState, node string, limit int) replica {
 // messages returns the messages for a node, encoded and decoded.
 func messages(b *networkState, node string, told map[string]uint64, limit int) []*skepv1.FollowResponse {
 	updates, left := b.diff(node, told)
-	all := pack(updates, left, limit)
+	all := new(packer).pack(updates, left, limit)
 	for i, m := range all {
 		encoded, err := proto.Marshal(m)
 		if err != nil {

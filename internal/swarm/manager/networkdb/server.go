@@ -46,6 +46,7 @@ type Server struct {
 	log     *slog.Logger
 	epoch   string
 	pace    *rate.Limiter
+	packers sync.Pool     // of *packer
 	started chan struct{} // closed once state is set
 	done    chan struct{} // closed when Run returns
 
@@ -63,6 +64,7 @@ func New(cfg Config) *Server {
 		cfg: cfg, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), epoch: randomid.New(),
 		started: make(chan struct{}), done: make(chan struct{}),
 		followers: map[string]*follower{}, pace: rate.NewLimiter(messagesPerSecond, messagesAtOnce),
+		packers: sync.Pool{New: func() any { return new(packer) }},
 	}
 }
 
