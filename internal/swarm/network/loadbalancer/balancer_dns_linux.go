@@ -62,7 +62,7 @@ func (b *Balancer) RedirectDNS(to uint16) error {
 	}
 	// A client that sends another query from the same port would stay with its previous
 	// server.
-	return endFlows(b.tables.ns, conntrack.NewFilter(), func(f conntrack.Flow) bool {
+	return b.tables.endFlows(conntrack.NewFilter(), func(f conntrack.Flow) bool {
 		to := f.TupleOrig
 		return to.Proto.Protocol == unix.IPPROTO_UDP && to.Proto.DestinationPort == dnsPort && to.IP.DestinationAddress == resolver()
 	}, nil)

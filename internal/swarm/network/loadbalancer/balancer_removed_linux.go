@@ -55,7 +55,7 @@ func (b *Balancer) endRemoved() error {
 			abort(diag, f.TupleOrig)
 		}
 	}
-	if err := endFlows(b.tables.ns, conntrack.NewFilter().Status(dstNAT), gone, end); err != nil {
+	if err := b.tables.endFlows(conntrack.NewFilter().Status(dstNAT), gone, end); err != nil {
 		return err
 	}
 	clear(b.removed)

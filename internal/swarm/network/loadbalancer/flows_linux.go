@@ -21,12 +21,26 @@ const (
 //
 // Entries are addressed by their ports, and a client may use the port of a closed connection again while this
 // function runs. So it must not act on closed ones without need.
-func endFlows(ns int, among conntrack.Filter, gone func(conntrack.Flow) bool, end func(conntrack.Flow)) error {
-	conn, err := conntrack.Dial(&netlink.Config{NetNS: ns})
-	if err != nil {
-		return fmt.Errorf("connect to connection tracking: %w", err)
+func (ts *tables) endFlows(among conntrack.Filter, gone func(conntrack.Flow) bool, end func(conntrack.Flow)) (err error) {
+	if ts.flows == nil {
+		if ts.flows, err = conntrack.Dial(&netlink.Config{NetNS: ts.ns}); err != nil {
+			return fmt.Errorf("connect to connection tracking: %w", err)
+		}
 	}
-	defer conn.Close()
+	if err = deleteFlows(ts.flows, among, gone, end); err != nil {
+		ts.closeFlows() // it may have unread responses
+	}
+	return err
+}
+
+func (ts *tables) closeFlows() {
+	if ts.flows != nil {
+		_ = ts.flows.Close()
+		ts.flows = nil
+	}
+}
+
+func deleteFlows(conn *conntrack.Conn, among conntrack.Filter, gone func(conntrack.Flow) bool, end func(conntrack.Flow)) error {
 	// Listing makes the kernel scan the whole machine's table, for each namespace.
 	if all, err := conn.StatsGlobal(); err == nil && all.Entries == 0 {
 		return nil

@@ -32,7 +32,7 @@ func TestEndFlows_sparesANewConnectionFromThePortOfAClosedOne(t *testing.T) {
 		return true
 	}
 	end := func(f conntrack.Flow) { t.Errorf("ended %v, which is a new connection by now", f.TupleOrig) }
-	if err := endFlows(s.balancer.tables.ns, conntrack.NewFilter().Status(dstNAT), gone, end); err != nil {
+	if err := s.balancer.tables.endFlows(conntrack.NewFilter().Status(dstNAT), gone, end); err != nil {
 		t.Fatal(err)
 	}
 	if reused == nil {

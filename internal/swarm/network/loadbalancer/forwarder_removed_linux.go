@@ -84,7 +84,7 @@ func (g *PortForwarder) endRemoved() error {
 		}
 		return g.removed[portPath{port, answers}] || g.rebound[port]
 	}
-	if err := endFlows(g.tables.ns, among, gone, nil); err != nil {
+	if err := g.tables.endFlows(among, gone, nil); err != nil {
 		return err
 	}
 	clear(g.removed)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
+	"github.com/ti-mo/conntrack"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
@@ -27,6 +28,8 @@ type tables struct {
 	conn *nftables.Conn
 	v4   *table
 	v6   *table // nil until there is an IPv6 element
+	// flows is nil until it is needed. It stays open: after a change of the tables, closing it takes 15 ms.
+	flows *conntrack.Conn
 }
 
 // edits are changes by address family.
@@ -153,6 +156,7 @@ func (ts *tables) reset() {
 
 func (ts *tables) close() error {
 	ts.reset()
+	ts.closeFlows()
 	if ts.ns < 0 {
 		return nil
 	}
