@@ -63,6 +63,10 @@ const (
 type attached struct {
 	id    string   // "" until the container was found
 	names []string // as known to the managers: the container's name, then its aliases
+	// checked is set while names are up to date. Until unwatch is called, changed says when to check again.
+	checked bool
+	changed <-chan struct{}
+	unwatch func()
 }
 
 // waitAttached reports the names of an attached user's container to the managers. It returns when
@@ -71,17 +75,21 @@ type attached struct {
 func (e *Executor) waitAttached(ctx context.Context, t *swarmv1.Task) error {
 	c := e.networks.carrier
 	pause := backoff.Backoff{Min: firstNameRetry, Max: attachedCheckInterval}
-	of := &attached{names: attachedNames(t)}
+	of := &attached{names: attachedNames(t), unwatch: func() {}}
+	defer func() { of.unwatch() }()
 	for {
-		next := pause.Next()
-		if err := backoff.Sleep(ctx, next); err != nil {
-			return err
+		select {
+		case <-time.After(pause.Next()):
+		case <-of.changed:
+			of.checked = false
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 		if c == nil || !c.Holds(t.GetId()) {
 			return nil
 		}
-		if len(of.names) == 0 || next == attachedCheckInterval { // it may have been renamed
-			e.nameAttached(ctx, t, of)
+		if !of.checked {
+			of.checked = e.nameAttached(ctx, t, of)
 		}
 	}
 }
@@ -94,18 +102,20 @@ func attachedNames(t *swarmv1.Task) []string {
 	return append([]string{t.GetAnnotations().GetName()}, t.GetNetworks()[0].GetAliases()...)
 }
 
-// nameAttached reports the container's names to the managers if they have changed.
-func (e *Executor) nameAttached(ctx context.Context, t *swarmv1.Task, of *attached) {
+// nameAttached reports the container's names to the managers if they have changed. It returns false if it must be
+// called again.
+func (e *Executor) nameAttached(ctx context.Context, t *swarmv1.Task, of *attached) bool {
 	if of.id == "" {
-		of.id = e.findAttached(ctx, t)
-	}
-	if of.id == "" {
-		return
+		if of.id = e.findAttached(ctx, t); of.id == "" {
+			return false
+		}
+		of.unwatch()
+		of.changed, of.unwatch = e.watch.on(of.id)
 	}
 	found, err := e.engine.api().ContainerInspect(ctx, of.id, client.ContainerInspectOptions{})
 	if err != nil {
 		of.id = "" // while a container starts, its network lists it under another ID
-		return
+		return false
 	}
 	c := found.Container
 	names := []string{strings.TrimPrefix(c.Name, "/"), of.id[:min(12, len(of.id))]}
@@ -117,12 +127,11 @@ func (e *Executor) nameAttached(ctx context.Context, t *swarmv1.Task, of *attach
 			names = append(names, in.Aliases...)
 		}
 	}
-	if slices.Equal(names, of.names) {
-		return
+	if !slices.Equal(names, of.names) && e.networks.carrier.Name(ctx, t.GetId(), names[0], names[1:]) != nil {
+		return false
 	}
-	if e.networks.carrier.Name(ctx, t.GetId(), names[0], names[1:]) == nil {
-		of.names = names
-	}
+	of.names = names
+	return true
 }
 
 // findAttached returns the ID of the container that has an address of the attachment, or "" if

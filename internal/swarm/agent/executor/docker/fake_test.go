@@ -155,8 +155,9 @@ func task(id string, spec *swarmv1.ContainerSpec) *swarmv1.Task {
 
 // carrier provides fake overlay networks.
 type carrier struct {
-	held map[string]bool
-	open func(protocol string) map[uint16]bool
+	held  map[string]bool
+	open  func(protocol string) map[uint16]bool
+	named chan string // receives the names of attached containers, unless it is nil
 }
 
 var _ docker.Carrier = carrier{}
@@ -178,5 +179,10 @@ func (c carrier) Listening(_, protocol string) (map[uint16]bool, error) {
 	}
 	return c.open(protocol), nil
 }
-func (c carrier) Holds(id string) bool                               { return c.held[id] }
-func (carrier) Name(context.Context, string, string, []string) error { return nil }
+func (c carrier) Holds(id string) bool { return c.held[id] }
+func (c carrier) Name(_ context.Context, _, name string, _ []string) error {
+	if c.named != nil {
+		c.named <- name
+	}
+	return nil
+}

@@ -34,8 +34,8 @@ type watch struct {
 	waiting map[string]map[wake.Signal]struct{}
 }
 
-// on returns a channel that receives a value when something has happened to a task. The returned
-// function ends this.
+// on returns a channel that receives a value when something has happened to a task. With a container's ID
+// instead of a task's, it tells of renames. The returned function ends this.
 func (w *watch) on(taskID string) (<-chan struct{}, func()) {
 	signal := wake.New()
 	w.mu.Lock()
@@ -115,8 +115,9 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	}
 	stream := api.Events(ctx, client.EventsListOptions{
 		Since: fmt.Sprint(time.Now().Add(-overlap).Unix()),
-		Filters: client.Filters{}.Add("type", string(events.ContainerEventType)).Add("label", skeplabel.Task).
-			Add("event", string(events.ActionStart), string(events.ActionDie), string(events.ActionHealthStatus), string(events.ActionDestroy)),
+		Filters: client.Filters{}.Add("type", string(events.ContainerEventType)).Add("event",
+			string(events.ActionStart), string(events.ActionDie), string(events.ActionHealthStatus),
+			string(events.ActionDestroy), string(events.ActionRename)),
 	})
 	// The client has received the engine's response or an error by now.
 	select {
@@ -133,12 +134,16 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	}
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
+	var names map[string]string
 	for {
 		select {
 		case event := <-stream.Messages:
 			e.watch.notify(event.Actor.Attributes[labelTaskID])
+			if event.Action == events.ActionRename {
+				e.watch.notify(event.Actor.ID)
+			}
 		case <-ticker.C:
-			e.checkAll(ctx)
+			names = e.checkAll(ctx, names)
 		case err := <-stream.Err:
 			return true, err
 		}
@@ -146,17 +151,21 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 }
 
 // checkAll wakes the goroutines of tasks whose container is not running or has a health status,
-// as they may have missed an event. It also removes unused networks.
-func (e *Executor) checkAll(ctx context.Context) {
+// and of containers with new names, as they may have missed an event. It also removes unused networks.
+// It returns the names of containers by ID; before is its last result.
+func (e *Executor) checkAll(ctx context.Context, before map[string]string) (names map[string]string) {
 	ctx, cancel := context.WithTimeout(ctx, checkInterval/4)
 	defer cancel()
-	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("label", skeplabel.Task)})
+	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{})
 	if err != nil {
-		return // the event stream will end too, or the next check will work
+		return before // the event stream will end too, or the next check will work
 	}
 	unchanged := map[string]bool{}
+	names = map[string]string{}
 	for _, c := range running.Items {
-		if !strings.Contains(c.Status, "healthy)") { // Up 2 minutes (unhealthy)
+		names[c.ID] = strings.Join(c.Names, " ")
+		unchanged[c.ID] = names[c.ID] == before[c.ID]
+		if _, isTask := c.Labels[skeplabel.Task]; isTask && !strings.Contains(c.Status, "healthy)") { // Up 2 minutes (unhealthy)
 			unchanged[c.Labels[labelTaskID]] = true
 		}
 	}
@@ -165,4 +174,5 @@ func (e *Executor) checkAll(ctx context.Context) {
 	if err := e.networks.removeUnused(ctx); err != nil {
 		e.log.Debug("removing unused networks failed; retrying later", "err", err)
 	}
+	return names
 }
