@@ -14,50 +14,72 @@ type read struct {
 	done  func(error)
 }
 
-// reads batches read requests (raft's ReadIndex). Reads that arrive while a request is in flight
-// share the next one.
+// maxReadRequests is how many requests may be in flight. With one, a read would usually wait for two round trips.
+const maxReadRequests = 4
+
+// reads batches read requests (raft's ReadIndex). Reads that arrive while no further request may be sent share the
+// next one.
 type reads struct {
 	waiting   []*read
-	inFlight  []*read // covered by the request in flight
-	requestID uint64  // ID of that request; starts at a random number, so that a response to an earlier process doesn't match
-	sentAt    uint64  // tick at which it was sent
+	inFlight  []readRequest // oldest first
+	requestID uint64        // of the last request; starts at random, so that responses to an earlier process don't match
 	failed    []*read
+}
+
+type readRequest struct {
+	id     uint64
+	sentAt uint64 // tick
+	reads  []*read
+}
+
+func readsOf(requests []readRequest) (all []*read) {
+	for _, request := range requests {
+		all = append(all, request.reads...)
+	}
+	return all
 }
 
 func (r *reads) add(x *read) { r.waiting = append(r.waiting, x) }
 
-// send sends the next request, if none is in flight.
+// send sends the next request, if there is room for one.
 func (r *reads) send(c *core) {
-	if len(r.inFlight) > 0 || len(r.waiting) == 0 || c.leader() == 0 {
+	if len(r.inFlight) == maxReadRequests || len(r.waiting) == 0 || c.leader() == 0 {
 		return
 	}
-	r.inFlight, r.waiting = r.waiting, nil
 	r.requestID++
-	r.sentAt = c.ticks
+	r.inFlight, r.waiting = append(r.inFlight, readRequest{r.requestID, c.ticks, r.waiting}), nil
 	c.raw.ReadIndex(binary.BigEndian.AppendUint64(nil, r.requestID))
 }
 
-// tick repeats a request that got no response, as happens when the leader changes, and fails all
+// tick repeats requests that got no response, as happens when the leader changes, and fails all
 // reads while there is no leader.
 func (r *reads) tick(c *core) {
-	if len(r.inFlight) > 0 && c.ticks-r.sentAt >= uint64(c.election)/2 {
-		r.waiting, r.inFlight = append(r.inFlight, r.waiting...), nil
+	for len(r.inFlight) > 0 && c.ticks-r.inFlight[0].sentAt >= uint64(c.election)/2 {
+		r.waiting, r.inFlight = append(r.waiting, r.inFlight[0].reads...), r.inFlight[1:]
 	}
 	if c.leaderless() {
 		r.failed, r.waiting = append(r.failed, r.waiting...), nil
 	}
 }
 
+// receive passes on the reads that have been answered. A response also answers those of earlier requests, but never
+// those of later ones: they must see later commits.
 func (r *reads) receive(states []raft.ReadState, out *output) {
 	for _, s := range states {
-		if len(s.RequestCtx) != 8 || binary.BigEndian.Uint64(s.RequestCtx) != r.requestID || len(r.inFlight) == 0 {
+		if len(s.RequestCtx) != 8 {
 			continue
 		}
-		for _, x := range r.inFlight {
+		id := binary.BigEndian.Uint64(s.RequestCtx)
+		i := slices.IndexFunc(r.inFlight, func(request readRequest) bool { return request.id == id })
+		if i < 0 {
+			continue
+		}
+		answered := readsOf(r.inFlight[:i+1])
+		for _, x := range answered {
 			x.index = s.Index
 		}
-		out.work = append(out.work, applyWork{reads: r.inFlight})
-		r.inFlight = nil
+		out.work = append(out.work, applyWork{reads: answered})
+		r.inFlight = slices.Delete(r.inFlight, 0, i+1)
 	}
 }
 
@@ -69,7 +91,7 @@ func (r *reads) emitFailed(out *output) {
 }
 
 func (r *reads) takeAll() []*read {
-	all := slices.Concat(r.inFlight, r.waiting, r.failed)
+	all := slices.Concat(readsOf(r.inFlight), r.waiting, r.failed)
 	r.inFlight, r.waiting, r.failed = nil, nil, nil
 	return all
 }
