@@ -12,8 +12,8 @@ const BatchSize = 128 << 10
 const (
 	// maxBatchPause limits the time between two batches.
 	maxBatchPause = 20 * time.Millisecond
-	// maxUncommitted is how many batches of a Pipeline may wait for their commit.
-	maxUncommitted = 16
+	// maxUncommitted is how many batches of a Pipeline may wait for their commit. Users' requests wait behind them.
+	maxUncommitted = 6
 )
 
 // UpdateBatch is Update for background work, such as starting thousands of tasks. However many batches

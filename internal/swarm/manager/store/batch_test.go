@@ -22,8 +22,8 @@ func TestPipeline_runsALimitedNumberOfBatchesBeforeTheirCommit(t *testing.T) {
 			done <- p.Wait(t.Context())
 		}()
 		synctest.Wait()
-		if len(ran) != 16 || s.View().Services.Len() != 1 {
-			t.Errorf("%d batches have run and %d services are visible, want 16 and 1", len(ran), s.View().Services.Len())
+		if len(ran) != 6 || s.View().Services.Len() != 1 {
+			t.Errorf("%d batches have run and %d services are visible, want 6 and 1", len(ran), s.View().Services.Len())
 		}
 		for len(done) == 0 {
 			<-raft.arrived
