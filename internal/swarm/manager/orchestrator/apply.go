@@ -21,8 +21,8 @@ type action struct {
 	change    *reconciler.Change
 }
 
-// appendActions appends the writes of a plan for the given service, and gives the new tasks their IDs.
-func appendActions(actions []action, id string, service *swarmv1.Service, plan reconciler.Plan) []action {
+// actionsOf returns the writes of a plan for the given service, and gives the new tasks their IDs.
+func actionsOf(id string, service *swarmv1.Service, plan reconciler.Plan) (actions []action) {
 	if plan.Service != nil {
 		actions = append(actions, action{serviceID: id, expected: service, service: plan.Service})
 		service = plan.Service // the changes are valid only after this write

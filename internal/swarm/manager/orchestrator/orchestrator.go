@@ -106,9 +106,10 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 	in := o.commonInput(view, q)
 	planner := o.planners.Get().(*incrementalPlanner)
 	defer o.planners.Put(planner)
-	var actions []action
+	// The first action of each service is written first, so that its first replica does not wait for all others.
+	var first, rest []action
 	for i, id := range services {
-		if len(actions) > maxActions {
+		if len(first)+len(rest) > maxActions {
 			q.requeue(services[i:])
 			break
 		}
@@ -125,9 +126,11 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 			plan.Changes = plan.Changes[:maxActions]
 			q.enqueue(id, in.Now)
 		}
-		actions = appendActions(actions, id, in.Service, plan)
+		if actions := actionsOf(id, in.Service, plan); len(actions) > 0 {
+			first, rest = append(first, actions[0]), append(rest, actions[1:]...)
+		}
 	}
-	stale, err := o.apply(ctx, actions)
+	stale, err := o.apply(ctx, append(first, rest...))
 	for id := range stale {
 		q.enqueue(id, time.Now())
 	}

@@ -210,11 +210,27 @@ func TestApply_discardsATaskThatWasAssignedAfterThePlan(t *testing.T) {
 	plan := new(incrementalPlanner).planNow(o, q, "web", time.Now())
 	assigned := wantedTasks(s.View(), "web")[0].GetId()
 	reportState(t, s, assigned, "a", stateAssigned)
-	if _, err := o.apply(t.Context(), appendActions(nil, "web", s.View().Services.Get("web"), plan)); err != nil {
+	if _, err := o.apply(t.Context(), actionsOf("web", s.View().Services.Get("web"), plan)); err != nil {
 		t.Fatal(err)
 	}
 	left := s.View().Tasks
 	if state := left.Get(assigned).GetDesiredState(); left.Len() != 1 || state != swarmv1.TaskState_REMOVE {
 		t.Errorf("%d tasks are left, and the assigned one is to be %v; want only that one, to be REMOVE", left.Len(), state)
+	}
+}
+
+func TestRun_createsTheFirstReplicaOfEachServiceFirst(t *testing.T) {
+	s := storetest.New(t)
+	create(t, s, service("a", replicated(3000)), service("b", replicated(3000)))
+	_, watch := s.Watch(store.KindTask)
+	defer watch.Close()
+	runLeader(t, s)
+	commit, err := watch.Next(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	one, other := commit.Events[0].Object.(*swarmv1.Task), commit.Events[1].Object.(*swarmv1.Task)
+	if one.GetSlot() != 1 || other.GetSlot() != 1 {
+		t.Errorf("the first tasks are %s and %s", swarmv1.TaskName(one), swarmv1.TaskName(other))
 	}
 }

@@ -58,6 +58,7 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "")
 	r.confirmed = r.status(swarmv1.TaskState_ASSIGNED, messageConfirmed, "")
 	cs.evict(r, view)
+	evictions := len(r.updates)
 	cs.updateSuccessions(view)
 
 	cs.groupOrder = slices.DeleteFunc(cs.groupOrder, func(g *group) bool { return g.waiting == 0 })
@@ -74,6 +75,7 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 			}
 		}
 	}
+	firstReplicasFirst(r.updates[evictions:])
 	cs.networkChanged, cs.volumesChanged = false, false
 	for _, m := range r.volumeMoves {
 		cs.nodes.Undo(m.group.requirements, m.placement)
@@ -86,6 +88,18 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 		clear(cs.requirements)
 	}
 	return r
+}
+
+// firstReplicasFirst moves the first replica of each service to the front: with it the service is up, or shows why
+// not. Writing a large round takes a while.
+func firstReplicasFirst(updates []statusUpdate) {
+	front := 0
+	for i := range updates {
+		if updates[i].task.GetSlot() == 1 {
+			updates[front], updates[i] = updates[i], updates[front]
+			front++
+		}
+	}
 }
 
 // changedSet contains the IDs of the nodes that have changed since the last round.
