@@ -39,6 +39,7 @@ type Container struct {
 	seq        uint64 // sequence number of the request
 	sum        uint64 // hash of the list entry
 	listedOnly bool   // inspecting the container has failed
+	oldEntry   bool   // the inspect has shown other networks than the list entry
 }
 
 // Name returns the container's own name without a slash.
@@ -179,6 +180,7 @@ type inspectedContainer struct {
 		Labels       map[string]string
 		ExposedPorts map[string]struct{}
 	}
+	NetworkSettings struct{ Networks map[string]struct{} }
 }
 
 func decodeListed(entry listEntry) (*listedContainer, error) {
@@ -215,6 +217,9 @@ func newContainer(listed *listedContainer, inspected *inspectedContainer, hosts 
 
 		sum:        listed.entry.sum,
 		listedOnly: listedOnly,
+	}
+	if networks := inspected.NetworkSettings.Networks; networks != nil {
+		c.oldEntry = !slices.Equal(sortedKeys(networks), sortedKeys(listed.NetworkSettings.Networks))
 	}
 	if c.Labels == nil {
 		c.Labels = listed.Labels

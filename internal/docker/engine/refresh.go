@@ -234,19 +234,11 @@ func (e *Engine) readAllContainers(ctx context.Context, seq uint64) error {
 
 // readContainers reads the given containers again and removes those that no longer exist.
 func (e *Engine) readContainers(ctx context.Context, seq uint64, ids []string) error {
-	filter, err := json.Marshal(map[string][]string{"id": ids})
-	if err != nil {
-		return err
+	fresh, err := e.fetchContainers(ctx, seq, ids)
+	// An engine sends the event of a network connect before its list shows that. An inspect waits until it does.
+	if err == nil && slices.ContainsFunc(fresh, func(c *Container) bool { return c.oldEntry }) {
+		fresh, err = e.fetchContainers(ctx, seq, ids)
 	}
-	var fresh []*Container
-	query := url.Values{"all": {"1"}, "filters": {string(filter)}}
-	err = e.list(ctx, "/containers/json", query, func(body []byte, _ uint64) error {
-		list, err := e.readList(body)
-		if err == nil {
-			fresh, err = e.inspectAll(ctx, seq, list)
-		}
-		return err
-	})
 	if err != nil {
 		return err
 	}
@@ -263,6 +255,23 @@ func (e *Engine) readContainers(ctx context.Context, seq uint64, ids []string) e
 	e.noteVolumes(fresh, gone)
 	e.containers.put(seq, fresh, gone)
 	return nil
+}
+
+// fetchContainers returns those of the given containers that exist.
+func (e *Engine) fetchContainers(ctx context.Context, seq uint64, ids []string) (fresh []*Container, _ error) {
+	filter, err := json.Marshal(map[string][]string{"id": ids})
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{"all": {"1"}, "filters": {string(filter)}}
+	err = e.list(ctx, "/containers/json", query, func(body []byte, _ uint64) error {
+		list, err := e.readList(body)
+		if err == nil {
+			fresh, err = e.inspectAll(ctx, seq, list)
+		}
+		return err
+	})
+	return fresh, err
 }
 
 // inspectAll inspects the listed containers with limited concurrency. Containers that have
@@ -447,31 +456,4 @@ func (e *Engine) unread(marked map[string]uint64) []string {
 		}
 	}
 	return ids
-}
-
-// Limiter limits the number of concurrent operations over all engines that share it, so that a
-// starting manager does not overload its network. A nil Limiter has no limit.
-type Limiter chan struct{}
-
-// NewLimiter returns a limiter that allows n concurrent operations.
-func NewLimiter(n int) Limiter { return make(Limiter, n) }
-
-// Acquire blocks until a slot is free or ctx is done.
-func (l Limiter) Acquire(ctx context.Context) error {
-	if l == nil {
-		return nil
-	}
-	select {
-	case l <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-// Release frees a slot.
-func (l Limiter) Release() {
-	if l != nil {
-		<-l
-	}
 }
