@@ -18,6 +18,7 @@ import (
 // Rename renames a container. It fails if another container on any engine has the name.
 func (cs *Containers) Rename(ctx context.Context, found *state.Container, name string) error {
 	name = state.PlainName(name)
+	cs.cluster.CatchUp(ctx) // another manager may just have renamed the container that had this name
 	res, err := cs.cluster.ReserveName(name, found.ID)
 	if err != nil {
 		return err

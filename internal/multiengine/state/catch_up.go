@@ -29,6 +29,11 @@ func (c *Cluster) CatchUpOn(ctx context.Context, ref string) {
 		return
 	}
 	behind := c.behind()
+	if i := slices.IndexFunc(behind, func(e *engine.Engine) bool { return slices.Contains(e.Announced(), ref) }); i >= 0 {
+		// The container exists, so wait for it: an engine answers no inspect while it starts the container.
+		_ = behind[i].RefreshContainer(ctx, ref) // its calls have a time limit
+		return
+	}
 	if len(tasks) > 0 || len(behind) > maxCatchUp {
 		behind = slices.DeleteFunc(behind, func(e *engine.Engine) bool {
 			hasTask := slices.ContainsFunc(tasks, func(t Task) bool { return t.NodeID == NodeInfoOf(e).ID })

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
@@ -65,4 +67,34 @@ func TestContainers_inQueriesAndBodiesAreKnownOnceTheirEventIs(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCatchUpOn_waitsForAContainerWhileItsStartDelaysTheInspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := enginetest.StartMany(t, 1)[0]
+		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, e)
+		e.Delay("GET", "/containers/{id}/json", 5*time.Second)
+		id := e.AddContainer(enginetest.Container{Name: "web"})
+		e.Emit("container", "create", id, nil)
+		synctest.Wait()
+		c.CatchUpOn(t.Context(), id)
+		if _, err := c.Container(id); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRename_takesANameThatAnEventHasJustFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engines := enginetest.StartMany(t, 2)
+		old := engines[0].AddContainer(enginetest.Container{Name: "web"})
+		engines[1].AddContainer(enginetest.Container{Name: "next"})
+		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
+		engines[0].AddContainer(enginetest.Container{ID: old, Name: "old"})
+		engines[0].Emit("container", "rename", old, nil)
+		synctest.Wait()
+		if err := c.Rename(t.Context(), "next", "web"); err != nil {
+			t.Error(err)
+		}
+	})
 }
