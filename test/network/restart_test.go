@@ -15,17 +15,10 @@ import (
 	"github.com/skep/skep/internal/lab"
 )
 
-func (w networkTest) daemonRestart(t *testing.T) {
-	here, there := w.nodes[1], w.nodes[2]
-	w.service(t, "clock", "--network", "webnet", "--constraint", "node.hostname=="+there.name, "--publish", "8085:80")
-	const url, stretch = "http://clock/ticks/", 8 * time.Second
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	clients := map[string]*exec.Cmd{
-		"a container on " + here.name: here.dockerCommand(ctx, "unix://"+here.socket, "exec", here.containerName("probe"), "tiny", "follow", url+stretch.String()),
-		"a visitor of " + there.name:  w.lab.Command(ctx, lab.Hub, w.clientExe, "follow", "http://"+there.addr+":8085/ticks/"+stretch.String()),
-		"a visitor of " + here.name:   w.lab.Command(ctx, lab.Hub, w.clientExe, "follow", "http://"+here.addr+":8085/ticks/"+stretch.String()),
-	}
+// startFollowing starts commands of `tiny follow`, and waits until they are connected. Each channel receives the rest
+// of a command's output when it has ended.
+func startFollowing(t *testing.T, clients map[string]*exec.Cmd) map[string]chan string {
+	t.Helper()
 	said := map[string]chan string{}
 	for client, cmd := range clients {
 		out, err := cmd.StdoutPipe()
@@ -50,6 +43,49 @@ func (w networkTest) daemonRestart(t *testing.T) {
 			said[client] <- strings.Join(all, "\n")
 		}()
 	}
+	return said
+}
+
+func TestLostNode_endsTheConnectionsToItsTasks(t *testing.T) {
+	s := newCluster(t, 2, 1)
+	here, there := s.nodes[0], s.nodes[1]
+	s.network(t, "webnet", "--attachable")
+	s.service(t, "clock", "--network", "webnet", "--constraint", "node.hostname=="+there.name, "--publish", "8085:80")
+	here.container(t, "probe", "--network", "webnet")
+	eventually(t, func() error { return s.fromClient("get", "http://"+here.addr+":8085/").asError() })
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	probe := here.containerName("probe")
+	said := startFollowing(t, map[string]*exec.Cmd{
+		"a container": here.dockerCommand(ctx, "unix://"+here.socket, "exec", probe, "tiny", "follow", "http://clock/ticks/10m"),
+		// skep itself forwards connections to loopback.
+		"the machine": s.lab.Command(ctx, here.name, s.clientExe, "follow", "http://127.0.0.1:8085/ticks/10m"),
+		"a visitor":   s.lab.Command(ctx, lab.Hub, s.clientExe, "follow", "http://"+here.addr+":8085/ticks/10m"),
+	})
+	if err := s.lab.Crash(t.Context(), there.name); err != nil {
+		t.Fatal(err)
+	}
+	// These clients only read, and send a TCP keepalive after 5 seconds. By themselves they give up with a timeout.
+	defer time.AfterFunc(40*time.Second, cancel).Stop()
+	for client, report := range said {
+		if text := <-report; !strings.Contains(text, "connection reset") && !strings.Contains(text, "connection abort") {
+			t.Errorf("the connection of %s was not reset: %s", client, text)
+		}
+	}
+}
+
+func (w networkTest) daemonRestart(t *testing.T) {
+	here, there := w.nodes[1], w.nodes[2]
+	w.service(t, "clock", "--network", "webnet", "--constraint", "node.hostname=="+there.name, "--publish", "8085:80")
+	const url, stretch = "http://clock/ticks/", 8 * time.Second
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	clients := map[string]*exec.Cmd{
+		"a container on " + here.name: here.dockerCommand(ctx, "unix://"+here.socket, "exec", here.containerName("probe"), "tiny", "follow", url+stretch.String()),
+		"a visitor of " + there.name:  w.lab.Command(ctx, lab.Hub, w.clientExe, "follow", "http://"+there.addr+":8085/ticks/"+stretch.String()),
+		"a visitor of " + here.name:   w.lab.Command(ctx, lab.Hub, w.clientExe, "follow", "http://"+here.addr+":8085/ticks/"+stretch.String()),
+	}
+	said := startFollowing(t, clients)
 	for _, n := range []*node{here, there} {
 		n.kill(t)
 	}

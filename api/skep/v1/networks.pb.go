@@ -445,7 +445,9 @@ type Member struct {
 	// With PRESENT: it is on its way to READY, and its peers may look for it.
 	Starting bool `protobuf:"varint,8,opt,name=starting,proto3" json:"starting,omitempty"`
 	// With READY: its ports accept no connections, so it gets them only if no other task does.
-	Closed        bool `protobuf:"varint,9,opt,name=closed,proto3" json:"closed,omitempty"`
+	Closed bool `protobuf:"varint,9,opt,name=closed,proto3" json:"closed,omitempty"`
+	// With PRESENT: its node is down, so connections to it are ended.
+	Lost          bool `protobuf:"varint,10,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -539,6 +541,13 @@ func (x *Member) GetStarting() bool {
 func (x *Member) GetClosed() bool {
 	if x != nil {
 		return x.Closed
+	}
+	return false
+}
+
+func (x *Member) GetLost() bool {
+	if x != nil {
+		return x.Lost
 	}
 	return false
 }
@@ -1039,7 +1048,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\aoptions\x18\x06 \x03(\v2%.skep.v1.NetworkSettings.OptionsEntryR\aoptions\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb2\x02\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1050,7 +1059,9 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\aaliases\x18\x06 \x03(\tR\aaliases\x12+\n" +
 	"\x05state\x18\a \x01(\x0e2\x15.skep.v1.Member.StateR\x05state\x12\x1a\n" +
 	"\bstarting\x18\b \x01(\bR\bstarting\x12\x16\n" +
-	"\x06closed\x18\t \x01(\bR\x06closed\"\x1f\n" +
+	"\x06closed\x18\t \x01(\bR\x06closed\x12\x12\n" +
+	"\x04lost\x18\n" +
+	" \x01(\bR\x04lost\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
 	"\x05READY\x10\x01\"\x94\x02\n" +

@@ -31,6 +31,7 @@ type Ports interface {
 	AddTask(ingress.Task)
 	SetClosed(taskID string, closed bool)
 	DrainTask(taskID string)
+	LoseTask(taskID string)
 	RemoveTask(taskID string)
 	SetInside(ingress.Inside)
 }

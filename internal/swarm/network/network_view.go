@@ -200,7 +200,7 @@ func (r *networkView) updateBackends(s *skepv1.Balanced) (canWait bool) {
 			m := r.tasks[s.GetId()][id]
 			for _, a := range parseAddrs(m.GetAddresses()) {
 				switch {
-				case a.Is4() != virtual.Is4():
+				case a.Is4() != virtual.Is4(), m.GetLost():
 				case readinessOf(m) == serving:
 					b.Ready = append(b.Ready, a)
 				default:

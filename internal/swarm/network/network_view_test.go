@@ -120,6 +120,16 @@ func TestNetworkView_balancesOverReadyTasks(t *testing.T) {
 	}
 }
 
+func TestNetworkView_keepsNoConnectionsToATaskOnALostNode(t *testing.T) {
+	lost := member("t2", "web", 2, present)
+	lost.Lost = true
+	r := viewOf(networkWith(virtual("web", 1), member("t1", "web", 1, ready), lost))
+	want := loadbalancer.Backends{Ready: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}
+	if got := r.backends[netip.MustParseAddr("10.0.1.1")]; !reflect.DeepEqual(got, want) {
+		t.Errorf("the service has the backends %v, want %v", got, want)
+	}
+}
+
 func TestNetworkView_movesANameToItsNewOwner(t *testing.T) {
 	r := viewOf(networkWith(member("old", "", 1, ready, "db")), networkWith(member("new", "", 1, ready, "db")))
 	if found, _ := r.lookup("db", attachmentName, ""); len(found) != 2 || found[0].String() != "10.0.0.1" {

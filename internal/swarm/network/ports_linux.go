@@ -84,13 +84,17 @@ func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
 		if _, ready := now[id]; ready {
 			continue
 		}
-		if n.Members[id] != nil {
+		switch m := n.Members[id]; {
+		case m == nil:
+			p.cfg.Ports.RemoveTask(id)
+			delete(p.remoteTasks, id)
+		case m.GetLost():
+			p.cfg.Ports.LoseTask(id)
+			delete(p.remoteTasks, id)
+		default:
 			p.cfg.Ports.DrainTask(id)
 			p.remoteTasks[id] = false
-			continue
 		}
-		p.cfg.Ports.RemoveTask(id)
-		delete(p.remoteTasks, id)
 	}
 	for id, t := range now {
 		if ready, known := p.remoteTasks[id]; known && !ready {

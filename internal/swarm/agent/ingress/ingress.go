@@ -94,6 +94,9 @@ type backend struct {
 	closed   bool          // like draining, until the task accepts connections
 	stopping bool          // gets no new connections
 	ended    chan struct{} // closed when the task has ended
+	// lost is canceled when the task's node is down. A new backend of the same task takes it over.
+	lost context.Context
+	lose context.CancelFunc
 }
 
 // port is a port with at least one backend.
@@ -198,6 +201,11 @@ func (i *Ingress) AddTask(t Task) {
 		return
 	}
 	m := &backend{Task: t, closed: i.closed[t.ID], ended: make(chan struct{})}
+	if before != nil {
+		m.lost, m.lose = before.lost, before.lose
+	} else {
+		m.lost, m.lose = context.WithCancel(context.Background())
+	}
 	i.tasks[t.ID] = m
 	for at, to := range t.Ports {
 		if why := i.unsupported(at, to); why != "" {
@@ -291,6 +299,12 @@ func (i *Ingress) RemoveTask(taskID string) {
 	delete(i.tasks, taskID)
 	delete(i.closed, taskID)
 	i.reopen()
+}
+
+// LoseTask removes a task on a node that is down, and resets its connections: that node cannot end them.
+func (i *Ingress) LoseTask(taskID string) {
+	i.updateTask(taskID, func(m *backend) { m.lose() })
+	i.RemoveTask(taskID)
 }
 
 // reopen retries ports that another program was using. i.mu is held here and in the functions

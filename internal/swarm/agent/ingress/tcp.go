@@ -60,7 +60,7 @@ func (i *Ingress) pause(p *port, err error) {
 func (i *Ingress) forward(client *net.TCPConn, p *port) {
 	defer client.Close()
 	inside := i.isInside(client.LocalAddr().(*net.TCPAddr).IP)
-	server, gone := i.dial(p, inside)
+	server, task := i.dial(p, inside)
 	if server == nil {
 		_ = client.SetLinger(0) // reset the connection, so that the client sees it as refused
 		return
@@ -74,17 +74,23 @@ func (i *Ingress) forward(client *net.TCPConn, p *port) {
 	}
 	stop := context.AfterFunc(i.ctx, func() { client.Close(); server.Close() })
 	defer stop()
-	relay(client, server, gone)
+	keep := context.AfterFunc(task.lost, func() {
+		_ = client.SetLinger(0)
+		_ = client.Close()
+		_ = server.Close()
+	})
+	defer keep()
+	relay(client, server, task.ended)
 }
 
-// dial connects to the first target that accepts, and returns the connection and a channel that
-// is closed when the task ends. It returns nil if no target accepts.
-func (i *Ingress) dial(p *port, inside bool) (*net.TCPConn, <-chan struct{}) {
+// dial connects to the first target that accepts, and returns the connection and its task. It returns nil if
+// no target accepts.
+func (i *Ingress) dial(p *port, inside bool) (*net.TCPConn, *backend) {
 	dialer := net.Dialer{Timeout: dialTimeout}
 	for _, t := range p.next(inside) {
 		conn, err := dialer.DialContext(i.ctx, "tcp", t.addr.String())
 		if err == nil {
-			return conn.(*net.TCPConn), t.backend.ended
+			return conn.(*net.TCPConn), t.backend
 		}
 		i.log.Debug("a task did not accept a connection", "task", t.backend.ID, "err", err)
 	}

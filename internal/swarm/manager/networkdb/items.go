@@ -74,6 +74,7 @@ func memberOf(t *swarmv1.Task, at endpoint, on *swarmv1.Node) *skepv1.Member {
 	}
 	switch {
 	case !reachable(on):
+		m.Lost = true
 	case acceptsConnections(t):
 		m.State, m.Closed = skepv1.Member_READY, extension.ReadinessOf(t.GetStatus()) == extension.Awaited
 	default:

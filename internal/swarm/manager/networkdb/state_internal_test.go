@@ -101,6 +101,9 @@ func TestNetworkState_followsTheStateOfNodes(t *testing.T) {
 		if got := itemOf[*skepv1.Member](b, "n2", "red", "t1").GetState(); got != c.want {
 			t.Errorf("with a node in the state %v, the task is %v, want %v", c.node.GetStatus().GetState(), got, c.want)
 		}
+		if lost := itemOf[*skepv1.Member](b, "n2", "red", "t1").GetLost(); lost != (c.node == down) {
+			t.Errorf("with a node in the state %v, lost is %t", c.node.GetStatus().GetState(), lost)
+		}
 	}
 }
 

@@ -236,7 +236,9 @@ func load(args []string) error {
 // follow reads lines from a URL until the response ends, and prints their number
 // and the longest pause.
 func follow(args []string) error {
-	resp, err := http.Get(args[0])
+	dialer := net.Dialer{KeepAlive: 5 * time.Second}
+	client := http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}}
+	resp, err := client.Get(args[0])
 	if err != nil {
 		return err
 	}
