@@ -18,7 +18,6 @@ const (
 	settleTime = 15 * time.Second // until earlier work has finished
 	memoryGoal = 30e6
 	atATime    = 2 // containers started concurrently per engine, which is fastest
-	tries      = 5 // attempts to start a container
 )
 
 // idleUsage is what a daemon needs while nothing changes.
@@ -54,9 +53,6 @@ func (b *bench) inNetworks(ctx context.Context) (r report, err error) {
 	for i, who := range []string{"the manager, which has none of the containers", "the node with the containers"} {
 		r.row(who, megabytes(before[i].memory), megabytes(after[i].memory), megabytes(after[i].memory-before[i].memory),
 			millis(before[i].processor), millis(after[i].processor))
-	}
-	if again := t.again.Load(); again > 0 {
-		r.note("%d times a container did not start, and was created anew.", again)
 	}
 	more, busy := after[1].memory-before[1].memory, after[1].processor-before[1].processor
 	r.note("Goals for the node: at most %s more, %s; no processor time more: %.2f %% of one processor.",
@@ -128,15 +124,7 @@ func (t *testSwarm) connectContainer(ctx context.Context, i int) error {
 	if _, err := api.NetworkCreate(ctx, name, client.NetworkCreateOptions{Driver: "overlay", Attachable: true}); err != nil {
 		return fmt.Errorf("create the network: %w", err)
 	}
-	for try := 1; ; try++ {
-		err := t.startContainer(ctx, name)
-		if err == nil || try == tries || ctx.Err() != nil {
-			return err
-		}
-		t.again.Add(1)
-		note("%s: %v", name, err)
-		_, _ = api.ContainerRemove(ctx, name, client.ContainerRemoveOptions{Force: true}) // it may not exist
-	}
+	return t.startContainer(ctx, name)
 }
 
 // startContainer starts a container on the second machine in a network.

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -31,8 +30,7 @@ type testSwarm struct {
 	*bench
 	lab      *lab.Lab
 	machines []*swarmNode
-	running  []*exec.Cmd  // in the order of their start
-	again    atomic.Int32 // containers that needed another attempt to start
+	running  []*exec.Cmd // in the order of their start
 }
 
 type swarmNode struct {

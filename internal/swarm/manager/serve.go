@@ -55,7 +55,7 @@ func (m *Manager) services() *services {
 		watch:     watchapi.New(m.store),
 		allocator: allocator.New(allocator.Config{Store: m.store, Subnets: m.cfg.Subnets, Logger: m.log}),
 		logs:      logbroker.New(logbroker.Config{Store: m.store, Logger: m.log}),
-		networks:  networkdb.New(networkdb.Config{Store: m.store, HasLeader: m.hasLeader, Logger: m.log}),
+		networks:  networkdb.New(networkdb.Config{Store: m.store, HasLeader: m.hasLeader, CatchUp: m.CatchUp, Logger: m.log}),
 	}
 }
 

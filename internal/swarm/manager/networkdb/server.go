@@ -36,7 +36,9 @@ type Config struct {
 	Store *store.Store
 	// HasLeader reports whether this manager knows a leader. Without one its state may be outdated.
 	HasLeader func() bool
-	Logger    *slog.Logger // nil disables logging
+	// CatchUp blocks until the store has all that was committed before the call.
+	CatchUp func(context.Context) error
+	Logger  *slog.Logger // nil disables logging
 }
 
 // Server implements the Networks service of one manager.

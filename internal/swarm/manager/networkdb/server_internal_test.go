@@ -2,8 +2,11 @@ package networkdb
 
 import (
 	"bytes"
+	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -180,7 +183,9 @@ func TestSettle_isForTheNodesOwnTasks(t *testing.T) {
 	}
 }
 
-func TestFind(t *testing.T) {
+func TestFind(t *testing.T) { synctest.Test(t, testFind) }
+
+func testFind(t *testing.T) {
 	attachable := func(n *swarmv1.Network) { n.Spec.Attachable = true }
 	m := startManager(t, hasLeader, overlay("red", attachable), overlay("blue"),
 		overlay("new", attachable, func(n *swarmv1.Network) { n.DriverState = nil }),
@@ -201,4 +206,20 @@ func TestFind(t *testing.T) {
 			t.Errorf("%s: %v, %v", c.name, r, err)
 		}
 	}
+}
+
+func TestFind_waitsForANetworkThatHasJustBeenCreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		attachable := func(n *swarmv1.Network) { n.Spec.Attachable = true }
+		m := startManager(t, hasLeader)
+		m.server.cfg.CatchUp = func(context.Context) error {
+			m.write(overlay("new", attachable, func(n *swarmv1.Network) { n.DriverState = nil }))
+			time.AfterFunc(time.Second, func() { m.write(overlay("new", attachable)) })
+			return nil
+		}
+		r, err := m.api.Find(m.as("n1"), &skepv1.FindRequest{Name: "new"})
+		if err != nil || r.GetNetwork().GetDriverState() == nil {
+			t.Errorf("got %v, %v; want the network with its subnet", r, err)
+		}
+	})
 }
