@@ -73,7 +73,7 @@ func testManage(t *testing.T, c *testCluster) {
 				if on := c.running(t, "/moving"); len(on) != 1 || on[0] == failed {
 					return fmt.Errorf("the container runs on %v, and %s is back", on, failed)
 				}
-				// The old copy may have ended without the manager. The next step must not find it.
+				// The old copy may be stopped and not yet removed. The next step must not find it.
 				for _, found := range c.containers(t) {
 					if found.Name == "/moving" && found.Node == failed {
 						return fmt.Errorf("%s still has its copy, which is %s", failed, found.Status)
