@@ -29,8 +29,10 @@ func (c *Cluster) CatchUpOn(ctx context.Context, ref string) {
 		return
 	}
 	behind := c.behind()
-	if i := slices.IndexFunc(behind, func(e *engine.Engine) bool { return slices.Contains(e.Announced(), ref) }); i >= 0 {
-		// The container exists, so wait for it: an engine answers no inspect while it starts the container.
+	announces := func(e *engine.Engine) bool { return IsFullID(ref) && slices.Contains(e.Announced(), ref) }
+	if i := slices.IndexFunc(behind, announces); i >= 0 {
+		// Wait longer: an engine answers no inspect while it starts the container. A worker cannot guess the full
+		// IDs of other nodes, so it can delay only lookups of its own containers.
 		_ = behind[i].RefreshContainer(ctx, ref) // its calls have a time limit
 		return
 	}

@@ -33,7 +33,7 @@ type codec struct {
 	buffers mem.BufferPool
 }
 
-// largeMessage is that size.
+// largeMessage is the size in bytes above which a message is encoded into the codec's buffers.
 const largeMessage = 32 << 10
 
 func newServerCodec() codec {

@@ -98,3 +98,17 @@ func TestRename_takesANameThatAnEventHasJustFreed(t *testing.T) {
 		}
 	})
 }
+
+func TestCatchUpOn_waitsOnlyBrieflyForAnEngineThatAnnouncesAName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := enginetest.StartMany(t, 1)[0]
+		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, e)
+		e.Delay("GET", "/containers/json", time.Minute)
+		e.Emit("container", "create", "web", nil) // in place of an ID
+		synctest.Wait()
+		began := time.Now()
+		if c.CatchUpOn(t.Context(), "web"); time.Since(began) > 2*time.Second {
+			t.Errorf("the lookup waited for %v, want at most 2s", time.Since(began))
+		}
+	})
+}

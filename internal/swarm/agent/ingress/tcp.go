@@ -74,12 +74,12 @@ func (i *Ingress) forward(client *net.TCPConn, p *port) {
 	}
 	stop := context.AfterFunc(i.ctx, func() { client.Close(); server.Close() })
 	defer stop()
-	keep := context.AfterFunc(task.lost, func() {
+	cancelReset := context.AfterFunc(task.lost, func() {
 		_ = client.SetLinger(0)
 		_ = client.Close()
 		_ = server.Close()
 	})
-	defer keep()
+	defer cancelReset()
 	relay(client, server, task.ended)
 }
 

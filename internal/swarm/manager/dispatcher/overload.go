@@ -9,7 +9,7 @@ import (
 // handshakes and new sessions to the load. They derive their timeouts from the period, so the leader makes it longer.
 
 const (
-	// A heartbeat is late if it arrives lateAfter later than it was due. That includes the way of the last answer.
+	// A heartbeat is late if it is overdue by lateAfter. A slow answer to the one before it has that effect too.
 	lateAfter = 500 * time.Millisecond
 	// The swarm is overloaded if minLate heartbeats are late within lateWindow, which is too short for one node to
 	// be late twice.
