@@ -259,6 +259,11 @@ func TestReconcile_convergesAfterRandomEvents(t *testing.T) {
 		}
 		// No failures from here on.
 		o.says = extension.Ready.Message()
+		for _, t := range slices.Clone(o.tasks) {
+			if owesAnswer(t) && extension.NotesOf(t).MustAnswer { // its agent would not let it run on like that
+				o.report(t, stateRunning)
+			}
+		}
 		for _, n := range slices.Clone(o.nodes) {
 			o.changeNode(n.GetId(), up)
 			o.changeNode(n.GetId(), activate)
