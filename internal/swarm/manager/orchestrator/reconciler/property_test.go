@@ -20,6 +20,9 @@ import (
 type randomSwarm struct {
 	*swarm
 	rt *rapid.T
+	// See checkWindow.
+	window      lastWindow
+	windowPlans int
 }
 
 func anySpec(rt *rapid.T) *swarmv1.ServiceSpec {

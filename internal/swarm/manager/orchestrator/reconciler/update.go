@@ -38,8 +38,9 @@ type update struct {
 	// skipMonitor makes tasks of unknown readiness count as ready as soon as they run. It is set when the
 	// first of them has survived the monitor period, so that later batches need not wait that long.
 	skipMonitor bool
-	// waiting is the number of outdated slots that continueUpdate has found.
-	waiting int
+	// waiting is the number of outdated slots that continueUpdate has found, and postponed the number of those
+	// that it has left to later plans.
+	waiting, postponed int
 	// interrupted is the number of slots that are between the stop of a task and the start of its successor.
 	interrupted uint64
 	// handingOver is set if a running task has a successor.
@@ -223,6 +224,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 	slices.SortStableFunc(waiting, func(a, b *taskSlot) int { return cost(a) - cost(b) })
 	batch := p.batchSize(len(waiting), inFlight)
+	p.update.postponed = len(waiting) - batch
 	for _, slot := range waiting[:batch] {
 		p.replace(slot)
 	}
