@@ -97,10 +97,15 @@ func (o *Orchestrator) collectChanges(ctx context.Context, watch *store.Watch, q
 	return ctx.Err()
 }
 
-// maxActions limits the writes between two reads of the watch.
-const maxActions = 20_000
+const (
+	// A round takes further plans until it has roundSize writes. New services wait for the end of a round.
+	roundSize = 1500
+	// maxActions limits the writes of one plan.
+	maxActions = 20_000
+)
 
-// reconcileServices computes and applies the plans of services.
+// reconcileServices runs one round: it computes and applies the plans of services. Once the round is full, a new
+// service gets only its first task, and the rest is left to the next round.
 func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, services []string) error {
 	view := o.store.View()
 	in := o.commonInput(view, q)
@@ -108,10 +113,14 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 	defer o.planners.Put(planner)
 	// The first action of each service is written first, so that its first replica does not wait for all others.
 	var first, rest []action
-	for i, id := range services {
-		if len(first)+len(rest) > maxActions {
-			q.requeue(services[i:])
-			break
+	var postponed []string
+	for _, id := range services {
+		limit := maxActions
+		if len(first)+len(rest) >= roundSize {
+			postponed, limit = append(postponed, id), 1
+			if hasTasks(view, id) {
+				continue
+			}
 		}
 		in.Now, in.Service = time.Now(), view.Services.Get(id)
 		in.HeldBack = startorder.HoldsBack(view, in.Service, in.Now)
@@ -122,14 +131,15 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 		if !plan.RequeueAt.IsZero() {
 			q.setDue(id, plan.RequeueAt)
 		}
-		if len(plan.Changes) > maxActions {
-			plan.Changes = plan.Changes[:maxActions]
+		if len(plan.Changes) > limit {
+			plan.Changes = plan.Changes[:limit]
 			q.enqueue(id, in.Now)
 		}
 		if actions := actionsOf(id, in.Service, plan); len(actions) > 0 {
 			first, rest = append(first, actions[0]), append(rest, actions[1:]...)
 		}
 	}
+	q.requeue(postponed)
 	stale, err := o.apply(ctx, append(first, rest...))
 	for id := range stale {
 		q.enqueue(id, time.Now())
@@ -145,4 +155,11 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 	}
 	displaced := func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) }
 	return reconciler.Input{Cluster: view.Cluster(), Nodes: nodes, RunningSince: q.runningSince, Displaced: displaced}
+}
+
+func hasTasks(view *store.View, service string) bool {
+	for range view.Tasks.ByService(service) {
+		return true
+	}
+	return false
 }

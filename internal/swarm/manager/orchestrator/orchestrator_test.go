@@ -234,3 +234,23 @@ func TestRun_createsTheFirstReplicaOfEachServiceFirst(t *testing.T) {
 		t.Errorf("the first tasks are %s and %s", swarmv1.TaskName(one), swarmv1.TaskName(other))
 	}
 }
+
+func TestReconcileServices_keepsRoundsShort(t *testing.T) {
+	s := storetest.New(t)
+	services := []string{"a", "b", "c"}
+	for _, id := range services {
+		create(t, s, service(id, replicated(roundSize)))
+	}
+	o, q := New(Config{Store: s}), newWorkqueue(s.View(), time.Now())
+	for _, want := range [][]int{{roundSize, 1, 1}, {roundSize, roundSize, roundSize}} {
+		due, _ := q.dequeue(time.Now())
+		if err := o.reconcileServices(t.Context(), q, due); err != nil {
+			t.Fatal(err)
+		}
+		for i, id := range services {
+			if got := len(wantedTasks(s.View(), id)); got != want[i] {
+				t.Fatalf("service %s has %d tasks, want %d", id, got, want[i])
+			}
+		}
+	}
+}
