@@ -17,7 +17,9 @@ const (
 	// After each interval, the rate is multiplied by one of these.
 	faster, slower = 1.25, 0.7
 	// restartAfter is the idle time after which the last rate says nothing about the load any more.
-	restartAfter = time.Second
+	restartAfter = 250 * time.Millisecond
+	// shortBurst is how long the rate stays at Start or above. Slowing a short burst down saves no work.
+	shortBurst = 500 * time.Millisecond
 )
 
 // Config configures a Limiter. Rates are in units of work per second.
@@ -37,6 +39,7 @@ type Limiter struct {
 	rate float64
 	left float64   // the work that may still begin in this interval; negative after an excess
 	end  time.Time // of this interval
+	long time.Time // from when on the burst is not short
 }
 
 // New returns a limiter.
@@ -45,7 +48,7 @@ func New(cfg Config) *Limiter { return &Limiter{cfg: cfg, sleep: sleep} }
 // Wait blocks until work of a given size may begin. It returns an error only if ctx is done first.
 func (l *Limiter) Wait(ctx context.Context, work int) error {
 	if now := time.Now(); now.Sub(l.end) > restartAfter {
-		l.rate, l.left, l.end = l.cfg.Start, 0, now
+		l.rate, l.left, l.end, l.long = l.cfg.Start, 0, now, now.Add(shortBurst)
 		l.nextInterval(now)
 	}
 	for l.left <= 0 {
@@ -60,7 +63,11 @@ func (l *Limiter) Wait(ctx context.Context, work int) error {
 		if now.Sub(due) > l.cfg.Tolerance {
 			change = slower
 		}
-		l.rate = min(max(l.rate*change, l.cfg.Min), l.cfg.Max)
+		least := l.cfg.Min
+		if now.Before(l.long) {
+			least = l.cfg.Start
+		}
+		l.rate = min(max(l.rate*change, least), l.cfg.Max)
 		l.nextInterval(now)
 	}
 	l.left -= float64(work)

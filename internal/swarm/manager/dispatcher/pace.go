@@ -16,7 +16,7 @@ const messageWork = 20
 // behind them and the nodes' reports. And a node that waits for its turn gets more tasks in one message, which
 // saves work on both sides.
 func newPace() *pace.Limiter {
-	return pace.New(pace.Config{Min: 30_000, Start: 50_000, Max: 400_000, Tolerance: 2 * time.Millisecond})
+	return pace.New(pace.Config{Min: 4_000, Start: 50_000, Max: 400_000, Tolerance: 2 * time.Millisecond})
 }
 
 // priority selects one of the queues of nodes.
