@@ -25,6 +25,8 @@ const (
 	pingAfter, pingTimeout = 45 * time.Second, 15 * time.Second
 	// maxFrame is the least limit that HTTP/2 allows. Each connection keeps a buffer for its largest frame.
 	maxFrame = 16 << 10
+	// headerTable has room for the headers that repeat. A larger table fills with paths and dates.
+	headerTable = 768
 	// streamWindow bounds the unread bytes of one response.
 	streamWindow = 1 << 20
 )
@@ -36,6 +38,7 @@ func (e *Engine) newMultiplexed() *multiplexed {
 		HTTP2: &http.HTTP2Config{
 			SendPingTimeout: pingAfter, PingTimeout: pingTimeout,
 			MaxReadFrameSize: maxFrame, MaxReceiveBufferPerStream: streamWindow,
+			MaxEncoderHeaderTableSize: headerTable, MaxDecoderHeaderTableSize: headerTable,
 		},
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			conn, err := e.dial(ctx)
