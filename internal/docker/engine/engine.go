@@ -339,6 +339,9 @@ func (e *Engine) waitForProbe(ctx context.Context, again *backoff.Backoff) bool 
 	e.mu.Unlock()
 	if failures == 0 {
 		interval := time.Duration(e.probeInterval.Load())
+		if e.tasks.isStarting() {
+			interval = max(interval, startingInterval)
+		}
 		began := time.Now()
 		if !e.waitRetry(ctx, alignToGrid(began, interval*3/4+rand.N(interval/2+1))) {
 			return false

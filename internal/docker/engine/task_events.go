@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -28,6 +27,9 @@ const (
 	// engine's tasks have had no event for startPatience for each new container, but at most for maxStartPatience.
 	startPatience    = time.Second
 	maxStartPatience = 20 * time.Second
+	// startingInterval is the time between two reads, and between two probes, of an engine that is starting tasks.
+	// Its events show that it answers, and users' requests read the announced containers themselves.
+	startingInterval = 4 * time.Second
 	// maxNewTasks is the number of new containers that are tracked for each engine. Others are read at each event.
 	maxNewTasks = 1024
 )
@@ -114,6 +116,13 @@ func (t *taskEvents) markUnstarted(now time.Time) (marked, waiting bool) {
 	return !t.marks.isEmpty(), waiting
 }
 
+// isStarting reports whether new containers have had an event within startPatience.
+func (t *taskEvents) isStarting() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.new) > 0 && time.Since(t.last) < startPatience
+}
+
 func (t *taskEvents) takeMarks() (marks dirtySet) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -134,7 +143,9 @@ func (t *taskEvents) takeStarted(id string) (newTask, bool) {
 
 // paceTasks passes the marks of tasks on to the refreshers, until ctx is done.
 func (e *Engine) paceTasks(ctx context.Context) {
-	for check := (<-chan time.Time)(nil); ; {
+	var check <-chan time.Time
+	var lastRead time.Time
+	for {
 		select {
 		case <-e.tasks.changed:
 		case <-check:
@@ -143,9 +154,9 @@ func (e *Engine) paceTasks(ctx context.Context) {
 		}
 		marked, waiting := e.tasks.markUnstarted(time.Now())
 		if check = nil; waiting {
-			check = time.After(startPatience / 4)
+			check = time.After(startPatience / 2)
 		}
-		if !marked {
+		if !marked || (waiting && time.Since(lastRead) < startingInterval) {
 			continue
 		}
 		if e.cfg.TaskPace.Wait(ctx) != nil {
@@ -153,9 +164,7 @@ func (e *Engine) paceTasks(ctx context.Context) {
 		}
 		marks := e.tasks.takeMarks()
 		e.dirty.mark(func(d *dirtySet) { d.add(marks) })
-		if waiting && backoff.Sleep(ctx, startPatience) != nil { // more starts follow: read them together
-			return
-		}
+		lastRead = time.Now()
 	}
 }
 

@@ -116,11 +116,35 @@ func TestTasks_areReadOnceIfTheyStartInTurn(t *testing.T) {
 			web.start(container.State{Status: container.StateRunning})
 		}
 		advance(time.Second)
-		if lists := f.asked("GET /v1.44/containers/json"); lists > 5 {
-			t.Errorf("got %d lists in 5 s, want at most 5", lists)
+		if lists := f.asked("GET /v1.44/containers/json"); lists != 2 {
+			t.Errorf("got %d lists, want 2: for the first start, and after the last", lists)
 		}
 		if got := f.Requests("GET /v1.44/containers/web"); len(got) != 0 || len(e.Containers()) != 10 {
 			t.Errorf("%d containers are known after the inspects %v, want 10 after none", len(e.Containers()), got)
+		}
+	})
+}
+
+func TestTasks_thatKeepStartingAreShownWithinSeconds_andSaveProbes(t *testing.T) {
+	probeOften := func(f *fake, cfg *engine.Config) {
+		asNode(f, cfg)
+		cfg.ProbeInterval = time.Second
+	}
+	inVirtualTime(t, probeOften, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		var created []task
+		for i := range 40 {
+			created = append(created, f.createTask(fmt.Sprint("web", i, "x")))
+		}
+		f.ForgetRequests()
+		for i, web := range created[:30] {
+			web.start(container.State{Status: container.StateRunning})
+			advance(500 * time.Millisecond)
+			if known := len(e.Containers()); known < i-8 {
+				t.Fatalf("%d containers are known after %d starts, want those of 4 s ago", known, i+1)
+			}
+		}
+		if probes := f.asked("GET /_ping"); probes < 3 || probes > 6 {
+			t.Errorf("got %d probes in 15 s, want about 4", probes)
 		}
 	})
 }
