@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
@@ -255,4 +256,20 @@ func TestNetworks_partsOfASwarmNetworkAreOne(t *testing.T) {
 	if _, err := clustertest.Create(t.Context(), c, "web", `{"Image":"busybox","HostConfig":{"NetworkMode":"swarms-id"}}`); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestRemoveNetwork_ignoresWhatALostNodeHasOfARemovedNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engines := enginetest.StartMany(t, 2)
+		engines[1].AddNetwork(enginetest.Network{Name: "gone", Labels: map[string]string{"skep.network": "removed-id"}})
+		engines[1].AddNetwork(enginetest.Network{Name: "local"})
+		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
+		engines[1].Fail("GET", "/_ping", 500, "down")
+		enginetest.WaitUnhealthy(t, c, 1)
+		for name, want := range map[string]string{"gone": "network gone not found", "local": "which does not answer"} {
+			if got := clustertest.ErrText(c.Networks.RemoveNetwork(t.Context(), name)); !strings.Contains(got, want) {
+				t.Errorf("removal of %s: got %q, want %q", name, got, want)
+			}
+		}
+	})
 }
