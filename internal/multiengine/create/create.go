@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/containers"
@@ -75,6 +77,10 @@ func (cr *Creator) Create(ctx context.Context, o Options) ([]byte, error) {
 // placeAndCreate selects an engine for the container and creates it there.
 func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, error) {
 	res, err := cr.cluster.Reserve(&r.Request)
+	if errdefs.IsConflict(err) { // another manager may just have renamed the container that had this name
+		cr.cluster.CatchUp(ctx)
+		res, err = cr.cluster.Reserve(&r.Request)
+	}
 	if err != nil {
 		return nil, cr.explainPlacement(r, err)
 	}

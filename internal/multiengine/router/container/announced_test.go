@@ -112,3 +112,18 @@ func TestCatchUpOn_waitsOnlyBrieflyForAnEngineThatAnnouncesAName(t *testing.T) {
 		}
 	})
 }
+
+func TestCreate_takesANameThatAnEventHasJustFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engines := enginetest.StartMany(t, 2)
+		clustertest.AddBusybox(engines...)
+		old := engines[0].AddContainer(enginetest.Container{Name: "web"})
+		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
+		engines[0].AddContainer(enginetest.Container{ID: old, Name: "old"})
+		engines[0].Emit("container", "rename", old, nil)
+		synctest.Wait()
+		if _, err := clustertest.Create(t.Context(), c, "web", `{"Image":"busybox"}`); err != nil {
+			t.Error(err)
+		}
+	})
+}
