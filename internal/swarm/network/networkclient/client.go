@@ -67,6 +67,7 @@ type Client struct {
 	unsaved        bool          // the state has changed since then
 	connectTimeout time.Duration // for the connection to the next manager
 	firstTimeout   time.Duration // for the first response of the next manager
+	keepalive      time.Duration // as the last manager has announced it; 0 unless the swarm is large
 	synced         bool          // a manager has sent its whole state
 }
 
@@ -92,7 +93,7 @@ func (c *Client) Run(ctx context.Context) {
 		case heard:
 			told = false
 			wait.Reset()
-		case errors.Is(err, errSlow):
+		case errors.Is(err, errSlow) && c.keepalive == 0:
 			wait.Reset() // no manager was reached, so there is no load to reduce
 		}
 		if !told {
@@ -113,7 +114,7 @@ var (
 func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(c.connectTimeout, func() { cancel(errSlow) })
+	late := time.AfterFunc(patiently(c.connectTimeout, c.keepalive), func() { cancel(errSlow) })
 	defer late.Stop()
 	why := func(err error) error {
 		if cause := context.Cause(ctx); cause != nil {
@@ -141,7 +142,7 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 	if !connected {
 		return false, why(errSlow)
 	}
-	late = time.AfterFunc(c.firstTimeout, func() { cancel(errSilent) })
+	late = time.AfterFunc(patiently(c.firstTimeout, c.keepalive), func() { cancel(errSilent) })
 	defer func() { late.Stop() }()
 	stream, err := skepv1.NewNetworksClient(conn).Follow(ctx)
 	say := func(m *skepv1.FollowRequest) error {
@@ -169,6 +170,7 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 		if !heard {
 			heard, c.epoch, c.firstTimeout = true, r.GetEpoch(), answerLimit
 		}
+		c.keepalive = keepaliveOf(r)
 		if changed := c.process(r, words); len(changed) > 0 || r.GetEpoch() != "" {
 			versions := c.state.versions()
 			if err = say(&skepv1.FollowRequest{Versions: changedSince(acked, versions)}); err != nil {
@@ -205,8 +207,18 @@ func receive(ctx context.Context, stream grpc.ServerStreamingClient[skepv1.Follo
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		late.Reset(min(max(silenceLimit, time.Duration(r.GetKeepaliveMs())*(silenceLimit/1000)), maxAnswer))
+		late.Reset(patiently(silenceLimit, keepaliveOf(r)))
 	}
+}
+
+func keepaliveOf(r *skepv1.FollowResponse) time.Duration {
+	return time.Duration(r.GetKeepaliveMs()) * time.Millisecond
+}
+
+// patiently returns a time limit, or a longer one if the manager has announced a long keepalive interval. Managers of
+// large swarms may take that long for a handshake, too.
+func patiently(limit, keepalive time.Duration) time.Duration {
+	return min(max(limit, keepalive*5/2), maxAnswer)
 }
 
 // process applies a message together with all that are queued: on a node with many containers,

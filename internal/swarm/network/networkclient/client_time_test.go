@@ -156,3 +156,24 @@ func TestClient_givesAnOverloadedManagerMoreTimeForTheConnection(t *testing.T) {
 		<-m.calls
 	})
 }
+
+func TestClient_doesNotStartOverSoonInALargeSwarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, tries := newManager(t), 0
+		f := follow(t, Config{Connect: func(ctx context.Context) (*grpc.ClientConn, func(bool), error) {
+			if tries++; tries == 1 {
+				return m.connect(ctx)
+			}
+			<-ctx.Done()
+			return nil, nil, ctx.Err()
+		}})
+		c := <-m.calls
+		c.send(firstResponse("one"))
+		must(t, c.Send(&skepv1.FollowResponse{KeepaliveMs: 4000})) // the swarm has grown
+		time.Sleep(35 * time.Second)
+		f.stop()
+		if tries != 4 {
+			t.Errorf("the client tried %d times in 35 s, want 4: every 10 s", tries)
+		}
+	})
+}
