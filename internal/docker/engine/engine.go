@@ -54,6 +54,8 @@ type Config struct {
 	Node func() (id, name string)
 	// Multiplexes reports whether the engine's node accepts HTTP/2 without TLS; nil means that it does not.
 	Multiplexes func() bool
+	// NodeIsUp reports whether the swarm gets heartbeats from the engine's node; nil means that it does not.
+	NodeIsUp func() bool
 	// Sent is called after each request sent through [Engine.Do], [Engine.Call] or
 	// [Engine.Hijack], with the status of the response, or an error if there was none. May be
 	// nil.
@@ -371,12 +373,13 @@ func alignToGrid(began time.Time, d time.Duration) time.Duration {
 
 // probe checks the engine's health and updates its state.
 func (e *Engine) probe(ctx context.Context, p *pinger) error {
-	err := p.ping(ctx, e.cfg.ProbeTimeout)
+	timeout := e.probeTimeout()
+	err := p.ping(ctx, timeout)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if err != nil {
-		e.probeFailed(probeError(err, e.cfg.ProbeTimeout))
+		e.probeFailed(probeError(err, timeout))
 		return err
 	}
 	if e.State() != Unhealthy {
@@ -397,6 +400,15 @@ func (e *Engine) probe(ctx context.Context, p *pinger) error {
 	}
 	e.becomeHealthy()
 	return nil
+}
+
+// probeTimeout grows with the interval of probes, and so with the swarm, while the node is up. A late answer then
+// means that this manager is busy, and connecting again and reading the inventory would make it busier.
+func (e *Engine) probeTimeout() time.Duration {
+	if e.cfg.NodeIsUp == nil || !e.cfg.NodeIsUp() {
+		return e.cfg.ProbeTimeout
+	}
+	return max(e.cfg.ProbeTimeout, time.Duration(e.probeInterval.Load())/3)
 }
 
 // probeError shortens the error of a failed probe for `docker info`, which already shows the

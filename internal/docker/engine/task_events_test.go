@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -223,6 +224,27 @@ func TestMultiplexed_keepsOneConnectionThroughTimeouts(t *testing.T) {
 		err := e.Call(t.Context(), engine.Request{Method: http.MethodGet, Path: "/info"}, nil, nil)
 		if err != nil || f.Dials() != 2 {
 			t.Errorf("a user's request: got error %v and %d connections, want one of its own", err, f.Dials())
+		}
+	})
+}
+
+func TestProbes_ofALargeSwarmWaitLongerUntilTheNodeIsDown(t *testing.T) {
+	var down atomic.Bool
+	inLargeSwarm := func(f *fake, cfg *engine.Config) {
+		asNode(f, cfg)
+		cfg.ProbeInterval, cfg.NodeIsUp = 30*time.Second, func() bool { return !down.Load() }
+	}
+	inVirtualTime(t, inLargeSwarm, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		f.Delay("GET", "/_ping", 8*time.Second)
+		advance(2 * time.Minute)
+		if e.State() != engine.Healthy {
+			t.Errorf("the slow engine of a node that is up is %s", e.State())
+		}
+		down.Store(true)
+		e.RetryNow()
+		advance(16 * time.Second) // a probe may have begun before
+		if e.State() != engine.Unhealthy {
+			t.Errorf("the slow engine of a node that is down is %s", e.State())
 		}
 	})
 }

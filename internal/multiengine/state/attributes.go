@@ -90,6 +90,12 @@ func (m *Member) multiplexes() bool {
 	return at != nil && at.Multiplexes
 }
 
+// isUp is the function for engine.Config.NodeIsUp.
+func (m *Member) isUp() bool {
+	at := m.attributes.Load()
+	return at != nil && !at.Down
+}
+
 // Writable returns the answering engines that accept changes, sorted by name.
 func (c *Cluster) Writable() []*engine.Engine {
 	var engines []*engine.Engine

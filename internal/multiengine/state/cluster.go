@@ -221,7 +221,7 @@ func (c *Cluster) add(ctx context.Context, addr string) error {
 		Address: addr, TLS: c.Config.TLS, Observer: (*observer)(c), Admit: c.admit,
 		Logger: c.Config.Logger, Dial: c.Config.Dial, Inspects: c.inspects, Inventories: c.inventories, Shared: &c.shared,
 		TaskPace: c.taskPace, RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,
-		ProbeInterval: c.Config.ProbeInterval, FailureRetry: c.Config.FailureRetry,
+		ProbeInterval: c.Config.ProbeInterval, FailureRetry: c.Config.FailureRetry, NodeIsUp: m.isUp,
 	})
 	if err != nil {
 		return err
