@@ -45,6 +45,9 @@ type Limiter struct {
 // New returns a limiter.
 func New(cfg Config) *Limiter { return &Limiter{cfg: cfg, sleep: sleep} }
 
+// SetMin replaces Config.Min.
+func (l *Limiter) SetMin(rate float64) { l.cfg.Min = rate }
+
 // Wait blocks until work of a given size may begin. It returns an error only if ctx is done first.
 func (l *Limiter) Wait(ctx context.Context, work int) error {
 	if now := time.Now(); now.Sub(l.end) > restartAfter {

@@ -39,6 +39,18 @@ func TestLimiter_followsTheLoad(t *testing.T) {
 	})
 }
 
+func TestLimiter_keepsANewMinimum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimiter()
+		l.sleep = func(ctx context.Context, until time.Time) error { return sleep(ctx, until.Add(interval)) }
+		admitted(t, l, 2*time.Second)
+		l.SetMin(500)
+		if got := admitted(t, l, time.Second); got < 450 || got > 550 {
+			t.Errorf("the rate is %d, want about 500", got)
+		}
+	})
+}
+
 func TestLimiter_doesNotSlowAShortBurstDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimiter()

@@ -16,8 +16,12 @@ const messageWork = 20
 // behind them and the nodes' reports. And a node that waits for its turn gets more tasks in one message, which
 // saves work on both sides.
 func newPace() *pace.Limiter {
-	return pace.New(pace.Config{Min: 4_000, Start: 50_000, Max: 400_000, Tolerance: 2 * time.Millisecond})
+	return pace.New(pace.Config{Min: leastPace(0), Start: 50_000, Max: 400_000, Tolerance: 2 * time.Millisecond})
 }
+
+// leastPace returns the pace of a leader that is short of processor time. Up to 7,500 nodes, it allows each one a
+// message in about five seconds.
+func leastPace(nodes int) float64 { return float64(4 * min(max(nodes, 1000), 7500)) }
 
 // priority selects one of the queues of nodes.
 type priority int
@@ -54,11 +58,19 @@ func (m *taskChanges) run(ctx context.Context) error {
 			return nil
 		}
 		for work := m.wakeFirst(); work > 0; work = m.wakeFirst() {
+			limiter.SetMin(leastPace(m.count()))
 			if limiter.Wait(ctx, work) != nil {
 				return nil
 			}
 		}
 	}
+}
+
+// count returns the number of nodes with a stream.
+func (m *taskChanges) count() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.nodes)
 }
 
 // wakeFirst wakes the stream that is next, and returns its work; 0 if there is none.
