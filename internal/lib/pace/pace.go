@@ -39,7 +39,8 @@ type Limiter struct {
 	rate float64
 	left float64   // the work that may still begin in this interval; negative after an excess
 	end  time.Time // of this interval
-	long time.Time // from when on the burst is not short
+	// shortUntil is when the present burst stops counting as short.
+	shortUntil time.Time
 }
 
 // New returns a limiter.
@@ -51,7 +52,7 @@ func (l *Limiter) SetMin(rate float64) { l.cfg.Min = rate }
 // Wait blocks until work of a given size may begin. It returns an error only if ctx is done first.
 func (l *Limiter) Wait(ctx context.Context, work int) error {
 	if now := time.Now(); now.Sub(l.end) > restartAfter {
-		l.rate, l.left, l.end, l.long = l.cfg.Start, 0, now, now.Add(shortBurst)
+		l.rate, l.left, l.end, l.shortUntil = l.cfg.Start, 0, now, now.Add(shortBurst)
 		l.nextInterval(now)
 	}
 	for l.left <= 0 {
@@ -67,7 +68,7 @@ func (l *Limiter) Wait(ctx context.Context, work int) error {
 			change = slower
 		}
 		least := l.cfg.Min
-		if now.Before(l.long) {
+		if now.Before(l.shortUntil) {
 			least = l.cfg.Start
 		}
 		l.rate = min(max(l.rate*change, least), l.cfg.Max)
