@@ -266,7 +266,9 @@ func TestRemoveNetwork_ignoresWhatALostNodeHasOfARemovedNetwork(t *testing.T) {
 		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
 		engines[1].Fail("GET", "/_ping", 500, "down")
 		enginetest.WaitUnhealthy(t, c, 1)
-		for name, want := range map[string]string{"gone": "network gone not found", "local": "which does not answer"} {
+		for name, want := range map[string]string{
+			"gone": "network gone not found", "n2/gone": "which does not answer", "local": "which does not answer",
+		} {
 			if got := clustertest.ErrText(c.Networks.RemoveNetwork(t.Context(), name)); !strings.Contains(got, want) {
 				t.Errorf("removal of %s: got %q, want %q", name, got, want)
 			}
