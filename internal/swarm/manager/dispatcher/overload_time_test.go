@@ -80,10 +80,11 @@ func TestHeartbeat_periodReturnsAfterAnOverload(t *testing.T) {
 func TestRun_allowsForThePeriodOfAnOverloadUnderThePreviousLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, stop := lead(t, swarm(t, 10, ready))
-		sessions := beatLate(t, old, 10, time.Second)
 		s := swarm(t, 1, ready)
 		next := dispatcher.New(dispatcher.Config{Store: s, Members: members, Leader: newFollower(t, old)})
 		next.PeriodChanged()
+		time.Sleep(time.Minute) // a manager that has just started waits longer for all nodes
+		sessions := beatLate(t, old, 10, time.Second)
 		// This returns when the node's next heartbeat is due. It needs another period to find its manager lost.
 		if err := next.Exchange(&beatingNode{id: "n0", session: sessions[0], left: 1}); err != io.EOF {
 			t.Fatal(err)
