@@ -112,7 +112,9 @@ type MessageBatch struct {
 	// members have agreed on when a manager returns with another address.
 	Addr string `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
 	// Each a raftpb.Message, in the order in which they were sent.
-	Messages      [][]byte `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
+	Messages [][]byte `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
+	// The sender needs no acknowledgment. Older releases send one nevertheless.
+	NoAck         bool `protobuf:"varint,5,opt,name=no_ack,json=noAck,proto3" json:"no_ack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -173,6 +175,13 @@ func (x *MessageBatch) GetMessages() [][]byte {
 		return x.Messages
 	}
 	return nil
+}
+
+func (x *MessageBatch) GetNoAck() bool {
+	if x != nil {
+		return x.NoAck
+	}
+	return false
 }
 
 type MessageAck struct {
@@ -317,12 +326,13 @@ const file_api_skep_v1_raft_proto_rawDesc = "" +
 	"\x16api/skep/v1/raft.proto\x12\askep.v1\"\x0e\n" +
 	"\fHelloRequest\"(\n" +
 	"\rHelloResponse\x12\x17\n" +
-	"\araft_id\x18\x01 \x01(\x04R\x06raftId\"b\n" +
+	"\araft_id\x18\x01 \x01(\x04R\x06raftId\"y\n" +
 	"\fMessageBatch\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x12\x12\n" +
 	"\x04addr\x18\x03 \x01(\tR\x04addr\x12\x1a\n" +
-	"\bmessages\x18\x04 \x03(\fR\bmessages\"\f\n" +
+	"\bmessages\x18\x04 \x03(\fR\bmessages\x12\x15\n" +
+	"\x06no_ack\x18\x05 \x01(\bR\x05noAck\"\f\n" +
 	"\n" +
 	"MessageAck\"Q\n" +
 	"\rSnapshotPiece\x12\x18\n" +

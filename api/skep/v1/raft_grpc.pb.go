@@ -37,7 +37,7 @@ type RaftTransportClient interface {
 	// Hello tells whether a manager of skep answers at an address.
 	Hello(ctx context.Context, in *HelloRequest, opts ...grpc.CallOption) (*HelloResponse, error)
 	// Messages is one long stream from each member to each other. The receiver
-	// acknowledges each batch, so that a connection that leads nowhere is noticed,
+	// acknowledges batches, so that a connection that leads nowhere is noticed,
 	// and ends the stream with an error when it refuses what comes.
 	Messages(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[MessageBatch, MessageAck], error)
 	// Snapshot carries one message that holds a snapshot, beside the stream of
@@ -100,7 +100,7 @@ type RaftTransportServer interface {
 	// Hello tells whether a manager of skep answers at an address.
 	Hello(context.Context, *HelloRequest) (*HelloResponse, error)
 	// Messages is one long stream from each member to each other. The receiver
-	// acknowledges each batch, so that a connection that leads nowhere is noticed,
+	// acknowledges batches, so that a connection that leads nowhere is noticed,
 	// and ends the stream with an error when it refuses what comes.
 	Messages(grpc.BidiStreamingServer[MessageBatch, MessageAck]) error
 	// Snapshot carries one message that holds a snapshot, beside the stream of

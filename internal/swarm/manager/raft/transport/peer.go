@@ -19,9 +19,14 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 )
 
-// maxRetry is the longest delay between attempts to connect to a peer. It limits how long a
-// restarted member stays disconnected.
-const maxRetry = time.Second
+const (
+	// maxRetry is the longest delay between attempts to connect to a peer. It limits how long a
+	// restarted member stays disconnected.
+	maxRetry = time.Second
+	// acksPerLimit is how many acknowledgments a sender asks for within Config.SilenceLimit. One for each
+	// batch would double the packets between managers.
+	acksPerLimit = 8
+)
 
 // peer sends messages to one member, from its own goroutine.
 type peer struct {
@@ -160,13 +165,17 @@ func (p *peer) stream(conn *grpc.ClientConn) error {
 	})
 
 	left := p.left
+	var nextAck time.Time
 	for {
 		for batch := p.queue.take(); batch != nil; batch = p.queue.take() {
 			packed, err := p.pack(batch)
 			if err != nil {
 				return err
 			}
-			silence.requestSent()
+			if packed.NoAck = time.Now().Before(nextAck); !packed.NoAck {
+				nextAck = time.Now().Add(p.t.cfg.SilenceLimit / acksPerLimit)
+				silence.requestSent()
+			}
 			if err := stream.Send(packed); err != nil {
 				return contextCause(ctx, <-ended) // Send only reports that the stream has ended
 			}
@@ -176,7 +185,7 @@ func (p *peer) stream(conn *grpc.ClientConn) error {
 		case <-p.moved:
 			return errMoved
 		case <-left:
-			// The peer acknowledges everything that it has received, then ends the stream.
+			// The peer processes everything that it has received, then ends the stream.
 			if err := stream.CloseSend(); err != nil {
 				return err
 			}

@@ -63,6 +63,9 @@ func Messages(stream grpc.BidiStreamingServer[skepv1.MessageBatch, skepv1.Messag
 			}
 			r.Receive(m)
 		}
+		if batch.GetNoAck() {
+			continue
+		}
 		if err := stream.Send(&skepv1.MessageAck{}); err != nil {
 			return err
 		}

@@ -29,10 +29,11 @@ func (s *watchdog) requestSent() {
 	}
 }
 
+// responseReceived may be called for more responses than there were requests.
 func (s *watchdog) responseReceived() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pending--; s.pending > 0 {
+	if s.pending = max(s.pending-1, 0); s.pending > 0 {
 		s.timer.Reset(s.limit)
 	} else {
 		s.timer.Stop()
