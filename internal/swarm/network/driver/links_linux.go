@@ -6,14 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"strconv"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
-
-	"github.com/skep/skep/internal/swarm/network/wireguard"
 )
 
 const (
@@ -159,38 +156,6 @@ func find(h *netlink.Handle, name string) (netlink.Link, error) {
 		return nil, nil
 	}
 	return link, err
-}
-
-// mtu returns the MTU of a network's interfaces.
-func (w *links) mtu(n *Network, local netip.Addr) int {
-	if n.MTU != 0 {
-		return n.MTU
-	}
-	if slices.ContainsFunc(n.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() }) {
-		// Linux switches IPv6 off on smaller interfaces. The outer packets are fragmented instead.
-		return max(w.mtu(&Network{Sealed: n.Sealed}, local), minMTU6)
-	}
-	if n.Sealed { // encrypted packets take the same path as unencrypted ones, and are larger
-		return wireguard.InnerMTU(w.mtu(&Network{}, w.plain) + w.overhead(w.plain))
-	}
-	under := defaultMTU
-	if all, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(nil, netlink.FAMILY_ALL) }); err == nil {
-		for _, a := range all {
-			if has, _ := netip.AddrFromSlice(a.IP); has.Unmap() == local {
-				if link, err := w.host.LinkByIndex(a.LinkIndex); err == nil {
-					under = link.Attrs().MTU
-				}
-			}
-		}
-	}
-	return min(under-w.overhead(local), maxMTU)
-}
-
-func (w *links) overhead(local netip.Addr) int {
-	if local.Is6() {
-		return overhead6
-	}
-	return overhead4
 }
 
 func (w *links) bridge(n *Network, mtu int) (netlink.Link, error) {
