@@ -3,7 +3,10 @@
 // copies images between engines.
 package images
 
-import "github.com/skep/skep/internal/multiengine/state"
+import (
+	"github.com/skep/skep/internal/lib/coalesce"
+	"github.com/skep/skep/internal/multiengine/state"
+)
 
 // Images manages the images of all engines of a cluster. Its methods are safe for concurrent
 // use.
@@ -18,6 +21,8 @@ type Images struct {
 	copies   imageCopies
 	exports  exportCache
 	expected expectedPulls
+
+	refreshes coalesce.Group[struct{}] // by the engine's address
 }
 
 // New returns the images of a cluster.

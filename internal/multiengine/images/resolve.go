@@ -24,7 +24,13 @@ type Resolved struct {
 // Resolve returns the image that a name means now. Its error is of kind errdefs.ErrNotFound if no
 // engine has one that counts.
 func (im *Images) Resolve(ctx context.Context, name string) (Resolved, error) {
-	im.cluster.RefreshEach(ctx, "images", im.cluster.TrustedEngines(), (*engine.Engine).RefreshImages)
+	// A deploy resolves many names at a time, and containerd's store reads all manifests for each list.
+	im.cluster.RefreshEach(ctx, "images", im.cluster.TrustedEngines(), func(e *engine.Engine, ctx context.Context) error {
+		_, err := im.refreshes.Do(ctx, e.Address().String(), func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, e.RefreshImages(ctx)
+		})
+		return err
+	})
 	return im.resolve(ctx, name, fanout.AnswerTimeout)
 }
 

@@ -37,13 +37,14 @@ func (r *Resolver) Check(ctx context.Context, name, login string, services []*sw
 		Annotations: &swarmv1.Annotations{Name: "SERVICE"},
 		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
 	}
-	found, err := r.lookUp(ctx, Request{Spec: spec})
+	held := r.inSwarm(ctx, name)
+	found, err := r.lookUpWith(ctx, Request{Spec: spec}, held)
 	check := Check{Found: found != nil}
 	if err != nil {
 		check.Error = err.Error()
 		return check
 	}
-	if !r.inSwarm(ctx, name).Local {
+	if !held.Local {
 		check.Digest = found.GetDigest()
 	}
 	for _, s := range services {

@@ -25,9 +25,14 @@ func TestCheck_namesTheServicesThatRunAnotherImage(t *testing.T) {
 		"no registry":   {world{}, serviceimage.Check{Error: "connection refused"}},
 		"an older pull": {world{held: pulled("id", "sha256:zero")}, serviceimage.Check{Found: true, Error: "connection refused"}},
 	} {
+		refreshes := 0
+		c.world.onRefresh = func() { refreshes++ }
 		r := serviceimage.Resolver{Registry: c.world, Engines: c.world}
 		if got := r.Check(t.Context(), "app", "", services); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+		if refreshes != 1 {
+			t.Errorf("%s: the engines were asked %d times, want once", name, refreshes)
 		}
 	}
 }

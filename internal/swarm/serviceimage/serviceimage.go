@@ -184,17 +184,22 @@ func (r *Resolver) resolveUnresolved(ctx context.Context, req Request) {
 func (r *Resolver) ResolveAwaited(
 	ctx context.Context, spec *swarmv1.ServiceSpec, askRegistry bool,
 ) (*swarmv1.ResolvedImage, error) {
-	if !askRegistry && !r.inSwarm(ctx, spec.GetTask().GetContainer().GetImage()).Local {
+	held := r.inSwarm(ctx, spec.GetTask().GetContainer().GetImage())
+	if !askRegistry && !held.Local {
 		return nil, nil
 	}
-	return r.lookUp(ctx, Request{Spec: spec})
+	return r.lookUpWith(ctx, Request{Spec: spec}, held)
 }
 
 // lookUp returns the image that the spec's name means now: the one that a user has given that name in the swarm,
 // or else the registry's. If the registry fails, it returns the error and the swarm's image, if there is one.
 func (r *Resolver) lookUp(ctx context.Context, req Request) (*swarmv1.ResolvedImage, error) {
+	return r.lookUpWith(ctx, req, r.inSwarm(ctx, req.Spec.GetTask().GetContainer().GetImage()))
+}
+
+// lookUpWith is lookUp for a caller that has the result of inSwarm.
+func (r *Resolver) lookUpWith(ctx context.Context, req Request, held images.Resolved) (*swarmv1.ResolvedImage, error) {
 	name := req.Spec.GetTask().GetContainer().GetImage()
-	held := r.inSwarm(ctx, name)
 	local := &swarmv1.ResolvedImage{Digest: held.Digest, Ids: held.IDs}
 	if held.Local || r.PreferLocal && len(held.IDs) > 0 {
 		return local, nil
