@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/pace"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -68,6 +69,8 @@ type Config struct {
 	// TaskPace limits how often the containers of a swarm's tasks are read, over all engines that share it. If it
 	// is nil, or the address is not that of a node, they are read like all others.
 	TaskPace *rate.Limiter
+	// Turns paces all requests that no user waits for, over all engines that share it. It may be nil.
+	Turns *pace.Queue
 	// Shared holds memory shared with other engines; nil means that nothing is shared.
 	Shared *Shared
 
@@ -176,7 +179,7 @@ func New(cfg Config) (*Engine, error) {
 	}
 	cfg.setDefaults()
 	if addr.Network != NodeNetwork {
-		cfg.TaskPace = nil
+		cfg.TaskPace, cfg.Turns = nil, nil
 	}
 	if cfg.RefreshMax < cfg.RefreshMin {
 		return nil, errors.New("max refresh interval cannot be less than min refresh interval")
@@ -213,6 +216,9 @@ func (e *Engine) Run(ctx context.Context) {
 // connectAndServe validates the engine and follows it until ctx is done or another engine
 // answers at its address. It always returns an error.
 func (e *Engine) connectAndServe(ctx context.Context) error {
+	if err := e.cfg.Turns.Wait(ctx); err != nil {
+		return err
+	}
 	id, err := e.askIdentity(ctx)
 	if err != nil {
 		return err
@@ -294,7 +300,7 @@ func (e *Engine) probeUntil(ctx context.Context, changedID <-chan error) error {
 			return err
 		default:
 		}
-		if !e.waitForProbe(ctx, &again) {
+		if !e.waitForProbe(ctx, &again) || e.cfg.Turns.Wait(ctx) != nil {
 			return ctx.Err()
 		}
 		if err := e.probe(ctx, p); err != nil {

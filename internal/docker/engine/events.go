@@ -125,7 +125,7 @@ func (e *Engine) followEvents(ctx context.Context, log *eventLog, stream io.Read
 			}
 			e.cfg.Logger.Debug("no event stream", "engine", e.Name(), "addr", e.addr, "err", err)
 			e.RetryNow()
-			if delay.Wait(ctx) != nil {
+			if delay.Wait(ctx) != nil || e.cfg.Turns.Wait(ctx) != nil {
 				return
 			}
 			stream, err = e.resumeEvents(ctx, log, resumed)

@@ -364,11 +364,14 @@ func (e *Engine) refresher(ctx context.Context, s share, changedID chan<- error)
 		case <-ctx.Done():
 			return
 		case <-e.dirty.ready[s]:
-			if !debounce(ctx) {
+			if !debounce(ctx) || e.cfg.Turns.Wait(ctx) != nil {
 				return
 			}
 			set = e.dirty.take(s)
 		case <-retry:
+			if e.cfg.Turns.Wait(ctx) != nil {
+				return
+			}
 			set, failed, retry = failed, dirtySet{}, nil
 		}
 		left, err := e.refresh(ctx, set)

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/pace"
 	"github.com/skep/skep/internal/multiengine/placement"
 )
 
@@ -75,6 +76,7 @@ type Cluster struct {
 	Config   Config
 	inspects engine.Limiter
 	taskPace *rate.Limiter
+	turns    *pace.Queue
 	// inventories limits the concurrent first inventories.
 	inventories engine.Limiter
 	shared      engine.Shared
@@ -136,6 +138,7 @@ func New(cfg Config) (*Cluster, error) {
 		Config:      cfg,
 		inspects:    engine.NewLimiter(maxInspects),
 		taskPace:    engine.NewTaskPace(),
+		turns:       engine.NewTurns(),
 		inventories: engine.NewLimiter(maxInventories),
 		reserved:    map[*Reservation]struct{}{},
 		roster:      newNodeSet(),
@@ -220,7 +223,7 @@ func (c *Cluster) add(ctx context.Context, addr string) error {
 		Sent: c.Config.OnRequest, IP: c.addressOf(m), Node: c.nodeOf(m), Multiplexes: m.multiplexes,
 		Address: addr, TLS: c.Config.TLS, Observer: (*observer)(c), Admit: c.admit,
 		Logger: c.Config.Logger, Dial: c.Config.Dial, Inspects: c.inspects, Inventories: c.inventories, Shared: &c.shared,
-		TaskPace: c.taskPace, RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,
+		TaskPace: c.taskPace, Turns: c.turns, RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,
 		ProbeInterval: c.Config.ProbeInterval, FailureRetry: c.Config.FailureRetry, NodeIsUp: m.isUp,
 	})
 	if err != nil {
