@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -91,8 +92,8 @@ func (p *peer) fail(err error) {
 	if isRemoved(err) {
 		p.t.cfg.Handler.Removed(p.id)
 	}
-	if errors.Is(err, errSilent) {
-		// TCP would keep retrying for minutes.
+	// TCP would keep retrying for minutes. But a new handshake would wait behind those of all nodes again.
+	if errors.Is(err, errSilent) && !p.isConnecting() {
 		p.disconnect(false)
 	}
 }
@@ -249,6 +250,13 @@ func (p *peer) disconnect(forGood bool) {
 	if conn != nil {
 		p.t.work.Go(func() { _ = conn.Close() }) // the only error is that it was closed before
 	}
+}
+
+// isConnecting reports whether the connection is being set up, which has a time limit of its own.
+func (p *peer) isConnecting() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.conn != nil && p.conn.GetState() == connectivity.Connecting
 }
 
 func (p *peer) address() string {

@@ -15,15 +15,17 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/manager/raft/transport"
 )
 
 // ackingPeer counts its acknowledgments. A frozen one sends none.
 type ackingPeer struct {
 	manager
-	older  bool // it does not know MessageBatch.NoAck
-	frozen atomic.Bool
-	acks   atomic.Int32
+	older     bool          // it does not know MessageBatch.NoAck
+	handshake time.Duration // of each connection
+	frozen    atomic.Bool
+	acks      atomic.Int32
 }
 
 type ackStream struct {
@@ -58,9 +60,15 @@ func connectTo(t *testing.T, peer *ackingPeer, h transport.Handler) *transport.T
 	skepv1.RegisterRaftTransportServer(server, peer)
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
+	connect := func(ctx context.Context, _ string) (net.Conn, error) {
+		if err := backoff.Sleep(ctx, peer.handshake); err != nil {
+			return nil, err
+		}
+		return listener.DialContext(ctx)
+	}
 	dial := func(context.Context, string) (*grpc.ClientConn, error) {
-		return grpc.NewClient("passthrough:///peer", grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
+		plain := grpc.WithTransportCredentials(insecure.NewCredentials())
+		return grpc.NewClient("passthrough:///peer", plain, grpc.WithContextDialer(connect))
 	}
 	tr := transport.New(transport.Config{Me: 1, Dial: dial, Handler: h, Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(tr.Close)
@@ -97,4 +105,18 @@ func TestSend_noticesSilenceWithFewAcknowledgments(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSend_reachesAPeerThatIsBusyWithOtherHandshakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		peer := &ackingPeer{handshake: 10 * time.Second}
+		tr := connectTo(t, peer, newEvents())
+		for range 120 {
+			tr.Send([]*raftpb.Message{message(2, 1)})
+			time.Sleep(100 * time.Millisecond)
+		}
+		if len(peer.got) == 0 {
+			t.Error("no message has arrived within 12s")
+		}
+	})
 }
