@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -150,8 +151,9 @@ func (r *leaderState) monitorHeartbeats(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		// If this manager's timer fired late, heartbeats may have been delayed on this side as
-		// well.
+		// If this manager is late, heartbeats are delayed on this side as well. They wait for a processor behind
+		// all other goroutines, while one that a timer has woken runs first.
+		runtime.Gosched()
 		if late := time.Since(wakeAt); late > maxWakeDelay {
 			r.sessions.extendDeadlines(time.Now(), late)
 		}

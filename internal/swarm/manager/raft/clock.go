@@ -1,5 +1,40 @@
 package raft
 
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/skep/skep/internal/lib/wake"
+)
+
+// runClock notifies ticks once in each period until ctx is done. Before one in maxSlowdown, it calls wait, and
+// drops the ticks that pass meanwhile.
+func runClock(ctx context.Context, period time.Duration, wait func(), ticks wake.Signal) {
+	ticker := time.NewTicker(period)
+	defer ticker.Stop()
+	for i := 0; ; i++ {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		if i%maxSlowdown == 0 {
+			wait()
+		}
+		ticks.Notify()
+	}
+}
+
+// awaitProcessor makes the clock of a large swarm wait as long as the messages of other members do. They queue behind
+// thousands of goroutines, while one that a timer has woken runs first. Without it, a manager that is short of
+// processor time would take the others for lost.
+func (n *Node) awaitProcessor() {
+	if n.cfg.Store.View().Nodes.Len() >= nodesPerSlowdown {
+		runtime.Gosched()
+	}
+}
+
 // dockerTick is one tick of Docker's managers, in ticks of skep's.
 const dockerTick = 10
 

@@ -155,13 +155,16 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	var writing, applying, telling, forwarding sync.WaitGroup
+	var ticking, writing, applying, telling, forwarding sync.WaitGroup
+	ticks := wake.New()
+	ticking.Go(func() { runClock(ctx, n.cfg.Tick, n.awaitProcessor, ticks) })
+	defer ticking.Wait()
 	writing.Go(func() { n.runDisk(ctx, stop) })
 	applying.Go(func() { n.runApplier(stop) })
 	telling.Go(n.leadership.run)
 	forwarding.Go(func() { n.leader.run(ctx, n) })
 
-	if err := recoverContradiction(func() { n.runCore(ctx, stop) }); err != nil {
+	if err := recoverContradiction(func() { n.runCore(ctx, ticks, stop) }); err != nil {
 		stop(err)
 	}
 	n.events.close()
@@ -189,9 +192,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // runCore is the loop of the core's goroutine.
-func (n *Node) runCore(ctx context.Context, stop context.CancelCauseFunc) {
-	ticker := time.NewTicker(n.cfg.Tick)
-	defer ticker.Stop()
+func (n *Node) runCore(ctx context.Context, ticks wake.Signal, stop context.CancelCauseFunc) {
 	n.updatePeers(newConfiguration(&swarmv1.ClusterSnapshot{Members: n.cfg.Members}, nil))
 	n.updatePeers(n.core.config)
 	n.execute(n.core.collect(), stop)
@@ -204,7 +205,7 @@ func (n *Node) runCore(ctx context.Context, stop context.CancelCauseFunc) {
 				n.execute(n.core.collect(), stop)
 			}
 			return
-		case <-ticker.C:
+		case <-ticks:
 			n.core.nodes = n.cfg.Store.View().Nodes.Len()
 			n.core.tick(n.machine.InTakeover())
 			n.proposeAddresses()
@@ -294,7 +295,7 @@ const stuckAfter = 3
 // without it, but nothing would be committed.
 func (n *Node) transferIfDiskHangs() {
 	since := n.writingSince.Load()
-	limit := stuckAfter * time.Duration(n.cfg.ElectionTicks) * n.cfg.Tick
+	limit := stuckAfter * time.Duration(n.cfg.ElectionTicks) * time.Duration(n.core.slowdown()) * n.cfg.Tick
 	if since == nil || !n.core.leading || time.Since(*since) < limit {
 		return
 	}

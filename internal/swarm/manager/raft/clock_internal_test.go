@@ -1,0 +1,32 @@
+package raft
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/skep/skep/internal/lib/wake"
+)
+
+func TestRunClock_slowsDownByTheWaitForAProcessor(t *testing.T) {
+	for wait, want := range map[time.Duration]int{0: 100, 1950 * time.Millisecond: 12} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10050*time.Millisecond)
+			defer cancel()
+			ticks, got := wake.New(), 0
+			go runClock(ctx, 100*time.Millisecond, func() { time.Sleep(wait) }, ticks)
+			for ctx.Err() == nil {
+				select {
+				case <-ticks:
+					got++
+				case <-ctx.Done():
+				}
+			}
+			if got != want {
+				t.Errorf("with waits of %v, there were %d ticks, want %d", wait, got, want)
+			}
+			time.Sleep(time.Minute) // until the clock has stopped
+		})
+	}
+}
