@@ -68,6 +68,9 @@ func runLoad(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	collectRarely()
+	if err := takePriority(); err != nil {
+		fmt.Fprintln(os.Stderr, "the simulated nodes get no priority, so they may wait for busy managers:", err)
+	}
 	if err := l.run(ctx); err != nil {
 		return err
 	}

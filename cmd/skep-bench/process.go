@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -36,6 +37,19 @@ func collectRarely() {
 		debug.SetMemoryLimit(int64(*info.MemTotalBytes / 4 * 3))
 		debug.SetGCPercent(-1) // which also ends the collection every two minutes
 	}
+}
+
+// nodesNice is the nice value of simulated nodes. It gives them nine times the share of a manager.
+const nodesNice = -10
+
+// takePriority lets this process run before the managers. Real nodes have processors of their own, so they never
+// miss a heartbeat because a manager is busy.
+func takePriority() error {
+	threads, err := procfs.AllThreads(os.Getpid())
+	for _, thread := range threads { // later threads inherit the value
+		err = cmp.Or(err, syscall.Setpriority(syscall.PRIO_PROCESS, thread.PID, nodesNice))
+	}
+	return err
 }
 
 // usage is the resource usage of a process.
