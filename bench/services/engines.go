@@ -22,6 +22,9 @@ func (t *turn) measureEngines(ctx context.Context) error {
 		if !t.wants(r) {
 			continue
 		}
+		if err := awaitQuiet(ctx); err != nil {
+			return err
+		}
 		if err := t.measure(r, func() error { return t.startContainers(ctx, wanted[r]) }); err != nil {
 			return err
 		}

@@ -163,8 +163,8 @@ func (b *bench) complete() (err error) {
 // takeTurns measures each system once in each run. Each run begins with another system, so that none always
 // follows the same one.
 func (b *bench) takeTurns(ctx context.Context) error {
-	// The first containers of an engine take longer.
-	if err := errors.Join(b.startContainers(ctx, service{replicas: 2 * machines}), b.resetEngines(ctx)); err != nil {
+	// The first containers of an engine take longer, and so does the first use of a virtual machine's memory.
+	if err := errors.Join(b.startContainers(ctx, service{replicas: 100}), b.resetEngines(ctx)); err != nil {
 		return err
 	}
 	for run := range b.runs {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // kind is a kind of process.
@@ -51,6 +54,21 @@ func startMeter(l *lab.Lab) (m meter, err error) {
 	m.busy, err = busyTime()
 	m.began = time.Now()
 	return m, err
+}
+
+// awaitQuiet waits until the host has used less than a third of one processor for a second, so that a row does not
+// pay for the start of the cluster, or for the row before it. It gives up after ten seconds.
+func awaitQuiet(ctx context.Context) error {
+	for range 10 {
+		before, err := busyTime()
+		if err := cmp.Or(err, backoff.Sleep(ctx, time.Second)); err != nil {
+			return err
+		}
+		if after, err := busyTime(); err != nil || after-before < time.Second/3 {
+			return err
+		}
+	}
+	return nil
 }
 
 // read returns the sample up to now. The time of processes that have ended counts as rest.

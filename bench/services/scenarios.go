@@ -27,6 +27,9 @@ func (t *turn) measureCluster(ctx context.Context) error {
 		if !t.wants(step.rows...) {
 			continue
 		}
+		if err := awaitQuiet(ctx); err != nil {
+			return err
+		}
 		if err := step.run(ctx); err != nil {
 			return fmt.Errorf("%s: %w", step.rows[0].title(), err)
 		}
