@@ -21,7 +21,8 @@ type cable struct {
 
 func (c *cable) dial(ctx context.Context, addr string) (net.Conn, error) {
 	c.dials.Add(1)
-	conn, err := (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", addr)
+	// No time limit: this process needs seconds to get round to thousands of connections, which a real node does not.
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
