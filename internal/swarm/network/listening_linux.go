@@ -1,13 +1,14 @@
 package network
 
 import (
-	"github.com/vishvananda/netlink"
+	"encoding/binary"
+	"errors"
+	"net/netip"
+
+	"github.com/mdlayher/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 )
-
-// tcpListen is TCP_LISTEN, the kernel's state of listening sockets.
-const tcpListen = 10
 
 // Listening returns the ports of a protocol, tcp or udp, on which programs in a container
 // accept traffic from outside of it.
@@ -17,24 +18,54 @@ func (p *DataPlane) Listening(sandbox, protocol string) (map[uint16]bool, error)
 		return nil, err
 	}
 	defer ns.Close()
-	list, open := netlink.SocketDiagTCP, func(s *netlink.Socket) bool { return s.State == tcpListen }
-	if protocol == "udp" {
-		list, open = netlink.SocketDiagUDP, func(s *netlink.Socket) bool { return s.ID.DestinationPort == 0 }
+	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, &netlink.Config{NetNS: int(ns)})
+	if err != nil {
+		return nil, err
 	}
+	defer conn.Close()
 	ports := map[uint16]bool{}
-	err = inNamespace(ns, func() error {
-		for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-			sockets, err := list(family)
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		sockets, err := conn.Execute(listenersRequest(family, protocol))
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range sockets {
+			local, err := localAddress(s.Data)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			for _, s := range sockets {
-				if open(s) && !s.ID.Source.IsLoopback() {
-					ports[s.ID.SourcePort] = true
-				}
+			if !local.Addr().IsLoopback() {
+				ports[local.Port()] = true
 			}
 		}
-		return nil
-	})
-	return ports, err
+	}
+	return ports, nil
+}
+
+// listenersRequest returns an inet_diag_req_v2 of sock_diag(7). It asks only for sockets without a peer: for other
+// states, the kernel scans the connections of the whole machine.
+func listenersRequest(family uint8, protocol string) netlink.Message {
+	const size, statesAt = 56, 4
+	number, state := uint8(unix.IPPROTO_TCP), unix.BPF_TCP_LISTEN
+	if protocol == "udp" {
+		number, state = unix.IPPROTO_UDP, unix.BPF_TCP_CLOSE
+	}
+	data := make([]byte, size)
+	data[0], data[1] = family, number
+	binary.NativeEndian.PutUint32(data[statesAt:], 1<<state)
+	header := netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump}
+	return netlink.Message{Header: header, Data: data}
+}
+
+// localAddress returns the address of the socket in an inet_diag_msg.
+func localAddress(data []byte) (netip.AddrPort, error) {
+	const portAt, addressAt = 4, 8
+	if len(data) < addressAt+16 {
+		return netip.AddrPort{}, errors.New("the kernel's description of a socket is too short")
+	}
+	addr := netip.AddrFrom16([16]byte(data[addressAt:]))
+	if data[0] == unix.AF_INET {
+		addr = netip.AddrFrom4([4]byte(data[addressAt:]))
+	}
+	return netip.AddrPortFrom(addr.Unmap(), binary.BigEndian.Uint16(data[portAt:])), nil
 }
