@@ -58,7 +58,7 @@ func connectTo(t *testing.T, peer *ackingPeer, h transport.Handler) *transport.T
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
 	peer.got = make(chan *raftpb.Message, 1000)
 	skepv1.RegisterRaftTransportServer(server, peer)
-	go server.Serve(listener)
+	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
 	connect := func(ctx context.Context, _ string) (net.Conn, error) {
 		if err := backoff.Sleep(ctx, peer.handshake); err != nil {
