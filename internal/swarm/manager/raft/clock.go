@@ -8,8 +8,8 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 )
 
-// runClock notifies ticks once in each period until ctx is done. Before one in maxSlowdown, it calls wait, and
-// drops the ticks that pass meanwhile.
+// runClock notifies ticks once in each period until ctx is done. Before one in maxSlowdown, it calls wait. All
+// periods that end meanwhile count as one.
 func runClock(ctx context.Context, period time.Duration, wait func(), ticks wake.Signal) {
 	ticker := time.NewTicker(period)
 	defer ticker.Stop()
@@ -75,6 +75,12 @@ func (c *core) slowdown() uint64 {
 	}
 	return uint64(min(1+c.nodes/nodesPerSlowdown, maxSlowdown))
 }
+
+// stuckAfter is how long a leader's disk may take for one write, in election timeouts.
+const stuckAfter = 3
+
+// diskTicks returns stuckAfter in ticks.
+func (c *core) diskTicks() uint64 { return stuckAfter * uint64(c.election) * c.slowdown() }
 
 // suspectSpeed is how many times faster a follower's clock runs while its leader is suspect.
 const suspectSpeed = 4

@@ -30,3 +30,11 @@ func TestRunClock_slowsDownByTheWaitForAProcessor(t *testing.T) {
 		})
 	}
 }
+
+func TestDiskTicks_growWithTheSwarm(t *testing.T) {
+	for nodes, want := range map[int]uint64{399: 30, 400: 60, 800: 90, 10_000: 90} {
+		if got := (&core{election: 10, nodes: nodes}).diskTicks(); got != want {
+			t.Errorf("with %d nodes, a write may take %d ticks, want %d", nodes, got, want)
+		}
+	}
+}

@@ -158,7 +158,6 @@ func (n *Node) Run(ctx context.Context) error {
 	var ticking, writing, applying, telling, forwarding sync.WaitGroup
 	ticks := wake.New()
 	ticking.Go(func() { runClock(ctx, n.cfg.Tick, n.awaitProcessor, ticks) })
-	defer ticking.Wait()
 	writing.Go(func() { n.runDisk(ctx, stop) })
 	applying.Go(func() { n.runApplier(stop) })
 	telling.Go(n.leadership.run)
@@ -167,6 +166,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := recoverContradiction(func() { n.runCore(ctx, ticks, stop) }); err != nil {
 		stop(err)
 	}
+	ticking.Wait()
 	n.events.close()
 	n.writes.close()
 	writing.Wait()
@@ -288,14 +288,11 @@ func (n *Node) runDisk(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// stuckAfter is how long a leader's disk may take for one write, in election timeouts.
-const stuckAfter = 3
-
 // transferIfDiskHangs transfers leadership when a disk write hangs: heartbeats would continue
 // without it, but nothing would be committed.
 func (n *Node) transferIfDiskHangs() {
 	since := n.writingSince.Load()
-	limit := stuckAfter * time.Duration(n.cfg.ElectionTicks) * time.Duration(n.core.slowdown()) * n.cfg.Tick
+	limit := time.Duration(n.core.diskTicks()) * n.cfg.Tick
 	if since == nil || !n.core.leading || time.Since(*since) < limit {
 		return
 	}
