@@ -185,6 +185,7 @@ func TestFollow_sendsFewerHeartbeatsInALargeSwarmOnlyToNodesThatExpectIt(t *test
 				nodes = append(nodes, node(fmt.Sprint("n", i)))
 			}
 			m := startManager(t, hasLeader, nodes...)
+			synctest.Wait() // the server wakes all streams at its start
 			stream, err := m.api.Follow(m.as("n1"))
 			must(t, err)
 			must(t, stream.Send(&skepv1.FollowRequest{Patient: patient}))
