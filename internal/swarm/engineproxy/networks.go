@@ -206,7 +206,8 @@ func (p *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusNotFound {
+	// As one engine, a manager answers 503 if only lost nodes have parts of the network.
+	if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusServiceUnavailable {
 		if err := answer(ref); !errdefs.IsNotFound(err) {
 			return err
 		}

@@ -43,6 +43,9 @@ func (e *networkEngine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			all = append(all, n)
 		}
 		fmt.Fprintf(w, "[%s]", strings.Join(all, ","))
+	case strings.HasPrefix(name, "lost"):
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, `{"message":"the network is on node n2, which does not answer"}`)
 	case r.Method == http.MethodGet && networks[name] != "":
 		fmt.Fprint(w, networks[name])
 	case r.Method == http.MethodDelete && networks[name] != "":
@@ -271,4 +274,15 @@ func TestConnect_translatesTheIDOfASwarmNetwork(t *testing.T) {
 	s.wants("POST", "/networks/"+id+"/disconnect", "{}", 200, "/networks/local/disconnect")
 	other := "/networks/" + strings.Repeat("n", len(id)) + "/connect"
 	s.wants("POST", other, "{}", 200, other)
+}
+
+func TestNetworks_ofTheSwarmNeedNoAnswerFromALostNode(t *testing.T) {
+	s, _ := openWithNetworks(t)
+	s.create(`{"Name":"lost1","Driver":"overlay"}`)
+	s.wants("GET", "/networks/lost1", "", 200, "")
+	s.wants("DELETE", "/networks/lost1", "", 204, "")
+	if s.node.Store.View().Networks.ByName("lost1") != nil {
+		t.Error("the swarm still has the network")
+	}
+	s.wants("DELETE", "/networks/lost2", "", 503, "")
 }
