@@ -184,7 +184,7 @@ func (p *Proxy) removeNetwork(w http.ResponseWriter, r *http.Request, ref string
 }
 
 // engineOrSwarm calls answer, which uses the swarm's networks, if the engine does not have the
-// network ref, or has it only as the local part of a swarm network. If the swarm does not
+// network ref, cannot reach it, or has it only as the local part of a swarm network. If the swarm does not
 // have it either, the client gets the engine's response.
 func (p *Proxy) engineOrSwarm(w http.ResponseWriter, r *http.Request, ref string, answer func(ref string) error) error {
 	standIn, err := p.standIn(r, ref)

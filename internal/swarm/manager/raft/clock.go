@@ -8,8 +8,8 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 )
 
-// runClock notifies ticks once in each period until ctx is done. Before one in maxSlowdown, it calls wait. All
-// periods that end meanwhile count as one.
+// runClock notifies ticks once in each period until ctx is done. It calls wait once for each maxSlowdown
+// ticks, which make one of Raft's in the largest swarms. All periods that end during the wait count as one.
 func runClock(ctx context.Context, period time.Duration, wait func(), ticks wake.Signal) {
 	ticker := time.NewTicker(period)
 	defer ticker.Stop()
