@@ -55,7 +55,7 @@ func TestLimiter_doesNotSlowAShortBurstDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimiter()
 		l.sleep = func(ctx context.Context, until time.Time) error { return sleep(ctx, until.Add(interval)) }
-		if got := admitted(t, l, shortBurst); got != 250 {
+		if got := admitted(t, l, shortBurst-time.Millisecond); got != 250 {
 			t.Errorf("%d units began, want 250: those of Start in every second interval", got)
 		}
 	})

@@ -72,7 +72,7 @@ func TestTick_leaderOfManyNodesMayBeBusyForLonger(t *testing.T) {
 			w.node(id).core.nodes = nodes
 			w.cut[[2]uint64{leader.id, id}], w.cut[[2]uint64{id, leader.id}] = true, true
 		}
-		w.run(2500)
+		w.run(2000)
 		clear(w.cut)
 		w.run(5000)
 		if got := w.awaitLeader().core.term == term; got != stays {

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"testing"
-	"testing/cryptotest"
 
 	"github.com/anishathalye/porcupine"
 	"go.etcd.io/raft/v3/raftpb"
@@ -164,7 +163,6 @@ func TestSwarm_isLinearizableUnderFaults(t *testing.T) {
 	total := 0
 	for seed := range longtest.Seeds(t, 10, 1000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			cryptotest.SetGlobalRandom(t, seed) // raft uses it for election timeouts
 			w := newSimulation(t, seed, 3+2*int(seed%2))
 			c := &clients{w: w}
 			for id := range 6 {
@@ -215,7 +213,6 @@ func (w *simulation) change() {
 func TestSwarm_removesOnlyTheRequestedMembers(t *testing.T) {
 	for seed := range longtest.Seeds(t, 10, 1000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			cryptotest.SetGlobalRandom(t, seed)
 			w := newSimulation(t, seed, 3)
 			c := &clients{w: w}
 			for id := range 3 {
@@ -249,7 +246,6 @@ func TestSwarm_removesOnlyTheRequestedMembers(t *testing.T) {
 }
 
 func TestConfChange_rightAfterAnotherIsNotLost(t *testing.T) {
-	cryptotest.SetGlobalRandom(t, 1)
 	w := newSimulation(t, 1, 3)
 	leader := w.awaitLeader()
 	move := func(addr string, done func(uint64, error)) {
@@ -273,7 +269,6 @@ func TestConfChange_rightAfterAnotherIsNotLost(t *testing.T) {
 }
 
 func TestRemovalClaim_ofASingleMemberIsIgnored(t *testing.T) {
-	cryptotest.SetGlobalRandom(t, 1)
 	w := newSimulation(t, 1, 3) // fails if a member believes it
 	leader := w.awaitLeader()
 	w.run(1000)

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/cryptotest"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -55,6 +56,7 @@ type simMember struct {
 }
 
 func newSimulation(t *testing.T, seed uint64, members int) *simulation {
+	cryptotest.SetGlobalRandom(t, seed) // raft uses it for election timeouts
 	w := &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 0)), cut: map[[2]uint64]bool{}, removed: map[uint64]bool{}}
 	w.found(members, false)
 	return w

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/cryptotest"
 	"testing/synctest"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -327,7 +326,6 @@ func (w *takeover) services(r *simMember) (string, map[string]map[string]string)
 func TestTakeover_survivesPowerCuts(t *testing.T) {
 	for seed := range longtest.Seeds(t, 8, 10_000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			cryptotest.SetGlobalRandom(t, seed)
 			synctest.Test(t, func(t *testing.T) {
 				w := newTakeover(t, seed, 1+2*int(seed%2))
 				w.write()
@@ -352,7 +350,6 @@ func TestTakeover_survivesPowerCuts(t *testing.T) {
 }
 
 func TestTakeover_skepIsAsPatientAsDocker(t *testing.T) {
-	cryptotest.SetGlobalRandom(t, 1)
 	synctest.Test(t, func(t *testing.T) {
 		w := newTakeover(t, 1, 1)
 		for range 3 {
@@ -372,7 +369,6 @@ func TestTakeover_skepIsAsPatientAsDocker(t *testing.T) {
 // The new member has received the first entries, but not the one that adds it, when the leader drops
 // them. Docker's leader then sends the snapshot that it has, which is older than that entry, too.
 func TestSnapshot_olderThanTheMembershipIsAccepted(t *testing.T) {
-	cryptotest.SetGlobalRandom(t, 1)
 	w := newSimulation(t, 1, 2)
 	r := w.addMember(3)
 	r.storage.hard, r.storage.entries = w.nodes[0].storage.hard, slices.Clone(w.nodes[0].storage.entries)
