@@ -39,7 +39,7 @@ type Executor interface {
 	ForeignWriter(ctx context.Context, task *swarmv1.Task) (*Writer, error)
 	// Start starts a task and returns when it is ready. It waits for a health check without a
 	// limit, and for the task's ports a few seconds. If the task ends before that, it returns an
-	// [*ExitError] or [ErrFinished]. After a [*PortError], Prepare and Start may be called again.
+	// [*ExitError] or [ErrFinished]. After a [*SetupError], Prepare and Start may be called again.
 	Start(ctx context.Context, task *swarmv1.Task) (extension.Readiness, error)
 	// AwaitReady blocks until a task whose readiness was Awaited accepts connections. It returns
 	// an error if that cannot be determined.
@@ -78,12 +78,16 @@ type Writer struct{ Container, Volume string }
 // ErrFinished is returned for tasks that ended successfully before they were ready.
 var ErrFinished = errors.New("the task has finished")
 
-// PortError is returned for a task that cannot start because another container has one of its host ports.
-type PortError struct{ Err error }
+// SetupError is returned for a task that has not started, but may start once it is prepared again: another container
+// has one of its host ports, or one of its networks was removed from the engine.
+type SetupError struct{ Err error }
 
-func (e *PortError) Error() string { return e.Err.Error() }
+func (e *SetupError) Error() string { return e.Err.Error() }
 
-func (e *PortError) Unwrap() error { return e.Err }
+func (e *SetupError) Unwrap() error { return e.Err }
+
+// PortError is the SetupError of a host port.
+type PortError = SetupError
 
 // ExitError is returned for tasks that failed.
 type ExitError struct {

@@ -34,8 +34,8 @@ func TestStart_needsANewContainerAfterAPortWasTaken(t *testing.T) {
 	})
 	for range 2 { // the second call is that of a skep that has restarted
 		_, err := e.Start(t.Context(), web)
-		if port := (*executor.PortError)(nil); !errors.As(err, &port) {
-			t.Fatalf("got %v, want a PortError", err)
+		if port := (*executor.SetupError)(nil); !errors.As(err, &port) {
+			t.Fatalf("got %v, want a SetupError", err)
 		}
 	}
 	if starts := engine.Requests("POST /containers/" + first + "/start"); len(starts) != 1 {

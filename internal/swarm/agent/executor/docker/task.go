@@ -72,6 +72,15 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 // createContainer creates the task's container with the local image, and connects it to its
 // networks. It completes what an earlier call has created.
 func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
+	for retries := 0; ; retries++ {
+		err := e.tryCreate(ctx, t, options)
+		if removed := (*removedError)(nil); !errors.As(err, &removed) || retries == pruneRetries {
+			return err
+		}
+	}
+}
+
+func (e *Executor) tryCreate(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
 	e.snapshots.drop(t.GetId())
 	host, err := e.resolveVolumes(ctx, t, *options.HostConfig)
 	if err != nil {
@@ -83,6 +92,14 @@ func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options
 		return err
 	}
 	defer release()
+	acquired := time.Now()
+	return e.networks.explain(ctx, t, acquired, e.createIn(ctx, t, options, eps))
+}
+
+// createIn creates the task's container with endpoints in networks that exist.
+func (e *Executor) createIn(
+	ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions, eps []endpoint,
+) error {
 	if len(eps) > 0 {
 		options.HostConfig.NetworkMode = container.NetworkMode(eps[0].network)
 	}
@@ -187,7 +204,8 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 			carrier.AwaitNetworks(ctx, t)
 		}
 		if err := e.startContainer(ctx, c); err != nil {
-			return extension.Started, startFailure(ctx, err)
+			created, _ := time.Parse(time.RFC3339Nano, c.Created) // at worst, the task is tried again in vain
+			return extension.Started, startFailure(ctx, e.networks.explain(ctx, t, created, err))
 		}
 	}
 	if !hasHealthcheck(c.Config) {
@@ -233,8 +251,9 @@ func startFailure(ctx context.Context, err error) error {
 		return err
 	}
 	err = fmt.Errorf("starting container failed: %w", err)
-	if strings.Contains(err.Error(), "port is already allocated") {
-		return &executor.PortError{Err: err}
+	var removed *removedError
+	if errors.As(err, &removed) || strings.Contains(err.Error(), "port is already allocated") {
+		return &executor.SetupError{Err: err}
 	}
 	return err
 }

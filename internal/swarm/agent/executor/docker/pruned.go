@@ -1,0 +1,49 @@
+package docker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// An engine protects only the networks of running containers. So docker network prune removes those of a task that
+// has not started yet, and the task has to be prepared again.
+
+// pruneRetries limits how often the creation of a container is repeated because a network was removed.
+const pruneRetries = 5
+
+// removedError is the error of a container that could not be created or started without one of its networks.
+type removedError struct{ error }
+
+func (e *removedError) Unwrap() error { return e.error }
+
+// explain returns err, which may be nil, as a removedError if a network of the task was removed after a time. It
+// asks the engine only after an error. The text of that error depends on the moment and on the engine's version.
+func (n *networks) explain(ctx context.Context, t *swarmv1.Task, since time.Time, err error) error {
+	needed := ownNetworks(t)
+	if err == nil || errdefs.IsUnavailable(err) || len(needed) == 0 {
+		return err
+	}
+	filters := client.Filters{}.Add("label", skeplabel.Network)
+	existing, listErr := n.engine.api().NetworkList(ctx, client.NetworkListOptions{Filters: filters})
+	if listErr != nil {
+		return err
+	}
+	for _, a := range needed {
+		// A newer one was created again for another task.
+		isKept := slices.ContainsFunc(existing.Items, func(nw network.Summary) bool {
+			return nw.Labels[skeplabel.Network] == a.GetNetwork().GetId() && !nw.Created.After(since)
+		})
+		if !isKept {
+			return &removedError{err}
+		}
+	}
+	return err
+}
