@@ -22,6 +22,7 @@ services:
   second:
     image: tiny:1
     command: tiny sleep
+    volumes: ["./app:/app:ro"]
     depends_on: {first: {condition: service_healthy}}
 `
 
@@ -30,6 +31,8 @@ func testInterruption(t *testing.T, s *swarm) {
 	gate := filepath.Join(s.home, "gate")
 	must(t, os.Mkdir(gate, 0o755))
 	p.write(t, "compose.yaml", fmt.Sprintf(gatedFile, gate))
+	must(t, os.Mkdir(filepath.Join(p.dir, "app"), 0o755))
+	p.write(t, "app/__init__.py", "")
 
 	var out strings.Builder
 	cmd := p.command(t, p.exe, "deploy", "--rollback")
@@ -53,7 +56,12 @@ func testInterruption(t *testing.T, s *swarm) {
 
 	must(t, os.WriteFile(filepath.Join(gate, "open"), nil, 0o644))
 	must(t, contains(p.deploy(t, succeeded), "keep    service gated_first", "create  service gated_second"))
+	must(t, contains(p.docker(t, "config", "ls"), "gated_second-__init__.py"))
 	p.wantOutput(t, "gated_second", "here", "echo", "here")
+	second := "gated_second.1." + p.running(t, "gated_second")[0]
+	if got := p.docker(t, "exec", second, "tiny", "cat", "/app/__init__.py"); got != "" {
+		t.Errorf("the copy of an empty file has %q", got)
+	}
 	wantSame(t, "tasks of the first service", p.running(t, "gated_first"), first)
 	p.docker(t, "stack", "rm", p.name)
 }

@@ -45,6 +45,13 @@ const (
 	maxDirectorySize = 4 << 20 // bytes
 )
 
+// A swarm refuses a config without data. So an empty file becomes a template without output, which Docker Engines
+// and all releases of skep expand.
+const (
+	emptyTemplate  = `{{""}}`
+	templateDriver = "golang"
+)
+
 // addReferences gives the container its secrets and configs.
 func (w *workload) addReferences() {
 	c := w.spec.TaskTemplate.ContainerSpec
@@ -131,6 +138,8 @@ func (w *workload) bindAsConfigs(m mount.Mount) (why string) {
 		return err.Error()
 	case info.IsDir() && !m.ReadOnly:
 		return "the task may write to it: add :ro to copy it, or use a named volume for data"
+	case info.Mode().IsRegular() && info.Size() == 0 && !m.ReadOnly:
+		return "it is empty, and the task may write to it: add :ro to copy it, or use a named volume for data"
 	}
 	files, err := readMounted(m.Source)
 	if err != nil {
@@ -147,7 +156,11 @@ func (w *workload) bindAsConfigs(m mount.Mount) (why string) {
 	for _, f := range files {
 		target := path.Join(m.Target, f.name)
 		name := w.mountedName(target)
-		w.contents[string(Config)+" "+name] = Content{Kind: Config, Name: name, Data: f.data, Labels: w.labels(nil)}
+		content := Content{Kind: Config, Name: name, Data: f.data, Labels: w.labels(nil)}
+		if len(f.data) == 0 {
+			content.Data, content.Templating = []byte(emptyTemplate), templateDriver
+		}
+		w.contents[string(Config)+" "+name] = content
 		file := &swarm.ConfigReferenceFileTarget{Name: target, UID: "0", GID: "0", Mode: f.mode}
 		c.Configs = append(c.Configs, &swarm.ConfigReference{ConfigName: name, File: file})
 	}
@@ -177,10 +190,8 @@ func readMounted(source string) (files []mountedFile, err error) {
 			return err
 		case !info.Mode().IsRegular():
 			return fmt.Errorf("%s is no regular file", entry.Name())
-		case info.Size() == 0 && file != source && strings.HasPrefix(entry.Name(), ".git"):
-			return nil // it only keeps its directory in Git
-		case info.Size() == 0, info.Size() >= validate.MaxConfigSize:
-			return fmt.Errorf("%s is empty, or has %d KiB or more", entry.Name(), validate.MaxConfigSize>>10)
+		case info.Size() >= validate.MaxConfigSize:
+			return fmt.Errorf("%s has %d KiB or more", entry.Name(), validate.MaxConfigSize>>10)
 		}
 		if size += int(info.Size()); len(files) == maxFiles || size > maxDirectorySize {
 			return fmt.Errorf("it has more than %d files or %d MiB: put them into the image", maxFiles, maxDirectorySize>>20)

@@ -3,9 +3,11 @@ package stack_test
 import (
 	"encoding/json"
 	"flag"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -109,8 +111,8 @@ func TestNew_refusesWhatDockersSwarmWouldDrop(t *testing.T) {
 func TestNew_leavesDataAsBindMounts(t *testing.T) {
 	files := map[string]string{"data/row": "1", "large/file": strings.Repeat("x", 1<<20), "empty": ""}
 	for volume, why := range map[string]string{
-		"./data:/d": "the task may write to it", "./large:/d:ro": "1000 KiB or more", "./empty:/d:ro": "is empty",
-		"./missing:/d": "it does not exist here",
+		"./data:/d": "the task may write to it", "./large:/d:ro": "1000 KiB or more",
+		"./empty:/d": "the task may write to it", "./missing:/d": "it does not exist here",
 	} {
 		s, err := translate(t, skep(), `volumes: ["`+volume+`"]`, files)
 		if err != nil {
@@ -120,6 +122,29 @@ func TestNew_leavesDataAsBindMounts(t *testing.T) {
 		if len(s.Contents) > 0 || mounts[0].Type != "bind" || !strings.Contains(strings.Join(s.Notes, ""), why) {
 			t.Errorf("%s: got %v, %v and the notes %q", volume, s.Contents, mounts, s.Notes)
 		}
+	}
+}
+
+func TestNew_copiesEmptyFilesAsTemplatesWithoutOutput(t *testing.T) {
+	files := map[string]string{"app/__init__.py": "", "app/logs/.gitkeep": "", "app/page": "{{.Title}}", "empty": ""}
+	s, err := translate(t, skep(), `volumes: ["./app:/app:ro", "./empty:/empty:ro"]`, files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]string{}
+	for _, r := range s.Services[1].Spec.TaskTemplate.ContainerSpec.Configs {
+		c := s.Contents[slices.IndexFunc(s.Contents, func(c stack.Content) bool { return c.Name == r.ConfigName })]
+		if len(c.Data) == 0 {
+			t.Errorf("managers refuse the config of %s, which has no data", r.File.Name)
+		}
+		got[r.File.Name] = c.Templating + " " + string(c.Data)
+	}
+	const empty = `golang {{""}}`
+	want := map[string]string{
+		"/app/__init__.py": empty, "/app/logs/.gitkeep": empty, "/app/page": " {{.Title}}", "/empty": empty,
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
