@@ -24,11 +24,14 @@ const (
 )
 
 // report shows the last failed task of each service, also if the service has recovered. After a timeout, it also
-// shows tasks that are not ready.
+// shows tasks that are not ready. After a success, it warns of old tasks that still run.
 func (r *rollout) report(ctx context.Context, hasFailed bool) {
 	isFailed := func(s *step) bool { return s.status.State == progress.Failed }
 	hasTimedOut := hasFailed && !slices.ContainsFunc(r.steps, isFailed)
 	for _, s := range r.steps {
+		if n := s.status.Stopping; n > 0 && !hasFailed {
+			r.printf("Warning: old tasks of %s still run (%d stopping); see docker service ps %[1]s", s.Name, n)
+		}
 		task := s.status.Culprit
 		if task == nil && hasTimedOut {
 			task = s.status.Starting

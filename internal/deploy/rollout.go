@@ -101,10 +101,21 @@ func (r *rollout) run(ctx context.Context) error {
 			return nil
 		case err != nil && ctx.Err() == nil:
 			return err
-		case backoff.Sleep(ctx, pollInterval) != nil:
+		case backoff.Sleep(ctx, pollInterval) == nil:
+			continue
+		case errors.Is(ctx.Err(), context.DeadlineExceeded) && r.awaitsOnlyOldTasks():
+			return nil // a failure could roll back a release that works
+		default:
 			return fmt.Errorf("%w, waiting for %s", context.Cause(ctx), strings.Join(unfinished, "; "))
 		}
 	}
+}
+
+// awaitsOnlyOldTasks reports whether all steps are done, except that old tasks are still stopping.
+func (r *rollout) awaitsOnlyOldTasks() bool {
+	return !slices.ContainsFunc(r.steps, func(s *step) bool {
+		return s.status.State != progress.Done && s.status.Stopping == 0
+	})
 }
 
 // unfinished describes the steps that are not done.

@@ -5,7 +5,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -68,5 +70,29 @@ func TestRun_stopsWhenTheUserIsRefused(t *testing.T) {
 	r := &rollout{Deployment: &Deployment{api: api, stack: &stack.Stack{Name: "shop"}}, steps: []*step{web}}
 	if err := r.run(t.Context()); !errdefs.IsPermissionDenied(err) || requests != 1 {
 		t.Errorf("got %v after %d requests, want the refusal of the first", err, requests)
+	}
+}
+
+func TestRun_succeedsAtTheTimeoutIfOnlyOldTasksAreLeft(t *testing.T) {
+	ctx, cancel := context.WithDeadline(t.Context(), time.Time{})
+	defer cancel()
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	api, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.44"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for other, succeeds := range map[progress.State]bool{progress.Done: true, progress.Ready: false} {
+		var out strings.Builder
+		d := &Deployment{api: api, stack: &stack.Stack{Name: "shop"}, cfg: Config{Progress: &out}}
+		r := &rollout{Deployment: d, steps: []*step{
+			{Service: &plan.Service{Name: "web"}, status: progress.Status{State: progress.Ready, Stopping: 2}},
+			{Service: &plan.Service{Name: "db"}, status: progress.Status{State: other}},
+		}}
+		err := r.run(ctx)
+		r.report(t.Context(), err != nil)
+		if warns := strings.Contains(out.String(), "old tasks of web"); (err == nil) != succeeds || warns != succeeds {
+			t.Errorf("with another service in the state %d: got %v and %q", other, err, &out)
+		}
 	}
 }

@@ -27,6 +27,9 @@ const (
 	// ListenTime is how long a task may take to open a port that is exposed but not published. It then counts as
 	// ready, since workers often share the image of a server.
 	ListenTime = 10 * time.Second
+	// StopTime is how long a service that is otherwise done waits for its old tasks to stop. A grace period may last
+	// for hours.
+	StopTime = time.Minute
 	// reactionTime is how long the swarm may take to create a task.
 	reactionTime = 3 * time.Second
 )
@@ -50,6 +53,8 @@ type Status struct {
 	Culprit *swarm.Task
 	// Starting is a task that is not ready yet. It may be nil.
 	Starting *swarm.Task
+	// Stopping is the number of old tasks that still run. It is 0 unless the service is otherwise done.
+	Stopping int
 }
 
 // Change is what a deploy has done to a service.
@@ -119,8 +124,12 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 		status.State = Ready
 	case isUpdating && c.cause == "":
 		status.Text += ", updating"
-	case c.outdated > 0 && c.cause == "":
-		status.Text += fmt.Sprintf(", %d with an earlier version", c.outdated)
+	}
+	if status.State == Done {
+		status.Stopping = c.stopping
+	}
+	if isOverdue := t.holds("stopping", status.Stopping > 0, now, StopTime); status.Stopping > 0 && !isOverdue {
+		status.State = Ready
 	}
 	return status
 }
@@ -188,6 +197,7 @@ func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
 type counts struct {
 	wanted, ready, complete int
 	outdated                int         // tasks of an earlier version that are to keep running
+	stopping                int         // tasks that are to stop, but still run
 	cause                   string      // why a replica is not ready
 	abandoned               *swarm.Task // has failed, and is needed, but has no successor
 	starting                *swarm.Task
@@ -198,6 +208,9 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 	for _, task := range byAge(s.Tasks) {
 		replica := replicaOf(s.Service, task)
 		known, isKnown := newest[replica]
+		if isStopping(task) && !s.Down[task.NodeID] {
+			c.stopping++
+		}
 		switch {
 		case s.Down[task.NodeID] && task.Status.State != swarm.TaskStateComplete:
 		case !isCurrent(s, task):
@@ -241,6 +254,12 @@ func (c counts) text(isJob bool) string {
 	text := fmt.Sprintf("%d/%d running", c.ready, c.wanted)
 	if isJob || c.complete > 0 && c.ready == 0 {
 		text = fmt.Sprintf("%d/%d complete", c.complete, c.wanted)
+	}
+	if c.outdated > 0 {
+		text += fmt.Sprintf(", %d with an earlier version", c.outdated)
+	}
+	if c.stopping > 0 {
+		text += fmt.Sprintf(", %d stopping", c.stopping)
 	}
 	if c.cause != "" {
 		text += ", " + c.cause
@@ -324,6 +343,12 @@ func hasEnded(task swarm.Task) bool {
 // IsLive reports whether a task runs, or is yet to run.
 func IsLive(task swarm.Task) bool {
 	return !hasEnded(task) && task.DesiredState != swarm.TaskStateShutdown && task.DesiredState != swarm.TaskStateRemove
+}
+
+// isStopping reports whether the container of a task may still run, although the swarm has told it to stop.
+func isStopping(task swarm.Task) bool {
+	state := task.Status.State
+	return !IsLive(task) && (state == swarm.TaskStateStarting || state == swarm.TaskStateRunning)
 }
 
 // hasFailed reports whether a task has ended by itself with an error, or although it is to run for ever.

@@ -15,7 +15,8 @@ import (
 
 // snapshot returns a service with tasks, oldest first, such as "1:failed 1:running 2:old". The number is the slot
 // and the node; node 9 is down.
-// Besides the states of tasks there are "old", which runs an earlier version, and "awaited".
+// Besides the states of tasks there are "old", which runs an earlier version, "stopping", which does so until it has
+// stopped, "surplus", which stops after scaling down, and "awaited".
 func snapshot(s swarm.Service, tasks string) progress.Snapshot {
 	all := progress.Snapshot{Service: s, UpToDate: map[string]bool{}, Down: map[string]bool{"9": true}}
 	for i, word := range strings.Fields(tasks) {
@@ -23,13 +24,18 @@ func snapshot(s swarm.Service, tasks string) progress.Snapshot {
 		task := swarm.Task{ID: fmt.Sprintf("t%02d", i), NodeID: slot, DesiredState: swarm.TaskStateRunning}
 		task.Slot, _ = strconv.Atoi(slot)
 		task.Status.State = swarm.TaskState(state)
-		if state == "old" || state == "awaited" {
+		switch state {
+		case "old", "awaited":
 			task.Status.State = swarm.TaskStateRunning
+		case "stopping":
+			task.Status.State, task.DesiredState = swarm.TaskStateRunning, swarm.TaskStateShutdown
+		case "surplus":
+			task.Status.State, task.DesiredState = swarm.TaskStateRunning, swarm.TaskStateRemove
 		}
 		if state == "awaited" {
 			task.Status.Message = extension.Awaited.Message()
 		}
-		all.UpToDate[task.ID] = state != "old"
+		all.UpToDate[task.ID] = state != "old" && state != "stopping"
 		all.Tasks = append(all.Tasks, task)
 	}
 	return all
@@ -137,6 +143,37 @@ func TestObserve_waitsAgainAfterACrash(t *testing.T) {
 		at := now.Add(time.Duration(i) * progress.SettleTime)
 		if got := tracker.Observe(snapshot(replicas(1), tasks), at); got.State == progress.Done {
 			t.Errorf("it is done with %s", tasks)
+		}
+	}
+}
+
+func TestObserve_waitsAWhileForOldTasksToStop(t *testing.T) {
+	for tasks, stopping := range map[string]int{
+		"1:stopping 1:running": 1, "1:running 2:surplus 3:surplus": 2, "1:shutdown 1:running 9:stopping": 0,
+	} {
+		tracker, now := progress.NewTracker(progress.Deployed, nil), time.Unix(1e9, 0)
+		s := snapshot(replicas(1, updated("completed")), tasks)
+		for _, after := range []time.Duration{0, progress.StopTime - time.Second, progress.StopTime} {
+			want := progress.Done
+			if stopping > 0 && after < progress.StopTime {
+				want = progress.Ready
+			}
+			if got := tracker.Observe(s, now.Add(after)); got.State != want || got.Stopping != stopping {
+				t.Errorf("%s after %s: got %+v, want the state %d", tasks, after, got, want)
+			}
+		}
+	}
+}
+
+func TestObserve_showsOldTasks(t *testing.T) {
+	for tasks, want := range map[string]string{
+		"1:old 2:old":                "0/2 running, 2 with an earlier version, updating",
+		"1:stopping 2:old 1:running": "1/2 running, 1 with an earlier version, 1 stopping, updating",
+		"1:old 2:old 1:awaited":      "0/2 running, 2 with an earlier version, " + extension.Awaited.Message(),
+	} {
+		s := snapshot(replicas(2, updated("updating")), tasks)
+		if got := progress.NewTracker(progress.Deployed, nil).Observe(s, time.Unix(1e9, 0)); got.Text != want {
+			t.Errorf("%s: got %q, want %q", tasks, got.Text, want)
 		}
 	}
 }
