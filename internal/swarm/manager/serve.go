@@ -109,7 +109,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterLogBrokerServer(server, s.logs)
 		swarmv1.RegisterLogsServer(server, s.logs)
 		skepv1.RegisterImagesServer(server, taskImages)
-		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines))
+		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines, m.cfg.Others))
 		skepv1.RegisterReadingServer(server, reading)
 		skepv1.RegisterNetworksServer(server, s.networks)
 		skepv1.RegisterAttachmentsServer(server, allocator.Attachments{Allocator: s.allocator})

@@ -76,7 +76,7 @@ var inSwarm = map[string][]string{
 	"manager/store":            {"manager/store/ptree"},
 	"manager/store/...":        {"manager/store"},
 	"manager/tasks":            {"placement/constraint"},
-	"manager/volumeapi":        {"manager/store", "manager/tasks", "manager/volumes", "volumestatus"},
+	"manager/volumeapi":        {"manager/store", "manager/tasks", "manager/volumes", "placement/...", "volumestatus"},
 	"manager/volumecontroller": {"manager/store", "manager/tasks", "manager/volumes"},
 	"manager/volumes":          {"manager/store", "manager/tasks", "placement/..."},
 	"manager/watchapi":         {"manager/store"},

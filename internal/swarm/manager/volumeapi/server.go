@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
 // Server implements skepv1.VolumesServer.
@@ -28,23 +29,35 @@ type Server struct {
 	skepv1.UnimplementedVolumesServer
 	store   *store.Store
 	engines localvolume.Engines
+	others  Others
 }
 
-// New returns a server. If engines is nil, it knows only the records.
-func New(s *store.Store, engines localvolume.Engines) *Server {
-	return &Server{store: s, engines: engines}
+// Others reports the resources of containers that are not tasks, by node ID. The scheduler has the same source.
+type Others interface {
+	Held() (byNode map[string]*nodeset.Allocation, changed <-chan struct{})
+}
+
+// New returns a server. If engines is nil, it knows only the records. others may be nil, too.
+func New(s *store.Store, engines localvolume.Engines, others Others) *Server {
+	return &Server{store: s, engines: engines, others: others}
 }
 
 // Move implements skepv1.VolumesServer. If the volume is on its way to the node, it returns that move, so
 // that a client can repeat its request.
 func (s *Server) Move(ctx context.Context, req *skepv1.MoveVolumeRequest) (*skepv1.MoveVolumeResponse, error) {
 	resp := new(skepv1.MoveVolumeResponse)
+	var reserved map[string]*nodeset.Allocation
+	if s.others != nil {
+		reserved, _ = s.others.Held()
+	}
 	err := s.store.Update(ctx, func(tx *store.Tx) error {
 		target, err := findNode(tx.View, req.GetNode())
 		if err != nil {
 			return err
 		}
-		want := volumes.MoveRequest{Volume: req.GetVolume(), To: target.GetId(), Replace: req.GetReplace()}
+		want := volumes.MoveRequest{
+			Volume: req.GetVolume(), To: target.GetId(), Replace: req.GetReplace(), Reserved: reserved[target.GetId()],
+		}
 		switch r := volumes.Get(tx.View, want.Volume); {
 		case isSettledOn(r, want.To):
 			return nil

@@ -3,6 +3,7 @@ package volumeapi_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -19,8 +21,10 @@ import (
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/manager/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/placement/nodeset"
 	"github.com/skep/skep/internal/swarm/volumestatus"
 )
 
@@ -83,7 +87,7 @@ func placed(name, nodeID string) *localvolume.Record {
 
 func TestMove_canBeRepeatedAndCanceled(t *testing.T) {
 	s := newStore(t, placed("db", "a"))
-	server := volumeapi.New(s, nil)
+	server := volumeapi.New(s, nil, nil)
 	move := func(node string, replace bool) (*skepv1.MoveVolumeResponse, error) {
 		return server.Move(t.Context(), &skepv1.MoveVolumeRequest{Volume: "db", Node: node, Replace: replace})
 	}
@@ -107,6 +111,45 @@ func TestMove_canBeRepeatedAndCanceled(t *testing.T) {
 		if _, err := server.CancelMove(t.Context(), &skepv1.CancelMoveRequest{Volume: "db"}); status.Code(err) != want {
 			t.Errorf("cancel: %v, want %s", err, want)
 		}
+	}
+}
+
+// others has fixed reservations.
+type others map[string]*nodeset.Allocation
+
+func (o others) Held() (map[string]*nodeset.Allocation, <-chan struct{}) { return o, nil }
+
+func TestMove_countsTheReservationsOfContainers(t *testing.T) {
+	s := newStore(t, placed("db", "a"))
+	mounts := []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: "db", Target: "/db"}}
+	db := &swarmv1.Service{Id: "db", Spec: &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Name: "db"},
+		Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: 1}},
+		Task: &swarmv1.TaskSpec{
+			Runtime:   &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Image: "db", Mounts: mounts}},
+			Resources: &swarmv1.ResourceRequirements{Reservations: &swarmv1.Resources{MemoryBytes: 2 << 30}},
+		},
+	}}
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		errs := []error{tx.Create(db), tx.Create(tasks.New(nil, db, 1, "a", time.Time{}))}
+		for _, id := range []string{"b", "c"} {
+			n := store.Copy(tx.Nodes.Get(id))
+			n.Description = proto.CloneOf(n.GetDescription())
+			n.Description.Resources = &swarmv1.Resources{MemoryBytes: 4 << 30}
+			errs = append(errs, tx.Update(n))
+		}
+		return errors.Join(errs...)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := volumeapi.New(s, nil, others{"b": {Memory: 3 << 30}, "c": {Memory: 2 << 30}})
+	_, err = server.Move(t.Context(), &skepv1.MoveVolumeRequest{Volume: "db", Node: "b"})
+	if want := "node host-b cannot run service db (insufficient"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("to a full node: got %v, want %q", err, want)
+	}
+	if _, err := server.Move(t.Context(), &skepv1.MoveVolumeRequest{Volume: "db", Node: "c"}); err != nil {
+		t.Errorf("to a node with just enough room: %v", err)
 	}
 }
 
@@ -135,7 +178,7 @@ func TestUse_checksTheNode(t *testing.T) {
 			addNode(t, s, id, hostname, swarmv1.NodeStatus_READY)
 		}
 		req := &skepv1.UseVolumeRequest{Volume: c.volume, Node: c.node}
-		resp, err := volumeapi.New(s, engines{known: known}).Use(t.Context(), req)
+		resp, err := volumeapi.New(s, engines{known: known}, nil).Use(t.Context(), req)
 		current := volumes.Get(s.View(), "db").Node.ID
 		if status.Code(err) != c.code || current != c.current || resp.GetVerified() != c.verified {
 			t.Errorf("%+v: got %v, %v, on %s", c, resp, err, current)
@@ -149,7 +192,7 @@ func TestRemoved_endsRecordsWithCopiesOnRemovedNodesOnly(t *testing.T) {
 			copies := []localvolume.Copy{{Node: localvolume.Node{ID: node}}}
 			s := newStore(t, &localvolume.Record{Name: "db", State: state, Copies: copies})
 			req := &skepv1.VolumeRemovedRequest{Volume: "db", Everywhere: true}
-			resp, err := volumeapi.New(s, nil).Removed(t.Context(), req)
+			resp, err := volumeapi.New(s, nil, nil).Removed(t.Context(), req)
 			if ended := volumes.Get(s.View(), "db") == nil; err != nil || ended != want || resp.GetEnded() != want {
 				t.Errorf("%s with a copy on the node %q: got %v, %v", state, node, resp, err)
 			}
@@ -196,7 +239,7 @@ func TestList_joinsRecordsAndInventories(t *testing.T) {
 			"a": inventory("db", strings.Repeat("f", 64)), "down": inventory("db"), "slow": inventory("db", "logs"),
 		}
 		known["a"].Volumes["logs"] = localvolume.EngineVolume{KeepsData: true, Writers: []string{"shipper"}}
-		server, start := volumeapi.New(s, engines{known: known}), time.Now()
+		server, start := volumeapi.New(s, engines{known: known}, nil), time.Now()
 
 		want := `db placed
 current {Node:{ID:a,Hostname:host-a},Size:7}
@@ -226,7 +269,7 @@ func TestList_marksANodeThatHasJoinedAgain(t *testing.T) {
 	s := newStore(t, placed("db", "down"))
 	addNode(t, s, "new", "host-down", swarmv1.NodeStatus_READY)
 	want := "db placed\ncurrent {Node:{ID:down,Hostname:host-down,Down:true,Rejoined:true}}\n"
-	if got := summary(t, volumeapi.New(s, nil), &skepv1.ListVolumesRequest{}); got != want {
+	if got := summary(t, volumeapi.New(s, nil, nil), &skepv1.ListVolumesRequest{}); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

@@ -23,6 +23,8 @@ type MoveRequest struct {
 	To     string // the ID of a node
 	// Automatic and Replace are those of localvolume.Move.
 	Automatic, Replace bool
+	// Reserved has the resources of the target's containers that are not tasks. It may be nil.
+	Reserved *nodeset.Allocation
 }
 
 // StartMove records a move, which the volume controller then carries out. It returns the ID of the move, and
@@ -37,7 +39,7 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 		return "", nil, err
 	}
 	if !req.Automatic { // the scheduler has chosen that target
-		if err := group.checkRoom(tx.View, target); err != nil {
+		if err := group.checkRoom(tx.View, target, req.Reserved); err != nil {
 			return "", nil, err
 		}
 	}
@@ -143,10 +145,14 @@ func (g *Group) CheckTarget(n *swarmv1.Node) error {
 	return nil
 }
 
-// checkRoom returns an error if the group's replicas would not fit on a node beside its other tasks.
-func (g *Group) checkRoom(v *store.View, n *swarmv1.Node) error {
+// checkRoom returns an error if the group's replicas would not fit on a node beside its other tasks and
+// MoveRequest.Reserved.
+func (g *Group) checkRoom(v *store.View, n *swarmv1.Node, reserved *nodeset.Allocation) error {
 	nodes := nodeset.New()
 	nodes.Update(n)
+	if reserved != nil {
+		nodes.Allocate(n.GetId(), *reserved)
+	}
 	for t := range v.Tasks.ByNode(n.GetId()) {
 		if tasks.Occupies(t) && tasks.Wanted(t) && !slices.Contains(g.replicas, t) {
 			nodes.Allocate(n.GetId(), nodeset.AllocationOf(t))

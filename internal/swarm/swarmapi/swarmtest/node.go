@@ -84,7 +84,7 @@ func New(t testing.TB) *Node {
 		},
 	}))
 	swarmv1.RegisterWatchServer(server, watchapi.New(n.Store))
-	skepv1.RegisterVolumesServer(server, volumeapi.New(n.Store, nil))
+	skepv1.RegisterVolumesServer(server, volumeapi.New(n.Store, nil, nil))
 	swarmv1.RegisterLogsServer(server, logs{Node: n})
 	swarmv1.RegisterCAServer(server, keys{Node: n})
 	var serving sync.WaitGroup
