@@ -26,7 +26,7 @@ func (e *engineWithTakenPort) Prepare(ctx context.Context, t *swarmv1.Task, file
 
 func (e *engineWithTakenPort) Start(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {
 	if e.prepared.Load() <= e.failures {
-		return extension.Started, &executor.PortError{Err: errors.New("the port is taken")}
+		return extension.Started, &executor.SetupError{Err: errors.New("the port is taken")}
 	}
 	return e.Executor.Start(ctx, t)
 }

@@ -279,11 +279,11 @@ func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.T
 	return readiness, err
 }
 
-// A task whose host port is taken tries again portRetries times. An engine releases ports shortly after it has
+// After an executor.SetupError, a task tries again setupRetries times. An engine releases ports shortly after it has
 // reported the end of their container, which may be the task that this one replaces.
 const (
-	portRetries    = 5
-	portRetryDelay = 500 * time.Millisecond
+	setupRetries    = 5
+	setupRetryDelay = 500 * time.Millisecond
 )
 
 func (w *worker) startTask(ctx context.Context, c *taskState, t *swarmv1.Task) (readiness extension.Readiness, _ error) {
@@ -292,10 +292,10 @@ func (w *worker) startTask(ctx context.Context, c *taskState, t *swarmv1.Task) (
 			readiness, err = w.exec.Start(ctx, t)
 			return err
 		})
-		if taken := (*executor.PortError)(nil); !errors.As(err, &taken) || retries == portRetries {
+		if setup := (*executor.SetupError)(nil); !errors.As(err, &setup) || retries == setupRetries {
 			return readiness, err
 		}
-		if err := backoff.Sleep(ctx, portRetryDelay); err != nil {
+		if err := backoff.Sleep(ctx, setupRetryDelay); err != nil {
 			return readiness, err
 		}
 		if err := w.prepareTask(ctx, c, t); err != nil {

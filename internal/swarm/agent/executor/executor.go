@@ -86,9 +86,6 @@ func (e *SetupError) Error() string { return e.Err.Error() }
 
 func (e *SetupError) Unwrap() error { return e.Err }
 
-// PortError is the SetupError of a host port.
-type PortError = SetupError
-
 // ExitError is returned for tasks that failed.
 type ExitError struct {
 	Code int
