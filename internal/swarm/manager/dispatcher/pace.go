@@ -49,15 +49,20 @@ func (m *taskChanges) enqueue(b *nodeChanges, p priority) {
 	}
 }
 
-// run wakes the streams of queued nodes until ctx is canceled.
-func (m *taskChanges) run(ctx context.Context) error {
+// run wakes the streams of queued nodes until ctx is canceled. It makes way for reads that are late.
+func (m *taskChanges) run(ctx context.Context, reads *pace.Foreground) error {
 	for limiter := newPace(); ; {
 		select {
 		case <-m.queued:
 		case <-ctx.Done():
 			return nil
 		}
-		for work := m.wakeFirst(); work > 0; work = m.wakeFirst() {
+		for {
+			reads.Yield(ctx)
+			work := m.wakeFirst()
+			if work == 0 {
+				break
+			}
 			limiter.SetMin(leastPace(m.count()))
 			if limiter.Wait(ctx, work) != nil {
 				return nil

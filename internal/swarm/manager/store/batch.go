@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 	"time"
+
+	"github.com/skep/skep/internal/lib/pace"
 )
 
 // BatchSize is the size in bytes at which a transaction of background work should take no more changes. Other
@@ -23,12 +25,17 @@ func (s *Store) UpdateBatch(ctx context.Context, f func(tx *Tx) error) error {
 	return s.await(ctx, s.executeBatch(ctx, f))
 }
 
+// Reads tracks users' reads while they wait for the other managers. Batches wait for those that are late: the
+// processors of all managers are then busy with earlier batches.
+func (s *Store) Reads() *pace.Foreground { return &s.reads }
+
 func (s *Store) executeBatch(ctx context.Context, f func(tx *Tx) error) executed {
 	select {
 	case s.batchTurn <- struct{}{}:
 	case <-ctx.Done():
 		return executed{result: ctx.Err()}
 	}
+	s.reads.Yield(ctx)
 	began := time.Now()
 	x := s.execute(ctx, f)
 	if took := time.Since(began); took < time.Millisecond {
