@@ -113,16 +113,17 @@ func (q *workqueue) startNeedsPlan(v *store.View, t *swarmv1.Task) bool {
 }
 
 const (
-	// largeService is the number of tasks from which a service is rate-limited.
-	largeService = 1000
-	// delayPerTask is about ten times what a plan takes for each task.
+	// largeService is the number of tasks in a plan from which a service is rate-limited.
+	largeService = 200
+	// These are several times what a plan takes for each task, and what its commit takes.
 	delayPerTask = 3 * time.Microsecond
+	delayPerPlan = 3 * time.Millisecond
 )
 
 // delayLarge delays the next plan of a large service in proportion to its size. So a service with
 // constant changes takes only a small share of a processor, and its changes are batched.
 func (q *workqueue) delayLarge(service string, taskCount int, now time.Time) {
 	if taskCount >= largeService {
-		q.notBefore[service] = now.Add(time.Duration(taskCount) * delayPerTask)
+		q.notBefore[service] = now.Add(delayPerPlan + time.Duration(taskCount)*delayPerTask)
 	}
 }

@@ -34,8 +34,8 @@ func TestWorkqueue_delaysOnlyLargeServices(t *testing.T) {
 	a.enqueue("large", now)
 	a.enqueue("small", now)
 	services, next := a.dequeue(now)
-	if !slices.Equal(services, []string{"small"}) || next.Sub(now) != 300*time.Millisecond {
-		t.Errorf("dequeue: got %v, and the next after %v; want [small], and the next after 300ms", services, next.Sub(now))
+	if !slices.Equal(services, []string{"small"}) || next.Sub(now) != 303*time.Millisecond {
+		t.Errorf("dequeue: got %v, and the next after %v; want [small], and the next after 303ms", services, next.Sub(now))
 	}
 }
 
