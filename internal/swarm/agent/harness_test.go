@@ -123,6 +123,7 @@ func (s *swarm) manager(id string) *testManager {
 	})
 	h.dispatcher = dispatcher.New(dispatcher.Config{Store: s.store, Members: s.members, Leader: h})
 	skepv1.RegisterHeartbeatsServer(h.server, h.dispatcher)
+	skepv1.RegisterStatusesServer(h.server, h.dispatcher)
 	swarmv1.RegisterDispatcherServer(h.server, h.dispatcher)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = h.server.Serve(listener) })

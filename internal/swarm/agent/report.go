@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
@@ -52,21 +54,29 @@ func (w *worker) receiveAssignments(ctx context.Context, client swarmv1.Dispatch
 	}
 }
 
-// reportStatuses sends task statuses to the managers, one request at a time. Changes during a
-// request are sent together in the next one, with only the latest status of each task.
-func (w *worker) reportStatuses(ctx context.Context, client swarmv1.DispatcherClient, sessionID string) error {
+// reportStatuses sends task statuses to the managers. Changes that are due at the same time are sent together, with
+// only the latest status of each task. After an error, the next session reports again what the managers lack.
+func (w *worker) reportStatuses(ctx context.Context, conn grpc.ClientConnInterface, sessionID string) error {
+	client := statusClient{conn: conn}
 	for {
+		if client.stream != nil && !w.waitWhile(ctx, time.After(statusStreamIdle), w.hasNoReports) {
+			if err := client.closeStream(); err != nil {
+				return fmt.Errorf("report task statuses: %w", err)
+			}
+		}
 		if w.awaitReports(ctx); ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if updates := w.takeReports(); len(updates) > 0 {
-			_, err := client.UpdateTaskStatus(ctx, &swarmv1.UpdateTaskStatusRequest{SessionId: sessionID, Updates: updates})
-			if err != nil { // the next session reports again what the managers lack
+			if err := client.send(ctx, &swarmv1.UpdateTaskStatusRequest{SessionId: sessionID, Updates: updates}); err != nil {
 				return fmt.Errorf("report task statuses: %w", err)
 			}
 		}
 	}
 }
+
+// hasNoReports is called with w.mu held.
+func (w *worker) hasNoReports() bool { return !w.sessionSynced || len(w.pendingReports) == 0 }
 
 // Statuses wait before they are reported: each one that replaces another saves the managers a write.
 const (
@@ -79,7 +89,7 @@ const (
 
 // awaitReports blocks until statuses are due to be reported, or ctx is done.
 func (w *worker) awaitReports(ctx context.Context) {
-	w.waitWhile(ctx, nil, func() bool { return !w.sessionSynced || len(w.pendingReports) == 0 })
+	w.waitWhile(ctx, nil, w.hasNoReports)
 	w.waitWhile(ctx, time.After(maxProgressDelay), func() bool { return !slices.ContainsFunc(w.pendingReports, managersActOn) })
 	w.waitWhile(ctx, time.After(maxReportDelay), func() bool { return w.usedSlots > 0 })
 }
@@ -98,21 +108,21 @@ func managersActOn(c *taskState) bool {
 }
 
 // waitWhile blocks while holds returns true, at most until late. It calls holds with w.mu held, after
-// each new status.
-func (w *worker) waitWhile(ctx context.Context, late <-chan time.Time, holds func() bool) {
+// each new status, and reports whether holds has ended the wait.
+func (w *worker) waitWhile(ctx context.Context, late <-chan time.Time, holds func() bool) bool {
 	for {
 		w.mu.Lock()
 		waits := holds()
 		w.mu.Unlock()
 		if !waits {
-			return
+			return true
 		}
 		select {
 		case <-w.reportWake:
 		case <-late:
-			return
+			return false
 		case <-ctx.Done():
-			return
+			return false
 		}
 	}
 }

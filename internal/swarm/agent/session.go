@@ -80,7 +80,7 @@ func (a *Agent) runSession(ctx context.Context) (begun bool, err error) {
 	if a.worker != nil {
 		a.worker.beginSession()
 		group.Go(func() error { return a.worker.receiveAssignments(ctx, client, first.GetSessionId()) })
-		group.Go(func() error { return a.worker.reportStatuses(ctx, client, first.GetSessionId()) })
+		group.Go(func() error { return a.worker.reportStatuses(ctx, conn, first.GetSessionId()) })
 		group.Go(func() error { return a.worker.serveLogs(ctx, swarmv1.NewLogBrokerClient(conn)) })
 	}
 	group.Go(func() error { return a.receiveMessages(stream) })

@@ -54,6 +54,7 @@ func accessTable() map[string]access {
 		"Dispatcher/UpdateTaskStatus":     forNodes,
 		"Dispatcher/UpdateVolumeStatus":   forNodes,
 		"Heartbeats/Exchange":             forNodes,
+		"Statuses/Report":                 forNodes,
 		"Images/IsUnused":                 forNodes,
 		"Images/Resolve":                  forNodes,
 		"Images/Bring":                    forNodes,

@@ -103,6 +103,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterNodeCAServer(server, s.issuer)
 		swarmv1.RegisterDispatcherServer(server, s.dispatcher)
 		skepv1.RegisterHeartbeatsServer(server, s.dispatcher)
+		skepv1.RegisterStatusesServer(server, s.dispatcher)
 		swarmv1.RegisterControlServer(server, s.control)
 		swarmv1.RegisterWatchServer(server, s.watch)
 		swarmv1.RegisterResourceAllocatorServer(server, s.allocator)

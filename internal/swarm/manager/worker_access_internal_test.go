@@ -151,6 +151,8 @@ func (s *twoWorkers) wantCallsRefused(w *testWorker, ofDB *skepv1.AttachResponse
 		},
 		{swarmv1.Dispatcher_UpdateTaskStatus_FullMethodName, failure(s.db.session, s.task), codes.InvalidArgument},
 		{swarmv1.Dispatcher_UpdateTaskStatus_FullMethodName, failure(w.session, s.task), denied},
+		{skepv1.Statuses_Report_FullMethodName, failure(s.db.session, s.task), codes.InvalidArgument},
+		{skepv1.Statuses_Report_FullMethodName, failure(w.session, s.task), denied},
 		{skepv1.Networks_Find_FullMethodName, &skepv1.FindRequest{Name: "private"}, denied},
 		{skepv1.Networks_Settle_FullMethodName, &skepv1.SettleRequest{TaskId: s.task}, denied},
 		{skepv1.Attachments_Attach_FullMethodName, &skepv1.AttachRequest{NetworkId: s.private}, denied},

@@ -1,6 +1,10 @@
 package rpc
 
 import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
 	_ "google.golang.org/grpc/encoding/proto" // the codec below wraps it
 	"google.golang.org/grpc/mem"
@@ -26,8 +30,8 @@ type Encoded interface {
 	Encode() (mem.BufferSlice, error)
 }
 
-// codec is gRPC's protobuf codec, but passes frames through unchanged, and encodes assignments,
-// which are most of what managers send, without reflection.
+// codec is gRPC's protobuf codec, but passes frames through unchanged, and encodes and decodes
+// assignments, which are most of what managers send, without reflection.
 type codec struct {
 	// buffers is optional. gRPC's own pool takes and clears a megabyte for each message of more than 32 KiB.
 	buffers mem.BufferPool
@@ -38,6 +42,17 @@ const largeMessage = 32 << 10
 
 func newServerCodec() codec {
 	return codec{buffers: mem.NewTieredBufferPool(64<<10, 128<<10, 256<<10, 512<<10, 1<<20)}
+}
+
+// useCodecForAssignments is an interceptor of clients.
+func useCodecForAssignments(
+	ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	if method == swarmv1.Dispatcher_Assignments_FullMethodName {
+		opts = append(slices.Clip(opts), grpc.ForceCodecV2(codec{}))
+	}
+	return open(ctx, desc, conn, method, opts...)
 }
 
 var _ encoding.CodecV2 = codec{}
@@ -78,6 +93,11 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 		data.Ref()
 		f.data = data
 		return nil
+	}
+	if m, ok := v.(*swarmv1.AssignmentsMessage); ok {
+		buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
+		defer buffer.Free()
+		return m.UnmarshalVT(buffer.ReadOnlyData())
 	}
 	return encoding.GetCodecV2("proto").Unmarshal(data, v)
 }

@@ -50,6 +50,7 @@ var rules = map[string]rule{
 
 	skepv1.Heartbeats_Exchange_FullMethodName: {allowed: nodes},
 	skepv1.Heartbeats_Record_FullMethodName:   {allowed: managers, leader: true, idempotent: true},
+	skepv1.Statuses_Report_FullMethodName:     {allowed: nodes, leader: true},
 
 	swarmv1.LogBroker_ListenSubscriptions_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
 	swarmv1.LogBroker_PublishLogs_FullMethodName:         {allowed: nodes, leader: true},

@@ -39,6 +39,7 @@ type Config struct {
 type Dispatcher struct {
 	swarmv1.UnimplementedDispatcherServer
 	skepv1.UnimplementedHeartbeatsServer
+	skepv1.UnimplementedStatusesServer
 	cfg       Config
 	createdAt time.Time
 	leader    leaderstate.Value[leaderState] // set while Run runs

@@ -1,11 +1,14 @@
 package dispatcher_test
 
 import (
+	"context"
+	"io"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -84,4 +87,46 @@ func TestUpdateTaskStatus_truncatesLongTexts(t *testing.T) {
 	if err := a.report(d, "a", &swarmv1.TaskStatus{PortStatus: &swarmv1.PortStatus{Ports: ports}}); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("a status with 100,000 ports: got %v, want InvalidArgument", err)
 	}
+}
+
+// reportingNode is the stream of node n0.
+type reportingNode struct {
+	grpc.ServerStream
+	requests  []*swarmv1.UpdateTaskStatusRequest
+	responses int
+}
+
+func (*reportingNode) Context() context.Context { return as("n0") }
+
+func (n *reportingNode) Recv() (*swarmv1.UpdateTaskStatusRequest, error) {
+	if len(n.requests) == 0 {
+		return nil, io.EOF
+	}
+	next := n.requests[0]
+	n.requests = n.requests[1:]
+	return next, nil
+}
+
+func (n *reportingNode) Send(*swarmv1.UpdateTaskStatusResponse) error {
+	n.responses++
+	return nil
+}
+
+func TestReport_checksEachRequestAndAnswersOnlyTheFirst(t *testing.T) {
+	s := swarmWithoutTimeouts(t)
+	create(t, s, task("a", "n0", assigned), task("b", "n0", assigned), task("foreign", "n1", assigned))
+	d := dispatcher.New(dispatcher.Config{Store: s, Members: members})
+	defer run(t, d)()
+	session := join(t, d, "n0").session
+	for last, want := range map[string]codes.Code{"b": codes.OK, "foreign": codes.PermissionDenied} {
+		node := new(reportingNode)
+		for _, id := range []string{"a", last} {
+			updates := reports(map[string]*swarmv1.TaskStatus{id: {State: running}})
+			node.requests = append(node.requests, &swarmv1.UpdateTaskStatusRequest{SessionId: session, Updates: updates})
+		}
+		if err := d.Report(node); status.Code(err) != want || node.responses != 1 {
+			t.Errorf("with task %s: got %d responses and %v, want 1 and %v", last, node.responses, err, want)
+		}
+	}
+	await(t, s, func(v *store.View) bool { return v.Tasks.Get("b").GetStatus().GetState() == running })
 }

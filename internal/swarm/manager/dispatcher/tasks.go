@@ -2,13 +2,16 @@ package dispatcher
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/reported"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -63,6 +66,26 @@ func (d *Dispatcher) UpdateTaskStatus(ctx context.Context, request *swarmv1.Upda
 		}
 	}
 	return &swarmv1.UpdateTaskStatusResponse{}, nil
+}
+
+// Report is UpdateTaskStatus for each request of a stream. It answers only the first one.
+func (d *Dispatcher) Report(stream skepv1.Statuses_ReportServer) error {
+	for first := true; ; first = false {
+		request, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		response, err := d.UpdateTaskStatus(stream.Context(), request)
+		if err == nil && first {
+			err = stream.Send(response)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // reportable reports whether nodes may set state s. The others are set by managers.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
@@ -49,12 +50,18 @@ type manager struct {
 	working sync.WaitGroup
 }
 
+// olderManager takes task statuses only as calls, like older releases.
+const olderManager = "m3"
+
 func newManager(id string, members func() []*swarmv1.WeightedPeer, log *slog.Logger) *manager {
 	m := &manager{id: id, log: log.With("at", id), store: store.New(), answers: servers{}}
 	m.dispatcher = dispatcher.New(dispatcher.Config{Store: m.store, Members: members, NodeID: id, Logger: m.log})
 	m.allocator = allocator.New(allocator.Config{Store: m.store, Logger: m.log})
 	m.control = control.New(control.Config{Store: m.store, Raft: fakeRaft{}, Logger: m.log})
 	swarmv1.RegisterDispatcherServer(m.answers, m.dispatcher)
+	if id != olderManager {
+		skepv1.RegisterStatusesServer(m.answers, m.dispatcher)
+	}
 	return m
 }
 

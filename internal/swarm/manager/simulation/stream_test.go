@@ -12,9 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
-// stream is a call with one request and any number of responses.
+// stream is a call with any number of requests and responses.
 type stream struct {
 	grpc.ServerStream
 	line   *connection
@@ -22,6 +23,8 @@ type stream struct {
 	method string
 
 	changed chan struct{} // capacity 1: a message was sent, or the stream has ended
+	// requests has those after the first one, and is closed by the client. It is nil until the first one is sent.
+	requests chan message
 
 	mu      sync.Mutex // guards the fields below
 	sent    []message
@@ -44,17 +47,41 @@ type clientSide struct {
 }
 
 func (c clientSide) Context() context.Context     { return c.s.ctx }
-func (c clientSide) CloseSend() error             { return nil }
 func (c clientSide) Header() (metadata.MD, error) { return nil, nil }
 func (c clientSide) Trailer() metadata.MD         { return nil }
 
-// SendMsg starts the server's handler.
+// requestWindow is the number of requests that may be on their way.
+const requestWindow = 64
+
+// SendMsg starts the server's handler with the first request.
 func (c clientSide) SendMsg(request any) error {
+	s := c.s
 	data, err := encode(request)
 	if err != nil {
 		return err
 	}
-	go c.s.serve(data)
+	if s.requests == nil {
+		s.requests = make(chan message, requestWindow)
+		go s.serve(data)
+		return nil
+	}
+	s.mu.Lock()
+	ended := s.ended && !s.line.isSilent()
+	s.mu.Unlock()
+	if ended || s.line.isBroken() {
+		return io.EOF
+	}
+	select {
+	case s.requests <- message{data, time.Now().Add(s.line.network.latency())}:
+		return nil
+	case <-s.line.broken:
+	case <-s.ctx.Done():
+	}
+	return io.EOF
+}
+
+func (c clientSide) CloseSend() error {
+	close(c.s.requests)
 	return nil
 }
 
@@ -74,7 +101,7 @@ func (s *stream) serve(request []byte) {
 	err = status.Error(codes.Unimplemented, s.method)
 	for _, d := range to.desc.Streams {
 		if d.StreamName == name {
-			err = d.Handler(to.impl, &serverSide{stream: s, serving: serving, request: request})
+			err = d.Handler(to.impl, &serverSide{stream: s, serving: serving, first: request})
 		}
 	}
 	if err == nil {
@@ -102,18 +129,30 @@ func (s *stream) notify() {
 type serverSide struct {
 	*stream
 	serving context.Context
-	request []byte
+	first   []byte // the first request, until it is read
 }
 
 func (s *serverSide) Context() context.Context { return s.serving }
 
+// RecvMsg blocks until the client's next request has arrived. On a silent connection, none does.
 func (s *serverSide) RecvMsg(into any) error {
-	if s.request == nil {
-		return io.EOF
+	if data := s.first; data != nil {
+		s.first = nil
+		return into.(decoder).UnmarshalVT(data)
 	}
-	data := s.request
-	s.request = nil
-	return into.(decoder).UnmarshalVT(data)
+	select {
+	case next, open := <-s.requests:
+		if backoff.Sleep(s.serving, time.Until(next.arrives)) != nil || s.line.isSilent() {
+			break
+		}
+		if !open {
+			return io.EOF
+		}
+		return into.(decoder).UnmarshalVT(next.data)
+	case <-s.serving.Done():
+	}
+	<-s.serving.Done()
+	return s.serving.Err()
 }
 
 func (s *serverSide) SendMsg(m any) error {
