@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -173,6 +174,14 @@ func (c *core) stepResponses(responses []*raftpb.Message) {
 // it reads them again before an election.
 func (c *core) compact(index uint64) {
 	_ = c.log.Compact(min(index, c.raw.BasicStatus().Applied)) // fails if they are compacted already
+}
+
+// limitToReplicated lowers index to the last entry that all members have, if this one leads.
+func (c *core) limitToReplicated(index uint64) uint64 {
+	if c.leading && index > 0 {
+		c.raw.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) { index = min(index, p.Match) })
+	}
+	return index
 }
 
 func (c *core) propose(p *proposal) { c.pending = append(c.pending, p) }

@@ -57,10 +57,11 @@ func (l *memoryLog) outgoing(m *raftpb.Message) outgoingSnapshot {
 }
 
 const (
-	// maxRetained is the most bytes of applied entries in memory, whatever the cluster's settings.
-	// Members that are further behind receive a snapshot.
-	maxRetained = 32 << 20
-	// maxRetainedAlone applies to a cluster with a single member.
+	// These are the most bytes of applied entries in memory, whatever the cluster's settings. A member that is further
+	// behind receives a snapshot. maxRetained applies on a leader, to entries that a member still lacks.
+	maxRetained   = 32 << 20
+	usualRetained = 8 << 20
+	// maxRetainedAlone replaces usualRetained in a cluster with a single member.
 	maxRetainedAlone = 1 << 20
 	// Entries are dropped in retainedChunks chunks, or in more if they are large.
 	retainedChunks = 8

@@ -88,7 +88,8 @@ type Node struct {
 	writingSince       atomic.Pointer[time.Time] // start of the current disk write; nil if there is none
 	snapshotIndex      uint64                    // index of the last snapshot on disk; used only by the applier
 	bytesSinceSnapshot int                       // bytes of entries applied since then; used only by the applier
-	retention          retention                 // used only by the applier
+	usuallyRetained    retention                 // used only by the applier
+	mostRetained       retention                 // used only by the applier
 	started            atomic.Bool
 }
 
@@ -356,19 +357,21 @@ func (n *Node) process(t applierTask, stop context.CancelCauseFunc) error {
 	if err != nil {
 		return err
 	}
-	most := maxRetained
+	usual := usualRetained
 	if at := n.memory.latest.Load(); at != nil && len(at.config.members) == 1 {
-		most = maxRetainedAlone
+		usual = maxRetainedAlone
 	}
-	forget := uint64(0)
+	var may, must uint64 // the indexes up to which entries are dropped
 	for _, c := range t.entries {
-		n.bytesSinceSnapshot += len(c.entry.GetData())
-		forget = max(forget, n.retention.add(c.entry.GetIndex(), len(c.entry.GetData()), most))
+		index, size := c.entry.GetIndex(), len(c.entry.GetData())
+		n.bytesSinceSnapshot += size
+		may = max(may, n.usuallyRetained.add(index, size, usual))
+		must = max(must, n.mostRetained.add(index, size, maxRetained))
 	}
-	if len(responses) > 0 || forget > 0 {
+	if len(responses) > 0 || may > 0 || must > 0 {
 		n.events.put(func(c *core) {
 			c.stepResponses(responses)
-			c.compact(forget)
+			c.compact(max(must, c.limitToReplicated(may)))
 		})
 	}
 	n.saveSnapshot(stop)
