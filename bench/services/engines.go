@@ -18,7 +18,7 @@ func (t *turn) measureEngines(ctx context.Context) error {
 	wanted := map[row]service{
 		create30: {replicas: 30}, create100: {replicas: 100}, withNetwork: {replicas: 100, published: true},
 	}
-	for _, r := range allRows() {
+	for _, r := range []row{create100, withNetwork, create30} { // in the order of measureCluster
 		if !t.wants(r) {
 			continue
 		}

@@ -163,18 +163,25 @@ func (b *bench) complete() (err error) {
 // takeTurns measures each system once in each run. Each run begins with another system, so that none always
 // follows the same one.
 func (b *bench) takeTurns(ctx context.Context) error {
-	// The first containers of an engine take longer, and so does the first use of a virtual machine's memory.
-	if err := errors.Join(b.startContainers(ctx, service{replicas: 100}), b.resetEngines(ctx)); err != nil {
+	if err := b.warmUp(ctx, 100); err != nil { // the first use of a virtual machine's memory takes longer
 		return err
 	}
 	for run := range b.runs {
 		for i := range b.systems {
 			t := &turn{bench: b, system: b.systems[(run+i)%len(b.systems)]}
 			fmt.Fprintf(os.Stderr, "%s run %d of %d: %s\n", time.Now().Format(time.TimeOnly), run+1, b.runs, t.system.title())
+			if err := b.warmUp(ctx, 20); err != nil { // the turn before may have restarted engines
+				return err
+			}
 			if err := errors.Join(t.run(ctx), t.close()); err != nil {
 				return fmt.Errorf("%s: %w", t.system.title(), err)
 			}
 		}
 	}
 	return nil
+}
+
+// warmUp starts and removes containers, because the first ones of an engine take longer.
+func (b *bench) warmUp(ctx context.Context, containers int) error {
+	return errors.Join(b.startContainers(ctx, service{replicas: containers}), b.resetEngines(ctx))
 }
