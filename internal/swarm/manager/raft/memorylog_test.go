@@ -47,7 +47,9 @@ func TestRetention_leaderKeepsMoreOnlyForAMemberThatIsBehind(t *testing.T) {
 		return first
 	}
 	term := leader.node.status.Load().term
-	behind.halt()
+	if err := behind.halt(); err != nil {
+		t.Fatal(err)
+	}
 	needed, _ := leader.node.memory.LastIndex()
 	write(usualRetained + 3<<20)
 	during := firstKept()
