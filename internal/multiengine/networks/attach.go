@@ -166,9 +166,7 @@ func (ns *Networks) attach(ctx context.Context, to *engine.Engine, n *Network, o
 // RemoveNetwork removes a network from its engine. In a swarm, the name of a config-only network stands for those
 // of all nodes.
 func (ns *Networks) RemoveNetwork(ctx context.Context, ref string) error {
-	found := slices.DeleteFunc(ns.find(ns.All(), ref), func(n *Network) bool {
-		return n.Name == ref && ns.isLeftOnLostNode(n) // NODE/name and the ID still mean that part
-	})
+	found := ns.withoutLeftovers(ns.find(ns.All(), ref), ref)
 	if len(found) > 1 && isBuiltin(found[0].Name) {
 		return state.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be removed", found[0].Name)
 	}
@@ -184,13 +182,6 @@ func (ns *Networks) RemoveNetwork(ctx context.Context, ref string) error {
 			"network %s not found on this machine; to remove that of another node, name it: %s", n.Name, n.fullName())
 	}
 	return ns.remove(ctx, n)
-}
-
-// isLeftOnLostNode reports whether n was a part of a removed network of the swarm, on a node that does not answer.
-// When the node is back, it removes the part unless a container uses it.
-func (ns *Networks) isLeftOnLostNode(n *Network) bool {
-	wasPart := ns.cluster.InSwarm() && n.Local() && n.Labels[labelSwarmNetwork] != ""
-	return wasPart && !n.engines[0].Answers()
 }
 
 // isOtherMachines reports whether the manager acts as one engine, and n is a local network of another.

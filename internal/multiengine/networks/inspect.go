@@ -22,7 +22,7 @@ import (
 // all of them, because each knows only its own containers.
 func (ns *Networks) InspectNetwork(ctx context.Context, ref string, query url.Values, v apiversion.Version) ([]byte, error) {
 	all := ns.All()
-	found := ns.find(all, ref)
+	found := ns.withoutLeftovers(ns.find(all, ref), ref)
 	if scope := query.Get("scope"); scope != "" {
 		found = slices.DeleteFunc(found, func(n *Network) bool { return n.Scope != scope })
 	}

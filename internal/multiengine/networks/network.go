@@ -173,6 +173,16 @@ func (ns *Networks) find(all []*Network, ref string) []*Network {
 	return state.PreferOwn(ns.cluster, found, func(n *Network) *engine.Engine { return n.engines[0] })
 }
 
+// withoutLeftovers drops the parts that nodes still have of a removed network of the swarm, if ref is its name. Nodes
+// remove them by themselves, unless a container uses them. A single one on a node that answers is kept.
+func (ns *Networks) withoutLeftovers(found []*Network, ref string) []*Network {
+	several := len(found) > 1
+	return slices.DeleteFunc(found, func(n *Network) bool {
+		isLeftover := ns.cluster.InSwarm() && n.Local() && n.Labels[labelSwarmNetwork] != ""
+		return isLeftover && n.Name == ref && (several || !n.engines[0].Answers())
+	})
+}
+
 // findNetworks returns the networks that ref may refer to: by full ID or its first twelve
 // characters, by name, NODE/name or ENGINEID/name, or by ID prefix. These are tried in this
 // order, so names take precedence over ID prefixes.

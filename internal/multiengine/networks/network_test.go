@@ -258,19 +258,25 @@ func TestNetworks_partsOfASwarmNetworkAreOne(t *testing.T) {
 	}
 }
 
-func TestRemoveNetwork_ignoresWhatALostNodeHasOfARemovedNetwork(t *testing.T) {
+func TestNetworks_ignoreWhatNodesStillHaveOfARemovedNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		engines := enginetest.StartMany(t, 2)
-		engines[1].AddNetwork(enginetest.Network{Name: "gone", Labels: map[string]string{"skep.network": "removed-id"}})
+		engines, removed := enginetest.StartMany(t, 3), map[string]string{"skep.network": "removed-id"}
+		engines[1].AddNetwork(enginetest.Network{Name: "gone", Labels: removed})
 		engines[1].AddNetwork(enginetest.Network{Name: "local"})
+		engines[0].AddNetwork(enginetest.Network{Name: "going", Labels: removed})
+		engines[2].AddNetwork(enginetest.Network{Name: "going", Labels: removed})
 		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
 		engines[1].Fail("GET", "/_ping", 500, "down")
 		enginetest.WaitUnhealthy(t, c, 1)
 		for name, want := range map[string]string{
-			"gone": "network gone not found", "n2/gone": "which does not answer", "local": "which does not answer",
+			"gone": "network gone not found", "going": "network going not found",
+			"n2/gone": "which does not answer", "local": "which does not answer",
 		} {
-			if got := clustertest.ErrText(c.Networks.RemoveNetwork(t.Context(), name)); !strings.Contains(got, want) {
-				t.Errorf("removal of %s: got %q, want %q", name, got, want)
+			_, inspectErr := c.Networks.InspectNetwork(t.Context(), name, nil, apiversion.Version{})
+			for _, err := range []error{inspectErr, c.Networks.RemoveNetwork(t.Context(), name)} {
+				if got := clustertest.ErrText(err); !strings.Contains(got, want) {
+					t.Errorf("%s: got %q, want %q", name, got, want)
+				}
 			}
 		}
 	})
