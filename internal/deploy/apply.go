@@ -56,13 +56,23 @@ func (d *Deployment) Apply(ctx context.Context) error {
 	back := forward.reversed()
 	if failure := d.withTimeout(ctx, back.run); failure != nil {
 		back.report(ctx, true)
-		return fmt.Errorf("%w; the rollback has failed too: %w", err, failure)
+		return fmt.Errorf("%w; %w", err, rollbackError(failure))
 	}
 	return fmt.Errorf("%w; the stack was rolled back", err)
 }
 
+var errTimedOut = errors.New("timed out")
+
+// rollbackError tells a rollback that has failed from one that the swarm is still working on.
+func rollbackError(err error) error {
+	if errors.Is(err, errTimedOut) {
+		return fmt.Errorf("the rollback is not complete yet: %w", err)
+	}
+	return fmt.Errorf("the rollback has failed too: %w", err)
+}
+
 func (d *Deployment) withTimeout(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, d.cfg.Timeout, fmt.Errorf("timed out after %s", d.cfg.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, d.cfg.Timeout, fmt.Errorf("%w after %s", errTimedOut, d.cfg.Timeout))
 	defer cancel()
 	return do(ctx)
 }

@@ -96,3 +96,18 @@ func TestRun_succeedsAtTheTimeoutIfOnlyOldTasksAreLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackError_doesNotCallATimeoutAFailure(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	api, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.44"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &Deployment{api: api, stack: &stack.Stack{Name: "shop"}, cfg: Config{Progress: io.Discard}} // its timeout is 0
+	r := &rollout{Deployment: d, steps: []*step{{Service: &plan.Service{Name: "web"}}}}
+	got := rollbackError(d.withTimeout(t.Context(), r.run)).Error()
+	if want := "the rollback is not complete yet: timed out after 0s"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
