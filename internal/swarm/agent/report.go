@@ -68,7 +68,8 @@ func (w *worker) reportStatuses(ctx context.Context, conn grpc.ClientConnInterfa
 			return ctx.Err()
 		}
 		if updates := w.takeReports(); len(updates) > 0 {
-			if err := client.send(ctx, &swarmv1.UpdateTaskStatusRequest{SessionId: sessionID, Updates: updates}); err != nil {
+			request := &swarmv1.UpdateTaskStatusRequest{SessionId: sessionID, Updates: updates}
+			if err := client.send(ctx, request); err != nil {
 				return fmt.Errorf("report task statuses: %w", err)
 			}
 		}
@@ -108,7 +109,7 @@ func managersActOn(c *taskState) bool {
 }
 
 // waitWhile blocks while holds returns true, at most until late. It calls holds with w.mu held, after
-// each new status, and reports whether holds has ended the wait.
+// each new status, and returns false if late or ctx has ended the wait.
 func (w *worker) waitWhile(ctx context.Context, late <-chan time.Time, holds func() bool) bool {
 	for {
 		w.mu.Lock()

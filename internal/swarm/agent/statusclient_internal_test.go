@@ -51,7 +51,9 @@ func (s *statusServer) Report(stream skepv1.Statuses_ReportServer) error {
 	}
 }
 
-func (s *statusServer) UpdateTaskStatus(_ context.Context, r *swarmv1.UpdateTaskStatusRequest) (*swarmv1.UpdateTaskStatusResponse, error) {
+func (s *statusServer) UpdateTaskStatus(
+	_ context.Context, r *swarmv1.UpdateTaskStatusRequest,
+) (*swarmv1.UpdateTaskStatusResponse, error) {
 	s.seen <- "call " + r.GetUpdates()[0].GetTaskId()
 	return &swarmv1.UpdateTaskStatusResponse{}, nil
 }
@@ -77,8 +79,9 @@ func (s *statusServer) report(t *testing.T, tasks ...string) (seen []string, fai
 			time.Sleep(statusStreamIdle)
 			continue
 		}
+		running := &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}
 		w.mu.Lock()
-		w.queueReport(&taskState{task: &swarmv1.Task{Id: id}, status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}})
+		w.queueReport(&taskState{task: &swarmv1.Task{Id: id}, status: running})
 		w.mu.Unlock()
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -361,7 +361,7 @@ func (n *Node) process(t applierTask, stop context.CancelCauseFunc) error {
 	if at := n.memory.latest.Load(); at != nil && len(at.config.members) == 1 {
 		usual = maxRetainedAlone
 	}
-	var may, must uint64 // the indexes up to which entries are dropped
+	var may, must uint64 // entries may be dropped up to one index, and must be up to the other
 	for _, c := range t.entries {
 		index, size := c.entry.GetIndex(), len(c.entry.GetData())
 		n.bytesSinceSnapshot += size

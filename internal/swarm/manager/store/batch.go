@@ -25,8 +25,8 @@ func (s *Store) UpdateBatch(ctx context.Context, f func(tx *Tx) error) error {
 	return s.await(ctx, s.executeBatch(ctx, f))
 }
 
-// Reads tracks users' reads while they wait for the other managers. Batches wait for those that are late: the
-// processors of all managers are then busy with earlier batches.
+// Reads tracks users' reads while they wait for the other managers. A batch waits for those that are late, because
+// the usual cause is that all managers are busy with earlier batches.
 func (s *Store) Reads() *pace.Foreground { return &s.reads }
 
 func (s *Store) executeBatch(ctx context.Context, f func(tx *Tx) error) executed {
