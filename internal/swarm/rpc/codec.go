@@ -44,7 +44,7 @@ func newServerCodec() codec {
 	return codec{buffers: mem.NewTieredBufferPool(64<<10, 128<<10, 256<<10, 512<<10, 1<<20)}
 }
 
-// useCodecForAssignments is an interceptor of clients.
+// useCodecForAssignments makes a client decode assignments with codec. Other calls keep gRPC's own codec.
 func useCodecForAssignments(
 	ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer,
 	opts ...grpc.CallOption,

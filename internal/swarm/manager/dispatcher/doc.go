@@ -9,6 +9,6 @@
 //
 // One watcher of the store groups task changes by node (changes.go). Each node's stream
 // (assignments.go) sends the difference to what was sent before (sent.go), as fast as the node
-// receives it. Task statuses come in through tasks.go, as calls or on a stream, and are written in batches
-// (statuswriter.go).
+// receives it. Task statuses come in through tasks.go, as calls or on a stream, and are written in
+// batches (statuswriter.go).
 package dispatcher

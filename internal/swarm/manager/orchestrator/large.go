@@ -115,8 +115,9 @@ func (q *workqueue) startNeedsPlan(v *store.View, t *swarmv1.Task) bool {
 const (
 	// largeService is the number of tasks in a plan from which a service is rate-limited.
 	largeService = 200
-	// These are several times what a plan takes for each task, and what its commit takes.
+	// delayPerTask is several times what a plan takes for each task.
 	delayPerTask = 3 * time.Microsecond
+	// delayPerPlan is several times what the commit of a plan takes.
 	delayPerPlan = 3 * time.Millisecond
 )
 
