@@ -23,6 +23,9 @@ func TestFirewall_rulesReturnAfterAReloadAndGoWithTheSwarm(t *testing.T) {
 		})
 	}
 	s.awaitKernelForwarding(t, n.addr)
+	ingressLink := func() result { return n.shell("ip -4 address show skep0") }
+	waitFor("inet ", ingressLink)
+	n.shell("ip link delete skep0").ok(t)
 	for _, reload := range []string{
 		"nft flush chain ip skep prerouting", "nft flush table inet skep-wire", "iptables -F", "nft flush ruleset",
 	} {
@@ -32,6 +35,7 @@ func TestFirewall_rulesReturnAfterAReloadAndGoWithTheSwarm(t *testing.T) {
 		s.awaitKernelForwarding(t, n.addr)
 	}
 	awaitOutput(t, "removed the engine's firewall rules", n.docker, "info", "--format", "{{.Warnings}}")
+	waitFor("inet ", ingressLink)
 
 	n.docker("swarm", "leave", "--force").ok(t)
 	waitFor("nothing left", func() result {

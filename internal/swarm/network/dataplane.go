@@ -51,6 +51,7 @@ type DataPlane struct {
 	dns        *dns.Server
 	addresses  *addressStore
 	encryption *encryption
+	ingress    ingressLink
 	portRules  portRules
 	probes     *probes
 	unlock     func()         // releases the lock on RunDir
@@ -156,9 +157,7 @@ func (p *DataPlane) Run(ctx context.Context) error {
 		for backoff.Sleep(p.ctx, repairInterval) == nil {
 			p.checkOverlaps()
 			p.checkAttachments()
-			if err := p.driver.RepairRoutes(); err != nil {
-				p.log.Error("cannot repair the routes to other nodes in the ingress network", "err", err)
-			}
+			p.repairIngress()
 			if err := p.encryption.repair(); err != nil {
 				p.log.Error("cannot repair the encrypted tunnels to other nodes", "err", err)
 			}
@@ -251,8 +250,7 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 		switch n := s[id]; {
 		case n != nil && n.Settings.GetIngress():
 			p.ingressID = id
-			err := p.joinIngress(id, n)
-			p.reportIngress(err)
+			p.joinIngress(id, n)
 			p.cfg.Ports.ChangeRemoteTasks(func() { p.setRemoteTasks(n) })
 		case n == nil && id == p.ingressID:
 			p.leaveIngress()

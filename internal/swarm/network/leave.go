@@ -62,16 +62,3 @@ func (c *container) removeServices() error {
 	}
 	return c.balancer.Set(nil)
 }
-
-// leaveIngress limits published ports to the tasks of this node.
-func (p *DataPlane) leaveIngress() {
-	p.ingressID = ""
-	p.reportIngress(nil)
-	for id := range p.remoteTasks {
-		p.cfg.Ports.RemoveTask(id)
-		delete(p.remoteTasks, id)
-	}
-	if err := p.driver.LeaveIngress(); err != nil {
-		p.log.Warn("cannot leave the ingress network", "err", err)
-	}
-}

@@ -2,7 +2,6 @@ package network
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,50 +12,9 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
-	"github.com/skep/skep/internal/swarm/finding"
-	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
-
-// joinIngress attaches this machine to the ingress network, by which published ports reach
-// tasks on other nodes.
-func (p *DataPlane) joinIngress(id string, n *networkclient.Network) error {
-	if len(n.Services) == 0 {
-		return nil // no port is published yet
-	}
-	self := n.Hosts[p.node]
-	if own, ok := netip.AddrFromSlice(self.GetAddress()); ok && len(n.Settings.GetSubnets()) > 0 {
-		subnet, err := netip.ParsePrefix(n.Settings.GetSubnets()[0])
-		if err != nil {
-			return fmt.Errorf("ingress network: %w", err)
-		}
-		_, sealed := n.Settings.GetOptions()[driver.OptionSealed]
-		is := driver.Network{ID: id, VNI: n.Settings.GetVni(), Sealed: sealed}
-		if err := p.driver.SetIngress(is, netip.PrefixFrom(own, subnet.Bits())); err != nil {
-			return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)
-		}
-		link, err := netlink.LinkByName(driver.HostInterface)
-		if err != nil {
-			return fmt.Errorf("find the interface %s: %w", driver.HostInterface, err)
-		}
-		p.cfg.Ports.SetInside(ingress.Inside{Addr: own, Device: driver.HostInterface, Index: link.Attrs().Index})
-	}
-	return nil
-}
-
-// reportIngress posts the result of joinIngress as a finding.
-func (p *DataPlane) reportIngress(err error) {
-	if err == nil {
-		p.cfg.Findings.Replace("ingress")
-		return
-	}
-	p.cfg.Findings.Replace("ingress", finding.Finding{
-		Check:  finding.Network,
-		Cause:  fmt.Sprintf("This node cannot join the ingress network: %v.", err),
-		Remedy: "Remove the cause, and restart skep on this node.",
-	})
-}
 
 // setRemoteTasks makes published ports forward to tasks on other nodes.
 func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {

@@ -192,7 +192,7 @@ func (d *Driver) all() []*Network {
 const HostInterface = "skep0"
 
 // SetIngress connects this machine to the ingress network, by which nodes forward connections
-// to each other, with its address there.
+// to each other, with its address there. It restores links and routes that are missing.
 func (d *Driver) SetIngress(n Network, own netip.Prefix) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -215,13 +215,6 @@ func (d *Driver) SetIngress(n Network, own netip.Prefix) error {
 	if err := d.kernel.joinHost(&n, own); err != nil {
 		return err
 	}
-	return d.routeIngress()
-}
-
-// RepairRoutes restores the routes to other nodes in the ingress network.
-func (d *Driver) RepairRoutes() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	return d.routeIngress()
 }
 
@@ -367,6 +360,7 @@ func (d *Driver) SetNeighbours(network string, all map[netip.Addr]Neighbour) err
 	if d.closed {
 		return nil
 	}
+	before := d.neighbours[network]
 	if all == nil {
 		delete(d.neighbours, network)
 	} else {
@@ -375,6 +369,9 @@ func (d *Driver) SetNeighbours(network string, all map[netip.Addr]Neighbour) err
 	for _, n := range d.all() {
 		if n.ID != network {
 			continue
+		}
+		if before != nil && d.kernel.knowsNeighbours(n) && maps.Equal(before, all) {
+			return nil
 		}
 		err := d.kernel.setNeighbours(n, d.neighboursOf(n))
 		if n == d.ingress {

@@ -48,7 +48,7 @@ func TestSetIngress_routesOnlyTheAddressesOfOtherNodes(t *testing.T) {
 
 	must(t, a.links.LinkSetDown(link))
 	must(t, a.links.LinkSetUp(link))
-	must(t, a.RepairRoutes())
+	must(t, a.SetIngress(in, own))
 	wantRoutes("after a repair", "10.255.0.4/32")
 
 	honest, looping := netip.MustParseAddr("10.255.0.4"), netip.MustParseAddr("10.255.0.5")

@@ -12,9 +12,17 @@ import (
 
 // inherited reports whether a tunnel exists whose neighbors this process has not set yet.
 func (w *links) inherited(n *Network) bool {
-	_, told := w.neighboursByVNI[n.VNI]
+	if w.knowsNeighbours(n) {
+		return false
+	}
 	link, err := find(w.inner, tunnelName(n.VNI))
-	return !told && err == nil && link != nil
+	return err == nil && link != nil
+}
+
+// knowsNeighbours reports whether the kernel has the neighbors that this process has set last.
+func (w *links) knowsNeighbours(n *Network) bool {
+	_, known := w.neighboursByVNI[n.VNI]
+	return known
 }
 
 // setNeighbours writes changed neighbors of a network to the kernel. The first call of a

@@ -1,0 +1,103 @@
+package network
+
+import (
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/network/driver"
+	"github.com/skep/skep/internal/swarm/network/networkclient"
+)
+
+// ingressLink is this machine's link to the ingress network, by which published ports reach tasks on other nodes.
+type ingressLink struct {
+	mu     sync.Mutex      // held while the link changes; guards all below
+	wanted ingressSettings // the zero value until a port is published
+	err    error           // why the kernel lacks the link; nil if it has it
+}
+
+// ingressSettings is all that the link depends on. The tasks in the network change much more often.
+type ingressSettings struct {
+	id      string
+	vni     uint32
+	sealed  bool
+	subnet  string
+	address netip.Addr
+}
+
+// joinIngress attaches this machine to the ingress network, unless it is attached with the same settings.
+func (p *DataPlane) joinIngress(id string, n *networkclient.Network) {
+	address, hasAddress := netip.AddrFromSlice(n.Hosts[p.node].GetAddress())
+	subnets := n.Settings.GetSubnets()
+	if len(n.Services) == 0 || !hasAddress || len(subnets) == 0 {
+		return // no port is published yet
+	}
+	_, sealed := n.Settings.GetOptions()[driver.OptionSealed]
+	wanted := ingressSettings{id: id, vni: n.Settings.GetVni(), sealed: sealed, subnet: subnets[0], address: address}
+	p.ingress.mu.Lock()
+	defer p.ingress.mu.Unlock()
+	if wanted != p.ingress.wanted || p.ingress.err != nil {
+		p.ingress.wanted = wanted
+		p.reportIngress(p.setIngress(wanted))
+	}
+}
+
+// repairIngress restores the link and its routes if another program has changed them.
+func (p *DataPlane) repairIngress() {
+	p.ingress.mu.Lock()
+	defer p.ingress.mu.Unlock()
+	if p.ingress.wanted != (ingressSettings{}) {
+		p.reportIngress(p.setIngress(p.ingress.wanted))
+	}
+}
+
+func (p *DataPlane) setIngress(s ingressSettings) error {
+	subnet, err := netip.ParsePrefix(s.subnet)
+	if err != nil {
+		return fmt.Errorf("ingress network: %w", err)
+	}
+	network := driver.Network{ID: s.id, VNI: s.vni, Sealed: s.sealed}
+	if err := p.driver.SetIngress(network, netip.PrefixFrom(s.address, subnet.Bits())); err != nil {
+		return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)
+	}
+	link, err := netlink.LinkByName(driver.HostInterface)
+	if err != nil {
+		return fmt.Errorf("find the interface %s: %w", driver.HostInterface, err)
+	}
+	p.cfg.Ports.SetInside(ingress.Inside{Addr: s.address, Device: driver.HostInterface, Index: link.Attrs().Index})
+	return nil
+}
+
+// reportIngress records the result of setIngress, and posts it as a finding. ingress.mu is held.
+func (p *DataPlane) reportIngress(err error) {
+	p.ingress.err = err
+	if err == nil {
+		p.cfg.Findings.Replace("ingress")
+		return
+	}
+	p.cfg.Findings.Replace("ingress", finding.Finding{
+		Check:  finding.Network,
+		Cause:  fmt.Sprintf("This node cannot join the ingress network: %v.", err),
+		Remedy: "Remove the cause; skep retries every 15 seconds.",
+	})
+}
+
+// leaveIngress limits published ports to the tasks of this node.
+func (p *DataPlane) leaveIngress() {
+	p.ingressID = ""
+	for id := range p.remoteTasks {
+		p.cfg.Ports.RemoveTask(id)
+		delete(p.remoteTasks, id)
+	}
+	p.ingress.mu.Lock()
+	defer p.ingress.mu.Unlock()
+	p.ingress.wanted = ingressSettings{}
+	p.reportIngress(nil)
+	if err := p.driver.LeaveIngress(); err != nil {
+		p.log.Warn("cannot leave the ingress network", "err", err)
+	}
+}
