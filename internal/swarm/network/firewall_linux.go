@@ -17,12 +17,16 @@ const (
 	engineRulesFile = "engine-rules"
 	// engineRulesGrace is how long the engine's rules may be missing: it replaces them when it starts.
 	engineRulesGrace = 3 * time.Second
+	// engineRulesInterval is how often the engine's rules are listed if nothing points to a change. That takes two
+	// processes.
+	engineRulesInterval = 30 * time.Second
 )
 
 // firewallWatch is the state of watchFirewall.
 type firewallWatch struct {
 	plane        *DataPlane
 	missingSince time.Time // of the engine's rules; zero if they are not missing
+	seenAt       time.Time // when the engine's rules were there last; zero if they may have changed
 }
 
 // watchFirewall restores skep's rules in the machine's namespace whenever another program changes them, and
@@ -46,7 +50,7 @@ func (p *DataPlane) watchFirewall() {
 }
 
 // check repairs skep's rules, and reports whether some were damaged.
-func (w *firewallWatch) check() (repaired bool) {
+func (w *firewallWatch) check(changed bool) (repaired bool) {
 	p := w.plane
 	var found []finding.Finding
 	record := func(rules string, damaged bool, err error) {
@@ -72,7 +76,10 @@ func (w *firewallWatch) check() (repaired bool) {
 	record("encrypted networks", damaged, err)
 	damaged, err = p.repairPortRules(p.ctx)
 	record("published ports", damaged, err)
-	if w.engineLostRules() {
+	if changed || repaired {
+		w.seenAt = time.Time{}
+	}
+	if time.Since(w.seenAt) > engineRulesInterval && w.engineLostRules() {
 		found = append(found, finding.Finding{
 			Check: finding.Firewall,
 			Cause: "Another program has removed the engine's firewall rules, so containers do not reach " +
@@ -96,7 +103,7 @@ func (w *firewallWatch) engineLostRules() bool {
 	switch {
 	case err != nil: // the last result stays
 	case has:
-		w.missingSince = time.Time{}
+		w.missingSince, w.seenAt = time.Time{}, time.Now()
 		if !had {
 			_ = os.WriteFile(marker, nil, 0o600) // repeated at the next check
 		}

@@ -24,6 +24,8 @@ type portRules struct {
 	ports map[loadbalancer.Port]loadbalancer.PortTargets
 	err   error // why the kernel does not forward them; nil if it does
 	left  bool  // this node has left its swarm, and has no rules
+	// accepted is set if the engine's firewall lets connections pass. repairPortRules checks that again.
+	accepted bool
 }
 
 // ForwardPorts sets the targets of published ports in the kernel. It is for ingress.Config.
@@ -62,7 +64,10 @@ func (p *DataPlane) setPortRules() {
 	err := p.openPortRules(len(g.ports) > 0 || p.hasStoredPortRules())
 	if err == nil && g.table != nil {
 		ports := g.ports
-		if err = firewall.Refused(); err != nil {
+		if !g.accepted {
+			err = firewall.Refused()
+		}
+		if g.accepted = err == nil; !g.accepted {
 			ports = withoutTargets(ports)
 		}
 		err = errors.Join(err, g.table.Set(ports))
@@ -137,6 +142,7 @@ func (p *DataPlane) repairPortRules(ctx context.Context) (repaired bool, err err
 	g := &p.portRules
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.accepted = false
 	if g.left || !p.hasStoredPortRules() {
 		return false, nil
 	}

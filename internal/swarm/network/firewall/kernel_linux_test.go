@@ -79,7 +79,7 @@ func TestWatch_repairsWhatAnEngineChangesWhenItStarts(t *testing.T) {
 	listings := make(chan string, 100)
 	ended := make(chan error, 1)
 	go in(func() {
-		ended <- Watch(ctx, func() bool {
+		ended <- Watch(ctx, func(bool) bool {
 			repaired, err := Admit(ctx)
 			if err != nil && ctx.Err() == nil {
 				t.Error(err)

@@ -31,8 +31,9 @@ const (
 )
 
 // Watch calls check at once, then periodically, and whenever skep's tables or the rules that Admit and
-// Refused depend on have changed, until ctx is done. Check reports whether it has repaired something.
-func Watch(ctx context.Context, check func() (repaired bool)) error {
+// Refused depend on have changed, until ctx is done. changed is false for the periodic calls. Check reports whether it
+// has repaired something.
+func Watch(ctx context.Context, check func(changed bool) (repaired bool)) error {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
 		return fmt.Errorf("watch nftables: %w", err)
@@ -43,13 +44,14 @@ func Watch(ctx context.Context, check func() (repaired bool)) error {
 		return fmt.Errorf("watch nftables: %w", err)
 	}
 	pause := backoff.Backoff{Min: minPause, Max: maxPause}
-	for ctx.Err() == nil {
-		if check() {
+	for changed := true; ctx.Err() == nil; {
+		if check(changed) {
 			_ = pause.Wait(ctx)
 		} else {
 			pause.Reset()
 		}
-		if err := wait(conn); err != nil && ctx.Err() == nil {
+		changed, err = wait(conn)
+		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("watch nftables: %w", err)
 		}
 	}
@@ -57,17 +59,19 @@ func Watch(ctx context.Context, check func() (repaired bool)) error {
 }
 
 // wait blocks until relevant rules have changed, or for the interval.
-func wait(conn *netlink.Conn) error {
+func wait(conn *netlink.Conn) (changed bool, _ error) {
 	if err := conn.SetReadDeadline(time.Now().Add(interval)); err != nil {
-		return err
+		return false, err
 	}
 	for {
 		messages, err := conn.Receive()
-		if errors.Is(err, unix.ENOBUFS) || errors.Is(err, os.ErrDeadlineExceeded) { // some messages are lost, or there are none
-			return nil
-		}
-		if err != nil || slices.ContainsFunc(messages, isRelevant) {
-			return err
+		switch {
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			return false, nil
+		case errors.Is(err, unix.ENOBUFS): // some messages are lost
+			return true, nil
+		case err != nil || slices.ContainsFunc(messages, isRelevant):
+			return true, err
 		}
 	}
 }
