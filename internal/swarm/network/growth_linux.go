@@ -8,9 +8,9 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
-// growthDelay is how long further backends of a large service are collected before containers get them. While
-// such a service starts, each of its tasks would else change the rules of all containers.
-const growthDelay = time.Second
+// Further backends of a large service are collected before containers get them. While such a service starts, each of
+// its tasks would else change the rules of all containers. The delay doubles as long as backends keep coming.
+const minGrowthDelay, maxGrowthDelay = time.Second, 4 * time.Second
 
 // deferGrowth makes runGrowth update the containers of a network soon. p.mu is held.
 func (p *DataPlane) deferGrowth(network string) {
@@ -20,13 +20,18 @@ func (p *DataPlane) deferGrowth(network string) {
 
 // runGrowth applies deferred changes of backends until the data plane ends.
 func (p *DataPlane) runGrowth() {
+	delay := backoff.Backoff{Min: minGrowthDelay, Max: maxGrowthDelay}
 	for {
+		idleSince := time.Now()
 		select {
 		case <-p.growthWake:
 		case <-p.ctx.Done():
 			return
 		}
-		if backoff.Sleep(p.ctx, growthDelay) != nil {
+		if time.Since(idleSince) > minGrowthDelay {
+			delay.Reset()
+		}
+		if delay.Wait(p.ctx) != nil {
 			return
 		}
 		p.mu.Lock()
