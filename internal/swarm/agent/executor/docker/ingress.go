@@ -32,6 +32,9 @@ func (e *Executor) updateIngress(t *swarmv1.Task, c *container.InspectResponse) 
 	if h := c.State.Health; h != nil && h.Status != container.Healthy && h.Status != container.NoHealthcheck {
 		return
 	}
+	if !slices.ContainsFunc(t.GetEndpoint().GetPorts(), isIngressPort) {
+		return
+	}
 	var overlayAddr netip.Addr
 	if e.networks.carrier != nil && slices.ContainsFunc(containerNetworks(t), isOverlay) {
 		overlayAddr = e.networks.carrier.Reach(c.NetworkSettings.SandboxKey)
