@@ -67,6 +67,9 @@ const (
 	// gcPercent is GOGC for managers: their heap is mostly live data, so collect earlier. With
 	// 20,000 tasks that saves a sixth of the memory, for a few percent of CPU time.
 	gcPercent = 50
+	// gcBallast is the size of a block that is never touched, and so takes no memory. The collector counts it as live
+	// data, and lets a small heap grow by gcPercent of it. Without it, a node collects garbage after each few tasks.
+	gcBallast = 12 << 20
 )
 
 func newDaemonCommand() *cobra.Command {
@@ -115,6 +118,7 @@ or files, instead of flags.`,
 			defer done()
 			if os.Getenv("GOGC") == "" {
 				debug.SetGCPercent(gcPercent)
+				defer runtime.KeepAlive(make([]byte, gcBallast))
 			}
 			return daemon.Daemon(cmd.Context(), cfg)
 		},
