@@ -60,6 +60,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		defer context.AfterFunc(rawstream.StopOf(r), cancel)()
 		r = r.WithContext(ctx)
 	}
+	if s.Multiplexes && r.ProtoMajor == 2 {
+		w = smallFrames{w}
+	}
 	(*s.handler.Load()).ServeHTTP(w, r)
 }
 

@@ -25,8 +25,9 @@ const (
 	pingAfter, pingTimeout = 45 * time.Second, 15 * time.Second
 	// maxFrame is the least limit that HTTP/2 allows. Each connection keeps a buffer for its largest frame.
 	maxFrame = 16 << 10
-	// headerTable has room for the headers that repeat. A larger table fills with paths and dates.
-	headerTable = 768
+	// headerTable has room for no header; 0 would mean the default. Tables fill with paths and dates, and their
+	// indexes then take 10 KiB for each connection.
+	headerTable = 1
 	// streamWindow bounds the unread bytes of one response.
 	streamWindow = 1 << 20
 )
