@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -279,30 +280,31 @@ func (e *Engine) fetchContainers(ctx context.Context, seq uint64, ids []string) 
 func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []listEntry) ([]*Container, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.CallTimeout+time.Duration(len(list))*e.cfg.CallTimeout/100)
 	defer cancel()
-	var mu sync.Mutex
-	fresh := make([]*Container, 0, len(list))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(inspectParallel)
+	parallel := inspectParallel
 	if e.addr.Network == NodeNetwork {
-		g.SetLimit(inspectParallelSwarm)
+		parallel = inspectParallelSwarm
 	}
-	for _, l := range list {
+	fresh := make([]*Container, len(list))
+	var next atomic.Int64
+	// Each goroutine takes many containers, because decoding JSON first has to grow its stack.
+	g, ctx := errgroup.WithContext(ctx)
+	for range min(parallel, len(list)) {
 		g.Go(func() error {
-			c, err := e.complete(ctx, l)
-			if errdefs.IsNotFound(err) {
-				return nil
+			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {
+				c, err := e.complete(ctx, list[i])
+				if err == nil {
+					c.seq, fresh[i] = seq, c
+				} else if !errdefs.IsNotFound(err) {
+					return err
+				}
 			}
-			if err != nil {
-				return err
-			}
-			c.seq = seq
-			mu.Lock()
-			defer mu.Unlock()
-			fresh = append(fresh, c)
 			return nil
 		})
 	}
-	return fresh, g.Wait()
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(fresh, func(c *Container) bool { return c == nil }), nil
 }
 
 // complete adds to a list entry what only an inspect shows.
