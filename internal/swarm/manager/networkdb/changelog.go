@@ -12,8 +12,8 @@ import (
 // minLog is the least number of changes that a changeLog keeps.
 const minLog = 256
 
-// entry is the state of a member, service or host since a version. It is immutable and shared by
-// all streams.
+// entry is the state of a member, service or host since a version. It is shared by all streams, and immutable
+// except for replaced.
 type entry struct {
 	version uint64
 	id      string
@@ -21,6 +21,8 @@ type entry struct {
 	node    string // of a member, also if it is deleted
 	ready   bool   // it is a member that accepts connections
 	deleted bool
+	// replaced is set once the item has a newer entry. Only the changeLog uses it.
+	replaced bool
 }
 
 // newEntry returns the entry of a *skepv1.Member, Balanced or Host.
@@ -62,10 +64,9 @@ type changeLog struct {
 	entries map[string]*entry
 	live    int // number of entries that are not deleted
 	// Cached result of allEntries; nil after a change.
-	all []*entry
-	// Oldest first. Entries that are not in the map have been replaced.
-	log      []*entry
-	replaced int // at least the number of those
+	all      []*entry
+	log      []*entry // oldest first
+	replaced int      // at least the number of replaced entries in log
 }
 
 // put records the new state of an item, or its deletion if item is nil. It reports whether anything
@@ -92,7 +93,7 @@ func (j *changeLog) put(version uint64, id string, item proto.Message) bool {
 	j.log = append(j.log, e)
 	j.last = version
 	if old != nil {
-		j.noteReplaced()
+		j.noteReplaced(old)
 	}
 	if len(j.log) > 2*j.live+minLog {
 		j.truncate(len(j.log) / 2)
@@ -100,10 +101,11 @@ func (j *changeLog) put(version uint64, id string, item proto.Message) bool {
 	return true
 }
 
-// noteReplaced counts a replaced entry, and drops all of them once they may be an eighth of the log.
-func (j *changeLog) noteReplaced() {
+// noteReplaced marks a replaced entry, and drops all of them once they may be an eighth of the log.
+func (j *changeLog) noteReplaced(old *entry) {
+	old.replaced = true
 	if j.replaced++; j.replaced > len(j.log)/8 {
-		j.log = slices.DeleteFunc(j.log, func(e *entry) bool { return j.entries[e.id] != e })
+		j.log = slices.DeleteFunc(j.log, func(e *entry) bool { return e.replaced })
 		j.replaced = 0
 	}
 }
@@ -111,7 +113,7 @@ func (j *changeLog) noteReplaced() {
 // truncate drops the n oldest changes.
 func (j *changeLog) truncate(n int) {
 	for _, e := range j.log[:n] {
-		if e.deleted && j.entries[e.id] == e {
+		if e.deleted && !e.replaced {
 			delete(j.entries, e.id)
 		}
 	}
@@ -135,8 +137,9 @@ func (j *changeLog) after(version uint64) (changed []*entry, complete bool) {
 		return j.allEntries(), true
 	}
 	from := sort.Search(len(j.log), func(i int) bool { return j.log[i].version > version })
+	changed = make([]*entry, 0, len(j.log)-from)
 	for _, e := range j.log[from:] {
-		if j.entries[e.id] == e {
+		if !e.replaced {
 			changed = append(changed, e)
 		}
 	}
