@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -38,14 +39,14 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 	if err != nil {
 		return err
 	}
-	isForeign := func(c container.Summary) bool { return c.Labels[labelNodeID] != *node }
+	isForeign := func(c container.Summary) bool { return c.Labels[containerspec.LabelNodeID] != *node }
 	own := slices.DeleteFunc(slices.Clone(existing), isForeign)
 	if foreign := len(existing) - len(own); foreign > 0 && !e.recovers(ctx) {
 		e.log.Warn("ignoring containers of another node's tasks on this engine: if no other skep uses this engine, remove them by hand",
-			"containers", foreign, "this node", *node, "label", labelNodeID)
+			"containers", foreign, "this node", *node, "label", containerspec.LabelNodeID)
 	}
 	unwanted := func(nodeID, taskID string) bool { return nodeID == *node && !keep[taskID] }
-	return errors.Join(e.removeAll(ctx, own, keep), e.files.clean(unwanted), e.networks.removeUnused(ctx))
+	return errors.Join(e.removeAll(ctx, own, keep), e.files.Clean(unwanted), e.networks.removeUnused(ctx))
 }
 
 // taskContainers returns the containers of tasks. It leaves out users' containers that have a task's labels only

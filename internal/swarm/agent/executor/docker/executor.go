@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/lib/coalesce"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/taskfiles"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 )
 
@@ -95,7 +96,7 @@ type Executor struct {
 	containerIDs  sync.Map // by task ID, until the container is gone
 	checked       preflight.Cache
 	engineRun     atomic.Pointer[engineRun] // nil while no stream of events is open
-	files         files
+	files         *taskfiles.Store
 	pulls         *pulls
 	starts        startLimit
 	networks      *networks
@@ -125,7 +126,7 @@ func New(cfg Config) (*Executor, error) {
 	}
 	e := &Executor{
 		engine: eng, log: cfg.Logger, preferLocal: cfg.PreferLocal, bring: cfg.Bring, resolve: cfg.Resolve,
-		files:    files{dir: cfg.Files},
+		files:    taskfiles.New(cfg.Files),
 		pulls:    newPulls(eng, cfg.Login, cfg.Logger),
 		networks: newNetworks(eng, cfg.Carrier),
 		ingress:  cfg.Ingress,

@@ -9,18 +9,10 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
-
-// containerNetworks returns the networks that a task's container joins. This excludes the swarm's
-// ingress network: published ports reach the container through another network or the engine's
-// default one.
-func containerNetworks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
-	return slices.DeleteFunc(slices.Clone(t.GetNetworks()), func(a *swarmv1.NetworkAttachment) bool {
-		return a.GetNetwork().GetSpec().GetIngress()
-	})
-}
 
 // updateIngress forwards the task's published ports to its container while that is running and
 // healthy. c is the container's current state; nil if it does not exist.
@@ -36,7 +28,7 @@ func (e *Executor) updateIngress(t *swarmv1.Task, c *container.InspectResponse) 
 		return
 	}
 	var overlayAddr netip.Addr
-	if e.networks.carrier != nil && slices.ContainsFunc(containerNetworks(t), isOverlay) {
+	if e.networks.carrier != nil && slices.ContainsFunc(containerspec.Networks(t), isOverlay) {
 		overlayAddr = e.networks.carrier.Reach(c.NetworkSettings.SandboxKey)
 	}
 	ports := ingressRoutes(t, c, overlayAddr)
@@ -103,7 +95,7 @@ func ingressAddresses(t *swarmv1.Task) (map[ingress.Port][]netip.Addr, error) {
 // there is none. shared is true if the container uses the host's network.
 func containerAddress(t *swarmv1.Task, c *container.InspectResponse) (where netip.Addr, shared bool) {
 	names := []string{"bridge"}
-	if networks := containerNetworks(t); len(networks) > 0 {
+	if networks := containerspec.Networks(t); len(networks) > 0 {
 		names = nil
 		for _, a := range networks {
 			// The host cannot reach containers in networks of other kinds, such as macvlan.

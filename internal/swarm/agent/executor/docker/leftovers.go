@@ -13,6 +13,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
@@ -99,12 +100,12 @@ func (r *recovery) clear(ctx context.Context, nodeID string) error {
 	removals.SetLimit(maxLeftoverStops)
 	found := false
 	for _, c := range existing {
-		if c.Labels[labelNodeID] != nodeID {
+		if c.Labels[containerspec.LabelNodeID] != nodeID {
 			found = true
 			removals.Go(func() error { return r.removeLeftover(ctx, c) })
 		}
 	}
-	err = errors.Join(removals.Wait(), e.files.clean(func(of, _ string) bool { return of != nodeID }))
+	err = errors.Join(removals.Wait(), e.files.Clean(func(of, _ string) bool { return of != nodeID }))
 	if err != nil || !found {
 		return err
 	}
@@ -124,7 +125,7 @@ func (r *recovery) removeLeftover(ctx context.Context, c container.Summary) erro
 		return fmt.Errorf("container %s: %w", containerName(c), engineError(ctx, err))
 	}
 	r.exec.log.Warn("removed a task that this machine ran under another node ID; its volumes are kept",
-		"container", containerName(c), "node", c.Labels[labelNodeID])
+		"container", containerName(c), "node", c.Labels[containerspec.LabelNodeID])
 	return nil
 }
 

@@ -2,18 +2,16 @@ package docker
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/loglines"
 )
 
 // Logs implements [executor.Executor]. With Follow, it waits for the container to start, and
@@ -25,22 +23,22 @@ func (e *Executor) Logs(ctx context.Context, t *swarmv1.Task, o *swarmv1.LogSubs
 	}
 	wake, forget := e.watch.on(t.GetId())
 	defer forget()
-	emitter := &lineEmitter{emit: emit}
+	emitter := loglines.NewEmitter(emit)
 	for {
 		c, err := e.find(ctx, t)
 		if err == nil && c != nil && (!options.Follow || c.State.Status != container.StateCreated) {
 			err = e.read(ctx, c, options, emitter)
 		}
 		switch {
-		case emitter.emitErr != nil:
-			return emitter.emitErr
+		case emitter.Err() != nil:
+			return emitter.Err()
 		case err != nil && (!options.Follow || !errdefs.IsUnavailable(err)):
 			return err
 		case err == nil && (c == nil || !options.Follow || c.State.Status != container.StateCreated && !e.mayLog(ctx, t)):
 			return nil
 		}
-		if !emitter.last.IsZero() {
-			options.Since, options.Tail = unixNano(emitter.last.Add(1)), ""
+		if !emitter.Last().IsZero() {
+			options.Since, options.Tail = unixNano(emitter.Last().Add(1)), ""
 		}
 		select {
 		case <-wake:
@@ -82,38 +80,13 @@ func logOptions(o *swarmv1.LogSubscriptionOptions) (client.ContainerLogsOptions,
 func unixNano(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
 
 // read emits the log that the engine returns for one request.
-func (e *Executor) read(ctx context.Context, c *container.InspectResponse, options client.ContainerLogsOptions, emitter *lineEmitter) error {
+func (e *Executor) read(
+	ctx context.Context, c *container.InspectResponse, options client.ContainerLogsOptions, emitter *loglines.Emitter,
+) error {
 	body, err := e.engine.api().ContainerLogs(ctx, c.ID, options)
 	if err != nil {
 		return engineError(ctx, err)
 	}
 	defer body.Close()
-	out := &lineAssembler{lineEmitter: emitter, stream: swarmv1.LogStream_LOG_STREAM_STDOUT}
-	errOut := &lineAssembler{lineEmitter: emitter, stream: swarmv1.LogStream_LOG_STREAM_STDERR}
-	if c.Config.Tty {
-		err = copyTerminal(out, body)
-	} else {
-		_, err = stdcopy.StdCopy(out, errOut, body)
-	}
-	return engineError(ctx, errors.Join(err, out.flush(), errOut.flush()))
-}
-
-// copyTerminal splits a terminal's log, which has no frames, and writes one message at a time to
-// out.
-func copyTerminal(out io.Writer, body io.Reader) error {
-	records := newTTYReader(body)
-	for {
-		record, err := records.next()
-		if len(record) > 0 {
-			if _, err := out.Write(record); err != nil {
-				return err
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-	}
+	return engineError(ctx, emitter.Copy(body, c.Config.Tty))
 }

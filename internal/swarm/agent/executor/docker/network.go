@@ -17,6 +17,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
@@ -87,22 +88,12 @@ func predefined(nw *swarmv1.Network) bool {
 // ownNetworks returns the task's networks that must be created in the engine.
 func ownNetworks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
 	var all []*swarmv1.NetworkAttachment
-	for _, attachment := range containerNetworks(t) {
+	for _, attachment := range containerspec.Networks(t) {
 		if !predefined(attachment.GetNetwork()) {
 			all = append(all, attachment)
 		}
 	}
 	return all
-}
-
-// networkMode returns the network with which a container is created; "" means the engine's
-// default.
-func networkMode(t *swarmv1.Task) string {
-	networks := containerNetworks(t)
-	if len(networks) == 0 {
-		return ""
-	}
-	return networks[0].GetNetwork().GetSpec().GetAnnotations().GetName()
 }
 
 type endpoint struct {

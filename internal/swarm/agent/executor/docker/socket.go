@@ -7,10 +7,12 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/dockersocket"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -91,3 +93,17 @@ func (e *Executor) renewSocket(ctx context.Context, id, path string) error {
 
 // errEnded is returned if a container ended in the meantime.
 var errEnded = errors.New("the container has ended")
+
+// serveSwarm replaces mounts of the engine's socket by skep's socket, whose API includes the
+// swarm.
+func serveSwarm(all []mount.Mount, socket string, labels map[string]string) {
+	for i, m := range all {
+		switch {
+		case m.Type != mount.TypeBind || !skeplabel.IsDockerSocket(m.Source):
+		case socket == "" || skeplabel.WantsEngineSocket(labels):
+			all[i].Source = dockersocket.EnginePath(m.Source)
+		default:
+			all[i].Source = socket
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -32,13 +33,13 @@ func (e *Executor) checkSuccessor(ctx context.Context, t *swarmv1.Task) error {
 	return preflight.Check{
 		Engine: e.engine.api(), Container: c, Predecessor: old, Cache: &e.checked, Logger: e.log,
 		// No task has this ID, so Clean removes the probes that a crash has left.
-		ProbeLabels: map[string]string{skeplabel.Task: t.GetId() + "-check", labelNodeID: t.GetNodeId()},
+		ProbeLabels: map[string]string{skeplabel.Task: t.GetId() + "-check", containerspec.LabelNodeID: t.GetNodeId()},
 	}.Run(ctx)
 }
 
 // findRunning returns the running container of the task with an ID, or nil if this engine has none.
 func (e *Executor) findRunning(ctx context.Context, taskID string) (*container.InspectResponse, error) {
-	filters := client.Filters{}.Add("label", labelTaskID+"="+taskID)
+	filters := client.Filters{}.Add("label", containerspec.LabelTaskID+"="+taskID)
 	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: filters})
 	if err != nil || len(running.Items) == 0 {
 		return nil, engineError(ctx, err)

@@ -16,6 +16,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
@@ -46,7 +47,7 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 	if err := e.awaitLeftovers(ctx); err != nil {
 		return err
 	}
-	options, err := createOptions(t)
+	options, err := containerspec.CreateOptions(t)
 	if err != nil {
 		return err
 	}
@@ -379,7 +380,7 @@ func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 		}
 		e.removeSubstitutes(ctx, c.Mounts)
 	}
-	if err := e.files.remove(t); err != nil || len(ownNetworks(t)) == 0 {
+	if err := e.files.Remove(t); err != nil || len(ownNetworks(t)) == 0 {
 		return err
 	}
 	return e.networks.removeUnused(ctx)
@@ -422,5 +423,5 @@ func (e *Executor) Status(ctx context.Context, t *swarmv1.Task) (*swarmv1.Contai
 		e.snapshots.drop(t.GetId())
 	}
 	status := &swarmv1.ContainerStatus{ContainerId: c.ID, Pid: int32(c.State.Pid), ExitCode: int32(c.State.ExitCode)}
-	return status, portStatus(t, c.NetworkSettings), nil
+	return status, containerspec.PortStatus(t, c.NetworkSettings), nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -138,7 +139,7 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	for {
 		select {
 		case event := <-stream.Messages:
-			e.watch.notify(event.Actor.Attributes[labelTaskID])
+			e.watch.notify(event.Actor.Attributes[containerspec.LabelTaskID])
 			if event.Action == events.ActionRename {
 				e.watch.notify(event.Actor.ID)
 			}
@@ -166,7 +167,7 @@ func (e *Executor) checkAll(ctx context.Context, before map[string]string) (name
 		names[c.ID] = strings.Join(c.Names, " ")
 		unchanged[c.ID] = names[c.ID] == before[c.ID]
 		if _, isTask := c.Labels[skeplabel.Task]; isTask && !strings.Contains(c.Status, "healthy)") { // Up 2 minutes (unhealthy)
-			unchanged[c.Labels[labelTaskID]] = true
+			unchanged[c.Labels[containerspec.LabelTaskID]] = true
 		}
 	}
 	e.watch.notifyAll(unchanged)

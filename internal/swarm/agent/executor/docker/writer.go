@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -24,7 +25,7 @@ func (e *Executor) ForeignWriter(ctx context.Context, t *swarmv1.Task) (*executo
 	if len(volumes) == 0 {
 		return nil, nil
 	}
-	filters := client.Filters{}.Add("label", labelNodeID).Add("volume", volumes...)
+	filters := client.Filters{}.Add("label", containerspec.LabelNodeID).Add("volume", volumes...)
 	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: filters})
 	if err != nil {
 		return nil, engineError(ctx, err)
@@ -47,11 +48,11 @@ func (e *Executor) ForeignWriter(ctx context.Context, t *swarmv1.Task) (*executo
 // Of the tasks of Docker's swarm mode, only those in the slot of t count. During a takeover, the others
 // share volumes with t as they did with its predecessor, and may be replaced only after t has started.
 func mustStopBefore(c container.Summary, t *swarmv1.Task) bool {
-	if c.Labels[labelNodeID] == t.GetNodeId() {
+	if c.Labels[containerspec.LabelNodeID] == t.GetNodeId() {
 		return false
 	}
 	slot := t.GetServiceAnnotations().GetName() + "." + swarmv1.TaskPlace(t) + "."
-	return c.Labels[skeplabel.Task] != "" || strings.HasPrefix(c.Labels[labelTaskName], slot)
+	return c.Labels[skeplabel.Task] != "" || strings.HasPrefix(c.Labels[containerspec.LabelTaskName], slot)
 }
 
 // containerName returns a container's own name, rather than that of a link to it, or else its ID.

@@ -1,4 +1,4 @@
-package docker
+package taskfiles
 
 import (
 	"errors"
@@ -39,7 +39,8 @@ func mountTmpfs(dir string) error {
 // canChown reports whether this process may change the owners of files.
 func canChown() bool { return capability.Have(unix.CAP_CHOWN) }
 
-func setSELinuxLabel(path, label string) error {
+// SetSELinuxLabel sets the label of a file.
+func SetSELinuxLabel(path, label string) error {
 	return unix.Lsetxattr(path, "security.selinux", []byte(label), 0)
 }
 

@@ -1,4 +1,6 @@
-package docker
+// Package containerspec translates a task into the engine's options for its container. Names, labels and options
+// are the same as in Docker's swarm mode. It is PURE.
+package containerspec
 
 import (
 	"cmp"
@@ -18,19 +20,19 @@ import (
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
+// These are Docker's own labels, by which tools recognize the containers of tasks.
 const (
-	// Docker's own labels, by which tools recognize task containers.
 	labelTask        = "com.docker.swarm.task"
-	labelTaskID      = "com.docker.swarm.task.id"
-	labelTaskName    = "com.docker.swarm.task.name"
-	labelNodeID      = "com.docker.swarm.node.id"
+	LabelTaskID      = "com.docker.swarm.task.id"
+	LabelTaskName    = "com.docker.swarm.task.name"
+	LabelNodeID      = "com.docker.swarm.node.id"
 	labelServiceID   = "com.docker.swarm.service.id"
 	labelServiceName = "com.docker.swarm.service.name"
 )
 
-// createOptions returns the engine's options for creating a task's container, without the swarm's
-// networks, secrets and configs. It is PURE.
-func createOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
+// CreateOptions returns the engine's options for creating a task's container, without the swarm's
+// networks, secrets and configs.
+func CreateOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
 	var none client.ContainerCreateOptions
 	spec := t.GetSpec().GetContainer()
 	if spec == nil {
@@ -67,6 +69,25 @@ func createOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
 	return client.ContainerCreateOptions{Name: swarmv1.TaskName(t), Config: config, HostConfig: host}, nil
 }
 
+// Networks returns the networks that a task's container joins. This excludes the swarm's
+// ingress network: published ports reach the container through another network or the engine's
+// default one.
+func Networks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
+	return slices.DeleteFunc(slices.Clone(t.GetNetworks()), func(a *swarmv1.NetworkAttachment) bool {
+		return a.GetNetwork().GetSpec().GetIngress()
+	})
+}
+
+// networkMode returns the network with which a container is created; "" means the engine's
+// default.
+func networkMode(t *swarmv1.Task) string {
+	networks := Networks(t)
+	if len(networks) == 0 {
+		return ""
+	}
+	return networks[0].GetNetwork().GetSpec().GetAnnotations().GetName()
+}
+
 // labels returns the container's labels. Labels of the task override those of the container spec,
 // and Docker's own override both.
 func labels(t *swarmv1.Task) map[string]string {
@@ -76,8 +97,9 @@ func labels(t *swarmv1.Task) map[string]string {
 	}
 	maps.Copy(all, t.GetAnnotations().GetLabels())
 	maps.Copy(all, map[string]string{
-		labelTask: "", labelTaskID: t.GetId(), labelTaskName: swarmv1.TaskName(t), labelNodeID: t.GetNodeId(),
-		labelServiceID: t.GetServiceId(), labelServiceName: t.GetServiceAnnotations().GetName(), skeplabel.Task: t.GetId(),
+		labelTask: "", LabelTaskID: t.GetId(), LabelTaskName: swarmv1.TaskName(t), LabelNodeID: t.GetNodeId(),
+		labelServiceID: t.GetServiceId(), labelServiceName: t.GetServiceAnnotations().GetName(),
+		skeplabel.Task: t.GetId(),
 	})
 	return all
 }
@@ -124,7 +146,8 @@ func hostConfig(t *swarmv1.Task, spec *swarmv1.ContainerSpec) (*container.HostCo
 	for _, server := range spec.GetDnsConfig().GetNameservers() {
 		addr, err := netip.ParseAddr(server)
 		if err != nil {
-			return nil, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("the name server %q is not an IP address", server))
+			return nil, errdefs.ErrInvalidArgument.WithMessage(
+				fmt.Sprintf("the name server %q is not an IP address", server))
 		}
 		dns = append(dns, addr)
 	}
@@ -166,7 +189,8 @@ func resources(r *swarmv1.ResourceRequirements, spec *swarmv1.ContainerSpec) con
 		limits.MemorySwappiness = new(r.GetMemorySwappiness().GetValue())
 	}
 	for _, u := range spec.GetUlimits() {
-		limits.Ulimits = append(limits.Ulimits, &container.Ulimit{Name: u.GetName(), Soft: u.GetSoft(), Hard: u.GetHard()})
+		limit := &container.Ulimit{Name: u.GetName(), Soft: u.GetSoft(), Hard: u.GetHard()}
+		limits.Ulimits = append(limits.Ulimits, limit)
 	}
 	return limits
 }
@@ -191,12 +215,16 @@ func securityOptions(p *swarmv1.Privileges) ([]string, error) {
 	case *swarmv1.Privileges_CredentialSpec_Registry:
 		options = append(options, "credentialspec=registry://"+source.Registry)
 	case *swarmv1.Privileges_CredentialSpec_Config:
-		return nil, errdefs.ErrNotImplemented.WithMessage("a credential spec cannot come from a config on this node: use a file or the registry")
+		return nil, errdefs.ErrNotImplemented.WithMessage(
+			"a credential spec cannot come from a config on this node: use a file or the registry")
 	}
 	if s := p.GetSelinuxContext(); s.GetDisable() {
 		options = append(options, "label=disable")
 	} else if s != nil {
-		for _, part := range []struct{ key, value string }{{"user", s.GetUser()}, {"role", s.GetRole()}, {"type", s.GetType()}, {"level", s.GetLevel()}} {
+		parts := []struct{ key, value string }{
+			{"user", s.GetUser()}, {"role", s.GetRole()}, {"type", s.GetType()}, {"level", s.GetLevel()},
+		}
+		for _, part := range parts {
 			if part.value != "" {
 				options = append(options, "label="+part.key+":"+part.value)
 			}

@@ -1,4 +1,4 @@
-package docker
+package containerspec_test
 
 import (
 	"fmt"
@@ -6,18 +6,20 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestCreateOptions_bindsHostPortsOrRejectsTheTask(t *testing.T) {
 	port := &swarmv1.PortConfig{PublishedPort: 8099, TargetPort: 80, PublishMode: swarmv1.PortConfig_HOST}
 	labels := map[string]string{skeplabel.Publish: "127.0.0.1:8099,[::1]:8099"}
+	runtime := &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{}}
 	task := &swarmv1.Task{
-		Spec:               &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{}}},
+		Spec:               &swarmv1.TaskSpec{Runtime: runtime},
 		Endpoint:           &swarmv1.Endpoint{Ports: []*swarmv1.PortConfig{port}},
 		ServiceAnnotations: &swarmv1.Annotations{Labels: labels},
 	}
-	options, err := createOptions(task)
+	options, err := containerspec.CreateOptions(task)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,12 +29,14 @@ func TestCreateOptions_bindsHostPortsOrRejectsTheTask(t *testing.T) {
 
 	host := &swarmv1.Network{Spec: &swarmv1.NetworkSpec{Annotations: &swarmv1.Annotations{Name: "host"}}}
 	task.Networks = []*swarmv1.NetworkAttachment{{Network: host}}
-	if _, err := createOptions(task); err == nil || !strings.Contains(err.Error(), "on the host network") {
+	_, err = containerspec.CreateOptions(task)
+	if err == nil || !strings.Contains(err.Error(), "on the host network") {
 		t.Errorf("on the host network: got %v", err)
 	}
 
 	task.Networks, labels[skeplabel.Publish] = nil, "localhost:8099"
-	if _, err := createOptions(task); err == nil || !strings.Contains(err.Error(), "label skep.publish: want") {
+	_, err = containerspec.CreateOptions(task)
+	if err == nil || !strings.Contains(err.Error(), "label skep.publish: want") {
 		t.Errorf("with an invalid label: got %v", err)
 	}
 }

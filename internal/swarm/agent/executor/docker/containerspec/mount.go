@@ -1,4 +1,4 @@
-package docker
+package containerspec
 
 import (
 	"encoding/json"
@@ -10,8 +10,6 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/dockersocket"
-	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // mounts converts mounts to the engine's format. The engine creates volumes and checks paths.
@@ -34,27 +32,16 @@ func mounts(specs []*swarmv1.Mount) ([]mount.Mount, error) {
 			}
 			made.Type, made.TmpfsOptions = mount.TypeTmpfs, options
 		case swarmv1.Mount_NPIPE:
-			return nil, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("mount %s: named pipes are only supported on Windows", m.GetTarget()))
+			return nil, errdefs.ErrInvalidArgument.WithMessage(
+				fmt.Sprintf("mount %s: named pipes are only supported on Windows", m.GetTarget()))
 		default:
-			return nil, errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("mount %s: this node cannot mount volumes of the type %s", m.GetTarget(), strings.ToLower(m.GetType().String())))
+			kind := strings.ToLower(m.GetType().String())
+			return nil, errdefs.ErrNotImplemented.WithMessage(
+				fmt.Sprintf("mount %s: this node cannot mount volumes of the type %s", m.GetTarget(), kind))
 		}
 		all = append(all, made)
 	}
 	return all, nil
-}
-
-// serveSwarm replaces mounts of the engine's socket by skep's socket, whose API includes the
-// swarm.
-func serveSwarm(all []mount.Mount, socket string, labels map[string]string) {
-	for i, m := range all {
-		switch {
-		case m.Type != mount.TypeBind || !skeplabel.IsDockerSocket(m.Source):
-		case socket == "" || skeplabel.WantsEngineSocket(labels):
-			all[i].Source = dockersocket.EnginePath(m.Source)
-		default:
-			all[i].Source = socket
-		}
-	}
 }
 
 func bindOptions(o *swarmv1.Mount_BindOptions) *mount.BindOptions {

@@ -1,42 +1,24 @@
-package docker
+package taskfiles
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"os"
-	"path"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/container"
 )
 
-// owners maps the users and groups of a container to those of its machine. The zero value maps each to itself.
-type owners struct{ users, groups idMap }
+// Owners maps the users and groups of a container to those of its machine. The zero value maps each to itself.
+type Owners struct{ users, groups idMap }
 
-// ownersOf returns the mapping that the engine gives to a container.
-func (e *Executor) ownersOf(ctx context.Context, host *container.HostConfig) (owners, error) {
-	if host.UsernsMode.IsHost() {
-		return owners{}, nil
-	}
-	info, err := e.settings(ctx)
-	if err != nil || !slices.Contains(info.SecurityOptions, "name=userns") {
-		return owners{}, err
-	}
-	// The API tells the IDs of root only by the name of the engine's directory.
-	var uid, gid int
-	dir := info.DockerRootDir
-	if _, err := fmt.Sscanf(path.Base(dir), "%d.%d", &uid, &gid); err != nil {
-		return owners{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("cannot set the owners of secrets and "+
-			"configs: the engine has userns-remap, but its directory %s is not named UID.GID", dir))
-	}
+// Remapped returns the mapping of an engine with userns-remap, which maps root to these IDs of the machine.
+func Remapped(uid, gid int) Owners {
 	// In a container, skep may not have these files.
 	subUIDs, _ := os.ReadFile("/etc/subuid")
 	subGIDs, _ := os.ReadFile("/etc/subgid")
-	return owners{users: parseIDMap(string(subUIDs), uid), groups: parseIDMap(string(subGIDs), gid)}, nil
+	return Owners{users: parseIDMap(string(subUIDs), uid), groups: parseIDMap(string(subGIDs), gid)}
 }
 
 // idMap has the ranges of a machine's IDs that follow each other in a container, from 0 on. If it is nil,

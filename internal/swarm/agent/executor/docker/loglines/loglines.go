@@ -1,13 +1,16 @@
-package docker
+// Package loglines splits a container's log, as the engine sends it, into lines with their times and details.
+package loglines
 
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"io"
 	"net/url"
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/pkg/stdcopy"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -21,25 +24,48 @@ const (
 	maxLine = 256 << 10
 )
 
-// lineEmitter emits whole lines, and records the time of the last one.
-type lineEmitter struct {
+// Emitter emits whole lines, and records the time of the last one.
+type Emitter struct {
 	emit    func(*swarmv1.LogMessage) error
 	last    time.Time // of the last line
 	emitErr error     // returned by emit
 }
 
-func (t *lineEmitter) emitLine(m *swarmv1.LogMessage) error {
-	if t.emitErr = t.emit(m); t.emitErr != nil {
-		return t.emitErr
+// NewEmitter returns an Emitter that passes each line to emit.
+func NewEmitter(emit func(*swarmv1.LogMessage) error) *Emitter { return &Emitter{emit: emit} }
+
+// Copy emits the lines of one response of the engine, which must have timestamps and details. tty is set if the
+// container has a terminal.
+func (e *Emitter) Copy(body io.Reader, tty bool) (err error) {
+	stdout := &lineAssembler{Emitter: e, stream: swarmv1.LogStream_LOG_STREAM_STDOUT}
+	stderr := &lineAssembler{Emitter: e, stream: swarmv1.LogStream_LOG_STREAM_STDERR}
+	if tty {
+		err = copyTerminal(stdout, body)
+	} else {
+		_, err = stdcopy.StdCopy(stdout, stderr, body)
 	}
-	t.last = m.GetTimestamp().AsTime()
+	return errors.Join(err, stdout.flush(), stderr.flush())
+}
+
+// Last returns the time of the last emitted line, or the zero time.
+func (e *Emitter) Last() time.Time { return e.last }
+
+// Err returns the error with which emit has refused a line, or nil.
+func (e *Emitter) Err() error { return e.emitErr }
+
+func (e *Emitter) emitLine(m *swarmv1.LogMessage) error {
+	e.emitErr = e.emit(m)
+	if e.emitErr != nil {
+		return e.emitErr
+	}
+	e.last = m.GetTimestamp().AsTime()
 	return nil
 }
 
 // lineAssembler assembles lines from the engine's log messages. Each call of Write must pass one
 // message.
 type lineAssembler struct {
-	*lineEmitter
+	*Emitter
 	stream  swarmv1.LogStream
 	partial *swarmv1.LogMessage // an incomplete line
 }
@@ -98,6 +124,26 @@ func parseHeader(head []byte) (*timestamppb.Timestamp, []*swarmv1.LogAttr) {
 		}
 	}
 	return timestamppb.New(at), attrs
+}
+
+// copyTerminal splits a terminal's log, which has no frames, and writes one message at a time to
+// out.
+func copyTerminal(out io.Writer, body io.Reader) error {
+	records := newTTYReader(body)
+	for {
+		record, err := records.next()
+		if len(record) > 0 {
+			if _, err := out.Write(record); err != nil {
+				return err
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // ttyReader splits a terminal's log into the engine's messages. They have no frames: a message

@@ -1,4 +1,4 @@
-package docker
+package loglines
 
 import (
 	"bytes"
@@ -25,17 +25,14 @@ func FuzzTerminal(f *testing.F) {
 			}
 		}
 		var got []byte
-		out := &lineAssembler{lineEmitter: &lineEmitter{emit: func(m *swarmv1.LogMessage) error {
+		emitter := NewEmitter(func(m *swarmv1.LogMessage) error {
 			if len(m.GetAttrs()) != 1 {
 				t.Errorf("details %v", m.GetAttrs())
 			}
 			got = append(got, m.GetData()...)
 			return nil
-		}}}
-		if err := copyTerminal(out, &body); err != nil {
-			t.Fatal(err)
-		}
-		if err := out.flush(); err != nil {
+		})
+		if err := emitter.Copy(&body, true); err != nil {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(got, text) {

@@ -1,4 +1,4 @@
-package docker
+package containerspec
 
 import (
 	"net/netip"
@@ -29,7 +29,8 @@ func hostPorts(t *swarmv1.Task) []*swarmv1.PortConfig {
 }
 
 func enginePort(p *swarmv1.PortConfig) network.Port {
-	port, _ := network.PortFrom(uint16(p.GetTargetPort()), network.IPProtocol(strings.ToLower(p.GetProtocol().String())))
+	protocol := network.IPProtocol(strings.ToLower(p.GetProtocol().String()))
+	port, _ := network.PortFrom(uint16(p.GetTargetPort()), protocol)
 	return port
 }
 
@@ -69,15 +70,16 @@ func portBindings(ports []*swarmv1.PortConfig, bound skeplabel.Bindings) network
 	return bindings
 }
 
-// portStatus returns a running task's published host ports, including those selected by the
+// PortStatus returns a running task's published host ports, including those selected by the
 // engine; nil if it has none.
-func portStatus(t *swarmv1.Task, settings *container.NetworkSettings) *swarmv1.PortStatus {
+func PortStatus(t *swarmv1.Task, settings *container.NetworkSettings) *swarmv1.PortStatus {
 	var ports []*swarmv1.PortConfig
 	for _, p := range hostPorts(t) {
 		seen := map[string]bool{} // each port is listed for IPv4 and IPv6
 		for _, binding := range settings.Ports[enginePort(p)] {
 			number, err := strconv.ParseUint(binding.HostPort, 10, 16)
-			if err != nil || seen[binding.HostPort] || p.GetPublishedPort() != 0 && uint32(number) != p.GetPublishedPort() {
+			isAnother := p.GetPublishedPort() != 0 && uint32(number) != p.GetPublishedPort()
+			if err != nil || seen[binding.HostPort] || isAnother {
 				continue
 			}
 			seen[binding.HostPort] = true
