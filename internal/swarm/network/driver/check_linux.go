@@ -2,7 +2,10 @@ package driver
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
+
+	"github.com/vishvananda/netlink"
 )
 
 // Check compares the kernel's configuration of a network with the wanted one, and returns the
@@ -14,20 +17,33 @@ func (d *Driver) Check(network string, mend bool) (wrong []string) {
 		return nil
 	}
 	for _, n := range d.all() {
-		if n.ID == network {
-			wrong = d.kernel.check(n, d.neighboursOf(n))
-			if mend && len(wrong) > 0 {
-				delete(d.kernel.neighboursByVNI, n.VNI) // so that the kernel's tables are read again
-				if err := d.build(n); err != nil {
-					return append(wrong, err.Error())
-				}
-				if err := d.kernel.setNeighbours(n, d.neighboursOf(n)); err != nil {
-					return append(wrong, err.Error())
-				}
-			}
+		if n.ID != network {
+			continue
+		}
+		wrong = d.kernel.check(n, d.neighboursOf(n))
+		if n == d.ingress {
+			wrong = append(wrong, d.kernel.checkHost(d.inIngress.Addr(), d.neighboursOf(n))...)
+		}
+		if !mend || len(wrong) == 0 {
+			continue
+		}
+		if err := d.mend(n); err != nil {
+			return append(wrong, err.Error())
 		}
 	}
 	return wrong
+}
+
+// mend writes the kernel's configuration of a network again. d.mu is held.
+func (d *Driver) mend(n *Network) error {
+	delete(d.kernel.neighboursByVNI, n.VNI) // so that the kernel's tables are read again
+	if err := d.build(n); err != nil {
+		return err
+	}
+	if err := d.kernel.setNeighbours(n, d.neighboursOf(n)); err != nil || n != d.ingress {
+		return err
+	}
+	return d.joinIngress()
 }
 
 func (w *links) check(n *Network, want map[netip.Addr]Neighbour) (wrong []string) {
@@ -38,6 +54,11 @@ func (w *links) check(n *Network, want map[netip.Addr]Neighbour) (wrong []string
 	tunnel, err := find(w.inner, tunnelName(n.VNI))
 	if err != nil || tunnel == nil {
 		return []string{fmt.Sprintf("the tunnel %s to other nodes is missing", tunnelName(n.VNI))}
+	}
+	for _, link := range []netlink.Link{bridge, tunnel} {
+		if link.Attrs().Flags&net.FlagUp == 0 {
+			wrong = append(wrong, fmt.Sprintf("the interface %s is down", link.Attrs().Name))
+		}
 	}
 	if tunnel.Attrs().MasterIndex != bridge.Attrs().Index {
 		wrong = append(wrong, fmt.Sprintf("the tunnel %s is not on the bridge", tunnelName(n.VNI)))

@@ -83,6 +83,7 @@ type Driver struct {
 	mu         sync.Mutex           // guards all below, and serializes changes in the kernel
 	networks   map[string]*Network  // by the engine's ID
 	ingress    *Network             // the one that this machine itself has joined; nil before SetIngress
+	inIngress  netip.Prefix         // this machine's address in that one
 	endpoints  map[string]*Endpoint // by ID
 	engine     engineRecord
 	closed     bool
@@ -208,11 +209,16 @@ func (d *Driver) SetIngress(n Network, own netip.Prefix) error {
 	if err := d.claimVNI(&n); err != nil {
 		return err
 	}
-	d.ingress = &n
+	d.ingress, d.inIngress = &n, own
 	if err := d.build(&n); err != nil {
 		return err
 	}
-	if err := d.kernel.joinHost(&n, own); err != nil {
+	return d.joinIngress()
+}
+
+// joinIngress sets this machine's interface in the ingress network, and its routes. d.mu is held.
+func (d *Driver) joinIngress() error {
+	if err := d.kernel.joinHost(d.ingress, d.inIngress); err != nil {
 		return err
 	}
 	return d.routeIngress()

@@ -31,7 +31,7 @@ func (w *links) joinHost(n *Network, own netip.Prefix) error {
 		if attached && len(has) > 0 && !foreign {
 			// Earlier releases gave the address a subnet. That one stays, as its removal would end open
 			// connections. With the second address, those releases replace the interface and its routes.
-			return w.host.AddrReplace(link, addr)
+			return errors.Join(w.host.AddrReplace(link, addr), w.inner.LinkSetUp(port), w.host.LinkSetUp(link))
 		}
 		if err := w.host.LinkDel(link); err != nil {
 			return fmt.Errorf("replace %s: %w", HostInterface, err)
@@ -48,6 +48,28 @@ func (w *links) joinHost(n *Network, own netip.Prefix) error {
 	}
 	mac := MACOf([]netip.Addr{own.Addr()})
 	return errors.Join(w.host.LinkSetHardwareAddr(link, mac[:]), w.host.AddrAdd(link, addr), w.host.LinkSetUp(link))
+}
+
+// checkHost returns what is wrong with this machine's interface in a network with these peers.
+func (w *links) checkHost(own netip.Addr, peers map[netip.Addr]Neighbour) (wrong []string) {
+	link, err := find(w.host, HostInterface)
+	switch {
+	case err != nil || link == nil:
+		return []string{"the interface " + HostInterface + " is missing"}
+	case link.Attrs().Flags&net.FlagUp == 0:
+		return []string{"the interface " + HostInterface + " is down"}
+	}
+	addresses, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(link, netlink.FAMILY_V4) })
+	if err == nil && !slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.Equal(own.AsSlice()) }) {
+		wrong = append(wrong, fmt.Sprintf("the interface %s lacks its address %s", HostInterface, own))
+	}
+	missing, _, err := w.compareRoutes(link, peers)
+	if err != nil {
+		wrong = append(wrong, err.Error())
+	} else if len(missing) > 0 {
+		wrong = append(wrong, fmt.Sprintf("the routes to %d other nodes are missing", len(missing)))
+	}
+	return wrong
 }
 
 // leaveHost disconnects this machine from its network.
@@ -85,19 +107,9 @@ func (w *links) routeHost(peers map[netip.Addr]Neighbour) error {
 	if err != nil || link == nil {
 		return err
 	}
-	routes, err := list(func() ([]netlink.Route, error) { return w.host.RouteList(link, netlink.FAMILY_V4) })
+	missing, extra, err := w.compareRoutes(link, peers)
 	if err != nil {
-		return fmt.Errorf("list the routes of %s: %w", HostInterface, err)
-	}
-	missing := maps.Clone(peers)
-	var extra []netlink.Route
-	for _, r := range routes {
-		to := destination(r)
-		if _, wanted := peers[to.Addr()]; wanted && to.IsSingleIP() {
-			delete(missing, to.Addr())
-		} else {
-			extra = append(extra, r)
-		}
+		return err
 	}
 	var errs []error
 	for peer := range missing { // first: an extra route to the whole subnet may be in use
@@ -111,6 +123,26 @@ func (w *links) routeHost(peers map[netip.Addr]Neighbour) error {
 		return fmt.Errorf("set the routes of %s: %w", HostInterface, err)
 	}
 	return nil
+}
+
+// compareRoutes returns the peers to which link has no route, and its routes that lead to no peer.
+func (w *links) compareRoutes(
+	link netlink.Link, peers map[netip.Addr]Neighbour,
+) (missing map[netip.Addr]Neighbour, extra []netlink.Route, _ error) {
+	routes, err := list(func() ([]netlink.Route, error) { return w.host.RouteList(link, netlink.FAMILY_V4) })
+	if err != nil {
+		return nil, nil, fmt.Errorf("list the routes of %s: %w", HostInterface, err)
+	}
+	missing = maps.Clone(peers)
+	for _, r := range routes {
+		to := destination(r)
+		if _, wanted := peers[to.Addr()]; wanted && to.IsSingleIP() {
+			delete(missing, to.Addr())
+		} else {
+			extra = append(extra, r)
+		}
+	}
+	return missing, extra, nil
 }
 
 // destination returns the destination of a route. It may be invalid for a default route.

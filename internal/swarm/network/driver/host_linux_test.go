@@ -47,7 +47,6 @@ func TestSetIngress_routesOnlyTheAddressesOfOtherNodes(t *testing.T) {
 	}
 
 	must(t, a.links.LinkSetDown(link))
-	must(t, a.links.LinkSetUp(link))
 	must(t, a.SetIngress(in, own))
 	wantRoutes("after a repair", "10.255.0.4/32")
 
@@ -58,5 +57,32 @@ func TestSetIngress_routesOnlyTheAddressesOfOtherNodes(t *testing.T) {
 			looping: {Tunnel: tunnel, MAC: MACOf([]netip.Addr{looping})},
 		}))
 		wantRoutes("with a tunnel that ends inside the network", "10.255.0.4/32")
+	}
+}
+
+func TestCheck_findsAndMendsTheMachinesInterfaceInTheIngressNetwork(t *testing.T) {
+	a, b := newNodePair(t, 1500)
+	in, own := Network{ID: "ingress", VNI: 4096}, netip.MustParsePrefix("10.255.0.2/16")
+	peer := netip.MustParseAddr("10.255.0.3")
+	must(t, a.SetIngress(in, own))
+	must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}))
+	for want, damage := range map[string]func(netlink.Link) error{
+		"the interface skep0 is missing": a.links.LinkDel,
+		"the interface skep0 is down":    a.links.LinkSetDown,
+		"the interface skep0 lacks its address 10.255.0.2": func(link netlink.Link) error {
+			return a.links.AddrDel(link, &netlink.Addr{IPNet: single(own.Addr())})
+		},
+		"the routes to 1 other nodes are missing": func(link netlink.Link) error {
+			route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: single(peer), Scope: netlink.SCOPE_LINK}
+			return a.links.RouteDel(route)
+		},
+	} {
+		must(t, damage(a.link(HostInterface)))
+		if wrong := a.Check(in.ID, true); !slices.Contains(wrong, want) {
+			t.Errorf("got %q, want %q", wrong, want)
+		}
+		if wrong := a.Check(in.ID, false); wrong != nil {
+			t.Errorf("after mending %q: got %q", want, wrong)
+		}
 	}
 }
