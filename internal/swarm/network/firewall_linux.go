@@ -17,16 +17,16 @@ const (
 	engineRulesFile = "engine-rules"
 	// engineRulesGrace is how long the engine's rules may be missing: it replaces them when it starts.
 	engineRulesGrace = 3 * time.Second
-	// engineRulesInterval is how often the engine's rules are listed if nothing points to a change. That takes two
-	// processes.
-	engineRulesInterval = 30 * time.Second
+	// thoroughInterval is how often the engine's rules and the targets of all ports are listed if nothing points to a
+	// change. That takes two processes, and time for each task.
+	thoroughInterval = 30 * time.Second
 )
 
 // firewallWatch is the state of watchFirewall.
 type firewallWatch struct {
 	plane        *DataPlane
 	missingSince time.Time // of the engine's rules; zero if they are not missing
-	seenAt       time.Time // when the engine's rules were there last; zero if they may have changed
+	lastThorough time.Time
 }
 
 // watchFirewall restores skep's rules in the machine's namespace whenever another program changes them, and
@@ -52,6 +52,10 @@ func (p *DataPlane) watchFirewall() {
 // check repairs skep's rules, and reports whether some were damaged.
 func (w *firewallWatch) check(changed bool) (repaired bool) {
 	p := w.plane
+	thorough := changed || time.Since(w.lastThorough) > thoroughInterval
+	if thorough {
+		w.lastThorough = time.Now()
+	}
 	var found []finding.Finding
 	record := func(rules string, damaged bool, err error) {
 		repaired = repaired || damaged
@@ -74,12 +78,9 @@ func (w *firewallWatch) check(changed bool) (repaired bool) {
 	}
 	damaged, err := p.encryption.repairGuard()
 	record("encrypted networks", damaged, err)
-	damaged, err = p.repairPortRules(p.ctx)
+	damaged, err = p.repairPortRules(p.ctx, thorough)
 	record("published ports", damaged, err)
-	if changed || repaired {
-		w.seenAt = time.Time{}
-	}
-	if time.Since(w.seenAt) > engineRulesInterval && w.engineLostRules() {
+	if (thorough || repaired || !w.missingSince.IsZero()) && w.engineLostRules() {
 		found = append(found, finding.Finding{
 			Check: finding.Firewall,
 			Cause: "Another program has removed the engine's firewall rules, so containers do not reach " +
@@ -103,7 +104,7 @@ func (w *firewallWatch) engineLostRules() bool {
 	switch {
 	case err != nil: // the last result stays
 	case has:
-		w.missingSince, w.seenAt = time.Time{}, time.Now()
+		w.missingSince = time.Time{}
 		if !had {
 			_ = os.WriteFile(marker, nil, 0o600) // repeated at the next check
 		}

@@ -16,7 +16,7 @@ import (
 // ingressLink is this machine's link to the ingress network, by which published ports reach tasks on other nodes.
 type ingressLink struct {
 	mu     sync.Mutex      // held while the link changes; guards all below
-	wanted ingressSettings // the zero value until a port is published
+	wanted ingressSettings // the zero value while no port is published
 	err    error           // why the kernel lacks the link; nil if it has it
 }
 
@@ -25,23 +25,35 @@ type ingressSettings struct {
 	id      string
 	vni     uint32
 	sealed  bool
+	mtu     string // as the user has given it
 	subnet  string
-	address netip.Addr
+	address netip.Addr // not valid until the managers have allocated one
+}
+
+func ingressSettingsOf(id string, n *networkclient.Network, node string) (s ingressSettings) {
+	s.id, s.vni, s.mtu = id, n.Settings.GetVni(), n.Settings.GetOptions()[driver.OptionMTU]
+	_, s.sealed = n.Settings.GetOptions()[driver.OptionSealed]
+	if subnets := n.Settings.GetSubnets(); len(subnets) > 0 {
+		s.subnet = subnets[0]
+	}
+	s.address, _ = netip.AddrFromSlice(n.Hosts[node].GetAddress())
+	return s
 }
 
 // joinIngress attaches this machine to the ingress network, unless it is attached with the same settings.
 func (p *DataPlane) joinIngress(id string, n *networkclient.Network) {
-	address, hasAddress := netip.AddrFromSlice(n.Hosts[p.node].GetAddress())
-	subnets := n.Settings.GetSubnets()
-	if len(n.Services) == 0 || !hasAddress || len(subnets) == 0 {
-		return // no port is published yet
-	}
-	_, sealed := n.Settings.GetOptions()[driver.OptionSealed]
-	wanted := ingressSettings{id: id, vni: n.Settings.GetVni(), sealed: sealed, subnet: subnets[0], address: address}
+	wanted := ingressSettingsOf(id, n, p.node)
 	p.ingress.mu.Lock()
 	defer p.ingress.mu.Unlock()
-	if wanted != p.ingress.wanted || p.ingress.err != nil {
-		p.ingress.wanted = wanted
+	if len(n.Services) == 0 { // no port is published; a link that exists stays as it is
+		p.ingress.wanted = ingressSettings{}
+		p.reportIngress(nil)
+		return
+	}
+	isJoined := wanted == p.ingress.wanted && p.ingress.err == nil
+	p.ingress.wanted = wanted
+	// A new node gets its address in a moment. If it does not, repairIngress reports that.
+	if !isJoined && wanted.address.IsValid() {
 		p.reportIngress(p.setIngress(wanted))
 	}
 }
@@ -56,11 +68,19 @@ func (p *DataPlane) repairIngress() {
 }
 
 func (p *DataPlane) setIngress(s ingressSettings) error {
+	if !s.address.IsValid() {
+		return fmt.Errorf("published ports do not reach tasks on other nodes: %s has no free address for this "+
+			"node: remove tasks with published ports, or create the network again with a larger --subnet", s.subnet)
+	}
 	subnet, err := netip.ParsePrefix(s.subnet)
 	if err != nil {
 		return fmt.Errorf("ingress network: %w", err)
 	}
-	network := driver.Network{ID: s.id, VNI: s.vni, Sealed: s.sealed}
+	mtu, err := driver.ParseMTU(s.mtu)
+	if err != nil {
+		return fmt.Errorf("ingress network: %w", err)
+	}
+	network := driver.Network{ID: s.id, VNI: s.vni, MTU: mtu, Sealed: s.sealed}
 	if err := p.driver.SetIngress(network, netip.PrefixFrom(s.address, subnet.Bits())); err != nil {
 		return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)
 	}

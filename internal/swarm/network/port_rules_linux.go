@@ -94,14 +94,28 @@ func withoutTargets(
 }
 
 // checkPortRules returns an error if the firewall drops connections to published ports. With
-// mend it repairs what it can.
+// mend it repairs what it can. A damaged table is always repaired.
 func (p *DataPlane) checkPortRules(ctx context.Context, mend bool) error {
 	if !p.hasStoredPortRules() {
 		return nil
 	}
 	p.portRules.mu.Lock()
 	defer p.portRules.mu.Unlock()
-	return firewall.Check(ctx, mend)
+	return errors.Join(firewall.Check(ctx, mend), p.checkPortTable())
+}
+
+// checkPortTable returns an error if the table was damaged, and writes it again. portRules.mu is held.
+func (p *DataPlane) checkPortTable() error {
+	g := &p.portRules
+	if g.table == nil || g.ports == nil {
+		return nil
+	}
+	damaged, err := g.table.Verify(true)
+	if !damaged {
+		return err
+	}
+	p.setPortRules()
+	return errors.New("another program had changed the table skep; it has been written again")
 }
 
 // hasStoredPortRules reports whether an earlier process may have left rules.
@@ -137,8 +151,8 @@ func (p *DataPlane) openPortRules(needed bool) error {
 }
 
 // repairPortRules restores the table and the firewall rule for published ports, and reports whether one
-// of them was damaged.
-func (p *DataPlane) repairPortRules(ctx context.Context) (repaired bool, err error) {
+// of them was damaged. thorough includes the targets of all ports.
+func (p *DataPlane) repairPortRules(ctx context.Context, thorough bool) (repaired bool, err error) {
 	g := &p.portRules
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -148,7 +162,7 @@ func (p *DataPlane) repairPortRules(ctx context.Context) (repaired bool, err err
 	}
 	repaired, err = firewall.Admit(ctx)
 	if g.table != nil {
-		damaged, failed := g.table.Verify()
+		damaged, failed := g.table.Verify(thorough)
 		repaired, err = repaired || damaged, errors.Join(err, failed)
 	}
 	if g.ports != nil { // nil until they are known

@@ -18,7 +18,6 @@ func (w *links) joinHost(n *Network, own netip.Prefix) error {
 	if err != nil {
 		return err
 	}
-	addr := &netlink.Addr{IPNet: single(own.Addr())}
 	if link != nil {
 		has, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(link, netlink.FAMILY_V4) })
 		if err != nil {
@@ -27,11 +26,11 @@ func (w *links) joinHost(n *Network, own netip.Prefix) error {
 		bridge, _ := find(w.inner, bridgeName(n.VNI))
 		port, _ := find(w.inner, hostPort)
 		attached := bridge != nil && port != nil && port.Attrs().MasterIndex == bridge.Attrs().Index
-		foreign := slices.ContainsFunc(has, func(a netlink.Addr) bool { return !a.IP.Equal(addr.IP) })
+		foreign := slices.ContainsFunc(has, func(a netlink.Addr) bool { return !a.IP.Equal(own.Addr().AsSlice()) })
 		if attached && len(has) > 0 && !foreign {
 			// Earlier releases gave the address a subnet. That one stays, as its removal would end open
 			// connections. With the second address, those releases replace the interface and its routes.
-			return errors.Join(w.host.AddrReplace(link, addr), w.inner.LinkSetUp(port), w.host.LinkSetUp(link))
+			return w.configureHost(link, port, own.Addr())
 		}
 		if err := w.host.LinkDel(link); err != nil {
 			return fmt.Errorf("replace %s: %w", HostInterface, err)
@@ -46,8 +45,28 @@ func (w *links) joinHost(n *Network, own netip.Prefix) error {
 	if link, err = w.host.LinkByName(HostInterface); err != nil {
 		return err
 	}
-	mac := MACOf([]netip.Addr{own.Addr()})
-	return errors.Join(w.host.LinkSetHardwareAddr(link, mac[:]), w.host.AddrAdd(link, addr), w.host.LinkSetUp(link))
+	port, err := w.inner.LinkByName(hostPort)
+	if err != nil {
+		return err
+	}
+	return w.configureHost(link, port, own.Addr())
+}
+
+// configureHost sets the addresses and the MTU of HostInterface, and sets it and its bridge port up.
+func (w *links) configureHost(link, port netlink.Link, own netip.Addr) error {
+	var errs []error
+	if !hasMAC(link, own) { // setting it would also empty the interface's neighbor table
+		mac := MACOf([]netip.Addr{own})
+		errs = append(errs, w.host.LinkSetHardwareAddr(link, mac[:]))
+	}
+	errs = append(errs, w.host.LinkSetMTU(link, port.Attrs().MTU))
+	errs = append(errs, w.host.AddrReplace(link, &netlink.Addr{IPNet: single(own)}))
+	return errors.Join(append(errs, w.inner.LinkSetUp(port), w.host.LinkSetUp(link))...)
+}
+
+func hasMAC(link netlink.Link, own netip.Addr) bool {
+	mac := MACOf([]netip.Addr{own})
+	return slices.Equal(link.Attrs().HardwareAddr, mac[:])
 }
 
 // checkHost returns what is wrong with this machine's interface in a network with these peers.
@@ -58,6 +77,10 @@ func (w *links) checkHost(own netip.Addr, peers map[netip.Addr]Neighbour) (wrong
 		return []string{"the interface " + HostInterface + " is missing"}
 	case link.Attrs().Flags&net.FlagUp == 0:
 		return []string{"the interface " + HostInterface + " is down"}
+	}
+	port, _ := find(w.inner, hostPort)
+	if !hasMAC(link, own) || port != nil && port.Attrs().MTU != link.Attrs().MTU {
+		wrong = append(wrong, "the interface "+HostInterface+" has another MAC address or MTU")
 	}
 	addresses, err := list(func() ([]netlink.Addr, error) { return w.host.AddrList(link, netlink.FAMILY_V4) })
 	if err == nil && !slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.Equal(own.AsSlice()) }) {

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"testing"
@@ -67,6 +68,9 @@ func TestCheck_findsAndMendsTheMachinesInterfaceInTheIngressNetwork(t *testing.T
 	must(t, a.SetIngress(in, own))
 	must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}))
 	for want, damage := range map[string]func(netlink.Link) error{
+		"the interface skep0 has another MAC address or MTU": func(link netlink.Link) error {
+			return errors.Join(a.links.LinkSetMTU(link, 600), a.links.LinkSetHardwareAddr(link, []byte{2, 0, 0, 0, 0, 9}))
+		},
 		"the interface skep0 is missing": a.links.LinkDel,
 		"the interface skep0 is down":    a.links.LinkSetDown,
 		"the interface skep0 lacks its address 10.255.0.2": func(link netlink.Link) error {

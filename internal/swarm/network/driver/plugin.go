@@ -177,10 +177,9 @@ func networkOf(r *network.CreateNetworkRequest) (*Network, error) {
 	}
 	n.VNI = uint32(vni)
 	_, n.Sealed = options[OptionSealed]
-	if mtu := option(OptionMTU); mtu != "" {
-		if n.MTU, err = strconv.Atoi(mtu); err != nil || n.MTU < minMTU || n.MTU > maxMTU {
-			return nil, fmt.Errorf("option %s: %q is no MTU between %d and %d", OptionMTU, mtu, minMTU, maxMTU)
-		}
+	n.MTU, err = ParseMTU(option(OptionMTU))
+	if err != nil {
+		return nil, err
 	}
 	for _, data := range append(r.IPv4Data, r.IPv6Data...) {
 		subnet, err := subnetOf(data)
@@ -190,6 +189,18 @@ func networkOf(r *network.CreateNetworkRequest) (*Network, error) {
 		n.Subnets = append(n.Subnets, subnet)
 	}
 	return n, nil
+}
+
+// ParseMTU parses the value of OptionMTU. It returns 0 for "".
+func ParseMTU(text string) (int, error) {
+	if text == "" {
+		return 0, nil
+	}
+	mtu, err := strconv.Atoi(text)
+	if err != nil || mtu < minMTU || mtu > maxMTU {
+		return 0, fmt.Errorf("option %s: %q is no MTU between %d and %d", OptionMTU, text, minMTU, maxMTU)
+	}
+	return mtu, nil
 }
 
 func subnetOf(data *network.IPAMData) (s Subnet, err error) {

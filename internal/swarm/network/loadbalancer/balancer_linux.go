@@ -47,11 +47,19 @@ func OpenBalancer(ns netns.NsHandle) (*Balancer, error) {
 // Close releases the netlink socket. The rules stay in place and keep working.
 func (b *Balancer) Close() error { return b.tables.close() }
 
-func (b *Balancer) open() error {
-	return b.tables.open(
-		func() { b.current = map[netip.Addr]Backends{} },
-		func(found []element, _ bool) { maps.Copy(b.current, readVIPs(found)) },
-	)
+func (b *Balancer) open() error { return b.tables.open(b) }
+
+func (b *Balancer) forget() { b.current = map[netip.Addr]Backends{} }
+
+func (b *Balancer) adopt(found []element, _ bool) { maps.Copy(b.current, readVIPs(found)) }
+
+func (b *Balancer) elements(is6 bool) (all []element) {
+	for vip, backends := range b.current {
+		if vip.Is6() == is6 {
+			all = append(all, vipElements(b.seed, vip, backends)...)
+		}
+	}
+	return all
 }
 
 // Set replaces all virtual IPs. Only differences are sent to the kernel, and each virtual IP

@@ -59,7 +59,7 @@ func TestGate_forwardsABoundPortOnlyAtItsAddresses(t *testing.T) {
 	if err := conn.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if damaged, err := h.forwarder.Verify(); !damaged || err != nil {
+	if damaged, err := h.forwarder.Verify(true); !damaged || err != nil {
 		t.Fatalf("Verify = %v, %v", damaged, err)
 	}
 	check()

@@ -50,23 +50,33 @@ func (g *PortForwarder) Remove() error {
 	return g.tables.remove()
 }
 
-// Verify reports whether another program has removed or added rules, or deleted the table. The next Set then
-// writes all that is missing.
-func (g *PortForwarder) Verify() (damaged bool, err error) {
-	if damaged, err = g.tables.damaged(); damaged {
+// Verify reports whether another program has removed or added rules, or deleted the table. With thorough, it also
+// compares all targets. The next Set then writes all that is missing.
+func (g *PortForwarder) Verify(thorough bool) (damaged bool, err error) {
+	damaged, err = g.tables.damaged()
+	if thorough && !damaged && err == nil {
+		damaged, err = g.tables.differFrom(g)
+	}
+	if damaged {
 		g.tables.reset()
 	}
 	return damaged, err
 }
 
-func (g *PortForwarder) open() error {
-	return g.tables.open(
-		func() { g.current = map[Port]PortTargets{} },
-		func(found []element, is6 bool) {
-			readPorts(found, g.current)
-			readBindings(found, is6, g.current)
-		},
-	)
+func (g *PortForwarder) open() error { return g.tables.open(g) }
+
+func (g *PortForwarder) forget() { g.current = map[Port]PortTargets{} }
+
+func (g *PortForwarder) adopt(found []element, is6 bool) {
+	readPorts(found, g.current)
+	readBindings(found, is6, g.current)
+}
+
+func (g *PortForwarder) elements(is6 bool) (all []element) {
+	for port, targets := range g.current {
+		all = append(all, portElements(g.seed, port, targets, is6)...)
+	}
+	return all
 }
 
 // Set replaces all published ports. Only differences are sent to the kernel, and each port

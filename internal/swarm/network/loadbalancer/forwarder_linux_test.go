@@ -2,9 +2,12 @@ package loadbalancer
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"reflect"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -253,7 +256,45 @@ func TestVerify_ignoresChainsThatOnlyAnEarlierProcessNeeded(t *testing.T) {
 	both := []Target{target("172.20.0.2:80"), target("172.20.0.3:80")}
 	h.publish(t, PortTargets{Outside: both})
 	h.publish(t, PortTargets{Outside: both[:1]})
-	if damaged, err := h.openForwarder(t).Verify(); damaged || err != nil {
+	if damaged, err := h.openForwarder(t).Verify(true); damaged || err != nil {
 		t.Errorf("got damaged %v, %v", damaged, err)
+	}
+}
+
+func TestVerify_findsFlushedSetsAndTheNextSetFillsThem(t *testing.T) {
+	h := newGateLab(t)
+	leaving := Target{Addr: netip.MustParseAddrPort("172.20.0.3:80"), Leaving: true}
+	targets := boundTo("192.0.2.1")
+	targets.Outside = []Target{remote("10.9.0.2:80"), leaving}
+	targets.Inside = []Target{target("172.20.0.2:80")}
+	h.publish(t, targets)
+	for _, name := range slices.Sorted(maps.Keys(h.forwarder.tables.v4.sets)) {
+		table := h.forwarder.tables.v4
+		table.conn.FlushSet(table.sets[name])
+		if err := table.conn.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		if damaged, err := h.forwarder.Verify(true); !damaged || err != nil {
+			t.Errorf("without the elements of %s: got damaged %v, %v", name, damaged, err)
+		}
+		h.publish(t, targets)
+		if damaged, err := h.forwarder.Verify(true); damaged || err != nil {
+			t.Errorf("after the repair of %s: got damaged %v, %v", name, damaged, err)
+		}
+		wantAnswer(t, h.client, published, "remote")
+	}
+}
+
+func TestVerify_acceptsAPortWithMoreTargetsThanSlots(t *testing.T) {
+	h := newGateLab(t)
+	var many []Target
+	for i := range maxSlots + 50 {
+		many = append(many, remote(fmt.Sprintf("10.9.0.2:%d", 1000+i%(maxSlots+40))))
+	}
+	h.publish(t, PortTargets{Outside: append(many, target("[fd20::2]:80"))})
+	for _, g := range []*PortForwarder{h.forwarder, h.openForwarder(t)} {
+		if damaged, err := g.Verify(true); damaged || err != nil {
+			t.Errorf("got damaged %v, %v", damaged, err)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"strconv"
 )
@@ -30,7 +31,7 @@ func (w selector) elements(key string, values []string) []element {
 	return all
 }
 
-// values is the inverse of elements for all keys, for any order of the elements.
+// values is the inverse of elements for all keys, for any order of the elements. It omits keys that lack a slot.
 func (w selector) values(all []element) map[string][]string {
 	found := make(map[string][]string)
 	for _, e := range all {
@@ -47,6 +48,7 @@ func (w selector) values(all []element) map[string][]string {
 			values[slot] = e.value
 		}
 	}
+	maps.DeleteFunc(found, func(_ string, values []string) bool { return slices.Contains(values, "") })
 	return found
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
@@ -55,9 +56,18 @@ func newTables(ns netns.NsHandle, lay func(*table) error) (tables, error) {
 	return tables{ns: own, declare: lay}, nil
 }
 
-// open connects to nftables, creates missing tables, and returns the existing content: it
-// calls start, and then found for each table. It does nothing if the tables are open.
-func (ts *tables) open(start func(), found func(all []element, is6 bool)) error {
+// content is the owner's record of what the tables contain.
+type content interface {
+	// forget empties the record.
+	forget()
+	// adopt adds the elements that were found in a table.
+	adopt(found []element, is6 bool)
+	// elements returns the elements that a table has by the record.
+	elements(is6 bool) []element
+}
+
+// open connects to nftables, creates missing tables, and reads them into c. It does nothing if the tables are open.
+func (ts *tables) open(c content) error {
 	if ts.conn != nil {
 		return nil
 	}
@@ -72,32 +82,44 @@ func (ts *tables) open(start func(), found func(all []element, is6 bool)) error 
 		return fmt.Errorf("connect to nftables: %w", err)
 	}
 	ts.conn = conn
-	start()
-	if err := ts.openBoth(found); err != nil {
+	c.forget()
+	if err := ts.openBoth(c); err != nil {
 		ts.reset()
 		return err
 	}
 	return nil
 }
 
-func (ts *tables) openBoth(found func(all []element, is6 bool)) error {
-	v4, elements, err := openTable(ts.conn, nftables.TableFamilyIPv4, ts.declare)
+func (ts *tables) openBoth(c content) (err error) {
+	ts.v4, err = ts.takeOver(nftables.TableFamilyIPv4, c)
 	if err != nil {
 		return err
 	}
-	ts.v4 = v4
-	found(elements, false)
 	// A NAT table for IPv6 enables connection tracking for IPv6, which costs time. So it
 	// exists only if there are IPv6 services.
 	left, err := hasTable(ts.conn, nftables.TableFamilyIPv6)
 	if err != nil || !left {
 		return err
 	}
-	if ts.v6, elements, err = openTable(ts.conn, nftables.TableFamilyIPv6, ts.declare); err != nil {
-		return err
+	ts.v6, err = ts.takeOver(nftables.TableFamilyIPv6, c)
+	return err
+}
+
+// takeOver opens a table and reads it into c. If another program has removed elements, the rest of their keys means
+// nothing, and would conflict with later changes. So it is removed too.
+func (ts *tables) takeOver(family nftables.TableFamily, c content) (*table, error) {
+	t, found, err := openTable(ts.conn, family, ts.declare)
+	if err != nil {
+		return nil, err
 	}
-	found(elements, true)
-	return nil
+	is6 := family == nftables.TableFamilyIPv6
+	c.adopt(found, is6)
+	stray, _ := difference(found, c.elements(is6))
+	var removals []edit
+	for some := range slices.Chunk(stray, elementsPerMessage) {
+		removals = append(removals, edit{gone: some})
+	}
+	return t, t.send(removals)
 }
 
 func (ts *tables) send(e edits) error {
@@ -141,6 +163,23 @@ func (ts *tables) damaged() (bool, error) {
 			if found[chain] != count {
 				return true, nil
 			}
+		}
+	}
+	return false, nil
+}
+
+// differFrom reports whether the kernel's elements differ from those of c.
+func (ts *tables) differFrom(c content) (bool, error) {
+	for _, t := range []*table{ts.v4, ts.v6} {
+		if t == nil {
+			continue
+		}
+		found, err := t.read()
+		if err != nil {
+			return false, err
+		}
+		if extra, missing := difference(found, c.elements(t == ts.v6)); len(extra)+len(missing) > 0 {
+			return true, nil
 		}
 	}
 	return false, nil
