@@ -28,7 +28,7 @@ func setPrevious(view *store.View, service, old *swarmv1.Service) {
 }
 
 // hasFailedEverywhere reports whether an update has paused, outdated tasks are left, and no task of the new version
-// is running, other than between crashes.
+// works. One that runs between crashes does not, nor one that has not opened its ports.
 func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	if s.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_PAUSED || s.GetPreviousSpec() == nil {
 		return false
@@ -39,7 +39,7 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.Wanted(t):
 		case !tasks.UpToDate(s, t):
 			hasOutdated = true
-		case tasks.Running(t) && !isBetweenCrashes(t):
+		case tasks.Running(t) && !isBetweenCrashes(t) && !tasks.OwesAnswer(t):
 			return false
 		}
 	}
@@ -49,4 +49,18 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 // isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.
 func isBetweenCrashes(t *swarmv1.Task) bool {
 	return extension.NotesOf(t).EarlyEnds > 0 && time.Since(t.GetStatus().GetTimestamp().AsTime()) < time.Minute
+}
+
+// shrinksPaused reports whether a spec only removes some replicas of a service whose update has paused. That must not
+// resume the update: the failed replicas go first, and without them the update would replace one that works.
+func shrinksPaused(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
+	state := s.GetUpdateStatus().GetState()
+	isPaused := state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED
+	replicas := spec.GetReplicated().GetReplicas()
+	if !isPaused || replicas == 0 || replicas >= s.GetSpec().GetReplicated().GetReplicas() {
+		return false
+	}
+	unscaled := swarmv1.Shallow(spec)
+	unscaled.Mode = s.GetSpec().GetMode()
+	return tasks.SameSpec(unscaled, s.GetSpec())
 }

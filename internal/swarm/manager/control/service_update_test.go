@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -53,6 +54,64 @@ func TestUpdateService_afterAPauseKeepsTheOnlyVersionThatRuns(t *testing.T) {
 		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web", image("another-typo"))))
 		if got := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != running {
 			t.Errorf("with a task of %s, a rollback returns to %s", running, got)
+		}
+	}
+}
+
+// pausedWeb returns a service of three replicas whose update from busybox to typo has paused.
+func pausedWeb(t *testing.T, s *swarm) (good, paused *swarmv1.Service) {
+	t.Helper()
+	good = s.service(t, webSpec("web", scaledTo(3)))
+	typo := webSpec("web", scaledTo(3), image("typo"))
+	paused = store.Copy(must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), typo)))
+	paused.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED}
+	s.change(t, (*store.Tx).Update, []store.Object{paused})
+	return good, paused
+}
+
+func scaledTo(replicas uint64) func(*swarmv1.ServiceSpec) {
+	return func(spec *swarmv1.ServiceSpec) {
+		spec.Mode = &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: replicas}}
+	}
+}
+
+func TestUpdateService_afterAPauseDoesNotReturnToAVersionThatHasNotOpenedItsPorts(t *testing.T) {
+	s := newSwarm(t)
+	good, paused := pausedWeb(t, s)
+	for slot, version := range []*swarmv1.Service{good, paused} {
+		task := tasks.Template(nil, version, time.Now())
+		task.Slot, task.Status.State = uint64(slot+1), swarmv1.TaskState_RUNNING
+		if version == paused {
+			task.Status.Message = extension.Awaited.Message()
+			extension.SetNotes(task, extension.TaskNotes{AnswerWithin: extension.MinAnswerTime})
+		}
+		tasks.SetID(task)
+		s.add(t, task)
+	}
+	scaled := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", scaledTo(4), image("typo"))))
+	if got := scaled.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != "busybox" {
+		t.Errorf("a rollback returns to %s", got)
+	}
+}
+
+func TestUpdateService_withOnlyFewerReplicasLeavesAnUpdatePaused(t *testing.T) {
+	for name, test := range map[string]struct {
+		spec        *swarmv1.ServiceSpec
+		staysPaused bool
+	}{
+		"fewer replicas":          {webSpec("web", scaledTo(2), image("typo")), true},
+		"more replicas":           {webSpec("web", scaledTo(4), image("typo")), false},
+		"no replicas":             {webSpec("web", scaledTo(0), image("typo")), false},
+		"fewer, and a correction": {webSpec("web", scaledTo(2), image("nginx")), false},
+	} {
+		s := newSwarm(t)
+		good, _ := pausedWeb(t, s)
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), test.spec))
+		if isPaused := updated.GetUpdateStatus() != nil; isPaused != test.staysPaused {
+			t.Errorf("%s: the status is %v", name, updated.GetUpdateStatus())
+		}
+		if test.staysPaused && !proto.Equal(updated.GetPreviousSpec(), good.GetSpec()) {
+			t.Errorf("%s: a rollback returns to %v", name, updated.GetPreviousSpec())
 		}
 	}
 }

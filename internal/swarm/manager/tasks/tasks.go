@@ -136,6 +136,12 @@ func Answers(t *swarmv1.Task) bool {
 	return Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Ready
 }
 
+// OwesAnswer reports whether a task runs and accepts no connections, although the task before it did.
+func OwesAnswer(t *swarmv1.Task) bool {
+	isClosed := Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
+	return isClosed && extension.NotesOf(t).AnswerWithin > 0
+}
+
 // AnswerTime returns how long a new task may take to accept connections on its ports, because the old one
 // accepts them. It is zero if the new task need not. That is also so if only one of them has this health check:
 // a task is ready when its check passes, and needs no connections then.

@@ -76,7 +76,7 @@ func (p *planner) window(slots []taskSlot) (numbers []uint64) {
 	ahead := batchesAhead * p.batchSize(len(slots), 0)
 	for i := range slots {
 		slot := &slots[i]
-		overdue := owesAnswer(slot.current) && !p.isAwaited(slot.current)
+		overdue := tasks.OwesAnswer(slot.current) && !p.isAwaited(slot.current)
 		postponed := slot.needsUpdate() && !slot.hasNewTask()
 		switch {
 		case overdue, slot.phase == startingFirst:

@@ -108,7 +108,7 @@ func (p *planner) countOnProbation(slots []taskSlot) (n uint64) {
 func (p *planner) isOnProbation(slot *taskSlot) bool {
 	config := p.update.config
 	begins := p.Service.GetUpdateStatus() == nil // only the next plan can pause it
-	if p.isAwaited(slot.current) || (begins && owesAnswer(slot.current)) {
+	if p.isAwaited(slot.current) || (begins && tasks.OwesAnswer(slot.current)) {
 		return true
 	}
 	if config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE || config.GetMaxFailureRatio() > 0 {

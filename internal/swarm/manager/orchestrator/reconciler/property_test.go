@@ -263,7 +263,7 @@ func TestReconcile_convergesAfterRandomEvents(t *testing.T) {
 		// No failures from here on.
 		o.says = extension.Ready.Message()
 		for _, t := range slices.Clone(o.tasks) {
-			if owesAnswer(t) && extension.NotesOf(t).MustAnswer { // its agent would not let it run on like that
+			if tasks.OwesAnswer(t) && extension.NotesOf(t).MustAnswer { // its agent would not let it run on like that
 				o.report(t, stateRunning)
 			}
 		}
@@ -363,7 +363,7 @@ func TestUpdate_neverExceedsItsParallelism(t *testing.T) {
 			if missing > may {
 				rt.Fatalf("%d slots have no running task, want at most %d:\n%s", missing, may, o)
 			}
-			if t := o.anyTask(); owesAnswer(t) {
+			if t := o.anyTask(); tasks.OwesAnswer(t) {
 				o.says = extension.Ready.Message()
 				o.report(t, stateRunning)
 				o.says = says

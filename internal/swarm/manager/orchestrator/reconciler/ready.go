@@ -21,7 +21,7 @@ func (p *planner) isReady(slot *taskSlot, t *swarmv1.Task) bool {
 	if readiness == extension.Ready || (readiness == extension.Started && p.update.skipMonitor) {
 		return true
 	}
-	if owesAnswer(t) {
+	if tasks.OwesAnswer(t) {
 		tolerated := p.update.config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE
 		return !p.isAwaited(t) && (tolerated || !slices.ContainsFunc(slot.tasks, tasks.Answers))
 	}
@@ -36,11 +36,6 @@ func (p *planner) answerTime(slot *taskSlot, next *swarmv1.Task) (within time.Du
 	return within
 }
 
-// owesAnswer reports whether a task runs and accepts no connections, although the task before it did.
-func owesAnswer(t *swarmv1.Task) bool {
-	return isClosed(t) && extension.NotesOf(t).AnswerWithin > 0
-}
-
 func isClosed(t *swarmv1.Task) bool {
 	return tasks.Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
 }
@@ -48,12 +43,12 @@ func isClosed(t *swarmv1.Task) bool {
 // isOvertaken reports whether t runs and accepts no connections, while the task before it has begun to accept them
 // since t was created. The agent of t does not know that t has to answer.
 func (p *planner) isOvertaken(slot *taskSlot, t *swarmv1.Task) bool {
-	return isClosed(t) && !owesAnswer(t) && p.answerTime(slot, t) > 0
+	return isClosed(t) && !tasks.OwesAnswer(t) && p.answerTime(slot, t) > 0
 }
 
 // isAwaited reports whether a task owes an answer and still has time for it.
 func (p *planner) isAwaited(t *swarmv1.Task) bool {
-	return owesAnswer(t) && p.mustWaitUntil(p.deadline(stateSince(t), extension.NotesOf(t).AnswerWithin))
+	return tasks.OwesAnswer(t) && p.mustWaitUntil(p.deadline(stateSince(t), extension.NotesOf(t).AnswerWithin))
 }
 
 // overdueTask returns a new task that has not answered in time, if the update has yet to stop a task that
@@ -64,7 +59,7 @@ func (p *planner) overdueTask(slots []taskSlot) *swarmv1.Task {
 	for i := range slots {
 		slot := &slots[i]
 		atRisk = atRisk || tasks.Answers(slot.old)
-		if owesAnswer(slot.current) && !p.isAwaited(slot.current) {
+		if tasks.OwesAnswer(slot.current) && !p.isAwaited(slot.current) {
 			overdue = slot.current
 		}
 	}

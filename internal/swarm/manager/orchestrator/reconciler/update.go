@@ -191,7 +191,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	heldBack := false
 	resumed := false // only a slot whose new task does not answer is left
 	for i := range slots {
-		resumed = resumed || (slots[i].old != nil && owesAnswer(slots[i].current))
+		resumed = resumed || (slots[i].old != nil && tasks.OwesAnswer(slots[i].current))
 		switch slot := &slots[i]; {
 		case slot.planner != nil:
 			heldBack = true
