@@ -12,7 +12,7 @@ const MinAnswerTime = 2 * time.Minute
 
 // TaskNotes are facts that managers store with a task, for its agent and for the next leader.
 type TaskNotes struct {
-	// AnswerWithin is set if the task replaces one that accepts connections. It is how long the task may take
+	// AnswerWithin is set if the task replaces a version that accepts connections. It is how long the task may take
 	// to accept them too.
 	AnswerWithin time.Duration
 	// MustAnswer is set if the replaced task runs on meanwhile. This task fails when AnswerWithin is over.

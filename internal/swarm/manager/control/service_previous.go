@@ -27,10 +27,12 @@ func setPrevious(view *store.View, service, old *swarmv1.Service) {
 	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()
 }
 
-// hasFailedEverywhere reports whether an update has paused, outdated tasks are left, and no task of the new version
-// works. One that runs between crashes does not, nor one that has not opened its ports.
+// hasFailedEverywhere reports whether an update has paused or waits for a task to open its ports, outdated tasks are
+// left, and no task of the new version works. One that runs between crashes does not.
 func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
-	if s.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_PAUSED || s.GetPreviousSpec() == nil {
+	state := s.GetUpdateStatus().GetState()
+	isStuck := state == swarmv1.UpdateStatus_PAUSED
+	if (!isStuck && state != swarmv1.UpdateStatus_UPDATING) || s.GetPreviousSpec() == nil {
 		return false
 	}
 	hasOutdated := false
@@ -39,11 +41,13 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.Wanted(t):
 		case !tasks.UpToDate(s, t):
 			hasOutdated = true
-		case tasks.Running(t) && !isBetweenCrashes(t) && !tasks.OwesAnswer(t):
+		case tasks.OwesAnswer(t), extension.NotesOf(t).MustAnswer && !tasks.Running(t):
+			isStuck = true
+		case tasks.Running(t) && !isBetweenCrashes(t):
 			return false
 		}
 	}
-	return hasOutdated
+	return isStuck && hasOutdated
 }
 
 // isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.

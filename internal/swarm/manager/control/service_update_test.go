@@ -58,15 +58,15 @@ func TestUpdateService_afterAPauseKeepsTheOnlyVersionThatRuns(t *testing.T) {
 	}
 }
 
-// pausedWeb returns a service of three replicas whose update from busybox to typo has paused.
-func pausedWeb(t *testing.T, s *swarm) (good, paused *swarmv1.Service) {
+// updatingWeb returns both versions of a service of three replicas that is updated from busybox to typo.
+func updatingWeb(t *testing.T, s *swarm, state swarmv1.UpdateStatus_UpdateState) (good, bad *swarmv1.Service) {
 	t.Helper()
 	good = s.service(t, webSpec("web", scaledTo(3)))
 	typo := webSpec("web", scaledTo(3), image("typo"))
-	paused = store.Copy(must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), typo)))
-	paused.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED}
-	s.change(t, (*store.Tx).Update, []store.Object{paused})
-	return good, paused
+	bad = store.Copy(must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), typo)))
+	bad.UpdateStatus = &swarmv1.UpdateStatus{State: state}
+	s.change(t, (*store.Tx).Update, []store.Object{bad})
+	return good, bad
 }
 
 func scaledTo(replicas uint64) func(*swarmv1.ServiceSpec) {
@@ -75,22 +75,25 @@ func scaledTo(replicas uint64) func(*swarmv1.ServiceSpec) {
 	}
 }
 
-func TestUpdateService_afterAPauseDoesNotReturnToAVersionThatHasNotOpenedItsPorts(t *testing.T) {
-	s := newSwarm(t)
-	good, paused := pausedWeb(t, s)
-	for slot, version := range []*swarmv1.Service{good, paused} {
-		task := tasks.Template(nil, version, time.Now())
-		task.Slot, task.Status.State = uint64(slot+1), swarmv1.TaskState_RUNNING
-		if version == paused {
-			task.Status.Message = extension.Awaited.Message()
-			extension.SetNotes(task, extension.TaskNotes{AnswerWithin: extension.MinAnswerTime})
+func TestUpdateService_keepsThePreviousSpecWhileTheNewOneHasNotOpenedItsPorts(t *testing.T) {
+	for _, state := range []swarmv1.UpdateStatus_UpdateState{swarmv1.UpdateStatus_PAUSED, swarmv1.UpdateStatus_UPDATING} {
+		s := newSwarm(t)
+		good, bad := updatingWeb(t, s, state)
+		for slot, version := range []*swarmv1.Service{good, bad} {
+			task := tasks.Template(nil, version, time.Now())
+			task.Slot, task.Status.State = uint64(slot+1), swarmv1.TaskState_RUNNING
+			if version == bad {
+				task.Status.Message = extension.Awaited.Message()
+				extension.SetNotes(task, extension.TaskNotes{AnswerWithin: extension.MinAnswerTime})
+			}
+			tasks.SetID(task)
+			s.add(t, task)
 		}
-		tasks.SetID(task)
-		s.add(t, task)
-	}
-	scaled := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", scaledTo(4), image("typo"))))
-	if got := scaled.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != "busybox" {
-		t.Errorf("a rollback returns to %s", got)
+		spec := webSpec("web", scaledTo(4), image("typo"))
+		scaled := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), spec))
+		if got := scaled.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != "busybox" {
+			t.Errorf("%v: a rollback returns to %s", state, got)
+		}
 	}
 }
 
@@ -105,7 +108,7 @@ func TestUpdateService_withOnlyFewerReplicasLeavesAnUpdatePaused(t *testing.T) {
 		"fewer, and a correction": {webSpec("web", scaledTo(2), image("nginx")), false},
 	} {
 		s := newSwarm(t)
-		good, _ := pausedWeb(t, s)
+		good, _ := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
 		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), test.spec))
 		if isPaused := updated.GetUpdateStatus() != nil; isPaused != test.staysPaused {
 			t.Errorf("%s: the status is %v", name, updated.GetUpdateStatus())

@@ -79,7 +79,7 @@ func (p *planner) window(slots []taskSlot) (numbers []uint64) {
 		overdue := tasks.OwesAnswer(slot.current) && !p.isAwaited(slot.current)
 		postponed := slot.needsUpdate() && !slot.hasNewTask()
 		switch {
-		case overdue, slot.phase == startingFirst:
+		case overdue, slot.phase == startingFirst, postponed && p.lagsBehind(slot):
 			return nil
 		case postponed && ahead > 0:
 			numbers = append(numbers, slot.number)

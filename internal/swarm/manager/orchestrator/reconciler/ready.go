@@ -28,12 +28,17 @@ func (p *planner) isReady(slot *taskSlot, t *swarmv1.Task) bool {
 	return !p.mustWaitUntil(p.monitorEnd(t))
 }
 
-// answerTime returns TaskNotes.AnswerWithin for the next task of a slot.
+// answerTime returns how long the next task of a slot may take to answer, because a task there does.
 func (p *planner) answerTime(slot *taskSlot, next *swarmv1.Task) (within time.Duration) {
 	for _, old := range slot.tasks {
 		within = max(within, tasks.AnswerTime(next, old, p.update.config))
 	}
 	return within
+}
+
+// lagsBehind reports whether a slot's outdated task runs and does not answer, although that of another slot does.
+func (p *planner) lagsBehind(slot *taskSlot) bool {
+	return p.update.answering != nil && tasks.Running(slot.old) && !tasks.Answers(slot.old)
 }
 
 func isClosed(t *swarmv1.Task) bool {

@@ -67,6 +67,33 @@ func TestUpdate_pausesIfTheNewTaskNeverAnswers(t *testing.T) {
 	}
 }
 
+func TestUpdate_thatSupersedesAnotherStopsNoFurtherTaskBeforeANewOneAnswers(t *testing.T) {
+	for name, first := range map[string]func(*swarm){
+		"has not opened its ports": func(*swarm) {},
+		"has crashed":              func(w *swarm) { w.report(w.of(1), stateFailed) },
+		"is in the second slot": func(w *swarm) {
+			w.says = extension.Ready.Message()
+			w.report(w.of(1), stateRunning)
+			w.says = extension.Awaited.Message()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := slowRelease(t, 3, &swarmv1.UpdateConfig{})
+			first(w)
+			for range 3 {
+				w.expectAnswering(2)
+				w.updateSpec(func(s *swarmv1.ServiceSpec) { s.GetTask().ForceUpdate++ })
+				w.work()
+				w.pass(10 * time.Second)
+			}
+			w.expectAnswering(2)
+			w.pass(extension.MinAnswerTime)
+			w.expectAnswering(2)
+			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+		})
+	}
+}
+
 // A change of the update status alone does not wake the orchestrator.
 func TestUpdate_asksForAnotherPlanWhenItResumesWithAnOverdueTask(t *testing.T) {
 	w := slowRelease(t, 3, &swarmv1.UpdateConfig{})

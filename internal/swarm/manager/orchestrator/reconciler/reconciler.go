@@ -166,6 +166,9 @@ func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
 			p.update.interrupted++
 		}
 		p.update.proven = p.update.proven || p.hasProvenTask(&slots[i])
+		if p.update.answering == nil && tasks.Answers(slots[i].old) {
+			p.update.answering = slots[i].old
+		}
 	}
 	previous := p.previousPlanner()
 	for i := range slots {

@@ -193,7 +193,8 @@ func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 func (p *planner) place(slot *taskSlot) {
 	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
-	notes.AnswerWithin = p.answerTime(slot, t)
+	// The update also takes the task as proof for other slots, even if its own has no task that answers.
+	notes.AnswerWithin = max(p.answerTime(slot, t), tasks.AnswerTime(t, p.update.answering, p.update.config))
 	notes.NeedsRoom = p.update.startFirst && !p.global && tasks.Running(slot.old) && p.Nodes.BlocksZone(slot.old, t)
 	if p.update.startFirst && !notes.NeedsRoom {
 		slot.overlap(&notes)

@@ -47,6 +47,8 @@ type update struct {
 	handingOver bool
 	// proven is set if the update is paused, and a replica has been serving with the new version for a while.
 	proven bool
+	// answering is an outdated task that answers, or nil.
+	answering *swarmv1.Task
 }
 
 // loadUpdate reads the service's update status, and selects the update or rollback configuration.
@@ -215,12 +217,15 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		p.completeUpdate(slots)
 	}
 
-	// Slots without a running task come first: replacing them interrupts nothing.
+	// Slots that do not serve come first: replacing them interrupts nothing.
 	cost := func(slot *taskSlot) int {
-		if slot.hasRunningTask() {
+		switch {
+		case !slot.hasRunningTask():
+			return 0
+		case p.lagsBehind(slot):
 			return 1
 		}
-		return 0
+		return 2
 	}
 	slices.SortStableFunc(waiting, func(a, b *taskSlot) int { return cost(a) - cost(b) })
 	batch := p.batchSize(len(waiting), inFlight)
