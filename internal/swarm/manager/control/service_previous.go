@@ -27,7 +27,7 @@ func setPrevious(view *store.View, service, old *swarmv1.Service) {
 	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()
 }
 
-// hasFailedEverywhere reports whether an update has paused or waits for a task to open its ports, outdated tasks are
+// hasFailedEverywhere reports whether an update has paused or waits for a task to get ready, outdated tasks are
 // left, and no task of the new version works. One that runs between crashes does not.
 func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	state := s.GetUpdateStatus().GetState()
@@ -41,7 +41,7 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.Wanted(t):
 		case !tasks.UpToDate(s, t):
 			hasOutdated = true
-		case tasks.OwesAnswer(t), extension.NotesOf(t).MustAnswer && !tasks.Running(t):
+		case tasks.OwesAnswer(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
 			isStuck = true
 		case tasks.Running(t) && !isBetweenCrashes(t):
 			return false

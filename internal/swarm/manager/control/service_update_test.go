@@ -76,7 +76,8 @@ func scaledTo(replicas uint64) func(*swarmv1.ServiceSpec) {
 }
 
 func TestUpdateService_keepsThePreviousSpecWhileTheNewOneHasNotOpenedItsPorts(t *testing.T) {
-	for _, state := range []swarmv1.UpdateStatus_UpdateState{swarmv1.UpdateStatus_PAUSED, swarmv1.UpdateStatus_UPDATING} {
+	states := []swarmv1.UpdateStatus_UpdateState{swarmv1.UpdateStatus_PAUSED, swarmv1.UpdateStatus_UPDATING}
+	for _, state := range states {
 		s := newSwarm(t)
 		good, bad := updatingWeb(t, s, state)
 		for slot, version := range []*swarmv1.Service{good, bad} {

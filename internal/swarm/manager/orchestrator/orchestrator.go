@@ -153,8 +153,31 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 	if o.others != nil {
 		nodes.held, _ = o.others.Held()
 	}
-	displaced := func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) }
-	return reconciler.Input{Cluster: view.Cluster(), Nodes: nodes, RunningSince: q.runningSince, Displaced: displaced}
+	return reconciler.Input{
+		Cluster: view.Cluster(), Nodes: nodes, RunningSince: q.runningSince,
+		Displaced: func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) },
+		Removed:   func(spec *swarmv1.ServiceSpec) string { return removedDependency(view, spec) },
+	}
+}
+
+// removedDependency implements reconciler.Input.Removed.
+func removedDependency(view *store.View, spec *swarmv1.ServiceSpec) string {
+	for _, a := range spec.GetTask().GetNetworks() {
+		if view.Networks.Find(a.GetTarget()) == nil {
+			return "network " + a.GetTarget()
+		}
+	}
+	for _, r := range spec.GetTask().GetContainer().GetSecrets() {
+		if view.Secrets.Get(r.GetSecretId()) == nil {
+			return "secret " + r.GetSecretName()
+		}
+	}
+	for _, r := range spec.GetTask().GetContainer().GetConfigs() {
+		if view.Configs.Get(r.GetConfigId()) == nil {
+			return "config " + r.GetConfigName()
+		}
+	}
+	return ""
 }
 
 func hasTasks(view *store.View, service string) bool {

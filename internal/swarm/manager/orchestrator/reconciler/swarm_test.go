@@ -50,7 +50,9 @@ type swarm struct {
 	// zoneBlocked is whether the next task fits only in another zone meanwhile.
 	zoneBlocked bool
 	// heldBack is whether the start order keeps the new version from starting.
-	heldBack   bool
+	heldBack bool
+	// removed is what the previous spec needs and the swarm lacks.
+	removed    string
 	reconciler Reconciler
 }
 
@@ -112,7 +114,7 @@ func (w *swarm) BlocksZone(_, _ *swarmv1.Task) bool { return w.zoneBlocked }
 func (w *swarm) input() Input {
 	return Input{
 		Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, RunningSince: w.ran,
-		HeldBack: w.heldBack,
+		HeldBack: w.heldBack, Removed: func(*swarmv1.ServiceSpec) string { return w.removed },
 	}
 }
 

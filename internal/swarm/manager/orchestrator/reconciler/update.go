@@ -162,10 +162,19 @@ func (p *planner) countsAsFailure(t *swarmv1.Task) bool {
 
 // failUpdate pauses the update or rolls it back, depending on its configuration.
 func (p *planner) failUpdate(because string) (rolledBack bool) {
+	previous := p.Service.GetPreviousSpec()
+	wantsRollback := p.update.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK && previous != nil
+	var removed string
+	if wantsRollback && p.Removed != nil {
+		removed = p.Removed(previous)
+	}
 	switch {
 	case p.isRollingBack():
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_PAUSED, "rollback paused"+because)
-	case p.update.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK && p.Service.GetPreviousSpec() != nil:
+	case removed != "":
+		because += "; it cannot be rolled back, because " + removed + " has been removed"
+		p.setUpdateStatus(swarmv1.UpdateStatus_PAUSED, "update paused"+because)
+	case wantsRollback:
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back"+because)
 		s := p.plan.Service
 		s.Spec, s.SpecVersion = skeplabel.KeepReplicas(s.GetPreviousSpec(), s.GetSpec()), s.GetPreviousSpecVersion()

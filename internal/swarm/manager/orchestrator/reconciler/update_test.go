@@ -169,6 +169,18 @@ func TestUpdate_thatRollsBackSaysWhyAndTakesThePreviousSpec(t *testing.T) {
 	w.expectUpdate(swarmv1.UpdateStatus_ROLLBACK_PAUSED, "rollback paused due to failure or early termination of task ")
 }
 
+func TestUpdate_pausesIfThePreviousSpecNeedsSomethingThatWasRemoved(t *testing.T) {
+	w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_ROLLBACK}), "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.work()
+	w.removed = "secret key"
+	failed := w.report(w.of(1), stateFailed)
+	w.settle()
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused due to failure or early termination of task "+
+		failed.GetId()+"; it cannot be rolled back, because secret key has been removed")
+}
+
 func TestUpdate_countsFailuresUntilThereAreTooMany(t *testing.T) {
 	w := newSwarm(t, updating(4, &swarmv1.UpdateConfig{Parallelism: 1, MaxFailureRatio: 0.25}), "a")
 	w.work()
