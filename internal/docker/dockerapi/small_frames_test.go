@@ -34,7 +34,9 @@ func TestServer_sendsSmallFramesOverHTTP2(t *testing.T) {
 	defer func() {
 		close(received)
 		stop()
-		<-ended
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
 	}()
 
 	frames := getOverHTTP2(t, listener.Addr().String())

@@ -69,7 +69,8 @@ func TestCheck_findsAndMendsTheMachinesInterfaceInTheIngressNetwork(t *testing.T
 	must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}))
 	for want, damage := range map[string]func(netlink.Link) error{
 		"the interface skep0 has another MAC address or MTU": func(link netlink.Link) error {
-			return errors.Join(a.links.LinkSetMTU(link, 600), a.links.LinkSetHardwareAddr(link, []byte{2, 0, 0, 0, 0, 9}))
+			mac := []byte{2, 0, 0, 0, 0, 9}
+			return errors.Join(a.links.LinkSetMTU(link, 600), a.links.LinkSetHardwareAddr(link, mac))
 		},
 		"the interface skep0 is missing": a.links.LinkDel,
 		"the interface skep0 is down":    a.links.LinkSetDown,
