@@ -131,7 +131,8 @@ test-integration: setup-tests build
 SHORT ?= -short
 test-clients: setup-tests build
 	scripts/setup.sh clients
-	$(GO) -C test/clients build ./testcontainers github.com/docker/compose/v5/cmd
+	$(GO) -C test/clients tool -n github.com/skep/skep/test/clients/testcontainers >/dev/null
+	$(GO) -C test/clients tool -n github.com/docker/compose/v5/cmd >/dev/null
 	$(WITH_ENGINE) rerun=$$($(GO) tool -n gotestsum) && cd test/clients && $$rerun --format pkgname \
 	  --jsonfile-timing-events ../../bin/test-clients.json -- -vet=off -count=1 -timeout 20m $(SHORT) .
 
