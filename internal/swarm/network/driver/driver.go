@@ -84,6 +84,7 @@ type Driver struct {
 	networks   map[string]*Network  // by the engine's ID
 	ingress    *Network             // the one that this machine itself has joined; nil before SetIngress
 	inIngress  netip.Prefix         // this machine's address in that one
+	ingressMTU int                  // of the routes to other nodes in it; 0 for that of its links
 	endpoints  map[string]*Endpoint // by ID
 	engine     engineRecord
 	closed     bool
@@ -194,6 +195,9 @@ const HostInterface = "skep0"
 
 // SetIngress connects this machine to the ingress network, by which nodes forward connections
 // to each other, with its address there. It restores links and routes that are missing.
+//
+// The network's MTU limits only the routes: smaller links would drop the packets of nodes with earlier releases, which
+// ignore it.
 func (d *Driver) SetIngress(n Network, own netip.Prefix) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -209,7 +213,8 @@ func (d *Driver) SetIngress(n Network, own netip.Prefix) error {
 	if err := d.claimVNI(&n); err != nil {
 		return err
 	}
-	d.ingress, d.inIngress = &n, own
+	d.ingress, d.inIngress, d.ingressMTU = &n, own, n.MTU
+	n.MTU = 0
 	if err := d.build(&n); err != nil {
 		return err
 	}
@@ -230,7 +235,7 @@ func (d *Driver) routeIngress() error {
 	if d.closed || d.ingress == nil || d.neighbours[d.ingress.ID] == nil {
 		return nil
 	}
-	return d.kernel.routeHost(d.neighboursOf(d.ingress))
+	return d.kernel.routeHost(d.neighboursOf(d.ingress), d.ingressMTU)
 }
 
 // LeaveIngress disconnects this machine from the ingress network.

@@ -124,11 +124,14 @@ func (w *links) checkRoutes(subnet netip.Prefix) error {
 }
 
 // routeHost makes the addresses of peers the only destinations that this machine routes to HostInterface.
-// The rest of the network's subnet stays with the machine's own routes.
-func (w *links) routeHost(peers map[netip.Addr]Neighbour) error {
+// The rest of the network's subnet stays with the machine's own routes. mtu may be 0.
+func (w *links) routeHost(peers map[netip.Addr]Neighbour, mtu int) error {
 	link, err := find(w.host, HostInterface)
 	if err != nil || link == nil {
 		return err
+	}
+	if mtu >= link.Attrs().MTU {
+		mtu = 0
 	}
 	missing, extra, err := w.compareRoutes(link, peers)
 	if err != nil {
@@ -136,7 +139,7 @@ func (w *links) routeHost(peers map[netip.Addr]Neighbour) error {
 	}
 	var errs []error
 	for peer := range missing { // first: an extra route to the whole subnet may be in use
-		route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: single(peer), Scope: netlink.SCOPE_LINK}
+		route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: single(peer), Scope: netlink.SCOPE_LINK, MTU: mtu}
 		errs = append(errs, w.host.RouteAdd(route))
 	}
 	for _, r := range extra {

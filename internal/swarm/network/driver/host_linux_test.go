@@ -91,3 +91,16 @@ func TestCheck_findsAndMendsTheMachinesInterfaceInTheIngressNetwork(t *testing.T
 		}
 	}
 }
+
+func TestSetIngress_limitsTheRoutesToTheMTUAndKeepsTheLinkLarger(t *testing.T) {
+	a, b := newNodePair(t, 1500)
+	in, peer := Network{ID: "ingress", VNI: 4096, MTU: 1200}, netip.MustParseAddr("10.255.0.3")
+	must(t, a.SetIngress(in, netip.MustParsePrefix("10.255.0.2/16")))
+	must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}))
+	link := a.link(HostInterface)
+	routes, err := a.links.RouteList(link, netlink.FAMILY_V4)
+	must(t, err)
+	if len(routes) != 1 || routes[0].MTU != 1200 || link.Attrs().MTU != 1450 {
+		t.Errorf("got the routes %v, and the MTU %d of the link", routes, link.Attrs().MTU)
+	}
+}
