@@ -35,19 +35,21 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	if (!isStuck && state != swarmv1.UpdateStatus_UPDATING) || s.GetPreviousSpec() == nil {
 		return false
 	}
-	hasOutdated := false
+	// A comparison of specs is slow, and thousands of tasks may share one.
+	outdated := map[*swarmv1.TaskSpec]bool{}
 	for t := range view.Tasks.ByService(s.GetId()) {
+		isCurrent := t.GetSpecVersion() != nil && t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex()
 		switch {
-		case !tasks.Wanted(t):
+		case !tasks.Wanted(t), !isCurrent && outdated[t.GetSpec()]:
 		case !tasks.UpToDate(s, t):
-			hasOutdated = true
+			outdated[t.GetSpec()] = true
 		case tasks.OwesAnswer(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
 			isStuck = true
 		case tasks.Running(t) && !isBetweenCrashes(t):
 			return false
 		}
 	}
-	return isStuck && hasOutdated
+	return isStuck && len(outdated) > 0
 }
 
 // isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.

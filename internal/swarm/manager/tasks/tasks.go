@@ -136,7 +136,7 @@ func Answers(t *swarmv1.Task) bool {
 	return Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Ready
 }
 
-// OwesAnswer reports whether a task runs and accepts no connections, although the task before it did.
+// OwesAnswer reports whether a task runs and accepts no connections, although the version before it did.
 func OwesAnswer(t *swarmv1.Task) bool {
 	isClosed := Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
 	return isClosed && extension.NotesOf(t).AnswerWithin > 0
