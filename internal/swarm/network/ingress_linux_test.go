@@ -1,0 +1,33 @@
+package network
+
+import (
+	"strings"
+	"testing"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/network/networkclient"
+)
+
+func TestRepairIngress_warnsWhileANodeWithPortsHasNoAddress(t *testing.T) {
+	findings := new(finding.Set)
+	p := &DataPlane{node: "new", cfg: Config{Findings: findings}}
+	full := &networkclient.Network{
+		Settings: &skepv1.NetworkSettings{Ingress: true, Subnets: []string{"10.0.0.0/28"}},
+		Services: map[string]*skepv1.Balanced{"web": {}},
+	}
+	p.joinIngress("ingress", full)
+	if got := findings.List(); len(got) != 0 {
+		t.Errorf("got %v at once, although the address may be on its way", got)
+	}
+	p.repairIngress()
+	if got := findings.List(); len(got) != 1 || !strings.Contains(got[0].Cause, "10.0.0.0/28 has no free address") {
+		t.Errorf("got %v, want a warning about the subnet", got)
+	}
+	full.Services = nil
+	p.joinIngress("ingress", full)
+	p.repairIngress()
+	if got := findings.List(); len(got) != 0 {
+		t.Errorf("got %v without a published port", got)
+	}
+}
