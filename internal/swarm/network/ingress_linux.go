@@ -50,6 +50,9 @@ func (p *DataPlane) joinIngress(id string, n *networkclient.Network) {
 		p.reportIngress(nil)
 		return
 	}
+	if _, err := driver.ParseMTU(wanted.mtu); err != nil && wanted.mtu != p.ingress.wanted.mtu {
+		p.log.Warn("ignoring the MTU of the ingress network; create the network again to set one", "err", err)
+	}
 	isJoined := wanted == p.ingress.wanted && p.ingress.err == nil
 	p.ingress.wanted = wanted
 	// A new node gets its address in a moment. If it does not, repairIngress reports that.
@@ -76,10 +79,7 @@ func (p *DataPlane) setIngress(s ingressSettings) error {
 	if err != nil {
 		return fmt.Errorf("ingress network: %w", err)
 	}
-	mtu, err := driver.ParseMTU(s.mtu)
-	if err != nil {
-		return fmt.Errorf("ingress network: %w", err)
-	}
+	mtu, _ := driver.ParseMTU(s.mtu) // earlier releases work with an invalid one; joinIngress logs it
 	network := driver.Network{ID: s.id, VNI: s.vni, MTU: mtu, Sealed: s.sealed}
 	if err := p.driver.SetIngress(network, netip.PrefixFrom(s.address, subnet.Bits())); err != nil {
 		return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)
