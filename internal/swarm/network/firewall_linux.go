@@ -18,7 +18,7 @@ const (
 	// engineRulesGrace is how long the engine's rules may be missing: it replaces them when it starts.
 	engineRulesGrace = 3 * time.Second
 	// thoroughInterval is how often the engine's rules and the targets of all ports are listed if nothing points to a
-	// change. That takes two processes, and time for each task.
+	// change. Both lists are expensive: the first runs iptables twice, and the second grows with the swarm.
 	thoroughInterval = 30 * time.Second
 )
 

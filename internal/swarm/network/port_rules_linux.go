@@ -67,7 +67,8 @@ func (p *DataPlane) setPortRules() {
 		if !g.accepted {
 			err = firewall.Refused()
 		}
-		if g.accepted = err == nil; !g.accepted {
+		g.accepted = err == nil
+		if !g.accepted {
 			ports = withoutTargets(ports)
 		}
 		err = errors.Join(err, g.table.Set(ports))

@@ -35,14 +35,19 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	if (!isStuck && state != swarmv1.UpdateStatus_UPDATING) || s.GetPreviousSpec() == nil {
 		return false
 	}
-	// A comparison of specs is slow, and thousands of tasks may share one.
-	outdated := map[*swarmv1.TaskSpec]bool{}
+	// A comparison of specs is slow, and gives the same result for thousands of tasks.
+	type kind struct {
+		spec     *swarmv1.TaskSpec
+		version  uint64
+		prepared bool
+	}
+	outdated := map[kind]bool{}
 	for t := range view.Tasks.ByService(s.GetId()) {
-		isCurrent := t.GetSpecVersion() != nil && t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex()
+		k := kind{t.GetSpec(), t.GetSpecVersion().GetIndex(), tasks.Prepared(t)}
 		switch {
-		case !tasks.Wanted(t), !isCurrent && outdated[t.GetSpec()]:
+		case !tasks.Wanted(t), outdated[k]:
 		case !tasks.UpToDate(s, t):
-			outdated[t.GetSpec()] = true
+			outdated[k] = true
 		case tasks.OwesAnswer(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
 			isStuck = true
 		case tasks.Running(t) && !isBetweenCrashes(t):

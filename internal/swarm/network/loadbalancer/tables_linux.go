@@ -105,8 +105,8 @@ func (ts *tables) openBoth(c content) (err error) {
 	return err
 }
 
-// takeOver opens a table and reads it into c. If another program has removed elements, the rest of their keys means
-// nothing, and would conflict with later changes. So it is removed too.
+// takeOver opens a table and reads it into c. It deletes the elements that c does not explain, such as the slots of a
+// key that another program has removed, because they would conflict with later changes.
 func (ts *tables) takeOver(family nftables.TableFamily, c content) (*table, error) {
 	t, found, err := openTable(ts.conn, family, ts.declare)
 	if err != nil {
