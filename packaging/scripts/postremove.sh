@@ -13,6 +13,8 @@ if [ "$1" = purge ]; then
 	fi
 	while iptables -w -D FORWARD -m conntrack --ctstate DNAT -m connmark --mark 4096/4096 \
 		-m comment --comment "skep: published ports" -j ACCEPT 2>/dev/null; do :; done
+	while iptables -w -D FORWARD -m conntrack --ctstate DNAT -m connmark --mark 4096/4096 \
+		-m comment --comment "skep: user rules first" -j DOCKER-USER 2>/dev/null; do :; done
 	# What skep stored on this machine: its part in a swarm, certificates, names.
 	rm -rf /var/lib/skep /var/lib/private/skep /run/skep /run/skep.sock
 fi

@@ -25,6 +25,10 @@ func TestFirewall_rulesReturnAfterAReloadAndGoWithTheSwarm(t *testing.T) {
 	s.awaitKernelForwarding(t, n.addr)
 	ingressLink := func() result { return n.shell("ip -4 address show skep0") }
 	waitFor("inet ", ingressLink)
+	if strings.Contains(n.shell("iptables -S FORWARD").ok(t), "DOCKER-FORWARD") { // from Docker Engine 28 on
+		n.shell("iptables -I FORWARD -j DOCKER-FORWARD").ok(t)
+		s.awaitKernelForwarding(t, n.addr)
+	}
 	n.shell("ip link delete skep0").ok(t)
 	for _, reload := range []string{
 		"nft flush chain ip skep prerouting", "nft flush table inet skep-wire", "iptables -F", "nft flush ruleset",

@@ -11,8 +11,8 @@ import (
 
 const (
 	commandTimeout = 10 * time.Second
-	// attempts is how often Admit tries: the engine may change the chain at the same time.
-	attempts = 3
+	// attempts is how often Admit tries: an engine that starts changes the chain four times.
+	attempts = 6
 )
 
 // Admit has the chain FORWARD accept connections to published ports, and reports whether it
@@ -41,7 +41,7 @@ func Admit(ctx context.Context) (changed bool, err error) {
 	return changed, fmt.Errorf("admit published ports through the firewall: %w", err)
 }
 
-// Revoke removes the rule of Admit.
+// Revoke removes the rules of Admit.
 func Revoke(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -49,8 +49,8 @@ func Revoke(ctx context.Context) error {
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil
 	}
-	for range strings.Count(listing, comment) {
-		if _, err := iptables(ctx, append([]string{"-D", "FORWARD"}, rule()...)...); err != nil {
+	for _, c := range parseForward(listing).deleteRules() {
+		if _, err := iptables(ctx, c...); err != nil {
 			return err
 		}
 	}
@@ -95,7 +95,7 @@ func Check(ctx context.Context, mend bool) error {
 func missing(ctx context.Context) (commands [][]string, err error) {
 	listing, err := iptables(ctx, "-S", "FORWARD")
 	if err == nil {
-		return repair(listing), nil
+		return repair(withUserChain(ctx, listing)), nil
 	}
 	if errors.Is(err, exec.ErrNotFound) {
 		if chains, _, failed := engineChains(); failed == nil && len(chains) > 0 {
@@ -103,6 +103,19 @@ func missing(ctx context.Context) (commands [][]string, err error) {
 		}
 	}
 	return nil, err
+}
+
+// withUserChain adds DOCKER-USER to a listing of FORWARD if that chain matters, and no jump shows that it exists.
+func withUserChain(ctx context.Context, listing string) string {
+	c := parseForward(listing)
+	if c.engine < 0 || c.hasUserChain {
+		return listing
+	}
+	users, err := iptables(ctx, "-S", userChain)
+	if err != nil { // it does not exist
+		return listing
+	}
+	return listing + users
 }
 
 func iptables(ctx context.Context, args ...string) (string, error) {

@@ -47,6 +47,9 @@ func TestRepair_putsTheRuleBetweenTheChainsOfUserAndEngine(t *testing.T) {
 		old     = `-A FORWARD -m connmark --mark 4096/4096 -m comment --comment "skep: published ports" -j ACCEPT`
 		another = "-A FORWARD -i eth1 -j DROP"
 		bridge  = "-A FORWARD -i docker0 -o docker0 -j ACCEPT"
+		partial = "-A FORWARD -i eth0 -j DOCKER-FORWARD"
+		guard   = `-A FORWARD -m conntrack --ctstate DNAT -m connmark --mark 4096/4096 -m comment ` +
+			`--comment "skep: user rules first" -j DOCKER-USER`
 	)
 	for _, row := range []struct {
 		name         string
@@ -57,7 +60,17 @@ func TestRepair_putsTheRuleBetweenTheChainsOfUserAndEngine(t *testing.T) {
 		{"a rule after it", chain{userJump, current, another}, chain{userJump, current, another}},
 		{"engine 28", chain{userJump, engineJump}, chain{userJump, current, engineJump}},
 		{"engine 28, restarted", chain{userJump, engineJump, another, current}, chain{userJump, current, engineJump, another}},
-		{"engine 28, still starting", chain{engineJump, userJump, current}, chain{engineJump, userJump, current}},
+		{"engine 28, still starting", chain{engineJump, userJump, current}, chain{guard, current, engineJump, userJump}},
+		{"engine 28, has started", chain{userJump, guard, current, engineJump}, chain{userJump, current, engineJump}},
+		{
+			"a second jump at the top", chain{engineJump, userJump, current, engineJump},
+			chain{guard, current, engineJump, userJump, engineJump},
+		},
+		{
+			"a second jump for some packets", chain{userJump, partial, current, engineJump},
+			chain{userJump, current, partial, engineJump},
+		},
+		{"no chain of the users", chain{engineJump, current}, chain{current, engineJump}},
 		{"before the users' rules", chain{current, userJump, engineJump}, chain{userJump, current, engineJump}},
 		{"another rule between", chain{userJump, current, another, engineJump}, chain{userJump, current, another, engineJump}},
 		{"earlier version", chain{userJump, bridge, old}, chain{userJump, bridge, current}},
@@ -80,7 +93,9 @@ func TestRepair_isIdempotentAndKeepsOtherRules(t *testing.T) {
 	for _, r := range [][]string{rule(), oldRule()} {
 		ours = append(ours, chain{}.do(t, append([]string{"-A", "FORWARD"}, r...))[0])
 	}
-	possible := append(ours, userJump, engineJump, "-A FORWARD -i a -j DROP", "-A FORWARD -i b -j DROP")
+	ours = append(ours, chain{}.do(t, append([]string{"-A", "FORWARD"}, guardRule()...))[0])
+	possible := append(ours, userJump, userJump, engineJump, engineJump,
+		"-A FORWARD -i a -j DROP", "-A FORWARD -i b -j DROP")
 	for seed := range longtest.Seeds(t, 2000, 100_000) {
 		random, before := rand.New(rand.NewPCG(seed, 0)), chain{}
 		for _, i := range random.Perm(len(possible))[:random.IntN(len(possible)+1)] {
@@ -96,8 +111,14 @@ func TestRepair_isIdempotentAndKeepsOtherRules(t *testing.T) {
 		other := func(c chain) chain {
 			return slices.DeleteFunc(slices.Clone(c), func(line string) bool { return slices.Contains(ours, line) })
 		}
-		if !slices.Equal(other(before), other(after)) || len(after) != len(other(after))+1 {
+		accept, engine := slices.Index(after, ours[0]), slices.Index(after, engineJump)
+		hasOneRule := accept >= 0 && strings.Count(after.String(), comment) == 1
+		if !slices.Equal(other(before), other(after)) || !hasOneRule || engine >= 0 && engine < accept {
 			t.Fatalf("from\n%v\nto\n%v", before, after)
+		}
+		passesUsers := slices.ContainsFunc(after[:accept], func(r string) bool { return strings.HasSuffix(r, userChain) })
+		if engine >= 0 && slices.Contains(after, userJump) && !passesUsers {
+			t.Fatalf("from\n%v\nto\n%v\nconnections bypass the users' rules", before, after)
 		}
 	}
 }

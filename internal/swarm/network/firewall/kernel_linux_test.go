@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -123,6 +124,55 @@ func TestWatch_repairsWhatAnEngineChangesWhenItStarts(t *testing.T) {
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestCheck_findsAndMendsAJumpOfTheEngineAtTheTop(t *testing.T) {
+	for name, jumps := range map[string][]string{
+		"a second one":                {"DOCKER-USER", "DOCKER-FORWARD"},
+		"without a jump to the users": nil,
+	} {
+		t.Run(name, func(t *testing.T) {
+			newHost(t)(func() {
+				run := func(args ...string) string {
+					out, err := iptables(t.Context(), args...)
+					if err != nil {
+						t.Error(err)
+					}
+					return out
+				}
+				wantTargets := func(want ...string) {
+					var got []string
+					for _, line := range strings.Split(strings.TrimSpace(run("-S", "FORWARD")), "\n")[1:] {
+						got = append(got, line[strings.LastIndex(line, " ")+1:])
+					}
+					want = append(want, jumps...)
+					if !slices.Equal(got, want) {
+						t.Errorf("got the targets %v, want %v", got, want)
+					}
+				}
+				run("-N", "DOCKER-USER")
+				run("-N", "DOCKER-FORWARD")
+				for _, target := range jumps {
+					run("-A", "FORWARD", "-j", target)
+				}
+				if _, err := Admit(t.Context()); err != nil {
+					t.Error(err)
+				}
+				run("-I", "FORWARD", "-j", "DOCKER-FORWARD")
+				if Check(t.Context(), true) == nil {
+					t.Error("the check finds nothing")
+				}
+				if err := Check(t.Context(), false); err != nil {
+					t.Errorf("after mending: %v", err)
+				}
+				wantTargets("DOCKER-USER", "ACCEPT", "DOCKER-FORWARD")
+				if err := Revoke(t.Context()); err != nil {
+					t.Error(err)
+				}
+				wantTargets("DOCKER-FORWARD")
+			})
+		})
 	}
 }
 
