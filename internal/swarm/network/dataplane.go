@@ -155,9 +155,9 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	p.background.Go(p.runGrowth)
 	p.background.Go(func() {
 		for backoff.Sleep(p.ctx, repairInterval) == nil {
-			p.checkOverlaps()
 			p.checkAttachments()
 			p.repairIngress()
+			p.checkOverlaps() // after the repair, which may remove a route that overlaps
 			if err := p.encryption.repair(); err != nil {
 				p.log.Error("cannot repair the encrypted tunnels to other nodes", "err", err)
 			}

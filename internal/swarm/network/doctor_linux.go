@@ -61,6 +61,10 @@ func (p *DataPlane) Examine(ctx context.Context, mend bool) Report {
 		n := &r.Networks[i]
 		n.Problems = append(n.Problems, p.driver.Check(n.ID, mend)...)
 	}
+	if mend { // so that docker info loses the warnings about what is mended
+		p.repairIngress()
+		p.checkOverlaps()
+	}
 	if err := p.checkPortRules(ctx, mend); err != nil {
 		r.Problems = append(r.Problems, fmt.Sprintf("published ports: %v", err))
 	}

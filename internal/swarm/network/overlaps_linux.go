@@ -12,7 +12,7 @@ import (
 
 // checkOverlaps reports the networks on this node that overlap a subnet of the machine.
 func (p *DataPlane) checkOverlaps() {
-	own, err := hostnet.Subnets()
+	own, err := hostnet.ExactSubnets()
 	if err != nil {
 		p.log.Warn("cannot compare the swarm's subnets with the machine's; retrying", "err", err)
 		return

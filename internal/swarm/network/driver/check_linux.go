@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 )
@@ -27,7 +28,8 @@ func (d *Driver) Check(network string, mend bool) (wrong []string) {
 		if !mend || len(wrong) == 0 {
 			continue
 		}
-		if err := d.mend(n); err != nil {
+		err := d.mend(n)
+		if err != nil && !slices.Contains(wrong, err.Error()) {
 			return append(wrong, err.Error())
 		}
 	}

@@ -235,7 +235,11 @@ func (d *Driver) routeIngress() error {
 	if d.closed || d.ingress == nil || d.neighbours[d.ingress.ID] == nil {
 		return nil
 	}
-	return d.kernel.routeHost(d.neighboursOf(d.ingress), d.ingressMTU)
+	removed, err := d.kernel.routeHost(d.neighboursOf(d.ingress), d.ingressMTU)
+	if len(removed) > 0 {
+		d.log.Warn("another program has displaced skep's routes to other nodes; restored them", "removed", removed)
+	}
+	return err
 }
 
 // LeaveIngress disconnects this machine from the ingress network.

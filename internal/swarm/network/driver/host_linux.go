@@ -3,7 +3,6 @@ package driver
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -86,13 +85,7 @@ func (w *links) checkHost(own netip.Addr, peers map[netip.Addr]Neighbour) (wrong
 	if err == nil && !slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.Equal(own.AsSlice()) }) {
 		wrong = append(wrong, fmt.Sprintf("the interface %s lacks its address %s", HostInterface, own))
 	}
-	missing, _, err := w.compareRoutes(link, peers)
-	if err != nil {
-		wrong = append(wrong, err.Error())
-	} else if len(missing) > 0 {
-		wrong = append(wrong, fmt.Sprintf("the routes to %d other nodes are missing", len(missing)))
-	}
-	return wrong
+	return append(wrong, w.checkHostRoutes(link, peers)...)
 }
 
 // leaveHost disconnects this machine from its network.
@@ -121,54 +114,6 @@ func (w *links) checkRoutes(subnet netip.Prefix) error {
 		}
 	}
 	return nil
-}
-
-// routeHost makes the addresses of peers the only destinations that this machine routes to HostInterface.
-// The rest of the network's subnet stays with the machine's own routes. mtu may be 0.
-func (w *links) routeHost(peers map[netip.Addr]Neighbour, mtu int) error {
-	link, err := find(w.host, HostInterface)
-	if err != nil || link == nil {
-		return err
-	}
-	if mtu >= link.Attrs().MTU {
-		mtu = 0
-	}
-	missing, extra, err := w.compareRoutes(link, peers)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for peer := range missing { // first: an extra route to the whole subnet may be in use
-		route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: single(peer), Scope: netlink.SCOPE_LINK, MTU: mtu}
-		errs = append(errs, w.host.RouteAdd(route))
-	}
-	for _, r := range extra {
-		errs = append(errs, w.host.RouteDel(&r))
-	}
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("set the routes of %s: %w", HostInterface, err)
-	}
-	return nil
-}
-
-// compareRoutes returns the peers to which link has no route, and its routes that lead to no peer.
-func (w *links) compareRoutes(
-	link netlink.Link, peers map[netip.Addr]Neighbour,
-) (missing map[netip.Addr]Neighbour, extra []netlink.Route, _ error) {
-	routes, err := list(func() ([]netlink.Route, error) { return w.host.RouteList(link, netlink.FAMILY_V4) })
-	if err != nil {
-		return nil, nil, fmt.Errorf("list the routes of %s: %w", HostInterface, err)
-	}
-	missing = maps.Clone(peers)
-	for _, r := range routes {
-		to := destination(r)
-		if _, wanted := peers[to.Addr()]; wanted && to.IsSingleIP() {
-			delete(missing, to.Addr())
-		} else {
-			extra = append(extra, r)
-		}
-	}
-	return missing, extra, nil
 }
 
 // destination returns the destination of a route. It may be invalid for a default route.

@@ -2,11 +2,14 @@ package driver
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 )
 
 func TestSetIngress_routesOnlyTheAddressesOfOtherNodes(t *testing.T) {
@@ -102,5 +105,59 @@ func TestSetIngress_limitsTheRoutesToTheMTUAndKeepsTheLinkLarger(t *testing.T) {
 	must(t, err)
 	if len(routes) != 1 || routes[0].MTU != 1200 || link.Attrs().MTU != 1450 {
 		t.Errorf("got the routes %v, and the MTU %d of the link", routes, link.Attrs().MTU)
+	}
+}
+
+func TestSetIngress_restoresARouteThatAnotherProgramHasDisplaced(t *testing.T) {
+	a, b := newNodePair(t, 1500)
+	in, own := Network{ID: "ingress", VNI: 4096}, netip.MustParsePrefix("10.255.0.2/16")
+	peer := netip.MustParseAddr("10.255.0.3")
+	must(t, a.SetIngress(in, own))
+	must(t, a.SetNeighbours(in.ID, map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}))
+	index := a.link(HostInterface).Attrs().Index
+	via := netlink.Route{Dst: single(peer), Gw: b.tunnel.AsSlice()}
+	blackhole := netlink.Route{Dst: single(peer), Type: unix.RTN_BLACKHOLE}
+	prepend := a.links.RouteAddEcmp // without further flags, like ip route prepend
+	for _, row := range []struct {
+		damage func(*netlink.Route) error
+		route  netlink.Route
+		want   string
+	}{
+		{a.links.RouteReplace, via, "10.255.0.3/32 via " + b.tunnel.String()},
+		{a.links.RouteReplace, blackhole, "blackhole 10.255.0.3/32"},
+		{prepend, via, "10.255.0.3/32 via " + b.tunnel.String()},
+	} {
+		for _, repair := range []func(){func() { must(t, a.SetIngress(in, own)) }, func() { a.Check(in.ID, true) }} {
+			must(t, row.damage(&row.route))
+			if wrong := a.Check(in.ID, false); len(wrong) != 1 || !strings.Contains(wrong[0], row.want) {
+				t.Errorf("got %q, want the route %s", wrong, row.want)
+			}
+			repair()
+			routes, err := a.links.RouteGet(peer.AsSlice())
+			if err != nil || routes[0].LinkIndex != index || a.Check(in.ID, false) != nil {
+				t.Fatalf("after the repair of %s: got %v, %v", row.want, routes, err)
+			}
+		}
+	}
+}
+
+func TestSetIngress_keepsAndNamesARouteThatTheMachineHadFirst(t *testing.T) {
+	a, b := newNodePair(t, 1500)
+	in, own := Network{ID: "ingress", VNI: 4096}, netip.MustParsePrefix("10.255.0.2/16")
+	peer := netip.MustParseAddr("10.255.0.3")
+	must(t, a.SetIngress(in, own))
+	route := &netlink.Route{Dst: single(peer), Gw: b.tunnel.AsSlice()}
+	must(t, a.links.RouteAdd(route))
+	peers := map[netip.Addr]Neighbour{peer: {Tunnel: b.tunnel, MAC: MACOf([]netip.Addr{peer})}}
+	for _, got := range []any{a.SetNeighbours(in.ID, peers), a.SetIngress(in, own), a.Check(in.ID, true)} {
+		text := fmt.Sprint(got)
+		if !strings.Contains(text, "10.255.0.3/32 via "+b.tunnel.String()) || strings.Count(text, "ip route del") != 1 {
+			t.Errorf("got %s, want the route and one remedy", text)
+		}
+	}
+	must(t, a.links.RouteDel(route))
+	must(t, a.SetIngress(in, own))
+	if wrong := a.Check(in.ID, false); wrong != nil {
+		t.Errorf("without the route: got %q", wrong)
 	}
 }

@@ -15,13 +15,19 @@ type use struct {
 	link   string // the name of the interface; empty if there is none or several
 }
 
-// summarize returns the subnets that matter, in order and without overlaps. A change of the result costs the
-// node a new session, so it omits what changes often: single addresses count as their /24.
-func summarize(uses []use) []netip.Prefix {
+const (
+	// coarseBits is the longest prefix that managers get. A change of the list costs the node a new session, so it
+	// omits what changes often: single addresses count as their /24.
+	coarseBits = 24
+	exactBits  = 32
+)
+
+// summarize returns the subnets that matter, widened to at most maxBits, in order and without overlaps.
+func summarize(uses []use, maxBits int) []netip.Prefix {
 	var all []netip.Prefix
 	for _, u := range uses {
 		if u.matters() {
-			all = append(all, netip.PrefixFrom(u.subnet.Addr(), min(u.subnet.Bits(), 24)).Masked())
+			all = append(all, netip.PrefixFrom(u.subnet.Addr(), min(u.subnet.Bits(), maxBits)).Masked())
 		}
 	}
 	slices.SortFunc(all, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })

@@ -11,16 +11,28 @@ import (
 
 // Subnets returns the subnets of this machine's addresses and of the routes in its main table, in order and
 // without overlaps.
-func Subnets() (subnets []netip.Prefix, err error) {
+func Subnets() ([]netip.Prefix, error) {
+	uses, err := readUses()
+	return summarize(uses, coarseBits), err
+}
+
+// ExactSubnets is like Subnets, but does not widen small subnets and single addresses.
+func ExactSubnets() ([]netip.Prefix, error) {
+	uses, err := readUses()
+	return summarize(uses, exactBits), err
+}
+
+func readUses() (uses []use, err error) {
 	for range 10 {
-		if subnets, err = read(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+		uses, err = read()
+		if !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break
 		}
 	}
-	return subnets, err
+	return uses, err
 }
 
-func read() ([]netip.Prefix, error) {
+func read() ([]use, error) {
 	addresses, err := netlink.AddrList(nil, netlink.FAMILY_V4)
 	if err != nil {
 		return nil, fmt.Errorf("list the machine's addresses: %w", err)
@@ -53,5 +65,5 @@ func read() ([]netip.Prefix, error) {
 	for _, r := range routes {
 		add(r.Dst, r.LinkIndex)
 	}
-	return summarize(uses), nil
+	return uses, nil
 }

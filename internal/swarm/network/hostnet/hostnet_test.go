@@ -15,7 +15,12 @@ func TestSummarize_keepsOnlyTheMachinesOwnSubnets(t *testing.T) {
 	} {
 		uses = append(uses, use{netip.MustParsePrefix(subnet), link})
 	}
-	if got, want := fmt.Sprint(summarize(uses)), "[10.0.0.0/16 10.7.0.0/24 192.168.1.0/24]"; got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for bits, want := range map[int]string{
+		coarseBits: "[10.0.0.0/16 10.7.0.0/24 192.168.1.0/24]",
+		exactBits:  "[10.0.0.0/16 10.7.0.0/24 192.168.1.9/32]",
+	} {
+		if got := fmt.Sprint(summarize(uses, bits)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
