@@ -132,7 +132,7 @@ func networksExist(view *store.View, attachments []*swarmv1.NetworkAttachmentCon
 		network := view.Networks.Get(a.GetTarget())
 		name := network.GetSpec().GetAnnotations().GetName()
 		switch {
-		case network == nil: // removed since the previous spec was in use
+		case network == nil:
 			return status.Errorf(codes.NotFound, "network %s not found", a.GetTarget())
 		case validate.IsIngress(network.GetSpec()):
 			return invalid("Service cannot be explicitly attached to the ingress network %q: publish ports instead", name)

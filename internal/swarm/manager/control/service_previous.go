@@ -1,7 +1,11 @@
 package control
 
 import (
+	"fmt"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -25,6 +29,34 @@ func setPrevious(view *store.View, service, old *swarmv1.Service) {
 		return
 	}
 	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()
+}
+
+// checkPreviousNetworks returns an error if a network of a service's previous spec has been removed.
+func checkPreviousNetworks(view *store.View, service *swarmv1.Service) error {
+	for _, a := range service.GetPreviousSpec().GetTask().GetNetworks() {
+		if view.Networks.Get(a.GetTarget()) != nil {
+			continue
+		}
+		return status.Errorf(codes.NotFound, "network %s not found: the previous version of service %s uses it, and "+
+			"it has been removed, so the service cannot be rolled back; a new network with the same name does not "+
+			"count. Set the previous values with docker service update (docker service inspect shows them as "+
+			"PreviousSpec), or deploy them again",
+			describeRemovedNetwork(view, service, a.GetTarget()), service.GetSpec().GetAnnotations().GetName())
+	}
+	return nil
+}
+
+// describeRemovedNetwork returns the ID of a network, with its name if an old task of the service still has it.
+func describeRemovedNetwork(view *store.View, service *swarmv1.Service, id string) string {
+	for t := range view.Tasks.ByService(service.GetId()) {
+		for _, a := range t.GetNetworks() {
+			name := a.GetNetwork().GetSpec().GetAnnotations().GetName()
+			if a.GetNetwork().GetId() == id && name != "" {
+				return fmt.Sprintf("%s (%s)", name, id)
+			}
+		}
+	}
+	return id
 }
 
 // hasFailedEverywhere reports whether an update has paused or waits for a task to get ready, outdated tasks are

@@ -37,7 +37,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		case swarmv1.UpdateServiceRequest_NONE:
 			err = replaceSpec(tx.View, service, req.GetSpec())
 		case swarmv1.UpdateServiceRequest_PREVIOUS:
-			err = rollBack(service)
+			err = rollBack(tx.View, service)
 		default:
 			err = invalid("unknown kind of rollback: %d", req.GetRollback())
 		}
@@ -164,9 +164,12 @@ func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
 
 // rollBack swaps the current and the previous spec. Each keeps its version, so that tasks that the
 // update has not reached yet are up to date again.
-func rollBack(service *swarmv1.Service) error {
+func rollBack(view *store.View, service *swarmv1.Service) error {
 	if service.GetPreviousSpec() == nil {
 		return unmet("service %s does not have a previous spec", service.GetId())
+	}
+	if err := checkPreviousNetworks(view, service); err != nil {
+		return err
 	}
 	spec := service.GetSpec()
 	service.Spec, service.PreviousSpec = skeplabel.KeepReplicas(service.GetPreviousSpec(), spec), spec
