@@ -1,11 +1,13 @@
 package network
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )
 
@@ -29,5 +31,19 @@ func TestRepairIngress_warnsWhileANodeWithPortsHasNoAddress(t *testing.T) {
 	p.repairIngress()
 	if got := findings.List(); len(got) != 0 {
 		t.Errorf("got %v without a published port", got)
+	}
+}
+
+func TestJoinIngress_logsAnInvalidMTUOnce(t *testing.T) {
+	var log strings.Builder
+	p := &DataPlane{node: "new", log: slog.New(slog.NewTextHandler(&log, nil))}
+	n := &networkclient.Network{
+		Settings: &skepv1.NetworkSettings{Ingress: true, Options: map[string]string{driver.OptionMTU: "big"}},
+		Services: map[string]*skepv1.Balanced{"web": {}},
+	}
+	p.joinIngress("ingress", n)
+	p.joinIngress("ingress", n)
+	if got := strings.Count(log.String(), "ignoring the MTU of the ingress network"); got != 1 {
+		t.Errorf("got %d such lines, want 1: %s", got, &log)
 	}
 }

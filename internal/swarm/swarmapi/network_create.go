@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
 )
 
 // networkRequest is the body of a network create request. Addresses stay strings, because
@@ -53,7 +54,7 @@ func (s *Router) CreateNetwork(ctx context.Context, body []byte) (network.Create
 	if status.Code(err) == codes.AlreadyExists && !spec.GetIngress() {
 		return out, NameTaken(name)
 	}
-	out.ID = made.GetNetwork().GetId()
+	out.ID, out.Warning = made.GetNetwork().GetId(), validate.MTUWarning(made.GetNetwork().GetSpec())
 	return out, err
 }
 

@@ -51,6 +51,9 @@ func (s *Server) CreateNetwork(ctx context.Context, req *swarmv1.CreateNetworkRe
 				return status.Errorf(codes.AlreadyExists, "ingress network (%s) is already present", other.GetId())
 			}
 		}
+		if err := validate.MTU(network.GetSpec(), tx.Nodes.All()); err != nil {
+			return err
+		}
 		if err := checkSubnets(tx.View, network.GetSpec()); err != nil {
 			return err
 		}

@@ -1,12 +1,15 @@
 package control_test
 
 import (
+	"fmt"
 	"testing"
 
 	"google.golang.org/grpc/codes"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
 func createNetwork(t testing.TB, s *swarm, name string) *swarmv1.Network {
@@ -116,5 +119,44 @@ func TestEnsurePredefined_addsWhatIsMissing(t *testing.T) {
 	}
 	if view := s.store.View(); view.Networks.Len() != 2 || view.Networks.ByName("host") == nil || view.Networks.ByName("bridge") == nil {
 		t.Errorf("got %d networks", view.Networks.Len())
+	}
+}
+
+func TestCreateNetwork_refusesAnMTUWithWhichNoTaskCouldStart(t *testing.T) {
+	stock := &swarmv1.Node{Id: "stock", Description: &swarmv1.NodeDescription{
+		Engine: &swarmv1.EngineDescription{Plugins: []*swarmv1.PluginDescription{{Type: "Network", Name: "overlay"}}},
+	}}
+	for _, row := range []struct {
+		mtu, driver, carrier  string
+		isIngress, hasEngines bool
+		want                  string // "refused", "warning" or nothing
+	}{
+		{mtu: ""}, {mtu: "576"}, {mtu: "65535"}, {mtu: "1400", isIngress: true}, {mtu: "big", driver: "bridge"},
+		{mtu: "big", want: "refused"}, {mtu: "-1", want: "refused"}, {mtu: "0", want: "refused"},
+		{mtu: "575", want: "refused"}, {mtu: "65536", driver: "overlay", want: "refused"},
+		{mtu: "big", isIngress: true, want: "warning"},
+		{mtu: "0", hasEngines: true, want: "warning"}, {mtu: "0", carrier: "engines", want: "warning"},
+		{mtu: "0", hasEngines: true, carrier: "skep", want: "refused"}, {mtu: "-1", hasEngines: true, want: "refused"},
+	} {
+		t.Run(fmt.Sprint(row), func(t *testing.T) {
+			s := newSwarm(t)
+			if row.hasEngines {
+				s.add(t, store.Copy(stock))
+			}
+			options := map[string]string{"com.docker.network.driver.mtu": row.mtu, "skep.carrier": row.carrier}
+			spec := &swarmv1.NetworkSpec{
+				Annotations: called("net"), Ingress: row.isIngress,
+				DriverConfig: &swarmv1.Driver{Name: row.driver, Options: options},
+			}
+			_, err := s.CreateNetwork(t.Context(), &swarmv1.CreateNetworkRequest{Spec: spec})
+			if row.want == "refused" {
+				wantError(t, err, codes.InvalidArgument, fmt.Sprintf("option com.docker.network.driver.mtu: %q is no "+
+					"MTU between 576 and 65535: give such a number, or leave the option out", row.mtu))
+				return
+			}
+			if warning := validate.MTUWarning(spec); err != nil || (warning != "") != (row.want == "warning") {
+				t.Errorf("got the error %v and the warning %q", err, warning)
+			}
+		})
 	}
 }

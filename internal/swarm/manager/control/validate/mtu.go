@@ -1,0 +1,69 @@
+package validate
+
+import (
+	"fmt"
+	"iter"
+	"strconv"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+)
+
+const (
+	optionMTU = "com.docker.network.driver.mtu"
+	// minMTU and maxMTU are the limits of the network driver of all releases of skep.
+	minMTU, maxMTU = 576, 65535
+)
+
+// MTU returns an error if no container could join a new network because of its MTU. Other invalid values have
+// worked in earlier releases, and only get an MTUWarning: the ingress network ignores them, and the overlay driver
+// of engines accepts any number that is not negative.
+func MTU(spec *swarmv1.NetworkSpec, nodes iter.Seq[*swarmv1.Node]) error {
+	problem := mtuProblem(spec)
+	if problem == "" || IsIngress(spec) {
+		return nil
+	}
+	mtu, err := strconv.Atoi(spec.GetDriverConfig().GetOptions()[optionMTU])
+	if err == nil && mtu >= 0 && enginesMayCarry(spec, nodes) {
+		return nil
+	}
+	return invalid("%s: give such a number, or leave the option out", problem)
+}
+
+// MTUWarning returns the warning about an invalid MTU of a network that has been created, or "".
+func MTUWarning(spec *swarmv1.NetworkSpec) string {
+	problem := mtuProblem(spec)
+	switch {
+	case problem == "":
+		return ""
+	case IsIngress(spec):
+		return problem + ", so nodes with skep ignore it: create the network again to set one"
+	}
+	return problem + ", so nodes with skep cannot join the network: create it again if they need to"
+}
+
+func mtuProblem(spec *swarmv1.NetworkSpec) string {
+	text := spec.GetDriverConfig().GetOptions()[optionMTU]
+	mtu, err := strconv.Atoi(text)
+	isValid := err == nil && minMTU <= mtu && mtu <= maxMTU
+	if text == "" || isValid || !swarmv1.SpansNodes(spec) {
+		return ""
+	}
+	return fmt.Sprintf("option %s: %q is no MTU between %d and %d", optionMTU, text, minMTU, maxMTU)
+}
+
+// enginesMayCarry reports whether the allocator may give a new network to engines without skep.
+func enginesMayCarry(spec *swarmv1.NetworkSpec, nodes iter.Seq[*swarmv1.Node]) bool {
+	switch spec.GetDriverConfig().GetOptions()[extension.OptionCarrier] {
+	case extension.CarrierEngines:
+		return true
+	case extension.CarrierSkep:
+		return false
+	}
+	for n := range nodes {
+		if extension.Stock(n) {
+			return true
+		}
+	}
+	return false
+}
