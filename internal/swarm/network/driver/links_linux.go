@@ -29,7 +29,8 @@ type links struct {
 	ns               netns.NsHandle
 	host, inner      *netlink.Handle
 	neighboursByVNI  map[uint32]map[netip.Addr]Neighbour // neighbors in the kernel, by VNI
-	routed           map[netip.Addr]bool                 // peers to which this process has seen or set a route of HostInterface
+	// routed has the peers to which this process has seen or set a route of HostInterface.
+	routed map[netip.Addr]bool
 }
 
 // openLinks opens the namespace of an earlier process. If there is none, it is created with

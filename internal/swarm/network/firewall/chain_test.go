@@ -60,7 +60,7 @@ func TestRepair_putsTheRuleBetweenTheChainsOfUserAndEngine(t *testing.T) {
 		{"a rule after it", chain{userJump, current, another}, chain{userJump, current, another}},
 		{"engine 28", chain{userJump, engineJump}, chain{userJump, current, engineJump}},
 		{"engine 28, restarted", chain{userJump, engineJump, another, current}, chain{userJump, current, engineJump, another}},
-		{"engine 28, still starting", chain{engineJump, userJump, current}, chain{guard, current, engineJump, userJump}},
+		{"engine 28, starting", chain{engineJump, userJump, current}, chain{guard, current, engineJump, userJump}},
 		{"engine 28, has started", chain{userJump, guard, current, engineJump}, chain{userJump, current, engineJump}},
 		{
 			"a second jump at the top", chain{engineJump, userJump, current, engineJump},
@@ -116,7 +116,9 @@ func TestRepair_isIdempotentAndKeepsOtherRules(t *testing.T) {
 		if !slices.Equal(other(before), other(after)) || !hasOneRule || engine >= 0 && engine < accept {
 			t.Fatalf("from\n%v\nto\n%v", before, after)
 		}
-		passesUsers := slices.ContainsFunc(after[:accept], func(r string) bool { return strings.HasSuffix(r, userChain) })
+		passesUsers := slices.ContainsFunc(after[:accept], func(line string) bool {
+			return strings.HasSuffix(line, userChain)
+		})
 		if engine >= 0 && slices.Contains(after, userJump) && !passesUsers {
 			t.Fatalf("from\n%v\nto\n%v\nconnections bypass the users' rules", before, after)
 		}
