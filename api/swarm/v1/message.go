@@ -52,3 +52,9 @@ func IsManager(node *Node) bool {
 
 // LabelStack is the label by which docker stack deploy marks the objects of a stack.
 const LabelStack = "com.docker.stack.namespace"
+
+// UpdatePaused reports whether the update or the rollback of a service has failed. No task is replaced then.
+func UpdatePaused(s *Service) bool {
+	state := s.GetUpdateStatus().GetState()
+	return state == UpdateStatus_PAUSED || state == UpdateStatus_ROLLBACK_PAUSED
+}

@@ -140,11 +140,10 @@ func servicesOf(v *store.View, now time.Time) []Service {
 	var all []Service
 	for _, c := range manager.CountServices(v, now) {
 		s := byName[c.Name]
-		update := s.GetUpdateStatus().GetState()
 		all = append(all, Service{
 			Name: c.Name, Desired: c.Desired, Running: c.Running, Starting: starting[s.GetId()],
 			Pending: c.Pending, Failed: c.Failed, Job: tasks.IsJob(s),
-			Paused: update == swarmv1.UpdateStatus_PAUSED || update == swarmv1.UpdateStatus_ROLLBACK_PAUSED,
+			Paused: swarmv1.UpdatePaused(s),
 		})
 	}
 	slices.SortFunc(all, func(a, b Service) int { return cmp.Compare(a.Name, b.Name) })

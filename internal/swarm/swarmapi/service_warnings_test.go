@@ -7,6 +7,8 @@ import (
 
 	api "github.com/moby/moby/api/types/swarm"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/users"
 )
 
@@ -80,5 +82,23 @@ func TestCreateService_warnsOfAStackThatOverlapsAGrant(t *testing.T) {
 		spec := fmt.Sprintf(`{"Labels":{"com.docker.stack.namespace":%q},
 			"TaskTemplate":{"ContainerSpec":{"Image":"web"}}}`, stack)
 		wantWarning(t, stack, ask[api.ServiceCreateResponse](d, "POST", "/services/create", spec, 201).Warnings, want)
+	}
+}
+
+func TestUpdateService_warnsIfTheUpdateStaysPaused(t *testing.T) {
+	d := openWithSwarm(t)
+	id := ask[api.ServiceCreateResponse](d, "POST", "/services/create", mounting("db", 3, dataVolume, ""), 201).ID
+	err := d.node.Store.Update(t.Context(), func(tx *store.Tx) error {
+		s := store.Copy(tx.Services.Get(id))
+		s.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED}
+		return tx.Update(s)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"stays paused; repeating this command resumes it", ""} {
+		path := fmt.Sprintf("/services/db/update?version=%d", d.service("db").Version.Index)
+		answer := ask[api.ServiceUpdateResponse](d, "POST", path, mounting("db", 2, dataVolume, ""), 200)
+		wantWarning(t, "3 to 2", answer.Warnings, want)
 	}
 }

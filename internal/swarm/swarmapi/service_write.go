@@ -163,6 +163,10 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		warnings = append(warnings, "this update is paused instead of rolled back if it fails: "+
 			"the managers forbid options that the label "+skeplabel.Run+" had before (--allow-run-options)")
 	}
+	if swarmv1.UpdatePaused(answer.GetService()) {
+		warnings = append(warnings, "the update of the service stays paused; repeating this command resumes it, "+
+			"and replaces a replica that works: roll the service back, or correct it")
+	}
 	if asked, got := request.Spec.GetReplicated().GetReplicas(), answer.GetService().GetSpec().GetReplicated().GetReplicas(); asked != got && request.Rollback == swarmv1.UpdateServiceRequest_NONE {
 		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, skeplabel.Autoscale))
 	}

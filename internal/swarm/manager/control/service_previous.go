@@ -59,8 +59,9 @@ func describeRemovedNetwork(view *store.View, service *swarmv1.Service, id strin
 	return id
 }
 
-// hasFailedEverywhere reports whether an update has paused or waits for a task to get ready, outdated tasks are
-// left, and no task of the new version works. One that runs between crashes does not.
+// hasFailedEverywhere reports whether an update has paused or waits for a task to get ready, and no task of the new
+// version works. One that runs between crashes does not. If no outdated task is left, the new version must never have
+// worked: it may else have run for months since the pause.
 func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	state := s.GetUpdateStatus().GetState()
 	isStuck := state == swarmv1.UpdateStatus_PAUSED
@@ -74,6 +75,7 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		prepared bool
 	}
 	outdated := map[kind]bool{}
+	neverWorked := false
 	for t := range view.Tasks.ByService(s.GetId()) {
 		k := kind{t.GetSpec(), t.GetSpecVersion().GetIndex(), tasks.Prepared(t)}
 		switch {
@@ -81,12 +83,20 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.UpToDate(s, t):
 			outdated[k] = true
 		case tasks.OwesAnswer(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
-			isStuck = true
+			isStuck, neverWorked = true, true
 		case tasks.Running(t) && !isBetweenCrashes(t):
 			return false
+		case hasOnlyCrashed(t):
+			neverWorked = true
 		}
 	}
-	return isStuck && len(outdated) > 0
+	return isStuck && (len(outdated) > 0 || neverWorked)
+}
+
+// hasOnlyCrashed reports whether the slot of t had earlier tasks of its version, and all of them have ended early.
+func hasOnlyCrashed(t *swarmv1.Task) bool {
+	notes := extension.NotesOf(t)
+	return notes.Restarts > 0 && notes.EarlyEnds == notes.Restarts
 }
 
 // isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.
@@ -97,10 +107,8 @@ func isBetweenCrashes(t *swarmv1.Task) bool {
 // shrinksPaused reports whether a spec only removes some replicas of a service whose update has paused. That must not
 // resume the update: the failed replicas go first, and without them the update would replace one that works.
 func shrinksPaused(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
-	state := s.GetUpdateStatus().GetState()
-	isPaused := state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED
 	replicas := spec.GetReplicated().GetReplicas()
-	if !isPaused || replicas == 0 || replicas >= s.GetSpec().GetReplicated().GetReplicas() {
+	if !swarmv1.UpdatePaused(s) || replicas == 0 || replicas >= s.GetSpec().GetReplicated().GetReplicas() {
 		return false
 	}
 	unscaled := swarmv1.Shallow(spec)

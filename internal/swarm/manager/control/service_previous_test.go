@@ -2,10 +2,13 @@ package control_test
 
 import (
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func TestUpdateService_explainsARollbackToARemovedNetwork(t *testing.T) {
@@ -25,4 +28,28 @@ func TestUpdateService_explainsARollbackToARemovedNetwork(t *testing.T) {
 	createNetwork(t, s, "back")
 	_, err = s.rollBack(t, id)
 	wantError(t, err, codes.NotFound, "network back ("+network.GetId()+")"+rest)
+}
+
+func TestUpdateService_ofASingleReplicaKeepsThePreviousSpecIfTheNewOneHasNeverWorked(t *testing.T) {
+	for name, test := range map[string]struct {
+		state swarmv1.TaskState
+		notes extension.TaskNotes
+		want  string
+	}{
+		"never listened":    {swarmv1.TaskState_RUNNING, extension.TaskNotes{AnswerWithin: time.Minute}, "busybox"},
+		"always crashed":    {swarmv1.TaskState_READY, extension.TaskNotes{Restarts: 3, EarlyEnds: 3}, "busybox"},
+		"has worked before": {swarmv1.TaskState_READY, extension.TaskNotes{Restarts: 3, EarlyEnds: 1}, "typo"},
+	} {
+		s := newSwarm(t)
+		good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
+		task := tasks.Template(nil, bad, time.Now())
+		task.Slot, task.Status.State, task.Status.Message = 1, test.state, extension.Awaited.Message()
+		extension.SetNotes(task, test.notes)
+		tasks.SetID(task)
+		s.add(t, task)
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", image("third"))))
+		if got := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != test.want {
+			t.Errorf("%s: a rollback returns to %s, want %s", name, got, test.want)
+		}
+	}
 }

@@ -166,6 +166,8 @@ func (q *workqueue) recordRunningSince(old, t *swarmv1.Task) {
 	switch {
 	case !tasks.Wanted(t):
 		delete(q.runningSince, t.GetId())
+	case tasks.OwesAnswer(old):
+		// It has never worked, so its end fails the update however long it has run.
 	case tasks.Running(old) && tasks.EndedItself(t) && q.updating[t.GetServiceId()]:
 		q.runningSince[t.GetId()] = old.GetStatus().GetTimestamp().AsTime()
 	}

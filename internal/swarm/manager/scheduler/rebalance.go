@@ -49,7 +49,7 @@ func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	}
 	busy := false
 	for s := range view.Services.All() {
-		if isPaused(s) {
+		if swarmv1.UpdatePaused(s) {
 			continue
 		}
 		if n := skeplabel.RebalanceOf(s.GetSpec()); n > 0 {
@@ -145,16 +145,10 @@ func (cs *clusterState) groupOfNewTasks(view *store.View, s *swarmv1.Service) *g
 	return g
 }
 
-// isPaused reports whether an update of s has failed. No task is replaced then.
-func isPaused(s *swarmv1.Service) bool {
-	state := s.GetUpdateStatus().GetState()
-	return state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED
-}
-
 // mayNeedMoves reports whether a change of a service can make its tasks move.
 func mayNeedMoves(old, s *swarmv1.Service) bool {
-	changed := old.GetSpec() != s.GetSpec() || isPaused(old) != isPaused(s)
-	return changed && (skeplabel.RebalanceOf(s.GetSpec()) > 0 || (isPaused(old) && !isPaused(s)))
+	changed := old.GetSpec() != s.GetSpec() || swarmv1.UpdatePaused(old) != swarmv1.UpdatePaused(s)
+	return changed && (skeplabel.RebalanceOf(s.GetSpec()) > 0 || (swarmv1.UpdatePaused(old) && !swarmv1.UpdatePaused(s)))
 }
 
 // hasData reports whether a task has a local volume or a bind mount.
@@ -173,7 +167,7 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 				break
 			}
 			service, from := tx.Services.Get(m.from.GetServiceId()), tx.Tasks.Get(m.from.GetId())
-			if service == nil || isPaused(service) || from == nil {
+			if service == nil || swarmv1.UpdatePaused(service) || from == nil {
 				continue
 			}
 			if !tasks.Wanted(from) || !tasks.Occupies(from) || !tasks.UpToDate(service, from) {

@@ -36,6 +36,16 @@ func (p *planner) answerTime(slot *taskSlot, next *swarmv1.Task) (within time.Du
 	return within
 }
 
+// updateAnswerTime returns how long the next task of a slot may take to answer, because an update has to show that its
+// version works: another slot has an outdated task that answers, or the update's last task here had to answer.
+func (p *planner) updateAnswerTime(slot *taskSlot, next *swarmv1.Task) time.Duration {
+	within := tasks.AnswerTime(next, p.update.answering, p.update.config)
+	if p.update.active && slot.last != nil && p.isCurrent(slot.last) {
+		within = max(within, extension.NotesOf(slot.last).AnswerWithin)
+	}
+	return within
+}
+
 // lagsBehind reports whether a slot's outdated task runs and does not answer, although that of another slot does.
 func (p *planner) lagsBehind(slot *taskSlot) bool {
 	return p.update.answering != nil && tasks.Running(slot.old) && !tasks.Answers(slot.old)
@@ -56,20 +66,28 @@ func (p *planner) isAwaited(t *swarmv1.Task) bool {
 	return tasks.OwesAnswer(t) && p.mustWaitUntil(p.deadline(stateSince(t), extension.NotesOf(t).AnswerWithin))
 }
 
-// overdueTask returns a new task that has not answered in time, if the update has yet to stop a task that
-// answers. The update must fail then. The new task runs on, because it may be migrating its data.
-func (p *planner) overdueTask(slots []taskSlot) *swarmv1.Task {
-	var overdue *swarmv1.Task
-	atRisk := false
+// overdueTask returns a new task that has not answered in time, or nil. The update must fail then. The task runs on,
+// because it may be migrating its data. A task of an earlier update counts only while an outdated one answers.
+func (p *planner) overdueTask(slots []taskSlot) (overdue *swarmv1.Task) {
+	atRisk := hasOldAnswer(slots)
 	for i := range slots {
-		slot := &slots[i]
-		atRisk = atRisk || tasks.Answers(slot.old)
-		if tasks.OwesAnswer(slot.current) && !p.isAwaited(slot.current) {
-			overdue = slot.current
+		t := slots[i].current
+		if tasks.OwesAnswer(t) && !p.isAwaited(t) && (atRisk || p.isFromUpdate(t)) {
+			overdue = t
 		}
 	}
-	if !atRisk {
-		return nil
-	}
 	return overdue
+}
+
+// hasOldAnswer reports whether an outdated task answers.
+func hasOldAnswer(slots []taskSlot) bool {
+	return slices.ContainsFunc(slots, func(slot taskSlot) bool { return tasks.Answers(slot.old) })
+}
+
+// mayBeMigrating reports whether the new version can write to files that outlast it, and no outdated task answers.
+// It may then be the only version that can still read them.
+func (p *planner) mayBeMigrating(slots []taskSlot) bool {
+	keepsFiles := func(m *swarmv1.Mount) bool { return !m.GetReadonly() && m.GetType() != swarmv1.Mount_TMPFS }
+	mounts := p.Service.GetSpec().GetTask().GetContainer().GetMounts()
+	return slices.ContainsFunc(mounts, keepsFiles) && !hasOldAnswer(slots)
 }

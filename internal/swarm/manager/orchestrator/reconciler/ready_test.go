@@ -104,19 +104,99 @@ func TestUpdate_asksForAnotherPlanWhenItResumesWithAnOverdueTask(t *testing.T) {
 	}
 }
 
-func TestUpdate_completesWithoutAnAnswerIfNothingIsLostByIt(t *testing.T) {
-	for name, w := range map[string]*swarm{
-		"one replica":        slowRelease(t, 1, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_ROLLBACK}),
-		"failures tolerated": slowRelease(t, 2, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_CONTINUE}),
-	} {
-		for range 3 {
-			w.pass(extension.MinAnswerTime)
-			w.work()
-		}
-		if got := w.service.GetUpdateStatus(); got.GetState() != swarmv1.UpdateStatus_COMPLETED {
-			t.Errorf("%s: the status is %v", name, got)
-		}
+func TestUpdate_thatToleratesFailuresCompletesWithoutAnAnswerAndSaysSo(t *testing.T) {
+	w := slowRelease(t, 2, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_CONTINUE})
+	for range 3 {
+		w.pass(extension.MinAnswerTime)
+		w.work()
 	}
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 2 of 2 tasks accept no connections; see docker service ps")
+}
+
+func TestUpdate_ofTheLastReplicaWaitsForItsAnswer(t *testing.T) {
+	w := slowRelease(t, 1, &swarmv1.UpdateConfig{})
+	w.pass(extension.MinAnswerTime - time.Second)
+	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
+	w.says = extension.Ready.Message()
+	w.report(w.of(1), stateRunning)
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
+}
+
+func TestUpdate_ofTheLastReplicaFailsWithoutAnAnswer(t *testing.T) {
+	const rollback = swarmv1.UpdateConfig_ROLLBACK
+	for name, c := range map[string]struct {
+		action swarmv1.UpdateConfig_FailureAction
+		mount  *swarmv1.Mount
+		lost   bool
+		want   swarmv1.UpdateStatus_UpdateState
+		says   string
+	}{
+		"pause":                {want: swarmv1.UpdateStatus_PAUSED, says: "no connections"},
+		"its node is lost":     {lost: true, want: swarmv1.UpdateStatus_PAUSED, says: "no connections"},
+		"rollback":             {action: rollback, want: swarmv1.UpdateStatus_ROLLBACK_STARTED, says: "no connections"},
+		"a read-only mount":    {action: rollback, mount: &swarmv1.Mount{Readonly: true}, want: swarmv1.UpdateStatus_ROLLBACK_STARTED},
+		"it may migrate files": {action: rollback, mount: &swarmv1.Mount{}, want: swarmv1.UpdateStatus_PAUSED, says: "migrating"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{FailureAction: c.action}), "a", "b")
+			w.work()
+			w.says = extension.Awaited.Message()
+			w.updateSpec(func(s *swarmv1.ServiceSpec) {
+				if newImage(s); c.mount != nil {
+					s.GetTask().GetContainer().Mounts = []*swarmv1.Mount{c.mount}
+				}
+			})
+			w.work()
+			if c.lost {
+				w.changeNode(w.of(1).GetNodeId(), down)
+				w.work()
+			}
+			w.pass(extension.MinAnswerTime)
+			status := w.service.GetUpdateStatus()
+			if status.GetState() != c.want || !strings.Contains(status.GetMessage(), c.says) {
+				t.Errorf("the status is %v, want %v with %q", status, c.want, c.says)
+			}
+		})
+	}
+}
+
+func TestUpdate_stopsNoFurtherTaskIfTheNewOneLosesItsNodeBeforeItAnswers(t *testing.T) {
+	for name, change := range map[string]func(*swarmv1.Node){"down": down, "drained": drain, "removed": nil} {
+		t.Run(name, func(t *testing.T) {
+			w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1}), "a", "b", "c")
+			w.work()
+			w.says = extension.Awaited.Message()
+			w.updateSpec(newImage)
+			w.work()
+			w.pass(15 * time.Second)
+			if w.of(1).GetNodeId() == w.of(2).GetNodeId() {
+				t.Fatalf("both replicas are on one node:\n%s", w)
+			}
+			w.changeNode(w.of(1).GetNodeId(), change)
+			w.expectAnswering(1)
+			w.pass(extension.MinAnswerTime)
+			w.expectAnswering(1)
+			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+		})
+	}
+}
+
+func TestRollback_completesBesideTasksThatHaveNeverAnswered(t *testing.T) {
+	w := slowRelease(t, 2, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_CONTINUE})
+	for range 3 {
+		w.pass(extension.MinAnswerTime)
+		w.work()
+	}
+	w.updateSpec(func(s *swarmv1.ServiceSpec) {
+		s.GetTask().ForceUpdate++
+		s.Update.FailureAction = swarmv1.UpdateConfig_ROLLBACK
+	})
+	w.settle()
+	w.report(w.of(1), stateRejected)
+	w.work()
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_ROLLBACK_COMPLETED, "rollback completed")
 }
 
 func TestStartFirst_keepsAnOldTaskThatBeginsToAnswerDuringTheUpdate(t *testing.T) {

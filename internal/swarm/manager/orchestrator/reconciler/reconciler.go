@@ -20,7 +20,7 @@ type Input struct {
 	Tasks   []*swarmv1.Task  // the tasks of the service, in any order
 	Nodes   Nodes
 	// RunningSince has the start times of tasks that have just ended during an update, by task ID.
-	// A task without an entry counts as having failed within the monitor period.
+	// A task without an entry counts as having failed within the monitor period. One that owed an answer has none.
 	RunningSince map[string]time.Time
 	// Displaced reports whether a task must stop because a volume that it mounts is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool

@@ -193,8 +193,7 @@ func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 func (p *planner) place(slot *taskSlot) {
 	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
-	// The task must answer even if its own slot has none that does, because the update goes on to other slots.
-	notes.AnswerWithin = max(p.answerTime(slot, t), tasks.AnswerTime(t, p.update.answering, p.update.config))
+	notes.AnswerWithin = max(p.answerTime(slot, t), p.updateAnswerTime(slot, t))
 	notes.NeedsRoom = p.update.startFirst && !p.global && tasks.Running(slot.old) && p.Nodes.BlocksZone(slot.old, t)
 	if p.update.startFirst && !notes.NeedsRoom {
 		slot.overlap(&notes)

@@ -212,7 +212,7 @@ func (w *swarm) report(t *swarmv1.Task, state swarmv1.TaskState) *swarmv1.Task {
 	if state == stateRunning {
 		w.tasks[i].Status.Message = w.says
 	}
-	if tasks.Running(old) && tasks.EndedItself(w.tasks[i]) {
+	if tasks.Running(old) && !tasks.OwesAnswer(old) && tasks.EndedItself(w.tasks[i]) {
 		w.ran[t.GetId()] = old.GetStatus().GetTimestamp().AsTime()
 	}
 	return w.tasks[i]

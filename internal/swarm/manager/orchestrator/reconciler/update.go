@@ -127,10 +127,16 @@ func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
 	if failed > 0 && float32(failed)/float32(affected) > config.GetMaxFailureRatio() {
 		return p.failUpdate(" due to failure or early termination of task " + lastFailed.GetId())
 	}
-	if t := p.overdueTask(slots); t != nil {
-		return p.failUpdate(" because task " + t.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(t).AnswerWithin))
+	t := p.overdueTask(slots)
+	if t == nil {
+		return false
 	}
-	return false
+	because := " because task " + t.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(t).AnswerWithin)
+	if p.wantsRollback() && p.mayBeMigrating(slots) {
+		p.pauseUpdate(because + "; it is not rolled back, because the task may be migrating its data")
+		return false
+	}
+	return p.failUpdate(because)
 }
 
 // monitor records the monitor period of a new task that has started and has not failed.
@@ -162,29 +168,37 @@ func (p *planner) countsAsFailure(t *swarmv1.Task) bool {
 
 // failUpdate pauses the update or rolls it back, depending on its configuration.
 func (p *planner) failUpdate(because string) (rolledBack bool) {
-	previous := p.Service.GetPreviousSpec()
-	wantsRollback := p.update.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK && previous != nil
-	var removed string
-	if wantsRollback && p.Removed != nil {
-		removed = p.Removed(previous)
+	if !p.wantsRollback() {
+		p.pauseUpdate(because)
+		return false
 	}
-	switch {
-	case p.isRollingBack():
+	if p.Removed != nil {
+		if removed := p.Removed(p.Service.GetPreviousSpec()); removed != "" {
+			p.pauseUpdate(because + "; it cannot be rolled back, because " + removed + " has been removed")
+			return false
+		}
+	}
+	p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back"+because)
+	s := p.plan.Service
+	s.Spec, s.SpecVersion = skeplabel.KeepReplicas(s.GetPreviousSpec(), s.GetSpec()), s.GetPreviousSpecVersion()
+	s.PreviousSpec, s.PreviousSpecVersion = nil, nil
+	return true
+}
+
+// wantsRollback reports whether the update is configured to roll back if it fails, and has a spec to return to.
+func (p *planner) wantsRollback() bool {
+	configured := p.update.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK
+	return configured && !p.isRollingBack() && p.Service.GetPreviousSpec() != nil
+}
+
+// pauseUpdate pauses the update or the rollback.
+func (p *planner) pauseUpdate(because string) {
+	if p.isRollingBack() {
 		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_PAUSED, "rollback paused"+because)
-	case removed != "":
-		because += "; it cannot be rolled back, because " + removed + " has been removed"
-		p.setUpdateStatus(swarmv1.UpdateStatus_PAUSED, "update paused"+because)
-	case wantsRollback:
-		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back"+because)
-		s := p.plan.Service
-		s.Spec, s.SpecVersion = skeplabel.KeepReplicas(s.GetPreviousSpec(), s.GetSpec()), s.GetPreviousSpecVersion()
-		s.PreviousSpec, s.PreviousSpecVersion = nil, nil
-		return true
-	default:
+	} else {
 		p.setUpdateStatus(swarmv1.UpdateStatus_PAUSED, "update paused"+because)
 	}
 	p.update.paused = true
-	return false
 }
 
 // continueUpdate replaces the tasks of outdated slots, as many at a time as the parallelism allows. It
@@ -259,7 +273,7 @@ func (p *planner) isInFlight(slot *taskSlot) bool {
 	}
 	switch {
 	case slot.hasNewTask():
-		return slot.updated == nil // else it is another attempt after a failure that the update tolerates
+		return !tasks.EndedItself(slot.updated) // else it is another attempt after a failure that the update tolerates
 	case slot.current == nil:
 		return false
 	case tasks.Running(slot.current):
@@ -293,23 +307,31 @@ func (p *planner) replace(slot *taskSlot) {
 	p.place(slot)
 }
 
-// completeUpdate ends the update when the monitor period of its last task is over.
+// completeUpdate ends the update when its tasks have answered, and the monitor period of the last one is over.
 func (p *planner) completeUpdate(slots []taskSlot) {
-	if p.mustWaitUntil(p.update.monitoredUntil) {
+	// Only the first attempt in a slot counts: an update that tolerates failures may make further ones for ever.
+	isAwaited := func(slot taskSlot) bool { return slot.current == slot.updated && p.isAwaited(slot.current) }
+	if p.mustWaitUntil(p.update.monitoredUntil) || slices.ContainsFunc(slots, isAwaited) {
 		return
 	}
 	state, message := swarmv1.UpdateStatus_COMPLETED, "update completed"
 	if p.isRollingBack() {
 		state, message = swarmv1.UpdateStatus_ROLLBACK_COMPLETED, "rollback completed"
 	}
-	var left int
+	var left, closed int
 	for i := range slots {
 		if old := slots[i].old; tasks.Running(old) && !slots[i].isStopping(old) {
 			left++
 		}
+		if tasks.OwesAnswer(slots[i].current) {
+			closed++
+		}
 	}
-	if left > 0 { // the update tolerates failures, or a node is paused
+	switch {
+	case left > 0: // the update tolerates failures, or a node is paused
 		message += fmt.Sprintf(", but %d of %d tasks were not replaced; see docker service ps", left, len(slots))
+	case closed > 0: // the update tolerates failures
+		message += fmt.Sprintf(", but %d of %d tasks accept no connections; see docker service ps", closed, len(slots))
 	}
 	p.setUpdateStatus(state, message)
 }
