@@ -19,6 +19,10 @@ const (
 	// dnsAddress is the same address with any free port: port 53 may be used by the
 	// container's own DNS server.
 	dnsAddress = "127.0.0.11:0"
+	// forwarderIP is the source of the queries that skep forwards. It differs from that of the container's own,
+	// because the kernel remembers the server of each source port for 30 seconds or more: a query of the container
+	// would reach the engine's server, or a forwarded one would come back to skep's.
+	forwarderIP = "127.0.11.1"
 )
 
 // inNamespace calls do in another network namespace. Sockets that it opens stay in there.
@@ -66,6 +70,10 @@ func dialEngineDNS(ctx context.Context, ns netns.NsHandle, network string) (conn
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		return setSockopt(c, unix.SOL_SOCKET, unix.SO_MARK, loadbalancer.MarkDirect)
 	}}
+	dialer.LocalAddr = &net.UDPAddr{IP: net.ParseIP(forwarderIP)}
+	if network == "tcp" {
+		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(forwarderIP)}
+	}
 	err = inNamespace(ns, func() (err error) {
 		conn, err = dialer.DialContext(ctx, network+"4", engineDNS)
 		return err
