@@ -75,7 +75,6 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		prepared bool
 	}
 	outdated := map[kind]bool{}
-	neverWorked := false
 	for t := range view.Tasks.ByService(s.GetId()) {
 		k := kind{t.GetSpec(), t.GetSpecVersion().GetIndex(), tasks.Prepared(t)}
 		switch {
@@ -83,20 +82,29 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.UpToDate(s, t):
 			outdated[k] = true
 		case tasks.OwesAnswer(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
-			isStuck, neverWorked = true, true
+			isStuck = true
 		case tasks.Running(t) && !isBetweenCrashes(t):
 			return false
-		case hasOnlyCrashed(t):
-			neverWorked = true
 		}
 	}
-	return isStuck && (len(outdated) > 0 || neverWorked)
+	return isStuck && (len(outdated) > 0 || hasNeverWorked(view, s))
 }
 
-// hasOnlyCrashed reports whether the slot of t had earlier tasks of its version, and all of them have ended early.
-func hasOnlyCrashed(t *swarmv1.Task) bool {
-	notes := extension.NotesOf(t)
-	return notes.Restarts > 0 && notes.EarlyEnds == notes.Restarts
+// hasNeverWorked reports whether a task of the service's version has failed the update or has yet to answer, and none
+// has run for more than a moment before it ended.
+func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
+	failed := false
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if !tasks.UpToDate(s, t) {
+			continue
+		}
+		notes := extension.NotesOf(t)
+		if notes.EarlyEnds < notes.Restarts {
+			return false
+		}
+		failed = failed || notes.UpdateFailed || notes.Restarts > 0 || notes.AnswerWithin > 0
+	}
+	return failed
 }
 
 // isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.

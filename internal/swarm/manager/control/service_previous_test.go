@@ -37,6 +37,7 @@ func TestUpdateService_ofASingleReplicaKeepsThePreviousSpecIfTheNewOneHasNeverWo
 		want  string
 	}{
 		"never listened":    {swarmv1.TaskState_RUNNING, extension.TaskNotes{AnswerWithin: time.Minute}, "busybox"},
+		"has just crashed":  {swarmv1.TaskState_FAILED, extension.TaskNotes{UpdateFailed: true}, "busybox"},
 		"always crashed":    {swarmv1.TaskState_READY, extension.TaskNotes{Restarts: 3, EarlyEnds: 3}, "busybox"},
 		"has worked before": {swarmv1.TaskState_READY, extension.TaskNotes{Restarts: 3, EarlyEnds: 1}, "typo"},
 	} {
