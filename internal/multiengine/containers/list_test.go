@@ -96,6 +96,8 @@ func TestList_filters(t *testing.T) {
 		{name: "a name by expression", filters: []string{"name=^(web|old)$"}, o: containers.ListOptions{All: true}, want: "web old"},
 		{name: "a name with its slash", filters: []string{"name=^/web$"}, want: "web"},
 		{name: "a name with its node", filters: []string{"name=^n1/web$"}, want: "web"},
+		{name: "a node is no part of the name", filters: []string{"name=n1"}, want: ""},
+		{name: "two names with their nodes", filters: []string{"name=n1/web", "name=n2/job", "name=n2"}, want: "job web"},
 		{name: "a name of nobody", filters: []string{"name=nobody"}, o: containers.ListOptions{All: true}, want: ""},
 		{name: "an ID", filters: []string{"id=" + clustertest.ID("bbb2")}, want: "job"},
 		{name: "the beginning of an ID", filters: []string{"id=aaa2"}, o: containers.ListOptions{All: true}, want: "old"},

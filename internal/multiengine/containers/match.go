@@ -21,6 +21,7 @@ type containerMatch struct {
 	ownProject        bool             // see state.Cluster.AsksForOwnProject
 	older, newerThan  *state.Container // exclusive bounds
 	filters           apifilter.Args
+	fullNames         state.FullNameFilter
 	exited            map[int]bool
 	ids               map[string]bool // nil without an id filter
 	ancestors         map[string]bool // image IDs; nil without an ancestor filter
@@ -48,6 +49,7 @@ func (cs *Containers) newContainerMatch(o ListOptions) (*containerMatch, error) 
 	}
 	m := &containerMatch{cluster: cs.cluster, all: o.All || o.Limit > 0 || o.Before != "" || o.Since != "", filters: f,
 		networks: f.Get("network"), volumes: f.Get("volume"), ownProject: cs.cluster.AsksForOwnProject(f)}
+	m.fullNames = cs.cluster.FullNameFilter(f)
 	for _, s := range f.Get("status") {
 		if !slices.Contains(containerStates, s) {
 			return nil, state.Errorf(errdefs.ErrInvalidArgument, "invalid filter 'status=%s': use one of %s", s, strings.Join(containerStates, ", "))
@@ -177,7 +179,7 @@ func (m *containerMatch) isOtherMachines(c *state.Container) bool {
 // it.
 func (m *containerMatch) matchesName(c *state.Container) bool {
 	return slices.ContainsFunc(c.Names, func(n string) bool {
-		return m.filters.Match("name", n) || m.filters.Match("name", "/"+n) || m.filters.Match("name", c.Engine.Name()+"/"+n)
+		return m.filters.Match("name", n) || m.filters.Match("name", "/"+n) || m.fullNames.Matches(state.FullName(c.Engine, n))
 	})
 }
 

@@ -97,9 +97,10 @@ var networkFilters = []string{"dangling", "driver", "id", "label", "name", "node
 
 // networkMatch holds the resolved filters of a network list.
 type networkMatch struct {
-	filters  apifilter.Args
-	dangling *bool
-	used     map[string]bool // IDs of networks in use by containers; nil without a dangling filter
+	filters   apifilter.Args
+	fullNames state.FullNameFilter
+	dangling  *bool
+	used      map[string]bool // IDs of networks in use by containers; nil without a dangling filter
 }
 
 func (ns *Networks) newNetworkMatch(f apifilter.Args) (*networkMatch, error) {
@@ -111,7 +112,7 @@ func (ns *Networks) newNetworkMatch(f apifilter.Args) (*networkMatch, error) {
 			return nil, state.Errorf(errdefs.ErrInvalidArgument, "Invalid filter: 'type'='%s'", t)
 		}
 	}
-	m := &networkMatch{filters: f}
+	m := &networkMatch{filters: f, fullNames: ns.cluster.FullNameFilter(f)}
 	if f.Contains("dangling") {
 		is, err := f.GetBool("dangling", false)
 		if err != nil {
@@ -142,7 +143,7 @@ func (m *networkMatch) matches(n *Network) bool {
 	return f.ExactMatch("driver", n.Driver) &&
 		f.ExactMatch("scope", n.Scope) &&
 		(f.Match("id", n.ID) || f.Match("id", n.shownID())) &&
-		(!f.Contains("name") || f.Match("name", n.Name) || n.Local() && f.Match("name", n.fullName())) &&
+		(!f.Contains("name") || f.Match("name", n.Name) || n.Local() && m.fullNames.Matches(n.fullName())) &&
 		f.MatchKVList("label", n.Labels) &&
 		(!f.Contains("type") || f.ExactMatch("type", typeOf(n))) &&
 		(m.dangling == nil || *m.dangling == m.isDangling(n)) &&

@@ -281,3 +281,14 @@ func TestNetworks_ignoreWhatNodesStillHaveOfARemovedNetwork(t *testing.T) {
 		}
 	})
 }
+
+func TestListNetworks_matchesTheNodeOnlyForANameWithASlash(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[0].AddNetwork(enginetest.Network{ID: strings.Repeat("d", 64), Name: "once"})
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	for filter, want := range map[string]int{"name=n1": 0, "name=n1/o": 1} {
+		if got := clustertest.ListNetworks(t, c, filter); len(got) != want {
+			t.Errorf("%s lists %v, want %d", filter, got, want)
+		}
+	}
+}

@@ -239,6 +239,26 @@ func SomeOf(names []string) string {
 	return strings.Join(names, ", ") + more
 }
 
+// FullNameFilter returns the name filters that also apply to NODE/name. If lists do not show such names, these are
+// only the ones with a slash: name=db must not match everything on a node db1.
+func (c *Cluster) FullNameFilter(f apifilter.Args) FullNameFilter {
+	var kept apifilter.Args
+	for _, name := range f.Get("name") {
+		if c.Config.NodeNames || strings.Contains(name, "/") {
+			kept = kept.With("name", name)
+		}
+	}
+	return FullNameFilter{kept}
+}
+
+// FullNameFilter matches names of the form NODE/name.
+type FullNameFilter struct{ names apifilter.Args }
+
+// Matches reports whether one of the filters matches. It is false if there are none.
+func (f FullNameFilter) Matches(fullName string) bool {
+	return f.names.Contains("name") && f.names.Match("name", fullName)
+}
+
 // MatchesNode applies the node filter.
 func MatchesNode(f apifilter.Args, e *engine.Engine) bool {
 	id := e.Identity()

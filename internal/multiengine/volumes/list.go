@@ -74,9 +74,10 @@ func (vs *Volumes) ListVolumes(filters apifilter.Args) ([]byte, error) {
 
 // volumeMatch holds the resolved filters of a volume list.
 type volumeMatch struct {
-	filters  apifilter.Args
-	dangling *bool
-	used     map[volumeUse]bool // nil without a dangling filter
+	fullNames state.FullNameFilter
+	filters   apifilter.Args
+	dangling  *bool
+	used      map[volumeUse]bool // nil without a dangling filter
 	// merged is set if local volumes with the same name are listed as one. The entry is in use
 	// if any of them is, because removing the volume by name removes all of them.
 	merged bool
@@ -93,7 +94,7 @@ func (vs *Volumes) newVolumeMatch(f apifilter.Args) (*volumeMatch, error) {
 	if err := f.Validate(volumeFilters...); err != nil {
 		return nil, err
 	}
-	m := &volumeMatch{filters: f, merged: !vs.cluster.Config.NodeNames}
+	m := &volumeMatch{filters: f, fullNames: vs.cluster.FullNameFilter(f), merged: !vs.cluster.Config.NodeNames}
 	if f.Contains("dangling") {
 		is, err := f.GetBool("dangling", false)
 		if err != nil {
@@ -123,7 +124,7 @@ func (vs *Volumes) usedVolumes() map[volumeUse]bool {
 func (m *volumeMatch) matches(v *volume) bool {
 	f := m.filters
 	return f.ExactMatch("driver", v.Driver) &&
-		(!f.Contains("name") || f.Match("name", v.Name) || f.Match("name", v.fullName())) &&
+		(!f.Contains("name") || f.Match("name", v.Name) || m.fullNames.Matches(v.fullName())) &&
 		f.MatchKVList("label", v.Labels) &&
 		(m.dangling == nil || *m.dangling != m.isUsed(v)) &&
 		(!f.Contains("node") || state.MatchesNode(f, v.engine))

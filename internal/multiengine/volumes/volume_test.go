@@ -213,3 +213,14 @@ func TestVolumes_ofAnEngineThatDoesNotAnswer(t *testing.T) {
 		t.Errorf("remove: %v", err)
 	}
 }
+
+func TestListVolumes_matchesTheNodeOnlyForANameWithASlash(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[0].AddVolume(enginetest.Volume{Name: "data"})
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	for filter, want := range map[string]int{"name=n1": 0, "name=n1/": 1} {
+		if got := clustertest.ListVolumes(t, c, filter); len(got) != want {
+			t.Errorf("%s lists %v, want %d", filter, got, want)
+		}
+	}
+}
