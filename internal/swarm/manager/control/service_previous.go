@@ -112,11 +112,14 @@ func isBetweenCrashes(t *swarmv1.Task) bool {
 	return extension.NotesOf(t).EarlyEnds > 0 && time.Since(t.GetStatus().GetTimestamp().AsTime()) < time.Minute
 }
 
-// shrinksPaused reports whether a spec only removes some replicas of a service whose update has paused. That must not
-// resume the update: the failed replicas go first, and without them the update would replace one that works.
-func shrinksPaused(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
+// leavesUpdateAlone reports whether a spec only changes the number of replicas, so that the service's update must go
+// on as it is. One in progress would else forget its failures and the version that it can return to. One that has
+// paused must not resume when replicas are removed: the failed ones go first, and it would replace one that works.
+func leavesUpdateAlone(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
 	replicas := spec.GetReplicated().GetReplicas()
-	if !swarmv1.UpdatePaused(s) || replicas == 0 || replicas >= s.GetSpec().GetReplicated().GetReplicas() {
+	inProgress := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UPDATING
+	shrinksPaused := swarmv1.UpdatePaused(s) && replicas < s.GetSpec().GetReplicated().GetReplicas()
+	if replicas == 0 || (!inProgress && !shrinksPaused) {
 		return false
 	}
 	unscaled := swarmv1.Shallow(spec)

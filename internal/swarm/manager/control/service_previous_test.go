@@ -54,3 +54,16 @@ func TestUpdateService_ofASingleReplicaKeepsThePreviousSpecIfTheNewOneHasNeverWo
 		}
 	}
 }
+
+func TestUpdateService_thatOnlyScalesLetsAnUpdateGoOn(t *testing.T) {
+	for _, replicas := range []uint64{1, 5} {
+		s := newSwarm(t)
+		good, _ := updatingWeb(t, s, swarmv1.UpdateStatus_UPDATING)
+		spec := webSpec("web", scaledTo(replicas), image("typo"))
+		scaled := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), spec))
+		previous := scaled.GetPreviousSpec().GetTask().GetContainer().GetImage()
+		if scaled.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_UPDATING || previous != "busybox" {
+			t.Errorf("%d replicas: the status is %v, and a rollback returns to %s", replicas, scaled.GetUpdateStatus(), previous)
+		}
+	}
+}

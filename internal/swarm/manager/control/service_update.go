@@ -115,7 +115,7 @@ func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec
 
 // replaceSpec replaces the spec of a service. If the new spec has the same effect, for example
 // because a stack is deployed again, the previous spec and the status of an update in progress are
-// kept; but a paused update is resumed, unless the spec only has fewer replicas.
+// kept; but a paused update is resumed. For a change of the replicas alone, see leavesUpdateAlone.
 func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
 	if err := validate.ServiceUpdate(service.GetSpec(), spec); err != nil {
 		return err
@@ -132,11 +132,11 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
 	same := tasks.SameSpec(spec, old)
 	inProgress := state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_ROLLBACK_STARTED
-	staysPaused := shrinksPaused(service, spec)
-	if !same && !staysPaused {
+	keepsUpdate := leavesUpdateAlone(service, spec)
+	if !same && !keepsUpdate {
 		setPrevious(view, service, service)
 	}
-	if (!same || !inProgress) && !staysPaused {
+	if (!same || !inProgress) && !keepsUpdate {
 		service.UpdateStatus = nil
 	}
 	if !same || state == swarmv1.UpdateStatus_PAUSED || state == swarmv1.UpdateStatus_ROLLBACK_PAUSED {
