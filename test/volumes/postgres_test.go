@@ -54,6 +54,9 @@ func testPostgres(t *testing.T, s *swarm) {
 		s.cut(t, s.n2)
 		s.waitForReason(t, "db", "waits for the volume rows on n2", "skep volume give-up rows")
 		must(t, contains(s.docker(t, "info", "--format", "{{.Warnings}}"), "db.1 waits for the volume rows on n2"))
+		eventually(t, func() error {
+			return contains(s.docker(t, "info", "--format", "{{.Warnings}}"), "The engines of these nodes do not answer: n2")
+		})
 		// The old server still runs, and a client on its side of the cut can use it.
 		must(t, db.insert(func(sql string) error {
 			psql := filepath.Join(bin, "psql")

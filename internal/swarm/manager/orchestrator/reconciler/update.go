@@ -214,9 +214,9 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	var waiting []*taskSlot
 	var inFlight uint64
 	heldBack := false
-	resumed := false // only a slot whose new task does not answer is left
+	underWay := false
 	for i := range slots {
-		resumed = resumed || (slots[i].old != nil && tasks.OwesAnswer(slots[i].current))
+		underWay = underWay || slots[i].isUnderWay()
 		switch slot := &slots[i]; {
 		case slot.planner != nil:
 			heldBack = true
@@ -231,7 +231,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		inFlight += p.countOnProbation(slots)
 	}
 	switch {
-	case (len(waiting) > 0 || resumed || heldBack) && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
+	case (len(waiting) > 0 || underWay || heldBack) && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
 		if p.overdueTask(slots) != nil {
 			p.requeueAt(p.Now) // the next plan fails the update again
@@ -261,6 +261,13 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 			p.startIfDue(slot, slot.old)
 		}
 	}
+}
+
+// isUnderWay reports whether a slot that waits for nothing still needs an update to judge its new task: that task does
+// not answer beside the old one, or this plan has created it for an outdated one that had crashed.
+func (slot *taskSlot) isUnderWay() bool {
+	replacesCrashed := slot.phase == endedOutdated && slot.hasNewTask() && tasks.EndedItself(slot.last)
+	return replacesCrashed || (slot.old != nil && tasks.OwesAnswer(slot.current))
 }
 
 // isInFlight reports whether a slot counts towards the update's parallelism.

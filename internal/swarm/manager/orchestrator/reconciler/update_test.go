@@ -397,3 +397,16 @@ func TestUpdate_thatStartsFirstCountsAttemptsBesideTheOldTask(t *testing.T) {
 		t.Errorf("%d tasks were created, want 3:\n%s", w.names, w)
 	}
 }
+
+func TestUpdate_beginsWhileTheOnlyReplicaWaitsForItsRestart(t *testing.T) {
+	w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{}), "a")
+	w.work()
+	w.report(w.of(1), stateFailed)
+	w.settle()
+	w.updateSpec(newImage)
+	w.work()
+	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
+	w.report(w.of(1), stateFailed)
+	w.settle()
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused")
+}
