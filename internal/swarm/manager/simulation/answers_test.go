@@ -107,3 +107,21 @@ func (r *invariants) mayStay(view *store.View, s *swarmv1.Service, t *swarmv1.Ta
 	}
 	return meetsConstraints(&swarmv1.Task{Spec: s.GetSpec().GetTask()}, n)
 }
+
+// checkCompletion checks that an update that tolerates no failures completes only when its tasks have answered.
+func checkCompletion(view *store.View, old, s *swarmv1.Service) (broken []string) {
+	const completed = swarmv1.UpdateStatus_COMPLETED
+	status, config := s.GetUpdateStatus(), s.GetSpec().GetUpdate()
+	tolerant := config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE || config.GetMaxFailureRatio() > 0
+	if tolerant || status.GetState() != completed || old.GetUpdateStatus().GetState() == completed {
+		return nil
+	}
+	for t := range view.Tasks.ByService(s.GetId()) {
+		isNew := !t.GetMeta().GetCreatedAt().AsTime().Before(status.GetStartedAt().AsTime()) && tasks.UpToDate(s, t)
+		counts := isNew && tasks.Wanted(t) && tasks.NodeKeepsTasks(view.Nodes.Get(t.GetNodeId()))
+		if counts && tasks.OwesAnswer(t) && extension.NotesOf(t).Restarts == 0 {
+			broken = append(broken, fmt.Sprintf("the update has completed, although %s does not answer", taskName(t)))
+		}
+	}
+	return broken
+}

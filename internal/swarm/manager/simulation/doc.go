@@ -64,7 +64,8 @@
 // An update stops a running task only when another task of its slot is prepared, or the task must leave its node.
 //
 // A task that answers is not stopped for one that does not: in a start-first update, in a drain of a start-first
-// service, or in a move. A start-first update ends unless its task fits nowhere even without the old one.
+// service, or in a move. A start-first update ends unless its task fits nowhere even without the old one. An update
+// completes only when its tasks answer, unless it tolerates failures.
 //
 // A paused update stays paused until a user changes the service. The autoscaler changes only the number of replicas,
 // and reaches the number that the load needs. A service with skep.rebalance ends up spread evenly.

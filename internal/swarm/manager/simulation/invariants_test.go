@@ -104,6 +104,7 @@ func (r *invariants) onCommit(c *store.Commit) {
 			if e.Action != store.Remove {
 				old, _ := e.Old.(*swarmv1.Service)
 				broken = append(broken, r.checkService(old, o)...)
+				broken = append(broken, checkCompletion(view, old, o)...)
 			}
 		case *swarmv1.Task:
 			old, _ := e.Old.(*swarmv1.Task)
