@@ -147,7 +147,10 @@ func (p *DataPlane) openPortRules(needed bool) error {
 	}
 	// Connections from this machine's containers to its ports go through the engine's bridges,
 	// where the engine's rules isolate networks from each other.
-	p.portRules.table, err = loadbalancer.OpenPortForwarder(here, loadbalancer.ForwarderConfig{Inside: driver.HostInterface, Bypass: []string{"docker0", "docker_gwbridge", "br-*"}})
+	// The engine names its bridges br-ID, with twelve characters. Shorter ones, such as br-lan, lead to clients.
+	engineBridges := []string{"docker0", "docker_gwbridge", "br-????????????*"}
+	cfg := loadbalancer.ForwarderConfig{Inside: driver.HostInterface, Bypass: engineBridges}
+	p.portRules.table, err = loadbalancer.OpenPortForwarder(here, cfg)
 	return err
 }
 

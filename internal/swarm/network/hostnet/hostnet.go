@@ -47,7 +47,7 @@ func (u use) matters() bool {
 		return false
 	case !addr.Is4() || !addr.IsGlobalUnicast() || strings.HasPrefix(u.link, "skep"):
 		return false
-	case u.link == "docker_gwbridge" || strings.HasPrefix(u.link, "br-"):
+	case u.link == "docker_gwbridge" || (strings.HasPrefix(u.link, "br-") && len(u.link) == len("br-0123456789ab")):
 		// The engine's bridges come and go. Its default pools are apart from the swarm's.
 		return netip.MustParsePrefix("10.0.0.0/8").Contains(addr)
 	}

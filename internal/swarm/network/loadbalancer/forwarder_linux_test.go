@@ -53,7 +53,8 @@ func newGateLab(t *testing.T) *forwarderLab {
 
 func (h *forwarderLab) openForwarder(t *testing.T) *PortForwarder {
 	t.Helper()
-	g, err := OpenPortForwarder(h.node.ns, ForwarderConfig{Inside: "mesh0", Bypass: []string{"docker0", "gw*"}})
+	bypass := []string{"docker0", "gw??????*", "eth??*"} // gwbridge is just long enough, and eth0 too short
+	g, err := OpenPortForwarder(h.node.ns, ForwarderConfig{Inside: "mesh0", Bypass: bypass})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -137,17 +137,28 @@ func markPublished() []expr.Any {
 	}
 }
 
-// arrivesOn matches the input interface by name, or by prefix if link ends in a star.
+// arrivesOn matches the input interface by name, or by a pattern as in ForwarderConfig.Bypass.
 func arrivesOn(link string) []expr.Any { return hasInterface(expr.MetaKeyIIFNAME, link) }
 
 func hasInterface(key expr.MetaKey, link string) []expr.Any {
-	name, begins := strings.CutSuffix(link, "*")
-	data := []byte(name)
-	if !begins {
-		data = make([]byte, unix.IFNAMSIZ)
-		copy(data, name)
+	load := &expr.Meta{Key: key, Register: firstRegister}
+	shortest, isPattern := strings.CutSuffix(link, "*")
+	if !isPattern {
+		name := make([]byte, unix.IFNAMSIZ)
+		copy(name, link)
+		return equals(load, firstRegister, name)
 	}
-	return equals(&expr.Meta{Key: key, Register: firstRegister}, firstRegister, data)
+	prefix := strings.TrimRight(shortest, "?")
+	match := equals(load, firstRegister, []byte(prefix))
+	if prefix == shortest {
+		return match
+	}
+	// Names are padded with zeros, so one is long enough if it has another byte at the last question mark.
+	mask, zeros := make([]byte, unix.IFNAMSIZ), make([]byte, unix.IFNAMSIZ)
+	mask[len(shortest)-1] = 0xff
+	return append(match, load,
+		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: unix.IFNAMSIZ, Mask: mask, Xor: zeros},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: firstRegister, Data: zeros})
 }
 
 func loadProtocol(register uint32) expr.Any {

@@ -50,8 +50,10 @@ type PortTargets struct {
 
 // ForwarderConfig names the interfaces of this node.
 type ForwarderConfig struct {
-	Inside string   // the interface on which other nodes forward connections; may be empty
-	Bypass []string // interfaces whose traffic is not forwarded; "br-*" matches all that begin with br-
+	Inside string // the interface on which other nodes forward connections; may be empty
+	// Bypass has the interfaces whose traffic is not forwarded. "br-*" matches all that begin with br-, and "br-??*"
+	// those that have at least two more characters.
+	Bypass []string
 }
 
 func (b Backends) equal(other Backends) bool {
