@@ -112,17 +112,22 @@ func isBetweenCrashes(t *swarmv1.Task) bool {
 	return extension.NotesOf(t).EarlyEnds > 0 && time.Since(t.GetStatus().GetTimestamp().AsTime()) < time.Minute
 }
 
-// leavesUpdateAlone reports whether a spec only changes the number of replicas, so that the service's update must go
-// on as it is. One in progress would else forget its failures and the version that it can return to. One that has
-// paused must not resume when replicas are removed: the failed ones go first, and it would replace one that works.
+// leavesUpdateAlone reports whether the service's update must go on as it is, despite a new spec.
+//
+// One in progress does if the spec replaces no tasks: it would else forget its failures, and the version that it can
+// return to. One that has paused does if the spec only removes replicas: the failed ones go first, and the update would
+// else replace one that works.
 func leavesUpdateAlone(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
-	replicas := spec.GetReplicated().GetReplicas()
-	inProgress := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UPDATING
-	shrinksPaused := swarmv1.UpdatePaused(s) && replicas < s.GetSpec().GetReplicated().GetReplicas()
-	if replicas == 0 || (!inProgress && !shrinksPaused) {
+	old, replicas := s.GetSpec(), spec.GetReplicated().GetReplicas()
+	if spec.GetReplicated() != nil && replicas == 0 {
 		return false
 	}
+	if s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UPDATING {
+		sameTasks := swarmv1.Shallow(old)
+		sameTasks.Task = spec.GetTask()
+		return tasks.SameSpec(sameTasks, old) && !tasks.ReplacesTasks(old, spec)
+	}
 	unscaled := swarmv1.Shallow(spec)
-	unscaled.Mode = s.GetSpec().GetMode()
-	return tasks.SameSpec(unscaled, s.GetSpec())
+	unscaled.Mode = old.GetMode()
+	return swarmv1.UpdatePaused(s) && replicas < old.GetReplicated().GetReplicas() && tasks.SameSpec(unscaled, old)
 }

@@ -55,15 +55,26 @@ func TestUpdateService_ofASingleReplicaKeepsThePreviousSpecIfTheNewOneHasNeverWo
 	}
 }
 
-func TestUpdateService_thatOnlyScalesLetsAnUpdateGoOn(t *testing.T) {
-	for _, replicas := range []uint64{1, 5} {
+func TestUpdateService_thatReplacesNoTaskLetsAnUpdateGoOn(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*swarmv1.ServiceSpec)
+		goesOn bool
+	}{
+		"fewer replicas": {scaledTo(1), true},
+		"more replicas":  {scaledTo(5), true},
+		"a label":        {func(s *swarmv1.ServiceSpec) { s.Annotations.Labels = map[string]string{"a": "b"} }, true},
+		"no replicas":    {scaledTo(0), false},
+		"an image":       {image("nginx"), false},
+	} {
 		s := newSwarm(t)
 		good, _ := updatingWeb(t, s, swarmv1.UpdateStatus_UPDATING)
-		spec := webSpec("web", scaledTo(replicas), image("typo"))
-		scaled := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), spec))
-		previous := scaled.GetPreviousSpec().GetTask().GetContainer().GetImage()
-		if scaled.GetUpdateStatus().GetState() != swarmv1.UpdateStatus_UPDATING || previous != "busybox" {
-			t.Errorf("%d replicas: the status is %v, and a rollback returns to %s", replicas, scaled.GetUpdateStatus(), previous)
+		spec := webSpec("web", scaledTo(3), image("typo"), test.change)
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), spec))
+		if goesOn := updated.GetUpdateStatus() != nil; goesOn != test.goesOn {
+			t.Errorf("%s: the status is %v", name, updated.GetUpdateStatus())
+		}
+		if previous := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); test.goesOn && previous != "busybox" {
+			t.Errorf("%s: a rollback returns to %s", name, previous)
 		}
 	}
 }

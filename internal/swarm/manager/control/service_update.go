@@ -115,7 +115,7 @@ func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec
 
 // replaceSpec replaces the spec of a service. If the new spec has the same effect, for example
 // because a stack is deployed again, the previous spec and the status of an update in progress are
-// kept; but a paused update is resumed. For a change of the replicas alone, see leavesUpdateAlone.
+// kept; but a paused update is resumed. For changes that replace no tasks, see leavesUpdateAlone.
 func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
 	if err := validate.ServiceUpdate(service.GetSpec(), spec); err != nil {
 		return err

@@ -143,13 +143,27 @@ func OwesAnswer(t *swarmv1.Task) bool {
 }
 
 // AnswerTime returns how long a new task may take to accept connections on its ports, because the old one
-// accepts them. It is zero if the new task need not. That is also so if only one of them has this health check:
-// a task is ready when its check passes, and needs no connections then.
+// accepts them. It is zero if the new task need not.
 func AnswerTime(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
-	sameCheck := func() bool {
-		return proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck())
+	if !Answers(old) {
+		return 0
 	}
-	if !Answers(old) || !sameCheck() {
+	return answerTimeAfter(next, old, config)
+}
+
+// InheritedAnswerTime is like AnswerTime, for an old task that had to answer itself, and does not run or has yet to
+// answer.
+func InheritedAnswerTime(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
+	if extension.NotesOf(old).AnswerWithin == 0 || (Running(old) && !OwesAnswer(old)) {
+		return 0
+	}
+	return answerTimeAfter(next, old, config)
+}
+
+// answerTimeAfter is zero if the tasks have different health checks: a task is ready when its check passes, and needs
+// no connections then.
+func answerTimeAfter(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
+	if !proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck()) {
 		return 0
 	}
 	return max(extension.MinAnswerTime, config.GetMonitor().AsDuration())

@@ -36,14 +36,17 @@ func (p *planner) answerTime(slot *taskSlot, next *swarmv1.Task) (within time.Du
 	return within
 }
 
-// updateAnswerTime returns how long the next task of a slot may take to answer, because an update has to show that its
-// version works: another slot has an outdated task that answers, or the update's last task here had to answer.
-func (p *planner) updateAnswerTime(slot *taskSlot, next *swarmv1.Task) time.Duration {
-	within := tasks.AnswerTime(next, p.update.answering, p.update.config)
-	if p.update.active && slot.last != nil && p.isCurrent(slot.last) {
-		within = max(within, extension.NotesOf(slot.last).AnswerWithin)
+// inheritedAnswerTime returns how long the next task of a slot may take to answer, because the newest one had to, and
+// no update has succeeded since.
+func (p *planner) inheritedAnswerTime(slot *taskSlot, next *swarmv1.Task) time.Duration {
+	if len(slot.tasks) == 0 {
+		return 0
 	}
-	return within
+	newest := p.newest(slot)
+	if !p.update.active && !p.update.paused && p.isCurrent(newest) {
+		return 0
+	}
+	return tasks.InheritedAnswerTime(next, newest, p.update.config)
 }
 
 // lagsBehind reports whether a slot's outdated task runs and does not answer, although that of another slot does.
@@ -67,12 +70,13 @@ func (p *planner) isAwaited(t *swarmv1.Task) bool {
 }
 
 // overdueTask returns a new task that has not answered in time, or nil. The update must fail then. The task runs on,
-// because it may be migrating its data. A task of an earlier update counts only while an outdated one answers.
+// because it may be migrating its data. A rollback does not fail for a task that it has found in place, unless an
+// outdated one answers.
 func (p *planner) overdueTask(slots []taskSlot) (overdue *swarmv1.Task) {
-	atRisk := hasOldAnswer(slots)
+	allCount := !p.isRollingBack() || hasOldAnswer(slots)
 	for i := range slots {
 		t := slots[i].current
-		if tasks.OwesAnswer(t) && !p.isAwaited(t) && (atRisk || p.isFromUpdate(t)) {
+		if tasks.OwesAnswer(t) && !p.isAwaited(t) && (allCount || p.isFromUpdate(t)) {
 			overdue = t
 		}
 	}

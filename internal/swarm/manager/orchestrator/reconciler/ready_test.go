@@ -136,7 +136,7 @@ func TestUpdate_ofTheLastReplicaFailsWithoutAnAnswer(t *testing.T) {
 		"its node is lost":     {lost: true, want: swarmv1.UpdateStatus_PAUSED, says: "no connections"},
 		"rollback":             {action: rollback, want: swarmv1.UpdateStatus_ROLLBACK_STARTED, says: "no connections"},
 		"a read-only mount":    {action: rollback, mount: &swarmv1.Mount{Readonly: true}, want: swarmv1.UpdateStatus_ROLLBACK_STARTED},
-		"it may migrate files": {action: rollback, mount: &swarmv1.Mount{}, want: swarmv1.UpdateStatus_PAUSED, says: "migrating"},
+		"it may migrate files": {action: rollback, mount: &swarmv1.Mount{}, want: swarmv1.UpdateStatus_UPDATING, says: "migrating"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{FailureAction: c.action}), "a", "b")
@@ -157,6 +157,57 @@ func TestUpdate_ofTheLastReplicaFailsWithoutAnAnswer(t *testing.T) {
 			if status.GetState() != c.want || !strings.Contains(status.GetMessage(), c.says) {
 				t.Errorf("the status is %v, want %v with %q", status, c.want, c.says)
 			}
+		})
+	}
+}
+
+func TestUpdate_completesWhenALongMigrationHasEnded(t *testing.T) {
+	spec := updating(1, &swarmv1.UpdateConfig{})
+	spec.GetTask().GetContainer().Mounts = []*swarmv1.Mount{{}}
+	w := newSwarm(t, spec, "a")
+	w.work()
+	w.says = extension.Awaited.Message()
+	w.updateSpec(newImage)
+	w.work()
+	began := w.now
+	w.pass(time.Hour)
+	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress; waiting for a task")
+	w.says = extension.Ready.Message()
+	w.report(w.of(1), stateRunning)
+	w.pass(time.Minute)
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
+	if got := w.service.GetUpdateStatus().GetStartedAt().AsTime(); !got.Equal(began) {
+		t.Errorf("the update has started at %v, want %v", got, began)
+	}
+}
+
+func TestUpdate_ofTheLastReplicaFailsAgainWhileNoVersionAnswers(t *testing.T) {
+	force := func(s *swarmv1.ServiceSpec) { s.GetTask().ForceUpdate++ }
+	for name, then := range map[string]func(*swarm){
+		"resumed":    func(w *swarm) { w.pass(extension.MinAnswerTime); w.service.UpdateStatus = nil },
+		"superseded": func(w *swarm) { w.updateSpec(force) },
+		"superseded after crashes": func(w *swarm) {
+			for range 3 {
+				w.report(w.of(1), stateFailed)
+				w.pass(10 * time.Second)
+				w.work()
+			}
+			w.updateSpec(force)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := slowRelease(t, 1, &swarmv1.UpdateConfig{})
+			then(w)
+			w.work()
+			w.pass(extension.MinAnswerTime)
+			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused because task")
+
+			w.updateSpec(func(s *swarmv1.ServiceSpec) {
+				s.GetTask().GetContainer().Healthcheck = &swarmv1.HealthConfig{Test: []string{"NONE"}}
+			})
+			w.work()
+			w.pass(time.Minute)
+			w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
 		})
 	}
 }

@@ -193,11 +193,16 @@ func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 func (p *planner) place(slot *taskSlot) {
 	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
-	notes.AnswerWithin = max(p.answerTime(slot, t), p.updateAnswerTime(slot, t))
+	// The task must answer even if its own slot has none that does, because the update goes on to other slots.
+	notes.AnswerWithin = max(p.answerTime(slot, t), tasks.AnswerTime(t, p.update.answering, p.update.config))
 	notes.NeedsRoom = p.update.startFirst && !p.global && tasks.Running(slot.old) && p.Nodes.BlocksZone(slot.old, t)
-	if p.update.startFirst && !notes.NeedsRoom {
+	overlaps := p.update.startFirst && !notes.NeedsRoom
+	if overlaps {
 		slot.overlap(&notes)
-	} else if tasks.Running(slot.old) {
+	}
+	// Not for MustAnswer: while no task answers, nothing is gained by failing this one.
+	notes.AnswerWithin = max(notes.AnswerWithin, p.inheritedAnswerTime(slot, t))
+	if !overlaps && tasks.Running(slot.old) {
 		slot.succeed(t, notes)
 		return
 	}

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -47,6 +48,8 @@ type update struct {
 	handingOver bool
 	// proven is set if the update is paused, and a replica has been serving with the new version for a while.
 	proven bool
+	// migrating is set if the update waits for an overdue task.
+	migrating bool
 	// answering is an outdated task that answers, or nil.
 	answering *swarmv1.Task
 }
@@ -131,12 +134,23 @@ func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
 	if t == nil {
 		return false
 	}
-	because := " because task " + t.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(t).AnswerWithin)
-	if p.wantsRollback() && p.mayBeMigrating(slots) {
-		p.pauseUpdate(because + "; it is not rolled back, because the task may be migrating its data")
+	if p.mayBeMigrating(slots) {
+		p.awaitMigration()
 		return false
 	}
-	return p.failUpdate(because)
+	return p.failUpdate(" because task " + t.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(t).AnswerWithin))
+}
+
+// awaitMigration keeps the update in progress without a time limit, and says why in its status.
+func (p *planner) awaitMigration() {
+	const why = "; waiting for a task that accepts no connections yet, because it may be migrating its data"
+	p.update.migrating = true
+	status := p.Service.GetUpdateStatus()
+	if strings.HasSuffix(status.GetMessage(), why) {
+		return
+	}
+	p.setUpdateStatus(status.GetState(), status.GetMessage()+why)
+	p.plan.Service.UpdateStatus.StartedAt = timestamppb.New(p.update.started)
 }
 
 // monitor records the monitor period of a new task that has started and has not failed.
@@ -263,11 +277,14 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 }
 
-// isUnderWay reports whether a slot that waits for nothing still needs an update to judge its new task: that task does
-// not answer beside the old one, or this plan has created it for an outdated one that had crashed.
+// isUnderWay reports whether a slot that waits for nothing still needs an update to judge its new task: that task has
+// replaced another one and owes an answer, or this plan has created it for an outdated one that had crashed.
 func (slot *taskSlot) isUnderWay() bool {
 	replacesCrashed := slot.phase == endedOutdated && slot.hasNewTask() && tasks.EndedItself(slot.last)
-	return replacesCrashed || (slot.old != nil && tasks.OwesAnswer(slot.current))
+	if replacesCrashed {
+		return true
+	}
+	return tasks.OwesAnswer(slot.current) && (slot.old != nil || extension.NotesOf(slot.current).Succeeds != "")
 }
 
 // isInFlight reports whether a slot counts towards the update's parallelism.
@@ -317,8 +334,8 @@ func (p *planner) replace(slot *taskSlot) {
 // completeUpdate ends the update when its tasks have answered, and the monitor period of the last one is over.
 func (p *planner) completeUpdate(slots []taskSlot) {
 	// Only the first attempt in a slot counts: an update that tolerates failures may make further ones for ever.
-	isAwaited := func(slot taskSlot) bool { return slot.current == slot.updated && p.isAwaited(slot.current) }
-	if p.mustWaitUntil(p.update.monitoredUntil) || slices.ContainsFunc(slots, isAwaited) {
+	isAwaited := func(slot taskSlot) bool { return !tasks.EndedItself(slot.updated) && p.isAwaited(slot.current) }
+	if p.update.migrating || p.mustWaitUntil(p.update.monitoredUntil) || slices.ContainsFunc(slots, isAwaited) {
 		return
 	}
 	state, message := swarmv1.UpdateStatus_COMPLETED, "update completed"
