@@ -143,6 +143,16 @@ func ContentUpdate(s *swarmv1.Service) (since time.Time, ok bool) {
 	return u.GetStartedAt().AsTime(), ok
 }
 
+const suffixMigration = "; waiting for a task that accepts no connections yet, because it may be migrating its data"
+
+// MigrationMessage adds to the message of an update that it waits for a task without a time limit.
+func MigrationMessage(message string) string { return message + suffixMigration }
+
+// AwaitsMigration reports whether the status of an update has a MigrationMessage.
+func AwaitsMigration(u *swarmv1.UpdateStatus) bool {
+	return strings.HasSuffix(u.GetMessage(), suffixMigration)
+}
+
 // SameText reports whether two statuses have the same message and the same error.
 func SameText(a, b *swarmv1.TaskStatus) bool {
 	return a.GetMessage() == b.GetMessage() && a.GetErr() == b.GetErr()

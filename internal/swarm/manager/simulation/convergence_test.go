@@ -80,6 +80,9 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 	if startorder.Reason(view, s) != "" {
 		return "" // it waits for a service that may have been removed, or cannot run
 	}
+	if extension.AwaitsMigration(s.GetUpdateStatus()) && behaviour(&swarmv1.Task{Spec: s.GetSpec().GetTask()}) == deaf {
+		return "" // that wait has no time limit
+	}
 	state := s.GetUpdateStatus().GetState()
 	if state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_ROLLBACK_STARTED {
 		return "the update goes on"

@@ -3,7 +3,6 @@ package reconciler
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -143,13 +142,12 @@ func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
 
 // awaitMigration keeps the update in progress without a time limit, and says why in its status.
 func (p *planner) awaitMigration() {
-	const why = "; waiting for a task that accepts no connections yet, because it may be migrating its data"
 	p.update.migrating = true
 	status := p.Service.GetUpdateStatus()
-	if strings.HasSuffix(status.GetMessage(), why) {
+	if extension.AwaitsMigration(status) {
 		return
 	}
-	p.setUpdateStatus(status.GetState(), status.GetMessage()+why)
+	p.setUpdateStatus(status.GetState(), extension.MigrationMessage(status.GetMessage()))
 	p.plan.Service.UpdateStatus.StartedAt = timestamppb.New(p.update.started)
 }
 
