@@ -20,3 +20,10 @@ func (i *Ingress) ListenAddr(at Port) net.Addr {
 	}
 	return nil
 }
+
+// Flows returns the number of UDP clients that have a socket.
+func (i *Ingress) Flows() int {
+	i.flows.mu.Lock()
+	defer i.flows.mu.Unlock()
+	return len(i.flows.byClient)
+}

@@ -22,6 +22,9 @@ import (
 type Config struct {
 	// Retry is the delay before opening a port again after a failure; 0 means one second.
 	Retry time.Duration
+	// MaxFlows is the number of UDP clients that all ports may have together; 0 means as many as the process can
+	// afford. Beyond it, a client that has been idle for long is forgotten.
+	MaxFlows int
 	// Idle is the time after which an idle UDP client is forgotten; 0 means two minutes.
 	Idle time.Duration
 	// Forward is called with the targets of all ports when they change, so that the kernel can
@@ -77,6 +80,7 @@ type Ingress struct {
 	cancel          context.CancelFunc
 	goroutines      sync.WaitGroup // listeners and their connections
 
+	flows  flowTable
 	inside atomic.Pointer[Inside] // see SetInside; nil if not set
 
 	mu     sync.Mutex // guards the fields below, and those of their elements
@@ -136,6 +140,7 @@ func New(cfg Config) *Ingress {
 		log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), retry: cmp.Or(cfg.Retry, time.Second), idle: cmp.Or(cfg.Idle, 2*time.Minute),
 		forwardInKernel: cfg.Forward, awaitTasks: cfg.AwaitTasks, targetsChanged: wake.New(), openFailed: wake.New(), tasks: map[string]*backend{}, ports: map[Port]*port{},
 		closed: map[string]bool{},
+		flows:  flowTable{limit: cmp.Or(cfg.MaxFlows, defaultFlowLimit()), byClient: map[client]*flow{}},
 	}
 	i.ctx, i.cancel = context.WithCancel(context.Background())
 	return i

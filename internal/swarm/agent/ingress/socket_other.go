@@ -2,6 +2,11 @@
 
 package ingress
 
-import "errors"
+import (
+	"errors"
+	"math"
+)
 
 func readSocket(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
+
+func fileLimit() uint64 { return math.MaxUint64 }

@@ -14,13 +14,8 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-const (
-	// maxFlows is the maximum number of clients per port. When it is exceeded, a client that has
-	// been idle for long is dropped.
-	maxFlows = 16 << 10
-	// maxDatagram is more than the largest UDP datagram.
-	maxDatagram = 64 << 10
-)
+// maxDatagram is more than the largest UDP datagram.
+const maxDatagram = 64 << 10
 
 // udpPort is an open UDP port. Each client has its own socket to its task, which assigns the
 // responses to clients.
@@ -30,15 +25,13 @@ type udpPort struct {
 	port    *port
 	// buffers hold received datagrams only while they are forwarded: most clients are idle.
 	buffers sync.Pool
-
-	mu    sync.Mutex // guards flows, and their field last
-	flows map[client]*flow
 }
 
-// client identifies a UDP client, and the address of this node to which it sends: the responses
-// must come from that address. control is the kernel's control message with this address, which
-// can be used for sending as it is.
+// client identifies a UDP client, and the port and the address of this node to which it sends: the
+// responses must come from that address. control is the kernel's control message with this address,
+// which can be used for sending as it is.
 type client struct {
+	port        *udpPort
 	addr        netip.AddrPort
 	control     [48]byte
 	controlSize int
@@ -56,13 +49,6 @@ func (c *client) destination() net.IP {
 	return four.Dst
 }
 
-// flow is the exchange of datagrams between a client and a task.
-type flow struct {
-	to     target
-	server *net.UDPConn
-	last   time.Time // time of the last datagram in either direction
-}
-
 func (i *Ingress) openUDP(p *port, at socket) error {
 	l, err := at.config().ListenPacket(i.ctx, "udp", at.address(p.Number))
 	if err != nil {
@@ -74,7 +60,7 @@ func (i *Ingress) openUDP(p *port, at socket) error {
 		_ = ipv4.NewPacketConn(conn).SetControlMessage(ipv4.FlagDst, true)
 	}
 	d := &udpPort{
-		UDPConn: conn, ingress: i, port: p, flows: map[client]*flow{},
+		UDPConn: conn, ingress: i, port: p,
 		buffers: sync.Pool{New: func() any { return new([maxDatagram]byte) }},
 	}
 	p.listeners[at] = d
@@ -86,7 +72,7 @@ func (i *Ingress) openUDP(p *port, at socket) error {
 func (d *udpPort) receive() {
 	buf, from := make([]byte, maxDatagram), new(client)
 	for {
-		*from = client{}
+		*from = client{port: d}
 		n, size, _, addr, err := d.ReadMsgUDPAddrPort(buf, from.control[:])
 		if errors.Is(err, net.ErrClosed) {
 			break
@@ -100,22 +86,19 @@ func (d *udpPort) receive() {
 			_, _ = f.server.Write(buf[:n]) // datagrams may be lost
 		}
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for c, f := range d.flows {
-		d.drop(c, f)
-	}
+	d.ingress.flows.dropAllOf(d)
 }
 
 // flow returns the client's flow. It creates one if there is none, or if its task has ended. It
 // returns nil if there is no task.
 func (d *udpPort) flow(c client) *flow {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if f := d.flows[c]; f != nil {
+	flows := &d.ingress.flows
+	flows.mu.Lock()
+	defer flows.mu.Unlock()
+	if f := flows.byClient[c]; f != nil {
 		select {
 		case <-f.to.backend.ended:
-			d.drop(c, f)
+			flows.drop(c, f)
 		default:
 			f.last = time.Now()
 			return f
@@ -130,38 +113,10 @@ func (d *udpPort) flow(c client) *flow {
 		d.ingress.log.Debug("cannot reach a task", "task", targets[0].backend.ID, "err", err)
 		return nil
 	}
-	if len(d.flows) >= maxFlows {
-		d.dropLeastRecentlyUsed()
-	}
 	f := &flow{to: targets[0], server: server, last: time.Now()}
-	d.flows[c] = f
+	flows.add(c, f)
 	d.ingress.goroutines.Go(func() { d.forwardResponses(c, f) })
 	return f
-}
-
-// drop ends a flow. d.mu is held.
-func (d *udpPort) drop(c client, f *flow) {
-	_ = f.server.Close()
-	if d.flows[c] == f {
-		delete(d.flows, c)
-	}
-}
-
-// dropLeastRecentlyUsed makes room for a new flow: it drops the flow that has been idle for longest among a
-// few.
-func (d *udpPort) dropLeastRecentlyUsed() {
-	var oldest client
-	var idlest *flow
-	looked := 0
-	for c, f := range d.flows {
-		if idlest == nil || f.last.Before(idlest.last) {
-			oldest, idlest = c, f
-		}
-		if looked++; looked == 8 {
-			break
-		}
-	}
-	d.drop(oldest, idlest)
 }
 
 // forwardResponses sends a task's datagrams to the client until the flow is idle for too long.
@@ -181,14 +136,15 @@ func (d *udpPort) forwardResponses(c client, f *flow) {
 // of the next read. If the task refuses datagrams, the flow ends, so that the client's next
 // datagram can go to another task.
 func (d *udpPort) keepFlow(c client, f *flow, err error) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	flows := &d.ingress.flows
+	flows.mu.Lock()
+	defer flows.mu.Unlock()
 	if err == nil {
 		f.last = time.Now()
 	}
 	end := f.last.Add(d.ingress.idle)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Before(end) {
-		d.drop(c, f)
+		flows.drop(c, f)
 		return false
 	}
 	return f.server.SetReadDeadline(end) == nil

@@ -119,3 +119,20 @@ func TestUDP_aClientStaysWithItsTaskUntilThatHasEnded(t *testing.T) {
 		t.Errorf("port %v is still open without tasks", addr)
 	}
 }
+
+func TestUDP_limitsTheClientsOfAllPortsTogether(t *testing.T) {
+	i, _ := start(t, ingress.Config{MaxFlows: 1})
+	a := udpServer(t)
+	spare := udpServer(t)
+	second := ingress.Port{Network: "udp", Number: uint16(spare.LocalAddr().(*net.UDPAddr).Port)}
+	i.AddTask(task("a", udp, a.LocalAddr()))
+	must(t, spare.Close())
+	i.AddTask(task("b", second, a.LocalAddr()))
+	for _, at := range []ingress.Port{udp, second} {
+		write(t, dial(t, i, at), "hello")
+		expectDatagram(t, a, "hello")
+	}
+	if got := i.Flows(); got != 1 {
+		t.Errorf("%d clients have a socket, want 1", got)
+	}
+}
