@@ -90,8 +90,11 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	return isStuck && (len(outdated) > 0 || hasNeverWorked(view, s))
 }
 
+// provenUptime is how long a task of unknown readiness must run to count as working.
+const provenUptime = 10 * time.Second
+
 // hasNeverWorked reports whether a task of the service's version has failed the update or has yet to answer, and none
-// has run for more than a moment before it ended.
+// answers or has run for more than a moment.
 func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
 	failed := false
 	for t := range view.Tasks.ByService(s.GetId()) {
@@ -99,7 +102,9 @@ func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
 			continue
 		}
 		notes := extension.NotesOf(t)
-		if notes.EarlyEnds < notes.Restarts {
+		uptime := time.Since(t.GetStatus().GetTimestamp().AsTime())
+		works := tasks.Answers(t) || (tasks.Running(t) && !tasks.OwesAnswer(t) && uptime > provenUptime)
+		if works || notes.EarlyEnds < notes.Restarts {
 			return false
 		}
 		failed = failed || notes.UpdateFailed || notes.Restarts > 0 || notes.AnswerWithin > 0

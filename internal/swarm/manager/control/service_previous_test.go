@@ -78,3 +78,19 @@ func TestUpdateService_thatReplacesNoTaskLetsAnUpdateGoOn(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdateService_ofASingleReplicaReturnsToAVersionThatHasRecoveredFromACrash(t *testing.T) {
+	for readiness, uptime := range map[extension.Readiness]time.Duration{extension.Ready: 0, extension.Started: 20 * time.Second} {
+		s := newSwarm(t)
+		good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
+		task := tasks.Template(nil, bad, time.Now().Add(-uptime))
+		task.Slot, task.Status.State, task.Status.Message = 1, swarmv1.TaskState_RUNNING, readiness.Message()
+		extension.SetNotes(task, extension.TaskNotes{Restarts: 1, EarlyEnds: 1})
+		tasks.SetID(task)
+		s.add(t, task)
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", image("third"))))
+		if got := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != "typo" {
+			t.Errorf("%q: a rollback returns to %s", readiness.Message(), got)
+		}
+	}
+}

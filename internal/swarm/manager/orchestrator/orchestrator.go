@@ -154,7 +154,7 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 		nodes.held, _ = o.others.Held()
 	}
 	return reconciler.Input{
-		Cluster: view.Cluster(), Nodes: nodes, RunningSince: q.runningSince,
+		Cluster: view.Cluster(), Nodes: nodes, Runs: q.runs,
 		Displaced: func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) },
 		Removed:   func(spec *swarmv1.ServiceSpec) string { return removedDependency(view, spec) },
 	}

@@ -10,16 +10,17 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 )
 
-// workqueue holds the services to reconcile. Its maps are keyed by service ID, except runningSince.
+// workqueue holds the services to reconcile. Its maps are keyed by service ID, except runs.
 type workqueue struct {
 	due map[string]time.Time
-	// runningSince is passed to the reconciler. It is only in memory, so a new leader starts without it.
-	runningSince map[string]time.Time
+	// runs is passed to the reconciler. It is only in memory, so a new leader starts without it.
+	runs map[string]reconciler.Run
 
 	// See large.go.
 	dirty     map[string]*dirtySlots
@@ -29,7 +30,7 @@ type workqueue struct {
 
 func newWorkqueue(v *store.View, now time.Time) *workqueue {
 	q := &workqueue{
-		due: map[string]time.Time{}, runningSince: map[string]time.Time{},
+		due: map[string]time.Time{}, runs: map[string]reconciler.Run{},
 		dirty: map[string]*dirtySlots{}, updating: map[string]bool{}, notBefore: map[string]time.Time{},
 	}
 	q.enqueueAll(v, now)
@@ -148,11 +149,11 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 		// are network attachments.
 		needsPlan = extension.NotesOf(t).Replaces != "" && t.GetNodeId() != ""
 	case store.Remove:
-		delete(q.runningSince, t.GetId())
+		delete(q.runs, t.GetId())
 		// A new task may be waiting for one that was deleted before it had ended.
 		needsPlan = tasks.Wanted(t) || (!tasks.Ended(t) && v.Services.Get(t.GetServiceId()) != nil)
 	default:
-		q.recordRunningSince(old, t)
+		q.recordRun(old, t)
 		needsPlan = q.statusNeedsPlan(v, old, t)
 	}
 	if needsPlan {
@@ -160,16 +161,14 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 	}
 }
 
-// recordRunningSince records when a task began to run, if the task ends by itself during an update. The entry
+// recordRun records the run of a task, if the task ends by itself during an update. The entry
 // is deleted once the task's desired state is SHUTDOWN or REMOVE.
-func (q *workqueue) recordRunningSince(old, t *swarmv1.Task) {
+func (q *workqueue) recordRun(old, t *swarmv1.Task) {
 	switch {
 	case !tasks.Wanted(t):
-		delete(q.runningSince, t.GetId())
-	case tasks.OwesAnswer(old):
-		// It has never worked, so its end fails the update however long it has run.
+		delete(q.runs, t.GetId())
 	case tasks.Running(old) && tasks.EndedItself(t) && q.updating[t.GetServiceId()]:
-		q.runningSince[t.GetId()] = old.GetStatus().GetTimestamp().AsTime()
+		q.runs[t.GetId()] = reconciler.RunOf(old)
 	}
 }
 

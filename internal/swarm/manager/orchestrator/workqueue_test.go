@@ -6,7 +6,6 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 )
@@ -77,24 +76,6 @@ func TestWorkqueue_ignoresChangesThatAffectNoPlan(t *testing.T) {
 				t.Errorf("%v are due, want %v", services, c.want)
 			}
 		})
-	}
-}
-
-func TestWorkqueue_countsNoRunningTimeForATaskThatOwedAnAnswer(t *testing.T) {
-	for readiness, want := range map[extension.Readiness]bool{extension.Ready: true, extension.Awaited: false} {
-		q := newWorkqueue(storetest.New(t).View(), time.Now())
-		q.updating["web"] = true
-		running := &swarmv1.Task{
-			Id: "t", ServiceId: "web", DesiredState: stateRunning,
-			Status: &swarmv1.TaskStatus{State: stateRunning, Message: readiness.Message()},
-		}
-		extension.SetNotes(running, extension.TaskNotes{AnswerWithin: time.Minute})
-		failed := store.Copy(running)
-		failed.Status = &swarmv1.TaskStatus{State: stateFailed}
-		q.recordRunningSince(running, failed)
-		if _, got := q.runningSince["t"]; got != want {
-			t.Errorf("%q: a running time is recorded: %v, want %v", readiness.Message(), got, want)
-		}
 	}
 }
 

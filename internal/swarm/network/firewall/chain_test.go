@@ -94,8 +94,8 @@ func TestRepair_isIdempotentAndKeepsOtherRules(t *testing.T) {
 		ours = append(ours, chain{}.do(t, append([]string{"-A", "FORWARD"}, r...))[0])
 	}
 	ours = append(ours, chain{}.do(t, append([]string{"-A", "FORWARD"}, guardRule()...))[0])
-	possible := append(ours, userJump, userJump, engineJump, engineJump,
-		"-A FORWARD -i a -j DROP", "-A FORWARD -i b -j DROP")
+	others := []string{userJump, userJump, engineJump, engineJump, "-A FORWARD -i a -j DROP", "-A FORWARD -i b -j DROP"}
+	possible := slices.Concat(ours, others)
 	for seed := range longtest.Seeds(t, 2000, 100_000) {
 		random, before := rand.New(rand.NewPCG(seed, 0)), chain{}
 		for _, i := range random.Perm(len(possible))[:random.IntN(len(possible)+1)] {

@@ -161,6 +161,32 @@ func TestUpdate_ofTheLastReplicaFailsWithoutAnAnswer(t *testing.T) {
 	}
 }
 
+func TestUpdate_failsIfATaskEndsLateWithoutHavingAnswered(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas uint64
+		runs     time.Duration
+		want     swarmv1.UpdateStatus_UpdateState
+	}{
+		"another replica answers": {2, time.Minute, swarmv1.UpdateStatus_ROLLBACK_STARTED},
+		"it has ended at once":    {1, time.Second, swarmv1.UpdateStatus_ROLLBACK_STARTED},
+		"it may have migrated":    {1, time.Minute, swarmv1.UpdateStatus_PAUSED},
+	} {
+		spec := updating(c.replicas, &swarmv1.UpdateConfig{Parallelism: 1, FailureAction: swarmv1.UpdateConfig_ROLLBACK})
+		spec.GetTask().GetContainer().Mounts = []*swarmv1.Mount{{}}
+		w := newSwarm(t, spec, "a")
+		w.work()
+		w.says = extension.Awaited.Message()
+		w.updateSpec(newImage)
+		w.work()
+		w.pass(c.runs)
+		w.report(w.of(1), stateFailed)
+		w.settle()
+		if got := w.service.GetUpdateStatus(); got.GetState() != c.want {
+			t.Errorf("%s: the status is %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestUpdate_completesWhenALongMigrationHasEnded(t *testing.T) {
 	spec := updating(1, &swarmv1.UpdateConfig{})
 	spec.GetTask().GetContainer().Mounts = []*swarmv1.Mount{{}}

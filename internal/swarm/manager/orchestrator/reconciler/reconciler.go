@@ -19,9 +19,9 @@ type Input struct {
 	Service *swarmv1.Service // nil if the service was removed
 	Tasks   []*swarmv1.Task  // the tasks of the service, in any order
 	Nodes   Nodes
-	// RunningSince has the start times of tasks that have just ended during an update, by task ID.
-	// A task without an entry counts as having failed within the monitor period. One that owed an answer has none.
-	RunningSince map[string]time.Time
+	// Runs has the runs of tasks that have just ended during an update, by task ID.
+	// A task without an entry counts as having failed within the monitor period.
+	Runs map[string]Run
 	// Displaced reports whether a task must stop because a volume that it mounts is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool
 	// Removed describes a network, secret or config of a spec that no longer exists, or returns "". It may be nil.
@@ -31,6 +31,17 @@ type Input struct {
 	HeldBack bool
 	// Omitted is zero unless Tasks has only some slots of the service.
 	Omitted Omitted
+}
+
+// Run has what the status of a task no longer shows once it has ended.
+type Run struct {
+	Since      time.Time // when it began to run, or to answer
+	OwedAnswer bool
+}
+
+// RunOf returns the run of a running task.
+func RunOf(t *swarmv1.Task) Run {
+	return Run{Since: t.GetStatus().GetTimestamp().AsTime(), OwedAnswer: tasks.OwesAnswer(t)}
 }
 
 // Nodes is an immutable snapshot of the swarm's nodes.

@@ -40,7 +40,7 @@ type swarm struct {
 	service *swarmv1.Service
 	nodes   []*swarmv1.Node
 	tasks   []*swarmv1.Task
-	ran     map[string]time.Time
+	ran     map[string]Run
 	again   time.Time
 	names   int
 	// says is the status message of running tasks.
@@ -57,7 +57,7 @@ type swarm struct {
 }
 
 func newSwarm(t testing.TB, spec *swarmv1.ServiceSpec, nodes ...string) *swarm {
-	w := &swarm{t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), ran: map[string]time.Time{}, says: extension.Ready.Message()}
+	w := &swarm{t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), ran: map[string]Run{}, says: extension.Ready.Message()}
 	w.cluster = &swarmv1.Cluster{Id: "cluster", Spec: &swarmv1.ClusterSpec{Orchestration: &swarmv1.OrchestrationConfig{TaskHistoryRetentionLimit: 5}}}
 	w.service = &swarmv1.Service{Id: "service", Spec: spec, SpecVersion: &swarmv1.Version{Index: 1}, JobStatus: &swarmv1.JobStatus{JobIteration: &swarmv1.Version{}}}
 	for _, id := range nodes {
@@ -113,7 +113,7 @@ func (w *swarm) BlocksZone(_, _ *swarmv1.Task) bool { return w.zoneBlocked }
 
 func (w *swarm) input() Input {
 	return Input{
-		Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, RunningSince: w.ran,
+		Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, Runs: w.ran,
 		HeldBack: w.heldBack, Removed: func(*swarmv1.ServiceSpec) string { return w.removed },
 	}
 }
@@ -212,8 +212,8 @@ func (w *swarm) report(t *swarmv1.Task, state swarmv1.TaskState) *swarmv1.Task {
 	if state == stateRunning {
 		w.tasks[i].Status.Message = w.says
 	}
-	if tasks.Running(old) && !tasks.OwesAnswer(old) && tasks.EndedItself(w.tasks[i]) {
-		w.ran[t.GetId()] = old.GetStatus().GetTimestamp().AsTime()
+	if tasks.Running(old) && tasks.EndedItself(w.tasks[i]) {
+		w.ran[t.GetId()] = RunOf(old)
 	}
 	return w.tasks[i]
 }

@@ -127,7 +127,12 @@ func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
 		return false
 	}
 	if failed > 0 && float32(failed)/float32(affected) > config.GetMaxFailureRatio() {
-		return p.failUpdate(" due to failure or early termination of task " + lastFailed.GetId())
+		because := " due to failure or early termination of task " + lastFailed.GetId()
+		if p.wantsRollback() && p.hasOutlastedMonitor(lastFailed) && p.mayBeMigrating(slots) {
+			p.pauseUpdate(because + "; it is not rolled back, because the task may have migrated its data")
+			return false
+		}
+		return p.failUpdate(because)
 	}
 	t := p.overdueTask(slots)
 	if t == nil {
@@ -161,14 +166,13 @@ func (p *planner) monitor(t *swarmv1.Task) {
 	}
 }
 
-// countsAsFailure reports whether t ended within the monitor period. New failures are added to newFailures;
-// planner.stop persists them in the task's notes for later plans.
+// countsAsFailure reports whether t ended within the monitor period, or while it owed an answer. New failures are
+// added to newFailures; planner.stop persists them in the task's notes for later plans.
 func (p *planner) countsAsFailure(t *swarmv1.Task) bool {
 	if !tasks.Wanted(t) {
 		return extension.NotesOf(t).UpdateFailed
 	}
-	since, known := p.RunningSince[t.GetId()]
-	if known && t.GetStatus().GetTimestamp().AsTime().Sub(since) > p.monitorPeriod() {
+	if p.hasOutlastedMonitor(t) && !p.Runs[t.GetId()].OwedAnswer {
 		return false
 	}
 	if p.update.newFailures == nil {
@@ -176,6 +180,12 @@ func (p *planner) countsAsFailure(t *swarmv1.Task) bool {
 	}
 	p.update.newFailures[t] = true
 	return true
+}
+
+// hasOutlastedMonitor reports whether a task that has just ended is known to have run for the monitor period.
+func (p *planner) hasOutlastedMonitor(t *swarmv1.Task) bool {
+	run, known := p.Runs[t.GetId()]
+	return known && t.GetStatus().GetTimestamp().AsTime().Sub(run.Since) > p.monitorPeriod()
 }
 
 // failUpdate pauses the update or rolls it back, depending on its configuration.
