@@ -21,6 +21,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/network/driver"
@@ -161,6 +162,41 @@ func (s *addressStore) Take(ctx context.Context, network string, wish netip.Addr
 		return nil, fmt.Errorf("allocate an address: %s", status.Convert(err).Message())
 	}
 	return all, nil
+}
+
+// The leader frees addresses a moment after it has answered their release, so Replace requests them up to
+// replaceAttempts times.
+const (
+	replaceAttempts   = 6
+	firstReplaceRetry = 50 * time.Millisecond
+)
+
+// Replace implements driver.Addresses. Managers cannot change an attachment, so it releases the one that has keep,
+// and requests another one.
+func (s *addressStore) Replace(ctx context.Context, network string, keep, wish netip.Addr) error {
+	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	defer cancel()
+	s.Free(network, keep)
+	// This also releases the attachment in which a container that restarts had wish.
+	if !s.releaseFreed(ctx) {
+		return fmt.Errorf("allocate address %s: no manager has answered; try again", wish)
+	}
+	pause := backoff.Backoff{Min: firstReplaceRetry, Max: time.Second}
+	for attempt := 1; ; attempt++ {
+		err := s.allocate(ctx, network, []string{keep.String(), wish.String()}, func(*attachment) {})
+		if err == nil {
+			return nil
+		}
+		if status.Code(err) != codes.ResourceExhausted || attempt == replaceAttempts {
+			s.refused.Notify()
+			return fmt.Errorf("allocate an address: %s", status.Convert(err).Message())
+		}
+		select {
+		case <-time.After(pause.Next()):
+		case <-ctx.Done():
+			return fmt.Errorf("allocate address %s: %w", wish, ctx.Err())
+		}
+	}
 }
 
 // allocate requests an attachment from a manager and stores it. It calls added before that, while s.mu is held.

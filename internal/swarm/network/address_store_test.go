@@ -151,6 +151,38 @@ func TestAddressStore_allocatesAddressesAndReleasesThemOnce(t *testing.T) {
 	}
 }
 
+func TestAddressStore_replacesAnAttachmentToAddAFixedAddress(t *testing.T) {
+	m := newManager(t)
+	m.attach = allocatePair
+	g := open(t, filepath.Join(t.TempDir(), "given"))
+	g.setConnect(m.connect)
+	_, err := g.Take(t.Context(), "red", netip.Addr{})
+	must(t, err)
+	refusals := 1
+	m.attach = func(r *skepv1.AttachRequest) (*skepv1.AttachResponse, error) {
+		if len(m.released) == 0 || !slices.Equal(r.GetAddresses(), []string{"10.0.0.5", "fd00::99"}) {
+			t.Errorf("got a request for %v after %d releases", r.GetAddresses(), len(m.released))
+		}
+		if refusals > 0 { // the leader has not freed the IPv4 address yet
+			refusals--
+			return nil, status.Error(codes.ResourceExhausted, "address is in use")
+		}
+		return &skepv1.AttachResponse{AttachmentId: "a2", Addresses: []string{"10.0.0.5/24", "fd00::99/64"}}, nil
+	}
+	fixed := netip.MustParseAddr("fd00::99")
+	must(t, g.Replace(t.Context(), "red", four, fixed))
+	if g.holds("a1") || !g.holds("a2") {
+		t.Errorf("got the attachments %v, want only a2", g.attachments)
+	}
+	m.attach = func(*skepv1.AttachRequest) (*skepv1.AttachResponse, error) {
+		return nil, status.Error(codes.PermissionDenied, "not attachable")
+	}
+	err = g.Replace(t.Context(), "red", four, six)
+	if err == nil || !strings.Contains(err.Error(), "not attachable") || len(g.attachments) != 0 {
+		t.Errorf("after a refusal: got error %v and the attachments %v, want its reason and none", err, g.attachments)
+	}
+}
+
 func TestAddressStore_returnsWhyAllocationFailed(t *testing.T) {
 	g := open(t, filepath.Join(t.TempDir(), "given"))
 	if _, err := g.Take(t.Context(), "red", netip.Addr{}); err == nil || !strings.Contains(err.Error(), "part of no swarm") {

@@ -34,6 +34,9 @@ type Addresses interface {
 	// Take allocates one address per address family of the network, with wish as one of them
 	// if it is valid.
 	Take(ctx context.Context, network string, wish netip.Addr) ([]netip.Addr, error)
+	// Replace exchanges the addresses that Take allocated with keep for keep and wish. After an
+	// error, the container has none of them.
+	Replace(ctx context.Context, network string, keep, wish netip.Addr) error
 	// Free releases an address. It does not block on managers.
 	Free(network string, addr netip.Addr)
 	// Known reports whether an address belongs to a task on this node.

@@ -99,11 +99,7 @@ func (d *Driver) checkUnused(e *Endpoint) error {
 // it next.
 func (d *Driver) take(ctx context.Context, in string, subnet netip.Prefix, wish netip.Addr) (netip.Addr, error) {
 	if subnet.Addr().Is6() {
-		if second, fits := d.second(in, wish); fits {
-			return second, nil
-		}
-		found, _, err := d.allocate(ctx, in, subnet, wish)
-		return found, err
+		return d.takeIPv6(ctx, in, subnet, wish)
 	}
 	if !d.paired(in) {
 		found, _, err := d.allocate(ctx, in, subnet, wish)
@@ -122,6 +118,20 @@ func (d *Driver) take(ctx context.Context, in string, subnet netip.Prefix, wish 
 	}
 	d.keepSecond(in, p, found, second)
 	return found, nil
+}
+
+// takeIPv6 returns the IPv6 address of the container that has just got its IPv4 address. Both
+// must be in one attachment: other nodes derive the MAC address from its IPv4 address.
+func (d *Driver) takeIPv6(ctx context.Context, in string, subnet netip.Prefix, wish netip.Addr) (netip.Addr, error) {
+	first, second := d.finishPair(in)
+	switch {
+	case !second.IsValid():
+		found, _, err := d.allocate(ctx, in, subnet, wish)
+		return found, err
+	case !wish.IsValid() || wish == second:
+		return second, nil
+	}
+	return wish, d.cfg.Addresses.Replace(ctx, in, first, wish)
 }
 
 // allocate requests an address in a subnet from the swarm, and also returns the IPv6 address

@@ -277,14 +277,22 @@ func (n *node) inside() map[string]netlink.Link {
 
 // swarm is an Addresses for tests.
 type swarm struct {
-	take  func(ctx context.Context, wish netip.Addr) ([]netip.Addr, error)
-	known func(netip.Addr) bool
-	mu    sync.Mutex // guards freed
-	freed []netip.Addr
+	take     func(ctx context.Context, wish netip.Addr) ([]netip.Addr, error)
+	known    func(netip.Addr) bool
+	mu       sync.Mutex // guards all below
+	freed    []netip.Addr
+	replaced [][2]netip.Addr // the arguments of Replace
 }
 
 func (s *swarm) Take(ctx context.Context, _ string, wish netip.Addr) ([]netip.Addr, error) {
 	return s.take(ctx, wish)
+}
+
+func (s *swarm) Replace(_ context.Context, _ string, keep, wish netip.Addr) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.replaced = append(s.replaced, [2]netip.Addr{keep, wish})
+	return nil
 }
 
 func (s *swarm) Known(_ string, a netip.Addr) bool { return s.known != nil && s.known(a) }

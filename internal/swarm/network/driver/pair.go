@@ -63,17 +63,17 @@ func (d *Driver) endPair(in string, p *pair) {
 	close(p.done)
 }
 
-// second returns the address that was allocated with the previous one, and whether it
-// satisfies the request.
-func (d *Driver) second(in string, wish netip.Addr) (netip.Addr, bool) {
+// finishPair ends the allocation that waits for the engine's second request, and returns its
+// addresses. They are not valid if there is none.
+func (d *Driver) finishPair(in string) (first, second netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.pairs[in]
 	if p == nil || !p.second.IsValid() {
-		return netip.Addr{}, false
+		return netip.Addr{}, netip.Addr{}
 	}
 	d.endPair(in, p)
-	return p.second, !wish.IsValid() || wish == p.second
+	return p.first, p.second
 }
 
 // paired reports whether the engine will request a second address in a network.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 
@@ -58,6 +59,24 @@ func TestRequestAddress_allocatesMatchingPairsConcurrently(t *testing.T) {
 	all.Wait()
 	if len(p.pairs) != 0 {
 		t.Errorf("%d allocations are still waiting for their second address", len(p.pairs))
+	}
+}
+
+func TestRequestAddress_pairsAFixedIPv6AddressWithTheIPv4Address(t *testing.T) {
+	p := newPool(t)
+	four, fixed := p.four(), netip.MustParseAddr("fd00::99")
+	p.swarm.take = func(context.Context, netip.Addr) ([]netip.Addr, error) {
+		t.Error("the container got a second attachment")
+		return []netip.Addr{netip.MustParseAddr("10.0.0.2"), fixed}, nil
+	}
+	request := &ipam.RequestAddressRequest{PoolID: "red fd00::/64", Address: fixed.String()}
+	answer, err := p.requestAddress(t.Context(), request)
+	must(t, err)
+	if got := answer.(ipam.RequestAddressResponse).Address; got != "fd00::99/64" || len(p.pairs) != 0 {
+		t.Errorf("got the address %s and %d open allocations, want fd00::99/64 and none", got, len(p.pairs))
+	}
+	if want := [][2]netip.Addr{{four, fixed}}; !slices.Equal(p.replaced, want) {
+		t.Errorf("got the pairs %v, want %v", p.replaced, want)
 	}
 }
 
