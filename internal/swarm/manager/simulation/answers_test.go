@@ -116,9 +116,15 @@ func checkCompletion(view *store.View, old, s *swarmv1.Service) (broken []string
 	if tolerant || status.GetState() != completed || old.GetUpdateStatus().GetState() == completed {
 		return nil
 	}
+	answered := map[slotKey]bool{} // a drain or a move may start another task beside the update's
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if tasks.Answers(t) && tasks.UpToDate(s, t) {
+			answered[slotKeyOf(t)] = true
+		}
+	}
 	for t := range view.Tasks.ByService(s.GetId()) {
 		isNew := !t.GetMeta().GetCreatedAt().AsTime().Before(status.GetStartedAt().AsTime()) && tasks.UpToDate(s, t)
-		counts := isNew && tasks.Wanted(t) && tasks.NodeKeepsTasks(view.Nodes.Get(t.GetNodeId()))
+		counts := isNew && !answered[slotKeyOf(t)] && tasks.Wanted(t) && tasks.NodeKeepsTasks(view.Nodes.Get(t.GetNodeId()))
 		if counts && tasks.OwesAnswer(t) && extension.NotesOf(t).Restarts == 0 {
 			broken = append(broken, fmt.Sprintf("the update has completed, although %s does not answer", taskName(t)))
 		}
