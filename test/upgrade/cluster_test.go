@@ -50,9 +50,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again. Its
-// parts wait for most of the time, so they run in parallel. Of releases before the newest, the usual
-// run only opens the data.
+// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again. Of
+// releases before the newest, the usual run only opens the data.
 func TestUpgrade(t *testing.T) {
 	all := strings.Fields(cmp.Or(os.Getenv(releasedVar), releases))
 	for i, release := range all {
@@ -62,8 +61,8 @@ func TestUpgrade(t *testing.T) {
 				t.Run("data", func(t *testing.T) { testData(t, c) })
 				return
 			}
-			t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
 			t.Run("manage", func(t *testing.T) { testManage(t, c) })
+			t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
 		})
 	}
 }

@@ -17,8 +17,10 @@ import (
 // testManage upgrades a hub and a manager of engines, and downgrades them again. Each time, an
 // engine fails while no manager runs: the next one must know from the files of the other version
 // which container to reschedule.
+//
+// It must end before the swarm starts on the same engines. Released swarm managers act on all containers with the
+// label for rescheduling, and would remove a replacement that has not started yet.
 func testManage(t *testing.T, c *testCluster) {
-	t.Parallel()
 	const hubAddr = "127.0.0.1:2378"
 	hub := c.process(t, lab.Hub, "hub", c.released, "hub", "--listen", hubAddr, "--data", filepath.Join(c.dir, "hub.db"))
 	hub.Start(t)
@@ -85,8 +87,7 @@ func testManage(t *testing.T, c *testCluster) {
 	}
 }
 
-// hideEngine adds (-I) or removes (-D) a rule that cuts the managers off from an engine. The
-// machine's part in the swarm is not affected.
+// hideEngine adds (-I) or removes (-D) a rule that cuts the managers off from an engine.
 func (c *testCluster) hideEngine(t *testing.T, action, machine string) {
 	t.Helper()
 	machines := c.lab.Machines()

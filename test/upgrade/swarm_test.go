@@ -38,7 +38,6 @@ type swarm struct {
 // testSwarm upgrades a swarm node by node, and downgrades it again. What each version has created
 // must outlive that.
 func testSwarm(t *testing.T, c *testCluster) {
-	t.Parallel()
 	s := &swarm{testCluster: c}
 	s.start(t)
 	s.docker(t, s.nodes[0].host, "network", "create", "-d", "overlay", "--attachable", "plain")
