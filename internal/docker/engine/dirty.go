@@ -76,15 +76,7 @@ func (d *dirtySet) take(s share) (taken dirtySet) {
 type dirtyQueue struct {
 	mu    sync.Mutex
 	set   dirtySet // guarded by mu
-	ready [shares]wake.Signal
-}
-
-func newDirtyQueue() *dirtyQueue {
-	q := new(dirtyQueue)
-	for s := range q.ready {
-		q.ready[s] = wake.New()
-	}
-	return q
+	ready [shares]wake.Job
 }
 
 func (q *dirtyQueue) mark(change func(*dirtySet)) {

@@ -136,7 +136,7 @@ type Engine struct {
 
 	identity  atomic.Pointer[Identity]
 	seq       atomic.Uint64 // sequence number of the last inventory request
-	dirty     *dirtyQueue
+	dirty     dirtyQueue
 	tasks     taskEvents
 	announced announcements
 	poke      wake.Signal
@@ -184,8 +184,8 @@ func New(cfg Config) (*Engine, error) {
 	if cfg.RefreshMax < cfg.RefreshMin {
 		return nil, errors.New("max refresh interval cannot be less than min refresh interval")
 	}
-	e := &Engine{cfg: cfg, addr: addr, dirty: newDirtyQueue(), poke: wake.New(), seed: maphash.MakeSeed(), updated: time.Now()}
-	e.transport, e.multiplexed, e.tasks.changed = e.newTransport(), e.newMultiplexed(), wake.New()
+	e := &Engine{cfg: cfg, addr: addr, poke: wake.New(), seed: maphash.MakeSeed(), updated: time.Now()}
+	e.transport, e.multiplexed = e.newTransport(), e.newMultiplexed()
 	e.SetIntervals(cfg.ProbeInterval, 1)
 	e.containers = newContainerTable(func(put, gone []*Container) { cfg.Observer.EngineContainers(e, put, gone) })
 	told := func() { cfg.Observer.EngineObjects(e) }
@@ -257,12 +257,7 @@ func (e *Engine) connectAndServe(ctx context.Context) error {
 		return fmt.Errorf("first inventory: %w", err)
 	}
 	e.becomeHealthy()
-	for s := range shares {
-		wg.Go(func() { e.refresher(ctx, s, changedID) })
-	}
-	if e.cfg.TaskPace != nil {
-		wg.Go(func() { e.paceTasks(ctx) })
-	}
+	defer e.startRefreshes(ctx, changedID)()
 	return e.probeUntil(ctx, changedID)
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/docker/rawjson"
 )
 
@@ -23,7 +24,7 @@ type Container struct {
 	Image    string // as given at create
 	ImageID  string
 	Created  time.Time // by the engine's clock
-	Labels   map[string]string
+	Labels   labelset.Set
 	State    ContainerState
 	Ports    []PublishedPort
 	Mounts   []Mount
@@ -196,7 +197,7 @@ func decodeListed(entry listEntry) (*listedContainer, error) {
 
 // newContainer combines a list entry with the result of inspect, which is newer and takes
 // precedence. inspected is nil if inspecting the container has failed.
-func newContainer(listed *listedContainer, inspected *inspectedContainer, hosts *hostTable) (*Container, error) {
+func newContainer(listed *listedContainer, inspected *inspectedContainer, shared *Shared) (*Container, error) {
 	listedOnly := inspected == nil
 	if listedOnly {
 		inspected = &inspectedContainer{State: listed.state()}
@@ -207,12 +208,11 @@ func newContainer(listed *listedContainer, inspected *inspectedContainer, hosts 
 		Image:    listed.Image,
 		ImageID:  listed.ImageID,
 		Created:  time.Unix(listed.Created, 0),
-		Labels:   inspected.Config.Labels,
 		State:    inspected.State,
 		Ports:    slices.Clone(listed.Ports), // drops the spare capacity left by decoding
 		Mounts:   slices.Clone(listed.Mounts),
 		Networks: listed.networks(),
-		Host:     hosts.share(inspected.HostConfig),
+		Host:     shared.hosts.share(inspected.HostConfig),
 		Exposed:  sortedKeys(inspected.Config.ExposedPorts),
 
 		sum:        listed.entry.sum,
@@ -221,16 +221,18 @@ func newContainer(listed *listedContainer, inspected *inspectedContainer, hosts 
 	if networks := inspected.NetworkSettings.Networks; networks != nil {
 		c.oldEntry = !slices.Equal(sortedKeys(networks), sortedKeys(listed.NetworkSettings.Networks))
 	}
-	if c.Labels == nil {
-		c.Labels = listed.Labels
+	labels := inspected.Config.Labels
+	if labels == nil {
+		labels = listed.Labels
 	}
 	if !inspected.Created.IsZero() {
 		c.Created = inspected.Created // the list has only whole seconds, which is too coarse for sorting
 	}
-	if err := c.keepEntry(listed); err != nil {
+	if err := c.keepEntry(listed, labels); err != nil {
 		return nil, fmt.Errorf("keep listed container: %w", err)
 	}
 	c.shareStrings()
+	c.Labels = shared.labels.Share(c.Entry.shareLabels(labels))
 	return c, nil
 }
 

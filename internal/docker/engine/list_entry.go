@@ -90,7 +90,7 @@ func stableStatus(status string) string {
 
 // keepEntry sets the raw fields of c from its list entry, updated with the result of inspect.
 // Data that has its own field is removed, because there are many containers.
-func (c *Container) keepEntry(listed *listedContainer) error {
+func (c *Container) keepEntry(listed *listedContainer, labels map[string]string) error {
 	o := listed.entry.object
 	ambiguous := o == nil
 	if ambiguous {
@@ -101,8 +101,8 @@ func (c *Container) keepEntry(listed *listedContainer) error {
 			}
 		}
 	}
-	if ambiguous || len(c.Labels) == 0 || !maps.Equal(c.Labels, listed.Labels) {
-		if err := o.Set("Labels", c.Labels); err != nil {
+	if ambiguous || len(labels) == 0 || !maps.Equal(labels, listed.Labels) {
+		if err := o.Set("Labels", labels); err != nil {
 			return err
 		}
 	}

@@ -40,7 +40,7 @@ func keep(t *testing.T, e *Engine, n int) []*Container {
 		if err := json.Unmarshal([]byte(inspect), &inspected); err != nil {
 			t.Fatal(err)
 		}
-		if kept[i], err = newContainer(mustDecode(t, list[0]), &inspected, &e.cfg.Shared.hosts); err != nil {
+		if kept[i], err = newContainer(mustDecode(t, list[0]), &inspected, e.cfg.Shared); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -118,7 +118,7 @@ func TestReadList_keepsOtherEntriesIfOneHasDuplicateKeys(t *testing.T) {
 	if err != nil || len(list) != 2 || list[0].id != "c1" || list[1].id != "c2" {
 		t.Fatal(list, err)
 	}
-	c, err := newContainer(mustDecode(t, list[0]), nil, &e.cfg.Shared.hosts)
+	c, err := newContainer(mustDecode(t, list[0]), nil, e.cfg.Shared)
 	if err != nil || !strings.Contains(string(c.Entry.AppendTo(nil)), `"Id":"c1"`) {
 		t.Errorf("%s, %v", c.Entry.AppendTo(nil), err)
 	}
@@ -145,7 +145,7 @@ func FuzzReadList(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			c, err := newContainer(listed, nil, &e.cfg.Shared.hosts)
+			c, err := newContainer(listed, nil, e.cfg.Shared)
 			if err == nil && (!json.Valid(c.Entry.AppendTo(nil)) || c.RawPorts != nil && !json.Valid(c.RawPorts)) {
 				t.Fatalf("%s resulted in invalid JSON: %s, %s", l.raw, c.Entry.AppendTo(nil), c.RawPorts)
 			}

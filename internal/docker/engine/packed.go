@@ -97,12 +97,16 @@ func (c *Container) shareStrings() {
 	for i := range c.Networks {
 		each(&c.Networks[i].Name, &c.Networks[i].NetworkID)
 	}
-	if len(c.Labels) == 0 {
-		return
+}
+
+// shareLabels returns a copy of labels with strings that point into the entry, or nil if there are none.
+func (p PackedEntry) shareLabels(labels map[string]string) map[string]string {
+	if len(labels) == 0 {
+		return nil
 	}
-	labels := make(map[string]string, len(c.Labels))
-	for key, value := range c.Labels {
-		labels[c.Entry.share(key)] = c.Entry.share(value)
+	shared := make(map[string]string, len(labels))
+	for key, value := range labels {
+		shared[p.share(key)] = p.share(value)
 	}
-	c.Labels = labels
+	return shared
 }

@@ -9,7 +9,6 @@ import (
 	"hash/maphash"
 	"net/url"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/skep/skep/internal/docker/rawjson"
-	"github.com/skep/skep/internal/lib/backoff"
 )
 
 const (
@@ -323,7 +321,7 @@ func (e *Engine) complete(ctx context.Context, l listEntry) (*Container, error) 
 	if err != nil { // a single broken container must not hide the others of this engine
 		e.cfg.Logger.Warn("inspecting a container failed; showing only its list entry", "engine", e.Name(), "err", err)
 	}
-	return newContainer(listed, inspected, &e.cfg.Shared.hosts)
+	return newContainer(listed, inspected, e.cfg.Shared)
 }
 
 func (e *Engine) inspect(ctx context.Context, id string) (*inspectedContainer, error) {
@@ -342,123 +340,4 @@ func (e *Engine) inspect(ctx context.Context, id string) (*inspectedContainer, e
 func notReached(ctx context.Context, err error) bool {
 	var unreachable *UnreachableError
 	return errors.As(err, &unreachable) || ctx.Err() != nil
-}
-
-const (
-	refreshRetryMin = time.Second
-	refreshRetryMax = 30 * time.Second
-	// markedAtOnce is the maximum number of containers per request, because their IDs are part
-	// of the URL.
-	markedAtOnce = 256
-)
-
-// refresher refreshes the parts of the inventory marked in its share of the dirty queue until
-// ctx is done. Failed parts are retried later and do not delay the others.
-func (e *Engine) refresher(ctx context.Context, s share, changedID chan<- error) {
-	var (
-		failed dirtySet
-		retry  <-chan time.Time // nil while nothing has failed
-		delay  = backoff.Backoff{Min: refreshRetryMin, Max: refreshRetryMax, Jitter: 0.5}
-	)
-	for {
-		var set dirtySet
-		select {
-		case <-ctx.Done():
-			return
-		case <-e.dirty.ready[s]:
-			if !debounce(ctx) || e.cfg.Turns.Wait(ctx) != nil {
-				return
-			}
-			set = e.dirty.take(s)
-		case <-retry:
-			if e.cfg.Turns.Wait(ctx) != nil {
-				return
-			}
-			set, failed, retry = failed, dirtySet{}, nil
-		}
-		left, err := e.refresh(ctx, set)
-		e.forgetRead()
-		switch {
-		case ctx.Err() != nil:
-			return
-		case err == nil:
-			if retry == nil {
-				delay.Reset()
-			}
-			continue
-		case errors.Is(err, errAnotherEngine):
-			trySend(changedID, err)
-			e.RetryNow()
-		}
-		e.cfg.Logger.Debug("refresh failed", "engine", e.Name(), "err", err)
-		var unreachable *UnreachableError
-		if !errors.As(err, &unreachable) {
-			e.setError(err)
-		}
-		failed.add(left)
-		if retry == nil {
-			retry = time.After(delay.Next())
-		}
-	}
-}
-
-// refresh reads the marked parts concurrently. It returns those that have failed, and their
-// errors.
-func (e *Engine) refresh(ctx context.Context, set dirtySet) (left dirtySet, err error) {
-	var (
-		wg   sync.WaitGroup
-		mu   sync.Mutex // guards left and errs
-		errs []error
-	)
-	slots := NewLimiter(listParallel)
-	read := func(part dirtySet, do func(seq uint64) error) {
-		wg.Go(func() {
-			err := slots.Acquire(ctx)
-			if err == nil {
-				err = do(e.seq.Add(1))
-				slots.Release()
-			}
-			if err != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				left.add(part)
-				errs = append(errs, err)
-			}
-		})
-	}
-	if set.identity {
-		read(dirtySet{identity: true}, func(uint64) error { return e.checkIdentity(ctx) })
-	}
-	if set.allContainers {
-		read(dirtySet{allContainers: true}, func(seq uint64) error { return e.readAllContainers(ctx, seq) })
-	}
-	if set.images {
-		read(dirtySet{images: true}, func(seq uint64) error { return e.readImages(ctx, seq) })
-	}
-	if set.networks {
-		read(dirtySet{networks: true}, func(seq uint64) error { return e.readNetworks(ctx, seq) })
-	}
-	if set.volumes {
-		read(dirtySet{volumes: true}, func(seq uint64) error { return e.readVolumes(ctx, seq) })
-	}
-	for ids := range slices.Chunk(e.unread(set.containers), markedAtOnce) {
-		var part dirtySet
-		for _, id := range ids {
-			part.container(id, set.containers[id])
-		}
-		read(part, func(seq uint64) error { return e.readContainers(ctx, seq, ids) })
-	}
-	wg.Wait()
-	return left, errors.Join(errs...)
-}
-
-// unread returns the marked containers that have not been read since they were marked.
-func (e *Engine) unread(marked map[string]uint64) []string {
-	var ids []string
-	for id, seq := range marked {
-		if e.containers.applied(id) <= seq {
-			ids = append(ids, id)
-		}
-	}
-	return ids
 }

@@ -5,12 +5,15 @@ import (
 	"bytes"
 	"io"
 	"sync"
+
+	"github.com/skep/skep/internal/docker/labelset"
 )
 
 // Shared holds buffers and values that the engines of a cluster share to save memory. The zero
 // value is ready to use.
 type Shared struct {
 	hosts   hostTable
+	labels  labelset.Table
 	bodies  bufferPool
 	readers pingReaders
 }

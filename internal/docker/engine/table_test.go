@@ -7,7 +7,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -215,7 +217,7 @@ func TestVersioned_keepsTheResponseOfTheLatestRequest(t *testing.T) {
 
 func TestDirtyQueue_losesNoMark(t *testing.T) {
 	longtest.Check(t, func(t *rapid.T) {
-		q := newDirtyQueue()
+		q := new(dirtyQueue)
 		want, got := map[string]uint64{}, map[string]uint64{}
 		for i := range rapid.IntRange(1, 40).Draw(t, "steps") {
 			if rapid.Bool().Draw(t, "take") {
@@ -228,12 +230,9 @@ func TestDirtyQueue_losesNoMark(t *testing.T) {
 			id := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "id")
 			want[id] = uint64(i)
 			q.mark(func(d *dirtySet) { d.container(id, uint64(i)) })
-			if len(q.ready[containersShare]) != 1 {
-				t.Fatal("no signal")
-			}
 			if rapid.Bool().Draw(t, "rest") {
 				q.mark(func(d *dirtySet) { d.volumes = true })
-				if set := q.take(restShare); !set.volumes || set.containers != nil || len(q.ready[restShare]) != 1 {
+				if set := q.take(restShare); !set.volumes || set.containers != nil {
 					t.Fatalf("the remaining refreshes are %+v, want only volumes", set)
 				}
 			}
@@ -243,6 +242,29 @@ func TestDirtyQueue_losesNoMark(t *testing.T) {
 		rest.add(q.take(containersShare))
 		if !maps.Equal(rest.containers, want) {
 			t.Fatalf("got %v, want %v", rest.containers, want)
+		}
+	})
+}
+
+func TestDirtyQueue_wakesOnlyTheShareOfAMark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q dirtyQueue
+		var calls [shares]atomic.Int32
+		for s := range shares {
+			defer q.ready[s].Start(func() {
+				q.take(s)
+				calls[s].Add(1)
+			})()
+		}
+		q.mark(func(d *dirtySet) { d.container("a", 1) })
+		synctest.Wait()
+		if containers, rest := calls[containersShare].Load(), calls[restShare].Load(); containers != 1 || rest != 0 {
+			t.Errorf("a container has caused %d and %d refreshes, want 1 and 0", containers, rest)
+		}
+		q.mark(func(d *dirtySet) { d.volumes = true })
+		synctest.Wait()
+		if containers, rest := calls[containersShare].Load(), calls[restShare].Load(); containers != 1 || rest != 1 {
+			t.Errorf("with a volume, there were %d and %d refreshes, want 1 and 1", containers, rest)
 		}
 	})
 }

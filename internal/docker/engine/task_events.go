@@ -39,7 +39,7 @@ func NewTaskPace() *rate.Limiter { return rate.NewLimiter(taskReadsPerSecond, ta
 
 // taskEvents holds back what the events of tasks' containers have marked, until it is the engine's turn.
 type taskEvents struct {
-	changed wake.Signal
+	changed wake.Job
 
 	mu    sync.Mutex
 	marks dirtySet           // guarded by mu
@@ -64,7 +64,7 @@ func (e *Engine) isOfTask(ev *Event) (id string, ok bool) {
 	}
 	id = ev.Actor.Attributes["container"]
 	if c := e.containers.get(id); c != nil {
-		_, ok = c.Labels[taskLabel]
+		_, ok = c.Labels.Lookup(taskLabel)
 		return id, ok
 	}
 	e.tasks.mu.Lock()
@@ -141,31 +141,28 @@ func (t *taskEvents) takeStarted(id string) (newTask, bool) {
 	return task, !task.started.IsZero()
 }
 
-// paceTasks passes the marks of tasks on to the refreshers, until ctx is done.
-func (e *Engine) paceTasks(ctx context.Context) {
-	var check <-chan time.Time
-	var lastRead time.Time
-	for {
-		select {
-		case <-e.tasks.changed:
-		case <-check:
-		case <-ctx.Done():
-			return
-		}
-		marked, waiting := e.tasks.markUnstarted(time.Now())
-		if check = nil; waiting {
-			check = time.After(startPatience / 2)
-		}
-		if !marked || (waiting && time.Since(lastRead) < startingInterval) {
-			continue
-		}
-		if e.cfg.TaskPace.Wait(ctx) != nil {
-			return
-		}
-		marks := e.tasks.takeMarks()
-		e.dirty.mark(func(d *dirtySet) { d.add(marks) })
-		lastRead = time.Now()
+// taskPacer passes the marks of tasks on to the refreshers.
+type taskPacer struct {
+	engine   *Engine
+	lastRead time.Time
+}
+
+// passMarks waits for the engine's turn and passes the marks on, unless more starts are expected soon.
+func (p *taskPacer) passMarks(ctx context.Context) {
+	e := p.engine
+	marked, waiting := e.tasks.markUnstarted(time.Now())
+	if waiting {
+		e.tasks.changed.NotifyIn(startPatience / 2)
 	}
+	if !marked || (waiting && time.Since(p.lastRead) < startingInterval) {
+		return
+	}
+	if e.cfg.TaskPace.Wait(ctx) != nil {
+		return
+	}
+	marks := e.tasks.takeMarks()
+	e.dirty.mark(func(d *dirtySet) { d.add(marks) })
+	p.lastRead = time.Now()
 }
 
 // startedTask returns what an inspect would add to the list entry of a task's container that has just started, or

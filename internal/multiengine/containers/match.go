@@ -155,7 +155,7 @@ func (m *containerMatch) matches(c *state.Container) bool {
 		f.ExactMatch("isolation", c.Host.Isolation) &&
 		(m.ids == nil || m.ids[c.ID]) &&
 		(!f.Contains("name") || m.matchesName(c)) &&
-		f.MatchKVList("label", c.Labels) &&
+		f.MatchLookup("label", c.Labels.Lookup) &&
 		(!m.ownProject || !m.isOtherMachines(c)) &&
 		(!f.Contains("node") || state.MatchesNode(f, c.Engine)) &&
 		(m.task == nil || *m.task == state.IsTask(c)) &&
@@ -170,9 +170,9 @@ func (m *containerMatch) isOtherMachines(c *state.Container) bool {
 	if m.cluster.IsOwn(c.Engine) {
 		return false
 	}
-	placed := c.Labels[state.LabelConstraints]+c.Labels[state.LabelAffinities]+c.Labels[state.LabelWhitelists] != ""
+	placed := c.Labels.Get(state.LabelConstraints)+c.Labels.Get(state.LabelAffinities)+c.Labels.Get(state.LabelWhitelists) != ""
 	moves := state.IsRescheduled(c.Labels)
-	return c.Labels[state.LabelSwarmID] == "" || m.cluster.Trusted(c.Engine) && !placed && !moves
+	return c.Labels.Get(state.LabelSwarmID) == "" || m.cluster.Trusted(c.Engine) && !placed && !moves
 }
 
 // matchesName applies the name filter to the name as engines have it and as `docker ps` shows

@@ -24,7 +24,7 @@ func (m *Meaning) Label(sent string) string {
 // Requested returns the name and the ID in a container's LabelImage. They are empty if it has none of
 // its own: an image that is committed from a container has its labels.
 func Requested(c *engine.Container) (name, id string) {
-	name, rest, _ := strings.Cut(c.Labels[LabelImage], " ")
+	name, rest, _ := strings.Cut(c.Labels.Get(LabelImage), " ")
 	id, sent, _ := strings.Cut(rest, " ")
 	if sent == "" || sent != c.Image {
 		return "", ""

@@ -66,7 +66,7 @@ func publishing(ports ...placement.Port) func(*placement.Workload) {
 func onHostNetwork(w *placement.Workload) { w.HostNetwork = true }
 
 func labelled(key, value string) func(*placement.Workload) {
-	return func(w *placement.Workload) { w.Labels = map[string]string{key: value} }
+	return func(w *placement.Workload) { w.Labels = placement.LabelMap{key: value} }
 }
 
 func port(number uint16) placement.Port {

@@ -111,7 +111,7 @@ func (w *Workload) matches(p *pattern) bool {
 
 func hasLabelled(n *Node, key string, p *pattern) bool {
 	for _, w := range n.Workloads {
-		if p.match(w.Labels[key]) {
+		if p.match(w.Label(key)) {
 			return true
 		}
 	}

@@ -193,8 +193,8 @@ func TestDependencyFilter(t *testing.T) {
 func TestAffinityFilter(t *testing.T) {
 	n := node("n1",
 		holding(
-			&placement.Workload{ID: "aaaa1111bbbb2222cccc", SwarmID: "5555aaaa6666bbbb7777", Name: "/web-1", Aliases: []string{"front"}, Labels: map[string]string{"app": "shop"}},
-			&placement.Workload{Name: "being-created", Labels: map[string]string{"app": "shop", "tier": "back"}},
+			&placement.Workload{ID: "aaaa1111bbbb2222cccc", SwarmID: "5555aaaa6666bbbb7777", Name: "/web-1", Aliases: []string{"front"}, Labels: placement.LabelMap{"app": "shop"}},
+			&placement.Workload{Name: "being-created", Labels: placement.LabelMap{"app": "shop", "tier": "back"}},
 		),
 		images(
 			&placement.Image{ID: "sha256:ddddeeeeffff00001111", Refs: []string{"busybox:latest", "busybox@sha256:9999"}},

@@ -191,7 +191,7 @@ func naiveSatisfies(filter string, n *placement.Node, e placement.Expression) bo
 		}
 	default:
 		for _, w := range n.Workloads {
-			values = append(values, w.Labels[e.Key])
+			values = append(values, w.Label(e.Key))
 		}
 	}
 	re := naivePattern(e.Value)

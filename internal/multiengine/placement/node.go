@@ -41,7 +41,7 @@ func (n *Node) portHolders(yield func(*Workload) bool) {
 type Workload struct {
 	ID, Name, SwarmID string
 	Aliases           []string // other names it is known by on its node
-	Labels            map[string]string
+	Labels            Labels   // nil for none
 
 	// Ports are the requested or allocated host ports; with HostNetwork, the exposed ports. A
 	// range counts as the port allocated from it, if that is listed, too. Otherwise it counts as
@@ -49,6 +49,23 @@ type Workload struct {
 	Ports       []Port
 	HostNetwork bool
 	Phase       Phase
+}
+
+// Labels are the labels of a container. Get returns "" for one that is not set.
+type Labels interface{ Get(key string) string }
+
+// LabelMap is a map as Labels.
+type LabelMap map[string]string
+
+// Get implements Labels.
+func (m LabelMap) Get(key string) string { return m[key] }
+
+// Label returns the value of a label, or "".
+func (w *Workload) Label(key string) string {
+	if w.Labels == nil {
+		return ""
+	}
+	return w.Labels.Get(key)
 }
 
 // Phase is the state of a container with regard to its ports, which an engine allocates when the

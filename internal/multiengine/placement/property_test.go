@@ -66,7 +66,7 @@ func (w generator) workload() *placement.Workload {
 		c.Aliases = []string{alias}
 	}
 	if app := w.pick("app", "", "shop", "bank"); app != "" {
-		c.Labels = map[string]string{"app": app}
+		c.Labels = placement.LabelMap{"app": app}
 	}
 	return c
 }

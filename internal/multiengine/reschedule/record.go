@@ -11,6 +11,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/create"
 	"github.com/skep/skep/internal/multiengine/images"
@@ -66,7 +67,7 @@ func (r *ContainerRecord) observe(c *engine.Container) {
 
 // update copies the container's identity and state from the inventory of a trusted engine.
 func (r *ContainerRecord) update(e *engine.Engine, c *engine.Container) {
-	r.ID, r.SwarmID, r.Name, r.Created = c.ID, c.Labels[state.LabelSwarmID], c.Name(), c.Created
+	r.ID, r.SwarmID, r.Name, r.Created = c.ID, c.Labels.Get(state.LabelSwarmID), c.Name(), c.Created
 	r.Generation = state.Generation(c.Labels)
 	r.observe(c)
 	if len(r.Image.IDs) == 0 {
@@ -184,7 +185,7 @@ func endpointSettings(shown, known map[string]json.RawMessage, own string, host 
 // inspected. sent is the body that the engine received.
 func newRecord(e *engine.Engine, id string, r *create.Request, sent *rawjson.Object) ContainerRecord {
 	rec := ContainerRecord{
-		ID: id, SwarmID: r.SwarmID, Name: r.Name, Generation: state.Generation(r.Labels),
+		ID: id, SwarmID: r.SwarmID, Name: r.Name, Generation: state.Generation(labelset.Of(r.Labels)),
 		EngineName: e.Name(), EngineAddress: e.Address().String(), Created: state.EngineNow(e), Image: r.Image(),
 	}
 	if identity := e.Identity(); identity != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine/placement"
 )
 
@@ -25,7 +26,8 @@ func BenchmarkTaskIndex(b *testing.B) {
 		name := fmt.Sprintf("web.%d.%s", i, id)
 		containers[i] = &engine.Container{
 			ID: fmt.Sprintf("%064x", uint32(i)*2654435761), Names: []string{name},
-			Host: new(engine.HostConfig), Labels: map[string]string{labelTask: "", labelTaskID: id, labelTaskName: name},
+			Host:   new(engine.HostConfig),
+			Labels: labelset.Of(map[string]string{labelTask: "", labelTaskID: id, labelTaskName: name}),
 		}
 	}
 	for b.Loop() {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/labelset"
 )
 
 // addToIndex adds a container to the index, unless it is hidden because another has replaced
@@ -32,7 +33,7 @@ func (c *Cluster) hideReplacedLocked(ec *engine.Container) {
 	if generation == 0 || !IsRescheduled(ec.Labels) || IsSuperseded(ec) {
 		return
 	}
-	for _, other := range withPrefix(c.index.bySwarmID, ec.Labels[LabelSwarmID]+"\x00", maxMatches) {
+	for _, other := range withPrefix(c.index.bySwarmID, ec.Labels.Get(LabelSwarmID)+"\x00", maxMatches) {
 		if Generation(other.Labels) < generation && !other.Engine.Answers() {
 			if c.hidden == nil {
 				c.hidden = map[string]bool{}
@@ -76,8 +77,8 @@ const LabelGeneration = "skep.generation"
 const onNodeFailure = "on-node-failure"
 
 // IsRescheduled reports whether a container is to be rescheduled when its engine fails.
-func IsRescheduled(labels map[string]string) bool {
-	text, ok := labels[LabelReschedule]
+func IsRescheduled(labels labelset.Set) bool {
+	text, ok := labels.Lookup(LabelReschedule)
 	if !ok || SwarmIDOf(labels) == "" {
 		return false
 	}
@@ -86,8 +87,8 @@ func IsRescheduled(labels map[string]string) bool {
 }
 
 // Generation returns how often a container with these labels has been moved.
-func Generation(labels map[string]string) int {
-	n, err := strconv.Atoi(labels[LabelGeneration])
+func Generation(labels labelset.Set) int {
+	n, err := strconv.Atoi(labels.Get(LabelGeneration))
 	if err != nil || n < 0 {
 		return 0
 	}

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/testing/longtest"
 )
@@ -101,10 +102,10 @@ func TestIndex_matchesALinearSearch(tb *testing.T) {
 			"put": func(t *rapid.T) {
 				ec := &engine.Container{
 					ID: id.Draw(t, "id"), Created: time.Unix(rapid.Int64Range(1, 3).Draw(t, "created"), 0),
-					Names: rapid.SliceOfNDistinct(name, 0, 2, rapid.ID).Draw(t, "names"), Labels: map[string]string{},
+					Names: rapid.SliceOfNDistinct(name, 0, 2, rapid.ID).Draw(t, "names"),
 				}
 				if rapid.Bool().Draw(t, "swarm") {
-					ec.Labels[LabelSwarmID] = id.Draw(t, "swarm ID")
+					ec.Labels = labelset.Of(map[string]string{LabelSwarmID: id.Draw(t, "swarm ID")})
 				}
 				x := new(Cluster).newContainer(rapid.SampledFrom(engines).Draw(t, "engine"), ec)
 				c.index.put(x)

@@ -47,6 +47,7 @@ type nodeCache struct {
 type reservedSize struct {
 	cpu, memory int64
 	gpus        *GPURequest
+	ofTask      bool // the swarm accounts for the container, so the other fields are zero
 }
 
 // maxChanged is the number of changed containers above which all are read again.
@@ -170,7 +171,7 @@ func (v *nodeCache) build(e *engine.Engine, at *NodeAttributes) *placement.Node 
 		if at != nil {
 			v.own.GPUs = append(v.own.GPUs, size.gpus.held(at.GPUs)...)
 		}
-		if v.swarm && !hasTaskLabel(v.workloads[i].Labels) {
+		if v.swarm && !size.ofTask {
 			v.own.Ports = append(v.own.Ports, v.workloads[i].Ports...)
 		}
 	}
@@ -204,9 +205,10 @@ func (v *nodeCache) readContainers(e *engine.Engine, processors int) {
 		}
 	}
 	for _, c := range fresh {
-		var size reservedSize
-		if !v.swarm || !hasTaskLabel(c.Labels) { // see NodeAttributes.Reserved
-			size = reservedSize{v.shares.reserved(c.Host, processors), max(c.Host.Memory, 0), RequestedGPUs(c.Host)}
+		size := reservedSize{ofTask: v.swarm && hasTaskLabel(c.Labels)} // see NodeAttributes.Reserved
+		if !size.ofTask {
+			size.cpu, size.memory = v.shares.reserved(c.Host, processors), max(c.Host.Memory, 0)
+			size.gpus = RequestedGPUs(c.Host)
 		}
 		v.workloads, v.sizes = append(v.workloads, workloadOf(c)), append(v.sizes, size)
 	}
@@ -227,7 +229,9 @@ func (v *nodeCache) readImages(e *engine.Engine) {
 }
 
 func workloadOf(c *engine.Container) *placement.Workload {
-	w := &placement.Workload{ID: c.ID, Name: c.Name(), SwarmID: SwarmIDOf(c.Labels), Labels: c.Labels, Phase: phaseOf(&c.State)}
+	w := &placement.Workload{
+		ID: c.ID, Name: c.Name(), SwarmID: SwarmIDOf(c.Labels), Labels: &c.Labels, Phase: phaseOf(&c.State),
+	}
 	if len(c.Names) > 1 {
 		w.Aliases = c.Names[1:]
 	}

@@ -80,7 +80,7 @@ func (r *Request) Restrict(to []*engine.Engine, because string) error {
 // workload returns the container as placement counts it while it is being created.
 func (r *Request) workload() *placement.Workload {
 	return &placement.Workload{
-		Name: r.Name, SwarmID: r.SwarmID, Labels: r.Labels,
+		Name: r.Name, SwarmID: r.SwarmID, Labels: placement.LabelMap(r.Labels),
 		Ports: r.Ports, HostNetwork: r.HostNetwork, Phase: placement.Created,
 	}
 }

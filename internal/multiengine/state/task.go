@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/labelset"
 )
 
 // Labels of the containers of swarm tasks, in Docker's swarm mode and in skep's.
@@ -20,8 +21,8 @@ const (
 
 // taskNames returns the names by which users refer to a container's task: first its ID, in full and
 // shortened as in task lists, and SERVICE.SLOT, such as web.3.
-func taskNames(labels map[string]string) []string {
-	id, name := labels[labelTaskID], labels[labelTaskName]
+func taskNames(labels labelset.Set) []string {
+	id, name := labels.Get(labelTaskID), labels.Get(labelTaskName)
 	if id == "" {
 		return nil
 	}
@@ -88,7 +89,7 @@ func (c *Cluster) Unowned(ref string, force bool) (*Container, error) {
 	if err != nil || force || !c.InSwarm() || !IsTask(found) {
 		return found, err
 	}
-	service := found.Labels[labelServiceName]
+	service := found.Labels.Get(labelServiceName)
 	return nil, Errorf(errdefs.ErrConflict, "container %s is a task of the service %s, which would replace it: change the service with docker service update, scale or rm %s, or force it",
 		found.Name(), service, service)
 }
@@ -101,14 +102,14 @@ func IsTaskContainer(c *engine.Container) bool { return hasTaskLabel(c.Labels) }
 
 // SwarmIDOf returns the swarm ID of a container with these labels, or "". A task has none: the label would come from
 // its image, which any deployer can choose.
-func SwarmIDOf(labels map[string]string) string {
+func SwarmIDOf(labels labelset.Set) string {
 	if hasTaskLabel(labels) {
 		return ""
 	}
-	return labels[LabelSwarmID]
+	return labels.Get(LabelSwarmID)
 }
 
-func hasTaskLabel(labels map[string]string) bool {
-	_, ok := labels[labelTask]
+func hasTaskLabel(labels labelset.Set) bool {
+	_, ok := labels.Lookup(labelTask)
 	return ok
 }

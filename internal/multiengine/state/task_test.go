@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/multiengine/placement"
@@ -58,8 +59,8 @@ func TestContainer_ofATaskCannotClaimASwarmID(t *testing.T) {
 	labels[state.LabelSwarmID], labels[state.LabelReschedule] = swarmID, `["on-node-failure"]` // from its image
 	engines[0].AddContainer(enginetest.Container{Name: "web.1", Labels: labels})
 	c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
-	if found, err := c.Container(swarmID); !errdefs.IsNotFound(err) || state.IsRescheduled(labels) {
-		t.Errorf("got %v, %v; rescheduled: %v", found, err, state.IsRescheduled(labels))
+	if found, err := c.Container(swarmID); !errdefs.IsNotFound(err) || state.IsRescheduled(labelset.Of(labels)) {
+		t.Errorf("got %v, %v; rescheduled: %v", found, err, state.IsRescheduled(labelset.Of(labels)))
 	}
 }
 

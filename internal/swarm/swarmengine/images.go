@@ -38,7 +38,7 @@ func (e *Engine) LastKnownImage(ctx context.Context, name string) (images.Resolv
 // ImagesOfService implements serviceimage.Engines.
 func (e *Engine) ImagesOfService(serviceID string) (ids []string) {
 	e.cluster.EachContainer(func(c *state.Container) bool {
-		if c.State.Running && c.Labels["com.docker.swarm.service.id"] == serviceID {
+		if c.State.Running && c.Labels.Get("com.docker.swarm.service.id") == serviceID {
 			ids = append(ids, c.ImageID)
 		}
 		return true

@@ -20,7 +20,7 @@ func (e *Engine) ContainerTask(ctx context.Context, ref string) (id string, task
 	if err != nil {
 		return "", nil, err
 	}
-	task = e.state.Task(found.Labels["com.docker.swarm.task.id"])
+	task = e.state.Task(found.Labels.Get("com.docker.swarm.task.id"))
 	reported := task.GetStatus().GetContainer().GetContainerId()
 	if task.GetNodeId() != state.NodeInfoOf(found.Engine).ID || reported != "" && reported != found.ID {
 		return found.ID, nil, nil

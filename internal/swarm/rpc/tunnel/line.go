@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/skep/skep/internal/lib/wake"
 )
 
 // controlConn exchanges messages as long as both sides send heartbeats.
@@ -38,24 +40,16 @@ func (l *controlConn) run(ctx context.Context, alive func() bool, handle func(me
 	defer l.conn.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(ctx, func() { l.conn.Close() })()
-	var beating sync.WaitGroup
-	defer beating.Wait()
-	defer cancel()
-	beating.Go(func() {
-		ticker := time.NewTicker(heartbeatInterval)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ticker.C:
-				if !alive() || l.send("") != nil {
-					cancel()
-					return
-				}
-			case <-ctx.Done():
-				return
-			}
+	var heartbeat wake.Job
+	stopHeartbeats := heartbeat.Start(func() {
+		heartbeat.NotifyIn(heartbeatInterval)
+		if !alive() || l.send("") != nil {
+			cancel()
 		}
 	})
+	defer stopHeartbeats()
+	defer cancel() // which closes the connection, and so ends a heartbeat that blocks
+	heartbeat.NotifyIn(heartbeatInterval)
 	// A timer instead of a read deadline: on connections accepted through gRPC, gRPC may still reset
 	// deadlines for a moment.
 	timeout := time.AfterFunc(heartbeatTimeout, cancel)
