@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/configfile"
 )
 
 // manageWithFile reads a configuration file and flags, as `skep manage` does.
@@ -24,7 +26,7 @@ func manageWithFile(t *testing.T, text string, args ...string) (manageFlags, []s
 	cmd.SetErr(io.Discard)
 	f.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		rest, err = readConfigFile(cmd, f.configFile, args)
+		rest, err = configfile.Read(cmd, f.configFile, args)
 		return err
 	}
 	cmd.SetArgs(append([]string{"--config", path}, args...))
@@ -93,21 +95,4 @@ func TestConfigFile_missing(t *testing.T) {
 	if code := Main([]string{"manage", "--config", filepath.Join(t.TempDir(), "no"), "a:1"}, Streams{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}); code != 1 {
 		t.Errorf("status %d", code)
 	}
-}
-
-func FuzzConfigFile(f *testing.F) {
-	for _, seed := range []string{`{"host":["a","b"],"tls":true,"n":1e3}`, `{"a":{}}`, `{"a":1,"a":2}`, `[`, `{"a":[1,[2]]}`, `{"":null}`} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, text []byte) {
-		settings, err := parseSettings(text)
-		if err != nil {
-			return
-		}
-		for _, s := range settings {
-			if !s.list && len(s.values) != 1 {
-				t.Errorf("the setting %q has %d values, want 1", s.name, len(s.values))
-			}
-		}
-	})
 }

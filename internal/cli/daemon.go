@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/skep/skep/internal/cli/configfile"
 	"github.com/skep/skep/internal/daemon"
 	"github.com/skep/skep/internal/docker/registrylogin"
 	"github.com/skep/skep/internal/lib/format"
@@ -98,7 +99,7 @@ or files, instead of flags.`,
 			if runtime.GOOS != "linux" {
 				return errors.New("skep daemon needs Linux: run it on the machines of the swarm, and skep ui here")
 			}
-			if rest, err := readConfigFile(cmd, f.configFile, args); err != nil {
+			if rest, err := configfile.Read(cmd, f.configFile, args); err != nil {
 				return err
 			} else if len(rest) > 0 {
 				return errors.New(`--config: "discovery" is for skep manage`)

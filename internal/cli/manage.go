@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/skep/skep/internal/cli/configfile"
 	"github.com/skep/skep/internal/daemon"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/standalone/discovery"
@@ -64,7 +65,7 @@ engines (etcd://, consul://, zk:// or token://). The default is $SKEP_DISCOVERY.
   docker -H unix:///run/skep.sock run -d -e constraint:rack==a web`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			args, err := readConfigFile(cmd, f.configFile, args)
+			args, err := configfile.Read(cmd, f.configFile, args)
 			if err != nil {
 				return err
 			}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/skep/skep/internal/cli/flagsyntax"
 )
 
 func noEnv(string) string { return "" }
@@ -45,7 +47,7 @@ func TestNormalise(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			args := strings.Fields(tc.args)
-			got := normalise(newRootCommand(noEnv), args)
+			got := flagsyntax.Normalise(newRootCommand(noEnv), args)
 			if diff := cmp.Diff(strings.Fields(tc.want), got); diff != "" {
 				t.Error(diff)
 			}
@@ -55,8 +57,11 @@ func TestNormalise(t *testing.T) {
 
 func TestNormalise_setsNoFlags(t *testing.T) {
 	root := newRootCommand(noEnv)
-	normalise(root, []string{"lab", "exec", "n1", "ps", "-name"})
-	exec := subCommand(subCommand(root, "lab"), "exec")
+	flagsyntax.Normalise(root, []string{"lab", "exec", "n1", "ps", "-name"})
+	exec, _, err := root.Find([]string{"lab", "exec"})
+	if err != nil {
+		t.Fatal(err)
+	}
 	if n := exec.Flags().NFlag(); n != 0 || exec.Flags().ArgsLenAtDash() != -1 {
 		t.Errorf("%d flags of lab exec are set and ArgsLenAtDash is %d, want 0 and -1", n, exec.Flags().ArgsLenAtDash())
 	}
@@ -71,7 +76,7 @@ func FuzzNormalise(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		args := strings.Split(line, " ")
 		root := newRootCommand(noEnv)
-		got := normalise(root, args)
+		got := flagsyntax.Normalise(root, args)
 		if len(got) != len(args) {
 			t.Fatalf("normalise(%q) = %q, want the same number of arguments", args, got)
 		}
@@ -88,7 +93,7 @@ func FuzzNormalise(f *testing.F) {
 				t.Fatalf("the value of %q changed: %q", arg, got[i])
 			}
 		}
-		if again := normalise(newRootCommand(noEnv), got); !cmp.Equal(again, got) {
+		if again := flagsyntax.Normalise(newRootCommand(noEnv), got); !cmp.Equal(again, got) {
 			t.Fatalf("normalise(%q) = %q, but a second call returned %q", args, got, again)
 		}
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/cli/flagsyntax"
 	"github.com/skep/skep/internal/lib/version"
 )
 
@@ -64,7 +65,7 @@ func execute(ctx context.Context, args []string, streams Streams) error {
 		return err
 	}
 	root := newRootCommand(os.Getenv)
-	root.SetArgs(normalise(root, args))
+	root.SetArgs(flagsyntax.Normalise(root, args))
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.Err)

@@ -1,23 +1,15 @@
 package cli
 
 import (
-	"cmp"
 	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
-	"strings"
-	"text/tabwriter"
 	"time"
-	"unicode"
 
-	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/swarm/volumestatus"
 )
 
@@ -51,7 +43,7 @@ if the node does not report it within 10 seconds.
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
 			}
-			return printVolumes(cmd.OutOrStdout(), list, time.Now())
+			return volumetext.PrintList(cmd.OutOrStdout(), list, time.Now())
 		},
 	}
 	flags := cmd.Flags()
@@ -59,139 +51,4 @@ if the node does not report it within 10 seconds.
 	flags.BoolVar(&asJSON, "json", false, "print a JSON array")
 	flags.BoolVar(&noSize, "no-size", false, "do not measure the volumes")
 	return cmd
-}
-
-// printVolumes prints a row for each copy, and then what needs the user's attention.
-func printVolumes(out io.Writer, list []volumestatus.Volume, now time.Time) error {
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "NAME\tNODE\tSTATE\tSIZE\tUSED BY")
-	var notes []string
-	for _, v := range list {
-		row := func(c *volumestatus.Copy, state string, services []string) {
-			node, size, users := "-", "-", services
-			if c != nil {
-				node, size, users = nodeLabel(c.Node), sizeLabel(c.Size), slices.Concat(services, c.Containers)
-			}
-			usedBy := cmp.Or(strings.Join(users, ", "), "-")
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", printable(v.Name), printable(node), printable(state), size,
-				printable(usedBy))
-		}
-		if v.State != volumestatus.Untracked {
-			row(v.Current, volumeState(v), v.Services)
-		}
-		for _, c := range v.Copies {
-			row(c, copyState(v, c, now), c.Services)
-		}
-		for _, c := range v.Unrecorded {
-			row(c, string(volumestatus.Untracked), c.Services)
-		}
-		notes = append(notes, volumeNotes(v, now)...)
-	}
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	if len(notes) > 0 {
-		fmt.Fprintln(out)
-	}
-	for _, note := range notes {
-		fmt.Fprintln(out, printable(note))
-	}
-	return nil
-}
-
-func volumeState(v volumestatus.Volume) string {
-	switch {
-	case v.Move != nil && v.Move.Phase == localvolume.Copying:
-		return fmt.Sprintf("moving to %s (%d%%)", v.Move.To, percentCopied(v.Move))
-	case v.Move != nil:
-		return fmt.Sprintf("moving to %s (%s)", v.Move.To, v.Move.Phase)
-	case v.State == localvolume.Placed:
-		return "current"
-	}
-	return string(v.State)
-}
-
-func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) string {
-	switch {
-	case c.Origin == localvolume.Separate:
-		return "separate"
-	case v.State == localvolume.Ambiguous && c.Origin == localvolume.Found:
-		return "may be current"
-	case c.Origin == localvolume.Found:
-		return fmt.Sprintf("other (found %s)", timeAgo(c.Since, now))
-	}
-	return fmt.Sprintf("older (%s %s)", strings.ReplaceAll(string(c.Origin), "-", " "), timeAgo(c.Since, now))
-}
-
-// volumeNotes returns what is wrong with a volume, and the ways out.
-func volumeNotes(v volumestatus.Volume, now time.Time) []string {
-	var notes []string
-	switch {
-	case v.State == localvolume.Ambiguous:
-		notes = append(notes, fmt.Sprintf("%s: several nodes have data. Choose one: skep volume use %[1]s NODE", v.Name))
-	case v.Current == nil:
-	case v.State == localvolume.Missing:
-		notes = append(notes, fmt.Sprintf("%s: the volume has vanished from %s. Choose a copy with skep volume use "+
-			"%[1]s NODE, or start empty: skep volume give-up %[1]s", v.Name, v.Current.Node))
-	case v.Current.Node.Down:
-		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which is down. %sTo start without it: "+
-			"skep volume give-up %[1]s", v.Name, v.Current.Node, offerOtherCopy(v)))
-	}
-	if last := v.LastMove; last != nil && last.Error != "" {
-		notes = append(notes, fmt.Sprintf("%s: the move to %s was undone %s: %s",
-			v.Name, last.To, timeAgo(last.At, now), last.Error))
-	}
-	return notes
-}
-
-// offerOtherCopy returns the sentences that offer a copy in place of one on a node that is down, or "".
-func offerOtherCopy(v volumestatus.Volume) string {
-	if n := v.Current.Node; n.Rejoined {
-		return fmt.Sprintf("A new node has its hostname. If that has the data: skep volume use %s %s. ", v.Name, n)
-	}
-	usable := slices.DeleteFunc(slices.Concat(v.Copies, v.Unrecorded), func(c *volumestatus.Copy) bool {
-		mayBeCurrent := c.Origin == "" || c.Origin == localvolume.Found
-		return !mayBeCurrent || c.Node.Down || c.Node.Removed
-	})
-	switch len(usable) {
-	case 0:
-		return ""
-	case 1:
-		return fmt.Sprintf("If %s has the current data: skep volume use %s %[1]s. ", usable[0].Node, v.Name)
-	}
-	return fmt.Sprintf("If another node has the current data: skep volume use %s NODE. ", v.Name)
-}
-
-func nodeLabel(n volumestatus.Node) string {
-	switch {
-	case n.Removed:
-		return n.String() + " (removed)"
-	case n.Down:
-		return n.String() + " (down)"
-	}
-	return n.String()
-}
-
-func sizeLabel(bytes *int64) string {
-	if bytes == nil {
-		return "?"
-	}
-	return units.BytesSize(float64(*bytes))
-}
-
-func timeAgo(then, now time.Time) string {
-	if then.IsZero() {
-		return "earlier"
-	}
-	return strings.ToLower(units.HumanDuration(now.Sub(then))) + " ago"
-}
-
-// printable replaces control characters, with which a worker could forge rows or control the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return '?'
-		}
-		return r
-	}, text)
 }

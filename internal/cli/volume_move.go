@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/volumestatus"
 )
@@ -122,7 +123,7 @@ func (m *volumeMove) run(ctx context.Context) error {
 	case err != nil:
 		return err
 	case result.Error != "":
-		return errors.New(printable(fmt.Sprintf("the move was undone, and %s stays on %s: %s",
+		return errors.New(volumetext.Printable(fmt.Sprintf("the move was undone, and %s stays on %s: %s",
 			m.name, result.From, result.Error)))
 	}
 	m.printResult(result, started.Volumes)
@@ -131,8 +132,8 @@ func (m *volumeMove) run(ctx context.Context) error {
 
 // follow shows the progress of a move until it has ended.
 func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.MoveResult, error) {
-	progress := newMoveProgress(m.out)
-	defer progress.clearBar()
+	progress := volumetext.NewProgress(m.out)
+	defer progress.ClearBar()
 	answered := time.Now()
 	for {
 		var v volumestatus.Volume
@@ -143,10 +144,10 @@ func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.MoveR
 		case err != nil && (isFinal(err) || time.Since(answered) > managerPatience):
 			return nil, fmt.Errorf("cannot follow the move, which may continue (see skep volume ls): %w", err)
 		case err != nil:
-			progress.showOutage(err)
+			progress.ShowOutage(err)
 		case v.Move != nil && v.Move.ID == id:
 			answered = time.Now()
-			progress.show(v.Move)
+			progress.Show(v.Move)
 		case v.LastMove != nil && v.LastMove.ID == id:
 			return v.LastMove, nil
 		default:
@@ -165,7 +166,7 @@ func isFinal(err error) bool {
 }
 
 func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string) {
-	from := printable(result.From.String())
+	from := volumetext.Printable(result.From.String())
 	// The command is meant to be pasted into a shell, and workers choose their hostnames.
 	ref := from
 	if strings.ContainsFunc(from, func(r rune) bool { return !strings.ContainsRune(hostnameCharacters, r) }) {

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/dockerhost"
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/volumestatus"
 )
 
 // scriptedManager returns its responses in order, and repeats the last one. Each is a status and a body, or
@@ -86,77 +84,5 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 				}
 			})
 		})
-	}
-}
-
-func TestMoveProgress_redrawsABarOnATerminal(t *testing.T) {
-	var out strings.Builder
-	p := &moveProgress{out: &out, terminal: true}
-	p.show(&volumestatus.Move{Phase: localvolume.Copying, Copied: 10, Size: 100})
-	p.show(&volumestatus.Move{Phase: localvolume.Installing})
-	want := "\rCopying [===                           ]  10%  10B of 100B\x1b[K\r\x1b[KInstalling the copy\n"
-	if out.String() != want {
-		t.Errorf("got %q, want %q", &out, want)
-	}
-}
-
-func TestPrintVolumes_hasARowForEachCopy(t *testing.T) {
-	now := time.Now()
-	type copies = []*volumestatus.Copy
-	n1, n2 := volumestatus.Node{Hostname: "n1"}, volumestatus.Node{Hostname: "n2", Down: true}
-	list := []volumestatus.Volume{
-		{
-			Name: "db", State: localvolume.Placed, Services: []string{"shop"}, Current: &volumestatus.Copy{Node: n2},
-			Copies:   copies{{Node: n1, Origin: localvolume.Moved, Since: now.Add(-2 * time.Hour), Size: new(int64(2048))}},
-			LastMove: &volumestatus.MoveResult{To: n1, At: now.Add(-5 * time.Minute), Error: "disk full"},
-		},
-		{Name: "logs", State: volumestatus.Untracked, Unrecorded: copies{{Node: n1, Containers: []string{"a\nb"}}}},
-		{Name: "wiki", State: localvolume.Ambiguous, Copies: copies{{Node: n1, Origin: localvolume.Found}}},
-	}
-	want := `NAME   NODE        STATE                       SIZE   USED BY
-db     n2 (down)   current                     ?      shop
-db     n1          older (moved 2 hours ago)   2KiB   -
-logs   n1          untracked                   ?      a?b
-wiki   -           ambiguous                   -      -
-wiki   n1          may be current              ?      -
-
-db: the data is on n2, which is down. To start without it: skep volume give-up db
-db: the move to n1 was undone 5 minutes ago: disk full
-wiki: several nodes have data. Choose one: skep volume use wiki NODE
-`
-	var out strings.Builder
-	if err := printVolumes(&out, list, now); err != nil || out.String() != want {
-		t.Errorf("got %v\n%swant\n%s", err, &out, want)
-	}
-}
-
-func TestVolumeNotes_offerCopiesOfNodesThatAreUp(t *testing.T) {
-	type copies = []*volumestatus.Copy
-	n1, n3 := volumestatus.Node{Hostname: "n1"}, volumestatus.Node{Hostname: "n3"}
-	unusable := copies{
-		{Node: n1, Origin: localvolume.Abandoned},
-		{Node: volumestatus.Node{Down: true}, Origin: localvolume.Found},
-		{Node: volumestatus.Node{Removed: true}, Origin: localvolume.Found},
-	}
-	found := copies{{Node: n1, Origin: localvolume.Found}}
-	for _, c := range []struct {
-		rejoined           bool
-		copies, unrecorded copies
-		want               string
-	}{
-		{rejoined: true, copies: found, want: "has its hostname. If that has the data: skep volume use db n2. "},
-		{copies: found, want: "If n1 has the current data: skep volume use db n1. "},
-		{unrecorded: copies{{Node: n3}}, want: "skep volume use db n3. "},
-		{copies: found, unrecorded: copies{{Node: n3}}, want: "skep volume use db NODE. "},
-		{copies: unusable, want: "which is down. "},
-	} {
-		notes := volumeNotes(volumestatus.Volume{
-			Name: "db", State: localvolume.Placed, Copies: c.copies, Unrecorded: c.unrecorded,
-			Current: &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2", Down: true, Rejoined: c.rejoined}},
-		}, time.Now())
-		want := c.want + "To start without it: skep volume give-up db"
-		if len(notes) != 1 || !strings.HasSuffix(notes[0], want) {
-			t.Errorf("got %q, want %q", notes, want)
-		}
 	}
 }

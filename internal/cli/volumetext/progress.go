@@ -1,4 +1,4 @@
-package cli
+package volumetext
 
 import (
 	"fmt"
@@ -15,21 +15,23 @@ import (
 // progressBarWidth lets a line of progress fit into 80 columns.
 const progressBarWidth = 30
 
-// moveProgress prints a line for each phase of a move. While data is copied, it redraws a bar on a
+// Progress prints a line for each phase of a move. While data is copied, it redraws a bar on a
 // terminal, and otherwise prints a line for each tenth.
-type moveProgress struct {
+type Progress struct {
 	out      io.Writer
 	terminal bool
 	step     string // identifies the last line
 	barShown bool   // the cursor is at the end of a bar
 }
 
-func newMoveProgress(out io.Writer) *moveProgress {
+// NewProgress returns a Progress that prints to out.
+func NewProgress(out io.Writer) *Progress {
 	file, isFile := out.(*os.File)
-	return &moveProgress{out: out, terminal: isFile && term.IsTerminal(int(file.Fd()))}
+	return &Progress{out: out, terminal: isFile && term.IsTerminal(int(file.Fd()))}
 }
 
-func (p *moveProgress) show(m *volumestatus.Move) {
+// Show prints the state of a move, if it has changed enough.
+func (p *Progress) Show(m *volumestatus.Move) {
 	if m.Phase != localvolume.Copying {
 		p.printOnce(string(m.Phase), phaseLabel(m.Phase))
 		return
@@ -45,21 +47,21 @@ func (p *moveProgress) show(m *volumestatus.Move) {
 	p.step, p.barShown = string(m.Phase), true
 }
 
-// showOutage prints the first of consecutive errors.
-func (p *moveProgress) showOutage(err error) {
+// ShowOutage prints the first of consecutive errors.
+func (p *Progress) ShowOutage(err error) {
 	p.printOnce("outage", "Waiting for the managers: "+err.Error())
 }
 
-func (p *moveProgress) printOnce(step, line string) {
+func (p *Progress) printOnce(step, line string) {
 	if step != p.step {
-		p.clearBar()
+		p.ClearBar()
 		fmt.Fprintln(p.out, line)
 		p.step = step
 	}
 }
 
-// clearBar removes the bar, if one is shown.
-func (p *moveProgress) clearBar() {
+// ClearBar removes the bar, if one is shown.
+func (p *Progress) ClearBar() {
 	if p.barShown {
 		fmt.Fprint(p.out, "\r\x1b[K")
 		p.barShown = false

@@ -1,4 +1,5 @@
-package cli
+// Package flagsyntax lets the commands accept flags as standalone Swarm does.
+package flagsyntax
 
 import (
 	"strings"
@@ -7,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// normalise converts flags as accepted by Go's flag package and standalone Swarm, with one or
+// Normalise converts flags as accepted by Go's flag package and standalone Swarm, with one or
 // two dashes for any name, to the form that cobra parses:
 //
 //	-strategy binpack      --strategy binpack
@@ -18,7 +19,7 @@ import (
 // its value, which must not be changed; and -fport means -f port unless there is a flag named
 // fport. Arguments after "--", and those of commands that parse their arguments themselves, are
 // not changed. The result has the same length as args.
-func normalise(root *cobra.Command, args []string) []string {
+func Normalise(root *cobra.Command, args []string) []string {
 	out := make([]string, 0, len(args))
 	at := root
 	initFlags(at)

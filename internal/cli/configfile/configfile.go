@@ -1,4 +1,5 @@
-package cli
+// Package configfile reads the flags of a command from a JSON file.
+package configfile
 
 import (
 	"bytes"
@@ -15,8 +16,8 @@ import (
 	"github.com/skep/skep/internal/lib/textfile"
 )
 
-// maxConfigFile is the maximum size of a --config file in bytes.
-const maxConfigFile = 1 << 20
+// maxSize is the maximum size of a --config file in bytes.
+const maxSize = 1 << 20
 
 // setting is the value of a flag in a configuration file, or several values for a flag that can
 // be repeated.
@@ -26,17 +27,17 @@ type setting struct {
 	values []string
 }
 
-// readConfigFile sets the flags of a command from its --config file and returns the arguments of
+// Read sets the flags of a command from its --config file and returns the arguments of
 // the command, because the file may contain the discovery URL, too. A flag that is set in both
 // the file and the command line is an error, so that nothing depends on precedence.
-func readConfigFile(cmd *cobra.Command, path string, args []string) ([]string, error) {
+func Read(cmd *cobra.Command, path string, args []string) ([]string, error) {
 	if path == "" {
 		if cmd.Flags().Changed("config") {
 			return nil, errors.New("--config needs a file name")
 		}
 		return args, nil
 	}
-	text, err := readConfig(path)
+	text, err := readText(path)
 	if err != nil {
 		return nil, fmt.Errorf("read --config: %w", err)
 	}
@@ -50,13 +51,13 @@ func readConfigFile(cmd *cobra.Command, path string, args []string) ([]string, e
 	return args, nil
 }
 
-func readConfig(path string) ([]byte, error) {
+func readText(path string) ([]byte, error) {
 	opened, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer opened.Close()
-	text, err := textfile.Read(opened, maxConfigFile)
+	text, err := textfile.Read(opened, maxSize)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
