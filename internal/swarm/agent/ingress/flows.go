@@ -25,7 +25,7 @@ type flowTable struct {
 	byClient map[client]*flow
 }
 
-// defaultFlowLimit leaves three quarters of the files that the process may open for other purposes.
+// defaultFlowLimit allows a quarter of the files that the process may open.
 func defaultFlowLimit() int { return int(min(maxFlows, fileLimit()/4)) }
 
 // add stores a flow. If the table is full, it drops one that has been idle for long. t.mu is held.

@@ -22,6 +22,9 @@ import (
 type Config struct {
 	// Retry is the delay before opening a port again after a failure; 0 means one second.
 	Retry time.Duration
+	// MaxConnections is the number of TCP connections that all ports may have together; 0 means as many as the
+	// process can afford. Further ones are reset.
+	MaxConnections int
 	// MaxFlows is the number of UDP clients that all ports may have together; 0 means as many as the process can
 	// afford. Beyond it, a client that has been idle for long is forgotten.
 	MaxFlows int
@@ -80,8 +83,9 @@ type Ingress struct {
 	cancel          context.CancelFunc
 	goroutines      sync.WaitGroup // listeners and their connections
 
-	flows  flowTable
-	inside atomic.Pointer[Inside] // see SetInside; nil if not set
+	connections connectionCount
+	flows       flowTable
+	inside      atomic.Pointer[Inside] // see SetInside; nil if not set
 
 	mu     sync.Mutex // guards the fields below, and those of their elements
 	tasks  map[string]*backend
@@ -142,6 +146,8 @@ func New(cfg Config) *Ingress {
 		closed: map[string]bool{},
 		flows:  flowTable{limit: cmp.Or(cfg.MaxFlows, defaultFlowLimit()), byClient: map[client]*flow{}},
 	}
+	i.connections.limit = int64(cmp.Or(cfg.MaxConnections, defaultConnectionLimit()))
+	i.connections.warning.Interval = time.Minute
 	i.ctx, i.cancel = context.WithCancel(context.Background())
 	return i
 }

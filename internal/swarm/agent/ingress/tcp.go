@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/pires/go-proxyproto"
+	"golang.org/x/time/rate"
 
 	"github.com/skep/skep/internal/lib/backoff"
 )
@@ -18,7 +21,20 @@ const (
 	maxConnections = 16 << 10
 	// dialTimeout is how long a task may take to accept a connection.
 	dialTimeout = 5 * time.Second
+	// filesPerConnection counts two sockets, and a pipe for each direction.
+	filesPerConnection = 6
 )
+
+// connectionCount limits the connections of all ports together. Clients could otherwise use up the files of the
+// process, which also serves the API and DNS.
+type connectionCount struct {
+	limit   int64
+	open    atomic.Int64
+	warning rate.Sometimes
+}
+
+// defaultConnectionLimit allows half of the files that the process may open.
+func defaultConnectionLimit() int { return int(min(fileLimit()/2/filesPerConnection, math.MaxInt32)) }
 
 func (i *Ingress) openTCP(p *port, at socket) error {
 	l, err := at.config().Listen(i.ctx, "tcp", at.address(p.Number))
@@ -59,6 +75,16 @@ func (i *Ingress) pause(p *port, err error) {
 // forward connects a client to a task, and returns when the connection has ended.
 func (i *Ingress) forward(client *net.TCPConn, p *port) {
 	defer client.Close()
+	count := &i.connections
+	defer count.open.Add(-1)
+	if count.open.Add(1) > count.limit {
+		count.warning.Do(func() {
+			i.log.Warn("resetting connections to published ports; raise this process's limit of open files",
+				"port", p.Number, "connections", count.limit)
+		})
+		_ = client.SetLinger(0)
+		return
+	}
 	inside := i.isInside(client.LocalAddr().(*net.TCPAddr).IP)
 	server, task := i.dial(p, inside)
 	if server == nil {

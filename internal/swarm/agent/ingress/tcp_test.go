@@ -42,6 +42,29 @@ func TestTCP_skipsATaskThatDoesNotListenYet(t *testing.T) {
 	}
 }
 
+func TestTCP_limitsTheConnectionsOfAllPortsTogether(t *testing.T) {
+	i, _ := start(t, ingress.Config{MaxConnections: 1})
+	l, spare := server(t), server(t)
+	second := ingress.Port{Network: "tcp", Number: uint16(spare.Addr().(*net.TCPAddr).Port)}
+	i.AddTask(task("a", tcp, l.Addr()))
+	must(t, spare.Close())
+	i.AddTask(task("b", second, l.Addr()))
+	first := dial(t, i, tcp)
+	in := accept(t, l)
+
+	excess, err := net.Dial("tcp", i.ListenAddr(second).String())
+	if err == nil { // the reset may also end the connect
+		defer excess.Close()
+		must(t, excess.SetDeadline(time.Now().Add(testTimeout)))
+		_, err = excess.Read(make([]byte, 1))
+	}
+	if !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("a connection beyond the limit: got %v, want a reset", err)
+	}
+	write(t, first, "still open")
+	expectRead(t, in, "still open")
+}
+
 func TestTCP_closesEachDirectionSeparately(t *testing.T) {
 	i, _ := start(t, ingress.Config{})
 	l := server(t)
