@@ -19,13 +19,32 @@ import (
 
 // portRules is the state of the kernel's rules for published ports.
 type portRules struct {
-	mu    sync.Mutex                  // held while the kernel's rules change; guards all below
-	table *loadbalancer.PortForwarder // nil before it is needed
-	ports map[loadbalancer.Port]loadbalancer.PortTargets
-	err   error // why the kernel does not forward them; nil if it does
-	left  bool  // this node has left its swarm, and has no rules
-	// accepted is set if the engine's firewall lets connections pass. repairPortRules checks that again.
-	accepted bool
+	mu      sync.Mutex                  // held while the kernel's rules change; guards all below
+	table   *loadbalancer.PortForwarder // nil before it is needed
+	ports   map[loadbalancer.Port]loadbalancer.PortTargets
+	err     error // why the kernel does not forward them; nil if it does
+	left    bool  // this node has left its swarm, and has no rules
+	verdict firewallVerdict
+}
+
+// firewallVerdict is whether the engine's firewall lets connections to published ports pass.
+type firewallVerdict struct {
+	refusal error // nil if it does
+	settled bool  // it does, and is not asked again until repairPortRules resets this
+}
+
+// update asks the firewall, unless the verdict is settled. If that fails, it keeps the previous verdict and returns
+// the error: a lack of files, or a network that is being removed, must not end all connections.
+func (v *firewallVerdict) update(refused func() error) error {
+	if v.settled {
+		return nil
+	}
+	err := refused()
+	if err != nil && !errors.Is(err, firewall.ErrRefused) {
+		return err
+	}
+	v.refusal, v.settled = err, err == nil
+	return nil
 }
 
 // ForwardPorts sets the targets of published ports in the kernel. It is for ingress.Config.
@@ -64,14 +83,13 @@ func (p *DataPlane) setPortRules() {
 	err := p.openPortRules(len(g.ports) > 0 || p.hasStoredPortRules())
 	if err == nil && g.table != nil {
 		ports := g.ports
-		if !g.accepted {
-			err = firewall.Refused()
+		if err := g.verdict.update(firewall.Refused); err != nil {
+			p.log.Warn("cannot read the engine's firewall; assuming that it has not changed", "err", err)
 		}
-		g.accepted = err == nil
-		if !g.accepted {
+		if g.verdict.refusal != nil {
 			ports = withoutTargets(ports)
 		}
-		err = errors.Join(err, g.table.Set(ports))
+		err = errors.Join(g.verdict.refusal, g.table.Set(ports))
 	}
 	switch {
 	case err == nil && g.err != nil:
@@ -160,7 +178,7 @@ func (p *DataPlane) repairPortRules(ctx context.Context, thorough bool) (repaire
 	g := &p.portRules
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.accepted = false
+	g.verdict.settled = false
 	if g.left || !p.hasStoredPortRules() {
 		return false, nil
 	}
