@@ -1,5 +1,10 @@
 package swarmv1
 
+import (
+	"fmt"
+	"strconv"
+)
+
 // SpansNodes says whether a network goes over the nodes, so that the swarm gives its
 // addresses. The others are each node's own, and only called the same.
 func SpansNodes(spec *NetworkSpec) bool {
@@ -10,3 +15,21 @@ func SpansNodes(spec *NetworkSpec) bool {
 // OptionVNIs is the option in which the engines' overlay driver finds the VXLAN IDs of a network: one for
 // each IPv4 subnet, separated by commas. skep uses the first.
 const OptionVNIs = "com.docker.network.driver.overlay.vxlanid_list"
+
+// OptionMTU is the option with the MTU of a network's interfaces.
+const OptionMTU = "com.docker.network.driver.mtu"
+
+// MinMTU and MaxMTU are the limits of the network driver of all releases of skep.
+const MinMTU, MaxMTU = 576, 65535
+
+// ParseMTU parses the value of OptionMTU. It returns 0 for "".
+func ParseMTU(text string) (int, error) {
+	if text == "" {
+		return 0, nil
+	}
+	mtu, err := strconv.Atoi(text)
+	if err != nil || mtu < MinMTU || mtu > MaxMTU {
+		return 0, fmt.Errorf("option %s: %q is no MTU between %d and %d", OptionMTU, text, MinMTU, MaxMTU)
+	}
+	return mtu, nil
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/ingress"
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/network/driver"
@@ -50,7 +51,7 @@ func (p *DataPlane) joinIngress(id string, n *networkclient.Network) {
 		p.reportIngress(nil)
 		return
 	}
-	if _, err := driver.ParseMTU(wanted.mtu); err != nil && wanted.mtu != p.ingress.wanted.mtu {
+	if _, err := swarmv1.ParseMTU(wanted.mtu); err != nil && wanted.mtu != p.ingress.wanted.mtu {
 		p.log.Warn("ignoring the MTU of the ingress network; create the network again to set one", "err", err)
 	}
 	isJoined := wanted == p.ingress.wanted && p.ingress.err == nil
@@ -79,7 +80,7 @@ func (p *DataPlane) setIngress(s ingressSettings) error {
 	if err != nil {
 		return fmt.Errorf("ingress network: %w", err)
 	}
-	mtu, _ := driver.ParseMTU(s.mtu) // earlier releases work with an invalid one; joinIngress logs it
+	mtu, _ := swarmv1.ParseMTU(s.mtu) // earlier releases work with an invalid one; joinIngress logs it
 	network := driver.Network{ID: s.id, VNI: s.vni, MTU: mtu, Sealed: s.sealed}
 	if err := p.driver.SetIngress(network, netip.PrefixFrom(s.address, subnet.Bits())); err != nil {
 		return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)

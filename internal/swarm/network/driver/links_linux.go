@@ -16,7 +16,6 @@ import (
 const (
 	// The size of VXLAN's encapsulation, with an outer header of IPv4 and of IPv6.
 	overhead4, overhead6 = 50, 70
-	minMTU, maxMTU       = 576, 65535
 	minMTU6              = 1280
 	defaultMTU           = 1500
 )

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/network/wireguard"
 )
 
@@ -16,7 +17,7 @@ func (d *Driver) LargestMTU(sealed bool) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
-		return minMTU
+		return swarmv1.MinMTU
 	}
 	fitting := d.kernel.fittingMTU(sealed, d.tunnel)
 	largest := 0
@@ -59,7 +60,7 @@ func (w *links) fittingMTU(sealed bool, local netip.Addr) int {
 			}
 		}
 	}
-	return min(under-w.overhead(local), maxMTU)
+	return min(under-w.overhead(local), swarmv1.MaxMTU)
 }
 
 func (w *links) overhead(local netip.Addr) int {

@@ -16,6 +16,8 @@ import (
 
 	"github.com/docker/go-plugins-helpers/network"
 	"github.com/docker/go-plugins-helpers/sdk"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 // Name is the name of the network driver and of the IPAM driver.
@@ -26,7 +28,7 @@ const (
 	OptionNetwork = "skep.network" // the swarm's ID of it
 	OptionVNI     = "skep.vni"
 	OptionSealed  = "encrypted"
-	OptionMTU     = "com.docker.network.driver.mtu"
+	OptionMTU     = swarmv1.OptionMTU
 )
 
 const (
@@ -177,7 +179,7 @@ func networkOf(r *network.CreateNetworkRequest) (*Network, error) {
 	}
 	n.VNI = uint32(vni)
 	_, n.Sealed = options[OptionSealed]
-	n.MTU, err = ParseMTU(option(OptionMTU))
+	n.MTU, err = swarmv1.ParseMTU(option(OptionMTU))
 	if err != nil {
 		return nil, err
 	}
@@ -189,18 +191,6 @@ func networkOf(r *network.CreateNetworkRequest) (*Network, error) {
 		n.Subnets = append(n.Subnets, subnet)
 	}
 	return n, nil
-}
-
-// ParseMTU parses the value of OptionMTU. It returns 0 for "".
-func ParseMTU(text string) (int, error) {
-	if text == "" {
-		return 0, nil
-	}
-	mtu, err := strconv.Atoi(text)
-	if err != nil || mtu < minMTU || mtu > maxMTU {
-		return 0, fmt.Errorf("option %s: %q is no MTU between %d and %d", OptionMTU, text, minMTU, maxMTU)
-	}
-	return mtu, nil
 }
 
 func subnetOf(data *network.IPAMData) (s Subnet, err error) {

@@ -1,18 +1,11 @@
 package validate
 
 import (
-	"fmt"
 	"iter"
 	"strconv"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
-)
-
-const (
-	optionMTU = "com.docker.network.driver.mtu"
-	// minMTU and maxMTU are the limits of the network driver of all releases of skep.
-	minMTU, maxMTU = 576, 65535
 )
 
 // MTU returns an error if no container could join a new network because of its MTU. Other invalid values have
@@ -23,7 +16,7 @@ func MTU(spec *swarmv1.NetworkSpec, nodes iter.Seq[*swarmv1.Node]) error {
 	if problem == "" || IsIngress(spec) {
 		return nil
 	}
-	mtu, err := strconv.Atoi(spec.GetDriverConfig().GetOptions()[optionMTU])
+	mtu, err := strconv.Atoi(spec.GetDriverConfig().GetOptions()[swarmv1.OptionMTU])
 	if err == nil && mtu >= 0 && enginesMayCarry(spec, nodes) {
 		return nil
 	}
@@ -43,13 +36,11 @@ func MTUWarning(spec *swarmv1.NetworkSpec) string {
 }
 
 func mtuProblem(spec *swarmv1.NetworkSpec) string {
-	text := spec.GetDriverConfig().GetOptions()[optionMTU]
-	mtu, err := strconv.Atoi(text)
-	isValid := err == nil && minMTU <= mtu && mtu <= maxMTU
-	if text == "" || isValid || !swarmv1.SpansNodes(spec) {
+	_, err := swarmv1.ParseMTU(spec.GetDriverConfig().GetOptions()[swarmv1.OptionMTU])
+	if err == nil || !swarmv1.SpansNodes(spec) {
 		return ""
 	}
-	return fmt.Sprintf("option %s: %q is no MTU between %d and %d", optionMTU, text, minMTU, maxMTU)
+	return err.Error()
 }
 
 // enginesMayCarry reports whether the allocator may give a new network to engines without skep.
