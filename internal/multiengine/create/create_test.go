@@ -123,6 +123,18 @@ func TestCreate_noSuitableEngine(t *testing.T) {
 			t.Error(err)
 		}
 	})
+	t.Run("the suitable one does not answer", func(t *testing.T) {
+		n1, n2 := enginetest.Start(t, enginetest.Config{Name: "n1"}), enginetest.Start(t, enginetest.Config{Name: "n2"})
+		c := enginetest.Cluster(t, clustertest.Fast(), n1, n2)
+		n2.Fail("GET", "/_ping", 500, "down")
+		enginetest.WaitUnhealthy(t, c, 1)
+		for node, want := range map[string]bool{"n2": true, "n9": false} {
+			_, err := clustertest.Create(t.Context(), c, "web", `{"Image":"busybox","Env":["constraint:node==`+node+`"]}`)
+			if err == nil || strings.Contains(err.Error(), "node n2 does not answer") != want {
+				t.Errorf("for %s: %v", node, err)
+			}
+		}
+	})
 	t.Run("a constraint that none meets", func(t *testing.T) {
 		e := enginetest.Start(t, enginetest.Config{})
 		c := enginetest.Cluster(t, multiengine.Config{}, e)

@@ -98,6 +98,9 @@ func (cr *Creator) explainPlacement(r *Request, err error) error {
 		err = fmt.Errorf("%w\nnode %s is drained or paused, and takes no new containers; "+
 			"to change that, run docker node update --availability active %s", err, state.SomeOf(nodes), nodes[0])
 	}
+	if nodes := cr.cluster.SilentFor(&r.Request); len(nodes) > 0 {
+		err = fmt.Errorf("%w\nnode %s does not answer, and was not considered", err, state.SomeOf(nodes))
+	}
 	return err
 }
 

@@ -108,10 +108,22 @@ func (c *Cluster) Writable() []*engine.Engine {
 }
 
 // InactiveFor returns the names of the drained or paused nodes that meet the conditions of a request.
-func (c *Cluster) InactiveFor(r *Request) (names []string) {
-	for _, m := range c.Members() {
+func (c *Cluster) InactiveFor(r *Request) []string {
+	return c.suitable(r, func(m *Member) bool {
 		at := m.attributes.Load()
-		if at == nil || !at.Unschedulable || at.ReadOnly || r.Excluded(m.Engine) != "" {
+		return at != nil && at.Unschedulable && !at.ReadOnly
+	})
+}
+
+// SilentFor returns the names of the nodes that meet the conditions of a request, and have stopped answering.
+func (c *Cluster) SilentFor(r *Request) []string {
+	return c.suitable(r, func(m *Member) bool { return m.State() == engine.Unhealthy })
+}
+
+// suitable returns the names of the selected nodes that meet the conditions of a request.
+func (c *Cluster) suitable(r *Request, selects func(*Member) bool) (names []string) {
+	for _, m := range c.Members() {
+		if !selects(m) || r.Excluded(m.Engine) != "" {
 			continue
 		}
 		node := m.PlacementNode()
