@@ -294,8 +294,8 @@ func (d *nodeDaemon) serveOwnManager(ctx context.Context) {
 	}))
 }
 
-// loadPatience limits how long the API waits for the node to read its state, which may include the rest of a leave.
-const loadPatience = 10 * time.Second
+// startPatience limits how long the API waits for the node to start, which may include the rest of a leave.
+const startPatience = 10 * time.Second
 
 // run runs the components until ctx is done and the API server has stopped. They stop after it,
 // because requests in progress need them.
@@ -349,11 +349,10 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 			}
 		})
 	}
-	select { // or the first answers would say that the node is in no swarm
-	case <-d.node.Loaded():
-	case <-time.After(loadPatience):
-	case <-ctx.Done():
-	}
+	// Or the first answers would say that the node is in no swarm, or show only its own containers.
+	starting, started := context.WithTimeout(ctx, startPatience)
+	d.node.AwaitStart(starting)
+	started()
 	answering.Go(func() { d.serveUsers(ctx, server) })
 	err := server.Serve(ctx, d.handler)
 	if cause := context.Cause(ctx); err == nil && !errors.Is(cause, context.Canceled) {

@@ -174,6 +174,8 @@ func TestOneAPI(t *testing.T) {
 		left := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n == leader })
 		testContainerCommands(t, cli, others, left, 4)
 		leader.start(t)
+		// Its first answer is about all nodes.
+		leader.docker("ps", "--format", "{{.Names}}").wantOutput(t, "on-n1", "on-n2", "on-n3", "on-n4")
 		eventually(t, func() error { return leader.docker("exec", "on-n4", "tiny", "echo").asError() })
 	})
 	step("a drained node accepts no containers from docker run", func(t *testing.T) {

@@ -209,7 +209,11 @@ func (e *Engine) Run(ctx context.Context) {
 		if time.Since(began) > retryMax {
 			delay.Reset()
 		}
-		e.waitRetry(ctx, delay.Next())
+		pause := delay.Next()
+		if e.cfg.NodeIsUp != nil && e.cfg.NodeIsUp() { // its containers are missing from all lists meanwhile
+			pause = min(pause, reprobeMax)
+		}
+		e.waitRetry(ctx, pause)
 	}
 }
 

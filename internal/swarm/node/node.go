@@ -327,8 +327,23 @@ func (n *Node) waitUntil(ctx context.Context, reached func() bool) error {
 	return nil
 }
 
-// Loaded returns a channel that is closed when Run has read the state directory. Until then, Local shows no swarm.
-func (n *Node) Loaded() <-chan struct{} { return n.loaded }
+// AwaitStart blocks until Run has read the state directory and, on a manager, until the manager serves requests or
+// has failed. Before that, Local shows no swarm, or no manager. It returns early if ctx is done.
+func (n *Node) AwaitStart(ctx context.Context) {
+	select {
+	case <-n.loaded:
+	case <-ctx.Done():
+		return
+	}
+	_ = n.waitUntil(ctx, func() bool { return !n.isStartingManager() })
+}
+
+func (n *Node) isStartingManager() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	m := n.member
+	return m != nil && m.identity != nil && m.needsManager() && m.manager == nil && n.err == nil
+}
 
 // Changed returns a channel that is closed when the result of Local may have changed. Call it before
 // Local.

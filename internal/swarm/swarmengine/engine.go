@@ -22,7 +22,6 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/router"
-	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
@@ -228,27 +227,6 @@ func (e *Engine) Ready(ctx context.Context) {
 
 // APIVersion implements engineproxy.SwarmEngine.
 func (e *Engine) APIVersion() apiversion.Version { return e.cluster.APIVersion() }
-
-// Warnings implements engineproxy.SwarmEngine.
-func (e *Engine) Warnings() []string {
-	moves := e.cluster.Rescheduler
-	return slices.Concat(e.engines.warnings(), e.unhealthyEngines(), moves.Unrecorded(), moves.FailedMoves())
-}
-
-// unhealthyEngines returns a warning if engines have stopped answering.
-func (e *Engine) unhealthyEngines() []string {
-	var names []string
-	for _, m := range e.cluster.Members() {
-		if m.State() == engine.Unhealthy {
-			names = append(names, m.Name())
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return []string{"The engines of these nodes do not answer: " + state.SomeOf(names) + ". Their containers are " +
-		"counted as they were last seen, and commands leave out their images, networks and volumes."}
-}
 
 // DialNode connects to the engine API of the node with this name or ID; see engineproxy.Doctor.
 func (e *Engine) DialNode(ctx context.Context, name string) (net.Conn, error) {

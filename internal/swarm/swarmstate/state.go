@@ -5,6 +5,7 @@ package swarmstate
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,3 +143,6 @@ func (s *State) Task(id string) *swarmv1.Task { return s.view().Tasks.Get(id) }
 
 // Service returns the service with this ID, or nil.
 func (s *State) Service(id string) *swarmv1.Service { return s.view().Services.Get(id) }
+
+// Services returns all services.
+func (s *State) Services() iter.Seq[*swarmv1.Service] { return s.view().Services.All() }

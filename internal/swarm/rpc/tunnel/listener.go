@@ -17,9 +17,10 @@ import (
 const (
 	// maxConns is the number of connections that one manager may have to a node.
 	maxConns = 1024
-	// Backoff between attempts to reach a manager.
+	// Backoff between attempts to reach a manager. It must stay below controlTimeout, or a restarted manager would
+	// begin to answer without this node's containers.
 	minBackoff = 200 * time.Millisecond
-	maxBackoff = 5 * time.Second
+	maxBackoff = 2 * time.Second
 )
 
 // Manager is a manager that may open connections.
