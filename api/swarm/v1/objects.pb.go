@@ -231,7 +231,9 @@ type Service struct {
 	// Only skep has this field, and only for services of a stack.
 	Deployment *Deployment `protobuf:"bytes,1000,opt,name=deployment,proto3" json:"deployment,omitempty"`
 	// Only skep has this field: the autoscaler's last change, unless a user has updated the service since.
-	LastScaling   *Scaling `protobuf:"bytes,1001,opt,name=last_scaling,json=lastScaling,proto3" json:"last_scaling,omitempty"`
+	LastScaling *Scaling `protobuf:"bytes,1001,opt,name=last_scaling,json=lastScaling,proto3" json:"last_scaling,omitempty"`
+	// Only skep has this field: a spec_version that has worked nowhere. It outlasts the status of its update.
+	FailedVersion *Version `protobuf:"bytes,1002,opt,name=failed_version,json=failedVersion,proto3" json:"failed_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -346,6 +348,13 @@ func (x *Service) GetDeployment() *Deployment {
 func (x *Service) GetLastScaling() *Scaling {
 	if x != nil {
 		return x.LastScaling
+	}
+	return nil
+}
+
+func (x *Service) GetFailedVersion() *Version {
+	if x != nil {
+		return x.FailedVersion
 	}
 	return nil
 }
@@ -1429,7 +1438,7 @@ const file_api_swarm_v1_objects_proto_rawDesc = "" +
 	"\x04role\x18\t \x01(\x0e2\x1c.docker.swarmkit.v1.NodeRoleR\x04role\x12G\n" +
 	"\vattachments\x18\n" +
 	" \x03(\v2%.docker.swarmkit.v1.NetworkAttachmentR\vattachments\x12\"\n" +
-	"\fVXLANUDPPort\x18\v \x01(\rR\fVXLANUDPPort\"\xbb\x05\n" +
+	"\fVXLANUDPPort\x18\v \x01(\rR\fVXLANUDPPort\"\x80\x06\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04meta\x18\x02 \x01(\v2\x18.docker.swarmkit.v1.MetaR\x04meta\x123\n" +
@@ -1446,7 +1455,8 @@ const file_api_swarm_v1_objects_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\xe8\a \x01(\v2\x1e.docker.swarmkit.v1.DeploymentR\n" +
 	"deployment\x12?\n" +
-	"\flast_scaling\x18\xe9\a \x01(\v2\x1b.docker.swarmkit.v1.ScalingR\vlastScaling\"H\n" +
+	"\flast_scaling\x18\xe9\a \x01(\v2\x1b.docker.swarmkit.v1.ScalingR\vlastScaling\x12C\n" +
+	"\x0efailed_version\x18\xea\a \x01(\v2\x1b.docker.swarmkit.v1.VersionR\rfailedVersion\"H\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
@@ -1637,56 +1647,57 @@ var file_api_swarm_v1_objects_proto_depIdxs = []int32{
 	28, // 19: docker.swarmkit.v1.Service.job_status:type_name -> docker.swarmkit.v1.JobStatus
 	3,  // 20: docker.swarmkit.v1.Service.deployment:type_name -> docker.swarmkit.v1.Deployment
 	4,  // 21: docker.swarmkit.v1.Service.last_scaling:type_name -> docker.swarmkit.v1.Scaling
-	19, // 22: docker.swarmkit.v1.Deployment.at:type_name -> google.protobuf.Timestamp
-	19, // 23: docker.swarmkit.v1.Scaling.at:type_name -> google.protobuf.Timestamp
-	29, // 24: docker.swarmkit.v1.Endpoint.spec:type_name -> docker.swarmkit.v1.EndpointSpec
-	30, // 25: docker.swarmkit.v1.Endpoint.ports:type_name -> docker.swarmkit.v1.PortConfig
-	15, // 26: docker.swarmkit.v1.Endpoint.virtual_ips:type_name -> docker.swarmkit.v1.Endpoint.VirtualIP
-	0,  // 27: docker.swarmkit.v1.Task.meta:type_name -> docker.swarmkit.v1.Meta
-	31, // 28: docker.swarmkit.v1.Task.spec:type_name -> docker.swarmkit.v1.TaskSpec
-	32, // 29: docker.swarmkit.v1.Task.annotations:type_name -> docker.swarmkit.v1.Annotations
-	32, // 30: docker.swarmkit.v1.Task.service_annotations:type_name -> docker.swarmkit.v1.Annotations
-	33, // 31: docker.swarmkit.v1.Task.status:type_name -> docker.swarmkit.v1.TaskStatus
-	34, // 32: docker.swarmkit.v1.Task.desired_state:type_name -> docker.swarmkit.v1.TaskState
-	7,  // 33: docker.swarmkit.v1.Task.networks:type_name -> docker.swarmkit.v1.NetworkAttachment
-	5,  // 34: docker.swarmkit.v1.Task.endpoint:type_name -> docker.swarmkit.v1.Endpoint
-	35, // 35: docker.swarmkit.v1.Task.log_driver:type_name -> docker.swarmkit.v1.Driver
-	18, // 36: docker.swarmkit.v1.Task.spec_version:type_name -> docker.swarmkit.v1.Version
-	36, // 37: docker.swarmkit.v1.Task.assigned_generic_resources:type_name -> docker.swarmkit.v1.GenericResource
-	18, // 38: docker.swarmkit.v1.Task.job_iteration:type_name -> docker.swarmkit.v1.Version
-	37, // 39: docker.swarmkit.v1.Task.volumes:type_name -> docker.swarmkit.v1.VolumeAttachment
-	8,  // 40: docker.swarmkit.v1.NetworkAttachment.network:type_name -> docker.swarmkit.v1.Network
-	16, // 41: docker.swarmkit.v1.NetworkAttachment.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
-	0,  // 42: docker.swarmkit.v1.Network.meta:type_name -> docker.swarmkit.v1.Meta
-	38, // 43: docker.swarmkit.v1.Network.spec:type_name -> docker.swarmkit.v1.NetworkSpec
-	35, // 44: docker.swarmkit.v1.Network.driver_state:type_name -> docker.swarmkit.v1.Driver
-	39, // 45: docker.swarmkit.v1.Network.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
-	40, // 46: docker.swarmkit.v1.Network.extra:type_name -> google.protobuf.Any
-	0,  // 47: docker.swarmkit.v1.Cluster.meta:type_name -> docker.swarmkit.v1.Meta
-	41, // 48: docker.swarmkit.v1.Cluster.spec:type_name -> docker.swarmkit.v1.ClusterSpec
-	42, // 49: docker.swarmkit.v1.Cluster.root_ca:type_name -> docker.swarmkit.v1.RootCA
-	43, // 50: docker.swarmkit.v1.Cluster.network_bootstrap_keys:type_name -> docker.swarmkit.v1.EncryptionKey
-	17, // 51: docker.swarmkit.v1.Cluster.blacklisted_certificates:type_name -> docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
-	43, // 52: docker.swarmkit.v1.Cluster.unlock_keys:type_name -> docker.swarmkit.v1.EncryptionKey
-	0,  // 53: docker.swarmkit.v1.Secret.meta:type_name -> docker.swarmkit.v1.Meta
-	44, // 54: docker.swarmkit.v1.Secret.spec:type_name -> docker.swarmkit.v1.SecretSpec
-	0,  // 55: docker.swarmkit.v1.Config.meta:type_name -> docker.swarmkit.v1.Meta
-	45, // 56: docker.swarmkit.v1.Config.spec:type_name -> docker.swarmkit.v1.ConfigSpec
-	0,  // 57: docker.swarmkit.v1.Resource.meta:type_name -> docker.swarmkit.v1.Meta
-	32, // 58: docker.swarmkit.v1.Resource.annotations:type_name -> docker.swarmkit.v1.Annotations
-	40, // 59: docker.swarmkit.v1.Resource.payload:type_name -> google.protobuf.Any
-	0,  // 60: docker.swarmkit.v1.Extension.meta:type_name -> docker.swarmkit.v1.Meta
-	32, // 61: docker.swarmkit.v1.Extension.annotations:type_name -> docker.swarmkit.v1.Annotations
-	0,  // 62: docker.swarmkit.v1.Volume.meta:type_name -> docker.swarmkit.v1.Meta
-	46, // 63: docker.swarmkit.v1.Volume.spec:type_name -> docker.swarmkit.v1.VolumeSpec
-	47, // 64: docker.swarmkit.v1.Volume.publish_status:type_name -> docker.swarmkit.v1.VolumePublishStatus
-	48, // 65: docker.swarmkit.v1.Volume.volume_info:type_name -> docker.swarmkit.v1.VolumeInfo
-	49, // 66: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry.value:type_name -> docker.swarmkit.v1.BlacklistedCertificate
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	18, // 22: docker.swarmkit.v1.Service.failed_version:type_name -> docker.swarmkit.v1.Version
+	19, // 23: docker.swarmkit.v1.Deployment.at:type_name -> google.protobuf.Timestamp
+	19, // 24: docker.swarmkit.v1.Scaling.at:type_name -> google.protobuf.Timestamp
+	29, // 25: docker.swarmkit.v1.Endpoint.spec:type_name -> docker.swarmkit.v1.EndpointSpec
+	30, // 26: docker.swarmkit.v1.Endpoint.ports:type_name -> docker.swarmkit.v1.PortConfig
+	15, // 27: docker.swarmkit.v1.Endpoint.virtual_ips:type_name -> docker.swarmkit.v1.Endpoint.VirtualIP
+	0,  // 28: docker.swarmkit.v1.Task.meta:type_name -> docker.swarmkit.v1.Meta
+	31, // 29: docker.swarmkit.v1.Task.spec:type_name -> docker.swarmkit.v1.TaskSpec
+	32, // 30: docker.swarmkit.v1.Task.annotations:type_name -> docker.swarmkit.v1.Annotations
+	32, // 31: docker.swarmkit.v1.Task.service_annotations:type_name -> docker.swarmkit.v1.Annotations
+	33, // 32: docker.swarmkit.v1.Task.status:type_name -> docker.swarmkit.v1.TaskStatus
+	34, // 33: docker.swarmkit.v1.Task.desired_state:type_name -> docker.swarmkit.v1.TaskState
+	7,  // 34: docker.swarmkit.v1.Task.networks:type_name -> docker.swarmkit.v1.NetworkAttachment
+	5,  // 35: docker.swarmkit.v1.Task.endpoint:type_name -> docker.swarmkit.v1.Endpoint
+	35, // 36: docker.swarmkit.v1.Task.log_driver:type_name -> docker.swarmkit.v1.Driver
+	18, // 37: docker.swarmkit.v1.Task.spec_version:type_name -> docker.swarmkit.v1.Version
+	36, // 38: docker.swarmkit.v1.Task.assigned_generic_resources:type_name -> docker.swarmkit.v1.GenericResource
+	18, // 39: docker.swarmkit.v1.Task.job_iteration:type_name -> docker.swarmkit.v1.Version
+	37, // 40: docker.swarmkit.v1.Task.volumes:type_name -> docker.swarmkit.v1.VolumeAttachment
+	8,  // 41: docker.swarmkit.v1.NetworkAttachment.network:type_name -> docker.swarmkit.v1.Network
+	16, // 42: docker.swarmkit.v1.NetworkAttachment.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
+	0,  // 43: docker.swarmkit.v1.Network.meta:type_name -> docker.swarmkit.v1.Meta
+	38, // 44: docker.swarmkit.v1.Network.spec:type_name -> docker.swarmkit.v1.NetworkSpec
+	35, // 45: docker.swarmkit.v1.Network.driver_state:type_name -> docker.swarmkit.v1.Driver
+	39, // 46: docker.swarmkit.v1.Network.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
+	40, // 47: docker.swarmkit.v1.Network.extra:type_name -> google.protobuf.Any
+	0,  // 48: docker.swarmkit.v1.Cluster.meta:type_name -> docker.swarmkit.v1.Meta
+	41, // 49: docker.swarmkit.v1.Cluster.spec:type_name -> docker.swarmkit.v1.ClusterSpec
+	42, // 50: docker.swarmkit.v1.Cluster.root_ca:type_name -> docker.swarmkit.v1.RootCA
+	43, // 51: docker.swarmkit.v1.Cluster.network_bootstrap_keys:type_name -> docker.swarmkit.v1.EncryptionKey
+	17, // 52: docker.swarmkit.v1.Cluster.blacklisted_certificates:type_name -> docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
+	43, // 53: docker.swarmkit.v1.Cluster.unlock_keys:type_name -> docker.swarmkit.v1.EncryptionKey
+	0,  // 54: docker.swarmkit.v1.Secret.meta:type_name -> docker.swarmkit.v1.Meta
+	44, // 55: docker.swarmkit.v1.Secret.spec:type_name -> docker.swarmkit.v1.SecretSpec
+	0,  // 56: docker.swarmkit.v1.Config.meta:type_name -> docker.swarmkit.v1.Meta
+	45, // 57: docker.swarmkit.v1.Config.spec:type_name -> docker.swarmkit.v1.ConfigSpec
+	0,  // 58: docker.swarmkit.v1.Resource.meta:type_name -> docker.swarmkit.v1.Meta
+	32, // 59: docker.swarmkit.v1.Resource.annotations:type_name -> docker.swarmkit.v1.Annotations
+	40, // 60: docker.swarmkit.v1.Resource.payload:type_name -> google.protobuf.Any
+	0,  // 61: docker.swarmkit.v1.Extension.meta:type_name -> docker.swarmkit.v1.Meta
+	32, // 62: docker.swarmkit.v1.Extension.annotations:type_name -> docker.swarmkit.v1.Annotations
+	0,  // 63: docker.swarmkit.v1.Volume.meta:type_name -> docker.swarmkit.v1.Meta
+	46, // 64: docker.swarmkit.v1.Volume.spec:type_name -> docker.swarmkit.v1.VolumeSpec
+	47, // 65: docker.swarmkit.v1.Volume.publish_status:type_name -> docker.swarmkit.v1.VolumePublishStatus
+	48, // 66: docker.swarmkit.v1.Volume.volume_info:type_name -> docker.swarmkit.v1.VolumeInfo
+	49, // 67: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry.value:type_name -> docker.swarmkit.v1.BlacklistedCertificate
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_objects_proto_init() }

@@ -153,6 +153,9 @@ func (this *Service) EqualVT(that *Service) bool {
 	if !this.LastScaling.EqualVT(that.LastScaling) {
 		return false
 	}
+	if !this.FailedVersion.EqualVT(that.FailedVersion) {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -964,6 +967,18 @@ func (m *Service) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.FailedVersion != nil {
+		size, err := m.FailedVersion.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x3e
+		i--
+		dAtA[i] = 0xd2
 	}
 	if m.LastScaling != nil {
 		size, err := m.LastScaling.MarshalToSizedBufferVT(dAtA[:i])
@@ -2320,6 +2335,10 @@ func (m *Service) SizeVT() (n int) {
 	}
 	if m.LastScaling != nil {
 		l = m.LastScaling.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.FailedVersion != nil {
+		l = m.FailedVersion.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -3770,6 +3789,42 @@ func (m *Service) UnmarshalVT(dAtA []byte) error {
 				m.LastScaling = &Scaling{}
 			}
 			if err := m.LastScaling.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 1002:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field FailedVersion", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.FailedVersion == nil {
+				m.FailedVersion = &Version{}
+			}
+			if err := m.FailedVersion.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

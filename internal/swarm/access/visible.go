@@ -16,7 +16,7 @@ func VisibleService(u *User, s *swarmv1.Service) *swarmv1.Service {
 		Id: s.Id, Meta: s.Meta, Spec: visibleServiceSpec(s.Spec), SpecVersion: s.SpecVersion,
 		PreviousSpec: visibleServiceSpec(s.PreviousSpec), PreviousSpecVersion: s.PreviousSpecVersion,
 		Endpoint: s.Endpoint, UpdateStatus: s.UpdateStatus, JobStatus: s.JobStatus, PendingDelete: s.PendingDelete,
-		Deployment: s.Deployment, LastScaling: s.LastScaling,
+		Deployment: s.Deployment, LastScaling: s.LastScaling, FailedVersion: s.FailedVersion,
 	}
 }
 

@@ -59,14 +59,18 @@ func describeRemovedNetwork(view *store.View, service *swarmv1.Service, id strin
 	return id
 }
 
-// hasFailedEverywhere reports whether an update has paused or waits for a task to get ready, and no task of the new
+// hasFailedEverywhere reports whether an update has failed or waits for a task to get ready, and no task of the new
 // version works. One that runs between crashes does not. If no outdated task is left, the new version must never have
-// worked: it may else have run for months since the pause.
+// worked: it may else have run for months since the failure.
 func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	state := s.GetUpdateStatus().GetState()
-	isStuck := state == swarmv1.UpdateStatus_PAUSED
+	hasFailed := s.GetFailedVersion() != nil && s.GetFailedVersion().GetIndex() == s.GetSpecVersion().GetIndex()
+	isStuck := hasFailed || state == swarmv1.UpdateStatus_PAUSED
 	if (!isStuck && state != swarmv1.UpdateStatus_UPDATING) || s.GetPreviousSpec() == nil {
 		return false
+	}
+	if hasFailed && s.GetSpec().GetReplicated() != nil && s.GetSpec().GetReplicated().GetReplicas() == 0 {
+		return true // it has had no task since
 	}
 	// A comparison of specs is slow, and gives the same result for thousands of tasks.
 	type kind struct {
@@ -75,6 +79,7 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		prepared bool
 	}
 	outdated := map[kind]bool{}
+	var owes, runsClosed bool
 	for t := range view.Tasks.ByService(s.GetId()) {
 		k := kind{t.GetSpec(), t.GetSpecVersion().GetIndex(), tasks.Prepared(t)}
 		switch {
@@ -82,34 +87,43 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.UpToDate(s, t):
 			outdated[k] = true
 		case tasks.OwesAnswer(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
-			isStuck = true
-		case tasks.Running(t) && !isBetweenCrashes(t):
+			owes = true
+		case !tasks.Running(t), isBetweenCrashes(t):
+		case tasks.Serves(t):
 			return false
+		default:
+			runsClosed = true
 		}
 	}
-	return isStuck && (len(outdated) > 0 || hasNeverWorked(view, s))
+	// Closed ports are no fault, unless the version has to answer. A replica that was added later does not know that.
+	if !owes && (runsClosed || !isStuck) {
+		return false
+	}
+	return len(outdated) > 0 || hasNeverWorked(view, s)
 }
 
 // provenUptime is how long a task of unknown readiness must run to count as working.
 const provenUptime = 10 * time.Second
 
 // hasNeverWorked reports whether a task of the service's version has failed the update or has yet to answer, and none
-// answers or has run for more than a moment.
+// answers or has served for more than a moment.
 func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
-	failed := false
+	var failed, owes, runsClosed bool
 	for t := range view.Tasks.ByService(s.GetId()) {
 		if !tasks.UpToDate(s, t) {
 			continue
 		}
 		notes := extension.NotesOf(t)
-		uptime := time.Since(t.GetStatus().GetTimestamp().AsTime())
-		works := tasks.Answers(t) || (tasks.Running(t) && !tasks.OwesAnswer(t) && uptime > provenUptime)
-		if works || notes.EarlyEnds < notes.Restarts {
+		isProven := tasks.Running(t) && time.Since(t.GetStatus().GetTimestamp().AsTime()) > provenUptime
+		isClosed := extension.ReadinessOf(t.GetStatus()) == extension.Awaited
+		if tasks.Answers(t) || (isProven && !isClosed) || notes.EarlyEnds < notes.Restarts {
 			return false
 		}
-		failed = failed || notes.UpdateFailed || notes.Restarts > 0 || notes.AnswerWithin > 0
+		failed = failed || notes.UpdateFailed || notes.Restarts > 0
+		owes = owes || notes.AnswerWithin > 0
+		runsClosed = runsClosed || isProven
 	}
-	return failed
+	return owes || (failed && !runsClosed)
 }
 
 // isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.

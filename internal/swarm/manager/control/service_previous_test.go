@@ -8,6 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -51,6 +52,64 @@ func TestUpdateService_ofASingleReplicaKeepsThePreviousSpecIfTheNewOneHasNeverWo
 		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", image("third"))))
 		if got := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != test.want {
 			t.Errorf("%s: a rollback returns to %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+func TestUpdateService_remembersAFailedVersionAfterItsStatusIsGone(t *testing.T) {
+	type change = func(*swarmv1.ServiceSpec)
+	none := func(*swarmv1.ServiceSpec) {}
+	label := func(s *swarmv1.ServiceSpec) { s.Annotations.Labels = map[string]string{"a": "b"} }
+	for name, test := range map[string]struct {
+		changes []change
+		then    string // what becomes of the task after the changes
+		want    string
+	}{
+		"a retry":          {changes: []change{none}, want: "busybox"},
+		"two changes":      {changes: []change{label, scaledTo(4)}, want: "busybox"},
+		"no replicas":      {changes: []change{scaledTo(0)}, then: "removed", want: "busybox"},
+		"it has recovered": {changes: []change{none}, then: "ready", want: "typo"},
+	} {
+		s := newSwarm(t)
+		good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
+		task := tasks.Template(nil, bad, time.Now())
+		task.Slot, task.Status.State = 1, swarmv1.TaskState_READY
+		extension.SetNotes(task, extension.TaskNotes{Restarts: 3, EarlyEnds: 3})
+		tasks.SetID(task)
+		s.add(t, task)
+		for _, c := range test.changes {
+			must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", scaledTo(3), image("typo"), c)))
+		}
+		switch test.then {
+		case "removed":
+			s.remove(t, task)
+		case "ready":
+			task = store.Copy(task)
+			task.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Message: extension.Ready.Message()}
+			s.change(t, (*store.Tx).Update, []store.Object{task})
+		}
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", image("third"))))
+		if got := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != test.want {
+			t.Errorf("%s: a rollback returns to %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+func TestUpdateService_takesAnAddedReplicaWithClosedPortsForWorkingOnlyIfNoneMustAnswer(t *testing.T) {
+	for answerWithin, want := range map[time.Duration]string{time.Minute: "busybox", 0: "typo"} {
+		s := newSwarm(t)
+		good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
+		for i, notes := range []extension.TaskNotes{{AnswerWithin: answerWithin}, {}} {
+			task := tasks.Template(nil, bad, time.Now().Add(-time.Hour))
+			task.Slot, task.Status.State = uint64(i+1), swarmv1.TaskState_RUNNING
+			task.Status.Message = extension.Awaited.Message()
+			extension.SetNotes(task, notes)
+			tasks.SetID(task)
+			s.add(t, task)
+		}
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", image("third"))))
+		if got := updated.GetPreviousSpec().GetTask().GetContainer().GetImage(); got != want {
+			t.Errorf("with %v to answer, a rollback returns to %s, want %s", answerWithin, got, want)
 		}
 	}
 }

@@ -133,6 +133,7 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	same := tasks.SameSpec(spec, old)
 	inProgress := state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_ROLLBACK_STARTED
 	keepsUpdate := leavesUpdateAlone(service, spec)
+	stillFails := !tasks.ReplacesTasks(old, spec) && hasFailedEverywhere(view, service)
 	if !same && !keepsUpdate {
 		setPrevious(view, service, service)
 	}
@@ -145,6 +146,10 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	if !same || !proto.Equal(spec.GetTask().GetContainer().GetPullOptions(), old.GetTask().GetContainer().GetPullOptions()) {
 		// Tasks that are not prepared yet need the new credentials.
 		service.SpecVersion = &swarmv1.Version{Index: service.GetMeta().GetVersion().GetIndex()}
+	}
+	service.FailedVersion = nil
+	if stillFails {
+		service.FailedVersion = service.GetSpecVersion()
 	}
 	if !proto.Equal(spec, old) { // else the service and its tasks continue to share one spec
 		service.Spec = spec

@@ -111,6 +111,9 @@ func TestUpdate_thatToleratesFailuresCompletesWithoutAnAnswerAndSaysSo(t *testin
 		w.work()
 	}
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 2 of 2 tasks accept no connections; see docker service ps")
+	if failed := w.service.GetFailedVersion(); failed == nil || failed.GetIndex() != w.service.GetSpecVersion().GetIndex() {
+		t.Errorf("the failed version is %v, want %v", failed, w.service.GetSpecVersion())
+	}
 }
 
 func TestUpdate_ofTheLastReplicaWaitsForItsAnswer(t *testing.T) {

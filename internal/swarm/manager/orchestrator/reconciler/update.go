@@ -350,22 +350,40 @@ func (p *planner) completeUpdate(slots []taskSlot) {
 	if p.isRollingBack() {
 		state, message = swarmv1.UpdateStatus_ROLLBACK_COMPLETED, "rollback completed"
 	}
-	var left, closed int
+	remark, worksNowhere := p.outcome(slots)
+	p.setUpdateStatus(state, message+remark)
+	p.plan.Service.FailedVersion = nil
+	if worksNowhere {
+		p.plan.Service.FailedVersion = p.Service.GetSpecVersion()
+	}
+}
+
+// outcome returns what a completed update has left undone, as the end of its message, and whether the new version has
+// failed in all slots. That happens if the update tolerates failures, or a node is paused.
+func (p *planner) outcome(slots []taskSlot) (remark string, worksNowhere bool) {
+	var left, closed, failed, working int
 	for i := range slots {
-		if old := slots[i].old; tasks.Running(old) && !slots[i].isStopping(old) {
+		switch slot := &slots[i]; {
+		case tasks.Running(slot.old) && !slot.isStopping(slot.old):
 			left++
-		}
-		if tasks.OwesAnswer(slots[i].current) {
+		case tasks.OwesAnswer(slot.current):
 			closed++
+		case tasks.EndedItself(slot.updated) && p.countsAsFailure(slot.updated) && !tasks.Answers(slot.current):
+			failed++
+		default:
+			working++
 		}
 	}
+	const format = ", but %d of %d tasks %s; see docker service ps"
 	switch {
-	case left > 0: // the update tolerates failures, or a node is paused
-		message += fmt.Sprintf(", but %d of %d tasks were not replaced; see docker service ps", left, len(slots))
-	case closed > 0: // the update tolerates failures
-		message += fmt.Sprintf(", but %d of %d tasks accept no connections; see docker service ps", closed, len(slots))
+	case left > 0:
+		remark = fmt.Sprintf(format, left, len(slots), "were not replaced")
+	case closed > 0:
+		remark = fmt.Sprintf(format, closed, len(slots), "accept no connections")
+	case failed > 0:
+		remark = fmt.Sprintf(format, failed, len(slots), "ended soon after their start")
 	}
-	p.setUpdateStatus(state, message)
+	return remark, working == 0 && remark != ""
 }
 
 // setUpdateStatus sets the status that `docker service update` shows. The messages are worded like Docker's.
