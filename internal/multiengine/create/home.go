@@ -98,6 +98,10 @@ func (cr *Creator) explainPlacement(r *Request, err error) error {
 		err = fmt.Errorf("%w\nnode %s is drained or paused, and takes no new containers; "+
 			"to change that, run docker node update --availability active %s", err, state.SomeOf(nodes), nodes[0])
 	}
+	if nodes := cr.cluster.ReadOnlyFor(&r.Request); len(nodes) > 0 {
+		err = fmt.Errorf("%w\nnode %s takes no containers from managers; to change that, "+
+			"start its skep daemon with --engine-api full", err, state.SomeOf(nodes))
+	}
 	if nodes := cr.cluster.SilentFor(&r.Request); len(nodes) > 0 {
 		err = fmt.Errorf("%w\nnode %s does not answer, and was not considered", err, state.SomeOf(nodes))
 	}

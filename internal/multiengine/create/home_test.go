@@ -176,3 +176,10 @@ func TestCreate_namesADrainedNodeThatTheContainerNeeds(t *testing.T) {
 		hostConfig(`"Links":["earlier:e"]`):     "n1",
 	})
 }
+
+func TestCreate_namesAReadOnlyNodeThatTheContainerNeeds(t *testing.T) {
+	c := busyManager(t, &clustertest.Swarm{ReadOnly: "n2"}, false)
+	if got := outcome(t, c, `"Env":["constraint:node==n2"]`); !strings.Contains(got, "node n2 takes no containers") {
+		t.Errorf("got %q", got)
+	}
+}

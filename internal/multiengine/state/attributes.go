@@ -120,6 +120,14 @@ func (c *Cluster) SilentFor(r *Request) []string {
 	return c.suitable(r, func(m *Member) bool { return m.State() == engine.Unhealthy })
 }
 
+// ReadOnlyFor returns the names of the nodes that meet the conditions of a request, and allow managers no changes.
+func (c *Cluster) ReadOnlyFor(r *Request) []string {
+	return c.suitable(r, func(m *Member) bool {
+		at := m.attributes.Load()
+		return at != nil && at.ReadOnly
+	})
+}
+
 // suitable returns the names of the selected nodes that meet the conditions of a request.
 func (c *Cluster) suitable(r *Request, selects func(*Member) bool) (names []string) {
 	for _, m := range c.Members() {

@@ -58,9 +58,22 @@ func (c *Cluster) Container(ref string) (*Container, error) {
 			names[i] = f.FullName()
 		}
 		slices.Sort(names)
-		return nil, Errorf(errdefs.ErrInvalidArgument, "container %s is ambiguous, it may be any of: %s; give its NODE/name or more of its ID",
-			ref, strings.Join(names, ", "))
+		return nil, Errorf(errdefs.ErrInvalidArgument, "container %s is ambiguous, it may be any of: %s; %s",
+			ref, strings.Join(names, ", "), c.ambiguityRemedy(found))
 	}
+}
+
+// ambiguityRemedy tells users how to select one of several containers. A machine that has left the swarm and joined
+// again is two nodes with the same names and IDs.
+func (c *Cluster) ambiguityRemedy(found []*Container) string {
+	for _, f := range found {
+		isTwin := func(other *Container) bool { return other.ID == f.ID && other.Engine.Answers() }
+		if c.InSwarm() && !f.Engine.Answers() && slices.ContainsFunc(found, isTwin) {
+			return fmt.Sprintf("if node %s has left the swarm and joined again, remove its old entry: docker node rm %s",
+				f.Engine.Name(), NodeInfoOf(f.Engine).ID)
+		}
+	}
+	return "give its NODE/name or more of its ID"
 }
 
 // WithSwarmID returns the containers with this swarm ID, at most maxMatches of them.
@@ -113,7 +126,7 @@ func (c *Cluster) findLocked(ref string) []*Container {
 	if found := c.findExact(ref); len(found) > 0 {
 		return found
 	}
-	if found := latest(c.index.byTask[ref]); len(found) > 0 && !c.InSwarm() {
+	if found := c.containerByLabels(ref); len(found) > 0 && !c.InSwarm() {
 		return found
 	}
 	found := c.index.withIDPrefix(ref, maxMatches)

@@ -104,3 +104,16 @@ func TestReachable_needsAnEngineThatAnswers(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestContainer_ofANodeThatHasJoinedAgainNamesItsOldEntry(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	for _, e := range engines {
+		e.AddContainer(enginetest.Container{ID: clustertest.ID("aaa"), Name: "db"})
+	}
+	c := new(clustertest.Swarm).Manage(t, clustertest.Fast(), engines...)
+	engines[0].Fail("GET", "/_ping", 500, "down")
+	enginetest.WaitUnhealthy(t, c, 1)
+	if _, err := c.Container("db"); !strings.HasSuffix(clustertest.ErrText(err), "docker node rm n1") {
+		t.Errorf("got %v", err)
+	}
+}

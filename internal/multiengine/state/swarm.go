@@ -20,7 +20,7 @@ type Swarm interface {
 	// IsManager reports whether a node is a manager.
 	IsManager(nodeID string) bool
 	// Tasks returns the tasks that ref names: a task's ID, the name of its container, or
-	// SERVICE.SLOT. The first one that has a container is meant.
+	// SERVICE.SLOT. The first one that runs is meant, or else the first one that has a container.
 	Tasks(ref string) []Task
 	// TaskGPUs returns the names of the tasks that have GPUs of a node, by the names of these GPUs.
 	TaskGPUs(nodeID string) map[string]string
@@ -50,7 +50,10 @@ type Swarm interface {
 }
 
 // Task is a task of a service, and the node to which the managers have assigned it.
-type Task struct{ ID, NodeID string }
+type Task struct {
+	ID, NodeID  string
+	ContainerID string // as its node has reported it; "" before that
+}
 
 // InSwarm reports whether the engines are the nodes of a swarm.
 func (c *Cluster) InSwarm() bool { return c.Config.Swarm != nil }

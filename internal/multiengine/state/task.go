@@ -47,22 +47,34 @@ func (c *Cluster) tasksNamed(ref string) []Task {
 	return c.Config.Swarm.Tasks(ref)
 }
 
-// containerOfTask returns the container of the first task that has one on the task's own node.
+// containerOfTask returns the container of the first task that runs, or else of the first one that has a container.
 // The caller must hold c.mu.
-func (c *Cluster) containerOfTask(tasks []Task) []*Container {
+func (c *Cluster) containerOfTask(tasks []Task) (first []*Container) {
 	for _, task := range tasks {
-		var onNode []*Container
-		for _, found := range c.index.byTask[task.ID] {
-			if NodeInfoOf(found.Engine).ID == task.NodeID {
-				onNode = append(onNode, found)
-			}
+		isOther := func(found *Container) bool {
+			isOwn := found.ID == task.ContainerID || hasTaskName(found)
+			return !isOwn || NodeInfoOf(found.Engine).ID != task.NodeID
 		}
-		if len(onNode) > 0 {
-			return latest(onNode)
+		own := latest(slices.DeleteFunc(slices.Clone(c.index.byTask[task.ID]), isOther))
+		if len(own) > 0 && own[0].State.Running && own[0].Engine.Answers() {
+			return own
+		}
+		if len(first) == 0 {
+			first = own
 		}
 	}
-	return nil
+	return first
 }
+
+// containerByLabels is like containerOfTask, if the tasks are known only from the labels of their containers.
+func (c *Cluster) containerByLabels(ref string) []*Container {
+	isOther := func(found *Container) bool { return !hasTaskName(found) }
+	return latest(slices.DeleteFunc(slices.Clone(c.index.byTask[ref]), isOther))
+}
+
+// hasTaskName reports whether a container has the name of the task in its labels. The labels alone prove nothing:
+// docker commit copies them to an image, and so to all its containers.
+func hasTaskName(c *Container) bool { return c.Name() == c.Labels.Get(labelTaskName) }
 
 // latest returns the running container among those of a task or a slot, otherwise the newest.
 func latest(found []*Container) []*Container {

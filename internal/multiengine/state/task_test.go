@@ -52,6 +52,43 @@ func TestContainer_isFoundByItsTask(t *testing.T) {
 	})
 }
 
+func TestContainer_ofATaskIsNoneThatHasOnlyItsLabels(t *testing.T) {
+	const id = "aaaaaaaaaaaaaaaaaaaaaaaaa"
+	e := enginetest.Start(t, enginetest.Config{ID: "n1"})
+	labels := taskLabels("web", "1", id)
+	own := e.AddContainer(enginetest.Container{Name: "web.1." + id, Labels: labels, Running: true})
+	e.AddContainer(enginetest.Container{Name: "committed", Labels: labels, Running: true})
+	swarm := &clustertest.Swarm{Slots: map[string][]state.Task{"web.1": {{ID: id, NodeID: "n1"}}}}
+	clusters := map[string]*multiengine.Cluster{
+		"in a swarm": swarm.Manage(t, multiengine.Config{}, e), "standalone": enginetest.Cluster(t, multiengine.Config{}, e),
+	}
+	for name, c := range clusters {
+		if found, err := c.Container("web.1"); err != nil || found.ID != own {
+			t.Errorf("%s: got %v, %v", name, found, err)
+		}
+	}
+	e.RemoveContainer(own)
+	for name, c := range clusters {
+		enginetest.Eventually(t, name+": the task has no container", func() bool {
+			_, err := c.Container("web.1")
+			return errdefs.IsNotFound(err)
+		})
+	}
+}
+
+func TestContainer_ofASlotIsTheOldOneUntilThatHasStopped(t *testing.T) {
+	const old, next = "aaaaaaaaaaaaaaaaaaaaaaaaa", "bbbbbbbbbbbbbbbbbbbbbbbbb"
+	engines := enginetest.StartMany(t, 1)
+	id := engines[0].AddContainer(enginetest.Container{Name: "renamed", Labels: taskLabels("web", "1", old), Running: true})
+	engines[0].AddContainer(enginetest.Container{Name: "web.1." + next, Labels: taskLabels("web", "1", next)})
+	swarm := &clustertest.Swarm{Slots: map[string][]state.Task{
+		"web.1": {{ID: next, NodeID: "n1"}, {ID: old, NodeID: "n1", ContainerID: id}},
+	}}
+	if found, err := swarm.Manage(t, multiengine.Config{}, engines...).Container("web.1"); err != nil || found.ID != id {
+		t.Errorf("got %v, %v", found, err)
+	}
+}
+
 func TestContainer_ofATaskCannotClaimASwarmID(t *testing.T) {
 	engines := enginetest.StartMany(t, 1)
 	swarmID := strings.Repeat("ab", 32)

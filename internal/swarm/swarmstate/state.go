@@ -102,7 +102,8 @@ func (s *State) Tasks(ref string) (found []state.Task) {
 		tasks = tasks[i : i+1]
 	}
 	for _, t := range tasks {
-		found = append(found, state.Task{ID: t.GetId(), NodeID: t.GetNodeId()})
+		container := t.GetStatus().GetContainer().GetContainerId()
+		found = append(found, state.Task{ID: t.GetId(), NodeID: t.GetNodeId(), ContainerID: container})
 	}
 	return found
 }

@@ -29,6 +29,7 @@ func announceTasks(t *testing.T, nodes int) (*client, []string) {
 	var ids []string
 	for i, e := range engines {
 		labels := map[string]string{"com.docker.swarm.task": "", "com.docker.swarm.task.id": fmt.Sprint("task", i)}
+		labels["com.docker.swarm.task.name"] = fmt.Sprint("name", i)
 		ids = append(ids, e.AddContainer(enginetest.Container{Name: fmt.Sprint("name", i), Labels: labels}))
 		e.Emit("container", "create", ids[i], labels)
 	}

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -44,7 +45,8 @@ func (e *Executor) findRunning(ctx context.Context, taskID string) (*container.I
 	if err != nil || len(running.Items) == 0 {
 		return nil, engineError(ctx, err)
 	}
-	found, err := e.engine.api().ContainerInspect(ctx, running.Items[0].ID, client.ContainerInspectOptions{})
+	own := max(slices.IndexFunc(running.Items, hasTaskName), 0) // a user may have renamed it
+	found, err := e.engine.api().ContainerInspect(ctx, running.Items[own].ID, client.ContainerInspectOptions{})
 	if errdefs.IsNotFound(err) {
 		return nil, nil
 	}

@@ -166,7 +166,8 @@ func (e *Executor) checkAll(ctx context.Context, before map[string]string) (name
 	for _, c := range running.Items {
 		names[c.ID] = strings.Join(c.Names, " ")
 		unchanged[c.ID] = names[c.ID] == before[c.ID]
-		if _, isTask := c.Labels[skeplabel.Task]; isTask && !strings.Contains(c.Status, "healthy)") { // Up 2 minutes (unhealthy)
+		_, isTask := c.Labels[skeplabel.Task]
+		if isTask && hasTaskName(c) && !strings.Contains(c.Status, "healthy)") { // Up 2 minutes (unhealthy)
 			unchanged[c.Labels[containerspec.LabelTaskID]] = true
 		}
 	}

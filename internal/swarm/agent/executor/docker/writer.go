@@ -55,6 +55,12 @@ func mustStopBefore(c container.Summary, t *swarmv1.Task) bool {
 	return c.Labels[skeplabel.Task] != "" || strings.HasPrefix(c.Labels[containerspec.LabelTaskName], slot)
 }
 
+// hasTaskName reports whether a container has the name of the task in its labels. Those of an image that was made
+// with docker commit have only the labels.
+func hasTaskName(c container.Summary) bool {
+	return containerName(c) == c.Labels[containerspec.LabelTaskName]
+}
+
 // containerName returns a container's own name, rather than that of a link to it, or else its ID.
 func containerName(c container.Summary) string {
 	for _, name := range c.Names {
