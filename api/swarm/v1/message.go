@@ -53,6 +53,12 @@ func IsManager(node *Node) bool {
 // LabelStack is the label by which docker stack deploy marks the objects of a stack.
 const LabelStack = "com.docker.stack.namespace"
 
+// HasFailedVersion reports whether the spec of a service had worked nowhere when that was last checked: at the end of
+// its update, or at a user's latest change.
+func HasFailedVersion(s *Service) bool {
+	return s.GetFailedVersion() != nil && s.GetFailedVersion().GetIndex() == s.GetSpecVersion().GetIndex()
+}
+
 // UpdatePaused reports whether the update or the rollback of a service has failed. No task is replaced then.
 func UpdatePaused(s *Service) bool {
 	state := s.GetUpdateStatus().GetState()

@@ -64,7 +64,7 @@ func describeRemovedNetwork(view *store.View, service *swarmv1.Service, id strin
 // worked: it may else have run for months since the failure.
 func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	state := s.GetUpdateStatus().GetState()
-	hasFailed := s.GetFailedVersion() != nil && s.GetFailedVersion().GetIndex() == s.GetSpecVersion().GetIndex()
+	hasFailed := swarmv1.HasFailedVersion(s)
 	isStuck := hasFailed || state == swarmv1.UpdateStatus_PAUSED
 	if (!isStuck && state != swarmv1.UpdateStatus_UPDATING) || s.GetPreviousSpec() == nil {
 		return false
@@ -108,7 +108,7 @@ const provenUptime = 10 * time.Second
 // hasNeverWorked reports whether a task of the service's version has failed the update or has yet to answer, and none
 // answers or has served for more than a moment.
 func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
-	var failed, owes, runsClosed bool
+	var failed, owes, runsClosed, endedLate bool
 	for t := range view.Tasks.ByService(s.GetId()) {
 		if !tasks.UpToDate(s, t) {
 			continue
@@ -116,14 +116,18 @@ func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
 		notes := extension.NotesOf(t)
 		isProven := tasks.Running(t) && time.Since(t.GetStatus().GetTimestamp().AsTime()) > provenUptime
 		isClosed := extension.ReadinessOf(t.GetStatus()) == extension.Awaited
-		if tasks.Answers(t) || (isProven && !isClosed) || notes.EarlyEnds < notes.Restarts {
+		if tasks.Answers(t) || (isProven && !isClosed) {
 			return false
 		}
+		endedLate = endedLate || notes.EarlyEnds < notes.Restarts
 		failed = failed || notes.UpdateFailed || notes.Restarts > 0
 		owes = owes || notes.AnswerWithin > 0
 		runsClosed = runsClosed || isProven
 	}
-	return owes || (failed && !runsClosed)
+	if runsClosed {
+		return owes // earlier tasks may have run long, too, without ever answering
+	}
+	return (owes || failed) && !endedLate
 }
 
 // isBetweenCrashes reports whether a running task has started a moment ago, after another one had ended early.

@@ -109,6 +109,7 @@ func (a *action) apply(tx *store.Tx) (bool, error) {
 		s.UpdateStatus, s.JobStatus = a.service.GetUpdateStatus(), a.service.GetJobStatus()
 		s.Spec, s.SpecVersion = a.service.GetSpec(), a.service.GetSpecVersion()
 		s.PreviousSpec, s.PreviousSpecVersion = a.service.GetPreviousSpec(), a.service.GetPreviousSpecVersion()
+		s.FailedVersion = a.service.GetFailedVersion()
 		return true, tx.Update(s)
 	}
 	if a.change.Discard != nil {

@@ -166,6 +166,18 @@ func TestApply_skipsStepsIfTheUpdateHasBecomeARollback(t *testing.T) {
 	}
 }
 
+func TestApply_storesAFailedVersion(t *testing.T) {
+	s := storetest.New(t)
+	create(t, s, service("web", replicated(1)))
+	planned := s.View().Services.Get("web")
+	failed := store.Copy(planned)
+	failed.SpecVersion, failed.FailedVersion = &swarmv1.Version{Index: 7}, &swarmv1.Version{Index: 7}
+	_, err := New(Config{Store: s}).apply(t.Context(), []action{{serviceID: "web", expected: planned, service: failed}})
+	if stored := s.View().Services.Get("web"); err != nil || !swarmv1.HasFailedVersion(stored) {
+		t.Errorf("got %v, %v", stored, err)
+	}
+}
+
 // A task that answers is not stopped for one that does not, and the plan took it for one that does not.
 func TestApply_keepsATaskThatHasBegunToAnswerAfterThePlan(t *testing.T) {
 	s := storetest.New(t)

@@ -63,7 +63,7 @@ func (slot *taskSlot) mayWait() bool {
 // of start-first read the tasks of all slots.
 func (p *planner) isRollingSteadily() bool {
 	u := &p.update
-	undisturbed := p.plan.Service == nil && !p.HeldBack && !p.needsMoreSlots
+	undisturbed := p.plan.Service == nil && !p.HeldBack && !p.needsMoreSlots && !u.keepsSurplus
 	return u.active && !u.startFirst && u.postponed > 0 && undisturbed
 }
 

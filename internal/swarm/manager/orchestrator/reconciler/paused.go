@@ -106,12 +106,11 @@ func (p *planner) countOnProbation(slots []taskSlot) (n uint64) {
 // the current spec before. An update that is resumed waits for that, or each attempt would cost one more replica.
 // The wait ends, because the next failure pauses the update.
 func (p *planner) isOnProbation(slot *taskSlot) bool {
-	config := p.update.config
 	begins := p.Service.GetUpdateStatus() == nil // only the next plan can pause it
 	if p.isAwaited(slot.current) || (begins && tasks.OwesAnswer(slot.current)) {
 		return true
 	}
-	if config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE || config.GetMaxFailureRatio() > 0 {
+	if p.toleratesFailures() {
 		return false
 	}
 	if slot.phase == ended {

@@ -1,9 +1,14 @@
 package reconciler
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -111,9 +116,50 @@ func TestUpdate_thatToleratesFailuresCompletesWithoutAnAnswerAndSaysSo(t *testin
 		w.work()
 	}
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 2 of 2 tasks accept no connections; see docker service ps")
-	if failed := w.service.GetFailedVersion(); failed == nil || failed.GetIndex() != w.service.GetSpecVersion().GetIndex() {
-		t.Errorf("the failed version is %v, want %v", failed, w.service.GetSpecVersion())
+	if !swarmv1.HasFailedVersion(w.service) {
+		t.Errorf("the failed version is %v, want %v", w.service.GetFailedVersion(), w.service.GetSpecVersion())
 	}
+}
+
+func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
+	for outcome, want := range map[string]swarmv1.UpdateStatus_UpdateState{
+		"answers": swarmv1.UpdateStatus_COMPLETED, "crashes": swarmv1.UpdateStatus_PAUSED, "stays closed": swarmv1.UpdateStatus_PAUSED,
+	} {
+		t.Run(outcome, func(t *testing.T) {
+			w := slowRelease(t, 2, &swarmv1.UpdateConfig{})
+			w.service = proto.CloneOf(w.service) // the managers keep the status of the update
+			w.service.GetSpec().GetReplicated().Replicas = 1
+			w.pass(time.Second)
+			w.expectAnswering(1)
+			switch outcome {
+			case "answers":
+				w.says = extension.Ready.Message()
+				w.report(w.of(1), stateRunning)
+			case "crashes":
+				w.report(w.of(1), stateFailed)
+			}
+			for range 3 {
+				w.pass(extension.MinAnswerTime)
+				w.expectAnswering(1)
+			}
+			w.expectUpdate(want, "update")
+			if left := slices.DeleteFunc(slices.Clone(w.tasks), tasks.Ended); len(left) != 1 {
+				t.Errorf("%d tasks are left, want 1:\n%s", len(left), w)
+			}
+		})
+	}
+}
+
+func TestUpdate_thatIsResumedFailsAgainIfARestartedTaskDoesNotAnswer(t *testing.T) {
+	w := slowRelease(t, 1, &swarmv1.UpdateConfig{})
+	w.pass(extension.MinAnswerTime)
+	w.report(w.of(1), stateFailed)
+	w.pass(time.Minute)
+	w.work()
+	w.service.UpdateStatus, w.service.FailedVersion = nil, cmp.Or(w.service.GetSpecVersion(), &swarmv1.Version{})
+	w.service.Meta = &swarmv1.Meta{UpdatedAt: timestamppb.New(w.now)}
+	w.pass(extension.MinAnswerTime)
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused because task")
 }
 
 func TestUpdate_ofTheLastReplicaWaitsForItsAnswer(t *testing.T) {

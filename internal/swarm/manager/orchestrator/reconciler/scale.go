@@ -135,13 +135,28 @@ func (p *planner) removeLeastUseful(slots []taskSlot, want int) []taskSlot {
 			interleave(order, label)
 		}
 	}
+	mustTry := slices.ContainsFunc(order[:want], func(r rankedSlot) bool { return tasks.Answers(r.slot.old) })
 	for _, r := range order[want:] {
+		if mustTry && p.isOnTrial(r.slot) {
+			p.update.keepsSurplus = true
+			continue
+		}
 		for _, t := range r.slot.tasks {
 			p.discard(t)
 		}
 		r.slot.tasks = nil
 	}
 	return slices.DeleteFunc(slots, func(slot taskSlot) bool { return slot.tasks == nil })
+}
+
+// isOnTrial reports whether a slot is about to show whether the update's new version works. If it were removed now,
+// the update would try that version again on a replica that answers.
+func (p *planner) isOnTrial(slot *taskSlot) bool {
+	if !p.update.active || p.toleratesFailures() || tasks.Serves(slot.old) {
+		return false
+	}
+	hasFailed := tasks.EndedItself(slot.updated) && p.countsAsFailure(slot.updated)
+	return hasFailed || tasks.OwesAnswer(slot.current)
 }
 
 // rankedSlot is a candidate for removal.

@@ -49,6 +49,8 @@ type update struct {
 	proven bool
 	// migrating is set if the update waits for an overdue task.
 	migrating bool
+	// keepsSurplus is set if the service has more slots than replicas, because some are on trial.
+	keepsSurplus bool
 	// answering is an outdated task that answers, or nil.
 	answering *swarmv1.Task
 }
@@ -207,6 +209,12 @@ func (p *planner) failUpdate(because string) (rolledBack bool) {
 	return true
 }
 
+// toleratesFailures reports whether the update may go on after a task has failed.
+func (p *planner) toleratesFailures() bool {
+	config := p.update.config
+	return config.GetFailureAction() == swarmv1.UpdateConfig_CONTINUE || config.GetMaxFailureRatio() > 0
+}
+
 // wantsRollback reports whether the update is configured to roll back if it fails, and has a spec to return to.
 func (p *planner) wantsRollback() bool {
 	configured := p.update.config.GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK
@@ -236,7 +244,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	var waiting []*taskSlot
 	var inFlight uint64
 	heldBack := false
-	underWay := false
+	underWay := p.mustJudgeAgain(slots)
 	for i := range slots {
 		underWay = underWay || slots[i].isUnderWay()
 		switch slot := &slots[i]; {
@@ -293,6 +301,18 @@ func (slot *taskSlot) isUnderWay() bool {
 		return true
 	}
 	return tasks.OwesAnswer(slot.current) && (slot.old != nil || extension.NotesOf(slot.current).Succeeds != "")
+}
+
+// mustJudgeAgain reports whether a version that has failed still owes an answer. An update that is resumed then fails
+// again, although it has no task left to replace. It must not roll back a version that may have migrated its data.
+func (p *planner) mustJudgeAgain(slots []taskSlot) bool {
+	if !swarmv1.HasFailedVersion(p.Service) || (p.wantsRollback() && p.mayBeMigrating(slots)) {
+		return false
+	}
+	resumed := p.Service.GetMeta().GetUpdatedAt().AsTime() // later tasks may be of a version that has recovered
+	return slices.ContainsFunc(slots, func(slot taskSlot) bool {
+		return tasks.OwesAnswer(slot.current) && created(slot.current).Before(resumed)
+	})
 }
 
 // isInFlight reports whether a slot counts towards the update's parallelism.
