@@ -123,7 +123,9 @@ func TestUpdate_thatToleratesFailuresCompletesWithoutAnAnswerAndSaysSo(t *testin
 
 func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
 	for outcome, want := range map[string]swarmv1.UpdateStatus_UpdateState{
-		"answers": swarmv1.UpdateStatus_COMPLETED, "crashes": swarmv1.UpdateStatus_PAUSED, "stays closed": swarmv1.UpdateStatus_PAUSED,
+		"answers":      swarmv1.UpdateStatus_COMPLETED,
+		"crashes":      swarmv1.UpdateStatus_PAUSED,
+		"stays closed": swarmv1.UpdateStatus_PAUSED,
 	} {
 		t.Run(outcome, func(t *testing.T) {
 			w := slowRelease(t, 2, &swarmv1.UpdateConfig{})
@@ -137,6 +139,11 @@ func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
 				w.report(w.of(1), stateRunning)
 			case "crashes":
 				w.report(w.of(1), stateFailed)
+			case "stays closed":
+				w.now = w.now.Add(extension.MinAnswerTime)
+				if plan := w.reconcile(); !plan.RequeueAt.Equal(w.now) {
+					t.Errorf("after the pause, the next plan is due at %v, want %v", plan.RequeueAt, w.now)
+				}
 			}
 			for range 3 {
 				w.pass(extension.MinAnswerTime)

@@ -229,6 +229,9 @@ func (p *planner) pauseUpdate(because string) {
 		p.setUpdateStatus(swarmv1.UpdateStatus_PAUSED, "update paused"+because)
 	}
 	p.update.paused = true
+	if p.update.keepsSurplus {
+		p.requeueAt(p.Now) // the next plan removes those slots
+	}
 }
 
 // continueUpdate replaces the tasks of outdated slots, as many at a time as the parallelism allows. It
