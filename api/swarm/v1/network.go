@@ -20,7 +20,10 @@ const OptionVNIs = "com.docker.network.driver.overlay.vxlanid_list"
 const OptionMTU = "com.docker.network.driver.mtu"
 
 // MinMTU and MaxMTU are the limits of the network driver of all releases of skep.
-const MinMTU, MaxMTU = 576, 65535
+const (
+	MinMTU = 576
+	MaxMTU = 65535
+)
 
 // ParseMTU parses the value of OptionMTU. It returns 0 for "".
 func ParseMTU(text string) (int, error) {

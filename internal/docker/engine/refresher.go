@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	refreshRetryMin = time.Second
-	refreshRetryMax = 30 * time.Second
+	minRefreshRetry = time.Second
+	maxRefreshRetry = 30 * time.Second
 	// markedAtOnce is the maximum number of containers per request, because their IDs are part
 	// of the URL.
 	markedAtOnce = 256
@@ -26,7 +26,7 @@ func (e *Engine) startRefreshes(ctx context.Context, changedID chan<- error) (st
 	for s := range shares {
 		r := &refresher{
 			engine: e, share: s, changedID: changedID,
-			delay: backoff.Backoff{Min: refreshRetryMin, Max: refreshRetryMax, Jitter: 0.5},
+			delay: backoff.Backoff{Min: minRefreshRetry, Max: maxRefreshRetry, Jitter: 0.5},
 		}
 		stops = append(stops, e.dirty.ready[s].Start(func() { r.refreshMarked(ctx) }))
 	}
