@@ -170,7 +170,8 @@ func (m *containerMatch) isOtherMachines(c *state.Container) bool {
 	if m.cluster.IsOwn(c.Engine) {
 		return false
 	}
-	placed := c.Labels.Get(state.LabelConstraints)+c.Labels.Get(state.LabelAffinities)+c.Labels.Get(state.LabelWhitelists) != ""
+	label := c.Labels.Get
+	placed := label(state.LabelConstraints)+label(state.LabelAffinities)+label(state.LabelWhitelists) != ""
 	moves := state.IsRescheduled(c.Labels)
 	return c.Labels.Get(state.LabelSwarmID) == "" || m.cluster.Trusted(c.Engine) && !placed && !moves
 }

@@ -76,7 +76,8 @@ func (s *Rescheduler) supersede(ctx context.Context, a action) error {
 	}
 	s.cluster.Refresh(ctx, e, ec.ID)
 	attributes := map[string]string{
-		"name": a.replaced.name, "image": ec.Image, "com.docker.swarm.id": ec.Labels.Get(state.LabelSwarmID), "superseded.by": a.survivor.id, "kept": "no",
+		"name": a.replaced.name, "image": ec.Image, "com.docker.swarm.id": ec.Labels.Get(state.LabelSwarmID),
+		"superseded.by": a.survivor.id, "kept": "no",
 	}
 	if holds {
 		attributes["kept"] = kept
