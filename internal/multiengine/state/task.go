@@ -48,7 +48,7 @@ func (c *Cluster) tasksNamed(ref string) []Task {
 }
 
 // containerOfTask returns the container of the first task that runs, or else of the first one that has a container.
-// The caller must hold c.mu.
+// Only containers on a task's own node count. The caller must hold c.mu.
 func (c *Cluster) containerOfTask(tasks []Task) (first []*Container) {
 	for _, task := range tasks {
 		isOther := func(found *Container) bool {

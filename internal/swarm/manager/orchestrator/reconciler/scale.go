@@ -135,9 +135,9 @@ func (p *planner) removeLeastUseful(slots []taskSlot, want int) []taskSlot {
 			interleave(order, label)
 		}
 	}
-	mustTry := slices.ContainsFunc(order[:want], func(r rankedSlot) bool { return tasks.Answers(r.slot.old) })
+	oldAnswers := slices.ContainsFunc(order[:want], func(r rankedSlot) bool { return tasks.Answers(r.slot.old) })
 	for _, r := range order[want:] {
-		if mustTry && p.isOnTrial(r.slot) {
+		if oldAnswers && p.isOnTrial(r.slot) {
 			p.update.keepsSurplus = true
 			continue
 		}
