@@ -140,6 +140,26 @@ func TestRun_waitsLongerAfterEachFailedAttempt(t *testing.T) {
 	})
 }
 
+func TestRun_retriesAPendingEngineSoonerIfItsNodeIsUp(t *testing.T) {
+	for up, want := range map[bool]struct{ least, most int }{true: {120, 130}, false: {15, 60}} {
+		attempts := 0
+		var mu sync.Mutex
+		inVirtualTime(t, func(_ *fake, cfg *engine.Config) {
+			cfg.NodeIsUp = func() bool { return up }
+			cfg.Admit = func(*engine.Engine, *engine.Identity) error {
+				mu.Lock()
+				defer mu.Unlock()
+				attempts++
+				return errors.New("not yet")
+			}
+		}, func(*testing.T, *fake, *engine.Engine, *recorder) { advance(10 * time.Minute) })
+		if attempts < want.least || attempts > want.most {
+			t.Errorf("node is up: %t; got %d attempts in ten minutes, want %d to %d",
+				up, attempts, want.least, want.most)
+		}
+	}
+}
+
 func TestAdmit_rejectionIsReportedAndRetried(t *testing.T) {
 	refusal := errors.New("ID duplicated")
 	var mu sync.Mutex

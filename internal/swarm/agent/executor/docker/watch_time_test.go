@@ -42,6 +42,28 @@ func TestWait_noticesAnEndWithoutAnEvent(t *testing.T) {
 	})
 }
 
+// A container of an image that docker commit has made from a task has the task's labels.
+func TestWait_noticesAnEndWhileACopyOfTheContainerRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engine := newFake(t, "app@"+digest)
+		e, job := run(t, engine), task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
+		if err := e.Prepare(t.Context(), job, nil); err != nil {
+			t.Fatal(err)
+		}
+		engine.SetState("web.3.t1", container.State{Status: container.StateRunning, Running: true})
+		engine.AddContainer(enginetest.Container{Name: "copy", Labels: taskLabels("t1"), Running: true})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		ended := make(chan error, 1)
+		go func() { ended <- e.Wait(ctx, job) }()
+		time.Sleep(10 * time.Minute)
+		engine.SetState("web.3.t1", container.State{Status: container.StateExited, ExitCode: 4})
+		if err := <-ended; err == nil || err.Error() != "task: non-zero exit (4)" {
+			t.Errorf("Wait = %v", err)
+		}
+	})
+}
+
 func TestWait_stopsAReadingTaskThatAnOlderReleaseGaveTheFullSocket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		engine := newFake(t, "app@"+digest)
