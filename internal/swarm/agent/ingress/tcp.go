@@ -3,7 +3,6 @@ package ingress
 import (
 	"context"
 	"errors"
-	"io"
 	"math"
 	"net"
 	"sync/atomic"
@@ -75,6 +74,8 @@ func (i *Ingress) pause(p *port, err error) {
 // forward connects a client to a task, and returns when the connection has ended.
 func (i *Ingress) forward(client *net.TCPConn, p *port) {
 	defer client.Close()
+	// Closing resets a connection unless relay has forwarded an EOF to it, even if this process is killed.
+	_ = client.SetLinger(0)
 	count := &i.connections
 	defer count.open.Add(-1)
 	if count.open.Add(1) > count.limit {
@@ -82,16 +83,15 @@ func (i *Ingress) forward(client *net.TCPConn, p *port) {
 			i.log.Warn("resetting connections to published ports; raise this process's limit of open files",
 				"port", p.Number, "connections", count.limit)
 		})
-		_ = client.SetLinger(0)
 		return
 	}
 	inside := i.isInside(client.LocalAddr().(*net.TCPAddr).IP)
 	server, task := i.dial(p, inside)
 	if server == nil {
-		_ = client.SetLinger(0) // reset the connection, so that the client sees it as refused
 		return
 	}
 	defer server.Close()
+	_ = server.SetLinger(0)
 	if p.routing.Load().proxied && !inside { // the other node has sent the header
 		header := proxyproto.HeaderProxyFromAddrs(2, client.RemoteAddr(), client.LocalAddr())
 		if _, err := header.WriteTo(server); err != nil {
@@ -121,27 +121,4 @@ func (i *Ingress) dial(p *port, inside bool) (*net.TCPConn, *backend) {
 		i.log.Debug("a task did not accept a connection", "task", t.backend.ID, "err", err)
 	}
 	return nil, nil
-}
-
-// relay copies data in both directions, and closes each direction separately. It returns when
-// both have ended, or when the server has closed its direction and its task has ended. The client
-// receives all data that the server has sent.
-func relay(client, server *net.TCPConn, gone <-chan struct{}) {
-	said := make(chan struct{})
-	go func() {
-		defer close(said)
-		_, _ = io.Copy(server, client)
-		// Also after an error: the server's response may explain it.
-		_ = server.CloseWrite()
-	}()
-	if _, err := io.Copy(client, server); err == nil {
-		_ = client.CloseWrite()
-		select {
-		case <-said:
-		case <-gone:
-		}
-	}
-	client.Close()
-	server.Close()
-	<-said
 }

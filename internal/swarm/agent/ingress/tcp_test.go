@@ -3,7 +3,6 @@ package ingress_test
 import (
 	"bytes"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -117,7 +116,7 @@ func TestTCP_drainsATaskBeforeItEnds(t *testing.T) {
 	i.RemoveTask("old")
 	expectRead(t, c, "bye")
 	expectEOF(t, c)
-	expectEOF(t, in)
+	expectReset(t, in)
 }
 
 func TestTCP_closesAPortWithoutTasks(t *testing.T) {
@@ -166,18 +165,17 @@ func TestTCP_opensAPortOnceAnotherProgramReleasesIt(t *testing.T) {
 	accept(t, l)
 }
 
-func TestRun_closesAllConnectionsAtItsEnd(t *testing.T) {
+func TestRun_resetsAllConnectionsAtItsEnd(t *testing.T) {
 	i, end := start(t, ingress.Config{})
 	l := server(t)
 	i.AddTask(task("a", tcp, l.Addr()))
 	c := dial(t, i, tcp)
 	in := accept(t, l)
+	write(t, in, "half")
+	expectRead(t, c, "half")
 	end()
-	for _, side := range []net.Conn{c, in} {
-		if _, err := io.ReadAll(side); err != nil && !errors.Is(err, syscall.ECONNRESET) {
-			t.Error(err)
-		}
-	}
+	expectReset(t, c)
+	expectReset(t, in)
 	i.AddTask(task("b", tcp, l.Addr()))
 	if addr := i.ListenAddr(tcp); addr != nil {
 		t.Errorf("%v is still open after Run", addr)
