@@ -121,6 +121,28 @@ func TestUpdate_thatToleratesFailuresCompletesWithoutAnAnswerAndSaysSo(t *testin
 	}
 }
 
+// No old task answers any more when the replica is added, so its task owes no answer.
+func TestUpdate_countsAnAddedReplicaThatAcceptsNoConnections(t *testing.T) {
+	for says, want := range map[extension.Readiness]struct {
+		remark string
+		failed bool
+	}{
+		extension.Awaited: {"2 of 2 tasks accept no connections", true},
+		extension.Ready:   {"1 of 2 tasks accept no connections", false},
+	} {
+		w := slowRelease(t, 1, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_CONTINUE})
+		w.says = says.Message()
+		w.service = proto.CloneOf(w.service) // the managers keep the status of the update
+		w.service.GetSpec().GetReplicated().Replicas = 2
+		w.work()
+		w.pass(extension.MinAnswerTime)
+		w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but "+want.remark)
+		if got := swarmv1.HasFailedVersion(w.service); got != want.failed {
+			t.Errorf("%s: the version has failed: %v, want %v", want.remark, got, want.failed)
+		}
+	}
+}
+
 func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
 	for outcome, want := range map[string]swarmv1.UpdateStatus_UpdateState{
 		"answers":      swarmv1.UpdateStatus_COMPLETED,

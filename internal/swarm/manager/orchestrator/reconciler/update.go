@@ -385,11 +385,13 @@ func (p *planner) completeUpdate(slots []taskSlot) {
 // failed in all slots. That happens if the update tolerates failures, or a node is paused.
 func (p *planner) outcome(slots []taskSlot) (remark string, worksNowhere bool) {
 	var left, closed, failed, working int
+	// Closed ports are a fault if the version has to answer. The task of a replica added later does not know that.
+	mustAnswer := slices.ContainsFunc(slots, func(slot taskSlot) bool { return tasks.OwesAnswer(slot.current) })
 	for i := range slots {
 		switch slot := &slots[i]; {
 		case tasks.Running(slot.old) && !slot.isStopping(slot.old):
 			left++
-		case tasks.OwesAnswer(slot.current):
+		case mustAnswer && isClosed(slot.current):
 			closed++
 		case tasks.EndedItself(slot.updated) && p.countsAsFailure(slot.updated) && !tasks.Answers(slot.current):
 			failed++
