@@ -29,7 +29,7 @@ func (t *turn) measureEngines(ctx context.Context) error {
 			return err
 		}
 		if err := t.resetEngines(ctx); err != nil {
-			return err
+			return inRow(r, err)
 		}
 	}
 	if t.wants(withNetwork) {

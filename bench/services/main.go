@@ -7,6 +7,9 @@
 // It starts a lab of five machines, each with a Docker Engine: three managers and two workers, all
 // of which run tasks. The engines alone, with as many containers and no orchestrator, show how
 // much of the time is the start of containers. The lab is removed at the end.
+//
+// If a system fails, that ends only its turn, and is noted below the table. The exit status is 1 if skep has failed.
+// The program stops early if it cannot clean up the lab for the next turn.
 package main
 
 import (
@@ -15,6 +18,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -122,12 +126,23 @@ func (b *bench) run(ctx context.Context) (err error) {
 		defer engine.Close()
 		b.engines = append(b.engines, engine)
 	}
-	err = b.takeTurns(ctx)
-	b.results.print(os.Stdout) // also those before an error
-	if err != nil || b.picture == "" {
+	if err := b.warmUp(ctx, 100); err != nil { // the first use of a virtual machine's memory takes longer
 		return err
 	}
-	return b.results.draw(b.picture)
+	return b.compare(ctx, os.Stdout, b.takeTurn)
+}
+
+// turnFunc measures a system once. It returns the system's failure, and an error if no further turn is possible.
+type turnFunc func(context.Context, system) (failure, err error)
+
+// compare takes all turns, prints the results to w, and draws the picture.
+func (b *bench) compare(ctx context.Context, w io.Writer, take turnFunc) error {
+	err := b.takeTurns(ctx, take)
+	b.results.print(w) // also those before an error
+	if err == nil && b.picture != "" {
+		err = b.results.draw(b.picture)
+	}
+	return errors.Join(b.results.skepFailures, err)
 }
 
 // complete checks the flags, and sets the defaults.
@@ -162,23 +177,34 @@ func (b *bench) complete() (err error) {
 
 // takeTurns measures each system once in each run. Each run begins with another system, so that none always
 // follows the same one.
-func (b *bench) takeTurns(ctx context.Context) error {
-	if err := b.warmUp(ctx, 100); err != nil { // the first use of a virtual machine's memory takes longer
-		return err
-	}
+func (b *bench) takeTurns(ctx context.Context, take turnFunc) error {
 	for run := range b.runs {
 		for i := range b.systems {
-			t := &turn{bench: b, system: b.systems[(run+i)%len(b.systems)]}
-			fmt.Fprintf(os.Stderr, "%s run %d of %d: %s\n", time.Now().Format(time.TimeOnly), run+1, b.runs, t.system.title())
-			if err := b.warmUp(ctx, 20); err != nil { // the turn before may have restarted engines
-				return err
+			of := b.systems[(run+i)%len(b.systems)]
+			fmt.Fprintf(os.Stderr, "%s run %d of %d: %s\n", time.Now().Format(time.TimeOnly), run+1, b.runs, of.title())
+			failure, err := take(ctx, of)
+			if ctx.Err() != nil { // an interrupt is no failure of the system
+				return errors.Join(ctx.Err(), err)
 			}
-			if err := errors.Join(t.run(ctx), t.close()); err != nil {
-				return fmt.Errorf("%s: %w", t.system.title(), err)
+			if failure != nil {
+				b.results.addFailure(of, run+1, failure)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", of.title(), err)
 			}
 		}
 	}
 	return nil
+}
+
+// takeTurn is the turnFunc that uses the lab.
+func (b *bench) takeTurn(ctx context.Context, of system) (failure, err error) {
+	if err := b.warmUp(ctx, 20); err != nil { // the turn before may have restarted engines
+		return nil, err
+	}
+	t := &turn{bench: b, system: of}
+	failure = t.run(ctx)
+	return failure, t.close()
 }
 
 // warmUp starts and removes containers, because the first ones of an engine take longer.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,6 +13,8 @@ import (
 type results struct {
 	samples map[cell][]sample
 	notes   []string
+	// skepFailures has the errors that have ended turns of skep.
+	skepFailures error
 }
 
 type cell struct {
@@ -25,6 +28,17 @@ func (r *results) add(what row, of system, s sample) {
 		r.samples = map[cell][]sample{}
 	}
 	r.samples[cell{what, of}] = append(r.samples[cell{what, of}], s)
+}
+
+// addFailure records the error that has ended a turn. Runs are counted from 1.
+func (r *results) addFailure(of system, run int, err error) {
+	err = fmt.Errorf("in run %d, %s failed: %w", run, of.title(), err)
+	text := strings.ReplaceAll(err.Error(), "\n", "; ")
+	fmt.Fprintf(os.Stderr, "  %s\n", text)
+	r.note("A turn is incomplete: " + text + ".")
+	if of == skep {
+		r.skepFailures = errors.Join(r.skepFailures, err)
+	}
 }
 
 // note adds a sentence below the table, once.
@@ -60,7 +74,7 @@ func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sort
 
 // print writes the times, the notes and the use of resources as Markdown.
 func (r *results) print(w io.Writer) {
-	if len(r.samples) == 0 {
+	if len(r.samples) == 0 && len(r.notes) == 0 {
 		return
 	}
 	r.printTimes(w)

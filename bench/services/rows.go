@@ -1,6 +1,9 @@
 package main
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
 
 // system is a column of the comparison.
 type system string
@@ -59,4 +62,21 @@ func (r row) title() string {
 		lostLeader:  "the leader loses power → a scale is accepted",
 		recovered:   "the leader loses power → 40 replicas run elsewhere",
 	}[r]
+}
+
+// rowError is an error that has occurred in a row.
+type rowError struct {
+	row row
+	err error
+}
+
+func (e *rowError) Error() string { return e.row.title() + ": " + e.err.Error() }
+func (e *rowError) Unwrap() error { return e.err }
+
+// inRow adds a row to err, unless err is nil or has one: the measurements of rows can be nested.
+func inRow(r row, err error) error {
+	if _, hasRow := errors.AsType[*rowError](err); hasRow || err == nil {
+		return err
+	}
+	return &rowError{r, err}
 }

@@ -31,7 +31,7 @@ func (t *turn) measureCluster(ctx context.Context) error {
 			return err
 		}
 		if err := step.run(ctx); err != nil {
-			return fmt.Errorf("%s: %w", step.rows[0].title(), err)
+			return inRow(step.rows[0], err)
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ func (t *turn) measure(r row, do func() error) error {
 		return err
 	}
 	if err := do(); err != nil || !t.wants(r) {
-		return err
+		return inRow(r, err)
 	}
 	s, err := m.read()
 	if err == nil {
