@@ -149,6 +149,13 @@ func TestNetworks_listsSwarmAndEngineNetworks(t *testing.T) {
 	}
 }
 
+// A real manager would make the call wait for a leader.
+func TestNetworks_doesNotAskAManagerWithoutAQuorumForTheList(t *testing.T) {
+	s, _ := openWithNetworks(t)
+	s.node.LoseQuorum()
+	s.wants("GET", "/networks", "", 200, `[{"Name":"bridge","Id":"b","Unknown":1}]`)
+}
+
 func TestNetworks_findsSwarmAndEngineNetworks(t *testing.T) {
 	s, e := openWithNetworks(t)
 	id := s.create(`{"Name":"ov1","Driver":"overlay","Attachable":true,"IPAM":{"Config":[{"Subnet":"10.7.0.0/24","AuxiliaryAddresses":{"router":"10.7.0.9"}}]}}`)

@@ -234,3 +234,9 @@ func (m *Manager) Leads() bool {
 	_, self, err := m.raft.LeaderConn(context.Background())
 	return err == nil && self
 }
+
+// LostQuorum reports whether this manager has been without a leader for so long that an election must have failed.
+func (m *Manager) LostQuorum() bool {
+	n := m.raft.node.Load()
+	return n != nil && !n.Status().Quorum
+}

@@ -8,6 +8,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/rpc"
 )
 
 // Control returns a client of this node's manager, which forwards calls to the leader where
@@ -65,6 +66,14 @@ func (n *Node) managerConn() (*grpc.ClientConn, error) {
 		return nil, ErrNotReady
 	}
 	return nil, ErrWorker
+}
+
+// CheckQuorum returns an error if this node's manager has been without a leader for longer than an election.
+func (n *Node) CheckQuorum() error {
+	if it := n.runningManager(); it != nil && it.LostQuorum() {
+		return rpc.ErrNoLeader
+	}
+	return nil
 }
 
 // Secret returns a secret with its data from the store of this node's manager, or nil.

@@ -21,6 +21,10 @@ func (s *Router) Manages() bool { return s.node.Local().Manager }
 // Networks returns the swarm networks that match the filters, without the LabelPredefined
 // ones, which the engine lists.
 func (s *Router) Networks(ctx context.Context, filters apifilter.Args) ([]network.Inspect, error) {
+	// Commands about the engines' networks go on without this list, so they must not wait for a leader in vain.
+	if err := s.node.CheckQuorum(); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
 	control, all, err := s.allNetworks(ctx)

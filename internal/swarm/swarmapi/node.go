@@ -39,6 +39,8 @@ type Node interface {
 	Logs(context.Context) (swarmv1.LogsClient, error)
 	CA(context.Context) (swarmv1.CAClient, error)
 	Volumes(context.Context) (skepv1.VolumesClient, error)
+	// CheckQuorum returns an error if this node's manager has been without a leader for longer than an election.
+	CheckQuorum() error
 	// Secret returns a secret with its data from this node's own store, or nil.
 	Secret(id string) *swarmv1.Secret
 }

@@ -64,6 +64,7 @@ type Node struct {
 	refusal error // returned by Control, Watch, Logs and CA, and by Join and Unlock
 	members map[string]*swarmv1.ManagerStatus
 	output  Output
+	quorum  error // returned by CheckQuorum
 }
 
 // Output handles SubscribeLogs requests. It returns when there are no more logs, or when
@@ -163,6 +164,20 @@ func (n *Node) SetManagers(members map[string]*swarmv1.ManagerStatus) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.members = members
+}
+
+// LoseQuorum makes CheckQuorum fail. Calls to the manager still succeed.
+func (n *Node) LoseQuorum() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.quorum = rpc.ErrNoLeader
+}
+
+// CheckQuorum implements swarmapi.Node.
+func (n *Node) CheckQuorum() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.quorum
 }
 
 // SetOutput sets the function that handles log requests. By default there are no logs.
