@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/containers"
 	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/multiengine/networks"
+	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -59,6 +60,24 @@ const Timeout = 2 * time.Minute
 // Create places a container and creates it. It returns the engine's response to the create
 // (status 201), with a warning if the CPU shares look like a number of processors.
 func (cr *Creator) Create(ctx context.Context, o Options) ([]byte, error) {
+	joining := cr.cluster.Joining() // they may have joined by the time that placement fails
+	answer, err := cr.parseAndCreate(ctx, o)
+	if _, unplaceable := errors.AsType[*placement.UnplaceableError](err); !unplaceable {
+		return answer, err
+	}
+	// A new node is ready a moment before its engine is known.
+	joining = append(joining, cr.cluster.Joining()...)
+	if len(joining) == 0 {
+		return nil, err
+	}
+	state.AwaitJoined(ctx, joining)
+	if ctx.Err() != nil {
+		return nil, err
+	}
+	return cr.parseAndCreate(ctx, o)
+}
+
+func (cr *Creator) parseAndCreate(ctx context.Context, o Options) ([]byte, error) {
 	r, err := cr.Parse(o, "")
 	if err != nil {
 		return nil, err

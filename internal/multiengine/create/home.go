@@ -105,6 +105,10 @@ func (cr *Creator) explainPlacement(r *Request, err error) error {
 	if nodes := cr.cluster.SilentFor(&r.Request); len(nodes) > 0 {
 		err = fmt.Errorf("%w\nnode %s does not answer, and was not considered", err, state.SomeOf(nodes))
 	}
+	if nodes := cr.cluster.Unreached(); len(nodes) > 0 {
+		err = fmt.Errorf("%w\nthis manager has not reached node %s yet, so it was not considered",
+			err, state.SomeOf(nodes))
+	}
 	return err
 }
 
