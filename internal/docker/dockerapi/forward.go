@@ -32,6 +32,8 @@ type ForwardOptions struct {
 	// HoldBody buffers a short body until it has been read whole and BodyRead has been
 	// called. Status and headers are sent at once.
 	HoldBody bool
+	// TextIfLost adds LostMessage as plain text to a body that breaks off.
+	TextIfLost bool
 	// Refused writes the response to an Upgrade that the engine rejected, with the
 	// reason. It is for clients that do not read the response to a failed upgrade.
 	Refused func(why error)
@@ -54,7 +56,8 @@ func Forward(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 	if o.Answered != nil && resp.StatusCode < 400 {
 		o.Answered(resp)
 	}
-	streamResponse(w, resp, o)
+	isLost := func() bool { return r.Context().Err() == nil }
+	streamResponse(w, resp, explain(resp.Body, resp, to, o.TextIfLost, isLost), o)
 	return nil
 }
 
@@ -113,9 +116,8 @@ func copyHeader(to, from http.Header) {
 }
 
 // streamResponse streams the engine's response to the client.
-func streamResponse(w http.ResponseWriter, resp *http.Response, o ForwardOptions) {
+func streamResponse(w http.ResponseWriter, resp *http.Response, body io.Reader, o ForwardOptions) {
 	copyHeader(w.Header(), resp.Header)
-	body := io.Reader(resp.Body)
 	if o.HoldBody {
 		body = &bufferedBody{body: body}
 	}
@@ -190,6 +192,7 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		return nil
 	}
 	defer h.Conn.Close()
+	defer to.AfterNodeLost(func() { h.Conn.Close() })()
 	if !h.Upgraded {
 		defer h.Response.Body.Close()
 		stop := context.AfterFunc(rawstream.StopOf(r), func() { h.Conn.Close() })
@@ -200,8 +203,10 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 			o.Refused(engine.ReadError(h.Response))
 			return nil
 		}
-		streamResponse(w, h.Response, ForwardOptions{})
+		streamResponse(w, h.Response, h.Response.Body, ForwardOptions{})
 		return nil
 	}
-	return rawstream.Serve(rawstream.StopOf(r), w, h.Response, h.Conn, h.Reader)
+	// An error alone proves nothing here: engines reset the connection if a process ends with unread input.
+	output := explain(h.Reader, h.Response, to, false, func() bool { return !to.Answers() })
+	return rawstream.Serve(rawstream.StopOf(r), w, h.Response, h.Conn, output)
 }

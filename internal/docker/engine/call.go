@@ -91,8 +91,8 @@ func maxVersion(a, b apiversion.Version) apiversion.Version {
 
 // Do sends a request and returns the engine's response, whatever its status. The caller closes
 // the body. ctx applies to the whole exchange. The call also ends early if the engine fails its
-// health checks before the response has begun. Errors are an *UnreachableError or the error of
-// ctx.
+// health checks before the response has begun, or if its node is lost later. Errors are an
+// *UnreachableError or the error of ctx.
 func (e *Engine) Do(ctx context.Context, r Request) (*http.Response, error) {
 	resp, err := e.send(ctx, r)
 	e.sent(ctx, &r, statusOf(resp), err)
@@ -143,7 +143,11 @@ func (e *Engine) send(ctx context.Context, r Request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
-	resp.Body = &bodyWithCancel{resp.Body, cancel}
+	body := &bodyWithCancel{ReadCloser: resp.Body, cancel: cancel}
+	if !r.own {
+		body.stopWatch = e.AfterNodeLost(func() { cancel(errStoppedAnswering) })
+	}
+	resp.Body = body
 	e.dropRedirect(resp)
 	return resp, nil
 }
@@ -170,12 +174,16 @@ func (e *Engine) callError(ctx context.Context, err error) error {
 
 type bodyWithCancel struct {
 	io.ReadCloser
-	cancel context.CancelCauseFunc
+	cancel    context.CancelCauseFunc
+	stopWatch func() bool // of AfterNodeLost; may be nil
 }
 
 func (b *bodyWithCancel) Close() error {
 	err := b.ReadCloser.Close()
 	b.cancel(nil)
+	if b.stopWatch != nil {
+		b.stopWatch()
+	}
 	return err
 }
 

@@ -166,6 +166,8 @@ type Engine struct {
 	updated     time.Time // time of the last response
 	alive       context.Context
 	die         context.CancelFunc
+	streams     context.Context // canceled and replaced when the engine's node is lost
+	endStreams  context.CancelFunc
 }
 
 // New creates an engine. Run connects it.
@@ -191,6 +193,7 @@ func New(cfg Config) (*Engine, error) {
 	told := func() { cfg.Observer.EngineObjects(e) }
 	e.images.changed, e.networks.changed, e.volumes.changed = told, told, told
 	e.alive, e.die = context.WithCancel(context.Background())
+	e.streams, e.endStreams = context.WithCancel(context.Background())
 	return e, nil
 }
 

@@ -167,7 +167,7 @@ func (e *Engine) openEvents(ctx context.Context, log *eventLog) (io.ReadCloser, 
 		cancel(nil)
 		return nil, err
 	}
-	return &bodyWithCancel{resp.Body, cancel}, nil
+	return &bodyWithCancel{ReadCloser: resp.Body, cancel: cancel}, nil
 }
 
 // passEvents reports the events of the stream until it ends.

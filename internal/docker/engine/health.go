@@ -100,6 +100,25 @@ func (e *Engine) probeFailed(err error) {
 		e.transport.CloseIdleConnections()
 		e.move(Unhealthy, fmt.Errorf("%d probes in a row failed, the last: %w", e.cfg.FailureRetry, err))
 	}
+	if condemned && e.nodeIsDown() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.endStreams()
+		e.streams, e.endStreams = context.WithCancel(context.Background())
+	}
+}
+
+func (e *Engine) nodeIsDown() bool {
+	return e.cfg.Node != nil && e.cfg.NodeIsUp != nil && !e.cfg.NodeIsUp()
+}
+
+// AfterNodeLost calls f in its own goroutine when the engine is unhealthy and the swarm misses the heartbeats of its
+// node. A machine without power closes no connection. Failed probes alone are no reason to end streams, because the
+// engine or this manager may only be busy. stop is like that of [context.AfterFunc].
+func (e *Engine) AfterNodeLost(f func()) (stop func() bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return context.AfterFunc(e.streams, f)
 }
 
 func (e *Engine) setError(err error) {

@@ -242,6 +242,25 @@ func TestDo_keepsResponseBodiesOpenDespiteFailedProbes(t *testing.T) {
 	})
 }
 
+func TestAfterNodeLost_needsFailedProbesAndMissingHeartbeats(t *testing.T) {
+	for _, row := range []struct{ silent, down bool }{{true, false}, {false, true}, {true, true}} {
+		inVirtualTime(t, func(f *fake, cfg *engine.Config) {
+			asNode(f, cfg)
+			cfg.NodeIsUp = func() bool { return !row.down }
+		}, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+			lost := make(chan struct{}, 1)
+			defer e.AfterNodeLost(func() { lost <- struct{}{} })()
+			if row.silent {
+				f.Freeze()
+			}
+			advance(15 * time.Second)
+			if got := len(lost) > 0; got != (row.silent && row.down) {
+				t.Errorf("%+v: lost is %t", row, got)
+			}
+		})
+	}
+}
+
 func TestMaintenance_persistsOverFailures(t *testing.T) {
 	inVirtualTime(t, nil, func(t *testing.T, f *fake, e *engine.Engine, o *recorder) {
 		e.SetMaintenance(true)

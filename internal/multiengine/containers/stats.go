@@ -84,9 +84,9 @@ func (f *statsStreams) open(c *state.Container) (*statsStream, engine.Limiter, f
 	}
 }
 
-// FollowStats emits a container's statistics every second until ctx is done, emit fails or the
-// container no longer exists. While its engine does not answer, nothing is emitted. An error is
-// returned only if the first sample fails or the container no longer exists.
+// FollowStats emits a container's statistics every second until ctx is done, emit fails, the
+// container no longer exists, or its engine is unhealthy. It returns an error in the last two cases,
+// and if the first sample fails. Later samples that fail are left out.
 func (cs *Containers) FollowStats(ctx context.Context, found *state.Container, v apiversion.Version, emit func(sample []byte) error) error {
 	feed, slots, end := cs.stats.open(found)
 	defer end()
@@ -100,6 +100,8 @@ func (cs *Containers) FollowStats(ctx context.Context, found *state.Container, v
 			if seen = at; emit(sample) != nil {
 				return nil
 			}
+		case !found.Engine.Answers():
+			return state.Unreachable(found.Engine, "node "+found.Engine.Name()+" does not answer")
 		case seen.IsZero(), errdefs.IsNotFound(err):
 			return err
 		}
@@ -126,6 +128,9 @@ func (f *statsStream) next(ctx context.Context, slots engine.Limiter, c *state.C
 		return nil, seen, err
 	}
 	defer slots.Release()
+	if !c.Engine.Answers() { // or each stream of the engine would wait for a timeout in turn
+		return nil, seen, errdefs.ErrUnavailable
+	}
 	query := url.Values{"stream": {"0"}}
 	id := c.Engine.Identity()
 	once := id != nil && !id.API.Less(oneShotSince) && !v.Less(oneShotSince)

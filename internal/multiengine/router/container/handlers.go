@@ -191,8 +191,14 @@ func (c *Router) stats(w http.ResponseWriter, r *http.Request, vars map[string]s
 		}
 		return http.NewResponseController(w).Flush()
 	})
-	if started {
-		return nil // the status has been sent; the end of the stream is the only sign of an error
+	if !started {
+		return err
 	}
-	return err
+	if errdefs.IsUnavailable(err) {
+		// The status has been sent, and samples have no field for errors. Writes fail only if the client is gone.
+		_, _ = w.Write([]byte(dockerapi.LostMessage(found.Engine) + "\n"))
+		_ = http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler)
+	}
+	return nil
 }

@@ -135,10 +135,17 @@ func (c *Router) start(w http.ResponseWriter, r *http.Request, found *state.Cont
 
 // wait forwards status and headers at once, and the body when the container has exited. A
 // client that has read the body expects the container list to show the exit.
+//
+// If the node is lost, the body is plain text, which clients show as an error of a proxy. With the field Error,
+// docker wait would print a status code and succeed.
 func (c *Router) wait(w http.ResponseWriter, r *http.Request, found *state.Container) error {
 	return dockerapi.Forward(w, r, found.Engine, path(found, "/wait"), dockerapi.ForwardOptions{
-		HoldBody: true,
-		BodyRead: func() { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
+		HoldBody: true, TextIfLost: true,
+		BodyRead: func() {
+			if found.Engine.Answers() {
+				c.cluster.Refresh(r.Context(), found.Engine, found.ID)
+			}
+		},
 	})
 }
 

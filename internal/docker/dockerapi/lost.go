@@ -1,0 +1,93 @@
+package dockerapi
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/skep/skep/internal/docker/engine"
+)
+
+// LostMessage returns the message for a client that has received only a part of an engine's response.
+func LostMessage(e *engine.Engine) string {
+	return fmt.Sprintf("the connection to node %s was lost; the state of the container is unknown", e.Name())
+}
+
+// explainedBody is a reader that returns LostMessage before an error of the engine's connection. In a multiplexed
+// stream that is a frame of the stream for errors, which is left out if another frame is incomplete.
+type explainedBody struct {
+	body   io.Reader
+	from   *engine.Engine
+	isLost func() bool    // reports whether an error is due to the engine
+	frames *framePosition // nil for plain text
+
+	message []byte // the part that has not been read
+	err     error
+}
+
+// explain returns body as an explainedBody, if it is multiplexed or may end with plain text.
+func explain(body io.Reader, resp *http.Response, from *engine.Engine, asText bool, isLost func() bool) io.Reader {
+	switch {
+	case resp.Header.Get("Content-Type") == multiplexedType:
+		return &explainedBody{body: body, from: from, isLost: isLost, frames: new(framePosition)}
+	case asText:
+		return &explainedBody{body: body, from: from, isLost: isLost}
+	}
+	return body
+}
+
+func (b *explainedBody) Read(p []byte) (n int, err error) {
+	if b.err == nil {
+		n, b.err = b.body.Read(p)
+		if b.frames != nil {
+			b.frames.advance(p[:n])
+		}
+		if b.err != nil && b.err != io.EOF && b.isLost() {
+			b.message = b.encode(LostMessage(b.from))
+		}
+	}
+	copied := copy(p[n:], b.message)
+	if b.message = b.message[copied:]; len(b.message) > 0 {
+		return n + copied, nil
+	}
+	return n + copied, b.err
+}
+
+func (b *explainedBody) encode(message string) []byte {
+	switch {
+	case b.frames == nil:
+		return []byte(message)
+	case b.frames.headerLen > 0 || b.frames.payload > 0:
+		return nil
+	}
+	header := binary.BigEndian.AppendUint32([]byte{errorStream, 0, 0, 0}, uint32(len(message)))
+	return append(header, message...)
+}
+
+const (
+	// multiplexedType is the content type of streams with frames, from API version 1.42 on. Before that, they have
+	// the same type as the output of a terminal.
+	multiplexedType = "application/vnd.docker.multiplexed-stream"
+	// errorStream is the number of the stream that clients report as an error of the daemon.
+	errorStream = 3
+)
+
+// framePosition is a position in a multiplexed stream. The zero value is between two frames.
+type framePosition struct {
+	header    [8]byte // the number of the stream, and from byte 4 on the length of the payload
+	headerLen int     // bytes of an incomplete header
+	payload   int64   // bytes that the current frame lacks
+}
+
+func (f *framePosition) advance(p []byte) {
+	for len(p) > 0 {
+		skipped := min(f.payload, int64(len(p)))
+		f.payload -= skipped
+		copied := copy(f.header[f.headerLen:], p[skipped:])
+		p = p[int(skipped)+copied:]
+		if f.headerLen += copied; f.headerLen == len(f.header) {
+			f.headerLen, f.payload = 0, int64(binary.BigEndian.Uint32(f.header[4:]))
+		}
+	}
+}
