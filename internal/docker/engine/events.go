@@ -314,10 +314,7 @@ func (e *Engine) marksOf(ev *Event, precedesStart bool) (d dirtySet) {
 		d.images = true
 	case "network":
 		id := ev.Actor.Attributes["container"]
-		// Lists of networks do not show containers. But for a network of many nodes, an engine may create
-		// docker_gwbridge without an event.
-		isBridge := func(n *Network) bool { return n.ID == ev.Actor.ID && n.Driver == "bridge" }
-		d.networks = id == "" || !slices.ContainsFunc(e.Networks(), isBridge)
+		d.networks = id == "" || e.connectMayAddNetwork(ev.Actor.ID)
 		if id != "" && !precedesStart {
 			d.container(id, e.seq.Load())
 		}
@@ -327,6 +324,19 @@ func (e *Engine) marksOf(ev *Event, precedesStart bool) (d dirtySet) {
 		d.identity = true
 	}
 	return d
+}
+
+// connectMayAddNetwork reports whether the list of networks may have changed when a container has joined or left a
+// network. The list does not show containers. But for a network of many nodes, an engine may create docker_gwbridge
+// without an event.
+func (e *Engine) connectMayAddNetwork(networkID string) bool {
+	known := e.Networks()
+	i := slices.IndexFunc(known, func(n *Network) bool { return n.ID == networkID })
+	if i < 0 {
+		return true
+	}
+	isGateway := func(n *Network) bool { return n.Name == "docker_gwbridge" }
+	return known[i].Driver != "bridge" && !slices.ContainsFunc(known, isGateway)
 }
 
 // ignoredActions contains the container actions that do not change the inventory.

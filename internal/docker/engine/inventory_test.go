@@ -294,6 +294,26 @@ func TestEvents_connectingANewContainerCausesNoRequest(t *testing.T) {
 	})
 }
 
+func TestEvents_ofAnOverlayNetworkCauseListsOnlyUntilTheGatewayIsKnown(t *testing.T) {
+	var overlay string
+	inVirtualTime(t, func(f *fake, _ *engine.Config) {
+		overlay = f.AddNetwork(enginetest.Network{Name: "front", Driver: "skep"})
+	}, func(t *testing.T, f *fake, _ *engine.Engine, _ *recorder) {
+		lists := func() int {
+			f.ForgetRequests()
+			f.Emit("network", "connect", overlay, map[string]string{"container": "c1"})
+			advance(10 * time.Millisecond)
+			return len(f.Requests("GET /networks"))
+		}
+		before := lists()
+		f.AddNetwork(enginetest.Network{Name: "docker_gwbridge", Driver: "bridge"})
+		lists()
+		if after := lists(); before != 1 || after != 0 {
+			t.Errorf("got %d lists without docker_gwbridge and %d with it, want 1 and 0", before, after)
+		}
+	})
+}
+
 func TestEvents_causeFewRequestsInABurst(t *testing.T) {
 	inVirtualTime(t, nil, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
 		f.ForgetRequests()
