@@ -3,12 +3,16 @@ package engineproxy
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
 
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -25,13 +29,13 @@ import (
 // swarmNetworkID returns the ID of the swarm network that an engine's network implements, or
 // "" if it is an ordinary network. An engine in swarm mode of its own has swarm networks
 // as such.
-func swarmNetworkID(network *rawjson.Object) string {
+func swarmNetworkID(n *rawjson.Object) string {
 	// A network that cannot be decoded was not created by skep.
 	var labels map[string]string
-	_, _ = network.Decode("Labels", &labels)
+	_, _ = n.Decode("Labels", &labels)
 	var id, scope string
-	if _, _ = network.Decode("Scope", &scope); scope == "swarm" {
-		_, _ = network.Decode("Id", &id)
+	if _, _ = n.Decode("Scope", &scope); scope == "swarm" {
+		_, _ = n.Decode("Id", &id)
 	}
 	return cmp.Or(labels[skeplabel.Network], id)
 }
@@ -93,18 +97,21 @@ func (p *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
 		}
 		return dockerapi.WriteJSON(w, http.StatusCreated, made)
 	}
-	if readable && p.swarm.Manages() {
-		// The error is ignored: local networks can be created while the swarm is
-		// unavailable.
-		similar, _ := p.swarm.Networks(r.Context(), apifilter.New("name="+want.Name))
-		for _, n := range similar {
-			if n.Name == want.Name {
-				return swarmapi.NameTaken(want.Name)
-			}
-		}
+	if readable && p.swarm.Manages() && p.swarmHasNetwork(r.Context(), want.Name) {
+		return swarmapi.NameTaken(want.Name)
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	return p.forward(w, r)
+}
+
+// swarmHasNetwork reports whether a swarm network has that name. Local networks can be created while there is no
+// leader, and one with that name would later get its containers. So this manager's own store answers then.
+func (p *Proxy) swarmHasNetwork(ctx context.Context, name string) bool {
+	similar, err := p.swarm.Networks(ctx, apifilter.New("name="+name))
+	if err != nil {
+		return p.node.HasNetwork(name)
+	}
+	return slices.ContainsFunc(similar, func(n network.Inspect) bool { return n.Name == name })
 }
 
 // inspectNetwork prefers an engine's network to a swarm network of the same name, unless
@@ -163,11 +170,11 @@ func (p *Proxy) standIn(r *http.Request, ref string) (*rawjson.Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	network, err := rawjson.ParseObject(body)
-	if err != nil || swarmNetworkID(network) == "" {
+	found, err := rawjson.ParseObject(body)
+	if err != nil || swarmNetworkID(found) == "" {
 		return nil, err
 	}
-	return network, nil
+	return found, nil
 }
 
 func (p *Proxy) removeNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
@@ -225,13 +232,17 @@ func (p *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 	if !p.swarm.Manages() {
 		return p.forward(w, r)
 	}
+	if err := p.node.CheckQuorum(); err != nil {
+		return err
+	}
 	if !filters.Contains("label!") { // engines exclude only what matches all label! values, so another would weaken the user's
 		r = r.Clone(r.Context())
 		query := r.URL.Query()
 		query.Set("filters", filters.With("label!", skeplabel.Network).String())
 		r.URL.RawQuery = query.Encode()
 	}
-	return p.edit(w, r, p.ask, func(body []byte) ([]byte, error) {
+	var incomplete error
+	err = p.edit(w, r, p.ask, func(body []byte) ([]byte, error) {
 		answer, err := rawjson.ParseObject(body)
 		if err != nil {
 			return nil, err
@@ -242,11 +253,14 @@ func (p *Proxy) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 		}
 		ours, err := p.swarm.PruneNetworks(r.Context(), filters)
 		if err != nil {
-			p.logger.Warn("could not remove all unused networks of the swarm", "err", err)
+			incomplete = fmt.Errorf("removed the networks %q, but not all unused ones of the swarm: %w",
+				slices.Concat(ours, removed), err)
+			return nil, incomplete
 		}
 		if len(ours) > 0 {
 			err = answer.Set("NetworksDeleted", append(ours, removed...))
 		}
 		return append(answer.Bytes(), '\n'), err
 	})
+	return cmp.Or(incomplete, err)
 }

@@ -3,6 +3,7 @@ package engineproxy_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -154,6 +155,30 @@ func TestNetworks_doesNotAskAManagerWithoutAQuorumForTheList(t *testing.T) {
 	s, _ := openWithNetworks(t)
 	s.node.LoseQuorum()
 	s.wants("GET", "/networks", "", 200, `[{"Name":"bridge","Id":"b","Unknown":1}]`)
+}
+
+func TestNetworks_keepTheirNamesWithoutAQuorum(t *testing.T) {
+	s, _ := openWithNetworks(t)
+	s.create(`{"Name":"ov2","Driver":"overlay"}`)
+	s.node.LoseQuorum()
+	s.wants("POST", "/networks/create", `{"Name":"ov2"}`, 409, "")
+	s.wants("POST", "/networks/create", `{"Name":"ov"}`, 201, "")
+}
+
+func TestNetworks_areNotPrunedWithoutAQuorum(t *testing.T) {
+	s, e := openWithNetworks(t)
+	s.node.LoseQuorum()
+	s.wants("POST", "/networks/prune", "", 503, "")
+	if e.pruned != "" {
+		t.Error("the engine's networks were pruned")
+	}
+}
+
+func TestNetworks_pruneNamesWhatItHasRemovedIfTheSwarmFails(t *testing.T) {
+	s, _ := openWithNetworks(t)
+	s.node.Set(s.node.Local(), errors.New("no answer"))
+	const want = `{"message":"removed the networks [\"mine\"], but not all unused ones of the swarm: no answer"}`
+	s.wants("POST", "/networks/prune", "", 500, want)
 }
 
 func TestNetworks_findsSwarmAndEngineNetworks(t *testing.T) {

@@ -76,6 +76,12 @@ func (n *Node) CheckQuorum() error {
 	return nil
 }
 
+// HasNetwork reports whether the store of this node's manager has a network with that name.
+func (n *Node) HasNetwork(name string) bool {
+	s := n.Store()
+	return s != nil && s.View().Networks.ByName(name) != nil
+}
+
 // Secret returns a secret with its data from the store of this node's manager, or nil.
 func (n *Node) Secret(id string) *swarmv1.Secret {
 	if s := n.Store(); s != nil {

@@ -41,6 +41,8 @@ type Node interface {
 	Volumes(context.Context) (skepv1.VolumesClient, error)
 	// CheckQuorum returns an error if this node's manager has been without a leader for longer than an election.
 	CheckQuorum() error
+	// HasNetwork reports whether this node's own store has a network with that name. The store may be behind.
+	HasNetwork(name string) bool
 	// Secret returns a secret with its data from this node's own store, or nil.
 	Secret(id string) *swarmv1.Secret
 }

@@ -148,6 +148,9 @@ func (b notifyingStream) RecvMsg(m any) error {
 	return err
 }
 
+// HasNetwork implements swarmapi.Node.
+func (n *Node) HasNetwork(name string) bool { return n.Store.View().Networks.ByName(name) != nil }
+
 // Secret implements swarmapi.Node.
 func (n *Node) Secret(id string) *swarmv1.Secret { return n.Store.View().Secrets.Get(id) }
 
