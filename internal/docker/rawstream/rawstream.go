@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -42,7 +41,7 @@ func Requested(r *http.Request, path string) bool {
 	return r.Method == http.MethodPost && strings.HasPrefix(path, "/containers/") && strings.HasSuffix(path, "/attach")
 }
 
-// Serve hijacks the client's connection, sends it the head of resp, and calls Splice. It returns an
+// Serve hijacks the client's connection, sends it the head of resp, and copies the stream. It returns an
 // error only if nothing was written to w.
 func Serve(ctx context.Context, w http.ResponseWriter, resp *http.Response, server net.Conn, from io.Reader) error {
 	user, buffered, err := http.NewResponseController(w).Hijack()
@@ -54,7 +53,7 @@ func Serve(ctx context.Context, w http.ResponseWriter, resp *http.Response, serv
 	_ = user.SetDeadline(time.Time{})
 	if WriteHead(user, resp) == nil {
 		awaitRead(user)
-		Splice(ctx, user, buffered.Reader, server, from)
+		splice(ctx, user, buffered.Reader, server, from)
 	}
 	return nil
 }
@@ -68,24 +67,35 @@ func WriteHead(w io.Writer, resp *http.Response) error {
 	return buf.Flush()
 }
 
-// Splice copies bytes in both directions until both sides have ended, one has failed, or ctx is
+// splice copies bytes in both directions until both sides have ended, the user's connection has failed, or ctx is
 // done. It forwards half-closes: this is how the end of standard input reaches a container. The
 // readers contain data that was already buffered from their connections.
-func Splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.Conn, fromServer io.Reader) {
+//
+// A process may end without reading all its input, and the user must still get all its output. So the rest of the
+// input is read and dropped: closing a TCP connection with unread input would discard what is not yet sent.
+func splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.Conn, fromServer io.Reader) {
 	stop := context.AfterFunc(ctx, func() { user.Close(); server.Close() })
 	defer stop()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := copyBuffered(server, fromUser, user); err != nil {
+		input := unbuffered(fromUser, user)
+		readErr, writeErr := pump(server, input)
+		if writeErr != nil {
+			readErr, _ = pump(io.Discard, input)
+		}
+		if readErr != nil {
 			server.Close()
 			return
 		}
 		CloseWrite(server)
 	}()
-	if err := copyBuffered(user, fromServer, server); err != nil {
-		user.Close()
+	readErr, writeErr := pump(user, unbuffered(fromServer, server))
+	if readErr != nil || writeErr != nil {
 		server.Close()
+	}
+	if writeErr != nil {
+		user.Close()
 	} else {
 		CloseWrite(user)
 		_ = user.SetReadDeadline(time.Now().Add(lingerTimeout))
@@ -96,26 +106,30 @@ func Splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.C
 // copyBuffer is the size of the copy buffer in bytes.
 const copyBuffer = 64 << 10
 
-// copyBuffered copies buffered data and then the rest of the connection. A buffered reader alone would copy
-// in chunks of its own size.
-func copyBuffered(to io.Writer, buffered io.Reader, from net.Conn) error {
-	if read, ok := buffered.(*bufio.Reader); ok {
-		if _, err := io.CopyN(to, read, int64(read.Buffered())); err != nil {
-			return err
+// pump is like io.Copy, but shows which side has failed.
+func pump(to io.Writer, from io.Reader) (readErr, writeErr error) {
+	for buf := make([]byte, copyBuffer); ; {
+		n, err := from.Read(buf)
+		if n > 0 {
+			if _, err := to.Write(buf[:n]); err != nil {
+				return nil, err
+			}
 		}
-		buffered = from
+		if err == io.EOF {
+			return nil, nil
+		}
+		if err != nil {
+			return err, nil
+		}
 	}
-	if !isSocket(to) || !isSocket(buffered) {
-		// Without splice(2), ReadFrom and WriteTo of a socket would copy in smaller pieces.
-		to, buffered = struct{ io.Writer }{to}, struct{ io.Reader }{buffered}
-	}
-	_, err := io.CopyBuffer(to, buffered, make([]byte, copyBuffer))
-	return err
 }
 
-func isSocket(conn any) bool {
-	_, ok := conn.(syscall.Conn)
-	return ok
+// unbuffered returns the data that r has buffered, followed by the rest of its connection.
+func unbuffered(r io.Reader, conn net.Conn) io.Reader {
+	if buffered, ok := r.(*bufio.Reader); ok {
+		return io.MultiReader(io.LimitReader(buffered, int64(buffered.Buffered())), conn)
+	}
+	return r
 }
 
 // CloseWrite closes the sending side, or the whole connection if it does not support that.
