@@ -106,6 +106,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	options := server.Options(nil) // the API version is the engine's
 	options.Server = "skep/" + version.Version + " (linux)"
 	options.Audit = dockerapi.Audit{Log: records, Via: audit.ViaAPI}
+	options.CutExecs = dockerapi.NewCutExecs(filepath.Join(cfg.RunDir, "execs"), cfg.Logger)
 	d, err := assemble(cfg, address, credentials, options, describer)
 	if err != nil {
 		return err

@@ -109,6 +109,7 @@ func Manage(ctx context.Context, cfg ManageConfig) error {
 	wg.Go(func() { watchDiscovery(ctx, cfg, lists) })
 	wg.Go(func() { cluster.Run(serving, lists) })
 	options, routers := server.Options(cluster.APIVersion), ManageRouters(cluster)
+	options.CutExecs = dockerapi.NewCutExecs("", cfg.Logger)
 	if replicated == nil {
 		return server.Serve(ctx, dockerapi.NewHandler(options, routers...))
 	}

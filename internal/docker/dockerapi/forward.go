@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -56,7 +57,7 @@ func Forward(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 	if o.Answered != nil && resp.StatusCode < 400 {
 		o.Answered(resp)
 	}
-	isLost := func() bool { return r.Context().Err() == nil }
+	isLost := func(error) bool { return r.Context().Err() == nil }
 	streamResponse(w, resp, explain(resp.Body, resp, to, o.TextIfLost, isLost), o)
 	return nil
 }
@@ -192,7 +193,11 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		return nil
 	}
 	defer h.Conn.Close()
-	defer to.AfterNodeLost(func() { h.Conn.Close() })()
+	var nodeLost atomic.Bool // it may be back before a slow client has read up to the break
+	defer to.AfterNodeLost(func() {
+		nodeLost.Store(true)
+		h.Conn.Close()
+	})()
 	if !h.Upgraded {
 		defer h.Response.Body.Close()
 		stop := context.AfterFunc(rawstream.StopOf(r), func() { h.Conn.Close() })
@@ -206,7 +211,12 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		streamResponse(w, h.Response, h.Response.Body, ForwardOptions{})
 		return nil
 	}
-	// An error alone proves nothing here: engines reset the connection if a process ends with unread input.
-	output := explain(h.Reader, h.Response, to, false, func() bool { return !to.Answers() })
+	output := explain(h.Reader, h.Response, to, false, func(err error) bool {
+		lost := nodeLost.Load() || costsOutput(err, h.Conn, to)
+		if lost {
+			reportLostOutput(r)
+		}
+		return lost
+	})
 	return rawstream.Serve(rawstream.StopOf(r), w, h.Response, h.Conn, output)
 }

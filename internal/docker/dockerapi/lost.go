@@ -2,8 +2,10 @@ package dockerapi
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 
 	"github.com/skep/skep/internal/docker/engine"
@@ -19,22 +21,28 @@ func LostMessage(e *engine.Engine) string {
 type explainedBody struct {
 	body   io.Reader
 	from   *engine.Engine
-	isLost func() bool    // reports whether an error is due to the engine
-	frames *framePosition // nil for plain text
+	isLost func(error) bool // reports whether an error has cost a part of the body
+	frames *framePosition   // nil unless the body is multiplexed
+	asText bool             // a body without frames may end with plain text
 
 	message []byte // the part that has not been read
 	err     error
 }
 
-// explain returns body as an explainedBody, if it is multiplexed or may end with plain text.
-func explain(body io.Reader, resp *http.Response, from *engine.Engine, asText bool, isLost func() bool) io.Reader {
-	switch {
-	case resp.Header.Get("Content-Type") == multiplexedType:
-		return &explainedBody{body: body, from: from, isLost: isLost, frames: new(framePosition)}
-	case asText:
-		return &explainedBody{body: body, from: from, isLost: isLost}
+func explain(body io.Reader, resp *http.Response, from *engine.Engine, asText bool, isLost func(error) bool) io.Reader {
+	b := &explainedBody{body: body, from: from, isLost: isLost, asText: asText}
+	if resp.Header.Get("Content-Type") == multiplexedType {
+		b.frames = new(framePosition)
 	}
-	return body
+	return b
+}
+
+// costsOutput reports whether a read error on a raw stream means that output is missing.
+func costsOutput(err error, conn net.Conn, to *engine.Engine) bool {
+	// Engines reset the connection if a process ends with unread input. Another node's skep does not.
+	isTunnel := to.Address().Network == engine.NodeNetwork && conn.RemoteAddr().Network() != "unix"
+	clientHasLeft := errors.Is(err, net.ErrClosed)
+	return !to.Answers() || (isTunnel && !clientHasLeft)
 }
 
 func (b *explainedBody) Read(p []byte) (n int, err error) {
@@ -43,7 +51,7 @@ func (b *explainedBody) Read(p []byte) (n int, err error) {
 		if b.frames != nil {
 			b.frames.advance(p[:n])
 		}
-		if b.err != nil && b.err != io.EOF && b.isLost() {
+		if b.err != nil && b.err != io.EOF && b.isLost(b.err) {
 			b.message = b.encode(LostMessage(b.from))
 		}
 	}
@@ -56,9 +64,9 @@ func (b *explainedBody) Read(p []byte) (n int, err error) {
 
 func (b *explainedBody) encode(message string) []byte {
 	switch {
-	case b.frames == nil:
+	case b.frames == nil && b.asText:
 		return []byte(message)
-	case b.frames.headerLen > 0 || b.frames.payload > 0:
+	case b.frames == nil || b.frames.headerLen > 0 || b.frames.payload > 0:
 		return nil
 	}
 	header := binary.BigEndian.AppendUint32([]byte{errorStream, 0, 0, 0}, uint32(len(message)))

@@ -31,13 +31,15 @@ type Options struct {
 	// Observe is called once for each request, when its response starts; nil for none.
 	Observe func(Observation)
 	Audit   Audit
+	// CutExecs may be nil.
+	CutExecs *CutExecs
 }
 
 // Guard wraps h in all middleware except the one that removes the API version from the
 // path. It is for handlers that forward requests unchanged, for example to another
 // manager: requests must be authorized here, where the client is known.
 func Guard(o Options, h http.Handler) http.Handler {
-	h = o.Audit.responses(h)
+	h = o.Audit.responses(o.CutExecs.Wrap(h))
 	if o.Authorizer != nil {
 		// Plugins see the path with its version, so they are called before it is removed.
 		h = o.Authorizer.wrap(h)

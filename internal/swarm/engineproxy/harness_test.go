@@ -64,7 +64,7 @@ func openProxy(t *testing.T, engine string, all ...engineproxy.SwarmEngine) *tes
 func openConfig(t *testing.T, cfg engineproxy.Config) *testProxy {
 	t.Helper()
 	s := &testProxy{t: t, node: swarmtest.New(t)}
-	cfg.Node, cfg.Options = s.node, dockerapi.Options{Server: "skep"}
+	cfg.Node, cfg.Options = s.node, dockerapi.Options{Server: "skep", CutExecs: cfg.Options.CutExecs}
 	f, err := engineproxy.New(cfg)
 	if err != nil {
 		t.Fatal(err)

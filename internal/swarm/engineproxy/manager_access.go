@@ -31,11 +31,12 @@ const (
 // The remote address of a request is the manager's node ID.
 func (p *Proxy) ManagerHandler(access Access) http.Handler {
 	audited := dockerapi.Audit{Log: p.auditLog, Via: audit.ViaManagers}
-	return mendAsPost(audited.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := p.serveManager(w, r, access); err != nil {
 			dockerapi.WriteError(w, r, err)
 		}
-	})))
+	})
+	return mendAsPost(audited.Wrap(p.cutExecs.Wrap(serve)))
 }
 
 func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {

@@ -68,6 +68,7 @@ type Proxy struct {
 	examiner   Doctor
 	volumes    http.Handler
 	auditLog   *audit.Log
+	cutExecs   *dockerapi.CutExecs
 	lastPing   atomic.Pointer[http.Header] // of the engine's last response to a ping; nil before
 	handler    http.Handler                // all routes, with middleware
 	routes     http.Handler                // the swarm's routes only
@@ -94,7 +95,7 @@ func New(cfg Config) (*Proxy, error) {
 	options.Permit = users.Permit
 	options.APIVersion = p.apiVersion
 	options.Audit.TaskOf = upstream.taskOf
-	p.auditLog = options.Audit.Log
+	p.auditLog, p.cutExecs = options.Audit.Log, options.CutExecs
 	// On workers, clients use the engine's API versions, which may be newer than any that
 	// skep knows. They may keep using those when the node becomes a manager.
 	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}

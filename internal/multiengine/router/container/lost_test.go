@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
 	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/multiengine/router/container"
+	"github.com/skep/skep/internal/multiengine/router/exec"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
@@ -40,7 +42,9 @@ func openLosable(t *testing.T) (c *client, e *enginetest.Engine, lose func()) {
 		return &state.NodeAttributes{ID: "id1", Name: "n1", Down: down.Load()}
 	}
 	cluster := enginetest.Cluster(t, cfg, e)
-	h := routertest.Open(t, dockerapi.Options{APIVersion: cluster.APIVersion}, container.New(cluster))
+	execs := dockerapi.NewCutExecs("", slog.New(slog.DiscardHandler))
+	options := dockerapi.Options{APIVersion: cluster.APIVersion, CutExecs: execs}
+	h := routertest.Open(t, options, container.New(cluster), exec.New(cluster))
 	h.Client.Timeout = 10 * time.Second
 	return &client{h, t}, e, func() {
 		e.Fail("GET", "/_ping", http.StatusInternalServerError, "no power")
@@ -104,17 +108,8 @@ func TestStats_breakOffWhenTheirNodeIsLost(t *testing.T) {
 func TestAttach_endsWithAnErrorOnlyIfTheNodeIsLost(t *testing.T) {
 	for _, isLost := range []bool{true, false} {
 		c, e, lose := openLosable(t)
-		e.Handle("POST", "/containers/{id}/attach", func(w http.ResponseWriter, _ *http.Request) {
-			conn, _, err := http.NewResponseController(w).Hijack()
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			defer conn.Close()
-			fmt.Fprint(conn, "HTTP/1.1 101 UPGRADED\r\nContent-Type: "+multiplexed+"\r\n\r\n"+frame)
-			_, _ = io.Copy(io.Discard, conn) // until the connection ends, in either way
-		})
-		stream := attach(t, c)
+		e.Handle("POST", "/containers/{id}/attach", serveOneFrame(t))
+		stream := openStream(t, c, "/containers/web/attach")
 		if isLost {
 			lose()
 		} else {
@@ -127,8 +122,39 @@ func TestAttach_endsWithAnErrorOnlyIfTheNodeIsLost(t *testing.T) {
 	}
 }
 
-// attach attaches to web, and returns the stream after its first frame.
-func attach(t *testing.T, c *client) io.Reader {
+func TestExec_cannotBeInspectedOnceItsNodeWasLost(t *testing.T) {
+	path := "/exec/" + strings.Repeat("e", 64)
+	c, e, lose := openLosable(t)
+	e.Handle("GET", "/exec/{id}/json", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") })
+	e.Handle("POST", "/exec/{id}/start", serveOneFrame(t))
+	stream := openStream(t, c, path+"/start")
+	lose()
+	if _, err := io.Copy(io.Discard, stream); err != nil {
+		t.Fatal(err)
+	}
+	resp := c.Do(t.Context(), "GET", path+"/json", nil)
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	if err != nil || !strings.Contains(string(answer), "the output of this exec is incomplete") {
+		t.Errorf("got %s %s and the error %v", resp.Status, answer, err)
+	}
+}
+
+func serveOneFrame(t *testing.T) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer conn.Close()
+		fmt.Fprint(conn, "HTTP/1.1 101 UPGRADED\r\nContent-Type: "+multiplexed+"\r\n\r\n"+frame)
+		_, _ = io.Copy(io.Discard, conn) // until the connection ends, in either way
+	}
+}
+
+// openStream returns the raw stream at a path, after its first frame.
+func openStream(t *testing.T, c *client, path string) io.Reader {
 	t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(c.URL, "http://"))
 	if err != nil {
@@ -138,7 +164,7 @@ func attach(t *testing.T, c *client) io.Reader {
 	if err := conn.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	fmt.Fprint(conn, "POST /containers/web/attach HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n")
+	fmt.Fprint(conn, "POST "+path+" HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n")
 	stream := bufio.NewReader(conn)
 	resp, err := http.ReadResponse(stream, nil)
 	if err != nil {
