@@ -97,8 +97,9 @@ func (p *Proxy) createNetwork(w http.ResponseWriter, r *http.Request) error {
 		}
 		return dockerapi.WriteJSON(w, http.StatusCreated, made)
 	}
-	if readable && p.swarm.Manages() && p.swarmHasNetwork(r.Context(), want.Name) {
-		return swarmapi.NameTaken(want.Name)
+	name := want.Name[strings.LastIndexByte(want.Name, '/')+1:] // without the node of NODE/NAME
+	if readable && p.swarm.Manages() && p.swarmHasNetwork(r.Context(), name) {
+		return swarmapi.NameTaken(name)
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	return p.forward(w, r)

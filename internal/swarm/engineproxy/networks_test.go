@@ -157,9 +157,10 @@ func TestNetworks_doesNotAskAManagerWithoutAQuorumForTheList(t *testing.T) {
 	s.wants("GET", "/networks", "", 200, `[{"Name":"bridge","Id":"b","Unknown":1}]`)
 }
 
-func TestNetworks_keepTheirNamesWithoutAQuorum(t *testing.T) {
+func TestNetworks_ofTheSwarmKeepTheirNames(t *testing.T) {
 	s, _ := openWithNetworks(t)
 	s.create(`{"Name":"ov2","Driver":"overlay"}`)
+	s.wants("POST", "/networks/create", `{"Name":"n3/ov2"}`, 409, "")
 	s.node.LoseQuorum()
 	s.wants("POST", "/networks/create", `{"Name":"ov2"}`, 409, "")
 	s.wants("POST", "/networks/create", `{"Name":"ov"}`, 201, "")
