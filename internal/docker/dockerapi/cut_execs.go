@@ -17,6 +17,9 @@ import (
 // maxCutExecs is how many cut execs are remembered. The oldest are forgotten first.
 const maxCutExecs = 4096
 
+const cutMessage = "the output of this exec is incomplete, and its exit code is unknown: skep has restarted, " +
+	"or its connection to the node has broken. The process may still be running"
+
 // CutExecs remembers the execs of which skep has lost output, and refuses to inspect them.
 //
 // A raw stream that breaks looks like one that ends. Clients then inspect the exec, and take the exit code 0 of a
@@ -58,8 +61,7 @@ func (c *CutExecs) Wrap(next http.Handler) http.Handler {
 		case match[2] == "start":
 			c.serveStart(w, r, match[1], next)
 		case c.isCut(match[1]):
-			writeError(w, http.StatusServiceUnavailable, "the output of this exec is incomplete, and its exit code "+
-				"is unknown: skep has restarted or has lost the connection to the node. The process may still be running")
+			writeError(w, http.StatusServiceUnavailable, cutMessage)
 		default:
 			next.ServeHTTP(w, r)
 		}

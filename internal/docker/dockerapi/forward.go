@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -193,11 +192,7 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		return nil
 	}
 	defer h.Conn.Close()
-	var nodeLost atomic.Bool // it may be back before a slow client has read up to the break
-	defer to.AfterNodeLost(func() {
-		nodeLost.Store(true)
-		h.Conn.Close()
-	})()
+	defer to.AfterNodeLost(func() { h.Conn.Close() })()
 	if !h.Upgraded {
 		defer h.Response.Body.Close()
 		stop := context.AfterFunc(rawstream.StopOf(r), func() { h.Conn.Close() })
@@ -211,12 +206,13 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		streamResponse(w, h.Response, h.Response.Body, ForwardOptions{})
 		return nil
 	}
+	conn := &streamConn{Conn: h.Conn, to: to}
 	output := explain(h.Reader, h.Response, to, false, func(err error) bool {
-		lost := nodeLost.Load() || costsOutput(err, h.Conn, to)
+		lost := conn.hasLostOutput(err)
 		if lost {
 			reportLostOutput(r)
 		}
 		return lost
 	})
-	return rawstream.Serve(rawstream.StopOf(r), w, h.Response, h.Conn, output)
+	return rawstream.Serve(rawstream.StopOf(r), w, h.Response, conn, output)
 }

@@ -7,8 +7,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawstream"
 )
 
 // LostMessage returns the message for a client that has received only a part of an engine's response.
@@ -37,12 +39,32 @@ func explain(body io.Reader, resp *http.Response, from *engine.Engine, asText bo
 	return b
 }
 
-// costsOutput reports whether a read error on a raw stream means that output is missing.
-func costsOutput(err error, conn net.Conn, to *engine.Engine) bool {
+// streamConn is an engine's connection with a raw stream.
+type streamConn struct {
+	net.Conn
+	to *engine.Engine
+	// unwanted is set by Close, which is called when the client has left or the server stops.
+	unwanted atomic.Bool
+}
+
+func (c *streamConn) Close() error {
+	c.unwanted.Store(true)
+	return c.Conn.Close()
+}
+
+func (c *streamConn) CloseWrite() error {
+	rawstream.CloseWrite(c.Conn)
+	return nil
+}
+
+// hasLostOutput reports whether a read error means that the client misses output.
+func (c *streamConn) hasLostOutput(err error) bool {
+	if c.unwanted.Load() {
+		return false
+	}
 	// Engines reset the connection if a process ends with unread input. Another node's skep does not.
-	isTunnel := to.Address().Network == engine.NodeNetwork && conn.RemoteAddr().Network() != "unix"
-	clientHasLeft := errors.Is(err, net.ErrClosed)
-	return !to.Answers() || (isTunnel && !clientHasLeft)
+	isTunnel := c.to.Address().Network == engine.NodeNetwork && c.RemoteAddr().Network() != "unix"
+	return isTunnel || errors.Is(err, net.ErrClosed) || !c.to.Answers()
 }
 
 func (b *explainedBody) Read(p []byte) (n int, err error) {

@@ -105,19 +105,23 @@ func TestStats_breakOffWhenTheirNodeIsLost(t *testing.T) {
 	}
 }
 
-func TestAttach_endsWithAnErrorOnlyIfTheNodeIsLost(t *testing.T) {
-	for _, isLost := range []bool{true, false} {
+func TestAttach_endsWithAnErrorOnlyIfOutputIsLost(t *testing.T) {
+	for end, isLost := range map[string]bool{"node lost": true, "closed by skep": true, "reset by the engine": false} {
 		c, e, lose := openLosable(t)
-		e.Handle("POST", "/containers/{id}/attach", serveOneFrame(t))
+		reset := make(chan struct{})
+		e.Handle("POST", "/containers/{id}/attach", serveOneFrame(t, reset))
 		stream := openStream(t, c, "/containers/web/attach")
-		if isLost {
+		switch end {
+		case "node lost":
 			lose()
-		} else {
-			e.Cut() // engines reset the connection if a process ends with unread input
+		case "closed by skep": // as at the end of a rotation of the CA
+			e.Cut()
+		default: // a process has ended with unread input
+			close(reset)
 		}
 		_, err := stdcopy.StdCopy(io.Discard, io.Discard, stream)
 		if explained := err != nil && strings.Contains(err.Error(), lost); explained != isLost {
-			t.Errorf("the node is lost: %t; got the error %v", isLost, err)
+			t.Errorf("%s: got the error %v", end, err)
 		}
 	}
 }
@@ -126,7 +130,7 @@ func TestExec_cannotBeInspectedOnceItsNodeWasLost(t *testing.T) {
 	path := "/exec/" + strings.Repeat("e", 64)
 	c, e, lose := openLosable(t)
 	e.Handle("GET", "/exec/{id}/json", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") })
-	e.Handle("POST", "/exec/{id}/start", serveOneFrame(t))
+	e.Handle("POST", "/exec/{id}/start", serveOneFrame(t, nil))
 	stream := openStream(t, c, path+"/start")
 	lose()
 	if _, err := io.Copy(io.Discard, stream); err != nil {
@@ -140,7 +144,8 @@ func TestExec_cannotBeInspectedOnceItsNodeWasLost(t *testing.T) {
 	}
 }
 
-func serveOneFrame(t *testing.T) http.HandlerFunc {
+// serveOneFrame starts a stream. It lasts until reset is closed or the test ends.
+func serveOneFrame(t *testing.T, reset <-chan struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
@@ -149,7 +154,13 @@ func serveOneFrame(t *testing.T) http.HandlerFunc {
 		}
 		defer conn.Close()
 		fmt.Fprint(conn, "HTTP/1.1 101 UPGRADED\r\nContent-Type: "+multiplexed+"\r\n\r\n"+frame)
-		_, _ = io.Copy(io.Discard, conn) // until the connection ends, in either way
+		select {
+		case <-reset:
+			if err := conn.(*net.TCPConn).SetLinger(0); err != nil {
+				t.Error(err)
+			}
+		case <-t.Context().Done():
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ package tlsbatch
 import (
 	"bufio"
 	"crypto/tls"
+	"io"
 	"net"
 	"os"
 	"sync"
@@ -19,6 +20,8 @@ const (
 )
 
 // Conn is a TLS connection. It never holds data back after Write, and never waits for more in Read.
+//
+// Read returns io.EOF only if the peer has ended TLS in order, and io.ErrUnexpectedEOF if only the socket was closed.
 type Conn struct {
 	*tls.Conn
 	socket  *socket
@@ -37,6 +40,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 	c.readMu.Lock()
 	defer c.readMu.Unlock()
 	n, err := c.Conn.Read(p)
+	if err == io.EOF && c.socket.ended { // package tls accepts that between two records
+		err = io.ErrUnexpectedEOF
+	}
 	if c.socket.in == nil && n == recordSize && n < len(p) {
 		c.socket.in = bufio.NewReaderSize(c.socket.Conn, batchSize)
 	}
@@ -78,26 +84,33 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
+// Abort closes the connection so that the peer gets an error in place of the end of the data.
+func (c *Conn) Abort() error { return c.socket.Close() }
+
 // socket is the connection below TLS.
 type socket struct {
 	net.Conn
 	// Used only by Conn.Read, once the handshake is complete.
 	in           *bufio.Reader
 	bufferedOnly bool
+	ended        bool // the last read has returned EOF
 
 	mu         sync.Mutex // guards the fields below: TLS also writes when it reads or closes
 	out        *bufio.Writer
 	collecting bool
 }
 
-func (s *socket) Read(p []byte) (int, error) {
+func (s *socket) Read(p []byte) (n int, err error) {
 	switch {
 	case s.in == nil:
-		return s.Conn.Read(p)
+		n, err = s.Conn.Read(p)
 	case s.bufferedOnly && s.in.Buffered() == 0:
 		return 0, os.ErrDeadlineExceeded // TLS continues after a timeout
+	default:
+		n, err = s.in.Read(p)
 	}
-	return s.in.Read(p)
+	s.ended = err == io.EOF
+	return n, err
 }
 
 func (s *socket) Write(p []byte) (int, error) {

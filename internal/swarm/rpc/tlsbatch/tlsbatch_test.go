@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"math/big"
 	"math/rand/v2"
@@ -58,6 +59,19 @@ func TestConn_deliversEachWriteWholeInFewReads(t *testing.T) {
 		go func() { _ = client.CloseWrite() }()
 		if _, err := server.Read(buffer); err != io.EOF {
 			t.Errorf("after CloseWrite: got %v, want EOF", err)
+		}
+	})
+}
+
+func TestAbort_isAnErrorForThePeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := connect(t)
+		go func() {
+			_, _ = client.Write([]byte("a part"))
+			_ = client.Abort()
+		}()
+		if got, err := io.ReadAll(server); string(got) != "a part" || !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("got %q and the error %v, want the data and an unexpected EOF", got, err)
 		}
 	})
 }

@@ -80,6 +80,15 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
+// abort closes the connection so that the manager does not take its streams for complete.
+func (c *Conn) abort() {
+	if conn, ok := c.Conn.(interface{ Abort() error }); ok {
+		_ = conn.Abort()
+		return
+	}
+	c.Conn.Close()
+}
+
 // CloseWrite closes the sending side.
 func (c *Conn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
@@ -193,7 +202,7 @@ func (d *Listener) openStream(ctx context.Context, m Manager, token string, open
 		return
 	}
 	given := &Conn{Conn: conn, Manager: m.NodeID, openConns: open}
-	given.stopWatch = context.AfterFunc(ctx, func() { given.Conn.Close() })
+	given.stopWatch = context.AfterFunc(ctx, given.abort)
 	select {
 	case d.accepted <- given:
 	case <-d.closed:
