@@ -9,13 +9,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
-const (
-	// messageWork is what a message and its report cost, in the unit of the pace: a changed task.
-	messageWork = 20
-	// shortQueue is the number of waiting nodes up to which all are woken at once. That takes about 10 ms of a
-	// processor. In a rolling update, the next tasks wait for these, so a delay would merge no messages.
-	shortQueue = 128
-)
+// messageWork is what a message and its report cost, in the unit of the pace: a changed task.
+const messageWork = 20
 
 // newPace returns the pace at which streams are woken. If thousands were woken at once, users' requests would wait
 // behind them and the nodes' reports. And a node that waits for its turn gets more tasks in one message, which
@@ -64,12 +59,9 @@ func (m *taskChanges) run(ctx context.Context, reads *pace.Foreground) error {
 		}
 		for {
 			reads.Yield(ctx)
-			work, waiting := m.wakeFirst()
+			work := m.wakeFirst()
 			if work == 0 {
 				break
-			}
-			if waiting < shortQueue {
-				continue
 			}
 			limiter.SetMin(leastPace(m.count()))
 			if limiter.Wait(ctx, work) != nil {
@@ -86,8 +78,8 @@ func (m *taskChanges) count() int {
 	return len(m.nodes)
 }
 
-// wakeFirst wakes the stream that is next. It returns its work, 0 if there is none, and how many still wait.
-func (m *taskChanges) wakeFirst() (work, waiting int) {
+// wakeFirst wakes the stream that is next, and returns its work; 0 if there is none.
+func (m *taskChanges) wakeFirst() (work int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p, queue := range m.queues {
@@ -95,8 +87,8 @@ func (m *taskChanges) wakeFirst() (work, waiting int) {
 			b := queue[0]
 			m.queues[p], b.queued[p] = queue[1:], false
 			b.pending.Notify()
-			return messageWork + len(b.changed), len(m.queues[high]) + len(m.queues[normal])
+			return messageWork + len(b.changed)
 		}
 	}
-	return 0, 0
+	return 0
 }

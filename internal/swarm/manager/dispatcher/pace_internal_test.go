@@ -70,19 +70,6 @@ func TestTaskChanges_wakesSomeStreamsAtOnceAndTheOthersInTurn(t *testing.T) {
 	})
 }
 
-func TestTaskChanges_wakesAFewStreamsAtOnceHoweverOften(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const nodes, steps = 100, 50
-		s := startStreams(t, nodes)
-		for range steps {
-			s.assign()
-		}
-		if got := s.messages.Load(); got != nodes*steps {
-			t.Errorf("%d streams were woken without a delay, want %d", got, nodes*steps)
-		}
-	})
-}
-
 func TestTaskChanges_sendsTheFirstReplicaOfAServiceBeforeOtherTasks(t *testing.T) {
 	for slot, atOnce := range map[uint64]bool{1: true, 2: false} {
 		synctest.Test(t, func(t *testing.T) {
