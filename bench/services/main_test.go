@@ -35,7 +35,8 @@ func TestCompare_goesOnAfterAFailureAndFailsOnlyForSkep(t *testing.T) {
 			if !strings.Contains(out.String(), note) {
 				t.Errorf("%q is missing in:\n%s", note, &out)
 			}
-			if n := len(b.results.samples[cell{create100, skep}]) + len(b.results.samples[cell{create100, docker}]); n != 3 {
+			samples := b.results.samples
+			if n := len(samples[cell{create100, skep}]) + len(samples[cell{create100, docker}]); n != 3 {
 				t.Errorf("%d turns have a sample, want 3", n)
 			}
 			if _, err := os.Stat(b.picture); err != nil {
