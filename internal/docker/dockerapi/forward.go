@@ -192,7 +192,7 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		return nil
 	}
 	defer h.Conn.Close()
-	defer to.AfterNodeLost(func() { h.Conn.Close() })()
+	defer to.AfterNodeLost(func() { _ = h.Conn.Close() })()
 	if !h.Upgraded {
 		defer h.Response.Body.Close()
 		stop := context.AfterFunc(rawstream.StopOf(r), func() { h.Conn.Close() })

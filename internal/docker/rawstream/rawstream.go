@@ -95,7 +95,7 @@ func splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.C
 		server.Close()
 	}
 	if writeErr != nil {
-		user.Close()
+		_ = user.Close()
 	} else {
 		CloseWrite(user)
 		_ = user.SetReadDeadline(time.Now().Add(lingerTimeout))

@@ -121,7 +121,7 @@ func TestExec_deliversAllOutputOfAProcessThatLeavesInputUnread(t *testing.T) {
 		}
 	}()
 	got, err := io.Copy(io.Discard, iotest.OneByteReader(in)) // slower than the process
-	conn.Close()
+	_ = conn.Close()
 	<-sent
 	if got != size || err != nil {
 		t.Errorf("got %d of %d bytes, and the error %v", got, size, err)
@@ -136,7 +136,9 @@ func TestLogsAndEvents_breakOffWhenTheServerStops(t *testing.T) {
 	})
 	bodies := map[string]io.Reader{}
 	for _, path := range []string{"/containers/x/logs?follow=1", "/events"} {
-		bodies[path] = s.do("GET", path, nil).Body
+		resp := s.do("GET", path, nil)
+		t.Cleanup(func() { _ = resp.Body.Close() })
+		bodies[path] = resp.Body
 	}
 	s.stop()
 	for path, body := range bodies {

@@ -21,7 +21,7 @@ func relay(client, server *net.TCPConn, gone <-chan struct{}) {
 		defer close(requestEnded)
 		// If it is the server that has failed, its response may explain why, and is forwarded first.
 		if !request.forward(response) && isDisconnected(client) {
-			server.Close()
+			_ = server.Close()
 		}
 	}()
 	if response.forward(request) {
@@ -30,8 +30,8 @@ func relay(client, server *net.TCPConn, gone <-chan struct{}) {
 		case <-gone:
 		}
 	}
-	client.Close()
-	server.Close()
+	_ = client.Close()
+	_ = server.Close()
 	<-requestEnded
 }
 

@@ -86,7 +86,7 @@ func (c *Conn) abort() {
 		_ = conn.Abort()
 		return
 	}
-	c.Conn.Close()
+	_ = c.Conn.Close()
 }
 
 // CloseWrite closes the sending side.
