@@ -39,34 +39,6 @@ func explain(body io.Reader, resp *http.Response, from *engine.Engine, asText bo
 	return b
 }
 
-// streamConn is an engine's connection with a raw stream.
-type streamConn struct {
-	net.Conn
-	to *engine.Engine
-	// unwanted is set by Close, which is called when the client has left or the server stops.
-	unwanted atomic.Bool
-}
-
-func (c *streamConn) Close() error {
-	c.unwanted.Store(true)
-	return c.Conn.Close()
-}
-
-func (c *streamConn) CloseWrite() error {
-	rawstream.CloseWrite(c.Conn)
-	return nil
-}
-
-// hasLostOutput reports whether a read error means that the client misses output.
-func (c *streamConn) hasLostOutput(err error) bool {
-	if c.unwanted.Load() {
-		return false
-	}
-	// Engines reset the connection if a process ends with unread input. Another node's skep does not.
-	isTunnel := c.to.Address().Network == engine.NodeNetwork && c.RemoteAddr().Network() != "unix"
-	return isTunnel || errors.Is(err, net.ErrClosed) || !c.to.Answers()
-}
-
 func (b *explainedBody) Read(p []byte) (n int, err error) {
 	if b.err == nil {
 		n, b.err = b.body.Read(p)
@@ -120,4 +92,32 @@ func (f *framePosition) advance(p []byte) {
 			f.headerLen, f.payload = 0, int64(binary.BigEndian.Uint32(f.header[4:]))
 		}
 	}
+}
+
+// streamConn is an engine's connection with a raw stream.
+type streamConn struct {
+	net.Conn
+	to *engine.Engine
+	// unwanted is set by Close, which is called when the client has left or the server stops.
+	unwanted atomic.Bool
+}
+
+func (c *streamConn) Close() error {
+	c.unwanted.Store(true)
+	return c.Conn.Close()
+}
+
+func (c *streamConn) CloseWrite() error {
+	rawstream.CloseWrite(c.Conn)
+	return nil
+}
+
+// hasLostOutput reports whether a read error means that the client misses output.
+func (c *streamConn) hasLostOutput(err error) bool {
+	if c.unwanted.Load() {
+		return false
+	}
+	// Engines reset the connection if a process ends with unread input. Another node's skep does not.
+	isTunnel := c.to.Address().Network == engine.NodeNetwork && c.RemoteAddr().Network() != "unix"
+	return isTunnel || errors.Is(err, net.ErrClosed) || !c.to.Answers()
 }

@@ -64,9 +64,6 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w = smallFrames{w}
 	}
 	(*s.handler.Load()).ServeHTTP(w, r)
-	if r.Method == http.MethodGet && rawstream.StopOf(r).Err() != nil {
-		panic(http.ErrAbortHandler) // otherwise logs and events would look complete
-	}
 }
 
 // Serve serves on all listeners until ctx is canceled or a listener fails. It then waits

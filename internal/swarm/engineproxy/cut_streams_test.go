@@ -129,21 +129,15 @@ func TestExec_deliversAllOutputOfAProcessThatLeavesInputUnread(t *testing.T) {
 	s.wants("GET", execPath+"/json", "", 200, "")
 }
 
-func TestLogsAndEvents_breakOffWhenTheServerStops(t *testing.T) {
+func TestLogs_breakOffWhenTheServerStops(t *testing.T) {
 	s := open(t, func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	bodies := map[string]io.Reader{}
-	for _, path := range []string{"/containers/x/logs?follow=1", "/events"} {
-		resp := s.do("GET", path, nil)
-		t.Cleanup(func() { _ = resp.Body.Close() })
-		bodies[path] = resp.Body
-	}
+	resp := s.do("GET", "/containers/x/logs?follow=1", nil)
+	defer resp.Body.Close()
 	s.stop()
-	for path, body := range bodies {
-		if _, err := io.ReadAll(body); !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Errorf("%s: got the error %v, want an aborted response", path, err)
-		}
+	if _, err := io.ReadAll(resp.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("got the error %v, want an aborted response", err)
 	}
 }

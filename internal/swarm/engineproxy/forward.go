@@ -72,6 +72,10 @@ func (p *Proxy) exchange(w http.ResponseWriter, r *http.Request) error {
 		close(q.ordinary)
 	}
 	rawstream.Relay(w, resp)
+	if resp.ContentLength < 0 && stop.Err() != nil && r.Context().Err() != nil {
+		// The server is stopping, so the engine has ended a stream such as logs as if it were complete.
+		panic(http.ErrAbortHandler)
+	}
 	return nil
 }
 
