@@ -25,3 +25,51 @@ func TestEvents_showANetworkConnectThatTheEngineListsLate(t *testing.T) {
 		}
 	})
 }
+
+func TestEvents_connectingANewContainerCausesNoRequest(t *testing.T) {
+	var bridge string
+	inVirtualTime(t, func(f *fake, _ *engine.Config) {
+		bridge = f.AddNetwork(enginetest.Network{Name: "front", Driver: "bridge"})
+	}, func(t *testing.T, f *fake, _ *engine.Engine, _ *recorder) {
+		f.put(fakeContainer{ID: "c1"})
+		for _, step := range []struct {
+			kind, action, id   string
+			inspects, networks int
+		}{
+			{"container", "create", "c1", 1, 0},
+			{"network", "connect", bridge, 0, 0},
+			{"network", "connect", "an-overlay", 0, 1},
+			{"network", "disconnect", bridge, 1, 0}, // the start has failed
+			{"container", "start", "c1", 1, 0},
+			{"network", "connect", bridge, 1, 0}, // docker network connect
+		} {
+			f.ForgetRequests()
+			f.Emit(step.kind, step.action, step.id, map[string]string{"container": "c1"})
+			advance(10 * time.Millisecond)
+			inspects, networks := len(f.Requests("GET /containers/c1/json")), len(f.Requests("GET /networks"))
+			if inspects != step.inspects || networks != step.networks {
+				t.Errorf("after %+v: got %d inspects and %d lists of networks", step, inspects, networks)
+			}
+		}
+	})
+}
+
+func TestEvents_ofAnOverlayNetworkCauseListsOnlyUntilTheGatewayIsKnown(t *testing.T) {
+	var overlay string
+	inVirtualTime(t, func(f *fake, _ *engine.Config) {
+		overlay = f.AddNetwork(enginetest.Network{Name: "front", Driver: "skep"})
+	}, func(t *testing.T, f *fake, _ *engine.Engine, _ *recorder) {
+		lists := func() int {
+			f.ForgetRequests()
+			f.Emit("network", "connect", overlay, map[string]string{"container": "c1"})
+			advance(10 * time.Millisecond)
+			return len(f.Requests("GET /networks"))
+		}
+		before := lists()
+		f.AddNetwork(enginetest.Network{Name: "docker_gwbridge", Driver: "bridge"})
+		lists()
+		if after := lists(); before != 1 || after != 0 {
+			t.Errorf("got %d lists without docker_gwbridge and %d with it, want 1 and 0", before, after)
+		}
+	})
+}
