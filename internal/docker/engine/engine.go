@@ -278,7 +278,12 @@ func (e *Engine) readFirst(ctx context.Context) error {
 		defer e.cfg.Inventories.Release()
 	}
 	defer e.transport.CloseIdleConnections()
-	return e.readAll(ctx, e.seq.Add(1))
+	seq := e.seq.Add(1)
+	if err := readInParallel(ctx, seq, e.readImages, e.readNetworks, e.readVolumes); err != nil {
+		return err
+	}
+	// Containers come last: users see them at once, but can use them only when the engine is healthy.
+	return e.readAllContainers(ctx, seq)
 }
 
 // trySend sends an error unless another one is still in the buffer.

@@ -64,6 +64,25 @@ func TestRun_becomesHealthyWithItsInventory(t *testing.T) {
 	})
 }
 
+// A container that `docker ps` shows must be usable.
+func TestRun_showsNoContainersWhileItIsPending(t *testing.T) {
+	inVirtualTime(t, func(f *fake, _ *engine.Config) {
+		f.put(fakeContainer{ID: "c1"})
+		f.Handle("GET", "/volumes", func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(time.Second)
+			fmt.Fprint(w, `{"Volumes":[]}`)
+		})
+	}, func(t *testing.T, _ *fake, e *engine.Engine, _ *recorder) {
+		if n := len(e.Containers()); e.State() != engine.Pending || n != 0 {
+			t.Errorf("the engine is %s with %d containers, want Pending with none", e.State(), n)
+		}
+		advance(time.Second)
+		if n := len(e.Containers()); e.State() != engine.Healthy || n != 1 {
+			t.Errorf("the engine is %s with %d containers, want Healthy with one", e.State(), n)
+		}
+	})
+}
+
 func TestRun_endsDisconnectedAndEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)

@@ -52,12 +52,15 @@ func (e *Engine) RefreshAll(ctx context.Context) error {
 }
 
 func (e *Engine) readAll(ctx context.Context, seq uint64) error {
+	return readInParallel(ctx, seq, e.readAllContainers, e.readImages, e.readNetworks, e.readVolumes)
+}
+
+func readInParallel(ctx context.Context, seq uint64, reads ...func(context.Context, uint64) error) error {
 	var g errgroup.Group
 	g.SetLimit(listParallel)
-	g.Go(func() error { return e.readAllContainers(ctx, seq) })
-	g.Go(func() error { return e.readImages(ctx, seq) })
-	g.Go(func() error { return e.readNetworks(ctx, seq) })
-	g.Go(func() error { return e.readVolumes(ctx, seq) })
+	for _, read := range reads {
+		g.Go(func() error { return read(ctx, seq) })
+	}
 	return g.Wait()
 }
 
