@@ -30,6 +30,9 @@ const movingSuffix = ".skep"
 // announceTimeout limits the time in which a healthy container is attached again.
 const announceTimeout = 30 * time.Second
 
+// removalTimeout limits the time that an engine gets to remove its networks before it leaves the swarm.
+const removalTimeout = 20 * time.Second
+
 // engineNetworkName returns the name with which a network is created in the engine, which has the given
 // networks. An engine may keep its own part of a network after it has left the swarm.
 func engineNetworkName(nw *swarmv1.Network, existing []network.Summary) string {
@@ -150,6 +153,7 @@ func (e *Executor) leaveEngineSwarm(ctx context.Context, engineNodeID string) er
 	if err := e.leaveEngineNetworks(ctx); err != nil {
 		return err
 	}
+	e.awaitEngineNetworksRemoved(ctx)
 	_, err = e.engine.api().SwarmLeave(ctx, client.SwarmLeaveOptions{})
 	return engineError(ctx, err)
 }
@@ -187,6 +191,39 @@ func (e *Executor) leaveEngineNetworks(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// awaitEngineNetworksRemoved waits until the engine has removed its part of the networks. It does that a moment
+// after the last container was detached, and only while it is in the swarm.
+func (e *Executor) awaitEngineNetworksRemoved(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	pause := backoff.Backoff{Min: firstReplacePause, Max: maxReplacePause}
+	var left []string
+	for {
+		networks, err := e.engine.api().NetworkList(ctx, client.NetworkListOptions{})
+		if err == nil {
+			left = overlayNames(networks.Items)
+		}
+		if err == nil && len(left) == 0 {
+			return
+		}
+		if pause.Wait(ctx) != nil {
+			e.log.Warn("the engine leaves the swarm, but has not removed its networks", "networks", left, "err", err)
+			return
+		}
+	}
+}
+
+// overlayNames returns the names of the networks that an engine has from its swarm, except the ingress network.
+func overlayNames(networks []network.Summary) []string {
+	var names []string
+	for _, nw := range networks {
+		if nw.Scope == "swarm" && nw.Driver == "overlay" && !nw.Ingress {
+			names = append(names, nw.Name)
+		}
+	}
+	return names
 }
 
 // joinSkep attaches a user's container to skep's part of a network, with the same aliases. It returns false

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -106,6 +107,32 @@ func TestConfigure_hasTheEngineLeaveItsSwarm(t *testing.T) {
 			}
 			engine.wantRequests(t, c.want...)
 		})
+	}
+}
+
+// An engine that has left the swarm does not remove its networks any more, and users cannot either.
+func TestConfigure_waitsUntilTheEngineHasRemovedItsNetworks(t *testing.T) {
+	engine := newFake(t)
+	engine.replies("GET", "/info", `{"Swarm":{"NodeID":"engine1","LocalNodeState":"active"}}`)
+	engine.replies("GET", "/containers/json", `[]`)
+	engine.replies("POST", "/swarm/leave", "")
+	const listsWithNetwork = 3
+	var lists atomic.Int32
+	engine.Handle("GET", "/networks", func(w http.ResponseWriter, _ *http.Request) {
+		networks := `{"Name":"ingress","Scope":"swarm","Driver":"overlay","Ingress":true}`
+		if lists.Add(1) <= listsWithNetwork {
+			networks += `,{"Name":"town","Scope":"swarm","Driver":"overlay"}`
+		}
+		_, _ = io.WriteString(w, "["+networks+"]")
+	})
+	labels := map[string]string{skeplabel.EngineLeaves: "engine1"}
+	node := &swarmv1.Node{Id: "n1", Spec: &swarmv1.NodeSpec{Annotations: &swarmv1.Annotations{Labels: labels}}}
+	if err := run(t, engine).Configure(t.Context(), node); err != nil {
+		t.Fatal(err)
+	}
+	engine.wantRequests(t, "/swarm/leave")
+	if n := lists.Load(); n != listsWithNetwork+1 {
+		t.Errorf("the networks were listed %d times, want %d", n, listsWithNetwork+1)
 	}
 }
 
