@@ -22,6 +22,8 @@ const (
 	maxHandshakes = 4
 	// exitTimeout is how long ssh may take to exit, and to say why, after its output has ended.
 	exitTimeout = 2 * time.Second
+	// sshFailure is the exit status for errors of ssh itself. Others are those of the remote command.
+	sshFailure = 255
 )
 
 // remote is a machine whose docker command connects to the API there.
@@ -108,7 +110,7 @@ func (c *sshConn) Read(p []byte) (int, error) {
 	if n > 0 {
 		c.received.Store(true)
 	}
-	if err != nil && !c.received.Load() {
+	if err != nil && (!c.received.Load() || errors.Is(err, io.EOF) && c.hasFailed()) {
 		err = c.explain(err)
 	}
 	return n, err
@@ -122,11 +124,23 @@ func (c *sshConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// explain waits for the end of ssh, and returns what it has said instead of err.
-func (c *sshConn) explain(err error) error {
+// awaitExit waits for the end of ssh, and kills it after exitTimeout.
+func (c *sshConn) awaitExit() {
 	late := time.AfterFunc(exitTimeout, func() { _ = c.cmd.Process.Kill() })
 	defer late.Stop()
 	c.wait()
+}
+
+// hasFailed waits for the end of ssh, and reports whether it has lost its connection. Its output ends then as if it
+// were complete.
+func (c *sshConn) hasFailed() bool {
+	c.awaitExit()
+	return c.cmd.ProcessState.ExitCode() == sshFailure
+}
+
+// explain waits for the end of ssh, and returns what it has said instead of err.
+func (c *sshConn) explain(err error) error {
+	c.awaitExit()
 	if said := c.messages.String(); said != "" && !errors.Is(err, os.ErrClosed) {
 		return fmt.Errorf("ssh to %s has ended: %s", c.remote.name, said)
 	}

@@ -104,6 +104,23 @@ func TestConnect_saysWhySSHFails(t *testing.T) {
 	}
 }
 
+func TestConnect_saysThatSSHHasLostItsConnection(t *testing.T) {
+	installSSH(t, `printf part; echo "Connection to n1 closed by remote host." >&2; exit 255`)
+	r, err := parseRemote("ssh://n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := r.dial(t.Context(), "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	const want = "ssh to n1 has ended: Connection to n1 closed by remote host."
+	if text, err := io.ReadAll(conn); string(text) != "part" || err == nil || err.Error() != want {
+		t.Errorf("got %q and the error %v, want %q", text, err, want)
+	}
+}
+
 func TestConnect_refusesAddressesThatSSHWouldMisread(t *testing.T) {
 	for address, want := range map[string]string{
 		"ssh://root:secret@n1":         "use a key",
