@@ -174,13 +174,17 @@ func (e *Executor) Provide(ctx context.Context, name string, find func(ctx conte
 	case err == nil:
 		name = existing.Network.Name
 	}
+	isInEngine := err == nil
 	nw, err := find(ctx, name)
-	switch status.Code(err) {
-	case codes.OK:
-	case codes.PermissionDenied:
+	switch code := status.Code(err); {
+	case code == codes.OK:
+	case code == codes.PermissionDenied:
 		return release, errdefs.ErrPermissionDenied.WithMessage("Could not attach to network " + name + ": " + status.Convert(err).Message())
+	case isInEngine, code == codes.NotFound, code == codes.Unimplemented:
+		return release, nil // the engine uses the network, or reports that it is missing
 	default:
-		return release, nil // the engine reports a missing network
+		return release, errdefs.ErrUnavailable.WithMessage(
+			fmt.Sprintf("network %s is not on this node, and the managers cannot provide it: %v", name, managerError(err)))
 	}
 	if extension.Moving(nw) {
 		return release, nil // the engine attaches the container to its own part of the network
