@@ -161,8 +161,23 @@ func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]str
 		return err
 	}
 	query.Set("container", found.ID)
+	query["changes"] = append(withoutPlacement(found), query["changes"]...)
 	return dockerapi.Forward(w, r, found.Engine, "/commit", dockerapi.ForwardOptions{
 		Query:    query,
 		Answered: func(*http.Response) { c.cluster.Images.RecordCommit(r.Context(), found.Engine, query) },
 	})
+}
+
+// withoutPlacement returns the changes that keep a container's identity and placement out of its image. Otherwise
+// each container of that image would inherit them. A commit cannot remove a label, so they become empty.
+func withoutPlacement(found *state.Container) (changes []string) {
+	for _, label := range []string{
+		state.LabelSwarmID, state.LabelGeneration, state.LabelReschedule,
+		state.LabelConstraints, state.LabelAffinities, state.LabelWhitelists,
+	} {
+		if found.Labels.Get(label) != "" {
+			changes = append(changes, "LABEL "+label+`=""`)
+		}
+	}
+	return changes
 }
