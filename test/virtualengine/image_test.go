@@ -345,6 +345,20 @@ func TestImage_registry(t *testing.T) {
 		digest = regexp.MustCompile(`1: digest: (sha256:[0-9a-f]{64})`).FindStringSubmatch(r.wantOutput("The push refers to repository [" + registryHost + "/team/app]").stdout)[1]
 		equal(u.t, "digest", u.output("image", "inspect", "-f", "{{index .RepoDigests 0}}", image), registryHost+"/team/app@"+digest)
 	})
+	u.sub("push --all-tags sends the tags of all nodes", func(u *user) {
+		const repository = registryHost + "/team/spread"
+		for _, node := range []string{"n1", "n3"} {
+			u.onEngine(node).docker("tag", tiny, repository+":"+node).ok()
+		}
+		u.eventually(commandTimeout, func() error {
+			if tags := strings.Fields(u.output("images", "--format", "{{.Tag}}", repository)); len(tags) != 2 {
+				return fmt.Errorf("docker images shows the tags %v", tags)
+			}
+			return nil
+		})
+		u.docker("push", "--all-tags", repository).ok().wantOutput("n1: digest: ", "n3: digest: ")
+		u.docker("rmi", repository+":n1", repository+":n3").ok()
+	})
 	u.sub("pull brings it to all nodes, with a line for each", func(u *user) {
 		u.docker("rmi", image).ok()
 		r := u.docker("pull", image).ok().wantOutput("n1: ", "n2: ", "n3: ")

@@ -48,7 +48,7 @@ func wantMeaning(t *testing.T, c *multiengine.Cluster, id string) {
 	}
 	inspect, _, inspectErr := c.Images.ImageHolders("app")
 	save, _, saveErr := c.Images.HoldersOfAll([]string{"app"})
-	push, pushErr := c.Images.PushHolders("app", "latest")
+	push, pushErr := c.Images.PushHolders("app:latest")
 	if inspectErr != nil || saveErr != nil || pushErr != nil {
 		t.Fatal(inspectErr, saveErr, pushErr)
 	}
@@ -147,7 +147,7 @@ func TestMeaning_isNotAnOlderImageWhileItsEngineIsDown(t *testing.T) {
 	for _, c := range []*multiengine.Cluster{c, restarted} {
 		enginetest.Eventually(t, "two engines answer", func() bool { return len(c.Answering()) == 2 })
 		_, _, inspectErr := c.Images.ImageHolders("app")
-		_, pushErr := c.Images.PushHolders("app", "latest")
+		_, pushErr := c.Images.PushHolders("app:latest")
 		_, createErr := clustertest.Create(t.Context(), c, "", `{"Image":"app"}`)
 		for _, err := range []error{inspectErr, pushErr, createErr} {
 			if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "only on node n1") {

@@ -1,8 +1,6 @@
 package images
 
 import (
-	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -171,10 +169,14 @@ func FamiliarName(name string) string { return parseImageRef(name).familiar }
 // send to them. There is at least one engine if the error is nil.
 func (im *Images) HoldersOfAll(names []string) (engines []*engine.Engine, refs []string, err error) {
 	count := map[*engine.Engine]int{}
+	remedy := "; save them one by one, or bring them together with skep image copy"
 	for _, name := range names {
 		found, ref, err := im.meantHolders(name)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return nil, nil, err
+		}
+		if err != nil {
+			remedy = ""
 		}
 		refs = append(refs, ref)
 		for _, h := range im.mostTrusted(parseImageRef(name), found) {
@@ -187,68 +189,10 @@ func (im *Images) HoldersOfAll(names []string) (engines []*engine.Engine, refs [
 		}
 	}
 	if len(engines) == 0 {
-		return nil, nil, state.Errorf(errdefs.ErrNotFound, "Unable to find a healthy engine containing all images: %v", names)
+		return nil, nil, state.Errorf(errdefs.ErrNotFound,
+			"Unable to find a healthy engine containing all images: %v%s", names, remedy)
 	}
 	return engines, refs, nil
-}
-
-// PushHolders returns the answering engines that have the image to be pushed: one tag or, if
-// tag is empty, all tags of the repository. Engines with most of these tags come first. There
-// is at least one engine if the error is nil.
-func (im *Images) PushHolders(name, tag string) ([]*engine.Engine, error) {
-	pushed := name
-	if tag != "" {
-		pushed += ":" + tag
-	}
-	wanted := parseImageRef(pushed).familiar
-	all := WithoutTag(pushed) == pushed && !strings.Contains(pushed, "@")
-	count := map[*engine.Engine]int{}
-	var engines []*engine.Engine
-	var outdated error // of the engine with most tags among those that would push an outdated image
-	mostOutdated := 0
-	for _, e := range im.cluster.Answering() {
-		tags := tagsOf(e.Images(), func(name string) bool {
-			return name == wanted || all && WithoutTag(name) == WithoutTag(wanted)
-		})
-		i := slices.IndexFunc(tags, func(tag string) bool { return !im.Meaning(tag).NameFits(e) })
-		switch {
-		case i >= 0 && len(tags) > mostOutdated:
-			outdated, mostOutdated = im.outdatedError(e, im.Meaning(tags[i])), len(tags)
-		case i < 0 && len(tags) > 0:
-			engines, count[e] = append(engines, e), len(tags)
-		}
-	}
-	if len(engines) == 0 || wanted == "" {
-		return nil, cmp.Or(outdated, noSuchImage(pushed))
-	}
-	slices.SortStableFunc(engines, func(a, b *engine.Engine) int { return count[b] - count[a] })
-	if !im.cluster.InSwarm() && count[engines[0]] < mostOutdated {
-		return nil, outdated // tags would be left out
-	}
-	if im.cluster.InSwarm() {
-		return im.pushTargets(engines, parseImageRef(pushed)), nil
-	}
-	return engines, nil
-}
-
-// outdatedError explains why an engine does not push its image of a name.
-func (im *Images) outdatedError(e *engine.Engine, m *Meaning) error {
-	if len(im.EnginesWith(m)) == 0 {
-		return cmp.Or(im.unreachable(m), noSuchImage(m.ref.given))
-	}
-	return state.Errorf(errdefs.ErrFailedPrecondition,
-		"node %s has an outdated image %s; run skep image copy %[2]s, and push again", e.Name(), m.ref.given)
-}
-
-func tagsOf(set engine.ImageSet, is func(string) bool) (tags []string) {
-	for _, img := range set.All {
-		for _, name := range img.RepoTags {
-			if is(name) {
-				tags = append(tags, name)
-			}
-		}
-	}
-	return tags
 }
 
 func noSuchImage(name string) error {

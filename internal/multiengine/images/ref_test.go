@@ -78,17 +78,17 @@ func TestHoldersOfAll_needOneEngineWithAll(t *testing.T) {
 	}
 }
 
-func TestPushHolders_beginWithTheMostTags(t *testing.T) {
+func TestPushHolders_haveTheTag(t *testing.T) {
 	engines := enginetest.StartMany(t, 3)
 	engines[0].AddImage(enginetest.Image{ID: imageID("1"), Tags: []string{"web:1", "webber:1", "webber:2"}})
 	engines[1].AddImage(enginetest.Image{ID: imageID("1"), Tags: []string{"web:1", "web:2"}})
 	engines[2].AddImage(enginetest.Image{Tags: []string{"r.io/web:1"}})
 	c := sorted(t, multiengine.Config{}, engines...)
-	for _, tc := range []struct{ name, tag, want string }{
-		{"web", "", "n2 n1"}, {"web", "1", "n1 n2"}, {"web:2", "", "n2"}, {"docker.io/web", "2", "n2"}, {"web", "3", ""}, {"-", "", ""},
+	for _, tc := range []struct{ name, want string }{
+		{"web:1", "n1 n2"}, {"web:2", "n2"}, {"docker.io/web:2", "n2"}, {"web:3", ""}, {"-", ""},
 	} {
-		if on, err := c.Images.PushHolders(tc.name, tc.tag); names(on) != tc.want || errdefs.IsNotFound(err) != (tc.want == "") {
-			t.Errorf("%s %s: on %s, %v", tc.name, tc.tag, names(on), err)
+		if on, err := c.Images.PushHolders(tc.name); names(on) != tc.want || errdefs.IsNotFound(err) != (tc.want == "") {
+			t.Errorf("%s: on %s, %v", tc.name, names(on), err)
 		}
 	}
 }

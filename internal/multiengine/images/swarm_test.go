@@ -236,7 +236,7 @@ func TestSwarm_givesALoginOnlyToNodesThatNeedIt(t *testing.T) {
 	if got := pull("private:1", login); !slices.Equal(got, []string{"n1", "n2", "n3"}) {
 		t.Errorf("docker pull went to %v", got)
 	}
-	pushers, err := c.Images.PushHolders("private", "1")
+	pushers, err := c.Images.PushHolders("private:1")
 	if err != nil || len(pushers) != 1 || pushers[0].Name() != "n1" {
 		t.Errorf("a push goes to %v, %v", pushers, err)
 	}

@@ -90,20 +90,27 @@ func (i *Router) forwardToAny(w http.ResponseWriter, r *http.Request, _ map[stri
 }
 
 func (i *Router) save(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	query := r.URL.Query()
-	names := query["names"]
+	names := r.URL.Query()["names"]
 	if len(names) == 0 {
 		return dockerapi.Invalid("no image is named: give names=IMAGE, as often as there are images")
 	}
+	return i.saveAll(w, r, i.cluster.Images.WithAllTags(names))
+}
+
+func (i *Router) saveAll(w http.ResponseWriter, r *http.Request, names []string) error {
 	engines, refs, err := i.cluster.Images.HoldersOfAll(names)
 	if err != nil {
 		return err
 	}
+	query := r.URL.Query()
 	query["names"] = refs
 	return forwardFirst(w, r, engines, "/images/get", query)
 }
 
 func (i *Router) saveOne(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	if names := i.cluster.Images.WithAllTags([]string{vars["name"]}); names[0] != vars["name"] {
+		return i.saveAll(w, r, names)
+	}
 	engines, ref, err := i.cluster.Images.ImageHolders(vars["name"])
 	if err != nil {
 		return err
@@ -114,12 +121,20 @@ func (i *Router) saveOne(w http.ResponseWriter, r *http.Request, vars map[string
 // push forwards a push without its body: credentials are in a header, and engines ignore
 // the body that old clients send.
 func (i *Router) push(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	engines, err := i.cluster.Images.PushHolders(vars["name"], r.URL.Query().Get("tag"))
+	defer i.cluster.Images.RecordChanges(r.Context())
+	name, query := vars["name"], r.URL.Query()
+	if tag := query.Get("tag"); tag != "" {
+		name += ":" + tag
+	}
+	if images.IsRepository(name) {
+		o := images.PushOptions{Query: query, RegistryAuth: r.Header.Get("X-Registry-Auth"), Version: dockerapi.VersionOf(r)}
+		return stream(w, func(emit images.Emit) error { return i.cluster.Images.PushRepository(r.Context(), name, o, emit) })
+	}
+	engines, err := i.cluster.Images.PushHolders(name)
 	if err != nil {
 		return err
 	}
-	defer i.cluster.Images.RecordChanges(r.Context())
-	return forwardFirst(w, r, engines, "/images/"+vars["name"]+"/push", r.URL.Query())
+	return forwardFirst(w, r, engines, "/images/"+vars["name"]+"/push", query)
 }
 
 func (i *Router) tag(w http.ResponseWriter, r *http.Request, vars map[string]string) error {

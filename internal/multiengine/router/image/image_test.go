@@ -149,6 +149,24 @@ func TestSave(t *testing.T) {
 	}
 }
 
+// A name without a tag stands for all tags, not for those that one engine happens to have.
+func TestSave_ofARepository(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[0].AddImage(enginetest.Image{Tags: []string{"whole:1", "spread:latest"}})
+	engines[0].AddImage(enginetest.Image{Tags: []string{"whole:2"}})
+	engines[1].AddImage(enginetest.Image{Tags: []string{"spread:2"}})
+	d := open(t, engines...)
+	for _, path := range []string{"/images/get?names=NAME", "/images/NAME/get"} {
+		status, body := d.Call("GET", strings.Replace(path, "NAME", "whole", 1), nil)
+		if status != http.StatusOK || !strings.Contains(body, `"whole:1"`) || !strings.Contains(body, `"whole:2"`) {
+			t.Errorf("%s: %d %s", path, status, body)
+		}
+		d.Want("GET", strings.Replace(path, "NAME", "spread", 1), nil, http.StatusNotFound,
+			`{"message":"Unable to find a healthy engine containing all images: [spread:2 spread:latest]; `+
+				`save them one by one, or bring them together with skep image copy"}`)
+	}
+}
+
 func TestPush_usesAnEngineWithTheImage(t *testing.T) {
 	engines := enginetest.StartMany(t, 3)
 	engines[0].AddImage(enginetest.Image{Tags: []string{"reg:5000/a/b:1"}})
@@ -162,7 +180,9 @@ func TestPush_usesAnEngineWithTheImage(t *testing.T) {
 	if status, _ := d.Call("POST", "/images/reg:5000/a/b/push", nil); status != http.StatusOK {
 		t.Errorf("push of all tags: got status %d", status)
 	}
-	wantNames(t, "n2, which has most, was asked", engines[1].Requests("POST"), "POST /images/reg:5000/a/b/push")
+	const push = "POST /images/reg:5000/a/b/push?tag="
+	wantNames(t, "n1 was asked", engines[0].Requests("POST"), push+"1", push+"1")
+	wantNames(t, "n2 was asked", engines[1].Requests("POST"), push+"2", push+"3")
 	d.Want("POST", "/images/reg:5000/a/b/push?tag=9", nil, http.StatusNotFound, `{"message":"No such image: reg:5000/a/b:9"}`)
 	d.Want("POST", "/images/nosuch/push", nil, http.StatusNotFound, `{"message":"No such image: nosuch"}`)
 }

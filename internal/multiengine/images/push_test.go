@@ -1,0 +1,72 @@
+package images_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/images"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+// threeTags returns engines of which n1 has app:1, n2 app:2 and n3 app:3.
+func threeTags(t *testing.T) []*enginetest.Engine {
+	engines := enginetest.StartMany(t, 3)
+	for i, tag := range []string{"app:1", "app:2", "app:3"} {
+		engines[i].AddImage(enginetest.Image{Tags: []string{tag}})
+	}
+	return engines
+}
+
+// pushAll pushes the repository app. It returns the output, and the pushes as NODE=TAG.
+func pushAll(t *testing.T, c *multiengine.Cluster, engines []*enginetest.Engine) (output string, pushes []string, err error) {
+	err = c.Images.PushRepository(t.Context(), "app", images.PushOptions{Version: c.APIVersion()}, func(lines []byte) error {
+		output += string(lines)
+		return nil
+	})
+	for _, e := range engines {
+		for _, request := range e.Requests("POST /images/app/push") {
+			_, tag, _ := strings.Cut(request, "?tag")
+			pushes = append(pushes, e.Name()+tag)
+		}
+	}
+	return output, pushes, err
+}
+
+func TestPushRepository_namesTheTagsThatOnlyWorkersHave(t *testing.T) {
+	engines := threeTags(t)
+	c := (&clustertest.Swarm{Managers: []string{"n1", "n2"}}).Manage(t, multiengine.Config{}, engines...)
+	output, pushes, err := pushAll(t, c, engines)
+	if err != nil || !slices.Equal(pushes, []string{"n1=1", "n2=2"}) {
+		t.Errorf("pushed %v, %v", pushes, err)
+	}
+	if !strings.Contains(output, "Not pushed, because only workers have them: app:3.") {
+		t.Errorf("output: %s", output)
+	}
+}
+
+func TestPushRepository_pushesNothingWhileATagIsUnreachable(t *testing.T) {
+	engines := threeTags(t)
+	c := threeManagers().Manage(t, clustertest.Fast(), engines...)
+	engines[2].Down()
+	enginetest.Eventually(t, "two engines answer", func() bool { return len(c.Answering()) == 2 })
+	_, pushes, err := pushAll(t, c, engines)
+	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "app:3 is only on node n3") || len(pushes) > 0 {
+		t.Errorf("pushed %v, %v", pushes, err)
+	}
+}
+
+func TestPushRepository_failsWithATag(t *testing.T) {
+	engines := threeTags(t)
+	engines[1].Handle(http.MethodPost, "/images/app/push", clustertest.Respond(`{"errorDetail":{"message":"denied"}}`))
+	c := threeManagers().Manage(t, multiengine.Config{}, engines...)
+	_, pushes, err := pushAll(t, c, engines)
+	if err == nil || err.Error() != "denied" || !slices.Equal(pushes, []string{"n1=1", "n2=2"}) {
+		t.Errorf("pushed %v, %v", pushes, err)
+	}
+}
