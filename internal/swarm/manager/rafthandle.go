@@ -107,6 +107,15 @@ func (s *raftHandle) term() uint64 {
 	return n.Status().Term
 }
 
+// predecessor returns the node ID of the manager that has transferred leadership to this one, or "".
+func (s *raftHandle) predecessor() string {
+	n := s.node.Load()
+	if n == nil {
+		return ""
+	}
+	return n.Status().Predecessor
+}
+
 // peers returns the managers that nodes may connect to, all with the same weight.
 func (s *raftHandle) peers() []*swarmv1.WeightedPeer {
 	n := s.node.Load()

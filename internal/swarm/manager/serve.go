@@ -45,6 +45,7 @@ func (m *Manager) services() *services {
 		issuer: issuer.New(issuer.Config{Store: m.store, Identity: m.cfg.Identity, Logger: m.log}),
 		dispatcher: dispatcher.New(dispatcher.Config{
 			Store: m.store, Members: m.raft.peers, Leader: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Started: m.starts.add, Logger: m.log,
+			Predecessor: m.raft.predecessor,
 		}),
 		control: control.New(control.Config{
 			Store: m.store, Raft: &m.raft, NewToken: ca.NewToken, RunOptions: m.cfg.RunOptions, Logger: m.log,

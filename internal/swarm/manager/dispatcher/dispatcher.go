@@ -27,6 +27,8 @@ type Config struct {
 	Members func() []*swarmv1.WeightedPeer
 	// Leader finds the manager that heartbeats are passed to; nil means this one.
 	Leader rpc.Leader
+	// Predecessor returns the node ID of the manager that has transferred leadership to this one, or "". It may be nil.
+	Predecessor func() string
 	// NodeID is this manager's node ID. It is recorded as AppliedBy in task statuses.
 	NodeID string
 	// Started is called with the time from a task's creation until it ran. It must not block, and
@@ -54,6 +56,9 @@ func New(cfg Config) *Dispatcher {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Started == nil {
 		cfg.Started = func(time.Duration) {}
+	}
+	if cfg.Predecessor == nil {
+		cfg.Predecessor = func() string { return "" }
 	}
 	return &Dispatcher{cfg: cfg, createdAt: time.Now()}
 }

@@ -91,6 +91,24 @@ func TestRun_shortHeartbeatPeriodsDontShortenTheTakeover(t *testing.T) {
 	})
 }
 
+// Each upgrade restarts the leader, which needs as long for that as any other node.
+func TestRun_waitsForAPredecessorThatRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := swarm(t, 1, ready)
+		d := dispatcher.New(dispatcher.Config{Store: s, Members: members, Predecessor: func() string { return "n0" }})
+		time.Sleep(time.Minute) // as a follower
+		defer run(t, d)()
+		time.Sleep(9 * time.Second)
+		if state(s, "n0") != ready {
+			t.Error("the node was marked as down too early")
+		}
+		time.Sleep(2 * time.Second)
+		if state(s, "n0") != down {
+			t.Error("the node was not marked as down after 11s")
+		}
+	})
+}
+
 func TestRun_waitsLongerWhenAllManagersHaveJustStarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := swarm(t, 1, ready)

@@ -68,11 +68,14 @@ func (r *leaderState) grace() time.Duration {
 // nodes that connect in time don't change in the store.
 func (r *leaderState) takeOver(grace time.Duration) {
 	now, view, period := time.Now(), r.cfg.Store.View(), r.period()
+	predecessor := r.cfg.Predecessor()
 	for n := range view.Nodes.All() {
-		switch n.GetStatus().GetState() {
-		case swarmv1.NodeStatus_DOWN:
-		case swarmv1.NodeStatus_UNKNOWN:
+		switch state := n.GetStatus().GetState(); {
+		case state == swarmv1.NodeStatus_DOWN:
+		case state == swarmv1.NodeStatus_UNKNOWN:
 			r.sessions.expect(n.GetId(), time.Time{}, now.Add(max(joinTimeout, grace)), period)
+		case n.GetId() == predecessor: // its machine has not failed, and it is probably restarting skep
+			r.sessions.expect(n.GetId(), now, now.Add(max(restartTimeout, grace)), period)
 		default:
 			r.sessions.expect(n.GetId(), now, now.Add(grace), period)
 		}

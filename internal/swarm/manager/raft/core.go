@@ -47,6 +47,8 @@ type core struct {
 	suspectUntil uint64
 	extraTicks   uint64 // to add to the next tick, if the leader is still suspect then
 	lastLeader   uint64 // tick at which a leader was last known
+	// handover is the last message by which a leader has transferred leadership to this member, or nil.
+	handover *raftpb.Message
 
 	config *configuration // as of the last entry that was emitted to the applier
 
@@ -139,6 +141,9 @@ func (c *core) step(m *raftpb.Message) {
 		c.addSelfToVoters(m.GetSnapshot().GetMetadata())
 	}
 	c.lastSeen[m.GetFrom()] = c.ticks
+	if m.GetType() == raftpb.MsgTimeoutNow {
+		c.handover = m
+	}
 	if err := c.raw.Step(m); err != nil {
 		c.logger.Debug("raft rejected a message", "type", m.GetType(), "from", m.GetFrom(), "error", err)
 	}

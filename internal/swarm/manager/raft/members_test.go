@@ -142,6 +142,30 @@ func TestRemove_ofTheLeaderTransfersLeadershipFirst(t *testing.T) {
 	}
 }
 
+func TestStatus_namesTheLeaderThatHasTransferredLeadership(t *testing.T) {
+	s := newSwarm(t)
+	for range 3 {
+		s.add()
+	}
+	// On a busy machine, the transfer may time out, or another election may follow.
+	for range 10 {
+		s.awaitEqualStores(s.members...)
+		old := s.leader().node
+		before := old.Status()
+		if err := old.Transfer(testContext(t)); err != nil || before.Leader == nil {
+			continue
+		}
+		now := s.leader().node.Status()
+		if now.Leading && now.Predecessor == before.Leader.NodeID {
+			if got := old.Status().Predecessor; got != "" {
+				t.Errorf("a follower has the predecessor %s", got)
+			}
+			return
+		}
+	}
+	t.Error("no leader has named its predecessor")
+}
+
 func TestRemove_refusesToLoseTheQuorum(t *testing.T) {
 	s := newSwarm(t)
 	for range 3 {

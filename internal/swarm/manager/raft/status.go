@@ -12,8 +12,10 @@ type Status struct {
 	Leader *Member
 	// Leading reports whether this member is the leader and its store accepts changes.
 	Leading bool
-	Term    uint64
-	Applied uint64 // index of the last applied entry
+	// Predecessor is the node ID of the leader that has transferred leadership to this member for this term, or "".
+	Predecessor string
+	Term        uint64
+	Applied     uint64 // index of the last applied entry
 	// Quorum is false once an election must have failed for lack of members.
 	Quorum  bool
 	Members []Member // in the order of their raft IDs
@@ -35,6 +37,7 @@ type coreStatus struct {
 	config       *configuration
 	term         uint64
 	leader       uint64
+	predecessor  uint64 // see Status.Predecessor
 	leading      bool
 	newLeader    bool // it leads for less than an election timeout, and may not have heard from all members
 	leaderless   bool
@@ -57,6 +60,9 @@ func (n *Node) publish(stopped bool) {
 		leaderless: c.leaderless() || stopped, active: make(map[uint64]bool, len(c.config.members)), stopped: stopped,
 		leaderActive: c.leader() != 0 && c.active(c.leader()),
 	}
+	if c.handover != nil && c.term == c.handover.GetTerm()+1 {
+		next.predecessor = c.handover.GetFrom()
+	}
 	for id := range c.config.members {
 		next.active[id] = c.active(id)
 	}
@@ -71,6 +77,7 @@ func (n *Node) publish(stopped bool) {
 func (n *Node) Status() Status {
 	s := n.status.Load()
 	st := Status{RaftID: n.cfg.Me.GetRaftId(), Leading: s.leading, Term: s.term, Quorum: !s.leaderless}
+	st.Predecessor = s.config.members[s.predecessor].GetNodeId()
 	if latest := n.memory.latest.Load(); latest != nil {
 		st.Applied = latest.index
 	}
