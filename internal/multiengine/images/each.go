@@ -3,6 +3,7 @@ package images
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -85,6 +86,7 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 			return items, err
 		})
 	}
+	outdated := im.outdatedNames()
 	done, failed := fanout.Split(remove(engines, func(e *engine.Engine) string { return refs[e] }, query))
 	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
 		return nil, err
@@ -97,6 +99,9 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 		// copies on other engines too. Engines where a container uses its copy keep it.
 		copies, _ := fanout.Split(remove(im.untaggedCopies(image.ID), func(*engine.Engine) string { return image.ID }, nil))
 		done = append(done, copies...)
+	}
+	if err := im.removeOutdatedNames(ctx, outdated); err != nil {
+		return nil, err
 	}
 	removed := [][]byte{}
 	for _, r := range done {
@@ -153,8 +158,9 @@ func joinUnique(arrays [][]byte) ([]byte, error) {
 
 // PruneImages removes the images that no container uses, on all engines.
 func (im *Images) PruneImages(ctx context.Context, query url.Values, v apiversion.Version) ([]byte, error) {
+	outdated := im.outdatedNames()
 	answer, err := prune.SendQuery(ctx, im.cluster, "/images/prune", query, v)
-	if err != nil {
+	if err := errors.Join(err, im.removeOutdatedNames(ctx, outdated)); err != nil {
 		return nil, err
 	}
 	// Several engines may have removed the same image.

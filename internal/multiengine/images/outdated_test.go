@@ -1,0 +1,57 @@
+package images_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+func TestRemoveImage_byIDLeavesNoOlderImageWithItsName(t *testing.T) {
+	engines := threeReleases(t)
+	c := threeManagers().Manage(t, multiengine.Config{}, engines...)
+	if _, err := c.Images.RemoveImage(t.Context(), release(1).ID, nil, c.APIVersion()); err != nil {
+		t.Fatal(err)
+	}
+	if !engines[1].HasImage("app:latest") {
+		t.Error("the removal of an outdated image has removed another one")
+	}
+	if _, err := c.Images.RemoveImage(t.Context(), release(3).ID, nil, c.APIVersion()); err != nil {
+		t.Fatal(err)
+	}
+	if on, _, err := c.Images.ImageHolders("app"); err == nil {
+		t.Errorf("app is still on %s", names(on))
+	}
+}
+
+func TestRemoveImage_saysThatAnOlderImageKeepsTheName(t *testing.T) {
+	engines := threeReleases(t)
+	engines[0].Fail(http.MethodDelete, "/images/app:latest", http.StatusInternalServerError, "disk error")
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	_, err := c.Images.RemoveImage(t.Context(), release(3).ID, nil, c.APIVersion())
+	if err == nil || !strings.Contains(err.Error(), "an older one still has that name: n1: disk error") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// The older images are in use, so their engines prune nothing.
+func TestPruneImages_leavesNoOlderImageWithTheName(t *testing.T) {
+	engines := threeReleases(t)
+	engines[2].Handle(http.MethodPost, "/images/prune", func(w http.ResponseWriter, r *http.Request) {
+		engines[2].ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodDelete, "/images/app", nil))
+		clustertest.Respond(`{}`)(w, r)
+	})
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	all := url.Values{"filters": {`{"dangling":["false"]}`}}
+	if _, err := c.Images.PruneImages(t.Context(), all, c.APIVersion()); err != nil {
+		t.Fatal(err)
+	}
+	if on, _, err := c.Images.ImageHolders("app"); err == nil {
+		t.Errorf("app is still on %s", names(on))
+	}
+}
