@@ -2,12 +2,14 @@ package swarmapi
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/serviceimage"
 )
 
@@ -26,6 +28,26 @@ func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serv
 		KeepsImage:      r.URL.Query().Get(serviceimage.KeepParameter) == "1",
 		HasRunningTasks: func() bool { return c.mayHaveRunningTasks(r, serviceID) },
 	})
+}
+
+// oldLeaderWarnings returns a warning if the leader does not notice that a stored update has changed the image.
+func (c call) oldLeaderWarnings(old, spec *swarmv1.ServiceSpec) []string {
+	if !serviceimage.ChangesOnlyImage(old, spec) {
+		return nil
+	}
+	managers, err := c.managers()
+	if err != nil {
+		return []string{fmt.Sprintf("the service is stored, but the leader's release was not checked: %v", err)}
+	}
+	for _, n := range managers {
+		// Resolved images came with the same release as this capability.
+		if n.GetManagerStatus().GetLeader() && !extension.CapabilitiesOf(n.GetDescription()).Publish {
+			return []string{fmt.Sprintf("the tasks keep their image until a manager with skep 0.2.0 or later leads, "+
+				"instead of %s; to replace them now, run: docker service update --force %s",
+				n.GetDescription().GetHostname(), spec.GetAnnotations().GetName())}
+		}
+	}
+	return nil
 }
 
 // renewed returns the call with a new timeout.

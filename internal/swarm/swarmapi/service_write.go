@@ -157,6 +157,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	warnings = append(warnings, skeplabel.ServiceWarnings(answer.GetService().GetSpec())...)
+	warnings = append(warnings, c.oldLeaderWarnings(service.GetSpec(), answer.GetService().GetSpec())...)
 	warnings = append(warnings, dataWarnings(service, answer.GetService())...)
 	warnings = append(warnings, c.networkWarnings(answer.GetService().GetSpec())...)
 	if hasLostRollback(service, answer.GetService()) {
@@ -200,12 +201,11 @@ func (c call) checkManagersSupport(old, spec *swarmv1.ServiceSpec) error {
 	if !binds && !reads {
 		return nil
 	}
-	filters := &swarmv1.ListNodesRequest_Filters{Roles: []swarmv1.NodeRole{swarmv1.NodeRole_MANAGER}}
-	managers, err := c.control.ListNodes(c.ctx, &swarmv1.ListNodesRequest{Filters: filters})
+	managers, err := c.managers()
 	if err != nil {
 		return err
 	}
-	all := slices.Values(managers.GetNodes())
+	all := slices.Values(managers)
 	if err := validate.ManagersSupportPublish(all); binds && err != nil {
 		return err
 	}
@@ -213,6 +213,12 @@ func (c call) checkManagersSupport(old, spec *swarmv1.ServiceSpec) error {
 		return validate.ManagersSupportReadSocket(all)
 	}
 	return nil
+}
+
+func (c call) managers() ([]*swarmv1.Node, error) {
+	filters := &swarmv1.ListNodesRequest_Filters{Roles: []swarmv1.NodeRole{swarmv1.NodeRole_MANAGER}}
+	found, err := c.control.ListNodes(c.ctx, &swarmv1.ListNodesRequest{Filters: filters})
+	return found.GetNodes(), err
 }
 
 // specToContinue returns the spec that an update starts from, and that has its login to the registry: the
