@@ -86,7 +86,8 @@ func (im *Images) isLater(h imageHolder, rec nameRecord) bool {
 	if seen, known := rec.Seen[inventoryID(h.Engine)]; known {
 		return seen != h.image.ID
 	}
-	return rec.At.IsZero() || !containsID(rec.Images, h.image.ID) && im.tagTimes.of(h).After(rec.At)
+	isNew := !containsID(rec.Images, h.image.ID) && !slices.Contains(rec.Stale, h.image.ID)
+	return rec.At.IsZero() || isNew && im.tagTimes.of(h).After(rec.At)
 }
 
 // latest returns the holder of the image that was created or tagged last. Engines are asked only if they differ.

@@ -138,6 +138,23 @@ func TestMeaning_staysWhenAnEngineReturnsAfterAPull(t *testing.T) {
 	wantMeaning(t, swarm.Manage(t, multiengine.Config{}, engines...), release(1).ID)
 }
 
+// What a manager knows of an engine that does not answer is outdated. Only the clocks can say which came last.
+func TestMeaning_ofANameThatAnEngineHasGivenWhileItWasCutOff(t *testing.T) {
+	for offset, want := range map[time.Duration]int{-time.Minute: 1, time.Minute: 4} {
+		engines := threeReleases(t)
+		c := threeManagers().Manage(t, clustertest.Fast(), engines...)
+		engines[2].Down()
+		enginetest.Eventually(t, "two engines answer", func() bool { return len(c.Answering()) == 2 })
+		tag(t, c, release(1).ID, "app")
+		built := release(4)
+		built.Created = time.Now().Add(offset).Unix()
+		engines[2].AddImage(built)
+		engines[2].Up()
+		enginetest.Eventually(t, "three engines answer", func() bool { return len(c.Answering()) == 3 })
+		wantMeaning(t, c, release(want).ID)
+	}
+}
+
 func TestMeaning_isNotAnOlderImageWhileItsEngineIsDown(t *testing.T) {
 	engines, swarm := threeReleases(t), threeManagers()
 	c := swarm.Manage(t, clustertest.Fast(), engines...)

@@ -24,7 +24,8 @@ type nameRecord struct {
 
 	At time.Time `json:",omitzero"`
 	// Seen has the ID that each trusted engine had under the name at that time, or "", by the engine's
-	// ID. An engine with another ID has got it later. It also has one worker if only workers had the image.
+	// ID. An engine with another ID has got it later. Engines that did not answer are left out, because they may have
+	// had another ID already. If none of the others had the image, it also has one engine that did.
 	Seen map[string]string `json:",omitzero"`
 	// Stale has the IDs of other images that had the name at that time.
 	Stale []string `json:",omitzero"`
@@ -109,14 +110,14 @@ func (im *Images) record(ctx context.Context, rec nameRecord, on []*engine.Engin
 func (im *Images) noteEngines(rec *nameRecord, ref imageRef, on []*engine.Engine) {
 	rec.Seen = map[string]string{}
 	for _, e := range im.cluster.TrustedEngines() {
-		if id := inventoryID(e); id != "" {
+		if id := inventoryID(e); id != "" && e.Answers() {
 			rec.Seen[id] = ""
 		}
 	}
 	located := false
 	for _, h := range im.trustedFirst(holdersBy(im.cluster.Engines(), ref.byName)) {
 		meant, trusted := containsID(rec.Images, h.image.ID), im.cluster.Trusted(h.Engine)
-		if id := inventoryID(h.Engine); id != "" && (trusted || meant && !located) {
+		if id := inventoryID(h.Engine); id != "" && (trusted && h.Answers() || meant && !located) {
 			rec.Seen[id], located = h.image.ID, located || meant
 		}
 		if meant && trusted && rec.Digest == "" {
