@@ -369,11 +369,12 @@ func TestTopStatsDiffExport(t *testing.T) {
 		u.docker("commit", "nobody").wantStatus(1).wantStderr("No such container: nobody")
 	})
 	u.sub("commit does not pass placement on", func(u *user) {
-		u.docker("create", "--name", "placed", "-e", "constraint:node==n2", "-e", "reschedule:on-node-failure", tiny, "tiny").ok()
+		u.docker("create", "--name", "placed", "-e", "constraint:node==n2", "-e", "reschedule:on-node-failure",
+			tiny, "tiny").ok()
 		u.docker("commit", "placed", "snapshot:3").ok()
 		const format = "{{range .Config.Labels}}{{.}}{{end}} {{.Config.Env}}"
-		got, want := u.output("image", "inspect", "-f", format, "snapshot:3"), u.output("image", "inspect", "-f", format, tiny)
-		equal(u.t, "values of labels, and environment", got, want)
+		got := u.output("image", "inspect", "-f", format, "snapshot:3")
+		equal(u.t, "values of labels, and environment", got, u.output("image", "inspect", "-f", format, tiny))
 		equal(u.t, "command", u.output("image", "inspect", "-f", "{{.Config.Cmd}}", "snapshot:3"), "[tiny]")
 	})
 }

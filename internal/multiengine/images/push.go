@@ -81,7 +81,8 @@ func (im *Images) PushRepository(ctx context.Context, repository string, o PushO
 	if len(onWorkers) == 0 {
 		return nil
 	}
-	return emitStatus(emit, "Not pushed, because only workers have them: "+state.SomeOf(onWorkers)+". Push each by its name.")
+	left := state.SomeOf(onWorkers)
+	return emitStatus(emit, "Not pushed, because only workers have them: "+left+". Push each by its name.")
 }
 
 // acceptedFirst separates the names that mean an image from those that only workers have. A worker must not get the

@@ -24,8 +24,11 @@ func threeTags(t *testing.T) []*enginetest.Engine {
 }
 
 // pushAll pushes the repository app. It returns the output, and the pushes as NODE=TAG.
-func pushAll(t *testing.T, c *multiengine.Cluster, engines []*enginetest.Engine) (output string, pushes []string, err error) {
-	err = c.Images.PushRepository(t.Context(), "app", images.PushOptions{Version: c.APIVersion()}, func(lines []byte) error {
+func pushAll(t *testing.T, c *multiengine.Cluster, engines []*enginetest.Engine) (string, []string, error) {
+	var output string
+	var pushes []string
+	options := images.PushOptions{Version: c.APIVersion()}
+	err := c.Images.PushRepository(t.Context(), "app", options, func(lines []byte) error {
 		output += string(lines)
 		return nil
 	})

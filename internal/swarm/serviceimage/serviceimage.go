@@ -309,7 +309,8 @@ func loginOf(spec *swarmv1.ServiceSpec) string {
 
 // ChangesOnlyImage reports whether an update replaces tasks only because an unchanged name means another image.
 func ChangesOnlyImage(old, spec *swarmv1.ServiceSpec) bool {
-	was, is := extension.ResolvedImage(old.GetTask().GetContainer()), extension.ResolvedImage(spec.GetTask().GetContainer())
+	was := extension.ResolvedImage(old.GetTask().GetContainer())
+	is := extension.ResolvedImage(spec.GetTask().GetContainer())
 	return is != nil && !extension.SameImage(was, is) && !tasks.ReplacesTasks(old, spec)
 }
 
