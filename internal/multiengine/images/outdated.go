@@ -59,7 +59,9 @@ func (im *Images) removeOutdatedNames(ctx context.Context, before []outdatedName
 	var failed []error
 	for _, n := range before {
 		now := im.Meaning(n.meaning.ref.given)
-		if !now.named || !containsID(n.meaning.images, now.images[0].ID) {
+		isSame := now.named && containsID(n.meaning.images, now.images[0].ID)
+		isRecorded := now.record.Name != "" // also if a user has given the name meanwhile
+		if !isSame && !isRecorded {
 			failed = append(failed, im.removeOutdatedName(ctx, n))
 		}
 	}

@@ -55,3 +55,18 @@ func TestPruneImages_leavesNoOlderImageWithTheName(t *testing.T) {
 		t.Errorf("app is still on %s", names(on))
 	}
 }
+
+func TestPruneImages_keepsAnOlderImageThatGetsTheNameMeanwhile(t *testing.T) {
+	engines := threeReleases(t)
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	engines[2].Handle(http.MethodPost, "/images/prune", func(w http.ResponseWriter, r *http.Request) {
+		if err := c.Images.TagImage(t.Context(), release(1).ID, url.Values{"repo": {"app"}}, c.APIVersion()); err != nil {
+			t.Error(err)
+		}
+		clustertest.Respond(`{}`)(w, r)
+	})
+	if _, err := c.Images.PruneImages(t.Context(), nil, c.APIVersion()); err != nil {
+		t.Fatal(err)
+	}
+	wantMeaning(t, c, release(1).ID)
+}
