@@ -42,8 +42,8 @@ func (c call) oldLeaderWarnings(old, spec *swarmv1.ServiceSpec) []string {
 	for _, n := range managers {
 		// Resolved images came with the same release as this capability.
 		if n.GetManagerStatus().GetLeader() && !extension.CapabilitiesOf(n.GetDescription()).Publish {
-			return []string{fmt.Sprintf("the tasks keep their image until a manager with skep 0.2.0 or later leads, "+
-				"instead of %s; to replace them now, run: docker service update --force %s",
+			return []string{fmt.Sprintf("the leader, %s, is older than skep 0.2.0, so the tasks keep their image "+
+				"until a newer manager leads; to replace them now, run: docker service update --force %s",
 				n.GetDescription().GetHostname(), spec.GetAnnotations().GetName())}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 
 // An older leader sees no difference between two specs that have the same name for different images.
 func TestUpdateService_warnsIfTheLeaderIgnoresTheNewImage(t *testing.T) {
-	const warning = "the tasks keep their image until a manager with skep 0.2.0 or later leads"
+	const warning = "is older than skep 0.2.0, so the tasks keep their image"
 	for leaderIsNew, want := range map[bool]string{true: "", false: warning} {
 		d := openWithSwarm(t)
 		err := d.node.Store.Update(t.Context(), func(tx *store.Tx) error {
