@@ -78,16 +78,13 @@ func (im *Images) importOn(ctx context.Context, e *engine.Engine, o ImportOption
 	if o.Query.Get("fromSrc") == "-" {
 		r.Body, r.Length = o.Body, o.Length
 	}
-	resp, err := e.Do(ctx, r)
+	body, err := openProgress(ctx, e, r)
 	if err != nil {
 		return "", nil, err
 	}
-	if resp.StatusCode >= 400 {
-		return "", nil, engine.ReadError(resp)
-	}
-	defer resp.Body.Close()
+	defer body.Close()
 	var emitErr error
-	err = readMessages(resp.Body, func(raw []byte, m *progressMessage) {
+	err = readMessages(body, func(raw []byte, m *progressMessage) {
 		if last != nil && emitErr == nil {
 			emitErr = emit(append(last, '\n'))
 		}

@@ -3,11 +3,13 @@ package images
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 
+	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 )
 
@@ -46,6 +48,18 @@ func (m *progressMessage) hasProgress() bool {
 		Current int64 `json:"current"`
 	}
 	return len(m.Detail) > 0 && json.Unmarshal(m.Detail, &at) == nil && at.Current > 0
+}
+
+// openProgress sends a request, and returns the progress stream of its response.
+func openProgress(ctx context.Context, e *engine.Engine, r engine.Request) (io.ReadCloser, error) {
+	resp, err := e.Do(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode >= 400 {
+		return nil, engine.ReadError(resp)
+	}
+	return resp.Body, nil
 }
 
 // readMessages calls each for every message of a progress stream. It returns the error if the

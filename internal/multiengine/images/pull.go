@@ -112,16 +112,13 @@ func pullImage(ctx context.Context, e *engine.Engine, name, platform string, hea
 
 // streamRequest sends a request whose response is a progress stream, and reports the progress.
 func streamRequest(ctx context.Context, e *engine.Engine, r engine.Request, reporter *progressReporter) error {
-	resp, err := e.Do(ctx, r)
+	body, err := openProgress(ctx, e, r)
 	if err != nil {
 		return err
 	}
-	if resp.StatusCode >= 400 {
-		return engine.ReadError(resp)
-	}
-	defer resp.Body.Close()
+	defer body.Close()
 	reporter.accepted()
-	return readMessages(resp.Body, func(_ []byte, msg *progressMessage) {
+	return readMessages(body, func(_ []byte, msg *progressMessage) {
 		msg.Status = strings.TrimPrefix(msg.Status, "Status: ")
 		reporter.message(msg)
 	})

@@ -78,11 +78,18 @@ func (im *Images) PushRepository(ctx context.Context, repository string, o PushO
 			return err
 		}
 	}
-	if len(onWorkers) == 0 {
+	missing := slices.DeleteFunc(onWorkers, func(name string) bool { return im.isFromRegistry(ctx, name) })
+	if len(missing) == 0 {
 		return nil
 	}
-	left := state.SomeOf(onWorkers)
-	return emitStatus(emit, "Not pushed, because only workers have them: "+left+". Push each by its name.")
+	return state.Errorf(errdefs.ErrFailedPrecondition,
+		"only workers have %s, so only the other tags were pushed; push these by their names", state.SomeOf(missing))
+}
+
+// isFromRegistry reports whether all engines with a name say that its repository has their image already.
+func (im *Images) isFromRegistry(ctx context.Context, name string) bool {
+	ref := parseImageRef(name)
+	return !slices.ContainsFunc(im.holders(ref), func(h imageHolder) bool { return !im.wasPulled(ctx, ref, h) })
 }
 
 // acceptedFirst separates the names that mean an image from those that only workers have. A worker must not get the
@@ -124,15 +131,12 @@ func pushFromFirst(ctx context.Context, engines []*engine.Engine, name string, o
 func relayProgress(ctx context.Context, e *engine.Engine, r engine.Request, emit Emit) error {
 	ctx, stop := engineContext(ctx, e)
 	defer stop()
-	resp, err := e.Do(ctx, r)
+	body, err := openProgress(ctx, e, r)
 	if err != nil {
 		return err
 	}
-	if resp.StatusCode >= 400 {
-		return engine.ReadError(resp)
-	}
-	defer resp.Body.Close()
-	return readMessages(resp.Body, func(raw []byte, _ *progressMessage) {
+	defer body.Close()
+	return readMessages(body, func(raw []byte, _ *progressMessage) {
 		_ = emit(append(slices.Clone(raw), '\n')) // fails only if the client has disconnected, which ends ctx
 	})
 }

@@ -23,33 +23,29 @@ func threeTags(t *testing.T) []*enginetest.Engine {
 	return engines
 }
 
-// pushAll pushes the repository app. It returns the output, and the pushes as NODE=TAG.
-func pushAll(t *testing.T, c *multiengine.Cluster, engines []*enginetest.Engine) (string, []string, error) {
-	var output string
-	var pushes []string
-	options := images.PushOptions{Version: c.APIVersion()}
-	err := c.Images.PushRepository(t.Context(), "app", options, func(lines []byte) error {
-		output += string(lines)
-		return nil
-	})
+// pushAll pushes the repository app, and returns the pushes as NODE=TAG.
+func pushAll(t *testing.T, c *multiengine.Cluster, engines []*enginetest.Engine) (pushes []string, err error) {
+	err = c.Images.PushRepository(t.Context(), "app", images.PushOptions{Version: c.APIVersion()}, clustertest.Discard)
 	for _, e := range engines {
 		for _, request := range e.Requests("POST /images/app/push") {
 			_, tag, _ := strings.Cut(request, "?tag")
 			pushes = append(pushes, e.Name()+tag)
 		}
 	}
-	return output, pushes, err
+	return pushes, err
 }
 
-func TestPushRepository_namesTheTagsThatOnlyWorkersHave(t *testing.T) {
+// A notice would not do, because docker push --quiet hides it. app:0 was pulled, so the registry has it.
+func TestPushRepository_failsIfItLeavesOutATagOfAWorker(t *testing.T) {
 	engines := threeTags(t)
+	engines[2].AddImage(enginetest.Image{Tags: []string{"app:0"}, Digests: []string{"app@" + imageID("d")}})
 	c := (&clustertest.Swarm{Managers: []string{"n1", "n2"}}).Manage(t, multiengine.Config{}, engines...)
-	output, pushes, err := pushAll(t, c, engines)
-	if err != nil || !slices.Equal(pushes, []string{"n1=1", "n2=2"}) {
-		t.Errorf("pushed %v, %v", pushes, err)
+	pushes, err := pushAll(t, c, engines)
+	if !slices.Equal(pushes, []string{"n1=1", "n2=2"}) {
+		t.Errorf("pushed %v", pushes)
 	}
-	if !strings.Contains(output, "Not pushed, because only workers have them: app:3.") {
-		t.Errorf("output: %s", output)
+	if !errdefs.IsFailedPrecondition(err) || !strings.HasPrefix(err.Error(), "only workers have app:3, so") {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -58,7 +54,7 @@ func TestPushRepository_pushesNothingWhileATagIsUnreachable(t *testing.T) {
 	c := threeManagers().Manage(t, clustertest.Fast(), engines...)
 	engines[2].Down()
 	enginetest.Eventually(t, "two engines answer", func() bool { return len(c.Answering()) == 2 })
-	_, pushes, err := pushAll(t, c, engines)
+	pushes, err := pushAll(t, c, engines)
 	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "app:3 is only on node n3") || len(pushes) > 0 {
 		t.Errorf("pushed %v, %v", pushes, err)
 	}
@@ -68,7 +64,7 @@ func TestPushRepository_failsWithATag(t *testing.T) {
 	engines := threeTags(t)
 	engines[1].Handle(http.MethodPost, "/images/app/push", clustertest.Respond(`{"errorDetail":{"message":"denied"}}`))
 	c := threeManagers().Manage(t, multiengine.Config{}, engines...)
-	_, pushes, err := pushAll(t, c, engines)
+	pushes, err := pushAll(t, c, engines)
 	if err == nil || err.Error() != "denied" || !slices.Equal(pushes, []string{"n1=1", "n2=2"}) {
 		t.Errorf("pushed %v, %v", pushes, err)
 	}
