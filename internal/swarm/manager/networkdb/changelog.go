@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
@@ -47,6 +48,14 @@ func (e *entry) deletion(version uint64) *entry {
 	return &entry{version: version, id: e.id, wire: wire, node: e.node, deleted: true}
 }
 
+// hash returns 0 for an item that doesn't exist.
+func (e *entry) hash() uint64 {
+	if e == nil || e.deleted {
+		return 0
+	}
+	return xxhash.Sum64String(e.wire)
+}
+
 // encode returns the same bytes for equal updates.
 func encode(u *skepv1.NetworkUpdate) string {
 	// It fails only for invalid UTF-8, which the store rejects.
@@ -62,7 +71,8 @@ type changeLog struct {
 	oldest uint64
 	// The newest entry of each item. Deleted ones remain while they are in the log.
 	entries map[string]*entry
-	live    int // number of entries that are not deleted
+	live    int    // number of entries that are not deleted
+	sum     uint64 // of the hashes of these
 	// Cached result of allEntries; nil after a change.
 	all      []*entry
 	log      []*entry // oldest first
@@ -89,6 +99,7 @@ func (j *changeLog) put(version uint64, id string, item proto.Message) bool {
 			return false
 		}
 	}
+	j.sum += e.hash() - old.hash()
 	j.entries[id], j.all = e, nil
 	j.log = append(j.log, e)
 	j.last = version

@@ -26,7 +26,7 @@ func (b *networkState) diff(node string, sent map[string]uint64) (updates []upda
 	}
 	for n := range b.networksFor(node) {
 		version, known := sent[n.id]
-		if known && version == n.last {
+		if known && version >= n.last {
 			continue
 		}
 		u := update{id: n.id, version: n.last}

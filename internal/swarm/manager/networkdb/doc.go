@@ -13,6 +13,10 @@
 // node no longer needs. It drops the networks in left. A complete update replaces everything that
 // the node knows of a network; an incremental one has only changes.
 //
+// The node also passes on the position of the last response: the version of the store, and a digest
+// of all networks. Any manager that had the same digest in that version sends only what has changed
+// since. Otherwise the loss of a manager would make the others send all networks to all its nodes.
+//
 // Large updates are split into parts, of which only the last has a version. In a complete update
 // only the first part is marked as complete, and it is always in the first message: from then on
 // the node has no version of that network, even if it keeps using the old state until the last

@@ -29,9 +29,9 @@ const (
 	// When many networks change for long, nodes then get fewer messages, with only the last state of each task.
 	messagesPerSecond = 50
 	messagesAtOnce    = 500
-	// leaderTimeout is how long a manager may be without a leader before it ends the streams, so
-	// that nodes connect to another manager.
-	leaderTimeout = 3 * time.Second
+	// leaderlessHeartbeats is for how many heartbeats a manager may be without a leader before it ends the streams,
+	// so that nodes connect to another manager. That is longer than an election, which their handshakes would delay.
+	leaderlessHeartbeats = 3
 )
 
 var errReplaced = status.Error(codes.Aborted, "replaced by a newer stream of this node")
@@ -80,18 +80,15 @@ func (s *Server) Follow(stream grpc.BidiStreamingServer[skepv1.FollowRequest, sk
 
 // register adds a follower, which replaces an older stream of its node.
 func (s *Server) register(node string, first *skepv1.FollowRequest, end context.CancelCauseFunc) *follower {
-	f := &follower{
-		node: node, patient: first.GetPatient(), cancel: end, changed: wake.New(),
-		sent: map[string]uint64{}, acked: map[string]uint64{},
-	}
-	for id, version := range first.GetVersions() {
-		if first.GetEpoch() != s.epoch {
-			version = 0 // keep the entry, so that the node learns if it no longer needs the network
-		}
-		f.sent[id] = version
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	f := &follower{
+		node: node, patient: first.GetPatient(), cancel: end, changed: wake.New(),
+		sent: s.state.knownVersions(first, s.epoch), acked: map[string]uint64{},
+	}
+	if s.state.passedThrough(first.GetPosition()) {
+		maps.Copy(f.acked, f.sent)
+	}
 	if old := s.followers[node]; old != nil {
 		s.log.Debug("a newer stream replaces the stream of a node", "node", node)
 		old.cancel(errReplaced)
@@ -127,7 +124,9 @@ func (s *Server) recordAck(f *follower, versions map[string]uint64) {
 	if s.followers[f.node] != f {
 		return
 	}
-	maps.Copy(f.acked, versions)
+	for id, version := range versions {
+		f.acked[id] = max(f.acked[id], version) // a node that has resumed may have an older number for the same state
+	}
 	maps.DeleteFunc(f.acked, func(id string, _ uint64) bool { _, told := f.sent[id]; return !told })
 	f.ackReceived.Notify()
 }
@@ -145,7 +144,7 @@ func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiS
 		}
 		if s.cfg.HasLeader() {
 			hadLeader = time.Now()
-		} else if time.Since(hadLeader) > leaderTimeout {
+		} else if time.Since(hadLeader) > leaderlessHeartbeats*s.heartbeat() {
 			return errNoLeader
 		}
 	}
@@ -156,19 +155,26 @@ func (s *Server) heartbeatOf(f *follower) time.Duration {
 	if !f.patient {
 		return heartbeatInterval
 	}
-	return min(max(heartbeatInterval, time.Duration(s.cfg.Store.View().Nodes.Len())*heartbeatPerNode), maxHeartbeat)
+	return s.heartbeat()
+}
+
+// heartbeat returns that time for nodes that let it grow with the swarm.
+func (s *Server) heartbeat() time.Duration {
+	nodes := s.cfg.Store.View().Nodes.Len()
+	return min(max(heartbeatInterval, time.Duration(nodes)*heartbeatPerNode), maxHeartbeat)
 }
 
 // sendNext sends what has changed, or an empty message. epoch is set only for the first call of a stream.
 func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.FollowResponse], epoch string, heartbeat time.Duration) error {
 	s.mu.Lock()
 	updates, left := s.state.diff(f.node, f.sent)
+	position := s.state.position()
 	f.awaited = false
 	s.mu.Unlock()
 	p := s.packers.Get().(*packer)
 	defer s.packers.Put(p)
 	messages := p.pack(updates, left, maxMessage)
-	messages[0].Epoch = epoch
+	messages[0].Epoch, messages[len(messages)-1].Position = epoch, position
 	for _, m := range messages {
 		if heartbeat > heartbeatInterval {
 			m.KeepaliveMs = uint32(heartbeat.Milliseconds())

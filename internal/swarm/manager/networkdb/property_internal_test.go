@@ -42,6 +42,13 @@ func TestDiff_convergesFromAnyState(t *testing.T) {
 }
 
 func (w *simulation) change(r *rapid.T, times int) {
+	for _, c := range w.commit(r, times) {
+		w.board.apply(c)
+	}
+}
+
+// commit changes the store, and returns the commits.
+func (w *simulation) commit(r *rapid.T, times int) (commits []*store.Commit) {
 	err := w.store.Update(r.Context(), func(tx *store.Tx) error {
 		for range times {
 			if err := w.step(r, tx); err != nil {
@@ -58,9 +65,9 @@ func (w *simulation) change(r *rapid.T, times int) {
 	for {
 		commit, err := w.watch.Next(over)
 		if err != nil {
-			return // no more commits
+			return commits // there are no more
 		}
-		w.board.apply(commit)
+		commits = append(commits, commit)
 	}
 }
 
@@ -137,6 +144,9 @@ func (w *simulation) forget(r *rapid.T) {
 
 func (w *simulation) check(r *rapid.T) {
 	fresh := newNetworkState(w.store.View(), 0)
+	if w.board.digest != fresh.digest {
+		r.Fatalf("got the digest %x, but a manager that has just started has %x", w.board.digest, fresh.digest)
+	}
 	for id, knows := range w.nodes {
 		want := replica{}.catchUp(fresh, id, maxMessage)
 		if got := (replica{}).catchUp(w.board, id, 100); !got.same(want) {

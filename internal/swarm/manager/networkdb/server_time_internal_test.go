@@ -71,26 +71,34 @@ func TestFollow_batchesChanges(t *testing.T) {
 }
 
 func TestFollow_endsAfterALongTimeWithoutALeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var alone atomic.Bool
-		f := startManager(t, func() bool { return !alone.Load() }, node("n1")).follow("n1", "", replica{})
-		f.next()
-		alone.Store(true)
-		f.next()
-		f.next()
-		alone.Store(false)
-		f.next()
-		alone.Store(true)
-		began := time.Now()
-		for {
-			if _, err := f.stream.Recv(); err != nil {
-				if took := time.Since(began); status.Code(err) != codes.Unavailable || took < leaderTimeout || took > leaderTimeout+2*heartbeatInterval {
-					t.Errorf("the stream ended after %v with %v", took, err)
-				}
-				return
+	for size, want := range map[int]time.Duration{1: 3 * time.Second, 1000: 12 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			var alone atomic.Bool
+			f := startManager(t, func() bool { return !alone.Load() }, manyNodes(size)...).follow("n0", "", replica{})
+			f.next()
+			alone.Store(true)
+			f.next()
+			f.next()
+			alone.Store(false)
+			f.next()
+			alone.Store(true)
+			began := time.Now()
+			var err error
+			for err == nil {
+				_, err = f.stream.Recv()
 			}
-		}
-	})
+			if took := time.Since(began); status.Code(err) != codes.Unavailable || took < want || took > want+2*heartbeatInterval {
+				t.Errorf("%d nodes: the stream ended after %v with %v, want Unavailable after %v", size, took, err, want)
+			}
+		})
+	}
+}
+
+func manyNodes(count int) (nodes []store.Object) {
+	for i := range count {
+		nodes = append(nodes, node(fmt.Sprint("n", i)))
+	}
+	return nodes
 }
 
 func TestSettle_returnsNodesWithoutAcknowledgment(t *testing.T) {
@@ -180,11 +188,7 @@ func TestFollow_doesNotWaitForASlowReader(t *testing.T) {
 func TestFollow_sendsFewerHeartbeatsInALargeSwarmOnlyToNodesThatExpectIt(t *testing.T) {
 	for patient, want := range map[bool]time.Duration{false: heartbeatInterval, true: maxHeartbeat} {
 		synctest.Test(t, func(t *testing.T) {
-			var nodes []store.Object
-			for i := range 1000 {
-				nodes = append(nodes, node(fmt.Sprint("n", i)))
-			}
-			m := startManager(t, hasLeader, nodes...)
+			m := startManager(t, hasLeader, manyNodes(1000)...)
 			synctest.Wait() // the server wakes all streams at its start
 			stream, err := m.api.Follow(m.as("n1"))
 			must(t, err)

@@ -33,7 +33,8 @@ const (
 	// saveEvery is the maximum age of a change that is not stored yet.
 	saveEvery = 5 * time.Second
 	// minPause is the maximum wait before the next manager is tried. It grows up to maxPause
-	// while managers respond with errors: they have no leader, or are overloaded.
+	// while managers respond with errors: they have no leader, or are overloaded. Each attempt costs
+	// a manager a handshake, so in large swarms both grow with the announced time between keepalives.
 	minPause, maxPause = 100 * time.Millisecond, 2 * time.Second
 	// backlog is the number of messages that are queued while this node applies earlier ones.
 	backlog = 16
@@ -62,7 +63,8 @@ type Client struct {
 	cfg            Config
 	log            *slog.Logger
 	state          State
-	epoch          string // of the manager that the state's versions are from
+	epoch          string           // of the manager that the state's versions are from
+	position       *skepv1.Position // of the last message; nil if it had none
 	saved          time.Time
 	unsaved        bool          // the state has changed since then
 	connectTimeout time.Duration // for the connection to the next manager
@@ -84,7 +86,7 @@ func (c *Client) Run(ctx context.Context) {
 		c.apply(c.state.ids())
 	}
 	defer c.save()
-	wait := backoff.Backoff{Min: minPause, Max: maxPause, Jitter: 1}
+	wait := backoff.Backoff{Jitter: 1}
 	for told := false; ctx.Err() == nil; {
 		heard, err := c.follow(ctx)
 		switch {
@@ -100,6 +102,7 @@ func (c *Client) Run(ctx context.Context) {
 			told = true
 			c.log.Warn("no manager sends updates of this node's networks; keeping the last known state", "err", err)
 		}
+		wait.Min, wait.Max = max(minPause, c.keepalive/4), max(maxPause, c.keepalive*3/2)
 		_ = wait.Wait(ctx)
 	}
 }
@@ -152,7 +155,7 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 		return nil // the stream has ended, and Recv returns the reason
 	}
 	if err == nil {
-		err = say(&skepv1.FollowRequest{Epoch: c.epoch, Versions: c.state.versions(), Patient: true})
+		err = say(&skepv1.FollowRequest{Epoch: c.epoch, Versions: c.state.versions(), Position: c.position, Patient: true})
 	}
 	if err != nil {
 		return false, why(err)
@@ -212,7 +215,7 @@ func receive(ctx context.Context, stream grpc.ServerStreamingClient[skepv1.Follo
 }
 
 func keepaliveOf(r *skepv1.FollowResponse) time.Duration {
-	return time.Duration(r.GetKeepaliveMs()) * time.Millisecond
+	return min(time.Duration(r.GetKeepaliveMs())*time.Millisecond, maxAnswer)
 }
 
 // patiently returns a time limit, or a longer one if the manager has announced a long keepalive interval. Managers of
@@ -228,7 +231,7 @@ func (c *Client) process(r *skepv1.FollowResponse, more <-chan *skepv1.FollowRes
 		if c.cfg.Heard != nil {
 			c.cfg.Heard()
 		}
-		changed = append(changed, c.state.apply(r)...)
+		changed, c.position = append(changed, c.state.apply(r)...), r.GetPosition()
 		select {
 		case r, ok = <-more:
 		default:

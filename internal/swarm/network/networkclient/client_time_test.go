@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/lib/backoff"
@@ -76,24 +77,44 @@ func TestClient_retriesSoonWhenNoManagerIsReachable(t *testing.T) {
 }
 
 func TestClient_backsOffFromManagersThatRefuse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t)
-		f := follow(t, Config{Connect: m.connect})
-		calls := 0
-		for end := time.After(time.Minute); calls >= 0; {
-			select {
-			case c := <-m.calls:
-				calls++
+	for keepalive, most := range map[uint32]int{0: 900, 4000: 300} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newManager(t)
+			f := follow(t, Config{Connect: m.connect})
+			c := <-m.calls
+			c.send(&skepv1.FollowResponse{Epoch: "one", KeepaliveMs: keepalive})
+			calls := 0
+			for began := time.Now(); time.Since(began) < 10*time.Minute; calls++ {
 				c.result <- status.Error(codes.Unavailable, "no leader")
-			case <-end:
-				if calls > 120 {
-					t.Errorf("the client made %d calls in a minute, want at most 120", calls)
-				}
-				calls = -1
+				c = <-m.calls
 			}
-		}
-		f.stop()
-	})
+			if calls > most {
+				t.Errorf("keepalive %d ms: got %d calls in ten minutes, want at most %d", keepalive, calls, most)
+			}
+			f.stop()
+		})
+	}
+}
+
+func TestClient_passesOnThePositionOfTheLastMessage(t *testing.T) {
+	position := &skepv1.Position{Version: 7, Digest: 1234}
+	for name, last := range map[string]*skepv1.FollowResponse{
+		"a keepalive":         {Position: position},
+		"a part of an update": messageWith(update(0, false, "b")),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newManager(t)
+			follow(t, Config{Connect: m.connect})
+			c := <-m.calls
+			first := firstResponse("one", update(5, true, "a"))
+			first.Position = &skepv1.Position{Version: 5, Digest: 1}
+			c.send(first)
+			must(t, c.Send(last))
+			if got := (<-m.calls).first.GetPosition(); !proto.Equal(got, last.GetPosition()) {
+				t.Errorf("after %s, the next manager got the position %v, want %v", name, got, last.GetPosition())
+			}
+		})
+	}
 }
 
 // The last change of many must not stay in memory only: this process may be killed.
@@ -128,7 +149,7 @@ func TestClient_waitsLongerIfTheManagerSaysSo(t *testing.T) {
 			c.send(first)
 			began := time.Now()
 			<-m.calls
-			if took := time.Since(began); !c.first.GetPatient() || took < want || took > want+2*minPause {
+			if took := time.Since(began); !c.first.GetPatient() || took < want || took > want+want/4 {
 				t.Errorf("the client switched managers after %v, want about %v", took, want)
 			}
 		})
@@ -170,10 +191,10 @@ func TestClient_doesNotStartOverSoonInALargeSwarm(t *testing.T) {
 		c := <-m.calls
 		c.send(firstResponse("one"))
 		must(t, c.Send(&skepv1.FollowResponse{KeepaliveMs: 4000})) // the swarm has grown
-		time.Sleep(35 * time.Second)
+		time.Sleep(38 * time.Second)
 		f.stop()
 		if tries != 4 {
-			t.Errorf("the client tried %d times in 35 s, want 4: every 10 s", tries)
+			t.Errorf("the client tried %d times in 38 s, want 4: each for 10 s", tries)
 		}
 	})
 }
