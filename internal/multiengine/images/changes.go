@@ -162,6 +162,8 @@ func (im *Images) recordChange(ctx context.Context, ref imageRef, old nameRecord
 			return
 		}
 		rec.Pulled = ref.provenDigest(img) != "" || im.origins.isKnown(ref, img)
+		// Other names are those of Docker Hub's official images.
+		rec.MayBePushed = img.IDIsManifest && strings.Contains(ref.familiar, "/")
 	case tagged:
 		if m.is(img) {
 			return
@@ -181,6 +183,16 @@ func (im *Images) recordChange(ctx context.Context, ref imageRef, old nameRecord
 		}
 	}
 	im.record(ctx, rec, on)
+}
+
+// RecordPush records that the registry has a build, if the name still means that. The name then follows the registry,
+// as after `docker push`.
+func (im *Images) RecordPush(ctx context.Context, name, id string) {
+	m := im.Meaning(name)
+	if m.record.MayBePushed && containsID(m.record.Images, id) {
+		holders := enginesOf(holdersBy(im.cluster.Engines(), m.underName))
+		im.record(ctx, nameRecord{Name: name, Images: m.record.Images, Pulled: true}, holders)
+	}
 }
 
 // RecordCommit reads the images of an engine after a commit with this query, and accepts the new one.

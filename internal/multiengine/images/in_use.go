@@ -12,12 +12,19 @@ import (
 )
 
 // CheckUnused returns a conflict if removing a reference would delete an image that a container uses. Engines
-// cannot decide that: the container may run a copy without the name, on another node.
+// cannot decide that: the container may run a copy without the name, on another node. An ID of several names is a
+// conflict, too.
 func (im *Images) CheckUnused(ctx context.Context, name string) error {
 	m, _ := im.meaningToRemove(name)
 	byID := !m.named && !strings.Contains(name, "@")
 	if !byID && im.hasOtherTag(m) {
 		return nil // only the name is removed
+	}
+	// An engine with these names would refuse, but the others would remove their copies.
+	if byID && slices.ContainsFunc(holdersBy(im.cluster.Answering(), m.on), hasSeveralTags) {
+		return state.Errorf(errdefs.ErrConflict,
+			"conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories",
+			strings.TrimPrefix(name, "sha256:"))
 	}
 	for _, e := range im.cluster.Answering() {
 		for _, c := range e.Containers() {
@@ -31,6 +38,11 @@ func (im *Images) CheckUnused(ctx context.Context, name string) error {
 		}
 	}
 	return nil
+}
+
+func hasSeveralTags(h imageHolder) bool {
+	isDigest := func(name string) bool { return strings.Contains(name, "@") }
+	return len(slices.DeleteFunc(slices.Clone(h.image.RepoTags), isDigest)) > 1
 }
 
 // hasOtherTag reports whether an engine has the meant image under a tag other than the reference.

@@ -26,6 +26,7 @@ func TestCheckUnused_refusesLikeOneEngine(t *testing.T) {
 		"also when stopped":    {[]string{"web:1"}, id, "web:1", false, "on node n2 is using its referenced image feed"},
 		"the ID":               {[]string{"web:1"}, id, id, false, "feed00000000 (must be forced)"},
 		"the ID when running":  {[]string{"web:1"}, id, "feed", true, "feed (cannot be forced)"},
+		"the ID of two names":  {[]string{"web:1", "web:2"}, other, id, false, "referenced in multiple repositories"},
 		"not one of two names": {[]string{"web:1", "web:2"}, id, "web:1", true, ""},
 		"not another image":    {[]string{"web:1"}, other, "web:1", true, ""},
 		"not an unknown name":  {[]string{"web:1"}, id, "api:1", true, ""},

@@ -31,6 +31,8 @@ type nameRecord struct {
 	Stale []string `json:",omitzero"`
 	// Digest is the one that the image had in the name's repository at that time, if that is known.
 	Digest string `json:",omitzero"`
+	// MayBePushed is set for a build in containerd's store. There, `docker build --push` leaves no trace on the engine.
+	MayBePushed bool `json:",omitzero"`
 }
 
 // acceptedImage is an image that may be copied to any node.

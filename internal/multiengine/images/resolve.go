@@ -19,6 +19,9 @@ type Resolved struct {
 	// Local is set if a user is known to have built, loaded, imported, committed or tagged the image,
 	// and has not pushed it. A registry's image of that name is another one.
 	Local bool
+	// MayBePushed is set with Local if only the registry can tell whether it has the image; see RecordPush. The
+	// first ID is then the image's digest.
+	MayBePushed bool
 }
 
 // Resolve returns the image that a name means now. Its error is of kind errdefs.ErrNotFound if no
@@ -54,6 +57,7 @@ func (im *Images) resolve(ctx context.Context, name string, patience time.Durati
 		r.Local = r.Digest == "" // an ID
 	case m.record.isLocal():
 		r.Local = m.digest == m.record.Digest // a new digest is the trace of a push
+		r.MayBePushed = r.Local && m.record.MayBePushed
 	case r.Digest == "":
 		r.Digest = im.manifestInRegistry(ctx, m, patience)
 		r.Local = r.Digest == "" && !m.record.Pulled &&

@@ -37,7 +37,7 @@ func (r *Resolver) Check(ctx context.Context, name, login string, services []*sw
 		Annotations: &swarmv1.Annotations{Name: "SERVICE"},
 		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
 	}
-	held := r.inSwarm(ctx, name)
+	held := r.inSwarm(ctx, spec)
 	found, err := r.lookUpWith(ctx, Request{Spec: spec}, held)
 	check := Check{Found: found != nil}
 	if err != nil {

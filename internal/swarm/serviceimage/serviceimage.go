@@ -32,6 +32,10 @@ type Engines interface {
 	// LastKnownImage is like ResolveImage, but does not ask the engines again, so it never waits for one that has
 	// just failed.
 	LastKnownImage(ctx context.Context, name string) (images.Resolved, error)
+	// KeepImage makes an image outlast a build under its name.
+	KeepImage(ctx context.Context, ids []string) error
+	// RecordPush records that the registry has the build with this ID, if the name still means that.
+	RecordPush(ctx context.Context, name, id string)
 	// ImagesOfService returns the image IDs of a service's running containers.
 	ImagesOfService(serviceID string) []string
 }
@@ -66,6 +70,11 @@ type Request struct {
 
 // Resolve stores in the request's spec which image it means, and returns warnings for the user.
 func (r *Resolver) Resolve(ctx context.Context, req Request) (warnings []string) {
+	warnings = r.resolve(ctx, req)
+	return append(warnings, r.keepBuild(ctx, req)...)
+}
+
+func (r *Resolver) resolve(ctx context.Context, req Request) (warnings []string) {
 	container := req.Spec.GetTask().GetContainer()
 	tag, digest := splitImage(container.GetImage())
 	oldTag, oldDigest := splitImage(req.Old.GetTask().GetContainer().GetImage())
@@ -184,17 +193,19 @@ func (r *Resolver) resolveUnresolved(ctx context.Context, req Request) {
 func (r *Resolver) ResolveAwaited(
 	ctx context.Context, spec *swarmv1.ServiceSpec, askRegistry bool,
 ) (*swarmv1.ResolvedImage, error) {
-	held := r.inSwarm(ctx, spec.GetTask().GetContainer().GetImage())
+	held := r.inSwarm(ctx, spec)
 	if !askRegistry && !held.Local {
 		return nil, nil
 	}
-	return r.lookUpWith(ctx, Request{Spec: spec}, held)
+	image, err := r.lookUpWith(ctx, Request{Spec: spec}, held)
+	_ = r.keep(ctx, image) // no user waits for a warning, and the task can run without
+	return image, err
 }
 
 // lookUp returns the image that the spec's name means now: the one that a user has given that name in the swarm,
 // or else the registry's. If the registry fails, it returns the error and the swarm's image, if there is one.
 func (r *Resolver) lookUp(ctx context.Context, req Request) (*swarmv1.ResolvedImage, error) {
-	return r.lookUpWith(ctx, req, r.inSwarm(ctx, req.Spec.GetTask().GetContainer().GetImage()))
+	return r.lookUpWith(ctx, req, r.inSwarm(ctx, req.Spec))
 }
 
 // lookUpWith is lookUp for a caller that has the result of inSwarm.
@@ -220,16 +231,16 @@ func (r *Resolver) lookUpWith(ctx context.Context, req Request, held images.Reso
 	return local, err
 }
 
-// inSwarm returns the image that a name means in the swarm, without IDs if there is none.
-func (r *Resolver) inSwarm(ctx context.Context, name string) images.Resolved {
+// inSwarm returns the image that a spec's name means in the swarm, without IDs if there is none.
+func (r *Resolver) inSwarm(ctx context.Context, spec *swarmv1.ServiceSpec) images.Resolved {
 	if r.Engines == nil {
 		return images.Resolved{}
 	}
-	held, err := r.Engines.ResolveImage(ctx, name)
+	held, err := r.Engines.ResolveImage(ctx, spec.GetTask().GetContainer().GetImage())
 	if err != nil {
 		return images.Resolved{}
 	}
-	return held
+	return r.noticePush(ctx, spec, held)
 }
 
 // lastKnown is inSwarm for warnings, which must not delay a request.
@@ -261,7 +272,8 @@ func (r *Resolver) warnOfUnpushed(ctx context.Context, req Request, digest strin
 		return nil
 	}
 	name, _, _ := strings.Cut(req.Spec.GetTask().GetContainer().GetImage(), "@")
-	if held := r.lastKnown(ctx, name); !held.Local || slices.Contains(held.IDs, digest) {
+	held := r.noticePush(ctx, req.Spec, r.lastKnown(ctx, name))
+	if !held.Local || slices.Contains(held.IDs, digest) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the service gets the registry's %s, not the one that was built or loaded in the "+

@@ -23,6 +23,7 @@ type world struct {
 	running []string // image IDs of the service's containers
 	// onRefresh is called when the engines are asked again; may be nil.
 	onRefresh func()
+	keepErr   error
 }
 
 func (w world) Digest(context.Context, string, string) (string, error) {
@@ -45,6 +46,10 @@ func (w world) LastKnownImage(context.Context, string) (images.Resolved, error) 
 	}
 	return w.held, nil
 }
+
+func (w world) KeepImage(context.Context, []string) error { return w.keepErr }
+
+func (world) RecordPush(context.Context, string, string) {}
 
 func (w world) ImagesOfService(string) []string { return w.running }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -22,7 +23,8 @@ func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serv
 	}
 	// Clients look up the digest themselves since this version.
 	wantsDigest := dockerapi.VersionOf(r).Less(apiversion.Version{Major: 1, Minor: 30})
-	lookedUp := serviceimage.SameTag(dockerapi.LookedUpImage(r), spec.GetTask().GetContainer().GetImage())
+	asked := dockerapi.LookedUpImage(r)
+	lookedUp := !strings.Contains(asked, "@") && serviceimage.SameTag(asked, spec.GetTask().GetContainer().GetImage())
 	return c.images.Resolve(r.Context(), serviceimage.Request{
 		Spec: spec, Old: old, ServiceID: serviceID, LookedUp: lookedUp, WantsDigest: wantsDigest,
 		KeepsImage:      r.URL.Query().Get(serviceimage.KeepParameter) == "1",

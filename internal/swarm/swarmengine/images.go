@@ -35,6 +35,16 @@ func (e *Engine) LastKnownImage(ctx context.Context, name string) (images.Resolv
 	return e.cluster.Images.LastKnown(ctx, name)
 }
 
+// KeepImage implements serviceimage.Engines.
+func (e *Engine) KeepImage(ctx context.Context, ids []string) error {
+	return e.cluster.Images.Keep(ctx, ids)
+}
+
+// RecordPush implements serviceimage.Engines.
+func (e *Engine) RecordPush(ctx context.Context, name, id string) {
+	e.cluster.Images.RecordPush(ctx, name, id)
+}
+
 // ImagesOfService implements serviceimage.Engines.
 func (e *Engine) ImagesOfService(serviceID string) (ids []string) {
 	e.cluster.EachContainer(func(c *state.Container) bool {

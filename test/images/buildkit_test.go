@@ -1,0 +1,95 @@
+//go:build linux
+
+package images_test
+
+import (
+	"archive/tar"
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/test/registry"
+)
+
+// TestBuildKit_withContainerdStore has the defaults of Docker Engine 29.
+func TestBuildKit_withContainerdStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the oldest engine has no such store")
+	}
+	c := newCluster(t, engine{flags: []string{"--feature=containerd-snapshotter"}}, engine{})
+	t.Run("a build leaves services their image", c.rebuild)
+	t.Run("a build that the registry has follows the registry", c.pushedBuild)
+}
+
+func (c *cluster) rebuild(t *testing.T) {
+	c.buildKit(t, "app", "1")
+	c.create(t, "rebuilt", "--replicas=0", "--no-resolve-image", "--constraint", "node.role==manager", "app")
+	c.buildKit(t, "app", "2")
+	c.docker(t, "service", "scale", "--detach", "rebuilt=1")
+	c.waitForRelease(t, "rebuilt", "1", 1)
+	c.update(t, "rebuilt", "--force")
+	c.waitForRelease(t, "rebuilt", "2", 1)
+	c.docker(t, "service", "rollback", "--detach", "rebuilt")
+	c.waitForRelease(t, "rebuilt", "1", 1)
+}
+
+func (c *cluster) pushedBuild(t *testing.T) {
+	image := registry.Host + "/pushed:latest"
+	c.push(t, "pushed:latest", "0")
+	c.buildKit(t, image, "1")
+	c.create(t, "pushed", "--no-resolve-image", "--with-registry-auth", "--constraint", "node.role==manager", image)
+	c.waitForRelease(t, "pushed", "1", 1)
+
+	// Like `docker build --push`, this causes no event about the name.
+	c.docker(t, "tag", image, registry.Host+"/pushed:1")
+	c.docker(t, "push", registry.Host+"/pushed:1")
+	c.push(t, "pushed:latest", "2")
+	c.update(t, "pushed", "--force")
+	c.waitForRelease(t, "pushed", "2", 1)
+
+	t.Log("the build does not return when the registry is down")
+	c.setFault(t, registry.Fault{Refuse: true})
+	before := c.runningTasks(t, "pushed")[0].ID
+	c.update(t, "pushed", "--force")
+	eventually(t, func() error { return c.replaced(t, "pushed", before) })
+	c.waitForRelease(t, "pushed", "2", 1)
+}
+
+// buildKit builds a release with BuildKit on the manager. The docker command would need a plugin for that.
+func (c *cluster) buildKit(t *testing.T, name, release string) {
+	t.Helper()
+	var files bytes.Buffer
+	archive := tar.NewWriter(&files)
+	for path, content := range map[string][]byte{"tiny": c.tiny, "Dockerfile": []byte("FROM scratch\nCOPY tiny /bin/tiny\n")} {
+		must(t, archive.WriteHeader(&tar.Header{Name: path, Mode: 0o755, Size: int64(len(content))}))
+		_, err := archive.Write(content)
+		must(t, err)
+	}
+	must(t, archive.Close())
+	api, err := client.New(client.WithHost(c.nodes[0].host))
+	must(t, err)
+	defer api.Close()
+	built, err := api.ImageBuild(t.Context(), &files, client.ImageBuildOptions{
+		Version: build.BuilderBuildKit, Tags: []string{name}, Labels: map[string]string{releaseLabel: release},
+	})
+	must(t, err)
+	defer built.Body.Close()
+	output, err := io.ReadAll(built.Body)
+	if err != nil || strings.Contains(string(output), `"errorDetail"`) {
+		t.Fatalf("the build has failed: %v\n%s", err, output)
+	}
+}
+
+// replaced returns an error until another task of a service runs in place of the one with this ID.
+func (c *cluster) replaced(t *testing.T, service, id string) error {
+	t.Helper()
+	if running := c.runningTasks(t, service); len(running) != 1 || running[0].ID == id {
+		return fmt.Errorf("task %s is not replaced: %+v", id, c.tasks(t, service))
+	}
+	return nil
+}
