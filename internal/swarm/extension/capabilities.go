@@ -40,6 +40,9 @@ type Capabilities struct {
 	Probes bool
 }
 
+// IsOld reports whether the node runs a release of skep before 0.2.0, which came with the capability Socket.
+func (c Capabilities) IsOld() bool { return c.Skep && !c.Socket }
+
 // Each capability is the type of a plugin. Its value is the plugin's name.
 const (
 	pluginEngineAPI     = "Engine API"

@@ -3,7 +3,6 @@ package swarmapi
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -12,7 +11,6 @@ import (
 // diskWarnings names the nodes with a nearly full disk. It leaves out nodes that are down, because their
 // reports are old, and the node self, which has a warning of its own with the numbers.
 func diskWarnings(nodes []*swarmv1.Node, self string) []string {
-	const limit = 10
 	hostnames := map[extension.Disk][]string{}
 	for _, n := range nodes {
 		disk := extension.DiskOf(n.GetDescription())
@@ -22,12 +20,7 @@ func diskWarnings(nodes []*swarmv1.Node, self string) []string {
 	}
 	var all []string
 	for disk, names := range hostnames {
-		slices.Sort(names)
-		list := strings.Join(names[:min(limit, len(names))], ", ")
-		if len(names) > limit {
-			list += fmt.Sprintf(" and %d more nodes", len(names)-limit)
-		}
-		all = append(all, fmt.Sprintf("WARNING: The engine's disk is nearly full on %s. %s", list, disk.Remedy()))
+		all = append(all, fmt.Sprintf("WARNING: The engine's disk is nearly full on %s. %s", nodeList(names), disk.Remedy()))
 	}
 	slices.Sort(all)
 	return all

@@ -94,7 +94,7 @@ var inSwarm = map[string][]string{
 	"scope":                    {"access"},
 	"serviceimage":             {"manager/tasks"},
 	"skeplabel":                {"runoptions"},
-	"swarmapi":                 {"access", "node", "ca", "scope", "swarmapi/convert", "manager/control/validate", "serviceimage", "users", "volumestatus"},
+	"swarmapi":                 {"access", "node", "ca", "scope", "swarmapi/convert", "manager/control/validate", "placement/constraint", "serviceimage", "users", "volumestatus"},
 	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/volumeapi", "manager/watchapi", "rpc"},
 	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "runoptions", "scope", "swarmstate", "userapi", "volumecopy"},
 	"swarmstate":               {"manager/store", "manager/tasks", "manager/volumes", "runoptions"},

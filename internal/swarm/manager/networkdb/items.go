@@ -178,7 +178,7 @@ func balancedOf(s *swarmv1.Service, in *network, aliases []string) *skepv1.Balan
 	}
 	b := &skepv1.Balanced{Id: s.GetId(), Name: s.GetSpec().GetAnnotations().GetName(), Aliases: aliases}
 	labels := s.GetSpec().GetAnnotations().GetLabels()
-	b.Drain, b.Polled = new(labels[skeplabel.Drain]), isPolled(labels)
+	b.Drain, b.Polled = new(labels[skeplabel.Drain]), skeplabel.IsPolled(labels)
 	if s.GetSpec().GetEndpoint().GetMode() != swarmv1.EndpointSpec_DNSRR {
 		for _, v := range s.GetEndpoint().GetVirtualIps() {
 			if v.GetNetworkId() == in.id && reachable(v) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -115,12 +116,16 @@ func (v *volume) updateNode(r *localvolume.Record) {
 
 // rejoinedAs returns the node that has the engine of n now, if n is down and its machine has joined again or was
 // restored, or else nil. The ID of the engine is not enough: clones have it too, and workers can claim any.
+// A node with an older release doesn't count, because the containers of n may still run there.
 func (v *volume) rejoinedAs(n *swarmv1.Node, r *localvolume.Record) *swarmv1.Node {
 	if r.Engine == "" || !tasks.NodeDown(n) {
 		return nil
 	}
 	for other := range v.view.Nodes.ByHostname(n.GetDescription().GetHostname()) {
-		if !tasks.NodeDown(other) && tasks.SameHost(n, other) && v.probe.inventories()[other.GetId()].Engine == r.Engine {
+		if tasks.NodeDown(other) || extension.CapabilitiesOf(other.GetDescription()).IsOld() {
+			continue
+		}
+		if tasks.SameHost(n, other) && v.probe.inventories()[other.GetId()].Engine == r.Engine {
 			return other
 		}
 	}

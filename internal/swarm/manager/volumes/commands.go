@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
@@ -45,6 +46,12 @@ func Use(tx *store.Tx, volume, nodeID string, now time.Time) error {
 		if _, err := idleRecord(tx.View, volume); err != nil {
 			return err
 		}
+	}
+	former := tx.Nodes.Get(r.Node.ID)
+	hasRejoined := HasRejoined(tx.View, former) && r.Node.Hostname == n.GetDescription().GetHostname()
+	if hasRejoined && extension.CapabilitiesOf(n.GetDescription()).IsOld() {
+		return unmet("upgrade skep on %s first: a release before 0.2.0 leaves the containers of the machine's former "+
+			"node running, so two of them could write to %s", r.Node, volume)
 	}
 	r.GiveUp(now)
 	r.Place(localvolume.NodeOf(n), true)

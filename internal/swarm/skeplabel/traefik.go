@@ -1,14 +1,14 @@
-package networkdb
+package skeplabel
 
 import (
 	"strconv"
 	"strings"
 )
 
-// isPolled reports whether a service has the labels with which Traefik sends requests to the
+// IsPolled reports whether a service has the labels with which Traefik sends requests to the
 // addresses of its tasks. Traefik polls for these addresses, so it learns late that a task stops.
 // It ignores the letter case of labels.
-func isPolled(labels map[string]string) bool {
+func IsPolled(labels map[string]string) bool {
 	polled := false
 	for name, value := range labels {
 		name = strings.ToLower(name)

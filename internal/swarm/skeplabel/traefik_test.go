@@ -1,6 +1,10 @@
-package networkdb
+package skeplabel_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
 
 func TestIsPolled_ifTraefikUsesTheAddressesOfTasks(t *testing.T) {
 	type labels = map[string]string
@@ -20,7 +24,7 @@ func TestIsPolled_ifTraefikUsesTheAddressesOfTasks(t *testing.T) {
 		{"the virtual IP in Traefik 2", labels{port: "80", "traefik.docker.lbswarm": "true"}, false},
 		{"not the virtual IP", labels{port: "80", "traefik.swarm.lbswarm": "false"}, true},
 	} {
-		if got := isPolled(row.labels); got != row.want {
+		if got := skeplabel.IsPolled(row.labels); got != row.want {
 			t.Errorf("%s: polled is %t, want %t", row.name, got, row.want)
 		}
 	}
