@@ -148,6 +148,9 @@ func (cr *Creator) createOn(ctx context.Context, e *engine.Engine, r *Request) (
 		return nil, state.Errorf(errdefs.ErrFailedPrecondition,
 			"node %s cannot get image %s: %v", e.Name(), r.image, bringErr)
 	}
+	if err := cr.images.CheckReachable(r.meaning); err != nil {
+		return nil, err // for the same reason
+	}
 	return nil, &missingImageError{e, err, bringErr, r.copyImage}
 }
 

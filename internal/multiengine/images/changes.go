@@ -162,8 +162,7 @@ func (im *Images) recordChange(ctx context.Context, ref imageRef, old nameRecord
 			return
 		}
 		rec.Pulled = ref.provenDigest(img) != "" || im.origins.isKnown(ref, img)
-		// Other names are those of Docker Hub's official images.
-		rec.MayBePushed = img.IDIsManifest && strings.Contains(ref.familiar, "/")
+		rec.MayBePushed = ref.mayBePushed(img)
 	case tagged:
 		if m.is(img) {
 			return
@@ -189,9 +188,9 @@ func (im *Images) recordChange(ctx context.Context, ref imageRef, old nameRecord
 // as after `docker push`.
 func (im *Images) RecordPush(ctx context.Context, name, id string) {
 	m := im.Meaning(name)
-	if m.record.MayBePushed && containsID(m.record.Images, id) {
+	if !m.record.Pulled && containsID(m.images, id) {
 		holders := enginesOf(holdersBy(im.cluster.Engines(), m.underName))
-		im.record(ctx, nameRecord{Name: name, Images: m.record.Images, Pulled: true}, holders)
+		im.record(ctx, nameRecord{Name: name, Images: m.images, Pulled: true}, holders)
 	}
 }
 

@@ -52,6 +52,14 @@ func (im *Images) findLocalOnly(ctx context.Context, m *Meaning) ([]*engine.Engi
 	return enginesOf(holders), nil
 }
 
+// CheckReachable returns an error if the meant image may be in no registry, and none of its engines answers.
+func (im *Images) CheckReachable(m *Meaning) error {
+	if !m.named || m.inRegistry() || len(holdersBy(im.cluster.Answering(), m.on)) > 0 {
+		return nil
+	}
+	return im.unreachable(m)
+}
+
 // inRegistry reports whether the image is known to have been in the repository of its name.
 func (m *Meaning) inRegistry() bool { return m.digest != "" || m.record.Pulled }
 

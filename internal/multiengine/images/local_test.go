@@ -79,3 +79,17 @@ func TestLocalOnly_followsChanges(t *testing.T) {
 		t.Errorf("on no engine that answers: %v", err)
 	}
 }
+
+// For "no such image", the client would pull the name, and run an older image.
+func TestCreate_namesTheLostEngineOfAnImageThatMayBeABuild(t *testing.T) {
+	engines, id := enginetest.StartMany(t, 2), imageID("feed")
+	clustertest.UseContainerdStore(engines...)
+	engines[0].AddImage(enginetest.Image{ID: id, Tags: []string{"web:1"}, Digests: []string{"web@" + id}})
+	c := (&clustertest.Swarm{}).Manage(t, clustertest.Fast(), engines...)
+	engines[0].Down()
+	enginetest.WaitUnhealthy(t, c, 1)
+	_, err := createOnSecond(t, c, "web:1")
+	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "only on node n1, which does not answer") {
+		t.Errorf("got %v, want an error that names n1", err)
+	}
+}

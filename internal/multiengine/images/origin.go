@@ -65,7 +65,9 @@ func (o *imageOrigins) inRegistry(ctx context.Context, ref imageRef, h imageHold
 	defer cancel()
 	var repositories []string
 	if id := h.Identity(); id != nil && !id.API.Less(identitySince) {
-		repositories = identityRepositories(ctx, h)
+		for _, p := range identityOf(ctx, h).Pull {
+			repositories = append(repositories, p.Repository)
+		}
 	} else {
 		repositories = eventRepositories(ctx, h)
 	}
@@ -98,18 +100,35 @@ var registryPort = regexp.MustCompile(`^([^/]+):[0-9]+/`)
 // withoutPort removes the registry's port. Engines that report an image's origin omit it too.
 func withoutPort(repository string) string { return registryPort.ReplaceAllString(repository, "$1/") }
 
-// identityRepositories returns the repositories that the engine reports as the image's origin.
-func identityRepositories(ctx context.Context, h imageHolder) (repositories []string) {
-	var image struct {
-		Identity struct{ Pull []struct{ Repository string } }
-	}
+// imageIdentity is what an engine reports as the origin of an image.
+type imageIdentity struct {
+	Pull  []struct{ Repository string }
+	Build []struct{}
+}
+
+func identityOf(ctx context.Context, h imageHolder) imageIdentity {
+	var image struct{ Identity imageIdentity }
 	// Unversioned, because the API version that skep uses by default lacks this field. A failing
 	// engine is treated like one that does not know the origin.
 	_ = h.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/images/" + h.image.ID + "/json", Unversioned: true}, nil, &image)
-	for _, p := range image.Identity.Pull {
-		repositories = append(repositories, p.Repository)
+	return image.Identity
+}
+
+// isBuild reports whether an engine says that it has built its image, and has not pushed it.
+func isBuild(ctx context.Context, h imageHolder, patience time.Duration) bool {
+	if id := h.Identity(); id == nil || id.API.Less(identitySince) || !h.Answers() {
+		return false
 	}
-	return repositories
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	identity := identityOf(ctx, h)
+	return len(identity.Build) > 0 && len(identity.Pull) == 0
+}
+
+// mayBePushed reports whether a build under this name can be in a registry without a trace on its engine. Names
+// without a slash are those of Docker Hub's official images.
+func (r imageRef) mayBePushed(img *engine.Image) bool {
+	return img.IDIsManifest && strings.Contains(r.familiar, "/")
 }
 
 // eventRepositories returns the repositories that images were pulled from or pushed to,

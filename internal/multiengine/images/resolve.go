@@ -60,8 +60,14 @@ func (im *Images) resolve(ctx context.Context, name string, patience time.Durati
 		r.MayBePushed = r.Local && m.record.MayBePushed
 	case r.Digest == "":
 		r.Digest = im.manifestInRegistry(ctx, m, patience)
-		r.Local = r.Digest == "" && !m.record.Pulled &&
-			slices.ContainsFunc(holdersBy(im.cluster.TrustedEngines(), m.underName), wouldShowDigest)
+		if r.Digest != "" || m.record.Pulled {
+			break
+		}
+		// A build has no record if it was made on the engine's own socket, or if its manager has failed at its end.
+		holders := holdersBy(im.cluster.TrustedEngines(), m.underName)
+		built := len(holders) > 0 && isBuild(ctx, holders[0], patience)
+		r.Local = built || slices.ContainsFunc(holders, wouldShowDigest)
+		r.MayBePushed = built && m.ref.mayBePushed(holders[0].image)
 	}
 	return r, nil
 }

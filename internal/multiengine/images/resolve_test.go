@@ -53,3 +53,30 @@ func TestResolve_sharesListsOfImagesBetweenConcurrentCalls(t *testing.T) {
 		}
 	})
 }
+
+func TestResolve_knowsABuildWithoutARecordByItsIdentity(t *testing.T) {
+	pull := []any{map[string]string{"Repository": "docker.io/team/other"}}
+	for name, tc := range map[string]struct {
+		identity map[string]any
+		want     bool
+	}{
+		"built":            {map[string]any{"Build": []any{struct{}{}}}, true},
+		"built and pushed": {map[string]any{"Build": []any{struct{}{}}, "Pull": pull}, false},
+		"unknown":          {nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e, id := enginetest.Start(t, enginetest.Config{API: "1.53"}), imageID("feed")
+			clustertest.UseContainerdStore(e)
+			e.AddImage(enginetest.Image{ID: id, Tags: []string{"team/app:1"}, Digests: []string{"team/app@" + id}})
+			e.Say("/images/"+id+"/json", map[string]any{"Identity": tc.identity})
+			c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, e)
+			if r, err := c.Images.Resolve(t.Context(), "team/app:1"); err != nil || r.Local != tc.want || r.MayBePushed != tc.want {
+				t.Errorf("got %+v, %v, want Local and MayBePushed to be %v", r, err, tc.want)
+			}
+			c.Images.RecordPush(t.Context(), "team/app:1", id)
+			if r, err := c.Images.Resolve(t.Context(), "team/app:1"); err != nil || r.Local || r.Digest != id {
+				t.Errorf("after a push, got %+v, %v, want the digest %s", r, err, id)
+			}
+		})
+	}
+}
