@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -21,8 +22,10 @@ func TestBuildKit_withContainerdStore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the oldest engine has no such store")
 	}
-	c := newCluster(t, engine{flags: []string{"--feature=containerd-snapshotter"}}, engine{})
+	containerd := engine{flags: []string{"--feature=containerd-snapshotter"}}
+	c := newCluster(t, containerd, containerd)
 	t.Run("a build leaves services their image", c.rebuild)
+	t.Run("a push of another tag leaves a build its name", c.pushOfAnotherTag)
 	t.Run("a build that the registry has follows the registry", c.pushedBuild)
 }
 
@@ -38,6 +41,15 @@ func (c *cluster) rebuild(t *testing.T) {
 	c.waitForRelease(t, "rebuilt", "1", 1)
 }
 
+func (c *cluster) pushOfAnotherTag(t *testing.T) {
+	image := c.push(t, "other:latest", "0")
+	c.buildKit(t, image, "unpushed")
+	c.docker(t, "tag", image, registry.Host+"/other:1")
+	c.docker(t, "push", registry.Host+"/other:1")
+	c.create(t, "other", "--no-resolve-image", "--with-registry-auth", "--constraint", "node.role==manager", image)
+	c.waitForRelease(t, "other", "unpushed", 1)
+}
+
 func (c *cluster) pushedBuild(t *testing.T) {
 	image := registry.Host + "/pushed:latest"
 	c.push(t, "pushed:latest", "0")
@@ -45,9 +57,11 @@ func (c *cluster) pushedBuild(t *testing.T) {
 	c.create(t, "pushed", "--no-resolve-image", "--with-registry-auth", "--constraint", "node.role==manager", image)
 	c.waitForRelease(t, "pushed", "1", 1)
 
-	// Like `docker build --push`, this causes no event about the name.
-	c.docker(t, "tag", image, registry.Host+"/pushed:1")
-	c.docker(t, "push", registry.Host+"/pushed:1")
+	// Like `docker build --push`, this leaves no trace on the manager's engine.
+	archive, worker := filepath.Join(t.TempDir(), "image.tar"), c.nodes[1].Host()
+	c.docker(t, "save", "--output", archive, image)
+	c.dockerAt(t, worker, "load", "--input", archive)
+	c.dockerAt(t, worker, "push", image)
 	c.push(t, "pushed:latest", "2")
 	c.update(t, "pushed", "--force")
 	c.waitForRelease(t, "pushed", "2", 1)

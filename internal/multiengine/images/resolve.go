@@ -57,7 +57,8 @@ func (im *Images) resolve(ctx context.Context, name string, patience time.Durati
 		r.Local = r.Digest == "" // an ID
 	case m.record.isLocal():
 		r.Local = m.digest == m.record.Digest // a new digest is the trace of a push
-		r.MayBePushed = r.Local && m.record.MayBePushed
+		// A push that an engine knows of was one of another tag, or else the record would show it.
+		r.MayBePushed = r.Local && m.record.MayBePushed && im.manifestInRegistry(ctx, m, patience) == ""
 	case r.Digest == "":
 		r.Digest = im.manifestInRegistry(ctx, m, patience)
 		if r.Digest != "" || m.record.Pulled {
