@@ -148,8 +148,9 @@ func (cr *Creator) createOn(ctx context.Context, e *engine.Engine, r *Request) (
 		return nil, state.Errorf(errdefs.ErrFailedPrecondition,
 			"node %s cannot get image %s: %v", e.Name(), r.image, bringErr)
 	}
+	// Nor if the image is on a node that does not answer.
 	if err := cr.images.CheckReachable(r.meaning); err != nil {
-		return nil, err // for the same reason
+		return nil, err
 	}
 	return nil, &missingImageError{e, err, bringErr, r.copyImage}
 }

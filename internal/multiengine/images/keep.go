@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -30,6 +31,9 @@ func (im *Images) Keep(ctx context.Context, ids []string) error {
 	var holders []imageHolder
 	for _, id := range ids {
 		holders = append(holders, holdersOfID(im.cluster.Answering(), id)...)
+	}
+	if len(holders) == 0 {
+		return errors.New("no node that has the image answers")
 	}
 	isSafe := func(h imageHolder) bool { return !h.image.IDIsManifest || shortTag(h.image.RepoTags) == "" }
 	holders = im.trustedFirst(slices.DeleteFunc(holders, isSafe))

@@ -39,16 +39,17 @@ func (r *Resolver) registryHas(ctx context.Context, image, login string) bool {
 	return err == nil
 }
 
-// keepBuild protects a service's new image, if no registry has it, against the next build under its name. Tasks
-// need it until the next update, and a rollback after that.
+// keepBuild protects a service's image, if no registry has it, against the next build under its name. Tasks need it
+// until the next update, and a rollback after that. Requests that do not name the image, such as scaling, skip this.
 func (r *Resolver) keepBuild(ctx context.Context, req Request) (warnings []string) {
 	old := extension.ResolvedImage(req.Old.GetTask().GetContainer())
 	image := extension.ResolvedImage(req.Spec.GetTask().GetContainer())
-	if slices.Equal(old.GetIds(), image.GetIds()) {
+	if slices.Equal(old.GetIds(), image.GetIds()) && !req.LookedUp {
 		return nil
 	}
 	if err := r.keep(ctx, image); err != nil {
-		return []string{fmt.Sprintf("the next build of %s may delete the image of this service: %v", image.GetName(), err)}
+		return []string{fmt.Sprintf("the next build of %s may delete the image of this service: %v. To try again, "+
+			"run: docker service update --image %[1]s %[3]s", image.GetName(), err, req.Spec.GetAnnotations().GetName())}
 	}
 	return nil
 }

@@ -20,6 +20,10 @@ func TestResolve_warnsIfANewBuildCannotBeKept(t *testing.T) {
 	if got := w.resolve(t, serviceimage.Request{Spec: spec("app", withEnv), Old: old}); got != "" {
 		t.Errorf("for an update with the same image, got the warnings %q", got)
 	}
+	again := serviceimage.Request{Spec: spec("app"), Old: old, LookedUp: true}
+	if got := w.resolve(t, again); !strings.Contains(got, "docker service update --image app web") {
+		t.Errorf("for an update that names the image again, got the warnings %q", got)
+	}
 }
 
 type hangingRegistry struct{}

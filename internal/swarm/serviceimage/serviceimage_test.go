@@ -148,6 +148,10 @@ func TestResolve_ofANewService(t *testing.T) {
 	}
 }
 
+func TestResolve_doesNotWarnOfADigestThatTheUserGave(t *testing.T) {
+	wantWarning(t, world{held: built("i1")}.resolve(t, serviceimage.Request{Spec: spec("app:1@d1")}), "")
+}
+
 func TestResolve_ofAnUpdate(t *testing.T) {
 	d1, d2, down := world{digest: "d1"}, world{digest: "d2"}, world{}
 	b1, b2 := world{held: built("i1")}, world{held: built("i2")}

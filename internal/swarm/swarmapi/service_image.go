@@ -42,8 +42,7 @@ func (c call) oldLeaderWarnings(old, spec *swarmv1.ServiceSpec) []string {
 		return []string{fmt.Sprintf("the service is stored, but the leader's release was not checked: %v", err)}
 	}
 	for _, n := range managers {
-		// Resolved images came with the same release as this capability.
-		if n.GetManagerStatus().GetLeader() && !extension.CapabilitiesOf(n.GetDescription()).Publish {
+		if n.GetManagerStatus().GetLeader() && extension.CapabilitiesOf(n.GetDescription()).IsOld() {
 			return []string{fmt.Sprintf("the leader, %s, is older than skep 0.2.0, so the tasks keep their image "+
 				"until a newer manager leads; to replace them now, run: docker service update --force %s",
 				n.GetDescription().GetHostname(), spec.GetAnnotations().GetName())}

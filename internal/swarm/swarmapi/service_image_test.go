@@ -24,7 +24,7 @@ func TestUpdateService_warnsIfTheLeaderIgnoresTheNewImage(t *testing.T) {
 		d := openWithSwarm(t)
 		err := d.node.Store.Update(t.Context(), func(tx *store.Tx) error {
 			leader := store.Copy(tx.Nodes.Get(swarmtest.NodeID))
-			leader.Description.Engine.Plugins = extension.Capabilities{Publish: leaderIsNew}.Plugins()
+			leader.Description.Engine.Plugins = extension.Capabilities{Skep: true, Socket: leaderIsNew}.Plugins()
 			return tx.Update(leader)
 		})
 		if err != nil {
