@@ -245,7 +245,9 @@ type FollowResponse struct {
 	// The longest time until the next answer, if that is more than a second.
 	KeepaliveMs uint32 `protobuf:"varint,4,opt,name=keepalive_ms,json=keepaliveMs,proto3" json:"keepalive_ms,omitempty"`
 	// What the node knows after this response. It is not set if more parts follow, and by earlier releases.
-	Position      *Position `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
+	Position *Position `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
+	// The next response continues this one. Earlier releases do not set it.
+	More          bool `protobuf:"varint,6,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,6 +315,13 @@ func (x *FollowResponse) GetPosition() *Position {
 		return x.Position
 	}
 	return nil
+}
+
+func (x *FollowResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
 }
 
 type NetworkUpdate struct {
@@ -1101,13 +1110,14 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"<\n" +
 	"\bPosition\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
-	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\xc0\x01\n" +
+	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\xd4\x01\n" +
 	"\x0eFollowResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x122\n" +
 	"\bnetworks\x18\x02 \x03(\v2\x16.skep.v1.NetworkUpdateR\bnetworks\x12\x12\n" +
 	"\x04left\x18\x03 \x03(\tR\x04left\x12!\n" +
 	"\fkeepalive_ms\x18\x04 \x01(\rR\vkeepaliveMs\x12-\n" +
-	"\bposition\x18\x05 \x01(\v2\x11.skep.v1.PositionR\bposition\"\x9e\x02\n" +
+	"\bposition\x18\x05 \x01(\v2\x11.skep.v1.PositionR\bposition\x12\x12\n" +
+	"\x04more\x18\x06 \x01(\bR\x04more\"\x9e\x02\n" +
 	"\rNetworkUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +

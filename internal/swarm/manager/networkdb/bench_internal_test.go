@@ -50,7 +50,7 @@ func BenchmarkNetworkState_changeOfOneTask(b *testing.B) {
 		dirty, _ := board.takeDirty()
 		for id := range dirty {
 			updates, left := board.diff(id, told[id])
-			for _, m := range new(packer).pack(updates, left, maxMessage) {
+			for m := range new(packer).pack(updates, left, maxMessage) {
 				if _, err := proto.Marshal(m); err != nil || len(m.GetNetworks()) != 1 {
 					b.Fatal(err, m)
 				}
@@ -67,7 +67,7 @@ func BenchmarkNetworkState_newNode(b *testing.B) {
 	for b.Loop() {
 		size, parts = 0, 0
 		updates, left := board.diff("n1", map[string]uint64{})
-		for _, m := range new(packer).pack(updates, left, maxMessage) {
+		for m := range new(packer).pack(updates, left, maxMessage) {
 			encoded, err := proto.Marshal(m)
 			must(b, err)
 			size, parts = size+len(encoded), parts+1

@@ -22,6 +22,7 @@
 // the node has no version of that network, even if it keeps using the old state until the last
 // part. During an incremental update the old version remains valid. A node whose stream breaks
 // between parts reports the versions that it has in its next call, and receives the rest again.
+// Nodes that know the field more apply all parts together, so they always have a position.
 //
 // A node acknowledges a version when its kernel and its DNS server have applied it, and it sends
 // one acknowledgment after the first response even if that had no changes. Settle waits for these

@@ -173,9 +173,11 @@ func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.
 	s.mu.Unlock()
 	p := s.packers.Get().(*packer)
 	defer s.packers.Put(p)
-	messages := p.pack(updates, left, maxMessage)
-	messages[0].Epoch, messages[len(messages)-1].Position = epoch, position
-	for _, m := range messages {
+	for m := range p.pack(updates, left, maxMessage) {
+		m.Epoch, epoch = epoch, ""
+		if !m.GetMore() {
+			m.Position = position
+		}
 		if heartbeat > heartbeatInterval {
 			m.KeepaliveMs = uint32(heartbeat.Milliseconds())
 		}

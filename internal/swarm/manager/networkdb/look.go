@@ -21,7 +21,7 @@ func (s *Server) Look(_ *skepv1.LookRequest, stream grpc.ServerStreamingServer[s
 	s.mu.Lock()
 	updates, _ := s.state.diff(node, map[string]uint64{})
 	s.mu.Unlock()
-	for _, m := range new(packer).pack(updates, nil, maxMessage) {
+	for m := range new(packer).pack(updates, nil, maxMessage) {
 		if err := stream.Send(m); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package networkdb
 
 import (
+	"iter"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -8,74 +9,98 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 )
 
-// maxMessage is the approximate size of a message in bytes, below gRPC's default limit of 4 MiB.
-const maxMessage = 1 << 20
+// maxMessage is the approximate size of a message in bytes. A stream that waits for its node holds three encoded
+// messages, and all streams of a busy manager may wait at once.
+const maxMessage = 60 << 10
 
-// pack splits updates into messages, at least one. Only the last part of an update has its version,
-// so a node that misses a part requests the update again.
-//
-// All complete updates start in the first message. After it, a node has no versions left from
-// another manager.
-//
-// The messages are valid until the next call.
-func (p *packer) pack(updates []update, left []string, limit int) []*skepv1.FollowResponse {
-	*p = packer{limit: limit, all: []*skepv1.FollowResponse{{Left: left}}, wire: slices.Grow(p.wire[:0], wireSize(updates))}
-	for _, u := range updates {
-		part := &skepv1.NetworkUpdate{Id: u.id, Complete: u.complete, Settings: u.settings}
-		rest := p.add(part, u.changed)
-		for len(rest) > 0 {
-			part = &skepv1.NetworkUpdate{Id: u.id}
-			rest = p.add(part, rest)
-		}
-		part.Version = u.version
-	}
-	return p.all
-}
-
-func wireSize(updates []update) (size int) {
-	for _, u := range updates {
-		for _, e := range u.changed {
-			size += len(e.wire)
-		}
-	}
-	return size
-}
-
-// packer collects messages of limited size. It reuses the memory of their entries, which would otherwise be a
+// packer encodes messages one at a time. It reuses the memory of their entries, which would otherwise be a
 // quarter of a busy manager's garbage. The zero value is ready for use.
 type packer struct {
-	limit int
-	all   []*skepv1.FollowResponse
-	size  int    // of the last message
-	wire  []byte // the entries of all messages
+	wire []byte
 }
 
-// add appends a part to the last message, or to a new one if that is full. It includes at least one
-// entry, and returns the entries that didn't fit.
-func (p *packer) add(part *skepv1.NetworkUpdate, entries []*entry) (rest []*entry) {
-	if p.size >= p.limit {
-		p.all, p.size = append(p.all, &skepv1.FollowResponse{}), 0
+// pack returns the messages with some updates, at least one. Each is valid until the next one is requested.
+func (p *packer) pack(updates []update, left []string, limit int) iter.Seq[*skepv1.FollowResponse] {
+	return func(yield func(*skepv1.FollowResponse) bool) {
+		messages := split(updates, limit)
+		for i, m := range messages {
+			response := &skepv1.FollowResponse{Networks: p.encode(m), More: i < len(messages)-1}
+			if i == 0 {
+				response.Left = left
+			}
+			if !yield(response) {
+				return
+			}
+		}
 	}
-	first, last := p.all[0], p.all[len(p.all)-1]
-	if part.GetComplete() && first != last {
-		first.Networks = append(first.Networks, &skepv1.NetworkUpdate{Id: part.GetId(), Complete: true})
-		part.Complete = false
+}
+
+// encode adds the entries to the parts of a message. Entries are encoded once for all nodes: concatenated protobuf
+// messages are merged when they are decoded, and unknown fields are sent unchanged.
+func (p *packer) encode(m *message) []*skepv1.NetworkUpdate {
+	p.wire = slices.Grow(p.wire[:0], m.size)
+	updates := make([]*skepv1.NetworkUpdate, len(m.parts))
+	for i, part := range m.parts {
+		start := len(p.wire)
+		for _, e := range part.entries {
+			p.wire = append(p.wire, e.wire...)
+		}
+		part.header.ProtoReflect().SetUnknown(p.wire[start:])
+		updates[i] = part.header
 	}
-	last.Networks = append(last.Networks, part)
-	p.size += proto.Size(part)
-	n, size := 0, 0
-	for n < len(entries) && (n == 0 || p.size+size+len(entries[n].wire) <= p.limit) {
-		size += len(entries[n].wire)
+	return updates
+}
+
+// message is the content of one response.
+type message struct {
+	parts []part
+	size  int // in bytes
+}
+
+// part is what one message has of an update.
+type part struct {
+	header  *skepv1.NetworkUpdate
+	entries []*entry
+}
+
+// split divides updates into messages, at least one. Only the last part of an update has its version, so a node that
+// misses a part requests the update again.
+//
+// All complete updates start in the first message. After it, a node has no versions left from another manager.
+func split(updates []update, limit int) []*message {
+	first := &message{}
+	messages := []*message{first}
+	withRoom := func() *message {
+		if messages[len(messages)-1].size >= limit {
+			messages = append(messages, &message{})
+		}
+		return messages[len(messages)-1]
+	}
+	for _, u := range updates {
+		header := &skepv1.NetworkUpdate{Id: u.id, Complete: u.complete, Settings: u.settings}
+		m := withRoom()
+		if u.complete && m != first {
+			first.parts = append(first.parts, part{header: &skepv1.NetworkUpdate{Id: u.id, Complete: true}})
+			header.Complete = false
+		}
+		rest := m.add(header, u.changed, limit)
+		for len(rest) > 0 {
+			header = &skepv1.NetworkUpdate{Id: u.id}
+			rest = withRoom().add(header, rest, limit)
+		}
+		header.Version = u.version
+	}
+	return messages
+}
+
+// add appends a part with entries until the message has reached the limit, and at least one. It returns the others.
+func (m *message) add(header *skepv1.NetworkUpdate, entries []*entry, limit int) (rest []*entry) {
+	m.size += proto.Size(header)
+	n := 0
+	for n < len(entries) && (n == 0 || m.size < limit) {
+		m.size += len(entries[n].wire)
 		n++
 	}
-	// Entries are encoded once for all nodes: concatenated protobuf messages are merged when they
-	// are decoded, and unknown fields are sent unchanged.
-	for _, e := range entries[:n] {
-		p.wire = append(p.wire, e.wire...)
-	}
-	part.ProtoReflect().SetUnknown(p.wire[len(p.wire)-size:])
-	if p.size += size; n < len(entries) {
-		p.size = p.limit
-	}
+	m.parts = append(m.parts, part{header, entries[:n]})
 	return entries[n:]
 }

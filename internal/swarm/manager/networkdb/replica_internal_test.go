@@ -77,16 +77,17 @@ func (l replica) catchUp(b *networkState, node string, limit int) replica {
 // messages returns the messages for a node, encoded and decoded.
 func messages(b *networkState, node string, told map[string]uint64, limit int) []*skepv1.FollowResponse {
 	updates, left := b.diff(node, told)
-	all := new(packer).pack(updates, left, limit)
-	for i, m := range all {
+	var all []*skepv1.FollowResponse
+	for m := range new(packer).pack(updates, left, limit) {
 		encoded, err := proto.Marshal(m)
 		if err != nil {
 			panic(err)
 		}
-		all[i] = &skepv1.FollowResponse{}
-		if err := proto.Unmarshal(encoded, all[i]); err != nil {
+		decoded := &skepv1.FollowResponse{}
+		if err := proto.Unmarshal(encoded, decoded); err != nil {
 			panic(err)
 		}
+		all = append(all, decoded)
 	}
 	return all
 }

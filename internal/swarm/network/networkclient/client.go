@@ -200,7 +200,7 @@ func changedSince(before, now map[string]uint64) map[string]uint64 {
 // the queue is full, the manager is not expected to send anything.
 func receive(ctx context.Context, stream grpc.ServerStreamingClient[skepv1.FollowResponse], words chan<- *skepv1.FollowResponse, late *time.Timer) error {
 	for {
-		r, err := stream.Recv()
+		r, err := receiveWhole(stream, late)
 		if err != nil {
 			return err
 		}
@@ -212,6 +212,27 @@ func receive(ctx context.Context, stream grpc.ServerStreamingClient[skepv1.Follo
 		}
 		late.Reset(patiently(silenceLimit, keepaliveOf(r)))
 	}
+}
+
+// receiveWhole returns the next message, joined with those that continue it. If the stream breaks between them, the
+// state remains at its position, from which any manager can resume.
+func receiveWhole(
+	stream grpc.ServerStreamingClient[skepv1.FollowResponse], late *time.Timer,
+) (*skepv1.FollowResponse, error) {
+	whole, err := stream.Recv()
+	if err != nil {
+		return nil, err
+	}
+	for whole.GetMore() {
+		late.Reset(patiently(silenceLimit, keepaliveOf(whole)))
+		next, err := stream.Recv()
+		if err != nil {
+			return nil, err
+		}
+		whole.Networks = append(whole.Networks, next.GetNetworks()...)
+		whole.Position, whole.More = next.GetPosition(), next.GetMore()
+	}
+	return whole, nil
 }
 
 func keepaliveOf(r *skepv1.FollowResponse) time.Duration {

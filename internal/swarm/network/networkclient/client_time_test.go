@@ -117,6 +117,33 @@ func TestClient_passesOnThePositionOfTheLastMessage(t *testing.T) {
 	}
 }
 
+func TestClient_appliesThePartsOfAMessageTogether(t *testing.T) {
+	for parts, want := range map[int]uint64{9: 5, 10: 7} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newManager(t)
+			follow(t, Config{Connect: m.connect})
+			c := <-m.calls
+			first := firstResponse("one", update(5, true, "a"))
+			first.Position = &skepv1.Position{Version: 5}
+			c.send(first)
+			for i := 1; i <= parts; i++ { // together they take longer than silenceLimit
+				part := messageWith(update(6, false, "b"))
+				part.More = true
+				if i == 10 {
+					part = messageWith(update(7, false, "c"))
+					part.Position = &skepv1.Position{Version: 7}
+				}
+				time.Sleep(time.Second)
+				must(t, c.Send(part))
+			}
+			got := (<-m.calls).first
+			if got.GetPosition().GetVersion() != want || got.GetVersions()["red"] != want {
+				t.Errorf("after %d of 10 parts, the next manager got %v, want version %d", parts, got, want)
+			}
+		})
+	}
+}
+
 // The last change of many must not stay in memory only: this process may be killed.
 func TestClient_storesEachChangeWithinItsLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "members")
