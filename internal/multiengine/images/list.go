@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"net/http"
 	"net/url"
@@ -91,6 +92,11 @@ func (im *Images) nameOnce(merged []*mergedImage) []*mergedImage {
 			byTag[tag] = append(byTag[tag], list[i])
 		}
 	}
+	for _, tag := range im.namesOfCopies(list) {
+		if _, listed := byTag[tag]; !listed {
+			byTag[tag] = nil
+		}
+	}
 	for tag, named := range byTag {
 		if len(named) == 1 && im.records.Record(recordKind, recordKey(tag)) == nil {
 			continue
@@ -112,6 +118,28 @@ func (im *Images) nameOnce(merged []*mergedImage) []*mergedImage {
 		}
 	}
 	return joinSameImages(list)
+}
+
+// namesOfCopies returns the recorded names of listed images that have no tag. Copies have none, and a prune can remove
+// the original while containers use them.
+func (im *Images) namesOfCopies(list []*mergedImage) (names []string) {
+	untagged := map[string]bool{}
+	for _, img := range list {
+		if len(img.tags) == 0 {
+			untagged[img.ID] = true
+		}
+	}
+	if len(untagged) == 0 {
+		return nil
+	}
+	for _, value := range im.records.Records(recordKind) {
+		var rec nameRecord
+		_ = json.Unmarshal(value, &rec) // an invalid record has no images
+		if slices.ContainsFunc(rec.Images, func(image acceptedImage) bool { return untagged[image.ID] }) {
+			names = append(names, rec.Name)
+		}
+	}
+	return names
 }
 
 // untag removes a tag from the image.

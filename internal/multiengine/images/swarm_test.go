@@ -154,6 +154,22 @@ func TestSwarm_keepsAnAcceptedImageWhenAWorkerReusesItsName(t *testing.T) {
 	}
 }
 
+func TestSwarm_listsACopyWithItsNameAfterTheOriginalIsPruned(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[1].AddImage(enginetest.Image{ID: app.ID()})
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	built := c.BeginUntrackedBuild(c.Engines()[0])
+	engines[0].AddImage(named(app, "app:1"))
+	built()
+	engines[0].Handle("GET", "/images/json", clustertest.Respond("[]"))
+	c.RefreshImages(t.Context(), c.Engines()[0])
+
+	list, err := c.Images.ListImages(t.Context(), images.ListOptions{Version: c.APIVersion()})
+	if err != nil || !strings.Contains(string(list), `"RepoTags":["app:1"]`) {
+		t.Errorf("got the list %s, %v", list, err)
+	}
+}
+
 func TestSwarm_triesAnotherSourceAfterForgedContent(t *testing.T) {
 	engines := enginetest.StartMany(t, 4)
 	hold(engines[1], named(app, "app:1"), forged)
