@@ -30,10 +30,13 @@ type imageCopies struct {
 
 type engineCopies struct {
 	slot chan struct{} // has a capacity of one and is full while an image is copied to the engine
-	// ids maps the IDs of images, as the engines that they were copied from know them, to their
-	// IDs on this engine; guarded by imageCopies.mu.
-	ids map[string]string
+	// ids has the IDs of copies on this engine that differ from their originals'; guarded by imageCopies.mu.
+	ids map[variant]string
 }
+
+// variant is an image, by the ID that its source has for it, for one platform. In the classic store, the copy of each
+// has an ID of its own.
+type variant struct{ id, platform string }
 
 // of returns the copies on an engine, and forgets those of engines that have left.
 func (c *imageCopies) of(e *engine.Engine) *engineCopies {
@@ -44,25 +47,37 @@ func (c *imageCopies) of(e *engine.Engine) *engineCopies {
 		if c.byEngine == nil {
 			c.byEngine = map[*engine.Engine]*engineCopies{}
 		}
-		c.byEngine[e] = &engineCopies{slot: make(chan struct{}, 1), ids: map[string]string{}}
+		c.byEngine[e] = &engineCopies{slot: make(chan struct{}, 1), ids: map[variant]string{}}
 	}
 	return c.byEngine[e]
 }
 
-// idOn returns the ID of an image's copy on an engine if that differs from the original's, else "".
-func (c *imageCopies) idOn(e *engine.Engine, original string) string {
+// isCopy reports whether an engine's image is a copy, for any platform, of an original with another ID.
+func (c *imageCopies) isCopy(e *engine.Engine, id, original string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if on := c.byEngine[e]; on != nil {
-		return on.ids[original]
+	if c.byEngine[e] == nil {
+		return false
 	}
-	return ""
+	for of, copied := range c.byEngine[e].ids {
+		if copied == id && of.id == original {
+			return true
+		}
+	}
+	return false
 }
 
-func (c *imageCopies) setID(on *engineCopies, original, id string) {
+// id returns the ID of a copy if that differs from the original's, else "".
+func (c *imageCopies) id(on *engineCopies, of variant) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	on.ids[original] = id
+	return on.ids[of]
+}
+
+func (c *imageCopies) setID(on *engineCopies, of variant, id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	on.ids[of] = id
 }
 
 // Brought is an image on the engine that has asked for it.
@@ -116,7 +131,7 @@ func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, m *Meaning, pla
 		return img.ID, nil
 	}
 	for _, image := range m.images {
-		if id := im.copies.idOn(to, image.ID); to.Images().ByID(id) != nil {
+		if id := im.copies.id(copies, variant{image.ID, platformKey(wanted)}); to.Images().ByID(id) != nil {
 			return id, nil
 		}
 	}
@@ -136,7 +151,7 @@ func (im *Images) CopyTo(ctx context.Context, to *engine.Engine, m *Meaning, pla
 		id, err := im.copyFrom(ctx, sources, to, wanted)
 		if err == nil {
 			if id != sourceID {
-				im.copies.setID(copies, sourceID, id)
+				im.copies.setID(copies, variant{sourceID, platformKey(wanted)}, id)
 			}
 			return id, nil
 		}

@@ -114,8 +114,7 @@ func (im *Images) distributeByPlatform(
 ) error {
 	groups := map[string][]*engine.Engine{}
 	for _, e := range to {
-		p := platformOf(e, "")
-		key := p.OS + "/" + p.Architecture + "/" + p.Variant
+		key := platformKey(platformOf(e, ""))
 		groups[key] = append(groups[key], e)
 	}
 	var failed []error

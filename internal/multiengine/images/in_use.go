@@ -57,7 +57,7 @@ func (im *Images) hasOtherTag(m *Meaning) bool {
 
 // isOrCopies reports whether an engine's image is the meant one, or a copy of it that has got another ID.
 func (im *Images) isOrCopies(m *Meaning, e *engine.Engine, id string) bool {
-	isCopy := func(image acceptedImage) bool { return im.copies.idOn(e, image.ID) == id }
+	isCopy := func(image acceptedImage) bool { return im.copies.isCopy(e, id, image.ID) }
 	return id != "" && (m.is(e.Images().ByID(id)) || slices.ContainsFunc(m.images, isCopy))
 }
 

@@ -83,8 +83,10 @@ func (im *Images) exportedFirst(holders []imageHolder, platform ocispec.Platform
 }
 
 func exportKeyOf(from *engine.Engine, imageID string, p ocispec.Platform) exportKey {
-	return exportKey{from: from.Address(), imageID: imageID, platform: p.OS + "/" + p.Architecture + "/" + p.Variant}
+	return exportKey{from: from.Address(), imageID: imageID, platform: platformKey(p)}
 }
+
+func platformKey(p ocispec.Platform) string { return p.OS + "/" + p.Architecture + "/" + p.Variant }
 
 func canExport(h imageHolder) bool { return !h.image.Incomplete }
 

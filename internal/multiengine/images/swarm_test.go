@@ -198,6 +198,27 @@ func TestSwarm_copiesNoImageOfAnotherPlatform(t *testing.T) {
 	}
 }
 
+func TestCopyTo_reusesOnlyACopyForTheSamePlatform(t *testing.T) {
+	arm := at.Image{Layer: "app", Architecture: "arm64"}
+	engines := enginetest.StartMany(t, 2)
+	hold(engines[0], named(arm, "app:1"), arm)
+	receive(engines[1])
+	engines[1].AddImage(enginetest.Image{ID: app.ID()}) // the ID that the copy gets there
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	to, m := c.Engines()[1], c.Images.Meaning("app:1")
+	for range 2 {
+		if _, err := c.Images.CopyTo(t.Context(), to, m, "linux/arm64"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if loads := engines[1].Requests("POST /images/load"); len(loads) != 1 {
+		t.Errorf("n2 has received %q, want one load", loads)
+	}
+	if id, err := c.Images.CopyTo(t.Context(), to, m, ""); err == nil {
+		t.Errorf("for its own platform, n2 got the copy for arm64: %s", id)
+	}
+}
+
 func TestSwarm_aWorkersImageDecidesNothingElsewhere(t *testing.T) {
 	engines := enginetest.StartMany(t, 3)
 	old := "nginx@" + imageID("01d")
