@@ -2,6 +2,8 @@ package images
 
 import (
 	"bytes"
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/skep/skep/internal/docker/engine"
@@ -37,10 +39,16 @@ func Requested(c *engine.Container) (name, id string) {
 type Names struct {
 	images *Images
 	names  map[string]string // by image ID
+	known  map[string]knownName
+}
+
+type knownName struct {
+	ref    imageRef
+	record nameRecord
 }
 
 // Names returns a lookup of image names for containers, which is for a single response.
-func (im *Images) Names() Names { return Names{images: im} }
+func (im *Images) Names() Names { return Names{images: im, known: map[string]knownName{}} }
 
 // name returns the name that was asked for, or else one that other engines have for the container's
 // image, or "" if the container's own engine shows the right one.
@@ -88,9 +96,36 @@ func shortTag(tags []string) string {
 	return strings.TrimSuffix(tags[0], ":latest")
 }
 
-// SetInListEntry sets the image name in a container's list entry.
+// hasLostName reports whether the name that a container was created with has been given to another image since. It
+// does not use [Images.Meaning], which may wait for engines.
+func (s *Names) hasLostName(found *state.Container) bool {
+	requested, original := Requested(found.Container)
+	name := s.lookUp(cmp.Or(requested, found.Image))
+	if requested != "" {
+		return name.record.Name != "" && !containsID(name.record.Images, original)
+	}
+	own := name.ref.byName(found.Engine.Images())
+	return own != nil && own.ID != found.ImageID || slices.Contains(name.record.Stale, found.ImageID)
+}
+
+// lookUp returns what is known about a name, which is zero for an ID or a digest.
+func (s *Names) lookUp(name string) knownName {
+	known, ok := s.known[name]
+	if !ok && !strings.HasPrefix(name, "sha256:") && !strings.Contains(name, "@") {
+		known.ref = parseImageRef(name)
+		known.record = s.images.recordOf(known.ref)
+		s.known[name] = known
+	}
+	return known
+}
+
+// SetInListEntry sets the image name in a container's list entry. Like an engine, it gives the image's ID in place of a
+// name that means another image by now.
 func (s *Names) SetInListEntry(entry []byte, found *state.Container) []byte {
 	name := s.name(found)
+	if found.ImageID != "" && s.hasLostName(found) {
+		name = found.ImageID
+	}
 	if name == "" {
 		return entry
 	}

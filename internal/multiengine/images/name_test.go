@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
@@ -36,4 +38,38 @@ func TestNames_showWhatOtherEnginesCallAnImage(t *testing.T) {
 			t.Errorf("%s: inspected as %s, %v, want %s", container, inspect, err, want)
 		}
 	}
+}
+
+func TestNames_showTheIDOfAnImageThatHasLostItsName(t *testing.T) {
+	old, copied := imageID("a"), imageID("c")
+	engines := enginetest.StartMany(t, 3)
+	for _, e := range engines[:2] {
+		e.AddImage(enginetest.Image{ID: old, Tags: []string{"web:latest"}})
+		e.AddContainer(enginetest.Container{Name: "on-" + e.Name(), Image: "web", ImageID: old})
+	}
+	engines[2].AddImage(enginetest.Image{ID: copied})
+	engines[2].AddContainer(enginetest.Container{
+		Name: "on-n3", Image: copied, ImageID: copied,
+		Labels: map[string]string{images.LabelImage: "web " + old + " " + copied},
+	})
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	check := func(want ...string) {
+		t.Helper()
+		shown := c.Images.Names()
+		for i, e := range engines {
+			found, err := c.Container("on-" + e.Name())
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := string(shown.SetInListEntry([]byte(`{"Image":"`+found.Image+`"}`), found))
+			if got != `{"Image":"`+want[i]+`"}` {
+				t.Errorf("on %s: listed as %s, want %s", e.Name(), got, want[i])
+			}
+		}
+	}
+	check("web", "web", "web")
+	built := c.BeginUntrackedBuild(c.Engines()[0])
+	engines[0].AddImage(enginetest.Image{ID: imageID("b"), Tags: []string{"web:latest"}})
+	built()
+	check(old, old, copied)
 }
