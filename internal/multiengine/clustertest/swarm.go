@@ -23,6 +23,7 @@ type Swarm struct {
 	GPUs     map[string][]state.GPU    // by node
 	Plugins  map[string][]state.Plugin // by node
 	Managers []string                  // besides n1
+	Images   []string                  // the IDs that services need
 	// Drained and ReadOnly are the names of such nodes.
 	Drained, ReadOnly string
 
@@ -167,6 +168,9 @@ func (s *Swarm) NeededVolumes(nodeID string) (names []string) {
 	}
 	return names
 }
+
+// NeededImages implements state.Swarm.
+func (s *Swarm) NeededImages() []string { return s.Images }
 
 // Record implements state.Swarm.
 func (s *Swarm) Record(kind, key string) []byte { return s.Records(kind)[key] }

@@ -3,7 +3,6 @@ package images
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/fanout"
-	"github.com/skep/skep/internal/multiengine/prune"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -154,26 +152,4 @@ func joinUnique(arrays [][]byte) ([]byte, error) {
 		}
 	}
 	return append(rawjson.Join(all), '\n'), nil
-}
-
-// PruneImages removes the images that no container uses, on all engines.
-func (im *Images) PruneImages(ctx context.Context, query url.Values, v apiversion.Version) ([]byte, error) {
-	outdated := im.outdatedNames()
-	answer, err := prune.SendQuery(ctx, im.cluster, "/images/prune", query, v)
-	if err := errors.Join(err, im.removeOutdatedNames(ctx, outdated)); err != nil {
-		return nil, err
-	}
-	// Several engines may have removed the same image.
-	o, err := rawjson.ParseObject(answer)
-	if err != nil {
-		return nil, err
-	}
-	if deleted, ok := o.Get("ImagesDeleted"); ok && string(deleted) != "null" {
-		once, err := joinUnique([][]byte{deleted})
-		if err != nil {
-			return nil, err
-		}
-		o.SetRaw("ImagesDeleted", once)
-	}
-	return o.Bytes(), nil
 }

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// keepOn is the number of engines on which Keep protects an image. The others can get a copy.
+	// keepOn is the number of engines on which Keep and a prune protect an image. The others can get a copy.
 	keepOn      = 3
 	keepTimeout = 10 * time.Second
 )

@@ -165,7 +165,7 @@ func enginesOf(holders []imageHolder) (engines []*engine.Engine) {
 // not a valid name.
 func FamiliarName(name string) string { return parseImageRef(name).familiar }
 
-// HoldersOfAll returns the answering engines that have all of the images, and the references to
+// HoldersOfAll returns the answering engines that can save all of the images, and the references to
 // send to them. There is at least one engine if the error is nil.
 func (im *Images) HoldersOfAll(names []string) (engines []*engine.Engine, refs []string, err error) {
 	count := map[*engine.Engine]int{}
@@ -177,6 +177,9 @@ func (im *Images) HoldersOfAll(names []string) (engines []*engine.Engine, refs [
 		}
 		if err != nil {
 			remedy = ""
+		} else if ref != name && im.Meaning(name).named {
+			return nil, nil, state.Errorf(errdefs.ErrFailedPrecondition, "only copies of image %s without the name "+
+				"are available, so the archive would lack it; run docker tag %[1]s %[1]s, and save again", name)
 		}
 		refs = append(refs, ref)
 		for _, h := range im.mostTrusted(parseImageRef(name), found) {

@@ -35,6 +35,9 @@ type Swarm interface {
 	// NeededVolumes returns the names of the volumes that a prune must keep on a node, because services or
 	// moves need their data.
 	NeededVolumes(nodeID string) []string
+	// NeededImages returns the IDs of the images in the current and previous versions of services, except for those
+	// that are known to be in a registry.
+	NeededImages() []string
 
 	// Record returns a stored value, or nil. It must not be modified.
 	Record(kind, key string) []byte

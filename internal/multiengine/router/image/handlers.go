@@ -108,14 +108,11 @@ func (i *Router) saveAll(w http.ResponseWriter, r *http.Request, names []string)
 }
 
 func (i *Router) saveOne(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	if names := i.cluster.Images.WithAllTags([]string{vars["name"]}); names[0] != vars["name"] {
-		return i.saveAll(w, r, names)
+	names := i.cluster.Images.WithAllTags([]string{vars["name"]})
+	if _, _, err := i.cluster.Images.ImageHolders(names[0]); err != nil {
+		return err // as an engine words it
 	}
-	engines, ref, err := i.cluster.Images.ImageHolders(vars["name"])
-	if err != nil {
-		return err
-	}
-	return forwardFirst(w, r, engines, "/images/"+ref+"/get", r.URL.Query())
+	return i.saveAll(w, r, names)
 }
 
 // push forwards a push without its body: credentials are in a header, and engines ignore

@@ -1,0 +1,97 @@
+package images
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/skep/skep/internal/docker/engine"
+)
+
+// neededImages returns the IDs of the images that each engine must keep in a prune, although it has no container of
+// them. An image that may be in no registry is needed if
+//
+//   - a service has it, in its current or previous version,
+//   - a container uses a copy of it, or
+//   - only dangling images are pruned, and a name means it, but only copies are left.
+//
+// Each is kept on keepOn engines, first on those that have it with a name.
+func (im *Images) neededImages(danglingOnly bool) map[*engine.Engine][]string {
+	ids := im.originalsInUse()
+	if im.cluster.InSwarm() {
+		ids = append(ids, im.cluster.Config.Swarm.NeededImages()...)
+	}
+	if danglingOnly {
+		ids = append(ids, im.namedCopies()...)
+	}
+	slices.Sort(ids)
+	needed, answering := map[*engine.Engine][]string{}, im.cluster.Answering()
+	used := map[*engine.Engine]map[string]bool{}
+	for _, e := range answering {
+		used[e] = usedImages(e)
+	}
+	for _, id := range slices.Compact(ids) {
+		holders := namedFirst(im.trustedFirst(holdersOfID(answering, id)))
+		for _, h := range holders[:min(len(holders), keepOn)] {
+			if !used[h.Engine][id] { // the engine keeps the others by itself
+				needed[h.Engine] = append(needed[h.Engine], id)
+			}
+		}
+	}
+	return needed
+}
+
+// usedImages returns the IDs of the images of an engine's containers.
+func usedImages(e *engine.Engine) map[string]bool {
+	used := map[string]bool{}
+	for _, c := range e.Containers() {
+		used[c.ImageID] = true
+	}
+	return used
+}
+
+// originalsInUse returns the IDs of the images of which containers use a copy, also on engines that do not answer.
+func (im *Images) originalsInUse() (ids []string) {
+	for _, e := range im.cluster.Engines() {
+		set := e.Images()
+		for _, c := range e.Containers() {
+			img := set.ByID(c.ImageID)
+			if img == nil || shortTag(img.RepoTags) != "" || shortTag(img.RepoDigests) != "" {
+				continue
+			}
+			ids = append(ids, img.ID)
+			if _, original := Requested(c); original != "" {
+				ids = append(ids, original) // it has another ID in another kind of store
+			}
+		}
+	}
+	return ids
+}
+
+// namedCopies returns the IDs of the images that have their name only by a record.
+func (im *Images) namedCopies() (ids []string) {
+	answering := im.cluster.Answering()
+	for _, value := range im.records.Records(recordKind) {
+		var rec nameRecord
+		_ = json.Unmarshal(value, &rec) // an invalid record has no name
+		if !rec.isLocal() {
+			continue
+		}
+		if m := im.Meaning(rec.Name); m.named && len(holdersBy(answering, m.underName)) == 0 {
+			ids = append(ids, m.ids()...)
+		}
+	}
+	return ids
+}
+
+// namedFirst returns the holders that have their image with a tag, followed by the others.
+func namedFirst(holders []imageHolder) []imageHolder {
+	var named, others []imageHolder
+	for _, h := range holders {
+		if shortTag(h.image.RepoTags) != "" {
+			named = append(named, h)
+		} else {
+			others = append(others, h)
+		}
+	}
+	return append(named, others...)
+}

@@ -1,0 +1,154 @@
+package images_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/images"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+func pruneImages(t *testing.T, c *multiengine.Cluster, filters ...string) string {
+	t.Helper()
+	query := url.Values{"filters": {apifilter.New(filters...).String()}}
+	answer, err := c.Images.PruneImages(t.Context(), query, c.APIVersion())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(answer)
+}
+
+// imagesLeft returns the first digit of each image ID of an engine, sorted.
+func imagesLeft(c *multiengine.Cluster, engine int) string {
+	var digits []string
+	for _, img := range c.Engines()[engine].Images().All {
+		digits = append(digits, strings.TrimPrefix(img.ID, "sha256:")[:1])
+	}
+	slices.Sort(digits)
+	return strings.Join(digits, "")
+}
+
+func TestPruneImages_keepsWhatServicesNeedAndRemovesTheRest(t *testing.T) {
+	for filters, want := range map[string]string{
+		"dangling=true":                     "acde",
+		"dangling=false":                    "ae",
+		"dangling=false label=tier=web":     "abde",
+		"dangling=false label!=tier=web":    "ace",
+		"dangling=false until=2000000000.5": "ade",
+	} {
+		t.Run(filters, func(t *testing.T) {
+			e := enginetest.StartMany(t, 1)[0]
+			e.AddImage(enginetest.Image{ID: imageID("a")})
+			e.AddImage(enginetest.Image{ID: imageID("b")})
+			e.AddImage(enginetest.Image{
+				ID: imageID("c"), Tags: []string{"c:1", "c:2"}, Labels: map[string]string{"tier": "web"},
+			})
+			e.AddImage(enginetest.Image{ID: imageID("d"), Tags: []string{"d:1"}, Created: 2_100_000_000})
+			e.AddImage(enginetest.Image{ID: imageID("e"), Tags: []string{"e:1", "e:2"}})
+			e.AddContainer(enginetest.Container{Image: "e:1", ImageID: imageID("e")})
+			c := (&clustertest.Swarm{Images: []string{imageID("a")}}).Manage(t, multiengine.Config{}, e)
+			pruneImages(t, c, strings.Fields(filters)...)
+			if got := imagesLeft(c, 0); got != want {
+				t.Errorf("the images %s are left, want %s", got, want)
+			}
+			if sent := e.Requests("DELETE /images/e"); sent != nil {
+				t.Errorf("an image in use has lost a name: %q", sent)
+			}
+		})
+	}
+}
+
+func TestPruneImages_answersLikeAnEngine(t *testing.T) {
+	e := enginetest.StartMany(t, 1)[0]
+	e.AddImage(enginetest.Image{ID: imageID("a")})
+	e.AddImage(enginetest.Image{ID: imageID("b"), ParentID: imageID("a")})
+	e.Handle("GET", "/system/df", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"LayersSize":%d}`, 100-30*len(e.Requests("DELETE")))
+	})
+	c := (&clustertest.Swarm{Images: []string{imageID("a")}}).Manage(t, multiengine.Config{}, e)
+	type answer struct {
+		ImagesDeleted  []map[string]string
+		SpaceReclaimed int
+	}
+	got := clustertest.Decode[answer](t, []byte(pruneImages(t, c)))
+	if diff := cmp.Diff(answer{[]map[string]string{{"Deleted": imageID("b")}}, 30}, got); diff != "" {
+		t.Error(diff)
+	}
+	if sent := e.Requests("DELETE"); len(sent) != 1 || !strings.Contains(sent[0], "noprune=1") {
+		t.Errorf("the engine may remove the parent, which is needed: %q", sent)
+	}
+	unknown := url.Values{"filters": {apifilter.New("reference=a").String()}}
+	if _, err := c.Images.PruneImages(t.Context(), unknown, c.APIVersion()); !errdefs.IsInvalidArgument(err) {
+		t.Errorf("with a filter of lists: %v", err)
+	}
+}
+
+func TestPruneImages_keepsAnImageOnThreeEngines(t *testing.T) {
+	engines := enginetest.StartMany(t, 5)
+	for _, e := range engines[:4] {
+		e.AddImage(enginetest.Image{ID: imageID("a")})
+	}
+	engines[4].AddImage(enginetest.Image{ID: imageID("a"), Tags: []string{"web:1"}})
+	swarm := &clustertest.Swarm{Images: []string{imageID("a")}, Managers: []string{"n3"}}
+	c := swarm.Manage(t, multiengine.Config{}, engines...)
+	pruneImages(t, c, "dangling=false")
+	for i, want := range []string{"a", "", "a", "", "a"} { // the one with the name, and the managers
+		if got := imagesLeft(c, i); got != want {
+			t.Errorf("%s has the images %q, want %q", engines[i].Name(), got, want)
+		}
+	}
+}
+
+func TestPruneImages_keepsTheOriginalOfACopyInUse(t *testing.T) {
+	for _, copied := range []string{imageID("a"), imageID("c")} {
+		engines := enginetest.StartMany(t, 2)
+		engines[0].AddImage(enginetest.Image{ID: imageID("a"), Tags: []string{"web:1"}})
+		engines[0].AddImage(enginetest.Image{ID: imageID("b"), Tags: []string{"other:1"}})
+		engines[1].AddImage(enginetest.Image{ID: copied})
+		engines[1].AddContainer(enginetest.Container{
+			Image: copied, ImageID: copied,
+			Labels: map[string]string{images.LabelImage: "web:1 " + imageID("a") + " " + copied},
+		})
+		c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+		pruneImages(t, c, "dangling=false")
+		if got := imagesLeft(c, 0); got != "a" {
+			t.Errorf("with the copy %s, the images %q are left", copied, got)
+		}
+	}
+}
+
+func TestSwarm_treatsTheLastCopyLikeAnImageWithAName(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[1].AddImage(enginetest.Image{ID: imageID("a")})
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	built := c.BeginUntrackedBuild(c.Engines()[0])
+	engines[0].AddImage(enginetest.Image{ID: imageID("a"), Tags: []string{"app:1"}})
+	built()
+	engines[0].Handle("GET", "/images/json", clustertest.Respond("[]"))
+	c.RefreshImages(t.Context(), c.Engines()[0])
+
+	pruneImages(t, c)
+	if got := imagesLeft(c, 1); got != "a" {
+		t.Error("a prune of dangling images has removed it")
+	}
+	_, _, err := c.Images.HoldersOfAll([]string{"app:1"})
+	if !strings.Contains(clustertest.ErrText(err), "run docker tag app:1 app:1") {
+		t.Errorf("it is saved without its name: %v", err)
+	}
+	if err := c.Images.TagImage(t.Context(), "app:1", url.Values{"repo": {"app:1"}}, c.APIVersion()); err != nil {
+		t.Fatal(err)
+	}
+	if _, refs, err := c.Images.HoldersOfAll([]string{"app:1"}); err != nil || refs[0] != "app:1" {
+		t.Errorf("after docker tag, it is saved as %q, %v", refs, err)
+	}
+}
