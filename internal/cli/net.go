@@ -98,7 +98,11 @@ func askDoctor(ctx context.Context, daemon *extensionClient, node string, mend b
 const maxReport = 16 << 20 // bytes
 
 func printReport(out io.Writer, r *network.Report) error {
-	fmt.Fprintf(out, "node %s, tunnel address %s, last message from a manager %.1f s ago\n\n", cmp.Or(r.Node, "-"), r.Tunnel, r.Heard)
+	fmt.Fprintf(out, "node %s, tunnel address %s", cmp.Or(r.Node, "-"), r.Tunnel)
+	if r.Heard > 0 {
+		fmt.Fprintf(out, ", last message from a manager %.1f s ago", r.Heard)
+	}
+	fmt.Fprint(out, "\n\n")
 	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "NETWORK\tHERE\tCONTAINERS\tSERVICES\tNODES\tSTATE")
 	problems := len(r.Problems)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )
 
@@ -106,7 +107,11 @@ func (r *networkView) compare(n *networkclient.Network) (wrong []string) {
 	for _, kind := range []struct {
 		name  string
 		count int
-	}{{"containers", countDifferences(r.members, n.Members)}, {"services", countDifferences(r.services, n.Services)}, {"nodes", countDifferences(r.hosts, n.Hosts)}} {
+	}{
+		{"containers", countDifferences(r.members, n.Members, sameMember)},
+		{"services", countDifferences(r.services, n.Services, sameService)},
+		{"nodes", countDifferences(r.hosts, n.Hosts, sameHost)},
+	} {
 		if kind.count > 0 {
 			wrong = append(wrong, fmt.Sprintf("%d %s differ from the store", kind.count, kind.name))
 		}
@@ -114,10 +119,33 @@ func (r *networkView) compare(n *networkclient.Network) (wrong []string) {
 	return wrong
 }
 
-func countDifferences[M proto.Message](has, want map[string]M) int {
+// The node and the doctor may have asked different managers. The next three functions ignore the fields that those of
+// earlier releases do not set.
+
+func sameMember(a, b *skepv1.Member) bool {
+	b = proto.CloneOf(b)
+	b.Starting, b.Closed, b.Lost = a.GetStarting(), a.GetClosed(), a.GetLost()
+	return proto.Equal(a, b)
+}
+
+func sameService(a, b *skepv1.Balanced) bool {
+	if a.Drain == nil || b.Drain == nil { // only earlier releases leave it out
+		b = proto.CloneOf(b)
+		b.Drain, b.Polled, b.BoundPorts = a.Drain, a.GetPolled(), a.GetBoundPorts()
+	}
+	return proto.Equal(a, b)
+}
+
+func sameHost(a, b *skepv1.Host) bool {
+	b = proto.CloneOf(b)
+	b.AnswersProbes = a.GetAnswersProbes()
+	return proto.Equal(a, b)
+}
+
+func countDifferences[M any](has, want map[string]M, same func(a, b M) bool) int {
 	count := 0
 	for id, m := range want {
-		if other, ok := has[id]; !ok || !proto.Equal(m, other) {
+		if other, ok := has[id]; !ok || !same(m, other) {
 			count++
 		}
 	}

@@ -100,3 +100,22 @@ func TestCompare_countsWhatDiffersFromTheStore(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestCompare_acceptsAManagerOfAnEarlierRelease(t *testing.T) {
+	release := func(drain *string) *networkclient.Network {
+		n := spread(wgtypes.Key{1}, wgtypes.Key{2})
+		n.Services["web"] = virtual("web", 1)
+		if drain != nil {
+			n.Services["web"].Drain, n.Services["web"].Polled = drain, true
+			n.Members["a"].Closed, n.Hosts["own"].AnswersProbes = true, true
+		}
+		return n
+	}
+	earlier, later := release(nil), release(new(""))
+	if got := slices.Concat(viewOf(earlier).compare(later), viewOf(later).compare(earlier)); len(got) > 0 {
+		t.Errorf("the releases differ: %q", got)
+	}
+	if got := viewOf(later).compare(release(new("5"))); len(got) != 1 {
+		t.Errorf("with another skep.drain, the differences are %q", got)
+	}
+}

@@ -4,7 +4,7 @@ package network
 type Report struct {
 	Node   string // its ID
 	Tunnel string // local address of its tunnels
-	// Heard is the time in seconds since the last message from a manager.
+	// Heard is the time in seconds since the last message from a manager, or 0 if there was none.
 	Heard    float64
 	Networks []NetworkReport
 	// Problems are those that concern the whole node.
