@@ -11,8 +11,8 @@ import (
 	"github.com/vishvananda/netns"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )
 
