@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"net/http"
 	"net/url"
@@ -120,8 +119,8 @@ func (im *Images) nameOnce(merged []*mergedImage) []*mergedImage {
 	return joinSameImages(list)
 }
 
-// namesOfCopies returns the recorded names of listed images that have no tag. Copies have none, and a prune can remove
-// the original while containers use them.
+// namesOfCopies returns the recorded names of listed images that have no tag. Copies have none, and can outlast
+// their original.
 func (im *Images) namesOfCopies(list []*mergedImage) (names []string) {
 	untagged := map[string]bool{}
 	for _, img := range list {
@@ -132,9 +131,7 @@ func (im *Images) namesOfCopies(list []*mergedImage) (names []string) {
 	if len(untagged) == 0 {
 		return nil
 	}
-	for _, value := range im.records.Records(recordKind) {
-		var rec nameRecord
-		_ = json.Unmarshal(value, &rec) // an invalid record has no images
+	for _, rec := range im.allRecords() {
 		if slices.ContainsFunc(rec.Images, func(image acceptedImage) bool { return untagged[image.ID] }) {
 			names = append(names, rec.Name)
 		}

@@ -1,7 +1,6 @@
 package images
 
 import (
-	"encoding/json"
 	"slices"
 
 	"github.com/skep/skep/internal/docker/engine"
@@ -13,15 +12,13 @@ import (
 //   - a service has it, in its current or previous version,
 //   - a container uses a copy of it, or
 //   - only dangling images are pruned, and a name means it, but only copies are left.
-//
-// Each is kept on keepOn engines, first on those that have it with a name.
 func (im *Images) neededImages(danglingOnly bool) map[*engine.Engine][]string {
 	ids := im.originalsInUse()
 	if im.cluster.InSwarm() {
 		ids = append(ids, im.cluster.Config.Swarm.NeededImages()...)
 	}
 	if danglingOnly {
-		ids = append(ids, im.namedCopies()...)
+		ids = append(ids, im.namedOnlyByRecord()...)
 	}
 	slices.Sort(ids)
 	needed, answering := map[*engine.Engine][]string{}, im.cluster.Answering()
@@ -30,8 +27,7 @@ func (im *Images) neededImages(danglingOnly bool) map[*engine.Engine][]string {
 		used[e] = usedImages(e)
 	}
 	for _, id := range slices.Compact(ids) {
-		holders := namedFirst(im.trustedFirst(holdersOfID(answering, id)))
-		for _, h := range holders[:min(len(holders), keepOn)] {
+		for _, h := range im.keepers(holdersOfID(answering, id)) {
 			if !used[h.Engine][id] { // the engine keeps the others by itself
 				needed[h.Engine] = append(needed[h.Engine], id)
 			}
@@ -39,6 +35,19 @@ func (im *Images) neededImages(danglingOnly bool) map[*engine.Engine][]string {
 	}
 	return needed
 }
+
+// keepers returns the holders that keep a needed image: keepOn of them, and one with a name if those have none. Trusted
+// ones come first, because a worker may only claim to have the image.
+func (im *Images) keepers(holders []imageHolder) []imageHolder {
+	holders = im.trustedFirst(namedFirst(holders))
+	chosen := slices.Clip(holders[:min(len(holders), keepOn)])
+	if i := slices.IndexFunc(holders, hasTag); i >= len(chosen) {
+		return append(chosen, holders[i])
+	}
+	return chosen
+}
+
+func hasTag(h imageHolder) bool { return shortTag(h.image.RepoTags) != "" }
 
 // usedImages returns the IDs of the images of an engine's containers.
 func usedImages(e *engine.Engine) map[string]bool {
@@ -67,12 +76,10 @@ func (im *Images) originalsInUse() (ids []string) {
 	return ids
 }
 
-// namedCopies returns the IDs of the images that have their name only by a record.
-func (im *Images) namedCopies() (ids []string) {
+// namedOnlyByRecord returns the IDs of the images that have their name only by a record.
+func (im *Images) namedOnlyByRecord() (ids []string) {
 	answering := im.cluster.Answering()
-	for _, value := range im.records.Records(recordKind) {
-		var rec nameRecord
-		_ = json.Unmarshal(value, &rec) // an invalid record has no name
+	for _, rec := range im.allRecords() {
 		if !rec.isLocal() {
 			continue
 		}
@@ -87,7 +94,7 @@ func (im *Images) namedCopies() (ids []string) {
 func namedFirst(holders []imageHolder) []imageHolder {
 	var named, others []imageHolder
 	for _, h := range holders {
-		if shortTag(h.image.RepoTags) != "" {
+		if hasTag(h) {
 			named = append(named, h)
 		} else {
 			others = append(others, h)

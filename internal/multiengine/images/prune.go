@@ -77,11 +77,17 @@ func (im *Images) pruneAround(
 	var deleted []deleteItem
 	var reclaimed int64
 	if len(unused) > 0 {
-		before := im.layersSize(ctx, e)
+		before, errBefore := layersSize(ctx, e)
 		for _, img := range unused {
 			deleted = append(deleted, im.removeUnused(ctx, e, img, children[img.ID])...)
 		}
-		reclaimed = max(0, before-im.layersSize(ctx, e))
+		after, errAfter := layersSize(ctx, e)
+		if err := errors.Join(errBefore, errAfter); err != nil {
+			im.cluster.Config.Logger.Warn("measuring images failed; the prune reports too little reclaimed space",
+				"node", e.Name(), "err", err)
+		} else {
+			reclaimed = max(0, before-after)
+		}
 	}
 	answer := new(rawjson.Object)
 	rawjson.Must(answer.Set("ImagesDeleted", deleted))
@@ -134,15 +140,12 @@ func (im *Images) removeUnused(
 	return deleted
 }
 
-// layersSize returns the bytes that an engine's images take, or 0 if it cannot measure them.
-func (im *Images) layersSize(ctx context.Context, e *engine.Engine) int64 {
+// layersSize returns the bytes that an engine's images take.
+func layersSize(ctx context.Context, e *engine.Engine) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, removeImageTimeout)
 	defer cancel()
 	var usage struct{ LayersSize int64 }
 	request := engine.Request{Method: http.MethodGet, Path: "/system/df", Query: url.Values{"type": {"image"}}}
-	if err := e.Call(ctx, request, nil, &usage); err != nil {
-		im.cluster.Config.Logger.Warn("measuring images failed; the prune reports a wrong amount of reclaimed space",
-			"node", e.Name(), "err", err)
-	}
-	return usage.LayersSize
+	err := e.Call(ctx, request, nil, &usage)
+	return usage.LayersSize, err
 }

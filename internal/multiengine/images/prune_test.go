@@ -3,6 +3,7 @@ package images_test
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
@@ -93,19 +94,56 @@ func TestPruneImages_answersLikeAnEngine(t *testing.T) {
 	}
 }
 
-func TestPruneImages_keepsAnImageOnThreeEngines(t *testing.T) {
-	engines := enginetest.StartMany(t, 5)
-	for _, e := range engines[:4] {
-		e.AddImage(enginetest.Image{ID: imageID("a")})
+func TestPruneImages_keepsAnImageOnManagersAndWithItsName(t *testing.T) {
+	for name, tc := range map[string]struct {
+		managers, named []string
+		want            string // the engines that keep it
+	}{
+		"workers claim a name":  {nil, []string{"n3", "n4", "n5"}, "n1 n3 n4"},
+		"only a worker has one": {[]string{"n2", "n3"}, []string{"n5"}, "n1 n2 n3 n5"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			engines := enginetest.StartMany(t, 5)
+			for _, e := range engines {
+				image := enginetest.Image{ID: imageID("a")}
+				if slices.Contains(tc.named, e.Name()) {
+					image.Tags = []string{"web:1"}
+				}
+				e.AddImage(image)
+				e.Handle("POST", "/images/prune", func(w http.ResponseWriter, r *http.Request) {
+					e.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("DELETE", "/images/"+image.ID, nil))
+					clustertest.Respond(`{}`)(w, r)
+				})
+			}
+			swarm := &clustertest.Swarm{Images: []string{imageID("a")}, Managers: tc.managers}
+			c := swarm.Manage(t, multiengine.Config{}, engines...)
+			pruneImages(t, c, "dangling=false")
+			var kept []string
+			for i, e := range engines {
+				if imagesLeft(c, i) != "" {
+					kept = append(kept, e.Name())
+				}
+			}
+			if got := strings.Join(kept, " "); got != tc.want {
+				t.Errorf("it is kept on %s, want %s", got, tc.want)
+			}
+		})
 	}
-	engines[4].AddImage(enginetest.Image{ID: imageID("a"), Tags: []string{"web:1"}})
-	swarm := &clustertest.Swarm{Images: []string{imageID("a")}, Managers: []string{"n3"}}
-	c := swarm.Manage(t, multiengine.Config{}, engines...)
-	pruneImages(t, c, "dangling=false")
-	for i, want := range []string{"a", "", "a", "", "a"} { // the one with the name, and the managers
-		if got := imagesLeft(c, i); got != want {
-			t.Errorf("%s has the images %q, want %q", engines[i].Name(), got, want)
+}
+
+func TestPruneImages_reportsNoSpaceThatItHasNotMeasured(t *testing.T) {
+	e := enginetest.StartMany(t, 1)[0]
+	e.AddImage(enginetest.Image{ID: imageID("a")})
+	e.AddImage(enginetest.Image{ID: imageID("b")})
+	e.Handle("GET", "/system/df", func(w http.ResponseWriter, _ *http.Request) {
+		if len(e.Requests("DELETE")) > 0 {
+			w.WriteHeader(http.StatusInternalServerError)
 		}
+		fmt.Fprint(w, `{"LayersSize":100}`)
+	})
+	c := (&clustertest.Swarm{Images: []string{imageID("a")}}).Manage(t, multiengine.Config{}, e)
+	if answer := pruneImages(t, c); !strings.Contains(answer, `"SpaceReclaimed":0`) {
+		t.Errorf("got %s", answer)
 	}
 }
 

@@ -74,6 +74,17 @@ func (im *Images) recordOf(ref imageRef) (rec nameRecord) {
 	return rec
 }
 
+// allRecords returns the valid records.
+func (im *Images) allRecords() (all []nameRecord) {
+	for _, value := range im.records.Records(recordKind) {
+		var rec nameRecord
+		if json.Unmarshal(value, &rec) == nil {
+			all = append(all, rec)
+		}
+	}
+	return all
+}
+
 // recordOn records that these engines have just got an image under a name. The image is read from
 // the trusted ones.
 func (im *Images) recordOn(ctx context.Context, rec nameRecord, on []*engine.Engine) {
