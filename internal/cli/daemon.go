@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -65,12 +64,6 @@ const (
 	// defaultDaemonHost differs from the engine's own socket, which the engine keeps.
 	defaultDaemonHost = "unix:///run/skep.sock"
 	controlSocket     = "control.sock"
-	// gcPercent is GOGC for managers: their heap is mostly live data, so collect earlier. With
-	// 20,000 tasks that saves a sixth of the memory, for a few percent of CPU time.
-	gcPercent = 50
-	// gcBallast is the size of a block that is never touched, and so takes no memory. The collector counts it as live
-	// data, and lets a small heap grow by gcPercent of it. Without it, a node collects garbage after each few tasks.
-	gcBallast = 12 << 20
 )
 
 func newDaemonCommand() *cobra.Command {
@@ -117,10 +110,7 @@ or files, instead of flags.`,
 				return err
 			}
 			defer done()
-			if os.Getenv("GOGC") == "" {
-				debug.SetGCPercent(gcPercent)
-				defer runtime.KeepAlive(make([]byte, gcBallast))
-			}
+			cfg.PaceGC = os.Getenv("GOGC") == ""
 			return daemon.Daemon(cmd.Context(), cfg)
 		},
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/gcpace"
 	"github.com/skep/skep/internal/lib/memtrim"
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
@@ -50,6 +51,8 @@ type DaemonConfig struct {
 	Login func(ctx context.Context, image string) (auth string, err error)
 	// ImageGCThreshold is the percentage of the engine's disk above which images are removed; 0 removes none.
 	ImageGCThreshold int
+	// PaceGC lets the daemon set GOGC for its process.
+	PaceGC bool
 	// EngineAPI limits which requests the swarm's managers may send to the engine.
 	EngineAPI engineproxy.Access
 	// AuditLog is the file in which the node records changes and denied requests; empty disables the log.
@@ -340,6 +343,9 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.serveOwnManager(serving) })
 	running.Go(func() { d.doctor.Run(serving) })
 	running.Go(func() { memtrim.Run(serving) })
+	if d.cfg.PaceGC {
+		running.Go(func() { gcpace.Run(serving) })
+	}
 	if d.images != nil {
 		running.Go(func() { d.images.Run(serving) })
 	}
