@@ -42,13 +42,11 @@ const (
 	statusNotMember = "stranger"   // the forwarding manager is not a manager of the swarm
 )
 
-// call is a call to a method that only the leader serves.
+// call is a call that this manager has received.
 type call struct {
-	grpc.ServerStream
+	*authorizedStream
 	method       string
-	rule         rule
 	manyRequests bool // false for exactly one
-	caller       Caller
 	forwarded    bool // by another manager
 	leader       Leader
 	wait         time.Duration
@@ -65,18 +63,14 @@ const (
 	unknown                   // the connection was lost: the leader may have handled the call
 )
 
-// serve handles the call with local if this manager leads, and forwards it to the leader otherwise.
-// During an election it retries until c.wait has passed.
-func (c *call) serve(local func(grpc.ServerStream) error) error {
+// reachLeader returns the stream for the handler if this manager leads. Otherwise it forwards the call, and returns
+// its result. During an election it retries until c.wait has passed.
+func (c *call) reachLeader() (local grpc.ServerStream, err error) {
 	ctx := c.Context()
+	caller := CallerFrom(ctx)
 	deadline := time.Now().Add(c.wait)
-	defer func() {
-		if c.request != nil {
-			c.request.free()
-		}
-	}()
 	pauses := backoff.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
-	if c.caller.Local {
+	if caller.Local {
 		pauses.Max = minRetryDelay // a user waits, not thousands of nodes
 	}
 	for {
@@ -87,40 +81,46 @@ func (c *call) serve(local func(grpc.ServerStream) error) error {
 				c.SetTrailer(metadata.Pairs(statusKey, statusHandled))
 			}
 			if c.request != nil {
-				return local(&replay{call: c})
+				return &replay{call: c}, nil
 			}
-			return local(c.ServerStream)
+			return c.authorizedStream, nil
 		case c.forwarded:
 			// Not forwarded again: the first manager keeps looking for the leader.
 			c.SetTrailer(metadata.Pairs(statusKey, statusNotLeader))
-			return status.Errorf(codes.ResourceExhausted, "more than one redirect to leader from: %s", c.caller.ForwardedBy)
+			return nil, status.Errorf(codes.ResourceExhausted, "more than one redirect to leader from: %s", caller.ForwardedBy)
 		case err == nil:
 			result, err := c.forward(conn, deadline)
 			switch {
 			case result == completed:
-				return err
+				return nil, err
 			case ctx.Err() != nil:
-				return status.FromContextError(ctx.Err()).Err()
+				return nil, status.FromContextError(ctx.Err()).Err()
 			case result == unknown && !c.rule.idempotent:
-				return errLeaderLost
+				return nil, errLeaderLost
 			case result == unknown:
 				deadline = time.Now().Add(c.wait) // the next leader gets the full wait again
 			}
 		}
 		pause := pauses.Next()
 		if !time.Now().Add(pause).Before(deadline) {
-			return ErrNoLeader
+			return nil, ErrNoLeader
 		}
 		if err := backoff.Sleep(ctx, pause); err != nil {
-			return status.FromContextError(err).Err()
+			return nil, status.FromContextError(err).Err()
 		}
+	}
+}
+
+func (c *call) freeRequest() {
+	if c.request != nil {
+		c.request.free()
 	}
 }
 
 // forward sends the call to conn. The connection must be ready by the deadline; the response may
 // take longer.
 func (c *call) forward(conn *grpc.ClientConn, deadline time.Time) (outcome, error) {
-	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(c.Context(), forwardedMetadata(c.caller)))
+	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(c.Context(), forwardedMetadata(CallerFrom(c.ctx))))
 	defer cancel()
 	if !c.manyRequests && c.request == nil {
 		c.request = &frame{}

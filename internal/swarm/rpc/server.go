@@ -177,10 +177,13 @@ func unaryHandler(m grpc.MethodDesc) grpc.StreamHandler {
 }
 
 // wrap authorizes each call, and forwards it if only the leader serves the method.
+//
+// Each node keeps several streams open. So the checks return before the handler is called: with their frames on
+// the stack of each stream's goroutine, that would need twice the memory.
 func (s *Server) wrap(method string, desc grpc.StreamDesc) grpc.StreamHandler {
-	rule, known := rules[method]
 	return func(impl any, raw grpc.ServerStream) (err error) {
 		defer s.recoverPanic(method, &err)
+		c := &call{method: method, manyRequests: desc.ClientStreams, leader: s.cfg.Leader, wait: s.cfg.LeaderWait}
 		conn := connectionOf(raw.Context())
 		if !s.local {
 			defer conn.endCall()
@@ -188,46 +191,58 @@ func (s *Server) wrap(method string, desc grpc.StreamDesc) grpc.StreamHandler {
 				return err
 			}
 		}
-		if !known {
-			return status.Errorf(codes.PermissionDenied, "%s has no access rule", method)
-		}
-		caller, forwarded, err := s.identify(raw.Context())
-		if err != nil {
+		if err := s.identifyCall(c, raw); err != nil {
 			return err
 		}
-		stream := &authorizedStream{ServerStream: raw, ctx: WithCaller(raw.Context(), caller), rule: rule}
+		defer c.freeRequest()
 		// Other calls are short, and one of them may be the caller's own demotion.
 		if !s.local && (desc.ClientStreams || desc.ServerStreams) {
-			defer conn.track(stream)()
+			defer conn.track(c.authorizedStream)()
 		}
-		err = s.serve(stream, method, desc, impl, forwarded)
-		return cmp.Or(stream.revocation(), err)
+		local, err := s.route(c)
+		if local != nil {
+			err = desc.Handler(impl, local)
+		}
+		return cmp.Or(c.revocation(), err)
 	}
 }
 
-// serve checks the caller's role, and handles the call here or on the leader.
-func (s *Server) serve(stream *authorizedStream, method string, desc grpc.StreamDesc, impl any, forwarded bool) error {
-	rule, caller := stream.rule, CallerFrom(stream.ctx)
-	if err := s.checkRole(rule, caller); err != nil {
-		if errors.Is(err, errNotMember) {
-			stream.SetTrailer(metadata.Pairs(statusKey, statusNotMember)) // else the forwarder would retry
-		}
+// identifyCall identifies the caller, and gives c its stream.
+func (s *Server) identifyCall(c *call, raw grpc.ServerStream) error {
+	rule, known := rules[c.method]
+	if !known {
+		return status.Errorf(codes.PermissionDenied, "%s has no access rule", c.method)
+	}
+	caller, forwarded, err := s.identify(raw.Context())
+	if err != nil {
 		return err
 	}
-	if !rule.leader || s.cfg.Leader == nil {
-		return desc.Handler(impl, stream)
-	}
-	c := &call{
-		ServerStream: stream, method: method, rule: rule, manyRequests: desc.ClientStreams,
-		caller: caller, forwarded: forwarded, leader: s.cfg.Leader, wait: s.cfg.LeaderWait,
-	}
-	return c.serve(func(stream grpc.ServerStream) error {
-		// This manager may have become the leader only now, and know more.
-		if err := s.checkRole(rule, caller); err != nil {
-			return err
+	c.authorizedStream = &authorizedStream{ServerStream: raw, ctx: WithCaller(raw.Context(), caller), rule: rule}
+	c.forwarded = forwarded
+	return nil
+}
+
+// route checks the caller's role, and returns the stream for this manager's handler. Without one, the call has ended
+// with err: it was refused, or forwarded to the leader.
+func (s *Server) route(c *call) (local grpc.ServerStream, err error) {
+	if err := s.checkRole(c.rule, CallerFrom(c.ctx)); err != nil {
+		if errors.Is(err, errNotMember) {
+			c.SetTrailer(metadata.Pairs(statusKey, statusNotMember)) // else the forwarder would retry
 		}
-		return desc.Handler(impl, stream)
-	})
+		return nil, err
+	}
+	if !c.rule.leader || s.cfg.Leader == nil {
+		return c.authorizedStream, nil
+	}
+	local, err = c.reachLeader()
+	if local == nil {
+		return nil, err
+	}
+	// This manager may have become the leader only now, and know more.
+	if err := s.checkRole(c.rule, CallerFrom(c.ctx)); err != nil {
+		return nil, err
+	}
+	return local, nil
 }
 
 // recoverPanic turns a panic into an error. It must be deferred.
