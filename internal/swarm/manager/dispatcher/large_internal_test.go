@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 )
@@ -58,5 +59,33 @@ func TestSessionTracker_waitsForTheLastNodesOfALargeSwarmToReconnect(t *testing.
 	}
 	if down > 0 {
 		t.Errorf("%d nodes went down while others were still reconnecting", down)
+	}
+}
+
+// A large manager is often a little late, for example while it collects garbage.
+func TestSessionTracker_ofALateManagerWaitsLongerOnlyForNodesThatReconnect(t *testing.T) {
+	const nodes = 10_000
+	r, began := newSessionTracker(), time.Now()
+	for i := range nodes {
+		id := fmt.Sprint(i)
+		_, signal, err := r.open(id, "", began, maxPeriod, func() {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i == 1 {
+			r.disconnect(id, signal)
+		}
+	}
+	down := map[string]time.Duration{}
+	for at := maxPeriod; at <= 2*time.Minute; at += maxPeriod {
+		now := began.Add(at)
+		for i := 2; i < nodes; i++ {
+			_, _ = r.heartbeat(fmt.Sprint(i), "", now, maxPeriod)
+		}
+		r.extendDeadlines(now, 0)
+		r.expire(now, func(id string) { down[id] = at })
+	}
+	if want := (map[string]time.Duration{"0": 15 * time.Second, "1": time.Minute}); !maps.Equal(down, want) {
+		t.Errorf("down after %v, want %v", down, want)
 	}
 }

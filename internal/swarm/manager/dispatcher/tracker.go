@@ -38,10 +38,10 @@ type sessionTracker struct {
 	deadlines deadlineHeap
 	// earlier is notified when the earliest deadline has moved forward.
 	earlier wake.Signal
-	// Until lenientUntil, missed heartbeats are probably not the nodes' fault: this manager was
-	// late, or a large swarm is still reconnecting.
-	lenientUntil time.Time
-	overload     overload
+	// Missed heartbeats may not be the nodes' fault until lateUntil, since this manager was late, and
+	// until outageUntil, since a large swarm is still reconnecting.
+	lateUntil, outageUntil time.Time
+	overload               overload
 }
 
 // nodeSession is the state of one node. Without a session, the node is expected to start one.
@@ -183,12 +183,12 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	outage := isDue() && r.manySilent(now)
 	if outage && len(r.nodes) >= skepv1.LargeSwarm {
 		// Reconnecting takes long. Keep waiting when fewer than a tenth of the nodes are left.
-		r.lenientUntil = now.Add(outageTimeout)
+		r.outageUntil = now.Add(outageTimeout)
 	}
-	lenient := outage || now.Before(r.lenientUntil)
+	outage = outage || now.Before(r.outageUntil)
 	for isDue() {
 		a := r.deadlines[0]
-		if last := a.lastSeen.Add(max(outageTimeout, time.Duration(len(r.nodes))*outagePerNode)); last.After(now) && (lenient || r.managerSilent(a, now)) {
+		if last := a.lastSeen.Add(r.extendedTimeout(a, now, outage)); last.After(now) {
 			r.setDeadline(a, sooner(last, now.Add(missedHeartbeats*a.period)))
 			extended++
 			continue
@@ -202,6 +202,20 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 		next = r.deadlines[0].deadline
 	}
 	return extended, next
+}
+
+// extendedTimeout returns how long a node that has missed its deadline may be silent in all; 0 if it is down.
+func (r *sessionTracker) extendedTimeout(a *nodeSession, now time.Time, outage bool) time.Duration {
+	late := now.Before(r.lateUntil)
+	// A node that gives up on a late manager closes its stream. One that has failed closes nothing.
+	connected := a.signal != nil && !a.holder.closed
+	switch {
+	case outage || r.managerSilent(a, now) || late && !connected:
+		return max(outageTimeout, time.Duration(len(r.nodes))*outagePerNode) // it has to reconnect
+	case late:
+		return outageTimeout
+	}
+	return 0
 }
 
 // manySilent reports whether more than one node, and more than a third of all (a tenth in large
@@ -253,7 +267,7 @@ func later(a, b time.Time) time.Time {
 func (r *sessionTracker) extendDeadlines(now time.Time, by time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lenientUntil = now.Add(outageTimeout)
+	r.lateUntil = now.Add(outageTimeout)
 	for _, a := range r.deadlines {
 		a.deadline = a.deadline.Add(by) // keeps the order of the heap
 		if !a.lastSeen.IsZero() {
