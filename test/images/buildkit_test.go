@@ -26,6 +26,7 @@ func TestBuildKit_withContainerdStore(t *testing.T) {
 	c := newCluster(t, containerd, containerd)
 	t.Run("a build leaves services their image", c.rebuild)
 	t.Run("a prune keeps the builds that the swarm uses", func(t *testing.T) { c.prune(t, c.buildKit) })
+	t.Run("a build uses the image that the name of its base means", c.newerBase)
 	t.Run("a push of another tag leaves a build its name", c.pushOfAnotherTag)
 	t.Run("a build that the registry has follows the registry", c.pushedBuild)
 }

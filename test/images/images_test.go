@@ -56,6 +56,7 @@ func (c *cluster) runCases(t *testing.T) {
 		{"a registry that hangs changes nothing", c.hangingRegistry, false},
 		{"a local image in place of the registry's is reported", c.localImage, true},
 		{"all nodes run the newest build", c.builds, true},
+		{"a build uses the image that the name of its base means", c.newerBase, false},
 		{"a prune keeps the builds that the swarm uses", c.classicPrune, true},
 		{"nodes run the variant for their platform", c.platforms, true},
 		{"a pull may skip layers that were loaded", c.skippedLayers, false},

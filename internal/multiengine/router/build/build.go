@@ -29,6 +29,7 @@ func (b *Router) build(w http.ResponseWriter, r *http.Request, _ map[string]stri
 		return err
 	}
 	defer place.Release()
+	b.cluster.Images.PrepareBuilder(r.Context(), place.Engine)
 	answerWhileReading(w)
 	defer b.cluster.Images.BeginBuild(place.Engine)(r.Context())
 	return dockerapi.Forward(w, r, place.Engine, "/build", dockerapi.ForwardOptions{

@@ -43,6 +43,8 @@ func (b *Router) control(w http.ResponseWriter, r *http.Request, _ map[string]st
 		return rejectCalls(w, err)
 	}
 	defer done()
+	b.cluster.SyncImages(r.Context())
+	b.cluster.Images.PrepareBuilder(r.Context(), to)
 	defer b.cluster.BeginUntrackedBuild(to)()
 	return dockerapi.Upgrade(w, r, to, "/grpc", dockerapi.ForwardOptions{Refused: func(why error) {
 		// Fails only if the client has disconnected.
@@ -56,6 +58,8 @@ func (b *Router) announceUntracked(w http.ResponseWriter, r *http.Request, _ map
 	if err != nil {
 		return err
 	}
+	b.cluster.SyncImages(r.Context())
+	b.cluster.Images.PrepareBuilder(r.Context(), at)
 	defer b.cluster.BeginUntrackedBuild(at)()
 	w.WriteHeader(http.StatusOK)
 	if err := http.NewResponseController(w).Flush(); err != nil {

@@ -1,0 +1,48 @@
+package images_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+func TestPrepareBuilder_givesANameTheImageThatItMeans(t *testing.T) {
+	engines := threeReleases(t)
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	builder := c.ByAddress()[engines[1].Address()]
+
+	c.Images.PrepareBuilder(t.Context(), builder)
+	if got := builder.Images().ByRef("app:latest").ID; got != release(2).ID {
+		t.Errorf("a name that no user has given through skep has become %s", got)
+	}
+
+	tag(t, c, release(1).ID, "app")
+	c.Images.PrepareBuilder(t.Context(), builder)
+	c.Images.PrepareBuilder(t.Context(), builder)
+	if got := builder.Images().ByRef("app:latest").ID; got != release(1).ID {
+		t.Errorf("app is %s on the builder, want %s", got, release(1).ID)
+	}
+	if loads := engines[1].Requests("POST /images/load"); len(loads) != 1 {
+		t.Errorf("the image was copied %d times", len(loads))
+	}
+	if engines[2].HasImage(release(1).ID) {
+		t.Error("an engine that does not build has got the image")
+	}
+	wantMeaning(t, c, release(1).ID)
+}
+
+func TestPrepareBuilder_leavesTheNameToABuildThatEndsDuringTheCopy(t *testing.T) {
+	engines := threeReleases(t)
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	builder := c.ByAddress()[engines[1].Address()]
+	tag(t, c, release(1).ID, "app")
+	engines[1].Handle("POST", "/images/load", func(w http.ResponseWriter, _ *http.Request) {
+		engines[1].AddImage(enginetest.Image{ID: release(1).ID})
+		engines[1].AddImage(release(4))
+		_, _ = w.Write([]byte(`{"stream":"Loaded image ID: ` + release(1).ID + `"}`))
+	})
+	c.Images.PrepareBuilder(t.Context(), builder)
+	wantMeaning(t, c, release(4).ID)
+}
