@@ -25,6 +25,7 @@ func TestBuildKit_withContainerdStore(t *testing.T) {
 	containerd := engine{flags: []string{"--feature=containerd-snapshotter"}}
 	c := newCluster(t, containerd, containerd)
 	t.Run("a build leaves services their image", c.rebuild)
+	t.Run("a service can name a build by its ID or digest", c.exactBuild)
 	t.Run("a prune keeps the builds that the swarm uses", func(t *testing.T) { c.prune(t, c.buildKit) })
 	t.Run("a build uses the image that the name of its base means", c.newerBase)
 	t.Run("a push of another tag leaves a build its name", c.pushOfAnotherTag)
@@ -34,6 +35,8 @@ func TestBuildKit_withContainerdStore(t *testing.T) {
 func (c *cluster) rebuild(t *testing.T) {
 	c.buildKit(t, "app", "1")
 	c.create(t, "rebuilt", "--replicas=0", "--no-resolve-image", "--constraint", "node.role==manager", "app")
+	c.docker(t, "tag", "app", "app:tested") // this ends the first protection
+	c.docker(t, "rmi", "app:tested")
 	c.buildKit(t, "app", "2")
 	c.docker(t, "service", "scale", "--detach", "rebuilt=1")
 	c.waitForRelease(t, "rebuilt", "1", 1)
@@ -41,6 +44,18 @@ func (c *cluster) rebuild(t *testing.T) {
 	c.waitForRelease(t, "rebuilt", "2", 1)
 	c.docker(t, "service", "rollback", "--detach", "rebuilt")
 	c.waitForRelease(t, "rebuilt", "1", 1)
+}
+
+func (c *cluster) exactBuild(t *testing.T) {
+	for service, prefix := range map[string]string{"by-id": "", "by-digest": "by-digest@"} {
+		c.buildKit(t, service, service)
+		id := strings.TrimSpace(c.docker(t, "image", "inspect", "--format", "{{.Id}}", service))
+		c.create(t, service, "--replicas=0", "--no-resolve-image", "--constraint", "node.role==worker", prefix+id)
+		c.buildKit(t, service, "newer")
+		c.docker(t, "image", "prune", "--force", "--filter", "label="+releaseLabel+"="+service)
+		c.docker(t, "service", "scale", "--detach", service+"=1")
+		c.waitForRelease(t, service, service, 1)
+	}
 }
 
 func (c *cluster) pushOfAnotherTag(t *testing.T) {

@@ -13,18 +13,25 @@ import (
 // prepareTimeout limits the copies before a build.
 const prepareTimeout = 10 * time.Minute
 
-// PrepareBuilder gives the names on an engine the images that they mean. A build resolves FROM on its own engine,
-// and skep does not see which names it uses.
-//
-// Only names that users have built, loaded, imported, committed or tagged are updated: for those of a registry,
-// `docker build --pull` does that. A failure is only logged, since the build may not use that name.
+// PrepareBuilder must be called before a build on an engine. skep does not see which names the build uses or replaces,
+// so it prepares all. A failure is only logged, since it may not concern this build.
 func (im *Images) PrepareBuilder(ctx context.Context, e *engine.Engine) {
 	if !im.cluster.Trusted(e) {
 		return
 	}
-	// If a client gives up waiting, its next attempt should not start the copy again.
+	// If a client gives up waiting, its next attempt should not start a copy again.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), prepareTimeout)
 	defer cancel()
+	im.updateNames(ctx, e)
+	if err := im.keepBuildsOfServices(ctx, e); err != nil {
+		im.cluster.Config.Logger.Warn("cannot protect the images of services; a build under their names may delete them",
+			"node", e.Name(), "err", err)
+	}
+}
+
+// updateNames gives the names on an engine the images that they mean, since FROM gets the engine's own. It leaves
+// out the names of registries, which `docker build --pull` updates.
+func (im *Images) updateNames(ctx context.Context, e *engine.Engine) {
 	for _, n := range im.outdatedNames() {
 		if !n.meaning.record.isLocal() || !slices.Contains(enginesOf(n.holders), e) {
 			continue

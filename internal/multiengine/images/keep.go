@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -35,8 +36,7 @@ func (im *Images) Keep(ctx context.Context, ids []string) error {
 	if len(holders) == 0 {
 		return errors.New("no node that has the image answers")
 	}
-	isSafe := func(h imageHolder) bool { return !h.image.IDIsManifest || shortTag(h.image.RepoTags) == "" }
-	holders = im.trustedFirst(slices.DeleteFunc(holders, isSafe))
+	holders = im.trustedFirst(slices.DeleteFunc(holders, outlastsBuilds))
 	holders = holders[:min(len(holders), keepOn)]
 	engines := enginesOf(holders)
 	keep := func(ctx context.Context, e *engine.Engine) (struct{}, error) {
@@ -47,6 +47,34 @@ func (im *Images) Keep(ctx context.Context, ids []string) error {
 		return fanout.PartialError(failed, nil, "")
 	}
 	return nil
+}
+
+func outlastsBuilds(h imageHolder) bool { return !h.image.IDIsManifest || !hasTag(h) }
+
+// keepBuildsOfServices is [Images.Keep] for all images that services need on one engine. The engine ends the
+// protection of an image when that is tagged or loaded again, or loses one of its tags.
+func (im *Images) keepBuildsOfServices(ctx context.Context, e *engine.Engine) error {
+	var holders []imageHolder
+	for _, id := range im.buildsOfServices(ctx) {
+		holders = append(holders, holdersOfID([]*engine.Engine{e}, id)...)
+	}
+	holders = slices.DeleteFunc(holders, outlastsBuilds)
+	if len(holders) == 0 {
+		return nil
+	}
+	type entry struct{ ID string }
+	var kept []entry
+	dangling := url.Values{"filters": {`{"dangling":{"true":true}}`}}
+	if err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/images/json", Query: dangling}, nil, &kept); err != nil {
+		return err
+	}
+	var failed []error
+	for _, h := range holders {
+		if !slices.Contains(kept, entry{h.image.ID}) {
+			failed = append(failed, loadAgain(ctx, h))
+		}
+	}
+	return errors.Join(failed...)
 }
 
 // loadAgain gives an image a second entry in containerd's store, without a name. The store has all blobs, so the

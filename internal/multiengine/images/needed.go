@@ -1,7 +1,9 @@
 package images
 
 import (
+	"context"
 	"slices"
+	"strings"
 
 	"github.com/skep/skep/internal/docker/engine"
 )
@@ -12,11 +14,8 @@ import (
 //   - a service has it, in its current or previous version,
 //   - a container uses a copy of it, or
 //   - only dangling images are pruned, and a name means it, but only copies are left.
-func (im *Images) neededImages(danglingOnly bool) map[*engine.Engine][]string {
-	ids := im.originalsInUse()
-	if im.cluster.InSwarm() {
-		ids = append(ids, im.cluster.Config.Swarm.NeededImages()...)
-	}
+func (im *Images) neededImages(ctx context.Context, danglingOnly bool) map[*engine.Engine][]string {
+	ids := append(im.originalsInUse(), im.buildsOfServices(ctx)...)
 	if danglingOnly {
 		ids = append(ids, im.namedOnlyByRecord()...)
 	}
@@ -34,6 +33,38 @@ func (im *Images) neededImages(danglingOnly bool) map[*engine.Engine][]string {
 		}
 	}
 	return needed
+}
+
+// buildsOfServices returns the IDs of the images that services need, and that may be in no registry.
+func (im *Images) buildsOfServices(ctx context.Context) (ids []string) {
+	if !im.cluster.InSwarm() {
+		return nil
+	}
+	refs := slices.Sorted(slices.Values(im.cluster.Config.Swarm.NeededImages()))
+	for _, ref := range slices.Compact(refs) {
+		ids = append(ids, im.buildsOf(ctx, parseImageRef(ref))...)
+	}
+	return ids
+}
+
+// buildsOf returns the IDs of the image that a reference means, unless that is known to be in a registry.
+func (im *Images) buildsOf(ctx context.Context, ref imageRef) []string {
+	if ref.isID() {
+		return []string{ref.idPrefix}
+	}
+	_, digest, hasDigest := strings.Cut(ref.familiar, "@")
+	if !hasDigest {
+		if now, err := im.LastKnown(ctx, ref.given); err == nil && now.Digest == "" {
+			return now.IDs
+		}
+		return nil
+	}
+	// In containerd's store, each build has a digest, which is its ID.
+	holders := im.trustedFirst(namedFirst(holdersOfID(im.cluster.Answering(), digest)))
+	if len(holders) == 0 || im.origins.inRegistry(ctx, ref, holders[0]) {
+		return nil
+	}
+	return []string{digest}
 }
 
 // keepers returns the holders that keep a needed image: keepOn of them, and one with a name if those have none. Trusted

@@ -26,7 +26,7 @@ func (im *Images) PruneImages(ctx context.Context, query url.Values, v apiversio
 	if err != nil {
 		return nil, err
 	}
-	outdated, needed := im.outdatedNames(), im.neededImages(danglingOnly)
+	outdated, needed := im.outdatedNames(), im.neededImages(ctx, danglingOnly)
 	answer, err := prune.Send(ctx, im.cluster, prune.Request{
 		Path: "/images/prune", Query: query, Filters: filters, Version: v,
 		Instead: func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {

@@ -35,8 +35,8 @@ type Swarm interface {
 	// NeededVolumes returns the names of the volumes that a prune must keep on a node, because services or
 	// moves need their data.
 	NeededVolumes(nodeID string) []string
-	// NeededImages returns the IDs of the images in the current and previous versions of services, except for those
-	// that are known to be in a registry.
+	// NeededImages returns the images in the current and previous versions of services, except for those that are
+	// known to be in a registry. Each is an ID, a name with a digest, or a name that was never resolved.
 	NeededImages() []string
 
 	// Record returns a stored value, or nil. It must not be modified.

@@ -147,7 +147,7 @@ func (r *Resolver) resolveAgain(ctx context.Context, req Request) []string {
 		return r.resolveNew(ctx, req)
 	case old == nil:
 		r.resolveUnresolved(ctx, req)
-		return nil
+		return r.warnOfMixedBuilds(ctx, req)
 	case !replaces && !req.LookedUp:
 		store(req, old)
 		return r.warnOfNewBuild(ctx, req, old)
@@ -181,11 +181,15 @@ func (r *Resolver) resolveUnresolved(ctx context.Context, req Request) {
 	if err != nil {
 		return
 	}
-	isOther := func(id string) bool { return !extension.SameImage(found, &swarmv1.ResolvedImage{Ids: []string{id}}) }
-	runsOther := req.LookedUp && r.Engines != nil && slices.ContainsFunc(r.Engines.ImagesOfService(req.ServiceID), isOther)
-	if runsOther || !req.HasRunningTasks() {
+	if req.LookedUp && r.runsOther(req.ServiceID, found) || !req.HasRunningTasks() {
 		store(req, found)
 	}
+}
+
+// runsOther reports whether a container of a service runs another image than this one.
+func (r *Resolver) runsOther(serviceID string, image *swarmv1.ResolvedImage) bool {
+	isOther := func(id string) bool { return !extension.SameImage(image, &swarmv1.ResolvedImage{Ids: []string{id}}) }
+	return r.Engines != nil && slices.ContainsFunc(r.Engines.ImagesOfService(serviceID), isOther)
 }
 
 // ResolveAwaited returns the image for a stored spec that awaits one (see extension.AwaitsImage). Without

@@ -187,7 +187,8 @@ func TestResolve_ofAnUpdate(t *testing.T) {
 		{"digest dropped with changes", d1, spec("app:1@d1"), d1, spec("app:1", withEnv), unnamed, "d1", "", replaced},
 		{"a stack without a lookup", d1, spec("app:1@d1", inStack, withPlatform), d2, spec("app:1@d1", inStack), unnamed, "@d1", "", kept},
 
-		{"unresolved, scaling", down, spec("app"), b2Runs1, spec("app"), unnamed, "", "", kept},
+		{"unresolved, scaling", down, spec("app"), b2Runs1, spec("app"), unnamed, "", "tasks run an earlier app", kept},
+		{"unresolved, scaling its image", down, spec("app"), b1Runs, spec("app"), unnamed, "", "", kept},
 		{"unresolved, runs that image", down, spec("app"), b1Runs, spec("app"), named, "", "", kept},
 		{"unresolved, runs another image", down, spec("app"), b2Runs1, spec("app"), named, "i2", "", replaced},
 		{"unresolved, first login", down, spec("app"), d1, spec("app", withLogin), unnamed, "d1", "", replaced},

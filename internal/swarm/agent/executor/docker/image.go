@@ -142,11 +142,14 @@ func (e *Executor) createByName(ctx context.Context, t *swarmv1.Task, create fun
 			image.notice = extension.LocalImageNotice(withRemedy(err, t).Error())
 		}
 	}
-	if err = create(image); name == nil || !errdefs.IsNotFound(err) {
+	if err = create(image); !errdefs.IsNotFound(err) {
 		return err
 	}
-	// The image does not exist on this node.
-	pullErr := e.pulls.getOrStart(t, name, began).wait(ctx)
+	// The image does not exist on this node. An ID cannot be pulled.
+	pullErr := err
+	if name != nil {
+		pullErr = e.pulls.getOrStart(t, name, began).wait(ctx)
+	}
 	if pullErr == nil {
 		return create(taskImage{ref: image.ref})
 	}
