@@ -101,3 +101,13 @@ func TestNetDoctor_mendsWithPOSTOrOnOlderNodesWithGET(t *testing.T) {
 		}
 	}
 }
+
+func TestNetDoctor_callsNoNetworkOKThatItHasNotCompared(t *testing.T) {
+	api := newFakeAPI(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"NotCompared":true,"Networks":[{"Name":"shop"}],"Problems":["no manager"]}`)
+	})
+	api.Start()
+	if code, out, _ := skep("net doctor -H " + api.host()); code != 1 || !strings.Contains(out, "not compared") {
+		t.Errorf("status %d, output:\n%s", code, out)
+	}
+}

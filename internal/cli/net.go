@@ -109,6 +109,9 @@ func printReport(out io.Writer, r *network.Report) error {
 	for _, n := range r.Networks {
 		problems += len(n.Problems)
 		state := "ok"
+		if r.NotCompared {
+			state = "not compared with the store"
+		}
 		if len(n.Problems) > 0 {
 			state = strings.Join(n.Problems, "; ")
 		}

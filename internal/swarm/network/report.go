@@ -7,6 +7,8 @@ type Report struct {
 	// Heard is the time in seconds since the last message from a manager, or 0 if there was none.
 	Heard    float64
 	Networks []NetworkReport
+	// NotCompared is set if no manager has sent its state, so Networks may be outdated.
+	NotCompared bool `json:",omitzero"`
 	// Problems are those that concern the whole node.
 	Problems []string
 }
