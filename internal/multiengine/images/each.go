@@ -3,6 +3,7 @@ package images
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -85,6 +86,14 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 		})
 	}
 	outdated := im.outdatedNames()
+	for _, n := range outdated {
+		if n.meaning.ref.familiar != m.ref.familiar {
+			continue
+		}
+		if err := im.renameNeeded(ctx, n.holders); err != nil {
+			return nil, fmt.Errorf("keep the older image %s that a service needs: %w", name, err)
+		}
+	}
 	done, failed := fanout.Split(remove(engines, func(e *engine.Engine) string { return refs[e] }, query))
 	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
 		return nil, err

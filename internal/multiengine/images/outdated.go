@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // outdatedName is a name that some engines have on an image that it does not mean any more.
@@ -74,6 +77,9 @@ func (im *Images) removeOutdatedName(ctx context.Context, n outdatedName) error 
 		now := ref.byName(h.Images())
 		return now == nil || now.ID != h.image.ID
 	})
+	if err := im.renameNeeded(ctx, unchanged); err != nil {
+		return fmt.Errorf("image %s is removed, but an older one still has that name: %w", ref.given, err)
+	}
 	// Without force, an engine keeps the name while a container uses the image.
 	request := engine.Request{Method: http.MethodDelete, Path: "/images/" + ref.given, Query: url.Values{"force": {"1"}}}
 	untag := func(ctx context.Context, e *engine.Engine) (struct{}, error) {
@@ -87,4 +93,31 @@ func (im *Images) removeOutdatedName(ctx context.Context, n outdatedName) error 
 	}
 	return fmt.Errorf("image %s is removed, but an older one still has that name: %w",
 		ref.given, fanout.PartialError(failed, nil, ""))
+}
+
+// keptRepository has the images that services need, and that have lost their name.
+const keptRepository = "skep-kept"
+
+// renameNeeded gives a second name to the images that services need, before they lose their only one. An engine
+// deletes an image with its last name.
+func (im *Images) renameNeeded(ctx context.Context, holders []imageHolder) error {
+	if len(holders) == 0 {
+		return nil
+	}
+	needed, ids := im.buildsOfServices(ctx), map[*engine.Engine]string{}
+	for _, h := range holders {
+		if slices.Contains(needed, h.image.ID) && len(h.image.RepoTags) == 1 {
+			ids[h.Engine] = h.image.ID
+		}
+	}
+	rename := func(ctx context.Context, e *engine.Engine) (struct{}, error) {
+		tag := fmt.Sprintf("%.*s", state.ShortIDLen, strings.TrimPrefix(ids[e], "sha256:"))
+		query := url.Values{"repo": {keptRepository}, "tag": {tag}}
+		return struct{}{}, e.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/images/" + ids[e] + "/tag", Query: query}, nil, nil)
+	}
+	_, failed := fanout.Split(fanout.Ask(ctx, slices.Collect(maps.Keys(ids)), fanout.AnswerTimeout, rename))
+	if len(failed) > 0 {
+		return fanout.PartialError(failed, nil, "")
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,4 +70,21 @@ func TestPruneImages_keepsAnOlderImageThatGetsTheNameMeanwhile(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantMeaning(t, c, release(1).ID)
+}
+
+func TestRemoveImage_keepsAnOlderImageThatAServiceNeeds(t *testing.T) {
+	for _, removed := range []string{"app", release(3).ID} {
+		engines, swarm := threeReleases(t), threeManagers()
+		swarm.Images = []string{release(1).ID}
+		c := swarm.Manage(t, multiengine.Config{}, engines...)
+		if _, err := c.Images.RemoveImage(t.Context(), removed, nil, c.APIVersion()); err != nil {
+			t.Fatal(err)
+		}
+		if got := engines[0].Images()[release(1).ID].Tags; !slices.Equal(got, []string{"skep-kept:a00000000000"}) {
+			t.Errorf("after rmi %s, the image of the service has the names %q", removed, got)
+		}
+		if left := engines[1].Images(); len(left) > 0 {
+			t.Errorf("after rmi %s, an image that no service needs is left: %v", removed, left)
+		}
+	}
 }
