@@ -60,18 +60,3 @@ func (r *Resolver) keep(ctx context.Context, image *swarmv1.ResolvedImage) error
 	}
 	return r.Engines.KeepImage(ctx, image.GetIds())
 }
-
-// warnOfMixedBuilds warns if a service's name stays unresolved, and a user has given it to another image than its
-// tasks run.
-func (r *Resolver) warnOfMixedBuilds(ctx context.Context, req Request) []string {
-	container := req.Spec.GetTask().GetContainer()
-	if extension.ResolvedImage(container) != nil {
-		return nil
-	}
-	held := r.lastKnown(ctx, container.GetImage())
-	if !held.Local || !r.runsOther(req.ServiceID, &swarmv1.ResolvedImage{Ids: held.IDs}) {
-		return nil
-	}
-	return []string{fmt.Sprintf("tasks run an earlier %s, and new ones may get the present one; to give that to all, "+
-		"run: docker service update --force %s", container.GetImage(), req.Spec.GetAnnotations().GetName())}
-}

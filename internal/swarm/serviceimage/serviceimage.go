@@ -71,7 +71,7 @@ type Request struct {
 // Resolve stores in the request's spec which image it means, and returns warnings for the user.
 func (r *Resolver) Resolve(ctx context.Context, req Request) (warnings []string) {
 	warnings = r.resolve(ctx, req)
-	return append(warnings, r.keepBuild(ctx, req)...)
+	return slices.Concat(warnings, r.warnOfLostImage(req), r.keepBuild(ctx, req))
 }
 
 func (r *Resolver) resolve(ctx context.Context, req Request) (warnings []string) {
@@ -181,15 +181,9 @@ func (r *Resolver) resolveUnresolved(ctx context.Context, req Request) {
 	if err != nil {
 		return
 	}
-	if req.LookedUp && r.runsOther(req.ServiceID, found) || !req.HasRunningTasks() {
+	if req.LookedUp && r.otherImage(req.ServiceID, found) != "" || !req.HasRunningTasks() {
 		store(req, found)
 	}
-}
-
-// runsOther reports whether a container of a service runs another image than this one.
-func (r *Resolver) runsOther(serviceID string, image *swarmv1.ResolvedImage) bool {
-	isOther := func(id string) bool { return !extension.SameImage(image, &swarmv1.ResolvedImage{Ids: []string{id}}) }
-	return r.Engines != nil && slices.ContainsFunc(r.Engines.ImagesOfService(serviceID), isOther)
 }
 
 // ResolveAwaited returns the image for a stored spec that awaits one (see extension.AwaitsImage). Without

@@ -190,7 +190,7 @@ func TestResolve_ofAnUpdate(t *testing.T) {
 		{"unresolved, scaling", down, spec("app"), b2Runs1, spec("app"), unnamed, "", "tasks run an earlier app", kept},
 		{"unresolved, scaling its image", down, spec("app"), b1Runs, spec("app"), unnamed, "", "", kept},
 		{"unresolved, runs that image", down, spec("app"), b1Runs, spec("app"), named, "", "", kept},
-		{"unresolved, runs another image", down, spec("app"), b2Runs1, spec("app"), named, "i2", "", replaced},
+		{"unresolved, runs another image", down, spec("app"), b2Runs1, spec("app"), named, "i2", "--image ID web", replaced},
 		{"unresolved, first login", down, spec("app"), d1, spec("app", withLogin), unnamed, "d1", "", replaced},
 		{"unresolved job", down, spec("app", asJob), b1, spec("app", asJob), named, "", "", kept},
 	} {
@@ -237,4 +237,21 @@ func TestResolveAwaited(t *testing.T) {
 			t.Errorf("%s: got %q, %v; want %q", c.name, got, err, c.want)
 		}
 	}
+}
+
+func TestRollbackWarnings_areForANameThatWasNeverResolved(t *testing.T) {
+	first, second := spec("app"), spec("app")
+	world{held: built("i1")}.resolve(t, serviceimage.Request{Spec: first})
+	world{held: built("i2")}.resolve(t, serviceimage.Request{Spec: second})
+	for to, want := range map[*swarmv1.ServiceSpec]string{
+		spec("app"): "has only the name app", first: "", spec("app:1"): "", spec("app:latest@d1"): "",
+	} {
+		wantWarning(t, strings.Join(serviceimage.RollbackWarnings(second, to), ""), want)
+	}
+}
+
+func TestResolve_namesTheImageThatARollbackWillNotBringBack(t *testing.T) {
+	id := "sha256:" + strings.Repeat("a", 64)
+	update := serviceimage.Request{Spec: spec("app", forced), Old: spec("app")}
+	wantWarning(t, world{held: built("i2"), running: []string{id}}.resolve(t, update), "--image "+id+" web")
 }

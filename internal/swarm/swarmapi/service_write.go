@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/scope"
+	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 	"github.com/skep/skep/internal/swarm/swarmapi/convert"
 )
@@ -128,6 +129,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	switch given := r.URL.Query().Get("rollback"); given {
 	case "previous": // the spec in the request is ignored
 		request.Rollback = swarmv1.UpdateServiceRequest_PREVIOUS
+		warnings = serviceimage.RollbackWarnings(service.GetSpec(), service.GetPreviousSpec())
 	case "", "none":
 		if request.Spec, err = want.stored(service.GetSpec()); err != nil {
 			return err
