@@ -62,9 +62,13 @@ func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
 		case before == nil:
 			return extension.WaitsForMessage("service " + name + ", which does not exist")
 		case tasks.IsJob(before):
-			if (isNew || tasks.IsJob(s)) && !isComplete(view, before) {
-				return extension.WaitsForMessage("job " + fullName + " to complete")
+			if !isNew && !tasks.IsJob(s) || isComplete(view, before) {
+				continue
 			}
+			if tasks.JobFailed(before, view.Tasks.ByService(before.GetId())) {
+				return extension.WaitsForMessage("job " + fullName + " to complete, but its last run has failed")
+			}
+			return extension.WaitsForMessage("job " + fullName + " to complete")
 		case !hasReadyTask(view, before, anyVersion):
 			return extension.WaitsForMessage("service " + fullName + ", which has no healthy task")
 		case isNew && wasRolledBack(before, s):

@@ -71,8 +71,12 @@ func TestReason(t *testing.T) {
 		"a closed port":      {[]store.Object{db(), task("1", "db", running, extension.Awaited.Message())}, "waits for service db, which has no healthy task"},
 		"one task of two":    {[]store.Object{db(), task("1", "db", running, extension.Ready.Message())}, ""},
 		"a job that runs":    {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", running, ""))}, "waits for job db to complete"},
-		"the run before":     {[]store.Object{job("db", 1), ofRun(0, task("1", "db", complete, ""))}, "waits for job db to complete"},
-		"a complete job":     {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", complete, ""))}, ""},
+		"a job that has failed": {
+			[]store.Object{job("db", 1), ofRun(1, task("1", "db", swarmv1.TaskState_FAILED, ""))},
+			"waits for job db to complete, but its last run has failed",
+		},
+		"the run before": {[]store.Object{job("db", 1), ofRun(0, task("1", "db", complete, ""))}, "waits for job db to complete"},
+		"a complete job": {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", complete, ""))}, ""},
 	} {
 		if got := startorder.Reason(view(t, test.there...), service("", "web", "db")); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
