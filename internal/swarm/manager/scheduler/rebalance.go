@@ -21,6 +21,8 @@ const (
 	settleTime = 30 * time.Second
 	// movePause is the interval between rounds of rebalancing.
 	movePause = 5 * time.Second
+	// retryTime is how long no task moves to a node after the beginning of a move that has failed there.
+	retryTime = 10 * time.Minute
 )
 
 // move is a plan to move a running task to a better node. The scheduler creates a second task in the same
@@ -71,7 +73,8 @@ func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 }
 
 // movesOf returns at most limit moves for a service, the newest tasks first. While the service is being
-// updated or has a starting or stopping task, it returns no moves and sets changing.
+// updated or has a starting or stopping task, it returns no moves and sets changing. It also sets that while it
+// avoids a node.
 func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int, now time.Time) (moves []move, changing bool) {
 	switch s.GetUpdateStatus().GetState() {
 	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
@@ -100,19 +103,19 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 	var released []claim
 	var placed []nodeset.Placement
 	g := cs.groupOfNewTasks(view, s)
+	targets, avoids := targetsAfterFailures(view, s, now)
+	if avoids && len(targets) == 0 {
+		return nil, true
+	}
 	for _, t := range running {
 		if len(moves) == limit {
 			break
 		}
 		before := claim{t.GetNodeId(), nodeset.AllocationOf(t)}
 		cs.nodes.Release(before.node, before.Allocation)
-		better := cs.nodes.Place(g.requirements, 1, now)
-		to := before.node
-		if len(better) == 1 {
-			to = better[0].Node.GetId()
-		}
-		if to != before.node && cs.nodes.Tasks(s.GetId(), to) <= cs.nodes.Tasks(s.GetId(), before.node) {
-			moves = append(moves, move{t, to})
+		better := cs.nodes.Place(g.requirements, 1, now, targets...)
+		if len(better) == 1 && cs.nodes.IsMoreEven(g.requirements, before.node, better[0].Node.GetId()) {
+			moves = append(moves, move{t, better[0].Node.GetId()})
 			released, placed = append(released, before), append(placed, better...)
 			continue
 		}
@@ -126,7 +129,28 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 	for _, c := range released {
 		cs.nodes.Allocate(c.node, c.Allocation)
 	}
-	return moves, false
+	return moves, avoids
+}
+
+// targetsAfterFailures returns the nodes without a recent move of the service that has failed, if there was one.
+// Such a node has the fewest tasks, so each further move would go there as well.
+func targetsAfterFailures(view *store.View, s *swarmv1.Service, now time.Time) (targets []string, avoids bool) {
+	failed := map[string]bool{}
+	for t := range view.Tasks.ByService(s.GetId()) {
+		isRecent := now.Sub(t.GetMeta().GetCreatedAt().AsTime()) < retryTime
+		if isRecent && tasks.EndedItself(t) && extension.NotesOf(t).Replaces != "" && tasks.UpToDate(s, t) {
+			failed[t.GetNodeId()] = true
+		}
+	}
+	if len(failed) == 0 {
+		return nil, false
+	}
+	for n := range view.Nodes.All() {
+		if !failed[n.GetId()] {
+			targets = append(targets, n.GetId())
+		}
+	}
+	return targets, true
 }
 
 // neverListens reports whether a task has run for long without opening its ports, as a worker does whose image
@@ -151,10 +175,13 @@ func mayNeedMoves(old, s *swarmv1.Service) bool {
 	return changed && (skeplabel.RebalanceOf(s.GetSpec()) > 0 || (swarmv1.UpdatePaused(old) && !swarmv1.UpdatePaused(s)))
 }
 
-// hasData reports whether a task has a local volume or a bind mount.
+// hasData reports whether a task has a local volume, with or without a name, or a bind mount.
 func hasData(t *swarmv1.Task) bool {
-	isBind := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_BIND }
-	return localvolume.MayHaveMounts(t.GetSpec()) || slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), isBind)
+	return slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), func(m *swarmv1.Mount) bool {
+		driver := m.GetVolumeOptions().GetDriverConfig()
+		isLocal := m.GetType() == swarmv1.Mount_VOLUME && localvolume.KeepsData(driver.GetName(), driver.GetOptions())
+		return isLocal || m.GetType() == swarmv1.Mount_BIND
+	})
 }
 
 // startMoves creates the tasks on the new nodes, as many as fit in one batch. The next round of rebalancing

@@ -68,6 +68,7 @@ func TestRebalance(t *testing.T) {
 		{"a single task", movable("1"), "a", ""},
 		{"without the label", movable("false"), "a a a b b b", ""},
 		{"with a volume", movable("1", mounting(&swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: "data"})), "a a a b b b", ""},
+		{"with an anonymous volume", movable("1", mounting(&swarmv1.Mount{Type: swarmv1.Mount_VOLUME})), "a a a b b b", ""},
 		{"with a directory of the node", movable("1", mounting(&swarmv1.Mount{Type: swarmv1.Mount_BIND, Source: "/data"})), "a a a b b b", ""},
 		{"a constraint", movable("1", func(s *swarmv1.ServiceSpec) {
 			s.Task.Placement = &swarmv1.Placement{Constraints: []string{"node.id!=c"}}
@@ -170,4 +171,62 @@ func TestRebalance_followsTheServiceAsItIsNow(t *testing.T) {
 			t.Errorf("%s: got %d moves, want %d", name, len(moves), test.moves)
 		}
 	}
+}
+
+func TestRebalance_evensOutZonesBeforeNodes(t *testing.T) {
+	zone := &swarmv1.PlacementPreference_Spread{Spread: &swarmv1.SpreadOver{SpreadDescriptor: "node.labels.zone"}}
+	for on, want := range map[string]string{
+		"a1 a1 a1 a1 a2 a2 a2 b1 b1 b1": "b1 b1 a2",
+		"a1 a1 a2 a2 b1 b1":             "b1",
+		"a1 a2 b1 b1":                   "",
+		"a1 a2 a2 b1 b1":                "",
+		"a1 a1 b1 b1":                   "a2",
+		"a1 b1 b1":                      "a2",
+	} {
+		objects := running(movable("9", func(s *swarmv1.ServiceSpec) {
+			s.Task.Placement = &swarmv1.Placement{Preferences: []*swarmv1.PlacementPreference{{Preference: zone}}}
+		}), strings.Fields(on)...)
+		for _, id := range []string{"a1", "a2", "b1"} {
+			n := openNode(id)
+			n.Spec.Annotations = &swarmv1.Annotations{Labels: map[string]string{"zone": id[:1]}}
+			objects = append(objects, n)
+		}
+		if got := targetsAt(storeWith(t, objects...).View(), settleTime); got != want {
+			t.Errorf("tasks on %s move to %q, want %q", on, got, want)
+		}
+	}
+}
+
+func TestRebalance_avoidsANodeForAWhileAfterAFailedMove(t *testing.T) {
+	objects := running(movable("1"), "a", "a", "a")
+	failed := store.Copy(objects[1].(*swarmv1.Task))
+	failed.Id, failed.NodeId, failed.DesiredState = "failed", "b", swarmv1.TaskState_SHUTDOWN
+	failed.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+	extension.SetNotes(failed, extension.TaskNotes{Replaces: "web.1"})
+	objects = append(objects, failed, openNode("a"), openNode("b"))
+
+	s := storeWith(t, objects...)
+	view, now := s.View(), time.Now()
+	if r := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(settleTime)); len(r.moves) > 0 || r.requeueAt.IsZero() {
+		t.Errorf("tasks move at once, or never: %v, again at %v", r.moves, r.requeueAt)
+	}
+	if got := targetsAt(view, retryTime); got != "b" {
+		t.Errorf("later, tasks move to %q, want b", got)
+	}
+	if err := s.Update(t.Context(), func(tx *store.Tx) error { return tx.Create(openNode("c")) }); err != nil {
+		t.Fatal(err)
+	}
+	if got := targetsAt(s.View(), settleTime); got != "c" {
+		t.Errorf("with another node, tasks move to %q, want c", got)
+	}
+}
+
+// targetsAt returns the nodes to which tasks move when the scheduler has run for some time.
+func targetsAt(view *store.View, after time.Duration) string {
+	var to []string
+	now := time.Now()
+	for _, m := range newClusterState(view, nodeset.Spread, now).plan(view, now.Add(after)).moves {
+		to = append(to, m.to)
+	}
+	return strings.Join(to, " ")
 }

@@ -167,14 +167,7 @@ func (g *Group) isSmallerThan(n *node) bool {
 	return g.claim.CPU <= n.cpu && g.claim.Memory <= n.memory
 }
 
-// Tasks returns the number of tasks of a service on a node, including those that are about to be replaced.
-func (s *Set) Tasks(service, nodeID string) int {
-	if n := s.nodes[nodeID]; n != nil {
-		return int(s.tasksOf(service, n))
-	}
-	return 0
-}
-
+// tasksOf returns the number of tasks of a service on a node, including those that are about to be replaced.
 func (s *Set) tasksOf(service string, n *node) int32 {
 	if svc := s.services[service]; svc != nil && svc.nodes[n] != nil {
 		return svc.nodes[n].tasks + svc.nodes[n].leaving
