@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/gorilla/mux"
 
@@ -32,6 +33,12 @@ func NewHandler(o Options, routers ...Router) http.Handler { return Guard(o, Rou
 // Routes is NewHandler without [Guard]. It is for routes behind another handler that is
 // guarded as a whole.
 func Routes(o Options, routers ...Router) http.Handler {
+	// A daemon has several sockets that most nodes never use, and each route needs a regular expression.
+	compiled := sync.OnceValue(func() http.Handler { return compile(o, routers) })
+	return o.version(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { compiled().ServeHTTP(w, r) }))
+}
+
+func compile(o Options, routers []Router) http.Handler {
 	// Paths are not cleaned: mux would redirect to the cleaned path, which has lost its
 	// version, and "/web" is a valid container name.
 	m := mux.NewRouter().SkipClean(true)
@@ -47,7 +54,7 @@ func Routes(o Options, routers ...Router) http.Handler {
 		writeError(w, http.StatusNotFound, "page not found")
 	})
 	m.NotFoundHandler, m.MethodNotAllowedHandler = notFound, notFound
-	return o.version(m)
+	return m
 }
 
 func handle(route Route) http.Handler {

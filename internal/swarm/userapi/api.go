@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"path"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -20,10 +21,11 @@ import (
 
 // API serves the requests of all clients, and limits them to the user in their context.
 type API struct {
-	node   Node
-	swarm  *swarmapi.Router
-	full   http.Handler
-	routes *mux.Router // each handler is a *route
+	node  Node
+	swarm *swarmapi.Router
+	full  http.Handler
+	// routes compiles the routes at the first request of a user. Each handler is a *route.
+	routes func() *mux.Router
 }
 
 // Engines are the engines of all nodes, as a manager knows them.
@@ -39,11 +41,17 @@ type Engines interface {
 
 // New returns the API in front of full, which is that of admins. Both full and swarm must use node.
 func New(node Node, swarm *swarmapi.Router, full http.Handler) *API {
-	a := &API{node: node, swarm: swarm, full: full, routes: mux.NewRouter().SkipClean(true)}
-	for _, r := range a.allowedRoutes() {
-		a.routes.Methods(r.method).Path(r.path).Handler(&r)
-	}
+	a := &API{node: node, swarm: swarm, full: full}
+	a.routes = sync.OnceValue(a.compileRoutes)
 	return a
+}
+
+func (a *API) compileRoutes() *mux.Router {
+	routes := mux.NewRouter().SkipClean(true)
+	for _, r := range a.allowedRoutes() {
+		routes.Methods(r.method).Path(r.path).Handler(&r)
+	}
+	return routes
 }
 
 // Permit returns an error if the user of a request may not use its route.
@@ -81,7 +89,7 @@ func (a *API) match(r *http.Request) (*route, map[string]string, error) {
 	u.Path, u.RawPath, unversioned.URL = asked, "", &u
 	var match mux.RouteMatch
 	// An engine could resolve a path that is not clean to another route.
-	if asked != path.Clean(asked) && asked != "/networks/" || !a.routes.Match(&unversioned, &match) {
+	if asked != path.Clean(asked) && asked != "/networks/" || !a.routes().Match(&unversioned, &match) {
 		return nil, nil, refusal(user, r.Method, asked, access.Admin)
 	}
 	found := match.Handler.(*route)
