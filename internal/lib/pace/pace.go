@@ -46,8 +46,8 @@ type Limiter struct {
 // New returns a limiter.
 func New(cfg Config) *Limiter { return &Limiter{cfg: cfg, sleep: sleep} }
 
-// SetMin replaces Config.Min.
-func (l *Limiter) SetMin(rate float64) { l.cfg.Min = rate }
+// SetRange replaces Config.Min and Config.Max.
+func (l *Limiter) SetRange(least, most float64) { l.cfg.Min, l.cfg.Max = least, max(least, most) }
 
 // Wait blocks until work of a given size may begin. It returns an error only if ctx is done first.
 func (l *Limiter) Wait(ctx context.Context, work int) error {

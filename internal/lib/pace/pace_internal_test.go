@@ -44,7 +44,7 @@ func TestLimiter_keepsANewMinimum(t *testing.T) {
 		l := newLimiter()
 		l.sleep = func(ctx context.Context, until time.Time) error { return sleep(ctx, until.Add(interval)) }
 		admitted(t, l, 2*time.Second)
-		l.SetMin(500)
+		l.SetRange(500, l.cfg.Max)
 		if got := admitted(t, l, time.Second); got < 450 || got > 550 {
 			t.Errorf("the rate is %d, want about 500", got)
 		}

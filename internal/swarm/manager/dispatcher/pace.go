@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -16,12 +17,25 @@ const messageWork = 20
 // behind them and the nodes' reports. And a node that waits for its turn gets more tasks in one message, which
 // saves work on both sides.
 func newPace() *pace.Limiter {
-	return pace.New(pace.Config{Min: leastPace(0), Start: 50_000, Max: 400_000, Tolerance: 2 * time.Millisecond})
+	return pace.New(pace.Config{Min: leastPace(0), Start: 50_000, Max: mostPace(0), Tolerance: 2 * time.Millisecond})
 }
 
 // leastPace returns the pace of a leader that is short of processor time. Up to 7,500 nodes, it allows each one a
 // message in about five seconds.
 func leastPace(nodes int) float64 { return float64(4 * min(max(nodes, 1000), 7500)) }
+
+// longQueue is the number of waiting nodes from which the leader is in a burst.
+const longQueue = 200
+
+// mostPace returns the highest pace while this many nodes wait. In a burst, it leaves processor time for users'
+// requests. Short queues are those of updates, in which each step waits for the one before.
+func mostPace(waiting int) float64 {
+	const most = 400_000
+	if waiting < longQueue {
+		return most
+	}
+	return min(float64(15_000*runtime.GOMAXPROCS(0)), most)
+}
 
 // priority selects one of the queues of nodes.
 type priority int
@@ -63,7 +77,8 @@ func (m *taskChanges) run(ctx context.Context, reads *pace.Foreground) error {
 			if work == 0 {
 				break
 			}
-			limiter.SetMin(leastPace(m.count()))
+			nodes, waiting := m.count()
+			limiter.SetRange(leastPace(nodes), mostPace(waiting))
 			if limiter.Wait(ctx, work) != nil {
 				return nil
 			}
@@ -71,11 +86,11 @@ func (m *taskChanges) run(ctx context.Context, reads *pace.Foreground) error {
 	}
 }
 
-// count returns the number of nodes with a stream.
-func (m *taskChanges) count() int {
+// count returns the number of nodes with a stream, and of those that wait for their turn.
+func (m *taskChanges) count() (nodes, waiting int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.nodes)
+	return len(m.nodes), len(m.queues[normal])
 }
 
 // wakeFirst wakes the stream that is next, and returns its work; 0 if there is none.

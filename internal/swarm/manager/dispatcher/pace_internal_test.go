@@ -63,9 +63,14 @@ func TestTaskChanges_wakesSomeStreamsAtOnceAndTheOthersInTurn(t *testing.T) {
 		if got := s.messages.Load(); got < 10 || got > 100 {
 			t.Errorf("%d streams were woken at once, want 10 to 100", got)
 		}
-		time.Sleep(250 * time.Millisecond)
+		burst := time.Duration((1000 - longQueue) * (messageWork + 1) / mostPace(1000) * float64(time.Second))
+		time.Sleep(burst / 2)
+		if got := s.messages.Load(); got > 600 {
+			t.Errorf("%d streams were woken within %v, want at most 600", got, burst/2)
+		}
+		time.Sleep(burst/2 + 250*time.Millisecond)
 		if got := s.messages.Load(); got != 1000 {
-			t.Errorf("%d streams were woken within 250 ms, want all", got)
+			t.Errorf("%d streams were woken at the end, want all", got)
 		}
 	})
 }
