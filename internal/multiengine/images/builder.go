@@ -58,6 +58,11 @@ func (im *Images) updateName(ctx context.Context, e *engine.Engine, m *Meaning) 
 		return nil
 	}
 	defer im.cluster.RefreshImages(ctx, e)
-	tag := engine.Request{Method: http.MethodPost, Path: "/images/" + id + "/tag", Query: url.Values{"repo": {m.ref.given}}}
+	return addName(ctx, e, id, m.ref.given)
+}
+
+// addName tags an image on one engine.
+func addName(ctx context.Context, e *engine.Engine, id, name string) error {
+	tag := engine.Request{Method: http.MethodPost, Path: "/images/" + id + "/tag", Query: url.Values{"repo": {name}}}
 	return e.Call(ctx, tag, nil, nil)
 }

@@ -65,7 +65,8 @@ func (im *Images) keepBuildsOfServices(ctx context.Context, e *engine.Engine) er
 	type entry struct{ ID string }
 	var kept []entry
 	dangling := url.Values{"filters": {`{"dangling":{"true":true}}`}}
-	if err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/images/json", Query: dangling}, nil, &kept); err != nil {
+	list := engine.Request{Method: http.MethodGet, Path: "/images/json", Query: dangling}
+	if err := e.Call(ctx, list, nil, &kept); err != nil {
 		return err
 	}
 	var failed []error

@@ -111,9 +111,8 @@ func (im *Images) renameNeeded(ctx context.Context, holders []imageHolder) error
 		}
 	}
 	rename := func(ctx context.Context, e *engine.Engine) (struct{}, error) {
-		tag := fmt.Sprintf("%.*s", state.ShortIDLen, strings.TrimPrefix(ids[e], "sha256:"))
-		query := url.Values{"repo": {keptRepository}, "tag": {tag}}
-		return struct{}{}, e.Call(ctx, engine.Request{Method: http.MethodPost, Path: "/images/" + ids[e] + "/tag", Query: query}, nil, nil)
+		name := fmt.Sprintf("%s:%.*s", keptRepository, state.ShortIDLen, strings.TrimPrefix(ids[e], "sha256:"))
+		return struct{}{}, addName(ctx, e, ids[e], name)
 	}
 	_, failed := fanout.Split(fanout.Ask(ctx, slices.Collect(maps.Keys(ids)), fanout.AnswerTimeout, rename))
 	if len(failed) > 0 {

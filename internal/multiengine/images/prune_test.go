@@ -194,7 +194,9 @@ func TestSwarm_treatsTheLastCopyLikeAnImageWithAName(t *testing.T) {
 func TestPruneImages_keepsTheBuildOfANameThatWasNeverResolved(t *testing.T) {
 	e := enginetest.StartMany(t, 1)[0]
 	e.AddImage(enginetest.Image{ID: imageID("a"), Tags: []string{"built:latest"}})
-	e.AddImage(enginetest.Image{ID: imageID("b"), Tags: []string{"pulled:latest"}, Digests: []string{"pulled@" + imageID("f")}})
+	e.AddImage(enginetest.Image{
+		ID: imageID("b"), Tags: []string{"pulled:latest"}, Digests: []string{"pulled@" + imageID("f")},
+	})
 	swarm := &clustertest.Swarm{Images: []string{"docker.io/library/built", "docker.io/library/pulled"}}
 	c := swarm.Manage(t, multiengine.Config{}, e)
 	pruneImages(t, c, "dangling=false")

@@ -42,7 +42,8 @@ func (p *DataPlane) Examine(ctx context.Context, mend bool) Report {
 	store, err := p.fetchState(ctx)
 	if err != nil {
 		r.NotCompared = true
-		r.Problems = append(r.Problems, fmt.Sprintf("cannot read the store of a manager, so the networks may be outdated: %v", err))
+		r.Problems = append(r.Problems,
+			fmt.Sprintf("cannot read the store of a manager, so the networks may be outdated: %v", err))
 	}
 	p.mu.RLock()
 	rooms, containers := maps.Clone(p.networks), slices.Collect(maps.Values(p.containers))

@@ -26,7 +26,8 @@ func TestNeededImages(t *testing.T) {
 	got := open(t, built, pulled, exact, service("empty")).NeededImages()
 	slices.Sort(got)
 	want := []string{
-		"current", "docker.io/library/app@sha256:" + hex, "example.org/unresolved", "other store", "previous", "sha256:" + hex,
+		"current", "docker.io/library/app@sha256:" + hex, "example.org/unresolved",
+		"other store", "previous", "sha256:" + hex,
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

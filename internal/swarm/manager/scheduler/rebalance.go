@@ -73,8 +73,8 @@ func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 }
 
 // movesOf returns at most limit moves for a service, the newest tasks first. While the service is being
-// updated or has a starting or stopping task, it returns no moves and sets changing. It also sets that while it
-// avoids a node.
+// updated or has a starting or stopping task, it returns no moves and sets changing. It also sets changing while
+// it avoids a node, so that it is called again.
 func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int, now time.Time) (moves []move, changing bool) {
 	switch s.GetUpdateStatus().GetState() {
 	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:

@@ -207,7 +207,8 @@ func TestRebalance_avoidsANodeForAWhileAfterAFailedMove(t *testing.T) {
 
 	s := storeWith(t, objects...)
 	view, now := s.View(), time.Now()
-	if r := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(settleTime)); len(r.moves) > 0 || r.requeueAt.IsZero() {
+	r := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(settleTime))
+	if len(r.moves) > 0 || r.requeueAt.IsZero() {
 		t.Errorf("tasks move at once, or never: %v, again at %v", r.moves, r.requeueAt)
 	}
 	if got := targetsAt(view, retryTime); got != "b" {
