@@ -20,8 +20,8 @@ func (p *planner) historyLimit() int {
 	return int(o.GetTaskHistoryRetentionLimit())
 }
 
-// pruneHistory deletes the oldest tasks of a slot down to the history limit, except for those that later
-// plans need.
+// pruneHistory deletes tasks of a slot down to the history limit, except for those that later plans need. It begins
+// with the one that has ended first: a task may outlive newer ones that were to replace it.
 func (p *planner) pruneHistory(slot *taskSlot) {
 	if len(slot.tasks) < 2 {
 		return
@@ -37,13 +37,12 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 		keep = slot.tasks[len(slot.tasks)-2]
 	}
 	failures := p.countedFailures(slot)
-	for _, t := range slot.tasks {
+	byEnd := func(a, b *swarmv1.Task) int { return stateSince(a).Compare(stateSince(b)) }
+	for _, t := range slices.SortedStableFunc(slices.Values(slot.tasks), byEnd) {
 		switch {
 		case excess == 0:
 			return
-		case len(failures) > 0 && t == failures[0]:
-			failures = failures[1:]
-		case tasks.Wanted(t), !p.isFinished(t), t == keep:
+		case tasks.Wanted(t), !p.isFinished(t), t == keep, slices.Contains(failures, t):
 		case t == slot.updated && p.update.active, p.completesSlot(t):
 			// Later plans read from t whether the update or the job has succeeded in this slot.
 		default:

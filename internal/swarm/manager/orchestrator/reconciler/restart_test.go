@@ -2,8 +2,11 @@ package reconciler
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -213,6 +216,28 @@ func TestHistory_keepsTheNewestTasksOfASlot(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestHistory_keepsACrashLongerThanMovesThatFailedBeforeIt(t *testing.T) {
+	w := newSwarm(t, replicated(1), "a", "b")
+	w.work()
+	served := w.of(1)
+	for i := range defaultHistoryLimit - 1 {
+		w.pass(time.Minute)
+		move := swarmv1.Shallow(served)
+		move.Id, move.NodeId, move.DesiredState = fmt.Sprint("move", i), "b", swarmv1.TaskState_SHUTDOWN
+		move.Meta = &swarmv1.Meta{CreatedAt: timestamppb.New(w.now)}
+		w.tasks = append(w.tasks, move)
+		w.report(move, stateFailed)
+	}
+	w.pass(time.Minute)
+	w.report(served, stateFailed)
+	w.pass(time.Minute)
+	w.work()
+	isCrash := func(task *swarmv1.Task) bool { return task.GetId() == served.GetId() }
+	if len(w.tasks) != defaultHistoryLimit || !slices.ContainsFunc(w.tasks, isCrash) {
+		t.Errorf("the crash is gone, or the history is too long:\n%s", w)
 	}
 }
 
