@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
@@ -32,13 +31,20 @@ func (im *Images) PrepareBuilder(ctx context.Context, e *engine.Engine) {
 // updateNames gives the names on an engine the images that they mean, since FROM gets the engine's own. It leaves
 // out the names of registries, which `docker build --pull` updates.
 func (im *Images) updateNames(ctx context.Context, e *engine.Engine) {
-	for _, n := range im.outdatedNames() {
-		if !n.meaning.record.isLocal() || !slices.Contains(enginesOf(n.holders), e) {
+	if im.cluster.Config.RunHere { // each machine's images belong to its own users
+		return
+	}
+	for _, rec := range im.allRecords() {
+		if own := e.Images().ByRef(rec.Name); own == nil || containsID(rec.Images, own.ID) {
 			continue
 		}
-		if err := im.updateName(ctx, e, n.meaning); err != nil && !isOtherPlatform(err) {
+		m := im.Meaning(rec.Name)
+		if !m.record.isLocal() || !m.HasOwn(e) {
+			continue
+		}
+		if err := im.updateName(ctx, e, m); err != nil && !isOtherPlatform(err) {
 			im.cluster.Config.Logger.Warn("cannot update an image on the engine of a build; FROM gets an older one",
-				"image", n.meaning.ref.given, "node", e.Name(), "err", err)
+				"image", rec.Name, "node", e.Name(), "err", err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
@@ -45,4 +46,20 @@ func TestPrepareBuilder_leavesTheNameToABuildThatEndsDuringTheCopy(t *testing.T)
 	})
 	c.Images.PrepareBuilder(t.Context(), builder)
 	wantMeaning(t, c, release(4).ID)
+}
+
+func TestPrepareBuilder_usesItsOwnCopyWhileTheOriginalIsUnreachable(t *testing.T) {
+	engines := threeReleases(t)
+	c := enginetest.Cluster(t, clustertest.Fast(), engines[:2]...)
+	builder := c.ByAddress()[engines[1].Address()]
+	tag(t, c, release(1).ID, "app")
+	if _, err := c.Images.BringImage(t.Context(), engines[1].Address(), "app", nil); err != nil {
+		t.Fatal(err)
+	}
+	engines[0].Down()
+	enginetest.WaitUnhealthy(t, c, 0)
+	c.Images.PrepareBuilder(t.Context(), builder)
+	if got := builder.Images().ByRef("app:latest").ID; got != release(1).ID {
+		t.Errorf("app is %s on the builder, want %s", got, release(1).ID)
+	}
 }
