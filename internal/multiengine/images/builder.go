@@ -28,25 +28,36 @@ func (im *Images) PrepareBuilder(ctx context.Context, e *engine.Engine) {
 	}
 }
 
-// updateNames gives the names on an engine the images that they mean, since FROM gets the engine's own. It leaves
-// out the names of registries, which `docker build --pull` updates.
+// updateNames gives the names on an engine the images that they mean, since FROM gets the engine's own.
 func (im *Images) updateNames(ctx context.Context, e *engine.Engine) {
 	if im.cluster.Config.RunHere { // each machine's images belong to its own users
 		return
 	}
-	for _, rec := range im.allRecords() {
-		if own := e.Images().ByRef(rec.Name); own == nil || containsID(rec.Images, own.ID) {
-			continue
-		}
-		m := im.Meaning(rec.Name)
-		if !m.record.isLocal() || !m.HasOwn(e) {
-			continue
-		}
-		if err := im.updateName(ctx, e, m); err != nil && !isOtherPlatform(err) {
-			im.cluster.Config.Logger.Warn("cannot update an image on the engine of a build; FROM gets an older one",
-				"image", rec.Name, "node", e.Name(), "err", err)
+	for _, img := range e.Images().All {
+		for _, name := range img.RepoTags {
+			if !im.needsUpdate(ctx, e, name) {
+				continue
+			}
+			if err := im.updateName(ctx, e, im.Meaning(name)); err != nil && !isOtherPlatform(err) {
+				im.cluster.Config.Logger.Warn("cannot update an image on the engine of a build; FROM gets an older one",
+					"image", name, "node", e.Name(), "err", err)
+			}
 		}
 	}
+}
+
+// needsUpdate reports whether a name means another image than the engine's, and one that no registry has. For the
+// others, there is `docker build --pull`.
+func (im *Images) needsUpdate(ctx context.Context, e *engine.Engine, name string) bool {
+	// Without a swarm, engines may have users of their own. Only a name that was given through skep replaces theirs.
+	if !im.cluster.InSwarm() && !im.recordOf(parseImageRef(name)).isLocal() {
+		return false
+	}
+	if !im.Meaning(name).HasOwn(e) {
+		return false
+	}
+	now, err := im.LastKnown(ctx, name)
+	return err == nil && now.Local
 }
 
 // updateName copies the meant image to an engine, and gives it the name there.
@@ -60,7 +71,7 @@ func (im *Images) updateName(ctx context.Context, e *engine.Engine, m *Meaning) 
 		return err
 	}
 	im.RecordChanges(ctx)
-	if now := im.Meaning(m.ref.given); !now.record.At.Equal(m.record.At) || !now.HasOwn(e) {
+	if now := im.Meaning(m.ref.given); !now.HasOwn(e) || !containsID(m.images, now.images[0].ID) {
 		return nil
 	}
 	defer im.cluster.RefreshImages(ctx, e)

@@ -63,3 +63,21 @@ func TestPrepareBuilder_usesItsOwnCopyWhileTheOriginalIsUnreachable(t *testing.T
 		t.Errorf("app is %s on the builder, want %s", got, release(1).ID)
 	}
 }
+
+func TestPrepareBuilder_inASwarmFollowsBuildsOnAManagersOwnSocket(t *testing.T) {
+	for digest, want := range map[string]string{"": release(2).ID, "app@" + imageID("d"): release(1).ID} {
+		engines, newer := enginetest.StartMany(t, 2), release(2)
+		if digest != "" {
+			newer.Digests = []string{digest}
+		}
+		engines[0].AddImage(enginetest.Image{ID: newer.ID}) // a copy
+		engines[0].AddImage(release(1))
+		engines[1].AddImage(newer)
+		c := threeManagers().Manage(t, multiengine.Config{}, engines...)
+		builder := c.ByAddress()[engines[0].Address()]
+		c.Images.PrepareBuilder(t.Context(), builder)
+		if got := builder.Images().ByRef("app:latest").ID; got != want {
+			t.Errorf("with the digest %q, app is %s on the builder, want %s", digest, got, want)
+		}
+	}
+}
