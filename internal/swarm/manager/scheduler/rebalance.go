@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -103,7 +104,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 	var released []claim
 	var placed []nodeset.Placement
 	g := cs.groupOfNewTasks(view, s)
-	targets, avoids := targetsAfterFailures(view, s, now)
+	targets, avoids := cs.targetsAfterFailures(view, s, now)
 	if avoids && len(targets) == 0 {
 		return nil, true
 	}
@@ -132,21 +133,37 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 	return moves, avoids
 }
 
+// recordFailedMove records a task that has ended by itself, if it was moved recently.
+func (cs *clusterState) recordFailedMove(t *swarmv1.Task, now time.Time) {
+	_, rebalances := t.GetServiceAnnotations().GetLabels()[skeplabel.Rebalance]
+	if !rebalances || extension.NotesOf(t).Replaces == "" || mayRetry(t, now) {
+		return
+	}
+	if cs.failedMoves == nil {
+		cs.failedMoves = map[string]map[string]*swarmv1.Task{}
+	}
+	if cs.failedMoves[t.GetServiceId()] == nil {
+		cs.failedMoves[t.GetServiceId()] = map[string]*swarmv1.Task{}
+	}
+	cs.failedMoves[t.GetServiceId()][t.GetNodeId()] = t
+}
+
+func mayRetry(failed *swarmv1.Task, now time.Time) bool {
+	return now.Sub(failed.GetMeta().GetCreatedAt().AsTime()) >= retryTime
+}
+
 // targetsAfterFailures returns the nodes without a recent move of the service that has failed, if there was one.
 // Such a node has the fewest tasks, so each further move would go there as well.
-func targetsAfterFailures(view *store.View, s *swarmv1.Service, now time.Time) (targets []string, avoids bool) {
-	failed := map[string]bool{}
-	for t := range view.Tasks.ByService(s.GetId()) {
-		isRecent := now.Sub(t.GetMeta().GetCreatedAt().AsTime()) < retryTime
-		if isRecent && tasks.EndedItself(t) && extension.NotesOf(t).Replaces != "" && tasks.UpToDate(s, t) {
-			failed[t.GetNodeId()] = true
-		}
-	}
+func (cs *clusterState) targetsAfterFailures(
+	view *store.View, s *swarmv1.Service, now time.Time,
+) (targets []string, avoids bool) {
+	failed := cs.failedMoves[s.GetId()]
+	maps.DeleteFunc(failed, func(_ string, t *swarmv1.Task) bool { return mayRetry(t, now) || !tasks.UpToDate(s, t) })
 	if len(failed) == 0 {
 		return nil, false
 	}
 	for n := range view.Nodes.All() {
-		if !failed[n.GetId()] {
+		if failed[n.GetId()] == nil {
 			targets = append(targets, n.GetId())
 		}
 	}

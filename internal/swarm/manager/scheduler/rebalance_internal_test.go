@@ -202,6 +202,7 @@ func TestRebalance_avoidsANodeForAWhileAfterAFailedMove(t *testing.T) {
 	failed := store.Copy(objects[1].(*swarmv1.Task))
 	failed.Id, failed.NodeId, failed.DesiredState = "failed", "b", swarmv1.TaskState_SHUTDOWN
 	failed.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+	failed.ServiceAnnotations = movable("1").GetAnnotations()
 	extension.SetNotes(failed, extension.TaskNotes{Replaces: "web.1"})
 	objects = append(objects, failed, openNode("a"), openNode("b"))
 
@@ -210,6 +211,12 @@ func TestRebalance_avoidsANodeForAWhileAfterAFailedMove(t *testing.T) {
 	r := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(settleTime))
 	if len(r.moves) > 0 || r.requeueAt.IsZero() {
 		t.Errorf("tasks move at once, or never: %v, again at %v", r.moves, r.requeueAt)
+	}
+	cs := newClusterState(view, nodeset.Spread, now)
+	cs.onTaskChange(failed, nil, now)
+	pruned := storeWith(t, append(running(movable("1"), "a", "a", "a"), openNode("a"), openNode("b"))...).View()
+	if moves := cs.plan(pruned, now.Add(settleTime)).moves; len(moves) > 0 {
+		t.Errorf("tasks move once the failed one has left the history: %v", moves)
 	}
 	if got := targetsAt(view, retryTime); got != "b" {
 		t.Errorf("later, tasks move to %q, want b", got)

@@ -42,6 +42,9 @@ type clusterState struct {
 	volumeSettings localvolume.Settings
 	// rebalanceAt is the time of the next rebalancing. Zero means that none is planned.
 	rebalanceAt time.Time
+	// failedMoves has the last task that was moved to a node and has ended there, by service and node. The task
+	// history may lose it within seconds.
+	failedMoves map[string]map[string]*swarmv1.Task
 }
 
 // specKey identifies one version of a service's task spec.
@@ -153,6 +156,7 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 		case *swarmv1.Service:
 			if e.Action == store.Remove {
 				cs.nodes.ForgetFailures(o.GetId())
+				delete(cs.failedMoves, o.GetId())
 			}
 			old, _ := e.Old.(*swarmv1.Service)
 			if cs.rebalanceAt.IsZero() && mayNeedMoves(old, o) {
@@ -201,6 +205,9 @@ func (cs *clusterState) onTaskChange(old, t *swarmv1.Task, now time.Time) {
 		if now.Sub(at) < nodeset.FailureWindow {
 			cs.nodes.Failed(t.GetNodeId(), t.GetServiceId(), t.GetSpecVersion().GetIndex(), at)
 		}
+	}
+	if tasks.EndedItself(t) && !tasks.EndedItself(old) {
+		cs.recordFailedMove(t, now)
 	}
 	if needsNode(t) {
 		cs.enqueue(t)
