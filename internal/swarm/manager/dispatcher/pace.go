@@ -25,7 +25,7 @@ func newPace() *pace.Limiter {
 func leastPace(nodes int) float64 { return float64(4 * min(max(nodes, 1000), 7500)) }
 
 // longQueue is the number of waiting nodes from which the leader is in a burst.
-const longQueue = 200
+const longQueue = 300
 
 // mostPace returns the highest pace while this many nodes wait. In a burst, it leaves processor time for users'
 // requests. Short queues are those of updates, in which each step waits for the one before.
