@@ -205,7 +205,15 @@ func TestRun_options(t *testing.T) {
 	})
 	u.sub("a program that exceeds the memory limit is killed", func(u *user) {
 		u.docker("run", "--name", "fat", "--memory", "20m", "--memory-swap", "20m", tiny, "tiny", "hog", "60").wantStatus(137)
-		equal(u.t, "OOMKilled", u.inspect("{{.State.OOMKilled}}", "fat"), "true")
+		// An engine can learn of the exit before it learns of the cause, and then sets the flag late or never.
+		engine := u.onEngine(u.inspect("{{.Node.Name}}", "fat"))
+		u.eventually(commandTimeout, func() error {
+			got, want := u.inspect("{{.State.OOMKilled}}", "fat"), engine.inspect("{{.State.OOMKilled}}", "fat")
+			if got != want {
+				return fmt.Errorf("OOMKilled is %s, but %s on the engine", got, want)
+			}
+			return nil
+		})
 	})
 	u.sub("labels and configuration are kept as given", func(u *user) {
 		u.run("--name", "kept", "-l", "a=b", "-l", "empty=", "--stop-signal", "SIGUSR1", "--stop-timeout", "7", "--cap-drop", "NET_RAW",
