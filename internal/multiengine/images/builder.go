@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/fanout"
 )
 
 // prepareTimeout limits the copies before a build.
@@ -56,7 +57,7 @@ func (im *Images) needsUpdate(ctx context.Context, e *engine.Engine, name string
 	if !im.Meaning(name).HasOwn(e) {
 		return false
 	}
-	now, err := im.LastKnown(ctx, name)
+	now, err := im.resolve(ctx, name, fanout.AnswerTimeout)
 	return err == nil && now.Local
 }
 

@@ -3,6 +3,7 @@ package images_test
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
@@ -79,5 +80,29 @@ func TestPrepareBuilder_inASwarmFollowsBuildsOnAManagersOwnSocket(t *testing.T) 
 		if got := builder.Images().ByRef("app:latest").ID; got != want {
 			t.Errorf("with the digest %q, app is %s on the builder, want %s", digest, got, want)
 		}
+	}
+}
+
+func TestPrepareBuilder_waitsForABusyEngineToSayThatItHasBuiltTheImage(t *testing.T) {
+	own := enginetest.Start(t, enginetest.Config{Name: "n1"})
+	other := enginetest.Start(t, enginetest.Config{Name: "n2", API: "1.53"})
+	clustertest.UseContainerdStore(own, other)
+	newer := release(2)
+	newer.Digests = []string{"app@" + newer.ID}
+	own.AddImage(enginetest.Image{ID: newer.ID}) // a copy
+	own.AddImage(release(1))
+	other.AddImage(newer)
+	other.Handle("GET", "/images/"+newer.ID+"/json", func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-time.After(300 * time.Millisecond): // longer than LastKnown waits
+			_, _ = w.Write([]byte(`{"Identity":{"Build":[{}]}}`))
+		case <-r.Context().Done():
+		}
+	})
+	c := threeManagers().Manage(t, multiengine.Config{}, own, other)
+	builder := c.ByAddress()[own.Address()]
+	c.Images.PrepareBuilder(t.Context(), builder)
+	if got := builder.Images().ByRef("app:latest").ID; got != newer.ID {
+		t.Errorf("app is %s on the builder, want %s", got, newer.ID)
 	}
 }
