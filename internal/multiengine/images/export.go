@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/images/spool"
 )
 
 const (
@@ -49,7 +50,7 @@ type export struct {
 	cancel context.CancelFunc
 
 	started  chan struct{} // closed when spool or startErr is set
-	spool    *spool
+	spool    *spool.Spool
 	startErr error
 	done     chan struct{} // closed when the goroutine ends
 
@@ -76,7 +77,7 @@ func (c *exportCache) open(ctx context.Context, key exportKey, size int64, save 
 		c.release(x)
 		return nil, err
 	}
-	reader := x.spool.reader(ctx)
+	reader := x.spool.Reader(ctx)
 	return &archive{reader, sync.OnceFunc(func() {
 		_ = reader.Close() // it never fails
 		c.release(x)
@@ -131,23 +132,23 @@ func (c *exportCache) receive(ctx context.Context, x *export, size int64, save s
 		err = fmt.Errorf("%w: %w", errNotBuffered, err)
 	}
 	c.finish(x, err)
-	x.spool.finish(err)
+	x.spool.Finish(err)
 }
 
 // newExportSpool returns a spool for an archive of about this size. The size may be a worker's claim, so the
 // spool enforces the limit, too.
-func newExportSpool(size int64) (*spool, error) {
-	s, err := newSpool(spoolDir())
+func newExportSpool(size int64) (*spool.Spool, error) {
+	s, err := spool.New(spool.Dir())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotBuffered, err)
 	}
-	free, _, err := s.space()
-	s.limit = free / exportSpaceFraction
-	if err == nil && size >= s.limit {
-		err = fmt.Errorf("it has %d MB, and only %d MB are free in %s", size>>20, free>>20, spoolDir())
+	free, err := s.FreeSpace()
+	s.Limit = free / exportSpaceFraction
+	if err == nil && size >= s.Limit {
+		err = fmt.Errorf("it has %d MB, and only %d MB are free in %s", size>>20, free>>20, spool.Dir())
 	}
 	if err != nil {
-		s.close()
+		s.Close()
 		return nil, fmt.Errorf("%w: %w", errNotBuffered, err)
 	}
 	return s, nil
@@ -234,6 +235,6 @@ func (x *export) close() {
 	x.cancel()
 	<-x.done
 	if x.spool != nil {
-		x.spool.close()
+		x.spool.Close()
 	}
 }

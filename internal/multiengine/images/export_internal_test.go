@@ -109,10 +109,10 @@ func TestExport_takesNoMoreSpaceThanItsLimit(t *testing.T) {
 	r := openExport(t.Context(), t, &c, "a", source.save)
 	defer r.Close()
 	s := c.byKey[exportKey{imageID: "a"}].spool
-	if _, total, err := s.space(); err != nil || s.limit <= 0 || s.limit > total/exportSpaceFraction {
-		t.Errorf("the limit is %d of %d bytes, %v", s.limit, total, err)
+	if free, err := s.FreeSpace(); err != nil || s.Limit <= 0 || s.Limit >= free {
+		t.Errorf("the limit is %d of %d free bytes, %v", s.Limit, free, err)
 	}
-	s.limit = 3
+	s.Limit = 3
 	source.send(t, "more than claimed")
 	if _, err := io.ReadAll(r); !errors.Is(err, errNotBuffered) {
 		t.Errorf("error %v", err)
@@ -124,7 +124,7 @@ func TestExport_isKeptForAWhileAfterItsLastUse(t *testing.T) {
 		var c exportCache
 		defer c.stop()
 		useExport(t, &c, "a")
-		file := c.byKey[exportKey{imageID: "a"}].spool.file
+		kept := c.byKey[exportKey{imageID: "a"}].spool
 		for range 3 {
 			time.Sleep(exportRetention - time.Second)
 			if useExport(t, &c, "a") {
@@ -132,7 +132,7 @@ func TestExport_isKeptForAWhileAfterItsLastUse(t *testing.T) {
 			}
 		}
 		time.Sleep(exportRetention + time.Second)
-		if _, err := file.Stat(); err == nil || !useExport(t, &c, "a") {
+		if _, err := io.ReadAll(kept.Reader(t.Context())); err == nil || !useExport(t, &c, "a") {
 			t.Error("the archive is still there")
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/images/spool"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -60,11 +61,11 @@ const (
 // loadFrom spools an archive and loads it into the engines. It closes src.
 func (im *Images) loadFrom(ctx context.Context, src io.ReadCloser, job *imageJob, engines []*engine.Engine, o LoadOptions, emit Emit) error {
 	defer src.Close()
-	archive, err := newSpool(spoolDir())
+	archive, err := spool.New(spool.Dir())
 	if err != nil {
 		return err
 	}
-	defer archive.close()
+	defer archive.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var (
@@ -74,14 +75,14 @@ func (im *Images) loadFrom(ctx context.Context, src io.ReadCloser, job *imageJob
 	)
 	filling.Go(func() {
 		defer close(filled)
-		fillErr = archive.fill(ctx, src)
+		fillErr = archive.Fill(ctx, src)
 	})
 	if job.afterUpload {
 		job.outputReady = filled
 	}
 	failed := job.run(ctx, engines, emit, func(ctx context.Context, e *engine.Engine, reporter *progressReporter) error {
 		defer im.cluster.RefreshImages(ctx, e)
-		body := archive.reader(ctx)
+		body := archive.Reader(ctx)
 		defer body.Close()
 		return streamRequest(ctx, e, engine.Request{
 			Method: http.MethodPost, Path: "/images/load", Query: o.Query, Version: o.Version,

@@ -1,4 +1,4 @@
-package images
+package spool
 
 import (
 	"fmt"
@@ -14,11 +14,17 @@ const (
 	spaceCheckInterval = 8 << 20
 )
 
+// FreeSpace returns the number of free bytes on the spool's file system.
+func (s *Spool) FreeSpace() (int64, error) {
+	free, _, err := s.space()
+	return free, err
+}
+
 // checkSpace returns an error if writing n more bytes would leave too little free space, or exceed the
 // spool's limit. Only the writer calls it.
-func (s *spool) checkSpace(n int) error {
-	if s.limit > 0 && s.written()+int64(n) > s.limit {
-		return spoolError(fmt.Errorf("%w: it has more than %d MB", syscall.ENOSPC, s.limit>>20))
+func (s *Spool) checkSpace(n int) error {
+	if s.Limit > 0 && s.written()+int64(n) > s.Limit {
+		return explain(fmt.Errorf("%w: it has more than %d MB", syscall.ENOSPC, s.Limit>>20))
 	}
 	if s.unchecked += int64(n); s.unchecked < spaceCheckInterval || s.space == nil {
 		return nil
@@ -26,10 +32,10 @@ func (s *spool) checkSpace(n int) error {
 	s.unchecked = 0
 	free, total, err := s.space()
 	if err != nil {
-		return spoolError(err)
+		return explain(err)
 	}
 	if leave := min(minFreeSpace, total/minFreeFraction); free-int64(n) < leave {
-		return spoolError(fmt.Errorf("%w: %d MB are free, and %d MB must stay so", syscall.ENOSPC, free>>20, leave>>20))
+		return explain(fmt.Errorf("%w: %d MB are free, and %d MB must stay so", syscall.ENOSPC, free>>20, leave>>20))
 	}
 	return nil
 }

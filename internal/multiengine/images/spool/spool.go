@@ -1,4 +1,5 @@
-package images
+// Package spool buffers an image on disk while it is on its way to engines.
+package spool
 
 import (
 	"context"
@@ -12,18 +13,20 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 )
 
-// spool is a temporary file with one writer and many concurrent readers. Each reader starts at
+// Spool is a temporary file with one writer and many concurrent readers. Each reader starts at
 // the beginning and reads at its own speed, so slow readers don't delay others. The file is
 // unlinked at once, so nothing is left behind after a crash.
 //
 // It grows with the data written, but leaves some space free on its file system. The writer
-// must call finish at the end. close releases the disk space and can be called at any time;
+// must call Finish at the end. Close releases the disk space and can be called at any time;
 // readers that have not reached the end then fail.
-type spool struct {
+type Spool struct {
+	// Limit is the maximum size in bytes; 0 for none. Set it before the first write.
+	Limit int64
+
 	file *os.File
 	// space returns the free and the total size of the file system in bytes.
 	space     func() (free, total int64, err error)
-	limit     int64 // of the size in bytes; 0 for none
 	unchecked int64 // bytes written since the last call of space; used by the writer only
 
 	mu    sync.Mutex
@@ -32,25 +35,26 @@ type spool struct {
 	grown wake.Broadcast // notified at each change
 }
 
-// errSpoolClosed is returned to readers of a closed spool.
-var errSpoolClosed = errors.New("the copy was canceled")
+// errClosed is returned to readers of a closed spool.
+var errClosed = errors.New("the copy was canceled")
 
-// newSpool creates a spool in dir.
-func newSpool(dir string) (*spool, error) {
+// New creates a spool in dir.
+func New(dir string) (*Spool, error) {
 	f, err := os.CreateTemp(dir, "skep-image-*")
 	if err != nil {
-		return nil, spoolError(err)
+		return nil, explain(err)
 	}
 	if err := os.Remove(f.Name()); err != nil {
 		f.Close()
-		return nil, spoolError(err)
+		return nil, explain(err)
 	}
-	return &spool{file: f, space: func() (free, total int64, err error) { return fileSystemSpace(f) }, unchecked: spaceCheckInterval}, nil
+	space := func() (free, total int64, err error) { return fileSystemSpace(f) }
+	return &Spool{file: f, space: space, unchecked: spaceCheckInterval}, nil
 }
 
-// spoolDir returns the directory for images on their way to the engines. Images may be large,
+// Dir returns the directory for images on their way to the engines. Images may be large,
 // and the default directory for temporary files is often in memory.
-func spoolDir() string {
+func Dir() string {
 	const roomy = "/var/tmp"
 	if os.Getenv("TMPDIR") == "" {
 		if info, err := os.Stat(roomy); err == nil && info.IsDir() {
@@ -60,15 +64,16 @@ func spoolDir() string {
 	return os.TempDir()
 }
 
-func spoolError(err error) error {
+func explain(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return fmt.Errorf("not enough disk space to buffer the image: %w: free some space, or start skep with TMPDIR set to a directory with more space", err)
+		return fmt.Errorf("not enough disk space to buffer the image: %w: "+
+			"free some space, or start skep with TMPDIR set to a directory with more space", err)
 	}
 	return fmt.Errorf("buffer the image: %w", err)
 }
 
 // Write appends p. It must not be called concurrently.
-func (s *spool) Write(p []byte) (int, error) {
+func (s *Spool) Write(p []byte) (int, error) {
 	if err := s.checkSpace(len(p)); err != nil {
 		return 0, err
 	}
@@ -79,20 +84,20 @@ func (s *spool) Write(p []byte) (int, error) {
 	s.size += int64(n)
 	s.grown.Notify()
 	if err != nil {
-		return n, spoolError(err)
+		return n, explain(err)
 	}
 	return n, nil
 }
 
-func (s *spool) written() int64 {
+func (s *Spool) written() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.size
 }
 
-// finish marks the end of the data. Readers get err after the last byte, or io.EOF if err is
+// Finish marks the end of the data. Readers get err after the last byte, or io.EOF if err is
 // nil. Only the first call has an effect.
-func (s *spool) finish(err error) {
+func (s *Spool) Finish(err error) {
 	if err == nil {
 		err = io.EOF
 	}
@@ -104,15 +109,15 @@ func (s *spool) finish(err error) {
 	}
 }
 
-// close releases the disk space.
-func (s *spool) close() {
-	s.finish(errSpoolClosed)
+// Close releases the disk space.
+func (s *Spool) Close() {
+	s.Finish(errClosed)
 	s.file.Close()
 }
 
-// fill copies r to the spool and calls finish with the error of r or ctx, if any. If r blocks,
+// Fill copies r to the spool and calls Finish with the error of r or ctx, if any. If r blocks,
 // it notices the end of ctx only after the next read.
-func (s *spool) fill(ctx context.Context, r io.Reader) error {
+func (s *Spool) Fill(ctx context.Context, r io.Reader) error {
 	_, err := io.Copy(s, readerFunc(func(p []byte) (int, error) {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
@@ -123,7 +128,7 @@ func (s *spool) fill(ctx context.Context, r io.Reader) error {
 		}
 		return n, err
 	}))
-	s.finish(err)
+	s.Finish(err)
 	return err
 }
 
@@ -131,21 +136,21 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// reader returns a reader that starts at the beginning and blocks until more data is written.
+// Reader returns a reader that starts at the beginning and blocks until more data is written.
 // Reads fail when ctx ends or the spool is closed.
-func (s *spool) reader(ctx context.Context) io.ReadCloser {
+func (s *Spool) Reader(ctx context.Context) io.ReadCloser {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return &spoolReader{spool: s, ctx: ctx, cancel: cancel}
+	return &reader{spool: s, ctx: ctx, cancel: cancel}
 }
 
-type spoolReader struct {
-	spool  *spool
+type reader struct {
+	spool  *Spool
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	at     int64
 }
 
-func (r *spoolReader) Read(p []byte) (int, error) {
+func (r *reader) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
@@ -162,7 +167,7 @@ func (r *spoolReader) Read(p []byte) (int, error) {
 				return n, nil
 			}
 			if errors.Is(err, os.ErrClosed) {
-				err = errSpoolClosed
+				err = errClosed
 			}
 			return 0, err
 		case end != nil:
@@ -177,7 +182,7 @@ func (r *spoolReader) Read(p []byte) (int, error) {
 
 // available returns the number of bytes that can be read at this offset. If there are none, it
 // returns a channel that is closed on the next change, or the final error.
-func (s *spool) available(at int64) (room int64, grown <-chan struct{}, end error) {
+func (s *Spool) available(at int64) (room int64, grown <-chan struct{}, end error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if room = s.size - at; room > 0 || s.end != nil {
@@ -187,7 +192,7 @@ func (s *spool) available(at int64) (room int64, grown <-chan struct{}, end erro
 }
 
 // Close ends the reader and unblocks a pending Read.
-func (r *spoolReader) Close() error {
+func (r *reader) Close() error {
 	r.cancel(io.ErrClosedPipe)
 	return nil
 }

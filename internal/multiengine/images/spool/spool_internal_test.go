@@ -1,4 +1,4 @@
-package images
+package spool
 
 import (
 	"bytes"
@@ -17,13 +17,13 @@ import (
 	"github.com/skep/skep/internal/testing/leaktest"
 )
 
-func testSpool(t *testing.T) *spool {
+func testSpool(t *testing.T) *Spool {
 	t.Helper()
-	s, err := newSpool(t.TempDir())
+	s, err := New(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(s.close)
+	t.Cleanup(s.Close)
 	return s
 }
 
@@ -44,7 +44,7 @@ func TestSpool_everyReaderGetsEverything(t *testing.T) {
 	}
 	var readers sync.WaitGroup
 	for i := range 8 {
-		r := s.reader(t.Context())
+		r := s.Reader(t.Context())
 		readers.Go(func() {
 			defer r.Close()
 			var in io.Reader = r
@@ -57,10 +57,10 @@ func TestSpool_everyReaderGetsEverything(t *testing.T) {
 			}
 		})
 	}
-	if err := s.fill(t.Context(), iotest.HalfReader(bytes.NewReader(want))); err != nil {
+	if err := s.Fill(t.Context(), iotest.HalfReader(bytes.NewReader(want))); err != nil {
 		t.Fatal(err)
 	}
-	late, err := io.ReadAll(s.reader(t.Context()))
+	late, err := io.ReadAll(s.Reader(t.Context()))
 	if err != nil || !bytes.Equal(late, want) {
 		t.Errorf("a reader that came late got %d bytes, %v", len(late), err)
 	}
@@ -69,14 +69,14 @@ func TestSpool_everyReaderGetsEverything(t *testing.T) {
 
 func TestSpool_aStalledReaderDoesNotDelayOthers(t *testing.T) {
 	s := testSpool(t)
-	idle := s.reader(t.Context())
-	quick := s.reader(t.Context())
+	idle := s.Reader(t.Context())
+	quick := s.Reader(t.Context())
 	for range 64 {
 		if _, err := s.Write(make([]byte, 64<<10)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s.finish(nil)
+	s.Finish(nil)
 	if n, err := io.Copy(io.Discard, quick); n != 64*64<<10 || err != nil {
 		t.Errorf("quick reader read %d, %v", n, err)
 	}
@@ -87,7 +87,7 @@ func TestSpool_aStalledReaderDoesNotDelayOthers(t *testing.T) {
 
 func TestSpool_readerWaitsForMore(t *testing.T) {
 	s := testSpool(t)
-	r := s.reader(t.Context())
+	r := s.Reader(t.Context())
 	_, _ = s.Write([]byte("one"))
 	mustRead(t, r, "one")
 	got := make(chan string)
@@ -112,9 +112,9 @@ func TestSpool_readerWaitsForMore(t *testing.T) {
 
 func TestSpool_readersGetTheWritersErrorAfterTheLastByte(t *testing.T) {
 	s := testSpool(t)
-	r := s.reader(t.Context())
+	r := s.Reader(t.Context())
 	broken := errors.New("the client hung up")
-	err := s.fill(t.Context(), io.MultiReader(strings.NewReader("part"), iotest.ErrReader(broken)))
+	err := s.Fill(t.Context(), io.MultiReader(strings.NewReader("part"), iotest.ErrReader(broken)))
 	if !errors.Is(err, broken) {
 		t.Errorf("fill: %v", err)
 	}
@@ -127,20 +127,20 @@ func TestSpool_readersGetTheWritersErrorAfterTheLastByte(t *testing.T) {
 func TestSpool_waitingReadersEnd(t *testing.T) {
 	ended := errors.New("enough")
 	for name, end := range map[string]struct {
-		how  func(s *spool, r io.Closer, cancel context.CancelCauseFunc)
+		how  func(s *Spool, r io.Closer, cancel context.CancelCauseFunc)
 		want error
 	}{
-		"with their context":           {func(_ *spool, _ io.Closer, cancel context.CancelCauseFunc) { cancel(ended) }, ended},
-		"when they are closed":         {func(_ *spool, r io.Closer, _ context.CancelCauseFunc) { r.Close() }, io.ErrClosedPipe},
-		"when the spool is closed":     {func(s *spool, _ io.Closer, _ context.CancelCauseFunc) { s.close() }, errSpoolClosed},
-		"when the writer says it ends": {func(s *spool, _ io.Closer, _ context.CancelCauseFunc) { s.finish(nil) }, io.EOF},
+		"with their context":           {func(_ *Spool, _ io.Closer, cancel context.CancelCauseFunc) { cancel(ended) }, ended},
+		"when they are closed":         {func(_ *Spool, r io.Closer, _ context.CancelCauseFunc) { r.Close() }, io.ErrClosedPipe},
+		"when the spool is closed":     {func(s *Spool, _ io.Closer, _ context.CancelCauseFunc) { s.Close() }, errClosed},
+		"when the writer says it ends": {func(s *Spool, _ io.Closer, _ context.CancelCauseFunc) { s.Finish(nil) }, io.EOF},
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer leaktest.None(t)
 			s := testSpool(t)
 			ctx, cancel := context.WithCancelCause(t.Context())
 			defer cancel(nil)
-			r := s.reader(ctx)
+			r := s.Reader(ctx)
 			done := make(chan error)
 			go func() {
 				_, err := r.Read(make([]byte, 1))
@@ -158,9 +158,9 @@ func TestSpool_waitingReadersEnd(t *testing.T) {
 func TestSpool_closedWhileItIsRead(t *testing.T) {
 	s := testSpool(t)
 	_, _ = s.Write([]byte("all"))
-	r := s.reader(t.Context())
-	s.close()
-	if _, err := r.Read(make([]byte, 1)); !errors.Is(err, errSpoolClosed) {
+	r := s.Reader(t.Context())
+	s.Close()
+	if _, err := r.Read(make([]byte, 1)); !errors.Is(err, errClosed) {
 		t.Errorf("read after close: %v", err)
 	}
 	if _, err := s.Write([]byte("x")); err == nil {
@@ -172,7 +172,7 @@ func TestSpool_fillEndsWithItsContext(t *testing.T) {
 	s := testSpool(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	n := 0
-	err := s.fill(ctx, readerFunc(func(p []byte) (int, error) {
+	err := s.Fill(ctx, readerFunc(func(p []byte) (int, error) {
 		if n++; n == 3 {
 			cancel()
 		}
@@ -185,11 +185,11 @@ func TestSpool_fillEndsWithItsContext(t *testing.T) {
 
 func TestSpool_leavesNoFile(t *testing.T) {
 	dir := t.TempDir()
-	s, err := newSpool(dir)
+	s, err := New(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.close()
+	defer s.Close()
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {
 		t.Errorf("there is %v, %v", entries, err)
 	}
@@ -200,10 +200,10 @@ func TestSpool_fullDiskErrorSuggestsASolution(t *testing.T) {
 	if err != nil {
 		t.Skip("no /dev/full here")
 	}
-	s := &spool{file: full}
-	defer s.close()
-	r := s.reader(t.Context())
-	err = s.fill(t.Context(), strings.NewReader("image"))
+	s := &Spool{file: full}
+	defer s.Close()
+	r := s.Reader(t.Context())
+	err = s.Fill(t.Context(), strings.NewReader("image"))
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "TMPDIR") {
 		t.Errorf("fill: %v", err)
 	}
@@ -212,9 +212,9 @@ func TestSpool_fullDiskErrorSuggestsASolution(t *testing.T) {
 	}
 }
 
-func TestNewSpool_withoutItsDirectory(t *testing.T) {
-	if _, err := newSpool("/does/not/exist"); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("newSpool: %v", err)
+func TestNew_withoutItsDirectory(t *testing.T) {
+	if _, err := New("/does/not/exist"); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("New: %v", err)
 	}
 }
 
