@@ -212,6 +212,8 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 			c.stopping++
 		}
 		switch {
+		case isCurrent(s, task) && wasInterrupted(s.Service, task):
+			newest[replica] = task
 		case s.Down[task.NodeID] && task.Status.State != swarm.TaskStateComplete:
 		case !isCurrent(s, task):
 			if IsLive(task) && s.Service.JobStatus == nil {
@@ -226,7 +228,7 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 	starting := 0
 	for _, task := range byAge(slices.Collect(maps.Values(newest))) {
 		switch {
-		case hasFailed(s.Service, task) && mayGiveUp(s.Service):
+		case hasFailed(s.Service, task) && mayGiveUp(s.Service), wasInterrupted(s.Service, task):
 			c.abandoned = &task
 		case hasFailed(s.Service, task):
 			starting++
@@ -358,6 +360,14 @@ func hasFailed(s swarm.Service, task swarm.Task) bool {
 	}
 	condition := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
 	return s.JobStatus == nil && (condition == "" || condition == swarm.RestartPolicyConditionAny)
+}
+
+// wasInterrupted reports whether the swarm has stopped the task of a job that is tried only once, such as when its
+// node was lost.
+func wasInterrupted(s swarm.Service, task swarm.Task) bool {
+	condition := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
+	isStopped := task.DesiredState == swarm.TaskStateShutdown && !endedItself(task)
+	return s.Spec.Mode.ReplicatedJob != nil && condition == swarm.RestartPolicyConditionNone && isStopped
 }
 
 // byAge returns a copy of the tasks, with the oldest first.

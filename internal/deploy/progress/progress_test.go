@@ -102,6 +102,7 @@ func TestObserve(t *testing.T) {
 		{"a job has to complete", deployed, replicas(1, job), "0:running", waiting, waiting},
 		{"a complete job is done", deployed, replicas(1, job), "0:failed 0:complete", done, done},
 		{"a job can fail", deployed, replicas(1, job, once), "0:failed", waiting, failed},
+		{"also with its node", deployed, replicas(1, job, once), "9:stopping", waiting, failed},
 		{"or be tried again", deployed, replicas(1, job), "0:rejected", waiting, waiting},
 		{"a node that is down is not updated", deployed, replicas(0, global, updated("completed")), "9:old 1:running", done, done},
 		{"a global service gets its tasks late", deployed, replicas(0, global), "", waiting, done},

@@ -141,24 +141,27 @@ func TestCountServices(t *testing.T) {
 
 func TestCountServices_wantsTasksOfAScheduledJobOnlyWhenItIsDue(t *testing.T) {
 	now := timestamppb.Now()
+	ended := &swarmv1.JobStatus{LastExecution: now, EndedAt: now}
 	for _, c := range []struct {
 		name   string
 		status *swarmv1.JobStatus
-		failed bool
+		state  swarmv1.TaskState // of the only task; NEW for none
 		want   int
 	}{
-		{"before the first run", &swarmv1.JobStatus{}, false, 0},
-		{"in a run", &swarmv1.JobStatus{LastExecution: now}, false, 1},
-		{"after a run", &swarmv1.JobStatus{LastExecution: now, EndedAt: now}, false, 0},
-		{"after a failed run", &swarmv1.JobStatus{LastExecution: now, EndedAt: now}, true, 1},
+		{"before the first run", &swarmv1.JobStatus{}, swarmv1.TaskState_NEW, 0},
+		{"in a run", &swarmv1.JobStatus{LastExecution: now}, swarmv1.TaskState_NEW, 1},
+		{"after a run", ended, swarmv1.TaskState_COMPLETE, 0},
+		{"after a failed run", ended, swarmv1.TaskState_FAILED, 1},
+		{"after a run on a lost node", ended, swarmv1.TaskState_RUNNING, 1},
+		{"after a run that a drain has stopped", ended, swarmv1.TaskState_SHUTDOWN, 1},
 	} {
 		mode := &swarmv1.ReplicatedJob{MaxConcurrent: 1, TotalCompletions: 1}
 		job := service("job", &swarmv1.ServiceSpec{Mode: &swarmv1.ServiceSpec_ReplicatedJob{ReplicatedJob: mode}})
 		job.Spec.Annotations.Labels, job.JobStatus = map[string]string{"skep.schedule": "@daily"}, c.status
 		s := storetest.New(t)
 		create(t, s, job)
-		if c.failed {
-			status := &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+		if c.state != swarmv1.TaskState_NEW {
+			status := &swarmv1.TaskStatus{State: c.state}
 			create(t, s, &swarmv1.Task{
 				Id: "t", ServiceId: "job", DesiredState: swarmv1.TaskState_SHUTDOWN, Status: status,
 			})

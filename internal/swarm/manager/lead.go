@@ -48,7 +48,7 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 	m.retry(ctx, "create default objects", m.ensureDefaults)
 	var wg sync.WaitGroup
 	taskScheduler := scheduler.New(scheduler.Config{
-		Store: m.store, Network: s.allocator, Others: m.cfg.Others,
+		Store: m.store, Network: s.allocator, Others: m.cfg.Others, Confirmed: s.dispatcher.Confirmed,
 		Strategy: m.cfg.Strategy, Volumes: m.cfg.Volumes, Logger: m.log,
 	})
 	volumeController := volumecontroller.New(volumecontroller.Config{

@@ -25,6 +25,8 @@ const (
 	// The tasks of a node that has been down for orphanAfter become ORPHANED.
 	orphanAfter    = 24 * time.Hour
 	orphanInterval = time.Minute
+	// reportTime is how long a node with a new session gets to report the tasks that have ended meanwhile.
+	reportTime = 3 * time.Second
 )
 
 // UpdateTaskStatus queues the task statuses that a node reports. Unknown tasks are ignored: a node
@@ -86,6 +88,19 @@ func (d *Dispatcher) Report(stream skepv1.Statuses_ReportServer) error {
 			return err
 		}
 	}
+}
+
+// Confirmed reports whether the stored status of a task is from its node's current session, or the node has had
+// reportTime to correct it. A node does not say when it has examined all its containers.
+func (d *Dispatcher) Confirmed(t *swarmv1.Task) bool {
+	r := d.leader.Get()
+	if r == nil {
+		return false
+	}
+	start, ok := r.sessions.sessionStart(t.GetNodeId())
+	s := t.GetStatus()
+	isFromSession := s.GetAppliedBy() == d.cfg.NodeID && !s.GetAppliedAt().AsTime().Before(start)
+	return ok && (isFromSession || time.Since(start) >= reportTime)
 }
 
 // reportable reports whether nodes may set state s. The others are set by managers.

@@ -2,6 +2,7 @@ package dispatcher_test
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -114,5 +115,44 @@ func TestUpdateTaskStatus_survivesDroppedProposals(t *testing.T) {
 		if len(a.stream.ended) != 0 {
 			t.Error("the node's session ended")
 		}
+	})
+}
+
+func TestConfirmed_waitsForANodeToReportInItsSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := swarm(t, 2, ready)
+		create(t, s, task("off", "n0", running), task("old", "n1", running), task("new", "n1", assigned))
+		d, stop := lead(t, s)
+		check := func(when string, want ...string) {
+			t.Helper()
+			synctest.Wait()
+			for task := range s.View().Tasks.All() {
+				if got := d.Confirmed(task); got != slices.Contains(want, task.GetId()) {
+					t.Errorf("%s: Confirmed(%s) is %v", when, task.GetId(), got)
+				}
+			}
+		}
+		check("without sessions")
+		id := (<-session(d, "n1", "").sent).GetSessionId()
+		_, err := d.UpdateTaskStatus(as("n1"), &swarmv1.UpdateTaskStatusRequest{
+			SessionId: id,
+			Updates: []*swarmv1.UpdateTaskStatusRequest_TaskStatusUpdate{
+				{TaskId: "new", Status: &swarmv1.TaskStatus{State: running}},
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		check("after a report", "new")
+		time.Sleep(2 * time.Second)
+		if _, err := beat(d, "n1", id); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		check("three seconds later", "new", "old")
+		<-session(d, "n1", "").sent
+		check("after a restart of the node")
+		stop()
+		check("on a follower")
 	})
 }

@@ -110,6 +110,17 @@ func (r *sessionTracker) open(nodeID, sessionID string, now time.Time, period ti
 	return a.sessionID, a.signal, nil
 }
 
+// sessionStart returns when the session of a node began, and false if it has none.
+func (r *sessionTracker) sessionStart(nodeID string) (time.Time, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := r.nodes[nodeID]
+	if a == nil || a.sessionID == "" {
+		return time.Time{}, false
+	}
+	return a.starts[maxSessions-1], true
+}
+
 // setManager records the manager that forwards a node's session.
 func (r *sessionTracker) setManager(nodeID, managerID string) {
 	r.mu.Lock()

@@ -32,6 +32,13 @@ func (o *Value[T]) Set(value *T) {
 	}
 }
 
+// Get returns the value, or nil if it is not set.
+func (o *Value[T]) Get() *T {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.value
+}
+
 // Wait returns the value. If it is not set, it waits for a short time, and returns nil if it
 // remains unset.
 func (o *Value[T]) Wait(ctx context.Context) *T {

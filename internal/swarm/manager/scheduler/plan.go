@@ -122,8 +122,8 @@ func (c *changedSet) has(id string) bool {
 // fit in an earlier round, it checks only the nodes that have changed since.
 func (cs *clusterState) scheduleGroup(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
 	service := view.Services.Get(g.key.service)
-	reason, until := startorder.TaskReason(view, service, g.first(), now)
-	r.recheckAt(until)
+	reason, recheck := startorder.TaskReason(view, service, g.first(), now, cs.confirmed)
+	r.recheckAt(recheck)
 	if reason != "" {
 		g.noNodeFits, g.site = false, nil // this round skips the changes, so check everything next time
 		cs.reportReason(r, g, 0, reason, func(known string) bool { return known == reason })

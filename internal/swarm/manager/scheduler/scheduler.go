@@ -10,6 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
@@ -28,6 +29,8 @@ type Config struct {
 	Network Network
 	// Others is optional.
 	Others Others
+	// Confirmed is optional. Without it, each stored status counts.
+	Confirmed startorder.Confirmed
 	// Strategy is spread or binpack; empty means spread.
 	Strategy string
 	Volumes  localvolume.Settings
@@ -36,18 +39,19 @@ type Config struct {
 
 // Scheduler assigns tasks to nodes while this manager is the leader.
 type Scheduler struct {
-	store    *store.Store
-	network  Network
-	others   Others
-	strategy nodeset.Strategy
-	volumes  localvolume.Settings
-	log      *slog.Logger
+	store     *store.Store
+	network   Network
+	others    Others
+	confirmed startorder.Confirmed
+	strategy  nodeset.Strategy
+	volumes   localvolume.Settings
+	log       *slog.Logger
 }
 
 // New returns a Scheduler. It does nothing until Run is called.
 func New(c Config) *Scheduler {
 	s := &Scheduler{
-		store: c.Store, network: c.Network, others: c.Others,
+		store: c.Store, network: c.Network, others: c.Others, confirmed: c.Confirmed,
 		strategy: nodeset.Strategy(c.Strategy), volumes: c.Volumes, log: c.Logger,
 	}
 	if s.strategy != nodeset.Binpack {
@@ -55,6 +59,9 @@ func New(c Config) *Scheduler {
 	}
 	if s.others == nil {
 		s.others = noOthers{}
+	}
+	if s.confirmed == nil {
+		s.confirmed = func(*swarmv1.Task) bool { return true }
 	}
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	return s
@@ -91,7 +98,7 @@ func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
 		store.KindNode, store.KindTask, store.KindService, store.KindNetwork, store.KindResource)
 	defer watch.Close()
 	cs := newClusterState(view, s.strategy, time.Now())
-	cs.volumeSettings = s.volumes
+	cs.volumeSettings, cs.confirmed = s.volumes, s.confirmed
 	for {
 		held, changed := s.others.Held()
 		cs.setNonTaskClaims(held)

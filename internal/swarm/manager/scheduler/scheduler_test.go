@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -44,7 +45,9 @@ func TestRun_continuesAfterALeaderChange(t *testing.T) {
 func TestRun_startsServicesInTheirOrder(t *testing.T) {
 	web := service("web", 1, reserving(1))
 	web[0].(*swarmv1.Service).Spec.Annotations.Labels = map[string]string{skeplabel.After: "db"}
-	s := newSwarm(t, append(web, ready("a"))...)
+	var reported atomic.Bool
+	s := start(t, storetest.New(t), scheduler.Config{Confirmed: func(*swarmv1.Task) bool { return reported.Load() }})
+	s.create(append(web, ready("a"))...)
 	waits := func(reason string) {
 		t.Helper()
 		s.until(reason, func(v *store.View) bool { return v.Tasks.Get("web.1").GetStatus().GetErr() == reason })
@@ -54,6 +57,8 @@ func TestRun_startsServicesInTheirOrder(t *testing.T) {
 	waits("waits for service db, which has no healthy task")
 	s.until("db has a node", func(v *store.View) bool { return tasks.Occupies(v.Tasks.Get("db.1")) })
 	s.task("db.1", func(t *swarmv1.Task) { t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING} })
+	waits("waits for service db, until its node has reported")
+	reported.Store(true)
 	s.until("web has a node", func(v *store.View) bool { return tasks.Occupies(v.Tasks.Get("web.1")) })
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
@@ -40,6 +41,7 @@ type clusterState struct {
 	// volumesChanged is set if the site of a task with local volumes may have changed since the last round.
 	volumesChanged bool
 	volumeSettings localvolume.Settings
+	confirmed      startorder.Confirmed
 	// rebalanceAt is the time of the next rebalancing. Zero means that none is planned.
 	rebalanceAt time.Time
 	// failedMoves has the last task that was moved to a node and has ended there, by service and node. The task

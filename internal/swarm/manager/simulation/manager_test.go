@@ -85,7 +85,7 @@ func (m *manager) lead(r *raftLog) {
 	m.working.Go(func() { p.run(m) })
 	settings := localvolume.Settings{MoveLimit: moveLimit}
 	taskScheduler := scheduler.New(scheduler.Config{
-		Store: m.store, Network: m.allocator, Volumes: settings, Logger: m.log,
+		Store: m.store, Network: m.allocator, Confirmed: m.dispatcher.Confirmed, Volumes: settings, Logger: m.log,
 	})
 	volumeController := volumecontroller.New(volumecontroller.Config{
 		Store: m.store, Engines: m.engines, Settings: settings, Logger: m.log,

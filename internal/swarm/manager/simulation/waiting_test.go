@@ -98,7 +98,8 @@ func (w *simulatedSwarm) hasTrueReason(view *store.View, t *swarmv1.Task) bool {
 		nodes := slices.Collect(view.Nodes.All())
 		return !slices.ContainsFunc(nodes, func(n *swarmv1.Node) bool { return fits(view, t, n) })
 	}
-	waitsFor, _ := startorder.TaskReason(view, view.Services.Get(t.GetServiceId()), t, time.Now())
+	all := func(*swarmv1.Task) bool { return true } // in a settled swarm, each node has reported
+	waitsFor, _ := startorder.TaskReason(view, view.Services.Get(t.GetServiceId()), t, time.Now(), all)
 	return waitsFor != ""
 }
 

@@ -99,7 +99,7 @@ func TestTaskReason_letsThePreviousVersionRunWhileTheNewOneWaitsForItsJob(t *tes
 		web.PreviousSpec = deployed("web", "migrate", "v1", "", -200).GetSpec()
 		v := view(t, append(test.tasks, web, job("migrate", 1))...)
 		for image, want := range map[string]bool{"v1": test.oldWaits, "v2": test.newWaits} {
-			if reason, _ := startorder.TaskReason(v, web, waiting(image), second(0)); (reason != "") != want {
+			if reason, _ := startorder.TaskReason(v, web, waiting(image), second(0), all); (reason != "") != want {
 				t.Errorf("%s: a task of %s has the reason %q", name, image, reason)
 			}
 		}

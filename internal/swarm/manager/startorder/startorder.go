@@ -33,18 +33,47 @@ func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
 	return view.Services.ByName(name)
 }
 
-// TaskReason returns why a task of s has to wait, or "" if it may start. If until is set, the reason ends then
-// at the latest.
-func TaskReason(view *store.View, s *swarmv1.Service, t *swarmv1.Task, now time.Time) (reason string, until time.Time) {
+// Confirmed reports whether the node of a task has had the chance to correct its stored status. After a power cut,
+// the store still shows the tasks of machines that are off as running.
+type Confirmed func(*swarmv1.Task) bool
+
+// recheckUnconfirmed is the polling interval for Confirmed, which changes without an event in the store.
+const recheckUnconfirmed = 250 * time.Millisecond
+
+// TaskReason returns why a task of s has to wait, or "" if it may start. If recheck is set, the reason may end then
+// without a change of the store.
+func TaskReason(
+	view *store.View, s *swarmv1.Service, t *swarmv1.Task, now time.Time, confirmed Confirmed,
+) (reason string, recheck time.Time) {
 	if namesOf(s) == nil {
-		return "", until
+		return "", recheck
 	}
-	isCurrent := tasks.UpToDate(s, t)
+	isCurrent, version := tasks.UpToDate(s, t), s
 	if earlier := versionOf(s, t); !isCurrent && hasRun(view, earlier) {
-		return reasonOf(view, earlier, false), until
+		reason, version = reasonOf(view, earlier, false), earlier
+	} else {
+		reason, recheck = AwaitedDeployment(view, s, now)
+		reason = cmp.Or(reason, reasonOf(view, s, !isCurrent || isNewVersion(view, s)))
 	}
-	reason, until = AwaitedDeployment(view, s, now)
-	return cmp.Or(reason, reasonOf(view, s, !isCurrent || isNewVersion(view, s))), until
+	if reason != "" {
+		return reason, recheck
+	}
+	if before := firstUnconfirmed(view, version, confirmed); before != nil {
+		name := before.GetSpec().GetAnnotations().GetName()
+		return extension.WaitsForMessage("service " + name + ", until its node has reported"), now.Add(recheckUnconfirmed)
+	}
+	return "", time.Time{}
+}
+
+// firstUnconfirmed returns a service that s waits for and that has no confirmed ready task, or nil.
+func firstUnconfirmed(view *store.View, s *swarmv1.Service, confirmed Confirmed) *swarmv1.Service {
+	counts := func(_ *swarmv1.Service, t *swarmv1.Task) bool { return confirmed(t) }
+	for _, name := range namesOf(s) {
+		if before := find(view, s, name); !tasks.IsJob(before) && !hasReadyTask(view, before, counts) {
+			return before
+		}
+	}
+	return nil
 }
 
 // Reason returns why the tasks of a service's current version have to wait for another service, or "".
@@ -85,10 +114,11 @@ func anyVersion(*swarmv1.Service, *swarmv1.Task) bool { return true }
 
 // hasReadyTask reports whether a task of a service serves, and counts. One is enough: if a node fails, the
 // services that need the others must still be able to start. A task does not count if an update is about
-// to stop it.
+// to stop it, or if its node is down: the task of a global service stays there.
 func hasReadyTask(view *store.View, s *swarmv1.Service, counts func(*swarmv1.Service, *swarmv1.Task) bool) bool {
 	for t := range view.Tasks.ByService(s.GetId()) {
-		if tasks.Serves(t) && !hasSuccessor(view, t) && counts(s, t) {
+		isLost := view.Nodes.Get(t.GetNodeId()).GetStatus().GetState() == swarmv1.NodeStatus_DOWN
+		if tasks.Serves(t) && !isLost && !hasSuccessor(view, t) && counts(s, t) {
 			return true
 		}
 	}

@@ -61,6 +61,8 @@ func view(t *testing.T, objects ...store.Object) *store.View {
 func TestReason(t *testing.T) {
 	const running, starting, complete = swarmv1.TaskState_RUNNING, swarmv1.TaskState_STARTING, swarmv1.TaskState_COMPLETE
 	db := func() store.Object { return service("", "db", "") }
+	lost := ofRun(1, task("1", "db", running, ""))
+	lost.DesiredState = swarmv1.TaskState_SHUTDOWN
 	for name, test := range map[string]struct {
 		there []store.Object
 		want  string
@@ -74,6 +76,9 @@ func TestReason(t *testing.T) {
 		"a job that has failed": {
 			[]store.Object{job("db", 1), ofRun(1, task("1", "db", swarmv1.TaskState_FAILED, ""))},
 			"waits for job db to complete, but its last run has failed",
+		},
+		"a job that was lost with its node": {
+			[]store.Object{job("db", 1), lost}, "waits for job db to complete, but its last run has failed",
 		},
 		"the run before": {[]store.Object{job("db", 1), ofRun(0, task("1", "db", complete, ""))}, "waits for job db to complete"},
 		"a complete job": {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", complete, ""))}, ""},
@@ -120,5 +125,17 @@ func TestCheck(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
+	}
+}
+
+func all(*swarmv1.Task) bool { return true }
+
+func TestReason_doesNotCountATaskOnANodeThatIsDown(t *testing.T) {
+	lost := task("1", "db", swarmv1.TaskState_RUNNING, "")
+	lost.NodeId = "a"
+	node := &swarmv1.Node{Id: "a", Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}}
+	got := startorder.Reason(view(t, service("", "db", ""), lost, node), service("", "web", "db"))
+	if want := "waits for service db, which has no healthy task"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -19,8 +19,8 @@ func BetweenRuns(job *swarmv1.Service) bool {
 	return isIdle && IsJob(job) && skeplabel.ScheduleOf(job.GetSpec()) != nil
 }
 
-// JobFailed reports whether the current run of a job cannot complete: a task has failed, and the
-// restart policy allows no other attempt. all has the tasks of the job.
+// JobFailed reports whether the current run of a job cannot complete: a task has failed or was lost with its
+// node, and the restart policy allows no other attempt. all has the tasks of the job.
 func JobFailed(job *swarmv1.Service, all iter.Seq[*swarmv1.Task]) bool {
 	type place struct {
 		slot uint64
@@ -38,7 +38,7 @@ func JobFailed(job *swarmv1.Service, all iter.Seq[*swarmv1.Task]) bool {
 		switch complete := t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE; {
 		case complete, Wanted(t) && !Ended(t):
 			failed[at] = false
-		case EndedItself(t):
+		case EndedItself(t), !IsGlobal(job) && t.GetDesiredState() == swarmv1.TaskState_SHUTDOWN:
 			if _, known := failed[at]; !known {
 				failed[at] = true
 			}
