@@ -29,7 +29,7 @@ func describeVolumes(services []api.Service) string {
 	for i := range services {
 		spec, _ := convert.StoredServiceSpec(services[i].Spec, nil) // an error leaves the other fields valid
 		s := &swarmv1.Service{Id: services[i].ID, Spec: spec}
-		volume := localvolume.OwnVolume(s)
+		volume := localvolume.UnsharedVolume(s)
 		if volume == "" {
 			continue
 		}
@@ -37,7 +37,7 @@ func describeVolumes(services []api.Service) string {
 			volume += ", and one for each other replica"
 		}
 		line := fmt.Sprintf("  %-40s volume %s\n", services[i].Spec.Name, volume)
-		if (localvolume.Settings{}).Waits(s) {
+		if localvolume.OwnVolume(s) != "" && (localvolume.Settings{}).Waits(s) {
 			waiting = append(waiting, line)
 		}
 		if localvolume.StartsFirst(s) {

@@ -74,7 +74,7 @@ func newWorker(cfg Config) *worker {
 		exec: cfg.Executor, log: cfg.Logger,
 		reportWake: wake.New(), saveWake: wake.New(), setupWake: wake.New(),
 		tasks: map[string]*taskState{}, subscriptions: map[*logSubscription]bool{},
-		stopping: stoppingWriters{byTask: map[*taskState][]string{}, byVolume: map[string]*busyVolume{}},
+		stopping: stoppingWriters{byTask: map[*taskState][]dataKey{}, byData: map[dataKey]*busyData{}},
 	}
 }
 

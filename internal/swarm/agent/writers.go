@@ -11,17 +11,27 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/template"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/localvolume"
 )
 
-// stoppingWriters indexes the tasks that are being stopped and may still write to named volumes. The
+// stoppingWriters indexes the tasks that are being stopped and may still write to volumes or bind mounts. The
 // managers cannot wait for these if they have given them up, for example while the node was unreachable.
 type stoppingWriters struct {
-	byTask   map[*taskState][]string // names of volumes
-	byVolume map[string]*busyVolume
+	byTask map[*taskState][]dataKey
+	byData map[dataKey]*busyData
 }
 
-// busyVolume is a volume with at least one stopping writer.
-type busyVolume struct {
+// dataKey identifies data that a task must not use before another one has stopped writing to it.
+type dataKey struct {
+	source string // the name of a volume, or the path of a bind mount
+	// With a service's name and a slot, the key concerns only the tasks of that replica. A service that is
+	// removed and created again has another ID.
+	service string
+	slot    uint64
+}
+
+// busyData has at least one stopping writer.
+type busyData struct {
 	writers int
 	waiting map[*taskState]bool // reconciled when the last writer has stopped
 }
@@ -33,39 +43,39 @@ func (w *worker) trackWriter(c *taskState) {
 		return
 	}
 	stopping := !c.removed && (c.stopFailed || nextStep(w.progress(c)) == stepStop)
-	names, tracked := w.stopping.byTask[c]
+	keys, tracked := w.stopping.byTask[c]
 	switch {
 	case stopping && !tracked:
-		w.stopping.add(c, w.namedVolumes(c.task, true))
+		w.stopping.add(c, w.writtenData(c.task))
 	case !stopping && tracked:
-		for _, waiting := range w.stopping.remove(c, names) {
+		for _, waiting := range w.stopping.remove(c, keys) {
 			w.reconcile(waiting)
 		}
 	}
 }
 
-func (s *stoppingWriters) add(c *taskState, names []string) {
-	if len(names) > 0 {
-		s.byTask[c] = names
+func (s *stoppingWriters) add(c *taskState, keys []dataKey) {
+	if len(keys) > 0 {
+		s.byTask[c] = keys
 	}
-	for _, name := range names {
-		if s.byVolume[name] == nil {
-			s.byVolume[name] = &busyVolume{waiting: map[*taskState]bool{}}
+	for _, key := range keys {
+		if s.byData[key] == nil {
+			s.byData[key] = &busyData{waiting: map[*taskState]bool{}}
 		}
-		s.byVolume[name].writers++
+		s.byData[key].writers++
 	}
 }
 
-// remove returns the tasks that have waited for the volumes that are now free.
-func (s *stoppingWriters) remove(c *taskState, names []string) (resumed []*taskState) {
+// remove returns the tasks that have waited for the data that is now free.
+func (s *stoppingWriters) remove(c *taskState, keys []dataKey) (resumed []*taskState) {
 	delete(s.byTask, c)
-	for _, name := range names {
-		v := s.byVolume[name]
+	for _, key := range keys {
+		v := s.byData[key]
 		v.writers--
 		if v.writers > 0 {
 			continue
 		}
-		delete(s.byVolume, name)
+		delete(s.byData, key)
 		for waiting := range v.waiting {
 			resumed = append(resumed, waiting)
 		}
@@ -73,46 +83,70 @@ func (s *stoppingWriters) remove(c *taskState, names []string) (resumed []*taskS
 	return resumed
 }
 
-// delayStart reports whether a task that is due to start must wait for another writer of its volumes. If so,
+// delayStart reports whether a task that is due to start must wait for another writer of its data. If so,
 // the task is reconciled again when that writer has stopped.
 func (w *worker) delayStart(c *taskState) bool {
-	if !extension.NotesOf(c.task).SoleWriter {
-		return false
-	}
-	if !w.orphansRemoved { // their volumes are unknown
+	keys := w.neededData(c.task)
+	if len(keys) > 0 && !w.orphansRemoved { // their mounts are unknown
 		return true
 	}
-	for _, name := range w.namedVolumes(c.task, false) {
-		v := w.stopping.byVolume[name]
+	for _, key := range keys {
+		v := w.stopping.byData[key]
 		if v == nil {
 			continue
 		}
 		v.waiting[c] = true
 		if c.status.GetErr() == "" || extension.ImageNoticeOf(c.status) != "" {
-			w.setWaitReason(c, extension.VolumeBusyMessage("an earlier task has stopped writing to the volume "+name))
+			w.setWaitReason(c, extension.VolumeBusyMessage("an earlier task has stopped writing to the volume "+key.source))
 		}
 		return true
 	}
 	return false
 }
 
-// namedVolumes returns the names of the volumes that a task mounts, or only of those that it can write to.
-func (w *worker) namedVolumes(t *swarmv1.Task, onlyWritable bool) []string {
+// writtenData returns the keys for which other tasks must wait while t stops.
+func (w *worker) writtenData(t *swarmv1.Task) (keys []dataKey) {
+	for _, m := range w.dataMounts(t) {
+		if !m.GetReadonly() {
+			keys = append(keys, dataKey{source: m.GetSource()}, replicaKey(t, m))
+		}
+	}
+	return keys
+}
+
+// neededData returns the keys that t waits for. The sole writer of a volume waits for any task, and other writers for
+// those of their own replica.
+func (w *worker) neededData(t *swarmv1.Task) (keys []dataKey) {
+	for _, m := range w.dataMounts(t) {
+		switch {
+		case m.GetType() == swarmv1.Mount_VOLUME && extension.NotesOf(t).SoleWriter:
+			keys = append(keys, dataKey{source: m.GetSource()})
+		case !m.GetReadonly():
+			keys = append(keys, replicaKey(t, m))
+		}
+	}
+	return keys
+}
+
+func replicaKey(t *swarmv1.Task, m *swarmv1.Mount) dataKey {
+	return dataKey{source: m.GetSource(), service: t.GetServiceAnnotations().GetName(), slot: t.GetSlot()}
+}
+
+// dataMounts returns the named volumes and the writable bind mounts of a task, with their templates filled.
+func (w *worker) dataMounts(t *swarmv1.Task) (mounts []*swarmv1.Mount) {
 	counts := func(m *swarmv1.Mount) bool {
-		named := m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != ""
-		return named && (!onlyWritable || !m.GetReadonly())
+		return m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != "" || localvolume.IsWritableBind(m)
 	}
 	if !slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), counts) {
 		return nil
 	}
 	filled, _ := template.Expand(t, w.node.GetDescription()) // a task with an invalid template never starts
-	var names []string
 	for _, m := range filled.GetSpec().GetContainer().GetMounts() {
 		if counts(m) {
-			names = append(names, m.GetSource())
+			mounts = append(mounts, m)
 		}
 	}
-	return names
+	return mounts
 }
 
 // setWaitReason shows why a task does not start yet, or with "" that it no longer waits.

@@ -132,7 +132,7 @@ func TestWorker_startsASoleWriterOnlyAfterTheWriterBeforeIt(t *testing.T) {
 				if status := w.statusOf("next"); status.GetErr() != "" {
 					t.Errorf("the running task has the status %v", status)
 				}
-				if len(w.stopping.byTask)+len(w.stopping.byVolume) > 0 {
+				if len(w.stopping.byTask)+len(w.stopping.byData) > 0 {
 					t.Errorf("the index still has %v", w.stopping)
 				}
 			})
@@ -140,13 +140,43 @@ func TestWorker_startsASoleWriterOnlyAfterTheWriterBeforeIt(t *testing.T) {
 	}
 }
 
+// replica returns a task of the service db that is not known to be a sole writer. Those of global services have slot 0.
+func replica(id string, slot uint64, m *swarmv1.Mount) *swarmv1.Task {
+	return with(soleWriter(id, ""), func(t *swarmv1.Task) {
+		t.Annotations, t.ServiceAnnotations, t.Slot = nil, &swarmv1.Annotations{Name: "db"}, slot
+		t.GetSpec().GetContainer().Mounts = []*swarmv1.Mount{m}
+	})
+}
+
+func TestWorker_startsAWriterOnlyAfterTheEarlierTaskOfItsReplica(t *testing.T) {
+	for _, m := range []*swarmv1.Mount{
+		{Type: swarmv1.Mount_VOLUME, Source: "data"}, {Type: swarmv1.Mount_BIND, Source: "/srv/data"},
+	} {
+		t.Run(m.GetType().String(), func(t *testing.T) {
+			old, next, engine := replica("old", 0, m), replica("next", 0, m), newSlowStopEngine()
+			runWorker(t, engine, func(w *worker) {
+				w.applyAssignments(assignments(someChanges, old))
+				engine.expectAfter(t, time.Second, "old")
+				w.applyAssignments(assignments(someChanges, next, with(old, shutItDown)))
+				engine.expectAfter(t, 59*time.Second, "old")
+				engine.expectAfter(t, time.Second, "next")
+			})
+		})
+	}
+}
+
 func TestWorker_delaysNoOtherStarts(t *testing.T) {
+	volume := &swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: "data"}
+	directory := &swarmv1.Mount{Type: swarmv1.Mount_BIND, Source: "/srv/data"}
+	socket := &swarmv1.Mount{Type: swarmv1.Mount_BIND, Source: "/var/run/docker.sock"}
 	old, next := soleWriter("old", "data"), soleWriter("next", "data")
 	reader := with(old, func(t *swarmv1.Task) { t.GetSpec().GetContainer().GetMounts()[0].Readonly = true })
 	for name, pair := range map[string][2]*swarmv1.Task{
-		"another volume":      {old, soleWriter("next", "other")},
-		"after a reader":      {reader, next},
-		"one of many writers": {old, with(next, func(t *swarmv1.Task) { t.Annotations = nil })},
+		"another volume":               {old, soleWriter("next", "other")},
+		"after a reader":               {reader, next},
+		"one of many writers":          {replica("old", 1, volume), replica("next", 2, volume)},
+		"another replica's bind mount": {replica("old", 1, directory), replica("next", 2, directory)},
+		"a socket":                     {replica("old", 1, socket), replica("next", 1, socket)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			engine := newSlowStopEngine()

@@ -2,6 +2,7 @@ package localvolume
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,8 +147,7 @@ func FirstSlot(s *swarmv1.Service) uint64 {
 	return 1
 }
 
-// OwnVolume returns a volume that the first replica of s writes to alone, or "" if there is none. Two tasks
-// of one slot of such a service must never run at the same time.
+// OwnVolume returns a volume that the first replica of s writes to alone, or "" if there is none.
 func OwnVolume(s *swarmv1.Service) string {
 	for _, m := range MountsOfSlot(s, FirstSlot(s)) {
 		if m.SoleWriter() {
@@ -157,8 +157,35 @@ func OwnVolume(s *swarmv1.Service) string {
 	return ""
 }
 
+// UnsharedVolume returns a volume that two tasks of one slot must never write to at the same time, or "". That is an
+// OwnVolume, or a node's copy of the volume of a global service.
+func UnsharedVolume(s *swarmv1.Service) string {
+	if !isGlobal(s) {
+		return OwnVolume(s)
+	}
+	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
+		isPerTask := strings.Contains(m.GetSource(), ".Task.ID") || strings.Contains(m.GetSource(), ".Task.Name")
+		if keepsData(m) && !m.GetReadonly() && !isPerTask {
+			return m.GetSource()
+		}
+	}
+	return ""
+}
+
+// IsWritableBind reports whether a mount is a writable bind mount that may hold data: neither a socket nor one of
+// the system's runtime files. It goes by the name, because a manager cannot see the files of nodes.
+func IsWritableBind(m *swarmv1.Mount) bool {
+	if m.GetType() != swarmv1.Mount_BIND || m.GetReadonly() {
+		return false
+	}
+	source := path.Clean(m.GetSource())
+	isBelow := func(dir string) bool { return strings.HasPrefix(source+"/", dir) }
+	isSocket := path.Ext(source) == ".sock" || path.Ext(source) == ".socket"
+	return !isSocket && !slices.ContainsFunc([]string{"/dev/", "/proc/", "/sys/", "/run/", "/var/run/"}, isBelow)
+}
+
 // StartsFirst reports whether s asks for the order start-first in updates or rollbacks. That order does not
-// apply if s has an OwnVolume.
+// apply if s has an UnsharedVolume.
 func StartsFirst(s *swarmv1.Service) bool {
 	return s.GetSpec().GetUpdate().GetOrder() == swarmv1.UpdateConfig_START_FIRST ||
 		s.GetSpec().GetRollback().GetOrder() == swarmv1.UpdateConfig_START_FIRST

@@ -2,9 +2,7 @@ package swarmapi
 
 import (
 	"fmt"
-	"path"
 	"slices"
-	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
@@ -63,12 +61,12 @@ func (c call) stackWarnings(spec *swarmv1.ServiceSpec) []string {
 func dataWarnings(old, s *swarmv1.Service) []string {
 	var all []string
 	if localvolume.StartsFirst(s) {
-		volume, bind := localvolume.OwnVolume(s), writableBind(s)
+		volume, bind := localvolume.UnsharedVolume(s), writableBind(s)
 		switch {
 		case volume != "":
 			all = append(all, fmt.Sprintf("start-first does not apply to this service: its old task is stopped first, "+
 				"so that two tasks never write to the volume %s", volume))
-		case bind != "" && localvolume.HasOneReplica(s):
+		case bind != "" && (localvolume.HasOneReplica(s) || s.GetSpec().GetGlobal() != nil):
 			all = append(all, fmt.Sprintf("with start-first, the old and the new task can write to the bind mount %s "+
 				"at the same time; if that is unsafe, use stop-first, a read-only mount or a named volume", bind))
 		}
@@ -84,20 +82,11 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 // writableBind returns the source of a service's first writable bind mount that may hold data, or "".
 func writableBind(s *swarmv1.Service) string {
 	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
-		if m.GetType() == swarmv1.Mount_BIND && !m.GetReadonly() && mayHoldData(m.GetSource()) {
+		if localvolume.IsWritableBind(m) {
 			return m.GetSource()
 		}
 	}
 	return ""
-}
-
-// mayHoldData reports whether a path is neither a socket nor one of the system's runtime files. It goes by the
-// name, because a manager cannot see the files of nodes.
-func mayHoldData(source string) bool {
-	source = path.Clean(source)
-	isBelow := func(dir string) bool { return strings.HasPrefix(source+"/", dir) }
-	isSocket := path.Ext(source) == ".sock" || path.Ext(source) == ".socket"
-	return !isSocket && !slices.ContainsFunc([]string{"/dev/", "/proc/", "/sys/", "/run/", "/var/run/"}, isBelow)
 }
 
 // newlyShared returns a volume that one replica of old wrote to alone and several replicas of s write to, or "".

@@ -23,7 +23,7 @@ func storedService(id string, spec swarm.ServiceSpec) *swarmv1.Service {
 
 // hasOwnVolume reports whether the managers never run two tasks in one slot of a service.
 func hasOwnVolume(view *model.View, s *swarm.Service) bool {
-	return view.TracksVolumes && localvolume.OwnVolume(storedService(s.ID, s.Spec)) != ""
+	return view.TracksVolumes && localvolume.UnsharedVolume(storedService(s.ID, s.Spec)) != ""
 }
 
 // awaitedVolumes returns the volumes of a service, as its spec names them, that its replicas do not start without.

@@ -40,7 +40,7 @@ func (d *Definition) Describe(v *model.View, reveal bool) *Description {
 	out := &Description{Redacted: !v.Allows(access.Deployer), Revealed: reveal, HasPrevious: d.previous != nil}
 	out.Groups = settings{
 		spec: tasks.WithDefaults(d.spec), redacted: out.Redacted, reveal: reveal,
-		ownsVolume: v.TracksVolumes && localvolume.OwnVolume(&swarmv1.Service{Spec: d.spec}) != "",
+		ownsVolume: v.TracksVolumes && localvolume.UnsharedVolume(&swarmv1.Service{Spec: d.spec}) != "",
 	}.groups()
 	out.Abilities, out.Warnings = abilitiesOf(d.spec, v.ManagedBySkep())
 	out.JSON, out.HasValues = formatJSON(d.raw, reveal)

@@ -97,3 +97,20 @@ func TestGlobal_updatesNodeByNode(t *testing.T) {
 		t.Errorf("%d tasks have the new spec, want 3:\n%s", w.countUpdated(), w)
 	}
 }
+
+func TestGlobal_startsFirstOnlyIfNoVolumeGetsTwoWriters(t *testing.T) {
+	for source, overlaps := range map[string]bool{"data": false, "data-{{.Node.ID}}": false, "data-{{.Task.ID}}": true} {
+		t.Run(source, func(t *testing.T) {
+			spec := global()
+			spec.Update = &swarmv1.UpdateConfig{Order: swarmv1.UpdateConfig_START_FIRST}
+			spec.GetTask().GetContainer().Mounts = []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: source}}
+			w := newSwarm(t, spec, "a")
+			w.work()
+			w.updateSpec(newImage)
+			w.settle()
+			if next := w.tasks[1]; (next.GetDesiredState() == swarmv1.TaskState_RUNNING) != overlaps {
+				t.Errorf("while the old task runs, the new one is to be %v", next.GetDesiredState())
+			}
+		})
+	}
+}

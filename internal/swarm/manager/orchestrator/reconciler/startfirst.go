@@ -64,7 +64,7 @@ func (p *planner) keepsOldTask(slot *taskSlot) bool {
 		return true
 	}
 	// A task that was told to start keeps the order that it had then.
-	keptOrder := tasks.Running(slot.old) && mayRunAlready(slot.current) && localvolume.OwnVolume(p.Service) == ""
+	keptOrder := tasks.Running(slot.old) && mayRunAlready(slot.current) && localvolume.UnsharedVolume(p.Service) == ""
 	return (p.update.startFirst || keptOrder) && !p.isReady(slot, slot.current)
 }
 

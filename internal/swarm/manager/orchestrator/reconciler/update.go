@@ -73,7 +73,7 @@ func (p *planner) loadUpdate() {
 		u.config = spec.GetUpdate()
 	}
 	// Two tasks of a replica with a volume of its own would write to the same files.
-	u.startFirst = u.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST && localvolume.OwnVolume(p.Service) == ""
+	u.startFirst = u.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST && localvolume.UnsharedVolume(p.Service) == ""
 	u.tracked = status != nil && !u.paused && !p.job
 	u.started = status.GetStartedAt().AsTime()
 	if u.tracked && u.active && status.GetStartedAt() == nil {
