@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/backoff"
@@ -23,16 +24,15 @@ const removalTime = time.Minute
 // continues from what the swarm has then.
 func (d *Deployment) Apply(ctx context.Context) error {
 	for _, b := range d.stack.Builds {
-		if !slices.Contains(d.Plan.Builds, b.Image) {
-			continue
-		}
-		d.printf("Building %s", b.Image)
-		if err := d.cfg.Build(ctx, b); err != nil {
+		if err := d.provideImage(ctx, b); err != nil {
 			return fmt.Errorf("%w; the stack was not changed", err)
 		}
 	}
 	forward := d.newRollout()
 	err := d.withTimeout(ctx, func(ctx context.Context) error {
+		if err := d.renewLogins(ctx, forward.steps); err != nil {
+			return err
+		}
 		if err := d.createObjects(ctx); err != nil {
 			return err
 		}
@@ -59,6 +59,23 @@ func (d *Deployment) Apply(ctx context.Context) error {
 		return fmt.Errorf("%w; %w", err, rollbackError(failure))
 	}
 	return fmt.Errorf("%w; the stack was rolled back", err)
+}
+
+// provideImage runs a build if the plan has it. Otherwise it only gives the image its other tags, which a later
+// build may have taken.
+func (d *Deployment) provideImage(ctx context.Context, b *build.Build) error {
+	if slices.Contains(d.Plan.Builds, b.Image) {
+		d.printf("Building %s", b.Image)
+		return d.cfg.Build(ctx, b)
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for _, tag := range b.Config.Tags {
+		if _, err := d.api.ImageTag(ctx, client.ImageTagOptions{Source: b.Image, Target: tag}); err != nil {
+			d.printf("Warning: %s may be another image than %s: %v", tag, b.Image, err)
+		}
+	}
+	return nil
 }
 
 var errTimedOut = errors.New("timed out")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 
 	"github.com/containerd/errdefs"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -42,6 +44,36 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 		s.sent = true
 		return &client.ServiceUpdateOptions{Spec: s.Spec, EncodedRegistryAuth: login}, nil
 	})
+}
+
+// renewLogins stores the user's logins with the services as they are. Those that the plan keeps need them for their
+// next pull, and the others for a rollback.
+func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
+	for _, s := range steps {
+		if s.Old == nil || s.Old.Spec.TaskTemplate.ContainerSpec == nil {
+			continue
+		}
+		login, err := d.login(ctx, s.Old.Spec.TaskTemplate.ContainerSpec.Image)
+		if err == nil && login != "" {
+			err = d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
+				if isResumedByUpdate(now) {
+					return nil, nil
+				}
+				return &client.ServiceUpdateOptions{Spec: now.Spec, EncodedRegistryAuth: login}, nil
+			})
+		}
+		if err != nil {
+			return fmt.Errorf("store the login of service %s: %w", s.Name, err)
+		}
+	}
+	return nil
+}
+
+// isResumedByUpdate reports whether an update without changes would resume a paused update, or could run a job again.
+func isResumedByUpdate(s swarm.Service) bool {
+	state := cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State
+	isPaused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
+	return isPaused || stack.IsJob(s.Spec) && s.Spec.Labels[skeplabel.Schedule] == ""
 }
 
 // isUnchanged reports whether two stored specs of a service are equal, apart from autoscaling.

@@ -175,7 +175,7 @@ func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
 			var check serviceimage.Check
 			switch {
 			case built:
-				check.Found, err = d.hasImage(ctx, name)
+				check, err = d.checkBuild(ctx, name, users[name])
 			case strings.Contains(name, "@"), strings.HasPrefix(name, "sha256:"):
 				check.Found = true // it cannot mean another image
 			case s.Skep:
@@ -190,6 +190,21 @@ func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
 		})
 	}
 	return checks.Wait()
+}
+
+// checkBuild looks for the image of a build. If only nodes that do not answer have it, it counts as missing. The new
+// build has another ID, so the services with that name must change to it.
+func (d *Deployment) checkBuild(
+	ctx context.Context, name string, users []swarm.Service,
+) (check serviceimage.Check, err error) {
+	check.Found, err = d.hasImage(ctx, name)
+	if !errdefs.IsUnavailable(err) {
+		return check, err
+	}
+	for _, s := range users {
+		check.Outdated = append(check.Outdated, s.ID)
+	}
+	return check, nil
 }
 
 func (d *Deployment) hasImage(ctx context.Context, name string) (bool, error) {

@@ -217,7 +217,9 @@ func (p *project) wantNoChange(t *testing.T, flags ...string) {
 	}
 	must(t, contains(p.deploy(t, succeeded, flags...), "Nothing to change", "The stack "+p.name+" runs"))
 	wantSame(t, "tasks", p.taskIDs(t), tasks)
-	wantSame(t, "versions of the services", p.versions(t), versions)
+	if !slices.Contains(flags, withLogin) { // that stores the logins again
+		wantSame(t, "versions of the services", p.versions(t), versions)
+	}
 }
 
 // wantOutput checks what tiny prints in a running task of a service.

@@ -114,8 +114,12 @@ func (p *planner) isOwn(labels map[string]string) bool { return labels[stack.Lab
 
 func (p *planner) planBuilds() {
 	for _, b := range p.want.Builds {
-		if !p.have.Images[b.Image].Found {
+		switch {
+		case !p.have.Images[b.Image].Found:
 			p.Builds = append(p.Builds, b.Image)
+		case b.Config.Pull || b.Config.NoCache:
+			p.note("image %s is not built again, since its source is unchanged; "+
+				"pull and no_cache apply to the next build", b.Image)
 		}
 	}
 }

@@ -241,3 +241,10 @@ func TestNew_sendsAnUnchangedTaskAsTheSwarmHasIt(t *testing.T) {
 		t.Errorf("Docker's managers would replace the tasks for %+v", sent)
 	}
 }
+
+func TestNew_saysThatPullDoesNotRepeatABuild(t *testing.T) {
+	const file = "services: {web: {build: {context: ., dockerfile_inline: FROM a, pull: true}}}"
+	w := newWorld(t)
+	w.Images[w.want(file, "build image").Builds[0]] = serviceimage.Check{Found: true}
+	w.want(file, "is not built again")
+}

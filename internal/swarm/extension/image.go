@@ -88,5 +88,6 @@ func IsImageNotice(message string) bool { return strings.HasPrefix(message, pref
 // LoginRefusedError adds the remedy to the error of a registry that has refused a login.
 func LoginRefusedError(err error, service string) error {
 	return fmt.Errorf("%w; if the image needs a login, run docker login and then docker service update "+
-		"--with-registry-auth %s, or give skep daemon a credential helper with --registry-config", err, service)
+		"--with-registry-auth %s, or deploy with that flag, or give skep daemon a credential helper with "+
+		"--registry-config", err, service)
 }

@@ -1,0 +1,89 @@
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/deploy/build"
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// deploymentAt returns a deployment with an empty plan, whose API is a handler.
+func deploymentAt(t *testing.T, handler http.HandlerFunc) *Deployment {
+	t.Helper()
+	server := httptest.NewServer(http.StripPrefix("/v1.44", handler))
+	t.Cleanup(server.Close)
+	api, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.44"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Deployment{api: api, Plan: &plan.Plan{}, cfg: Config{Progress: io.Discard}}
+}
+
+func TestRenewLogins_updatesTheServicesThatAnUpdateLeavesAsTheyAre(t *testing.T) {
+	services := map[string]*swarm.Service{}
+	steps := []*step{{Service: &plan.Service{Name: "new"}}}
+	for _, name := range []string{"web", "public", "paused", "migrate", "backup"} {
+		s := &swarm.Service{ID: name}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: name}
+		services[name], steps = s, append(steps, &step{Service: &plan.Service{Name: name, Old: s}})
+	}
+	services["paused"].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+	services["migrate"].Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+	services["backup"].Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+	services["backup"].Spec.Labels = map[string]string{skeplabel.Schedule: "@daily"}
+
+	var stored []string
+	d := deploymentAt(t, func(w http.ResponseWriter, r *http.Request) {
+		name := strings.Split(r.URL.Path, "/")[2]
+		if r.Method == http.MethodPost {
+			stored = append(stored, r.Header.Get("X-Registry-Auth"))
+		}
+		_ = json.NewEncoder(w).Encode(services[name])
+	})
+	d.cfg.Login = func(_ context.Context, image string) (string, error) {
+		if image == "public" {
+			return "", nil
+		}
+		return "login for " + image, nil
+	}
+	err := d.renewLogins(t.Context(), steps)
+	if want := []string{"login for web", "login for backup"}; err != nil || !slices.Equal(stored, want) {
+		t.Errorf("got %q, %v, want %q", stored, err, want)
+	}
+}
+
+func TestProvideImage_givesAnEarlierBuildItsTagsBack(t *testing.T) {
+	var requests []string
+	d := deploymentAt(t, func(_ http.ResponseWriter, r *http.Request) {
+		requests = append(requests, r.URL.Path+" "+r.URL.Query().Get("tag"))
+	})
+	b := &build.Build{Image: "web:skep-1", Config: types.BuildConfig{Tags: []string{"web:stable"}}}
+	err := d.provideImage(t.Context(), b)
+	if want := []string{"/images/web:skep-1/tag stable"}; err != nil || !slices.Equal(requests, want) {
+		t.Errorf("got %q, %v, want %q", requests, err, want)
+	}
+}
+
+func TestCheckBuild_replacesAnImageThatOnlyALostNodeHas(t *testing.T) {
+	for status, want := range map[int][]string{
+		http.StatusServiceUnavailable: {"web"}, http.StatusNotFound: nil,
+	} {
+		d := deploymentAt(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", status) })
+		check, err := d.checkBuild(t.Context(), "web:skep-1", []swarm.Service{{ID: "web"}})
+		if err != nil || check.Found || !slices.Equal(check.Outdated, want) {
+			t.Errorf("with status %d: got %+v, %v, want a build and the outdated services %q", status, check, err, want)
+		}
+	}
+}
