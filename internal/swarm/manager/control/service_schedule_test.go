@@ -82,3 +82,18 @@ func TestListServiceStatuses_wantsNoTaskOfAJobThatIsNotDue(t *testing.T) {
 		}
 	}
 }
+
+func TestListServiceStatuses_stillWantsTheTaskOfANodeWhereAGlobalJobHasFailed(t *testing.T) {
+	const complete, failed, shutdown = swarmv1.TaskState_COMPLETE, swarmv1.TaskState_FAILED, swarmv1.TaskState_SHUTDOWN
+	s := newSwarm(t)
+	job := s.service(t, webSpec("job", func(spec *swarmv1.ServiceSpec) {
+		spec.Mode = &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}}
+	}))
+	s.add(t, task("a1", job, 0, "a", failed, shutdown), task("a2", job, 0, "a", complete, complete),
+		task("b1", job, 0, "b", failed, shutdown), task("b2", job, 0, "b", failed, shutdown))
+	request := &swarmv1.ListServiceStatusesRequest{Services: []string{job.GetId()}}
+	got := must[*swarmv1.ListServiceStatusesResponse](t)(s.ListServiceStatuses(t.Context(), request)).GetStatuses()[0]
+	if got.GetDesiredTasks() != 1 || got.GetCompletedTasks() != 1 {
+		t.Errorf("got %v, want one desired and one completed task", got)
+	}
+}

@@ -68,8 +68,27 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 		if counts.Other > 0 {
 			status.DesiredTasks -= min(waitingSuccessors(view, id), counts.Other)
 		}
+		if tasks.IsJob(service) {
+			status.DesiredTasks += failedNodes(view, service)
+		}
 	}
 	return status
+}
+
+// failedNodes counts the nodes on which the run of a global job has failed, and has no task that is wanted.
+func failedNodes(view *store.View, job *swarmv1.Service) uint64 {
+	failed, counted := map[string]bool{}, map[string]bool{}
+	for t := range view.Tasks.ByService(job.GetId()) {
+		switch node := t.GetNodeId(); {
+		case !tasks.InRun(job, t), counted[node]:
+		case tasks.Wanted(t), t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
+			counted[node] = true
+			delete(failed, node)
+		case tasks.EndedItself(t):
+			failed[node] = true
+		}
+	}
+	return uint64(len(failed))
 }
 
 // waitingSuccessors counts the tasks that are prepared beside a task that is still wanted. The two are one

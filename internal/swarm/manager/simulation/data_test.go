@@ -133,6 +133,7 @@ func (s *storage) checkWrite(node string, t *swarmv1.Task, volume string, w *wri
 	if a.sole[volume] {
 		s.checkAlone(node, t, volume, w)
 	}
+	s.checkAloneOnNode(node, t, volume)
 	switch {
 	case !a.protected[volume]:
 		h.unprotected[service], h.wandered[service] = append(h.unprotected[service], w), true
@@ -185,6 +186,24 @@ func (s *storage) checkAlone(node string, t *swarmv1.Task, volume string, w *wri
 				s.rules.violation("two writers: %s on %s and %s on %s write to %s",
 					taskName(t), node, taskName(other), id, volume)
 			}
+		}
+	}
+}
+
+// checkAloneOnNode checks that no other task of a global service writes to the node's copy of a volume.
+func (s *storage) checkAloneOnNode(node string, t *swarmv1.Task, volume string) {
+	isOfService := func(other *swarmv1.Task) bool {
+		isGlobal := other.GetSlot() == 0 && other.GetJobIteration() == nil
+		return isGlobal && other.GetServiceAnnotations().GetName() == t.GetServiceAnnotations().GetName()
+	}
+	if !isOfService(t) {
+		return
+	}
+	s.counts["starts of global writers"]++
+	for _, other := range s.disks[node].engine.runs() {
+		writes := slices.ContainsFunc(mountsOf(other), func(m mount) bool { return m.writes && m.volume == volume })
+		if writes && isOfService(other) && other.GetId() != t.GetId() {
+			s.rules.violation("two writers: %s and %s write to %s on %s", taskName(t), taskName(other), volume, node)
 		}
 	}
 }

@@ -161,7 +161,8 @@ func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []str
 		r.counts["tasks that made room for their successor"]++
 		return nil
 	}
-	if slices.ContainsFunc(mountsOf(t), func(m mount) bool { return isSoleWriter(s.GetSpec(), m) }) {
+	isUnshared := func(m mount) bool { return isSoleWriter(s.GetSpec(), m) || m.writes && tasks.IsGlobal(s) }
+	if slices.ContainsFunc(mountsOf(t), isUnshared) {
 		return nil
 	}
 	constraints, err := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())

@@ -91,13 +91,15 @@ func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
 		case before == nil:
 			return extension.WaitsForMessage("service " + name + ", which does not exist")
 		case tasks.IsJob(before):
-			if !isNew && !tasks.IsJob(s) || isComplete(view, before) {
+			if !isNew && !tasks.IsJob(s) {
 				continue
 			}
 			if tasks.JobFailed(before, view.Tasks.ByService(before.GetId())) {
 				return extension.WaitsForMessage("job " + fullName + " to complete, but its last run has failed")
 			}
-			return extension.WaitsForMessage("job " + fullName + " to complete")
+			if !isComplete(view, before) {
+				return extension.WaitsForMessage("job " + fullName + " to complete")
+			}
 		case !hasReadyTask(view, before, anyVersion):
 			return extension.WaitsForMessage("service " + fullName + ", which has no healthy task")
 		case isNew && wasRolledBack(before, s):
@@ -134,6 +136,7 @@ func hasSuccessor(view *store.View, t *swarmv1.Task) bool {
 	return false
 }
 
+// isComplete reports whether the run of a job is complete, given that it has not failed.
 func isComplete(view *store.View, job *swarmv1.Service) bool {
 	var complete uint64
 	for t := range view.Tasks.ByService(job.GetId()) {

@@ -139,3 +139,22 @@ func TestReason_doesNotCountATaskOnANodeThatIsDown(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestReason_needsAGlobalJobToSucceedOnEachNode(t *testing.T) {
+	const complete, failed = swarmv1.TaskState_COMPLETE, swarmv1.TaskState_FAILED
+	on := func(node string, state swarmv1.TaskState) store.Object {
+		t := ofRun(1, task(node+state.String(), "db", state, ""))
+		t.NodeId, t.DesiredState = node, swarmv1.TaskState_SHUTDOWN
+		return t
+	}
+	for want, there := range map[string][]store.Object{
+		"waits for job db to complete, but its last run has failed": {on("a", complete), on("b", failed)},
+		"": {on("a", complete), on("b", failed), on("b", complete)},
+	} {
+		prepare := job("db", 0)
+		prepare.Spec.Mode = &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}}
+		if got := startorder.Reason(view(t, append(there, prepare)...), service("", "web", "db")); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
