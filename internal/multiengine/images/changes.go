@@ -34,6 +34,9 @@ type nameChange struct {
 	kind   changeKind
 	id     string // of the image; "" for inRegistry
 	at     time.Time
+	// wasInRegistry is set if the engine knew before a build that the repository has the resulting image. That is
+	// then no sign of a pull or push in this build, and the tag may be another image's in the registry.
+	wasInRegistry bool
 }
 
 type changeKind int
@@ -109,7 +112,9 @@ func (c *nameChanges) collect() map[string]nameChange {
 				old, event := b.before.ByRef(tag), c.pending[tag]
 				pulled := event.engine == b.engine && event.kind == inRegistry
 				if (old == nil || old.ID != img.ID) && !pulled && now.ByRef(tag) != nil {
-					c.addLocked(tag, nameChange{b.engine, built, img.ID, time.Now()})
+					had := b.before.ByID(img.ID)
+					wasInRegistry := had != nil && parseImageRef(tag).provenDigest(had) != ""
+					c.addLocked(tag, nameChange{b.engine, built, img.ID, time.Now(), wasInRegistry})
 				}
 			}
 		}
@@ -161,7 +166,7 @@ func (im *Images) recordChange(ctx context.Context, ref imageRef, old nameRecord
 		if recorded && containsID(old.Images, img.ID) {
 			return
 		}
-		rec.Pulled = ref.provenDigest(img) != "" || im.origins.isKnown(ref, img)
+		rec.Pulled = ref.provenDigest(img) != "" && !change.wasInRegistry || im.origins.isKnown(ref, img)
 		rec.MayBePushed = ref.mayBePushed(img)
 	case tagged:
 		if m.is(img) {

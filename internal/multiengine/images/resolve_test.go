@@ -80,3 +80,27 @@ func TestResolve_knowsABuildWithoutARecordByItsIdentity(t *testing.T) {
 		})
 	}
 }
+
+func TestResolve_takesABuildOfAnEarlierReleaseForABuild(t *testing.T) {
+	for name, had := range map[string]bool{"from the cache": true, "pulled or pushed by the build": false} {
+		t.Run(name, func(t *testing.T) {
+			e, earlier := enginetest.Start(t, enginetest.Config{}), release(1)
+			earlier.Digests = []string{"app@" + imageID("d")}
+			if had {
+				e.AddImage(enginetest.Image{ID: earlier.ID, Digests: earlier.Digests})
+			}
+			e.AddImage(release(2))
+			c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, e)
+			builder := c.ByAddress()[e.Address()]
+			done := c.Images.BeginBuild(builder)
+			e.AddImage(earlier)
+			if err := builder.RefreshImages(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			done(t.Context())
+			if r, err := c.Images.Resolve(t.Context(), "app"); err != nil || r.IDs[0] != earlier.ID || r.Local != had {
+				t.Errorf("got %+v, %v, want %s and Local to be %v", r, err, earlier.ID, had)
+			}
+		})
+	}
+}
