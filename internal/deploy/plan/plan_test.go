@@ -230,6 +230,7 @@ func TestNew_keepsAnImageWithThePolicyMissing(t *testing.T) {
 	w := newWorld(t).deploy(web(""))
 	w.Images["a"] = serviceimage.Check{Found: true, Outdated: []string{"shop_web"}}
 	w.want(web("pull_policy: missing"), "keep service shop_web")
+	w.want(web("pull_policy: missing, user: www"), "restarts ~ Image: a -> a as it was built")
 }
 
 func TestNew_sendsAnUnchangedTaskAsTheSwarmHasIt(t *testing.T) {

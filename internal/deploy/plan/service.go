@@ -58,6 +58,11 @@ func (p *planner) planServices() {
 		}
 		isPlanned[s.Spec.Name] = true
 		planned, err := p.planService(s)
+		if err == nil && s.KeepsImage && planned.Restart { // new tasks get the image that the name means now
+			restarting := *s
+			restarting.KeepsImage = false
+			planned, err = p.planService(&restarting)
+		}
 		if err != nil {
 			p.refuse("service %s: %s", s.Spec.Name, message(err))
 		}
