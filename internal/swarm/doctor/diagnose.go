@@ -248,14 +248,15 @@ func (d *diagnosis) checkService(s Service) {
 			"See why with "+tasks+", and then update the service again or roll it back.")
 	}
 	if s.Running >= s.Desired {
+		if !s.Paused && total(s.Pending) > s.Starting {
+			d.note(finding.Replicas, "",
+				fmt.Sprintf("Service %s runs, but its new tasks do not start.", s.Name)+reasons(" Waiting", s.Pending),
+				"Run "+tasks+": the column ERROR has the details.")
+		}
 		return
 	}
-	failures := 0
-	for _, n := range s.Failed {
-		failures += n
-	}
 	runs := fmt.Sprintf("Service %s runs %d of %d tasks.", s.Name, s.Running, s.Desired)
-	if s.Running+s.Starting >= s.Desired && (s.Job || failures < repeatedFailures) {
+	if s.Running+s.Starting >= s.Desired && (s.Job || total(s.Failed) < repeatedFailures) {
 		d.note(finding.Replicas, "", runs+" The others are starting.", "Run skep doctor again in a minute.")
 		return
 	}
@@ -264,6 +265,13 @@ func (d *diagnosis) checkService(s Service) {
 		remedy += " A replica waits until the node with its data is back; skep volume ls names that node."
 	}
 	d.fault(finding.Replicas, "", runs+reasons(" Waiting", s.Pending)+reasons(" Recently failed", s.Failed), remedy)
+}
+
+func total(counts map[string]int) (n int) {
+	for _, count := range counts {
+		n += count
+	}
+	return n
 }
 
 func reasons(title string, counts map[string]int) string {
