@@ -54,8 +54,11 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 	if slot.current != nil && (p.update.paused || tasks.WasAssigned(slot.current)) {
 		return false
 	}
+	if len(slot.tasks) == 0 && p.global { // a new node; a version that is held back could not start there
+		return !p.update.paused && previous.constraints.Match(slot.node)
+	}
 	if len(slot.tasks) == 0 { // the autoscaler has added it
-		return !p.global && !p.update.proven && localvolume.OwnVolume(p.Service) == ""
+		return !p.update.proven && localvolume.OwnVolume(p.Service) == ""
 	}
 	isOld := func(t *swarmv1.Task) bool {
 		earlier := t.GetSpecVersion().GetIndex() < previous.Service.GetSpecVersion().GetIndex()

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -276,5 +277,20 @@ func TestHeldBack_replacesCrashedTasksWithThePreviousVersionUntilTheNewOneMaySta
 		if w.countUpdated() != 2 {
 			t.Errorf("%v: the new version does not follow:\n%s", order, w)
 		}
+	}
+}
+
+func TestHeldBack_givesANewNodeThePreviousVersionOfAGlobalService(t *testing.T) {
+	w := newSwarm(t, global(), "a")
+	w.work()
+	old := w.of(0, "a")
+	w.heldBack = true
+	w.updateSpec(newImage)
+	w.settle()
+	w.nodes = append(w.nodes, readyNode("b"))
+	w.settle()
+	first := w.tasks[slices.IndexFunc(w.tasks, func(t *swarmv1.Task) bool { return t.GetNodeId() == "b" })]
+	if got, want := first.GetSpec().GetContainer().GetImage(), old.GetSpec().GetContainer().GetImage(); got != want {
+		t.Errorf("the new node gets %s, want %s", got, want)
 	}
 }
