@@ -14,7 +14,7 @@ type ServiceCounts struct {
 	Name string
 	// Desired is the number of tasks that should run now. It excludes tasks that have completed and
 	// are not restarted, and tasks of global services on nodes that are down. Between its runs, a job
-	// with a schedule lacks only the tasks that have failed or were lost with their node.
+	// with a schedule lacks only the tasks that have failed or were interrupted.
 	Desired, Running int
 	// Pending has the tasks that should run and do not run yet. Failed has those that have failed in
 	// the last ten minutes or were not replaced. The keys are reasons such as "no_node".
@@ -129,7 +129,7 @@ func increment(counts *map[string]int, reason extension.Reason) {
 // finish computes what depends on all tasks of the service.
 func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 	replicas := int(c.service.GetSpec().GetReplicated().GetReplicas())
-	var completed, failed, interrupted int
+	var completed, failed int
 	if c.job || c.ended && (c.global || c.active < replicas) {
 		for _, t := range c.lastTasks(v, id) {
 			switch {
@@ -140,8 +140,8 @@ func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 				if !t.GetStatus().GetTimestamp().AsTime().After(since) {
 					c.addFailure(t)
 				}
-			default:
-				interrupted++
+			case tasks.Interrupted(c.service, t):
+				failed++
 			}
 		}
 	}
@@ -149,7 +149,7 @@ func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 	case c.global:
 		c.Desired = c.active + failed
 	case job != nil && tasks.BetweenRuns(c.service):
-		c.Desired = min(int(job.GetMaxConcurrent()), failed+interrupted)
+		c.Desired = min(int(job.GetMaxConcurrent()), failed)
 	case job != nil:
 		c.Desired = min(int(job.GetMaxConcurrent()), int(job.GetTotalCompletions())-completed)
 	default:

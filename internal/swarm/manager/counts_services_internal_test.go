@@ -158,6 +158,7 @@ func TestCountServices_wantsTasksOfAScheduledJobOnlyWhenItIsDue(t *testing.T) {
 		mode := &swarmv1.ReplicatedJob{MaxConcurrent: 1, TotalCompletions: 1}
 		job := service("job", &swarmv1.ServiceSpec{Mode: &swarmv1.ServiceSpec_ReplicatedJob{ReplicatedJob: mode}})
 		job.Spec.Annotations.Labels, job.JobStatus = map[string]string{"skep.schedule": "@daily"}, c.status
+		job.Spec.Task = &swarmv1.TaskSpec{Restart: &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}}
 		s := storetest.New(t)
 		create(t, s, job)
 		if c.state != swarmv1.TaskState_NEW {

@@ -84,7 +84,7 @@ func failedNodes(view *store.View, job *swarmv1.Service) uint64 {
 		case tasks.Wanted(t), t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
 			counted[node] = true
 			delete(failed, node)
-		case tasks.EndedItself(t):
+		case tasks.EndedItself(t), tasks.Interrupted(job, t):
 			failed[node] = true
 		}
 	}

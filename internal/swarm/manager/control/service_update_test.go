@@ -271,7 +271,7 @@ func TestUpdateService_runsAJobAgainThatChangedOrFailed(t *testing.T) {
 		{"it has a schedule", complete, complete, scheduled, false},
 		{"it has a schedule and another image", complete, complete, func(spec *swarmv1.ServiceSpec) { scheduled(spec); image("nginx")(spec) }, false},
 		{"it has a schedule and is forced", complete, complete, func(spec *swarmv1.ServiceSpec) { scheduled(spec); force(spec) }, true},
-		{"it was stopped, and not replaced", swarmv1.TaskState_SHUTDOWN, swarmv1.TaskState_SHUTDOWN, nil, true},
+		{"it was stopped", swarmv1.TaskState_SHUTDOWN, swarmv1.TaskState_SHUTDOWN, nil, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSwarm(t)

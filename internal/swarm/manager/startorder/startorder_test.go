@@ -29,6 +29,7 @@ func service(stack, name, after string) *swarmv1.Service {
 func job(name string, completions uint64) *swarmv1.Service {
 	s := service("", name, "")
 	s.Spec.Mode = &swarmv1.ServiceSpec_ReplicatedJob{ReplicatedJob: &swarmv1.ReplicatedJob{TotalCompletions: completions}}
+	s.Spec.Task = &swarmv1.TaskSpec{Restart: &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}}
 	s.JobStatus = &swarmv1.JobStatus{JobIteration: &swarmv1.Version{Index: 1}}
 	return s
 }
@@ -147,14 +148,19 @@ func TestReason_needsAGlobalJobToSucceedOnEachNode(t *testing.T) {
 		t.NodeId, t.DesiredState = node, swarmv1.TaskState_SHUTDOWN
 		return t
 	}
-	for want, there := range map[string][]store.Object{
-		"waits for job db to complete, but its last run has failed": {on("a", complete), on("b", failed)},
-		"": {on("a", complete), on("b", failed), on("b", complete)},
+	const hasFailed = "waits for job db to complete, but its last run has failed"
+	for name, c := range map[string]struct {
+		there []store.Object
+		want  string
+	}{
+		"a failure":       {[]store.Object{on("a", complete), on("b", failed)}, hasFailed},
+		"a drain":         {[]store.Object{on("a", complete), on("b", swarmv1.TaskState_SHUTDOWN)}, hasFailed},
+		"another attempt": {[]store.Object{on("a", complete), on("b", failed), on("b", complete)}, ""},
 	} {
 		prepare := job("db", 0)
 		prepare.Spec.Mode = &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}}
-		if got := startorder.Reason(view(t, append(there, prepare)...), service("", "web", "db")); got != want {
-			t.Errorf("got %q, want %q", got, want)
+		if got := startorder.Reason(view(t, append(c.there, prepare)...), service("", "web", "db")); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -19,8 +19,16 @@ func BetweenRuns(job *swarmv1.Service) bool {
 	return isIdle && IsJob(job) && skeplabel.ScheduleOf(job.GetSpec()) != nil
 }
 
-// JobFailed reports whether the current run of a job cannot complete: a task has failed or was lost with its
-// node, and the restart policy allows no other attempt. all has the tasks of the job.
+// Interrupted reports whether the swarm has stopped a task of a job that is tried only once, such as for a drain or
+// after the loss of its node. With other restart policies, such a task is replaced.
+func Interrupted(job *swarmv1.Service, t *swarmv1.Task) bool {
+	policy := job.GetSpec().GetTask().GetRestart()
+	isTriedOnce := IsJob(job) && policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE
+	return isTriedOnce && t.GetDesiredState() == swarmv1.TaskState_SHUTDOWN && !EndedItself(t)
+}
+
+// JobFailed reports whether the current run of a job cannot complete: a task has failed or was interrupted,
+// and the restart policy allows no other attempt. all has the tasks of the job.
 func JobFailed(job *swarmv1.Service, all iter.Seq[*swarmv1.Task]) bool {
 	type place struct {
 		slot uint64
@@ -38,7 +46,7 @@ func JobFailed(job *swarmv1.Service, all iter.Seq[*swarmv1.Task]) bool {
 		switch complete := t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE; {
 		case complete, Wanted(t) && !Ended(t):
 			failed[at] = false
-		case EndedItself(t), !IsGlobal(job) && t.GetDesiredState() == swarmv1.TaskState_SHUTDOWN:
+		case EndedItself(t), Interrupted(job, t):
 			if _, known := failed[at]; !known {
 				failed[at] = true
 			}
