@@ -87,3 +87,17 @@ func TestCheckBuild_replacesAnImageThatOnlyALostNodeHas(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckBuild_waitsForTheManagerToFindACopy(t *testing.T) {
+	requests := 0
+	d := deploymentAt(t, func(w http.ResponseWriter, _ *http.Request) {
+		if requests++; requests == 1 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		_, _ = io.WriteString(w, "{}")
+	})
+	d.silence = holderSilence
+	if check, err := d.checkBuild(t.Context(), "web:skep-1", nil); err != nil || !check.Found {
+		t.Errorf("got %+v, %v, want the image to be found", check, err)
+	}
+}

@@ -30,6 +30,9 @@ const (
 	// maxRequests is the number of requests that are sent at a time.
 	maxRequests = 8
 	maxResponse = 64 << 20 // bytes
+	// holderSilence is how long the nodes with a build may be silent before it is made again. Until a manager has
+	// given up on a node, it does not look for copies on the others.
+	holderSilence = 15 * time.Second
 )
 
 // Config says where and how to deploy.
@@ -51,17 +54,18 @@ type Config struct {
 
 // Deployment is a plan that can be carried out.
 type Deployment struct {
-	Plan  *plan.Plan
-	cfg   Config
-	api   *client.Client
-	raw   *http.Client
-	stack *stack.Stack
-	state *plan.State
+	Plan    *plan.Plan
+	cfg     Config
+	api     *client.Client
+	raw     *http.Client
+	stack   *stack.Stack
+	state   *plan.State
+	silence time.Duration // holderSilence, except in tests
 }
 
 // Prepare plans the deployment of a project, and changes nothing. Its error names all that would be refused.
 func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*Deployment, error) {
-	d := &Deployment{cfg: cfg, api: cfg.API, raw: dockerhost.RawClient(cfg.API)}
+	d := &Deployment{cfg: cfg, api: cfg.API, raw: dockerhost.RawClient(cfg.API), silence: holderSilence}
 	target, err := d.readTarget(ctx)
 	if err != nil {
 		return nil, err

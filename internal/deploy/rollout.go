@@ -151,9 +151,10 @@ func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error
 	if err != nil {
 		return nil, err
 	}
-	down := map[string]bool{}
+	down, paused := map[string]bool{}, map[string]bool{}
 	for _, n := range nodes.Items {
 		down[n.ID] = n.Status.State == swarm.NodeStateDown
+		paused[n.ID] = n.Spec.Availability == swarm.NodeAvailabilityPause
 	}
 	upToDate, byService := map[string]bool{}, map[string][]swarm.Task{}
 	for _, t := range current.Items {
@@ -164,7 +165,9 @@ func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error
 	}
 	snapshots := map[string]progress.Snapshot{}
 	for _, s := range services.Items {
-		snapshots[s.Spec.Name] = progress.Snapshot{Service: s, Tasks: byService[s.ID], UpToDate: upToDate, Down: down}
+		snapshots[s.Spec.Name] = progress.Snapshot{
+			Service: s, Tasks: byService[s.ID], UpToDate: upToDate, Down: down, Paused: paused,
+		}
 	}
 	return snapshots, nil
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/serviceimage"
 	"github.com/skep/skep/internal/swarm/volumestatus"
@@ -192,14 +194,22 @@ func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
 	return checks.Wait()
 }
 
-// checkBuild looks for the image of a build. If only nodes that do not answer have it, it counts as missing. The new
+// checkBuild looks for the image of a build. If only nodes that stay silent have it, it counts as missing. The new
 // build has another ID, so the services with that name must change to it.
 func (d *Deployment) checkBuild(
 	ctx context.Context, name string, users []swarm.Service,
 ) (check serviceimage.Check, err error) {
-	check.Found, err = d.hasImage(ctx, name)
-	if !errdefs.IsUnavailable(err) {
-		return check, err
+	for end := time.Now().Add(d.silence); ; {
+		check.Found, err = d.hasImage(ctx, name)
+		if !errdefs.IsUnavailable(err) {
+			return check, err
+		}
+		if time.Now().After(end) {
+			break
+		}
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
+			return check, err
+		}
 	}
 	for _, s := range users {
 		check.Outdated = append(check.Outdated, s.ID)

@@ -75,6 +75,8 @@ type Snapshot struct {
 	UpToDate map[string]bool
 	// Down has the IDs of the nodes that are down. The states of their tasks mean nothing.
 	Down map[string]bool
+	// Paused has the IDs of the nodes that are paused. They keep the earlier version of a global service.
+	Paused map[string]bool
 }
 
 // Tracker follows one service from snapshot to snapshot.
@@ -116,7 +118,7 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 	t.hasWaited = t.hasWaited || !isReady || t.change == Deployed && s.Service.PreviousSpec == nil
 	hasSettled := t.holds("ready", isReady, now, t.settleTime(update))
 	switch {
-	case isReady && isGlobal(s.Service) && c.wanted == 0:
+	case isReady && isGlobal(s.Service) && c.wanted+c.paused == 0:
 		status.State, status.Text = Done, "warning: it runs nowhere, because no node suits it"
 	case isReady && (hasSettled || c.ready == 0):
 		status.State = Done
@@ -197,6 +199,7 @@ func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
 type counts struct {
 	wanted, ready, complete int
 	outdated                int         // tasks of an earlier version that are to keep running
+	paused                  int         // like outdated, but on paused nodes, where an update does not replace them
 	stopping                int         // tasks that are to stop, but still run
 	cause                   string      // why a replica is not ready
 	abandoned               *swarm.Task // has failed, and is needed, but has no successor
@@ -215,6 +218,8 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 		case isCurrent(s, task) && wasInterrupted(s.Service, task):
 			newest[replica] = task
 		case s.Down[task.NodeID] && task.Status.State != swarm.TaskStateComplete:
+		case !isCurrent(s, task) && IsLive(task) && s.Service.Spec.Mode.Global != nil && s.Paused[task.NodeID]:
+			c.paused++
 		case !isCurrent(s, task):
 			if IsLive(task) && s.Service.JobStatus == nil {
 				c.outdated++
@@ -259,6 +264,9 @@ func (c counts) text(isJob bool) string {
 	}
 	if c.outdated > 0 {
 		text += fmt.Sprintf(", %d with an earlier version", c.outdated)
+	}
+	if c.paused > 0 {
+		text += fmt.Sprintf(", warning: %d on paused nodes keep an earlier version", c.paused)
 	}
 	if c.stopping > 0 {
 		text += fmt.Sprintf(", %d stopping", c.stopping)
@@ -367,7 +375,7 @@ func hasFailed(s swarm.Service, task swarm.Task) bool {
 func wasInterrupted(s swarm.Service, task swarm.Task) bool {
 	condition := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
 	isStopped := task.DesiredState == swarm.TaskStateShutdown && !endedItself(task)
-	return s.Spec.Mode.ReplicatedJob != nil && condition == swarm.RestartPolicyConditionNone && isStopped
+	return s.JobStatus != nil && condition == swarm.RestartPolicyConditionNone && isStopped
 }
 
 // byAge returns a copy of the tasks, with the oldest first.

@@ -14,11 +14,12 @@ import (
 )
 
 // snapshot returns a service with tasks, oldest first, such as "1:failed 1:running 2:old". The number is the slot
-// and the node; node 9 is down.
+// and the node; node 8 is paused, and node 9 is down.
 // Besides the states of tasks there are "old", which runs an earlier version, "stopping", which does so until it has
 // stopped, "surplus", which stops after scaling down, and "awaited".
 func snapshot(s swarm.Service, tasks string) progress.Snapshot {
 	all := progress.Snapshot{Service: s, UpToDate: map[string]bool{}, Down: map[string]bool{"9": true}}
+	all.Paused = map[string]bool{"8": true}
 	for i, word := range strings.Fields(tasks) {
 		slot, state, _ := strings.Cut(word, ":")
 		task := swarm.Task{ID: fmt.Sprintf("t%02d", i), NodeID: slot, DesiredState: swarm.TaskStateRunning}
@@ -105,6 +106,7 @@ func TestObserve(t *testing.T) {
 		{"also with its node", deployed, replicas(1, job, once), "9:stopping", waiting, failed},
 		{"or be tried again", deployed, replicas(1, job), "0:rejected", waiting, waiting},
 		{"a node that is down is not updated", deployed, replicas(0, global, updated("completed")), "9:old 1:running", done, done},
+		{"nor is a paused one", deployed, replicas(0, global, updated("completed")), "8:old 1:running", done, done},
 		{"a global service gets its tasks late", deployed, replicas(0, global), "", waiting, done},
 		{"it needs all of them", deployed, replicas(0, global), "1:running 2:preparing", waiting, waiting},
 		{"except on a node that is gone", unchanged, replicas(0, global), "1:running 2:failed 2:shutdown", done, done},
