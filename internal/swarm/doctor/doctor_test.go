@@ -261,7 +261,10 @@ func TestExamine_checksReplicas(t *testing.T) {
 		}, faults: []string{"replicas: Service web runs 0 of 1 tasks. Waiting: 1 (starting)"}},
 		{name: "failing", cause: web(failed, failed, failed, starting), faults: []string{"replicas: Recently failed: 3"}},
 		{name: "without a node", cause: web(unplaced), faults: []string{"replicas: Waiting: 1"}},
-		{name: "an update without a node", cause: web(running, unplaced), notes: []string{"replicas: new tasks do not start"}},
+		{name: "an update without a node", cause: func(s *swarm) {
+			web(running)(s)
+			s.create(&swarmv1.Task{Id: "next", ServiceId: "s", Slot: 1, DesiredState: swarmv1.TaskState_READY, Status: unplaced})
+		}, notes: []string{"replicas: new tasks do not start"}},
 		{name: "without its volume", cause: web(lacksData), faults: []string{"replicas: Waiting: 1 (volume)"}},
 		{name: "on a node that is down", cause: func(s *swarm) {
 			web(running)(s)
