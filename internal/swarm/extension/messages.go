@@ -143,6 +143,14 @@ func ContentUpdate(s *swarmv1.Service) (since time.Time, ok bool) {
 	return u.GetStartedAt().AsTime(), ok
 }
 
+// MessageLateUpdate is the message of an update that had completed, and continues on nodes that were down or paused.
+const MessageLateUpdate = "update in progress on nodes that have returned"
+
+// IsLateUpdate reports whether an update in progress has MessageLateUpdate.
+func IsLateUpdate(u *swarmv1.UpdateStatus) bool {
+	return strings.HasPrefix(u.GetMessage(), MessageLateUpdate)
+}
+
 const suffixMigration = "; waiting for a task that accepts no connections yet, because it may be migrating its data"
 
 // MigrationMessage adds to the message of an update that it waits for a task without a time limit.

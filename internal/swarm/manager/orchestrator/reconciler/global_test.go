@@ -5,6 +5,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 func TestGlobal_hasATaskOnEachNode(t *testing.T) {
@@ -65,6 +66,7 @@ func TestGlobal_changesNothingOnAPausedNode(t *testing.T) {
 	w.changeNode("a", activate)
 	w.work()
 	w.expect("0 a SHUTDOWN/SHUTDOWN", "0 a RUNNING/RUNNING", "0 b SHUTDOWN/SHUTDOWN", "0 b RUNNING/RUNNING")
+	w.pass(5 * time.Second)
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "")
 }
 
@@ -112,5 +114,30 @@ func TestGlobal_startsFirstOnlyIfNoVolumeGetsTwoWriters(t *testing.T) {
 				t.Errorf("while the old task runs, the new one is to be %v", next.GetDesiredState())
 			}
 		})
+	}
+}
+
+func TestGlobal_pausesAnUpdateThatFailsOnANodeThatHasReturned(t *testing.T) {
+	spec := global()
+	spec.Update = &swarmv1.UpdateConfig{Parallelism: 1, FailureAction: swarmv1.UpdateConfig_ROLLBACK}
+	w := newSwarm(t, spec, "a", "b", "c")
+	w.work()
+	last := w.of(0, "c")
+	w.changeNode("b", down)
+	w.changeNode("c", down)
+	w.updateSpec(newImage)
+	w.work()
+	w.pass(time.Hour)
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 2 of 3")
+
+	w.changeNode("b", up)
+	w.changeNode("c", up)
+	w.settle()
+	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, extension.MessageLateUpdate)
+	w.report(w.tasks[len(w.tasks)-1], stateFailed)
+	w.pass(time.Hour)
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused")
+	if w.of(0, "c").GetId() != last.GetId() || w.stopped(last) {
+		t.Errorf("the update has gone on:\n%s", w)
 	}
 }

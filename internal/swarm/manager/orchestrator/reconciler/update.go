@@ -196,6 +196,10 @@ func (p *planner) failUpdate(because string) (rolledBack bool) {
 		p.pauseUpdate(because)
 		return false
 	}
+	if extension.IsLateUpdate(p.Service.GetUpdateStatus()) { // the new version may have been serving for weeks
+		p.pauseUpdate(because + "; it is not rolled back, because it had completed on the other nodes")
+		return false
+	}
 	if p.Removed != nil {
 		if removed := p.Removed(p.Service.GetPreviousSpec()); removed != "" {
 			p.pauseUpdate(because + "; it cannot be rolled back, because " + removed + " has been removed")
@@ -271,6 +275,8 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		}
 	case len(waiting) == 0 && inFlight == 0 && !heldBack && p.update.active:
 		p.completeUpdate(slots)
+	case p.global && !p.toleratesFailures() && slices.ContainsFunc(waiting, (*taskSlot).hasRunningTask):
+		p.reopenUpdate()
 	}
 
 	// Slots that do not serve come first: replacing them interrupts nothing.
@@ -293,6 +299,17 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 		if slot.old != nil {
 			p.startIfDue(slot, slot.old)
 		}
+	}
+}
+
+// reopenUpdate makes a completed update or rollback active again, for nodes that were down or paused. Otherwise it
+// would replace their tasks one after the other, even if each new one fails.
+func (p *planner) reopenUpdate() {
+	switch p.Service.GetUpdateStatus().GetState() {
+	case swarmv1.UpdateStatus_COMPLETED:
+		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, extension.MessageLateUpdate)
+	case swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
+		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "rollback in progress on nodes that have returned")
 	}
 }
 
