@@ -129,8 +129,12 @@ func (a *Agent) handleMessage(message *swarmv1.SessionMessage) {
 // requested.
 func (a *Agent) watchDescription(ctx context.Context) error {
 	for {
+		interval := describeInterval
+		if e := a.description.GetEngine(); e != nil && e.GetEngineVersion() == "" {
+			interval = returnInterval // the engine has not started yet, and the managers wait for it
+		}
 		select {
-		case <-time.After(describeInterval):
+		case <-time.After(interval):
 			before := a.description
 			if err := a.describe(ctx); err != nil {
 				a.cfg.Logger.Warn("cannot describe this node; the managers keep its previous description", "err", err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -129,7 +130,7 @@ func (w *worker) neededData(t *swarmv1.Task) (keys []dataKey) {
 }
 
 func replicaKey(t *swarmv1.Task, m *swarmv1.Mount) dataKey {
-	return dataKey{source: m.GetSource(), service: t.GetServiceAnnotations().GetName(), slot: t.GetSlot()}
+	return dataKey{source: path.Clean(m.GetSource()), service: t.GetServiceAnnotations().GetName(), slot: t.GetSlot()}
 }
 
 // dataMounts returns the named volumes and the writable bind mounts of a task, with their templates filled.

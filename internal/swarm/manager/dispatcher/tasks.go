@@ -100,7 +100,9 @@ func (d *Dispatcher) Confirmed(t *swarmv1.Task) bool {
 	start, ok := r.sessions.sessionStart(t.GetNodeId())
 	s := t.GetStatus()
 	isFromSession := s.GetAppliedBy() == d.cfg.NodeID && !s.GetAppliedAt().AsTime().Before(start)
-	return ok && (isFromSession || time.Since(start) >= reportTime)
+	// After a reboot, skep may be up long before its engine. It resumes its session when that answers.
+	seesEngine := d.cfg.Store.View().Nodes.Get(t.GetNodeId()).GetDescription().GetEngine().GetEngineVersion() != ""
+	return ok && (isFromSession || seesEngine && time.Since(start) >= reportTime)
 }
 
 // reportable reports whether nodes may set state s. The others are set by managers.

@@ -59,6 +59,7 @@ type nodeSession struct {
 	period time.Duration
 	lateAt time.Time              // when its next heartbeat is late; zero before the first one of a session
 	starts [maxSessions]time.Time // start times of the last sessions, oldest first
+	opened time.Time              // when the session was started or last resumed
 	index  int                    // in the heap; -1 if the node has no deadline
 }
 
@@ -105,12 +106,13 @@ func (r *sessionTracker) open(nodeID, sessionID string, now time.Time, period ti
 		a.sessionID = randomid.New()
 	}
 	a.endStream(errReplaced)
+	a.opened = now
 	a.signal = &signal{changed: wake.New(), done: make(chan struct{})}
 	onOpen()
 	return a.sessionID, a.signal, nil
 }
 
-// sessionStart returns when the session of a node began, and false if it has none.
+// sessionStart returns when the session of a node began or was last resumed, and false if it has none.
 func (r *sessionTracker) sessionStart(nodeID string) (time.Time, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -118,7 +120,7 @@ func (r *sessionTracker) sessionStart(nodeID string) (time.Time, bool) {
 	if a == nil || a.sessionID == "" {
 		return time.Time{}, false
 	}
-	return a.starts[maxSessions-1], true
+	return a.opened, true
 }
 
 // setManager records the manager that forwards a node's session.
