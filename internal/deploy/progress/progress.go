@@ -119,7 +119,7 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 	hasSettled := t.holds("ready", isReady, now, t.settleTime(update))
 	switch {
 	case isReady && isGlobal(s.Service) && c.wanted+c.paused == 0:
-		status.State, status.Text = Done, "warning: it runs nowhere, because no node suits it"
+		status.State, status.Text = Done, "warning: it runs nowhere, because no node suits it, or those that do are down"
 	case isReady && (hasSettled || c.ready == 0):
 		status.State = Done
 	case isReady:
@@ -183,6 +183,9 @@ func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
 	case isRollback(state) && t.change == Deployed:
 		return "the update has failed, and the swarm rolls it back"
 	case t.holds("abandoned", c.abandoned != nil, now, reactionTime):
+		if wasInterrupted(s.Service, *c.abandoned) {
+			return "a task was stopped for a drain or lost with its node, and its restart policy allows no other"
+		}
 		return "a task has failed, and its restart policy allows no other"
 	}
 	for _, n := range t.failures {
