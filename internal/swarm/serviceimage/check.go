@@ -2,6 +2,7 @@ package serviceimage
 
 import (
 	"context"
+	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -24,9 +25,12 @@ type Check struct {
 }
 
 // Check resolves a name without storing anything, and compares the result with the images of services. Without
-// a login, that of a service is used.
+// a login, that of the service that was changed last is used.
 func (r *Resolver) Check(ctx context.Context, name, login string, services []*swarmv1.Service) Check {
-	for _, s := range services {
+	newestFirst := func(a, b *swarmv1.Service) int {
+		return b.GetMeta().GetUpdatedAt().AsTime().Compare(a.GetMeta().GetUpdatedAt().AsTime())
+	}
+	for _, s := range slices.SortedStableFunc(slices.Values(services), newestFirst) {
 		// A stored login must not go to another registry.
 		if login == "" && SameTag(s.GetSpec().GetTask().GetContainer().GetImage(), name) {
 			login = loginOf(s.GetSpec())

@@ -1,8 +1,11 @@
 package serviceimage_test
 
 import (
+	"context"
 	"reflect"
 	"testing"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/serviceimage"
@@ -34,5 +37,23 @@ func TestCheck_namesTheServicesThatRunAnotherImage(t *testing.T) {
 		if refreshes != 1 {
 			t.Errorf("%s: the engines were asked %d times, want once", name, refreshes)
 		}
+	}
+}
+
+// echoRegistry answers with the login as the digest.
+type echoRegistry struct{}
+
+func (echoRegistry) Digest(_ context.Context, _, login string) (string, error) { return login, nil }
+
+func TestCheck_takesTheLoginOfTheServiceThatWasChangedLast(t *testing.T) {
+	var services []*swarmv1.Service
+	for i, login := range []string{"expired", "valid"} {
+		s := &swarmv1.Service{Spec: spec("app"), Meta: &swarmv1.Meta{UpdatedAt: &timestamppb.Timestamp{Seconds: int64(i)}}}
+		s.GetSpec().GetTask().GetContainer().PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: login}
+		services = append(services, s)
+	}
+	r := serviceimage.Resolver{Registry: echoRegistry{}}
+	if got := r.Check(t.Context(), "app", "", services).Digest; got != "valid" {
+		t.Errorf("the registry has got the login %q", got)
 	}
 }
