@@ -116,7 +116,11 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 			continue
 		}
 		service := store.Copy(old)
-		setPrevious(tx.View, service, old)
+		if c.changesAgain(tx.View, old) {
+			setPreviousIfWorking(tx.View, service, old)
+		} else {
+			setPrevious(tx.View, service, old)
+		}
 		service.PreviousSpec = c.redirect(service.GetPreviousSpec(), former)
 		service.Spec = swarmv1.Shallow(old.GetSpec())
 		service.Spec.Task = swarmv1.Shallow(old.GetSpec().GetTask())
@@ -128,6 +132,22 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 		}
 	}
 	return nil
+}
+
+// changesAgain reports whether a service serves with data that its previous spec does not have. A deployment changes each
+// config or secret once, so a further change belongs to the next one.
+func (c content) changesAgain(view *store.View, s *swarmv1.Service) bool {
+	for id := range c.references(s.GetPreviousSpec()) {
+		if *id == c.id {
+			return false
+		}
+	}
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if tasks.Serves(t) && tasks.UpToDate(s, t) {
+			return true
+		}
+	}
+	return false
 }
 
 // redirect returns a copy of a spec with other references.

@@ -96,6 +96,23 @@ func TestUpdateConfig_duringAPausedUpdateKeepsTheVersionThatRuns(t *testing.T) {
 	}
 }
 
+func TestUpdateConfig_twiceInARowKeepsTheLastContentThatHasServed(t *testing.T) {
+	for state, want := range map[swarmv1.TaskState]string{swarmv1.TaskState_RUNNING: "2", swarmv1.TaskState_PREPARING: "1"} {
+		s := newSwarm(t)
+		ids, use := s.withConfigs(t, "app.conf")
+		id := s.service(t, webSpec("web", use)).GetId()
+		s.setConfig(t, ids[0], "2")
+		task := tasks.Template(nil, s.store.View().Services.Get(id), time.Now())
+		task.Slot, task.Status.State = 1, state
+		tasks.SetID(task)
+		s.add(t, task)
+		s.setConfig(t, ids[0], "3")
+		if got := s.configOf(s.store.View().Services.Get(id).GetPreviousSpec()); got != want {
+			t.Errorf("with a task that is %v, a rollback returns to %q, want %q", state, got, want)
+		}
+	}
+}
+
 // docker stack deploy changes configs one by one, and then the services.
 func TestRollback_undoesAWholeDeployment(t *testing.T) {
 	s := newSwarm(t)

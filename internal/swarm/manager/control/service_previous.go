@@ -22,9 +22,13 @@ const deployment = 30 * time.Second
 // remains if the service is still being updated to new content of a config, or if the old spec has failed
 // or could not start.
 func setPrevious(view *store.View, service, old *swarmv1.Service) {
-	if since, ok := extension.ContentUpdate(old); ok && time.Since(since) < deployment {
-		return
+	if since, ok := extension.ContentUpdate(old); !ok || time.Since(since) >= deployment {
+		setPreviousIfWorking(view, service, old)
 	}
+}
+
+// setPreviousIfWorking is setPrevious for a change that is known to belong to another deployment.
+func setPreviousIfWorking(view *store.View, service, old *swarmv1.Service) {
 	if hasFailedEverywhere(view, old) || startorder.HoldsBack(view, old, time.Now()) {
 		return
 	}
