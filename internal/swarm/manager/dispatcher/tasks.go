@@ -91,13 +91,14 @@ func (d *Dispatcher) Report(stream skepv1.Statuses_ReportServer) error {
 }
 
 // Confirmed reports whether the stored status of a task is from its node's current session, or the node has had
-// reportTime to correct it. A node does not say when it has examined all its containers.
+// reportTime to correct it. A node does not say when it has examined all its containers. No task of a node that has
+// missed a heartbeat is confirmed.
 func (d *Dispatcher) Confirmed(t *swarmv1.Task) bool {
 	r := d.leader.Get()
 	if r == nil {
 		return false
 	}
-	start, ok := r.sessions.sessionStart(t.GetNodeId())
+	start, ok := r.sessions.sessionStart(t.GetNodeId(), time.Now())
 	s := t.GetStatus()
 	isFromSession := s.GetAppliedBy() == d.cfg.NodeID && !s.GetAppliedAt().AsTime().Before(start)
 	// After a reboot, skep may be up long before its engine. It resumes its session when that answers.

@@ -144,23 +144,26 @@ func TestConfirmed_waitsForANodeToReportInItsSession(t *testing.T) {
 			t.Fatal(err)
 		}
 		check("after a report", "new")
-		time.Sleep(2 * time.Second)
-		if _, err := beat(d, "n1", id); err != nil {
-			t.Fatal(err)
+		beatFor := func(seconds int) {
+			for range seconds {
+				time.Sleep(time.Second)
+				if _, err := beat(d, "n1", id); err != nil {
+					t.Fatal(err)
+				}
+			}
 		}
-		time.Sleep(time.Second)
+		beatFor(3)
 		check("while the engine has not started", "new")
 		withEngine := &swarmv1.SessionRequest{SessionId: id, Description: &swarmv1.NodeDescription{
 			Engine: &swarmv1.EngineDescription{EngineVersion: "29.0.0"},
 		}}
 		<-call("n1", func(s *stream[swarmv1.SessionMessage]) error { return d.Session(withEngine, s) }).sent
-		time.Sleep(time.Second)
-		if d.Confirmed(s.View().Tasks.Get("old")) {
-			t.Error("the node had no time to examine its containers")
-		}
-		time.Sleep(2 * time.Second)
+		beatFor(2)
+		check("while the node examines its containers")
+		beatFor(1)
 		check("three seconds after the engine's start", "new", "old")
-		time.Sleep(time.Millisecond)
+		time.Sleep(2 * time.Second)
+		check("after a missed heartbeat")
 		<-session(d, "n1", "").sent
 		check("after a restart of the node")
 		stop()

@@ -112,12 +112,13 @@ func (r *sessionTracker) open(nodeID, sessionID string, now time.Time, period ti
 	return a.sessionID, a.signal, nil
 }
 
-// sessionStart returns when the session of a node began or was last resumed, and false if it has none.
-func (r *sessionTracker) sessionStart(nodeID string) (time.Time, bool) {
+// sessionStart returns when the session of a node began or was last resumed. It returns false if the node has none,
+// or is silent.
+func (r *sessionTracker) sessionStart(nodeID string, now time.Time) (time.Time, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := r.nodes[nodeID]
-	if a == nil || a.sessionID == "" {
+	if a == nil || a.sessionID == "" || a.silent(now) {
 		return time.Time{}, false
 	}
 	return a.opened, true
