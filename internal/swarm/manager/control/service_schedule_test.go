@@ -83,17 +83,25 @@ func TestListServiceStatuses_wantsNoTaskOfAJobThatIsNotDue(t *testing.T) {
 	}
 }
 
-func TestListServiceStatuses_stillWantsTheTaskOfANodeWhereAGlobalJobHasFailed(t *testing.T) {
+func TestListServiceStatuses_stillWantsAGlobalTaskThatHasFailed(t *testing.T) {
 	const complete, failed, shutdown = swarmv1.TaskState_COMPLETE, swarmv1.TaskState_FAILED, swarmv1.TaskState_SHUTDOWN
-	s := newSwarm(t)
-	job := s.service(t, webSpec("job", func(spec *swarmv1.ServiceSpec) {
-		spec.Mode = &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}}
-	}))
-	s.add(t, task("a1", job, 0, "a", failed, shutdown), task("a2", job, 0, "a", complete, complete),
-		task("b1", job, 0, "b", failed, shutdown), task("b2", job, 0, "b", failed, shutdown))
-	request := &swarmv1.ListServiceStatusesRequest{Services: []string{job.GetId()}}
-	got := must[*swarmv1.ListServiceStatusesResponse](t)(s.ListServiceStatuses(t.Context(), request)).GetStatuses()[0]
-	if got.GetDesiredTasks() != 1 || got.GetCompletedTasks() != 1 {
-		t.Errorf("got %v, want one desired and one completed task", got)
+	for isJob, want := range map[bool]uint64{true: 3, false: 2} {
+		s := newSwarm(t)
+		service := s.service(t, webSpec("web", func(spec *swarmv1.ServiceSpec) {
+			spec.Mode = &swarmv1.ServiceSpec_Global{Global: &swarmv1.GlobalService{}}
+			if isJob {
+				spec.Mode = &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}}
+			}
+		}))
+		drained := &swarmv1.NodeSpec{Availability: swarmv1.NodeSpec_DRAIN}
+		s.add(t, &swarmv1.Node{Id: "a"}, &swarmv1.Node{Id: "b"}, &swarmv1.Node{Id: "c", Spec: drained},
+			task("a1", service, 0, "a", failed, shutdown), task("a2", service, 0, "a", complete, complete),
+			task("b1", service, 0, "b", failed, shutdown), task("b2", service, 0, "b", failed, shutdown),
+			task("c1", service, 0, "c", failed, shutdown))
+		request := &swarmv1.ListServiceStatusesRequest{Services: []string{service.GetId()}}
+		got := must[*swarmv1.ListServiceStatusesResponse](t)(s.ListServiceStatuses(t.Context(), request)).GetStatuses()[0]
+		if total := got.GetDesiredTasks() + got.GetCompletedTasks(); total != want {
+			t.Errorf("job %v: got %v, want %d tasks in all", isJob, got, want)
+		}
 	}
 }

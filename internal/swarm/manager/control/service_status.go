@@ -2,11 +2,13 @@ package control
 
 import (
 	"context"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
 // ListServiceStatuses counts the tasks of the given services, in the same order; a service that
@@ -68,27 +70,36 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 		if counts.Other > 0 {
 			status.DesiredTasks -= min(waitingSuccessors(view, id), counts.Other)
 		}
-		if tasks.IsJob(service) {
+		if status.DesiredTasks+status.CompletedTasks < uint64(view.Nodes.Len()) { // else no node lacks a task
 			status.DesiredTasks += failedNodes(view, service)
 		}
 	}
 	return status
 }
 
-// failedNodes counts the nodes on which the run of a global job has failed, and has no task that is wanted.
-func failedNodes(view *store.View, job *swarmv1.Service) uint64 {
-	failed, counted := map[string]bool{}, map[string]bool{}
-	for t := range view.Tasks.ByService(job.GetId()) {
+// failedNodes counts the nodes that have no wanted task of a global service or job, because the last one has failed.
+func failedNodes(view *store.View, s *swarmv1.Service) (n uint64) {
+	created := func(t *swarmv1.Task) time.Time { return t.GetMeta().GetCreatedAt().AsTime() }
+	last, counted := map[string]*swarmv1.Task{}, map[string]bool{}
+	for t := range view.Tasks.ByService(s.GetId()) {
 		switch node := t.GetNodeId(); {
-		case !tasks.InRun(job, t), counted[node]:
-		case tasks.Wanted(t), t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
+		case !tasks.InRun(s, t):
+		case tasks.Wanted(t):
 			counted[node] = true
-			delete(failed, node)
-		case tasks.EndedItself(t), tasks.Interrupted(job, t):
-			failed[node] = true
+		case last[node] == nil || created(t).After(created(last[node])):
+			last[node] = t
 		}
 	}
-	return uint64(len(failed))
+	constraints, _ := constraint.OfTask(s.GetSpec().GetTask()) // invalid ones match no node
+	for id, t := range last {
+		node := view.Nodes.Get(id)
+		hasFailed := tasks.EndedItself(t) && t.GetStatus().GetState() != swarmv1.TaskState_COMPLETE
+		isNeeded := tasks.IsJob(s) || tasks.NodeKeepsTasks(node) && constraints.Match(node)
+		if !counted[id] && isNeeded && (hasFailed || tasks.Interrupted(s, t)) {
+			n++
+		}
+	}
+	return n
 }
 
 // waitingSuccessors counts the tasks that are prepared beside a task that is still wanted. The two are one
