@@ -131,7 +131,7 @@ func TestSpool_waitingReadersEnd(t *testing.T) {
 		want error
 	}{
 		"with their context":           {func(_ *Spool, _ io.Closer, cancel context.CancelCauseFunc) { cancel(ended) }, ended},
-		"when they are closed":         {func(_ *Spool, r io.Closer, _ context.CancelCauseFunc) { r.Close() }, io.ErrClosedPipe},
+		"when they are closed":         {func(_ *Spool, r io.Closer, _ context.CancelCauseFunc) { _ = r.Close() }, io.ErrClosedPipe},
 		"when the spool is closed":     {func(s *Spool, _ io.Closer, _ context.CancelCauseFunc) { s.Close() }, errClosed},
 		"when the writer says it ends": {func(s *Spool, _ io.Closer, _ context.CancelCauseFunc) { s.Finish(nil) }, io.EOF},
 	} {
