@@ -98,7 +98,8 @@ func (w *worker) delayStart(c *taskState) bool {
 		}
 		v.waiting[c] = true
 		if c.status.GetErr() == "" || extension.ImageNoticeOf(c.status) != "" {
-			w.setWaitReason(c, extension.VolumeBusyMessage("an earlier task has stopped writing to the volume "+key.source))
+			event := "an earlier task has stopped writing to the volume " + key.source
+			w.setWaitReason(c, extension.VolumeBusyMessage(event))
 		}
 		return true
 	}

@@ -134,8 +134,8 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 	return nil
 }
 
-// changesAgain reports whether a service serves with data that its previous spec does not have. A deployment changes each
-// config or secret once, so a further change belongs to the next one.
+// changesAgain reports whether a service serves with data that its previous spec does not have. A deployment changes
+// each config or secret once, so a further change belongs to the next one.
 func (c content) changesAgain(view *store.View, s *swarmv1.Service) bool {
 	for id := range c.references(s.GetPreviousSpec()) {
 		if *id == c.id {

@@ -8,7 +8,6 @@ import (
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
-	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
 // ListServiceStatuses counts the tasks of the given services, in the same order; a service that
@@ -90,12 +89,12 @@ func failedNodes(view *store.View, s *swarmv1.Service) (n uint64) {
 			last[node] = t
 		}
 	}
-	constraints, _ := constraint.OfTask(s.GetSpec().GetTask()) // invalid ones match no node
 	for id, t := range last {
-		node := view.Nodes.Get(id)
 		hasFailed := tasks.EndedItself(t) && t.GetStatus().GetState() != swarmv1.TaskState_COMPLETE
-		isNeeded := tasks.IsJob(s) || tasks.NodeKeepsTasks(node) && constraints.Match(node)
-		if !counted[id] && isNeeded && (hasFailed || tasks.Interrupted(s, t)) {
+		if counted[id] || !hasFailed && !tasks.Interrupted(s, t) {
+			continue
+		}
+		if tasks.IsJob(s) || tasks.NodeSuits(view.Nodes.Get(id), s) {
 			n++
 		}
 	}

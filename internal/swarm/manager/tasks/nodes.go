@@ -5,6 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
 )
 
 // NodeDown reports whether a node is down, or nil because it was removed.
@@ -22,6 +23,12 @@ func SameHost(a, b *swarmv1.Node) bool {
 // NodeKeepsTasks reports whether replicated tasks may stay on a node: it is neither down nor drained.
 func NodeKeepsTasks(n *swarmv1.Node) bool {
 	return !NodeDown(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
+}
+
+// NodeSuits reports whether a node keeps tasks, and meets the constraints of a service.
+func NodeSuits(n *swarmv1.Node, s *swarmv1.Service) bool {
+	constraints, err := constraint.OfTask(s.GetSpec().GetTask())
+	return err == nil && NodeKeepsTasks(n) && constraints.Match(n)
 }
 
 // NetworkDriver returns the driver that a node must have for a network.
