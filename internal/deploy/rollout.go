@@ -224,7 +224,7 @@ func (r *rollout) observe(s *step, snapshots map[string]progress.Snapshot) error
 	case !isUnchanged(*s.watched, snapshot.Service.Spec):
 		s.sent = false // a rollback would undo that client's change
 		return fmt.Errorf("service %s: another client has changed it meanwhile; deploy again", s.Name)
-	case s.status.Text != before.Text && !wasFine:
+	case s.status.Text != before.Text && (!wasFine || s.status.Paused > 0):
 		r.printf("%s: %s", s.Name, s.status.Text)
 	}
 	return nil

@@ -55,6 +55,17 @@ func TestAdvance_failsIfAnotherClientReplacesTheSpec(t *testing.T) {
 	}
 }
 
+func TestAdvance_warnsOfAPausedNodeAlsoWithoutAChange(t *testing.T) {
+	var out strings.Builder
+	r := &rollout{Deployment: &Deployment{cfg: Config{Progress: &out}}, steps: []*step{{Service: &plan.Service{Name: "web"}}}}
+	web := progress.Snapshot{Tasks: []swarm.Task{{NodeID: "a"}}, Paused: map[string]bool{"a": true}}
+	web.Service.Spec.Mode.Global = &swarm.GlobalService{}
+	err := r.advance(t.Context(), map[string]progress.Snapshot{"web": web})
+	if err != nil || !strings.Contains(out.String(), "1 on paused nodes") {
+		t.Errorf("got %q, %v", out.String(), err)
+	}
+}
+
 func TestRun_stopsWhenTheUserIsRefused(t *testing.T) {
 	requests := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -53,6 +53,8 @@ type Status struct {
 	Culprit *swarm.Task
 	// Starting is a task that is not ready yet. It may be nil.
 	Starting *swarm.Task
+	// Paused is the number of tasks on paused nodes that keep an earlier version.
+	Paused int
 	// Stopping is the number of old tasks that still run. It is 0 unless the service is otherwise done.
 	Stopping int
 }
@@ -115,6 +117,7 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 	mayGetTasks := isGlobal(s.Service) && t.change != Unchanged && !t.holds("empty", c.wanted == 0, now, reactionTime)
 	isReady := !isUpdating && c.outdated == 0 && c.ready+c.complete >= c.wanted && (c.wanted > 0 || !mayGetTasks)
 	status := Status{State: Waiting, Text: c.text(s.Service.JobStatus != nil), Culprit: t.culprit, Starting: c.starting}
+	status.Paused = c.paused
 	t.hasWaited = t.hasWaited || !isReady || t.change == Deployed && s.Service.PreviousSpec == nil
 	hasSettled := t.holds("ready", isReady, now, t.settleTime(update))
 	switch {
