@@ -94,7 +94,7 @@ func (c *serviceCounter) add(v *store.View, t *swarmv1.Task, down map[string]boo
 	}
 	switch {
 	case !isActive(t):
-		c.ended = c.ended || tasks.EndedItself(t)
+		c.ended = c.ended || tasks.EndedItself(t) || tasks.Interrupted(c.service, t)
 		if hasFailed(t) && t.GetStatus().GetTimestamp().AsTime().After(since) {
 			c.addFailure(t)
 		}
@@ -130,7 +130,7 @@ func increment(counts *map[string]int, reason extension.Reason) {
 func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 	replicas := int(c.service.GetSpec().GetReplicated().GetReplicas())
 	var completed, failed int
-	if c.job || c.ended && (c.global || c.active < replicas) {
+	if c.ended && (c.job || c.global || c.active < replicas) {
 		for _, t := range c.lastTasks(v, id) {
 			switch {
 			case t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
@@ -180,12 +180,18 @@ func (c *serviceCounter) lastTasks(v *store.View, id string) map[place]*swarmv1.
 		}
 	}
 	for at, t := range last {
-		n := v.Nodes.Get(at.node)
-		if isActive(t) || c.global && (n.GetStatus().GetState() != swarmv1.NodeStatus_READY || n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE) {
+		if isActive(t) || c.global && !c.needsTaskOn(v.Nodes.Get(at.node)) {
 			delete(last, at)
 		}
 	}
 	return last
+}
+
+// needsTaskOn reports whether a global service or job lacks a task if it has none on a node. The failure of a job counts
+// even if the node no longer meets its constraints.
+func (c *serviceCounter) needsTaskOn(n *swarmv1.Node) bool {
+	isReady := n.GetStatus().GetState() == swarmv1.NodeStatus_READY
+	return isReady && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE && (c.job || tasks.NodeSuits(n, c.service))
 }
 
 func isNewer(t, old *swarmv1.Task) bool {

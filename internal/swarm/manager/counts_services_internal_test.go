@@ -115,6 +115,21 @@ func TestCountServices(t *testing.T) {
 			want:  ServiceCounts{Desired: 1, Failed: map[string]int{"exit": 1}},
 		},
 		{
+			name: "a global service that no longer uses the node of a failure",
+			spec: &swarmv1.ServiceSpec{Mode: global.GetMode(), Task: &swarmv1.TaskSpec{
+				Placement: &swarmv1.Placement{Constraints: []string{"node.id!=up"}},
+			}},
+			tasks: []testTask{{state: failed, desired: shutdown, err: exit, age: time.Hour}},
+		},
+		{
+			name: "a global service that is not restarted after a drain",
+			spec: &swarmv1.ServiceSpec{Mode: global.GetMode(), Task: &swarmv1.TaskSpec{
+				Restart: &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE},
+			}},
+			tasks: []testTask{{state: shutdown, desired: shutdown}},
+			want:  ServiceCounts{Desired: 1},
+		},
+		{
 			name: "a job near its end", spec: job,
 			tasks: []testTask{{slot: 0, state: complete, desired: complete}, {slot: 1, state: complete, desired: complete}, {slot: 2, state: complete, desired: complete}, {slot: 3, state: running, desired: complete}},
 			want:  ServiceCounts{Desired: 1, Running: 1},

@@ -72,7 +72,7 @@ func upToDateFunc(view *store.View) func(*swarmv1.Task) bool {
 	known := make(map[generation]bool)
 	return func(t *swarmv1.Task) bool {
 		service := view.Services.Get(t.GetServiceId())
-		if service == nil {
+		if service == nil || hasLeftNode(view, service, t) {
 			return false
 		}
 		if t.GetSpecVersion() == nil {
@@ -86,6 +86,12 @@ func upToDateFunc(view *store.View) func(*swarmv1.Task) bool {
 		}
 		return fresh
 	}
+}
+
+// hasLeftNode reports whether t was stopped on a node that its global service does not use now. The docker command
+// would wait for a running task on each node that has an up-to-date one.
+func hasLeftNode(view *store.View, s *swarmv1.Service, t *swarmv1.Task) bool {
+	return s.GetSpec().GetGlobal() != nil && !tasks.Wanted(t) && !tasks.NodeSuits(view.Nodes.Get(t.GetNodeId()), s)
 }
 
 // RemoveTask shuts the task down. Its record is removed once nothing runs any more, or immediately

@@ -124,3 +124,18 @@ func TestServiceStatuses_countTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestListTasks_hasNoUpToDateTaskOnANodeThatAGlobalServiceHasLeft(t *testing.T) {
+	s := newSwarm(t)
+	web := s.service(t, webSpec("web", func(spec *swarmv1.ServiceSpec) {
+		spec.Mode = &swarmv1.ServiceSpec_Global{Global: &swarmv1.GlobalService{}}
+		spec.Task.Placement = &swarmv1.Placement{Constraints: []string{"node.id!=b"}}
+	}))
+	s.add(t, &swarmv1.Node{Id: "a"}, &swarmv1.Node{Id: "b"},
+		task("stays", web, 0, "a", complete, shutdown), task("left", web, 0, "b", complete, shutdown))
+	request := &swarmv1.ListTasksRequest{Filters: &swarmv1.ListTasksRequest_Filters{UpToDate: true}}
+	got := must[*swarmv1.ListTasksResponse](t)(s.ListTasks(t.Context(), request)).GetTasks()
+	if len(got) != 1 || got[0].GetId() != "stays" {
+		t.Errorf("got %v, want only the task on node a", got)
+	}
+}

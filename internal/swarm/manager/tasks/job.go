@@ -19,11 +19,11 @@ func BetweenRuns(job *swarmv1.Service) bool {
 	return isIdle && IsJob(job) && skeplabel.ScheduleOf(job.GetSpec()) != nil
 }
 
-// Interrupted reports whether the swarm has stopped a task of a job that is tried only once, such as for a drain or
-// after the loss of its node. With other restart policies, such a task is replaced.
-func Interrupted(job *swarmv1.Service, t *swarmv1.Task) bool {
-	policy := job.GetSpec().GetTask().GetRestart()
-	isTriedOnce := IsJob(job) && policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE
+// Interrupted reports whether the swarm has stopped a task that is never restarted, such as for a drain or after the
+// loss of its node.
+func Interrupted(s *swarmv1.Service, t *swarmv1.Task) bool {
+	policy := s.GetSpec().GetTask().GetRestart()
+	isTriedOnce := policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE
 	return isTriedOnce && t.GetDesiredState() == swarmv1.TaskState_SHUTDOWN && !EndedItself(t)
 }
 
