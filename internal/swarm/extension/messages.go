@@ -143,8 +143,8 @@ func ContentUpdate(s *swarmv1.Service) (since time.Time, ok bool) {
 	return u.GetStartedAt().AsTime(), ok
 }
 
-// MessageLateUpdate is the message of an update that had completed, and continues on nodes that were down or paused.
-const MessageLateUpdate = "update in progress on nodes that have returned"
+// MessageLateUpdate is the message of a global service's update to a version that other nodes run already.
+const MessageLateUpdate = "update in progress on the remaining nodes"
 
 // IsLateUpdate reports whether an update in progress has MessageLateUpdate.
 func IsLateUpdate(u *swarmv1.UpdateStatus) bool {

@@ -118,6 +118,11 @@ func TestGlobal_startsFirstOnlyIfNoVolumeGetsTwoWriters(t *testing.T) {
 }
 
 func TestGlobal_pausesAnUpdateThatFailsOnANodeThatHasReturned(t *testing.T) {
+	t.Run("after the update", func(t *testing.T) { testLateFailure(t, false) })
+	t.Run("after another one without changes", func(t *testing.T) { testLateFailure(t, true) })
+}
+
+func testLateFailure(t *testing.T, clearsStatus bool) {
 	spec := global()
 	spec.Update = &swarmv1.UpdateConfig{Parallelism: 1, FailureAction: swarmv1.UpdateConfig_ROLLBACK}
 	w := newSwarm(t, spec, "a", "b", "c")
@@ -129,6 +134,9 @@ func TestGlobal_pausesAnUpdateThatFailsOnANodeThatHasReturned(t *testing.T) {
 	w.work()
 	w.pass(time.Hour)
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 2 of 3")
+	if clearsStatus {
+		w.service.UpdateStatus = nil
+	}
 
 	w.changeNode("b", up)
 	w.changeNode("c", up)

@@ -197,7 +197,7 @@ func (p *planner) failUpdate(because string) (rolledBack bool) {
 		return false
 	}
 	if extension.IsLateUpdate(p.Service.GetUpdateStatus()) { // the new version may have been serving for weeks
-		p.pauseUpdate(because + "; it is not rolled back, because it had completed on the other nodes")
+		p.pauseUpdate(because + "; it is not rolled back, because other nodes had this version before")
 		return false
 	}
 	if p.Removed != nil {
@@ -269,7 +269,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 	switch {
 	case (len(waiting) > 0 || underWay || heldBack) && p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UNKNOWN:
-		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, "update in progress")
+		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, p.beginMessage(slots))
 		if p.overdueTask(slots) != nil {
 			p.requeueAt(p.Now) // the next plan fails the update again
 		}
@@ -302,6 +302,14 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 }
 
+// beginMessage returns the message of an update that begins, or that a user has resumed.
+func (p *planner) beginMessage(slots []taskSlot) string {
+	if p.global && slices.ContainsFunc(slots, func(slot taskSlot) bool { return tasks.Serves(slot.current) }) {
+		return extension.MessageLateUpdate
+	}
+	return "update in progress"
+}
+
 // reopenUpdate makes a completed update or rollback active again, for nodes that were down or paused. Otherwise it
 // would replace their tasks one after the other, even if each new one fails.
 func (p *planner) reopenUpdate() {
@@ -309,7 +317,7 @@ func (p *planner) reopenUpdate() {
 	case swarmv1.UpdateStatus_COMPLETED:
 		p.setUpdateStatus(swarmv1.UpdateStatus_UPDATING, extension.MessageLateUpdate)
 	case swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
-		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "rollback in progress on nodes that have returned")
+		p.setUpdateStatus(swarmv1.UpdateStatus_ROLLBACK_STARTED, "rollback in progress on the remaining nodes")
 	}
 }
 
