@@ -34,8 +34,8 @@ type nameChange struct {
 	kind   changeKind
 	id     string // of the image; "" for inRegistry
 	at     time.Time
-	// wasInRegistry is set if the engine knew before a build that the repository has the resulting image. That is
-	// then no sign of a pull or push in this build, and the tag may be another image's in the registry.
+	// wasInRegistry is set if a build has resulted in an image that had a registry's digest before. Such a digest
+	// does not show that this build has pulled or pushed it.
 	wasInRegistry bool
 }
 

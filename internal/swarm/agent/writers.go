@@ -25,8 +25,8 @@ type stoppingWriters struct {
 // dataKey identifies data that a task must not use before another one has stopped writing to it.
 type dataKey struct {
 	source string // the name of a volume, or the path of a bind mount
-	// With a service's name and a slot, the key concerns only the tasks of that replica. A service that is
-	// removed and created again has another ID.
+	// service and slot limit the key to one replica, if they are set. service is a name, not an ID, so that
+	// the key also matches a service that was removed and created again.
 	service string
 	slot    uint64
 }
