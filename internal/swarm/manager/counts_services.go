@@ -81,19 +81,17 @@ func updateState(s *swarmv1.Service) (state string, since time.Time) {
 	return stateName(u.GetState()), since
 }
 
-func isActive(t *swarmv1.Task) bool { return tasks.Wanted(t) && !tasks.Ended(t) }
-
 func hasFailed(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
 	return state == swarmv1.TaskState_FAILED || state == swarmv1.TaskState_REJECTED && !extension.Evicted(t.GetStatus())
 }
 
 func (c *serviceCounter) add(v *store.View, t *swarmv1.Task, down map[string]bool, since time.Time) {
-	if !c.counts(t) {
+	if !tasks.Counts(c.service, t) {
 		return
 	}
 	switch {
-	case !isActive(t):
+	case !tasks.Active(t):
 		c.ended = c.ended || tasks.EndedItself(t) || tasks.Interrupted(c.service, t)
 		if hasFailed(t) && t.GetStatus().GetTimestamp().AsTime().After(since) {
 			c.addFailure(t)
@@ -103,16 +101,11 @@ func (c *serviceCounter) add(v *store.View, t *swarmv1.Task, down map[string]boo
 		c.active++
 		c.Running++
 	default:
-		if old := v.Tasks.Get(extension.Predecessor(t)); old == nil || !isActive(old) {
+		if old := v.Tasks.Get(extension.Predecessor(t)); old == nil || !tasks.Active(old) {
 			c.active++ // otherwise its slot is counted already
 		}
 		increment(&c.Pending, extension.PendingReason(t.GetStatus()))
 	}
-}
-
-// counts reports whether a task belongs to the service as it is now, not to an earlier run of a job.
-func (c *serviceCounter) counts(t *swarmv1.Task) bool {
-	return t.GetDesiredState() != swarmv1.TaskState_REMOVE && (!c.job || tasks.InRun(c.service, t))
 }
 
 func (c *serviceCounter) addFailure(t *swarmv1.Task) {
@@ -131,7 +124,7 @@ func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 	replicas := int(c.service.GetSpec().GetReplicated().GetReplicas())
 	var completed, failed int
 	if c.ended && (c.job || c.global || c.active < replicas) {
-		for _, t := range c.lastTasks(v, id) {
+		for _, t := range tasks.NotReplaced(c.service, v.Tasks.ByService(id), v.Nodes.Get) {
 			switch {
 			case t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
 				completed++
@@ -156,44 +149,4 @@ func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 		c.Desired = replicas - completed
 	}
 	c.Desired = max(c.Desired, 0)
-}
-
-// place is where a service has one task at a time: a slot, or a node of a global service.
-type place struct {
-	slot uint64
-	node string
-}
-
-// lastTasks returns the last task of each place that has no active task.
-func (c *serviceCounter) lastTasks(v *store.View, id string) map[place]*swarmv1.Task {
-	last := map[place]*swarmv1.Task{}
-	for t := range v.Tasks.ByService(id) {
-		if !c.counts(t) {
-			continue
-		}
-		at := place{slot: t.GetSlot()}
-		if c.global {
-			at.node = t.GetNodeId()
-		}
-		if old := last[at]; old == nil || !isActive(old) && (isActive(t) || isNewer(t, old)) {
-			last[at] = t
-		}
-	}
-	for at, t := range last {
-		if isActive(t) || c.global && !c.needsTaskOn(v.Nodes.Get(at.node)) {
-			delete(last, at)
-		}
-	}
-	return last
-}
-
-// needsTaskOn reports whether a global service or job lacks a task if it has none on a node. The failure of a job counts
-// even if the node no longer meets its constraints.
-func (c *serviceCounter) needsTaskOn(n *swarmv1.Node) bool {
-	isReady := n.GetStatus().GetState() == swarmv1.NodeStatus_READY
-	return isReady && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE && (c.job || tasks.NodeSuits(n, c.service))
-}
-
-func isNewer(t, old *swarmv1.Task) bool {
-	return t.GetMeta().GetCreatedAt().AsTime().After(old.GetMeta().GetCreatedAt().AsTime())
 }

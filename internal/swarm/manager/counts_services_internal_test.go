@@ -130,6 +130,20 @@ func TestCountServices(t *testing.T) {
 			want:  ServiceCounts{Desired: 1},
 		},
 		{
+			name: "a global service that gave up on a paused node", spec: global,
+			tasks: []testTask{{node: "paused", state: failed, desired: shutdown, err: exit, age: time.Hour}},
+			want:  ServiceCounts{Desired: 1, Failed: map[string]int{"exit": 1}},
+		},
+		{
+			name: "a global job that is tried once, and was lost with its node",
+			spec: &swarmv1.ServiceSpec{
+				Mode: &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}},
+				Task: &swarmv1.TaskSpec{Restart: &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}},
+			},
+			tasks: []testTask{{state: complete, desired: complete}, {node: "down", state: running, desired: shutdown}},
+			want:  ServiceCounts{Desired: 1},
+		},
+		{
 			name: "a job near its end", spec: job,
 			tasks: []testTask{{slot: 0, state: complete, desired: complete}, {slot: 1, state: complete, desired: complete}, {slot: 2, state: complete, desired: complete}, {slot: 3, state: running, desired: complete}},
 			want:  ServiceCounts{Desired: 1, Running: 1},
@@ -139,7 +153,10 @@ func TestCountServices(t *testing.T) {
 			s, now := storetest.New(t), time.Now()
 			drained := testNode("drained", swarmv1.NodeStatus_READY)
 			drained.Spec.Availability = swarmv1.NodeSpec_DRAIN
-			create(t, s, testNode("up", swarmv1.NodeStatus_READY), testNode("down", swarmv1.NodeStatus_DOWN), drained, service("web", c.spec))
+			paused := testNode("paused", swarmv1.NodeStatus_READY)
+			paused.Spec.Availability = swarmv1.NodeSpec_PAUSE
+			create(t, s, testNode("up", swarmv1.NodeStatus_READY), testNode("down", swarmv1.NodeStatus_DOWN), drained, paused)
+			create(t, s, service("web", c.spec))
 			for i, made := range c.tasks {
 				status := &swarmv1.TaskStatus{State: made.state, Err: made.err, Message: made.err, Timestamp: timestamppb.New(now.Add(-made.age))}
 				create(t, s, &swarmv1.Task{

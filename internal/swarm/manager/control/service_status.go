@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -78,23 +77,9 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 
 // failedNodes counts the nodes that have no wanted task of a global service or job, because the last one has failed.
 func failedNodes(view *store.View, s *swarmv1.Service) (n uint64) {
-	created := func(t *swarmv1.Task) time.Time { return t.GetMeta().GetCreatedAt().AsTime() }
-	last, counted := map[string]*swarmv1.Task{}, map[string]bool{}
-	for t := range view.Tasks.ByService(s.GetId()) {
-		switch node := t.GetNodeId(); {
-		case !tasks.InRun(s, t):
-		case tasks.Wanted(t):
-			counted[node] = true
-		case last[node] == nil || created(t).After(created(last[node])):
-			last[node] = t
-		}
-	}
-	for id, t := range last {
+	for _, t := range tasks.NotReplaced(s, view.Tasks.ByService(s.GetId()), view.Nodes.Get) {
 		hasFailed := tasks.EndedItself(t) && t.GetStatus().GetState() != swarmv1.TaskState_COMPLETE
-		if counted[id] || !hasFailed && !tasks.Interrupted(s, t) {
-			continue
-		}
-		if tasks.IsJob(s) || tasks.NodeSuits(view.Nodes.Get(id), s) {
+		if !tasks.Wanted(t) && (hasFailed || tasks.Interrupted(s, t)) {
 			n++
 		}
 	}

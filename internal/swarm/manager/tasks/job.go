@@ -30,21 +30,14 @@ func Interrupted(s *swarmv1.Service, t *swarmv1.Task) bool {
 // JobFailed reports whether the current run of a job cannot complete: a task has failed or was interrupted,
 // and the restart policy allows no other attempt. all has the tasks of the job.
 func JobFailed(job *swarmv1.Service, all iter.Seq[*swarmv1.Task]) bool {
-	type place struct {
-		slot uint64
-		node string
-	}
 	failed := make(map[place]bool)
 	for t := range all {
 		if !InRun(job, t) {
 			continue
 		}
-		at := place{slot: t.GetSlot()}
-		if IsGlobal(job) {
-			at.node = t.GetNodeId()
-		}
+		at := placeOf(job, t)
 		switch complete := t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE; {
-		case complete, Wanted(t) && !Ended(t):
+		case complete, Active(t):
 			failed[at] = false
 		case EndedItself(t), Interrupted(job, t):
 			if _, known := failed[at]; !known {

@@ -175,7 +175,7 @@ func (v *volume) addSeparate(r *localvolume.Record, u *volumes.User, n *swarmv1.
 
 // runningOn returns the node on which the only task of a user writes to the volume and may stay, or nil.
 func (v *volume) runningOn(u *volumes.User) *swarmv1.Node {
-	wanted := slices.DeleteFunc(slices.Clone(u.Tasks), func(t *swarmv1.Task) bool { return !isActive(t) })
+	wanted := slices.DeleteFunc(slices.Clone(u.Tasks), func(t *swarmv1.Task) bool { return !tasks.Active(t) })
 	if len(wanted) != 1 || !volumes.HasStarted(wanted[0]) {
 		return nil
 	}
@@ -186,9 +186,6 @@ func (v *volume) runningOn(u *volumes.User) *swarmv1.Node {
 	}
 	return v.view.Nodes.Get(volumes.Successor(v.view, wanted[0].GetNodeId()))
 }
-
-// isActive reports whether a task runs, or is meant to.
-func isActive(t *swarmv1.Task) bool { return tasks.Wanted(t) && !tasks.Ended(t) }
 
 // anyTask reports whether a task of one of the users matches.
 func anyTask(users []*volumes.User, matches func(*swarmv1.Task) bool) bool {

@@ -61,7 +61,7 @@ func (v *volume) discover(ctx context.Context, old *localvolume.Record) *localvo
 }
 
 func (v *volume) hasWaitingTask() bool {
-	return anyTask(v.users, func(t *swarmv1.Task) bool { return isActive(t) && !tasks.WasAssigned(t) })
+	return anyTask(v.users, func(t *swarmv1.Task) bool { return tasks.Active(t) && !tasks.WasAssigned(t) })
 }
 
 func (v *volume) addFound(r *localvolume.Record, nodeID string) {

@@ -101,7 +101,7 @@ func (g *Group) addWriter(v *store.View, u *User) {
 	if len(u.Tasks) > 0 {
 		slot = u.Tasks[0].GetSlot()
 	}
-	i := slices.IndexFunc(u.Tasks, func(t *swarmv1.Task) bool { return tasks.Wanted(t) && !tasks.Ended(t) })
+	i := slices.IndexFunc(u.Tasks, tasks.Active)
 	if i >= 0 && !slices.Contains(g.replicas, u.Tasks[i]) {
 		g.replicas = append(g.replicas, u.Tasks[i])
 	}

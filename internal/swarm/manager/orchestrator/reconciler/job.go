@@ -172,7 +172,7 @@ func (p *planner) stopPreviousRun(t *swarmv1.Task) {
 		p.discard(t)
 		return
 	}
-	if tasks.Wanted(t) && !tasks.Ended(t) {
+	if tasks.Active(t) {
 		p.add(&Change{Stop: []Stop{{Task: t}}})
 	}
 	p.previousRuns = append(p.previousRuns, t)

@@ -1,0 +1,64 @@
+package tasks
+
+import (
+	"iter"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// place is where a service has one task at a time: a slot, or a node of a global service.
+type place struct {
+	slot uint64
+	node string
+}
+
+func placeOf(s *swarmv1.Service, t *swarmv1.Task) place {
+	if IsGlobal(s) {
+		return place{slot: t.GetSlot(), node: t.GetNodeId()}
+	}
+	return place{slot: t.GetSlot()}
+}
+
+// Active reports whether a task runs or is about to.
+func Active(t *swarmv1.Task) bool { return Wanted(t) && !Ended(t) }
+
+// Counts reports whether a task belongs to its service as it is now. One that is being removed does not, nor one of
+// an earlier run of a job.
+func Counts(s *swarmv1.Service, t *swarmv1.Task) bool {
+	return t.GetDesiredState() != swarmv1.TaskState_REMOVE && (!IsJob(s) || InRun(s, t))
+}
+
+// NotReplaced returns the last task of each slot or node of a service that has no active task, in no particular
+// order. It omits nodes that a global service no longer needs. The result of a job counts on any node. all has the
+// tasks of the service.
+func NotReplaced(s *swarmv1.Service, all iter.Seq[*swarmv1.Task], node func(id string) *swarmv1.Node) []*swarmv1.Task {
+	last := map[place]*swarmv1.Task{}
+	for t := range all {
+		if !Counts(s, t) {
+			continue
+		}
+		at := placeOf(s, t)
+		if old := last[at]; old == nil || supersedes(t, old) {
+			last[at] = t
+		}
+	}
+	var found []*swarmv1.Task
+	for at, t := range last {
+		isNeeded := !IsGlobal(s) || IsJob(s) || NodeSuits(node(at.node), s)
+		if isNeeded && !Active(t) {
+			found = append(found, t)
+		}
+	}
+	return found
+}
+
+// supersedes reports whether t, rather than another task of its place, says what state the place is in.
+func supersedes(t, other *swarmv1.Task) bool {
+	switch {
+	case Active(t) != Active(other):
+		return Active(t)
+	case Wanted(t) != Wanted(other):
+		return Wanted(t)
+	}
+	return t.GetMeta().GetCreatedAt().AsTime().After(other.GetMeta().GetCreatedAt().AsTime())
+}
