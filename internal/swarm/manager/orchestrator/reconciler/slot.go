@@ -70,8 +70,11 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 	case preparing:
 		p.handOver(slot)
 	case outdated:
-		// Unless the update is paused, continueUpdate either replaces the task or starts it.
-		if p.update.paused {
+		// In the other cases, continueUpdate either replaces the task or starts it.
+		switch {
+		case p.isRolledBackSuccessor(slot.old):
+			p.replace(slot)
+		case p.update.paused:
 			p.startIfDue(slot, slot.old)
 		}
 	case retrying:

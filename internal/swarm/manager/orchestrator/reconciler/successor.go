@@ -70,6 +70,13 @@ func (p *planner) isInterrupted(slot *taskSlot) bool {
 	return starting && extension.NotesOf(slot.current).Succeeds != "" && slot.acceptsTasks()
 }
 
+// isRolledBackSuccessor reports whether an outdated task was about to bring its slot the version that is being rolled
+// back. It is replaced whatever the parallelism, because its predecessor no longer serves.
+func (p *planner) isRolledBackSuccessor(t *swarmv1.Task) bool {
+	isPaused := p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_PAUSED
+	return (p.isRollingBack() || isPaused) && extension.Predecessor(t) != ""
+}
+
 // isAbandoned reports whether t never started and has an outdated spec, as after a rollback. The slot
 // restarts as if t had never existed.
 func (p *planner) isAbandoned(t *swarmv1.Task) bool {

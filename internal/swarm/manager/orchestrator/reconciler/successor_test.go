@@ -215,3 +215,34 @@ func TestSuccessor_replacesAnUnpreparedTaskWhenTheOrderBecomesStopFirst(t *testi
 		t.Fatalf("the old task is not replaced:\n%s", w)
 	}
 }
+
+func TestSuccessor_ofAVersionThatIsRolledBackNeverStarts(t *testing.T) {
+	for _, rollbackFails := range []bool{false, true} {
+		spec := updating(3, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_ROLLBACK})
+		spec.Rollback = &swarmv1.UpdateConfig{Parallelism: 1}
+		w := newSwarm(t, spec, "a")
+		w.work()
+		first := w.of(1)
+		w.updateSpec(newImage)
+		for slot := range uint64(3) {
+			w.prepare(slot + 1)
+		}
+		w.report(first, swarmv1.TaskState_SHUTDOWN)
+		w.settle()
+		w.report(w.of(1), swarmv1.TaskState_FAILED)
+		w.settle()
+		w.expectUpdate(swarmv1.UpdateStatus_ROLLBACK_STARTED, "")
+		if rollbackFails {
+			w.report(w.of(1), stateRejected)
+			w.settle()
+			w.expectUpdate(swarmv1.UpdateStatus_ROLLBACK_PAUSED, "")
+		}
+		w.pass(time.Minute) // the other predecessors count as stopped
+
+		for slot := range uint64(3) {
+			if next := w.of(slot + 1); !tasks.UpToDate(w.service, next) {
+				t.Errorf("rollback fails: %v: slot %d gets the version that has failed:\n%s", rollbackFails, slot+1, w)
+			}
+		}
+	}
+}
