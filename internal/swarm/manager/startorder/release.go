@@ -111,11 +111,16 @@ func deploymentEnd(view *store.View, s *swarmv1.Service, now time.Time) (end tim
 
 // wasRolledBack reports whether the update of before that came with the current version of s has failed.
 func wasRolledBack(before, s *swarmv1.Service) bool {
-	switch before.GetUpdateStatus().GetState() {
+	// A rollback that was in progress before the deployment began is not its failure.
+	failedAt := before.GetUpdateStatus().GetStartedAt().AsTime()
+	return isRolledBack(before) && deployedTogether(before, s) && !failedAt.Before(deployedAt(before))
+}
+
+// isRolledBack reports whether the current version of s is the result of a rollback, which may be incomplete.
+func isRolledBack(s *swarmv1.Service) bool {
+	switch s.GetUpdateStatus().GetState() {
 	case swarmv1.UpdateStatus_ROLLBACK_STARTED, swarmv1.UpdateStatus_ROLLBACK_PAUSED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
-		// A rollback that was in progress before the deployment began is not its failure.
-		failedAt := before.GetUpdateStatus().GetStartedAt().AsTime()
-		return deployedTogether(before, s) && !failedAt.Before(deployedAt(before))
+		return true
 	}
 	return false
 }

@@ -55,6 +55,9 @@ func TaskReason(
 		reason, recheck = AwaitedDeployment(view, s, now)
 		reason = cmp.Or(reason, reasonOf(view, s, !isCurrent || isNewVersion(view, s)))
 	}
+	if reason == "" && isCurrent {
+		reason = nodeReason(view, s, t)
+	}
 	if reason != "" {
 		return reason, recheck
 	}

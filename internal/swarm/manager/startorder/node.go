@@ -1,0 +1,46 @@
+package startorder
+
+import (
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
+)
+
+// nodeReason returns why a task of the current version of a global service has to wait for a global job on its own
+// node, or "". Such a job prepares each node, also one that joins or returns after the others have that version.
+func nodeReason(view *store.View, s *swarmv1.Service, t *swarmv1.Task) string {
+	if !tasks.IsGlobal(s) || isRolledBack(s) || hasRunOnNode(view, s, t) {
+		return ""
+	}
+	node := view.Nodes.Get(t.GetNodeId())
+	for _, name := range namesOf(s) {
+		job := find(view, s, name)
+		runsAtOnce := job.GetSpec().GetGlobalJob() != nil && skeplabel.ScheduleOf(job.GetSpec()) == nil
+		if runsAtOnce && tasks.NodeSuits(node, job) && !isCompleteOn(view, job, node.GetId()) {
+			return extension.WaitsForMessage("job " + job.GetSpec().GetAnnotations().GetName() + " to complete on this node")
+		}
+	}
+	return ""
+}
+
+// hasRunOnNode reports whether t replaces a task of the current version of s on its node.
+func hasRunOnNode(view *store.View, s *swarmv1.Service, t *swarmv1.Task) bool {
+	for other := range view.Tasks.ByNode(t.GetNodeId()) {
+		if other.GetServiceId() == s.GetId() && wasLetThrough(other) && tasks.UpToDate(s, other) {
+			return true
+		}
+	}
+	return false
+}
+
+func isCompleteOn(view *store.View, job *swarmv1.Service, nodeID string) bool {
+	for t := range view.Tasks.ByNode(nodeID) {
+		isOfRun := t.GetServiceId() == job.GetId() && tasks.InRun(job, t)
+		if isOfRun && t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE {
+			return true
+		}
+	}
+	return false
+}
