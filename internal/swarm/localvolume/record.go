@@ -235,6 +235,23 @@ func (r *Record) GiveUp(now time.Time) {
 	r.Unplace()
 }
 
+// MarkRestored adapts a record from a backup to what may have happened since. A move may have finished, so it must not
+// run again, and either of its nodes may have the current data. An older copy may have become the current one.
+func (r *Record) MarkRestored(now time.Time) {
+	for i, c := range r.Copies {
+		if c.Origin == Moved && c.LastChange == 0 { // a move would not notice its changes
+			r.Copies[i].Origin = Found
+		}
+	}
+	if r.Move == nil {
+		return
+	}
+	r.AddCopy(Copy{Node: r.Node, Origin: Found, Since: now})
+	r.AddCopy(Copy{Node: r.Move.To, Origin: Found, Since: now})
+	r.Unplace()
+	r.State, r.Move = Ambiguous, nil
+}
+
 // ResourceName returns the name of the resource of a volume's record. Names of resources ignore case and
 // names of volumes do not, so capital letters are marked.
 func ResourceName(volume string) string {

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
@@ -198,6 +199,7 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 		return nil, err
 	}
 	requestRenewals(from.state.GetStore().GetNodes())
+	volumes := restoreVolumes(from.state.GetStore().GetResources())
 	data, err := proto.Marshal(from.state)
 	if err != nil {
 		return nil, err
@@ -210,18 +212,31 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 	r := &Restored{
 		NodeID: me.NodeID, ClusterID: me.ClusterID, Advertise: set.Advertise,
 		Nodes: len(from.state.GetStore().GetNodes()), Services: len(from.state.GetStore().GetServices()),
-		Locked: manager.UnlockKey(cluster) != nil,
+		Volumes: volumes, Locked: manager.UnlockKey(cluster) != nil,
 	}
-	for _, resource := range from.state.GetStore().GetResources() {
-		if v := localvolume.Decode(resource); v != nil && v.State == localvolume.Placed {
-			r.Volumes = append(r.Volumes, fmt.Sprintf("%s on %s", v.Name, v.Node))
-		}
-	}
-	slices.Sort(r.Volumes)
 	for _, former := range from.state.GetMembership().GetMembers() {
 		r.Managers = append(r.Managers, former.GetNodeId())
 	}
 	return r, nil
+}
+
+// restoreVolumes adapts the records of volumes among the resources, and returns Restored.Volumes.
+func restoreVolumes(resources []*swarmv1.Resource) (placed []string) {
+	for _, resource := range resources {
+		v := localvolume.Decode(resource)
+		if v == nil || v.State != localvolume.Placed {
+			continue
+		}
+		where := fmt.Sprintf("%s on %s", v.Name, v.Node)
+		if v.Move != nil {
+			where += fmt.Sprintf(", or on %s: it was being moved there, so see skep volume ls", v.Move.To)
+		}
+		placed = append(placed, where)
+		v.MarkRestored(time.Now())
+		resource.Payload.Value = v.Encode()
+	}
+	slices.Sort(placed)
+	return placed
 }
 
 // requestRenewals makes nodes renew their certificates when they return. They may have done so since

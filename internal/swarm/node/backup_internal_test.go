@@ -1,0 +1,35 @@
+package node
+
+import (
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/types/known/anypb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
+)
+
+func TestRestoreVolumes_keepsMovesFromReplacingNewerData(t *testing.T) {
+	n1, n2 := localvolume.Node{ID: "n1"}, localvolume.Node{ID: "n2"}
+	var resources []*swarmv1.Resource
+	for _, r := range []localvolume.Record{
+		{Name: "moving", Move: &localvolume.Move{To: n2, Replace: true}},
+		{Name: "unmeasured", Copies: []localvolume.Copy{{Node: n2, Origin: localvolume.Moved}}},
+	} {
+		r.State, r.Node = localvolume.Placed, n1
+		resources = append(resources, &swarmv1.Resource{Kind: localvolume.Kind, Payload: &anypb.Any{Value: r.Encode()}})
+	}
+
+	got := restoreVolumes(resources)
+
+	want := []string{"moving on n1, or on n2: it was being moved there, so see skep volume ls", "unmeasured on n1"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	for _, resource := range resources {
+		if r := localvolume.Decode(resource); r.Move != nil || r.CopyOn("n2").Origin != localvolume.Found {
+			t.Errorf("a move may replace the copy on n2: %+v", r)
+		}
+	}
+}
