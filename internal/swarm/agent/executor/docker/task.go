@@ -278,8 +278,10 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 	stopped := false
 	for {
 		c, err := e.findAndDrop(ctx, t)
+		var defect error
 		if err == nil {
 			e.updateIngress(t, c)
+			defect = e.defectOf(t, c)
 		}
 		var again <-chan time.Time
 		switch {
@@ -291,9 +293,9 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 			return errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
 		case !c.State.Running:
 			return exitResult(c.State, stopped)
-		case e.hasFullSocket(t, c):
+		case defect != nil:
 			if err := e.stop(ctx, t, c.ID); !errdefs.IsUnavailable(err) {
-				return cmp.Or(err, errFullSocket)
+				return cmp.Or(err, defect)
 			}
 			again = time.After(unreachablePause)
 		case c.State.Health != nil && c.State.Health.Status == container.Unhealthy:
@@ -314,6 +316,23 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 			return ctx.Err()
 		}
 	}
+}
+
+// defectOf returns why a task must not go on in its running container, or nil. c may be nil.
+func (e *Executor) defectOf(t *swarmv1.Task, c *container.InspectResponse) error {
+	if c == nil || !c.State.Running {
+		return nil
+	}
+	if e.hasFullSocket(t, c) {
+		return errFullSocket
+	}
+	for _, a := range ownNetworks(t) { // other nodes would still send it connections
+		name, joined := a.GetNetwork().GetSpec().GetAnnotations().GetName(), c.NetworkSettings.Networks
+		if isOverlay(a) && joined[name] == nil && joined[name+movingSuffix] == nil {
+			return fmt.Errorf("the container was disconnected from the network %s", name)
+		}
+	}
+	return nil
 }
 
 // exitResult returns how a container has ended. stopped means that it was stopped because it was

@@ -116,9 +116,9 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	}
 	stream := api.Events(ctx, client.EventsListOptions{
 		Since: fmt.Sprint(time.Now().Add(-overlap).Unix()),
-		Filters: client.Filters{}.Add("type", string(events.ContainerEventType)).Add("event",
-			string(events.ActionStart), string(events.ActionDie), string(events.ActionHealthStatus),
-			string(events.ActionDestroy), string(events.ActionRename)),
+		Filters: client.Filters{}.Add("type", string(events.ContainerEventType), string(events.NetworkEventType)).
+			Add("event", string(events.ActionStart), string(events.ActionDie), string(events.ActionHealthStatus),
+				string(events.ActionDestroy), string(events.ActionRename), string(events.ActionDisconnect)),
 	})
 	// The client has received the engine's response or an error by now.
 	select {
@@ -139,7 +139,7 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 	for {
 		select {
 		case event := <-stream.Messages:
-			e.watch.notify(event.Actor.Attributes[containerspec.LabelTaskID])
+			e.watch.notify(e.taskOf(event))
 			if event.Action == events.ActionRename {
 				e.watch.notify(event.Actor.ID)
 			}
@@ -149,6 +149,19 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 			return true, err
 		}
 	}
+}
+
+// taskOf returns the ID of the task that an event is about, or "".
+func (e *Executor) taskOf(event events.Message) string {
+	if event.Type != events.NetworkEventType {
+		return event.Actor.Attributes[containerspec.LabelTaskID]
+	}
+	for task, id := range e.containerIDs.Range {
+		if id == event.Actor.Attributes["container"] {
+			return task.(string)
+		}
+	}
+	return ""
 }
 
 // checkAll wakes the goroutines of tasks whose container is not running or has a health status,
