@@ -379,3 +379,22 @@ func TestAttach_leavesANodeAloneThatNeedsNoAddress(t *testing.T) {
 		}
 	})
 }
+
+func TestAllocator_returnsAChosenPortAfterARollback(t *testing.T) {
+	lead(t, func(s *swarm) {
+		s.create(network("ingress", &swarmv1.NetworkSpec{Ingress: true}), &swarmv1.Node{Id: "n1"})
+		s.create(web("web", []*swarmv1.PortConfig{{TargetPort: 80}}))
+		task, err := s.run("web", "n1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, target := range []uint32{81, 80} {
+			s.change(func(tx *store.Tx) error {
+				service := store.Copy(tx.Services.Get("web"))
+				service.Spec = web("web", []*swarmv1.PortConfig{{TargetPort: target}}).GetSpec()
+				return tx.Update(service)
+			})
+		}
+		same(t, "the port", s.store.View().Services.Get("web").GetEndpoint().GetPorts()[0], task.GetEndpoint().GetPorts()[0])
+	})
+}

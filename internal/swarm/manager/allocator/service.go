@@ -203,7 +203,7 @@ func (al *allocations) publish(view *store.View, s *swarmv1.Service, had, has *s
 		if !viaIngress(c) || c.GetPublishedPort() != 0 {
 			continue
 		}
-		p := port{c.GetProtocol(), previous(s.GetEndpoint(), c)}
+		p := port{c.GetProtocol(), previous(view, s, c)}
 		if p.number == 0 || slices.Contains(has.ports, p) || !hold(p) {
 			number, ok := al.ports[p.protocol].Allocate()
 			if !ok {
@@ -219,8 +219,21 @@ func (al *allocations) publish(view *store.View, s *swarmv1.Service, had, has *s
 	return ports, nil
 }
 
-// previous returns the published port that the same port of the tasks had before, or 0.
-func previous(e *swarmv1.Endpoint, c *swarmv1.PortConfig) uint32 {
+// previous returns the published port that the same port of the tasks had before, or 0. After a failed update, only
+// the tasks that it has not replaced may know it.
+func previous(view *store.View, s *swarmv1.Service, c *swarmv1.PortConfig) uint32 {
+	if number := publishedIn(s.GetEndpoint(), c); number != 0 {
+		return number
+	}
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if number := publishedIn(t.GetEndpoint(), c); firstPort <= number && number <= lastPort {
+			return number
+		}
+	}
+	return 0
+}
+
+func publishedIn(e *swarmv1.Endpoint, c *swarmv1.PortConfig) uint32 {
 	for _, p := range e.GetPorts() {
 		if sameTarget(p, c) {
 			return p.GetPublishedPort()

@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -183,52 +184,18 @@ func notFound(kind string, names []string) error {
 	return invalid("%ss not found: %s", kind, strings.Join(names, ", "))
 }
 
-// publishedPort identifies a port on the nodes. On the ingress network it is open on all nodes and
-// belongs to one service; in host mode the scheduler finds a node on which it is free.
-type publishedPort struct {
-	protocol swarmv1.PortConfig_Protocol
-	port     uint32
-}
-
 func portsAreFree(view *store.View, service *swarmv1.Service) error {
 	if usesIngress(service) && ingress(view) == nil {
 		return unmet("service needs ingress network, but no ingress network is present")
 	}
-	wanted := make(map[publishedPort]swarmv1.PortConfig_PublishMode)
-	for _, p := range service.GetSpec().GetEndpoint().GetPorts() {
-		if p.GetPublishedPort() != 0 {
-			wanted[publishedPort{p.GetProtocol(), p.GetPublishedPort()}] = p.GetPublishMode()
-		}
-	}
-	if len(wanted) == 0 {
+	p, owner := tasks.TakenPort(service.GetId(), service.GetSpec().GetEndpoint().GetPorts(), view.Services.All())
+	if owner == nil {
 		return nil
 	}
-	for other := range view.Services.All() {
-		if other.GetId() == service.GetId() {
-			continue
-		}
-		// The ports in the spec, and those that the allocator has chosen.
-		for _, ports := range [][]*swarmv1.PortConfig{other.GetSpec().GetEndpoint().GetPorts(), other.GetEndpoint().GetPorts()} {
-			if err := disjoint(wanted, ports, other); err != nil {
-				return err
-			}
-		}
+	as := "an ingress port"
+	if p.GetPublishMode() == swarmv1.PortConfig_HOST {
+		as = "a host-published port"
 	}
-	return nil
-}
-
-func disjoint(wanted map[publishedPort]swarmv1.PortConfig_PublishMode, ports []*swarmv1.PortConfig, owner *swarmv1.Service) error {
-	for _, p := range ports {
-		mode, ok := wanted[publishedPort{p.GetProtocol(), p.GetPublishedPort()}]
-		if !ok || mode == swarmv1.PortConfig_HOST && p.GetPublishMode() == swarmv1.PortConfig_HOST {
-			continue
-		}
-		as := "an ingress port"
-		if p.GetPublishMode() == swarmv1.PortConfig_HOST {
-			as = "a host-published port"
-		}
-		return invalid("port '%d' is already in use by service '%s' (%s) as %s",
-			p.GetPublishedPort(), owner.GetSpec().GetAnnotations().GetName(), owner.GetId(), as)
-	}
-	return nil
+	return invalid("port '%d' is already in use by service '%s' (%s) as %s",
+		p.GetPublishedPort(), owner.GetSpec().GetAnnotations().GetName(), owner.GetId(), as)
 }

@@ -155,29 +155,9 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 	}
 	return reconciler.Input{
 		Cluster: view.Cluster(), Nodes: nodes, Runs: q.runs,
-		Displaced: func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) },
-		Removed:   func(spec *swarmv1.ServiceSpec) string { return removedDependency(view, spec) },
+		Displaced:        func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) },
+		RollbackObstacle: func(s *swarmv1.Service) string { return rollbackObstacle(view, s) },
 	}
-}
-
-// removedDependency implements reconciler.Input.Removed.
-func removedDependency(view *store.View, spec *swarmv1.ServiceSpec) string {
-	for _, a := range spec.GetTask().GetNetworks() {
-		if view.Networks.Find(a.GetTarget()) == nil {
-			return "network " + a.GetTarget()
-		}
-	}
-	for _, r := range spec.GetTask().GetContainer().GetSecrets() {
-		if view.Secrets.Get(r.GetSecretId()) == nil {
-			return "secret " + r.GetSecretName()
-		}
-	}
-	for _, r := range spec.GetTask().GetContainer().GetConfigs() {
-		if view.Configs.Get(r.GetConfigId()) == nil {
-			return "config " + r.GetConfigName()
-		}
-	}
-	return ""
 }
 
 func hasTasks(view *store.View, service string) bool {

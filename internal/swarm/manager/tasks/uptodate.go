@@ -17,6 +17,9 @@ import (
 // options for pulling its image and its placement constraints are ignored: whether the task may
 // stay on its node is checked elsewhere, with that node.
 func UpToDate(s *swarmv1.Service, t *swarmv1.Task) bool {
+	if HasOtherPorts(s, t) {
+		return false
+	}
 	if t.GetSpecVersion() != nil && t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex() {
 		return true
 	}

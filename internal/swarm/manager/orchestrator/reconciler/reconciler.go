@@ -24,8 +24,8 @@ type Input struct {
 	Runs map[string]Run
 	// Displaced reports whether a task must stop because a volume that it mounts is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool
-	// Removed describes a network, secret or config of a spec that no longer exists, or returns "". It may be nil.
-	Removed func(*swarmv1.ServiceSpec) string
+	// RollbackObstacle says why a service can no longer have its previous spec, or returns "". It may be nil.
+	RollbackObstacle func(*swarmv1.Service) string
 	// HeldBack is set while the start order keeps the service's new version from starting, if its previous
 	// version has run.
 	HeldBack bool

@@ -51,8 +51,8 @@ type swarm struct {
 	zoneBlocked bool
 	// heldBack is whether the start order keeps the new version from starting.
 	heldBack bool
-	// removed is what the previous spec needs and the swarm lacks.
-	removed    string
+	// obstacle is why the service cannot have its previous spec.
+	obstacle   string
 	reconciler Reconciler
 }
 
@@ -114,7 +114,7 @@ func (w *swarm) BlocksZone(_, _ *swarmv1.Task) bool { return w.zoneBlocked }
 func (w *swarm) input() Input {
 	return Input{
 		Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, Runs: w.ran,
-		HeldBack: w.heldBack, Removed: func(*swarmv1.ServiceSpec) string { return w.removed },
+		HeldBack: w.heldBack, RollbackObstacle: func(*swarmv1.Service) string { return w.obstacle },
 	}
 }
 

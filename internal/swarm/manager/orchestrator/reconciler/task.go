@@ -23,7 +23,7 @@ func (p *planner) isCurrent(t *swarmv1.Task) bool {
 	}
 	version := t.GetSpecVersion()
 	if version != nil && version.GetIndex() == p.Service.GetSpecVersion().GetIndex() {
-		return true
+		return !tasks.HasOtherPorts(p.Service, t)
 	}
 	key := specKey{t.GetSpec(), t.GetEndpoint(), t.GetServiceAnnotations(), tasks.Prepared(t)}
 	current, known := p.matchesSpec[key]

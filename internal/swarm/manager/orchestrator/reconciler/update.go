@@ -200,9 +200,9 @@ func (p *planner) failUpdate(because string) (rolledBack bool) {
 		p.pauseUpdate(because + "; it is not rolled back, because other nodes had this version before")
 		return false
 	}
-	if p.Removed != nil {
-		if removed := p.Removed(p.Service.GetPreviousSpec()); removed != "" {
-			p.pauseUpdate(because + "; it cannot be rolled back, because " + removed + " has been removed")
+	if p.RollbackObstacle != nil {
+		if obstacle := p.RollbackObstacle(p.Service); obstacle != "" {
+			p.pauseUpdate(because + "; it cannot be rolled back, because " + obstacle)
 			return false
 		}
 	}

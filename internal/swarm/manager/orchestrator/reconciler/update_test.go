@@ -174,7 +174,7 @@ func TestUpdate_pausesIfThePreviousSpecNeedsSomethingThatWasRemoved(t *testing.T
 	w.work()
 	w.updateSpec(newImage)
 	w.work()
-	w.removed = "secret key"
+	w.obstacle = "secret key has been removed"
 	failed := w.report(w.of(1), stateFailed)
 	w.settle()
 	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused due to failure or early termination of task "+

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"errors"
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -35,5 +36,27 @@ func TestRemovedDependency_namesWhatTheStoreLacks(t *testing.T) {
 	}
 	if got := removedDependency(s.View(), spec); got != "" {
 		t.Errorf("got %q although nothing is missing", got)
+	}
+}
+
+func TestRollbackObstacle_namesTheServiceThatHasTakenAPort(t *testing.T) {
+	publishing := func(name string, port uint32) *swarmv1.ServiceSpec {
+		return &swarmv1.ServiceSpec{
+			Annotations: &swarmv1.Annotations{Name: name},
+			Endpoint:    &swarmv1.EndpointSpec{Ports: []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: port}}},
+		}
+	}
+	for port, want := range map[uint32]string{8080: "service other publishes port 8080 now", 9090: ""} {
+		web := &swarmv1.Service{Id: "web", Spec: publishing("web", 8081), PreviousSpec: publishing("web", 8080)}
+		s := storetest.New(t)
+		err := s.Update(t.Context(), func(tx *store.Tx) error {
+			return errors.Join(tx.Create(web), tx.Create(&swarmv1.Service{Id: "other", Spec: publishing("other", port)}))
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := rollbackObstacle(s.View(), web); got != want {
+			t.Errorf("beside port %d: got %q, want %q", port, got, want)
+		}
 	}
 }
