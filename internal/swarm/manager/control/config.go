@@ -66,6 +66,9 @@ func (s *Server) UpdateConfig(ctx context.Context, req *swarmv1.UpdateConfigRequ
 		if data := req.GetSpec().GetData(); len(data) > 0 {
 			config.Spec.Data = bytes.Clone(data)
 		}
+		if proto.Equal(config.GetSpec(), old.GetSpec()) { // acceptsStaleTask goes by the time of the last write
+			return nil
+		}
 		return replace(tx, old, config)
 	})
 	if err != nil {

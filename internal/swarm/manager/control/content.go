@@ -122,10 +122,7 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 			setPrevious(tx.View, service, old)
 		}
 		service.PreviousSpec = c.redirect(service.GetPreviousSpec(), former)
-		service.Spec = swarmv1.Shallow(old.GetSpec())
-		service.Spec.Task = swarmv1.Shallow(old.GetSpec().GetTask())
-		service.Spec.Task.ForceUpdate++
-		service.SpecVersion = &swarmv1.Version{Index: old.GetMeta().GetVersion().GetIndex()}
+		forceUpdate(tx.View, service)
 		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_UPDATING, StartedAt: timestamppb.Now(), Message: extension.ContentMessage(c.noun(), c.name)}
 		if err := tx.Update(service); err != nil {
 			return err

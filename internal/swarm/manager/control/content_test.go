@@ -78,10 +78,7 @@ func TestUpdateConfig_duringAPausedUpdateKeepsTheVersionThatRuns(t *testing.T) {
 	s := newSwarm(t)
 	ids, use := s.withConfigs(t, "app.conf")
 	good := s.service(t, webSpec("web", use))
-	task := tasks.Template(nil, good, time.Now())
-	task.Slot, task.Status.State = 1, swarmv1.TaskState_RUNNING
-	tasks.SetID(task)
-	s.add(t, task)
+	s.runTask(t, good.GetId())
 	update := func(name string) *swarmv1.Service {
 		return must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", use, image(name))))
 	}
@@ -174,5 +171,47 @@ func TestUpdateConfig_leavesJobsAlone(t *testing.T) {
 	}
 	if got := s.configOf(job.GetSpec()); got != "2" {
 		t.Errorf("the next run gets %q", got)
+	}
+}
+
+// runTask adds a running task with the current spec of a service.
+func (s *swarm) runTask(t *testing.T, serviceID string) *swarmv1.Task {
+	t.Helper()
+	task := tasks.Template(nil, s.store.View().Services.Get(serviceID), time.Now())
+	task.Slot, task.Status.State = 1, swarmv1.TaskState_RUNNING
+	tasks.SetID(task)
+	s.add(t, task)
+	return task
+}
+
+func TestUpdateService_afterARollbackOfContentReplacesEveryTask(t *testing.T) {
+	s := newSwarm(t)
+	ids, use := s.withConfigs(t, "app.conf")
+	id := s.service(t, webSpec("web", use)).GetId()
+	unreached := s.runTask(t, id)
+	s.setConfig(t, ids[0], "bad")
+	failed := s.runTask(t, id)
+	must[*swarmv1.Service](t)(s.rollBack(t, id))
+
+	s.setConfig(t, ids[0], "corrected")
+	web := must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web", use)))
+
+	if tasks.UpToDate(web, unreached) || tasks.UpToDate(web, failed) {
+		t.Errorf("a task keeps earlier content with the spec %v", web.GetSpec())
+	}
+}
+
+func TestUpdateService_keepsTasksWithContentThatWasOnlyWrittenAgain(t *testing.T) {
+	s := newSwarm(t)
+	ids, use := s.withConfigs(t, "app.conf")
+	id := s.service(t, webSpec("web", use)).GetId()
+	unreached := s.runTask(t, id)
+	must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web", use, image("typo"))))
+
+	s.setConfig(t, ids[0], "1") // as each docker stack deploy does
+	web := must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web", use)))
+
+	if !tasks.UpToDate(web, unreached) {
+		t.Errorf("the task is replaced for the spec %v", web.GetSpec())
 	}
 }

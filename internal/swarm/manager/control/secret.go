@@ -70,6 +70,9 @@ func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequ
 		if data := req.GetSpec().GetData(); len(data) > 0 {
 			secret.Spec.Data = bytes.Clone(data)
 		}
+		if proto.Equal(secret.GetSpec(), old.GetSpec()) { // acceptsStaleTask goes by the time of the last write
+			return nil
+		}
 		return replace(tx, old, secret)
 	})
 	if err != nil {

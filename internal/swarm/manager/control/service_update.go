@@ -48,6 +48,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 			return err
 		}
 		s.preventForbiddenRollback(service)
+		outdateStaleTasks(tx.View, old, service)
 		service.Deployment = startorder.NewDeployment(service, req.GetDeploymentId(), time.Now())
 		if err := cmp.Or(checkDependencies(tx.View, service), checkStartOrder(tx.View, old, service)); err != nil {
 			return err

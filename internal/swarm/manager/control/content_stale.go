@@ -1,0 +1,62 @@
+package control
+
+import (
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+)
+
+// A spec names configs and secrets, but not their data. So a task may match a spec, and still have data that was
+// replaced since: after a rollback, the tasks that the update had not reached name the original object, while
+// the service names its former content.
+
+// outdateStaleTasks forces an update if the new spec of a service would accept a task with data that has changed.
+func outdateStaleTasks(view *store.View, old, service *swarmv1.Service) {
+	if !tasks.IsJob(service) && acceptsStaleTask(view, old, service) {
+		forceUpdate(view, service)
+	}
+}
+
+func acceptsStaleTask(view *store.View, old, service *swarmv1.Service) bool {
+	tracked := contentsOf(view, old.GetSpec().GetTask()) // their changes have outdated the tasks of that spec
+	for _, object := range contentsOf(view, service.GetSpec().GetTask()) {
+		changed := object.GetMeta().GetUpdatedAt().AsTime()
+		compared := map[*swarmv1.TaskSpec]bool{} // a comparison is slow, and thousands of tasks share a spec
+		for t := range view.Tasks.ByService(service.GetId()) {
+			if !tasks.Active(t) || !t.GetMeta().GetCreatedAt().AsTime().Before(changed) || compared[t.GetSpec()] {
+				continue
+			}
+			compared[t.GetSpec()] = true
+			isFresh := slices.Contains(tracked, object) && tasks.UpToDate(old, t)
+			if !isFresh && tasks.UpToDate(service, t) && slices.Contains(contentsOf(view, t.GetSpec()), object) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// contentsOf returns the configs and secrets of a spec.
+func contentsOf(view *store.View, spec *swarmv1.TaskSpec) (all []store.Object) {
+	for _, r := range spec.GetContainer().GetConfigs() {
+		all = append(all, view.Configs.Get(r.GetConfigId()))
+	}
+	for _, r := range spec.GetContainer().GetSecrets() {
+		all = append(all, view.Secrets.Get(r.GetSecretId()))
+	}
+	return all
+}
+
+// forceUpdate gives a copy of a stored service a new version that none of its tasks has.
+func forceUpdate(view *store.View, service *swarmv1.Service) {
+	count := service.GetSpec().GetTask().GetForceUpdate()
+	for t := range view.Tasks.ByService(service.GetId()) { // a rollback may have lowered the service's counter
+		count = max(count, t.GetSpec().GetForceUpdate())
+	}
+	service.Spec = swarmv1.Shallow(service.GetSpec())
+	service.Spec.Task = swarmv1.Shallow(service.GetSpec().GetTask())
+	service.Spec.Task.ForceUpdate = count + 1
+	service.SpecVersion = &swarmv1.Version{Index: service.GetMeta().GetVersion().GetIndex()}
+}
