@@ -29,6 +29,9 @@ type dataKey struct {
 	// the key also matches a service that was removed and created again.
 	service string
 	slot    uint64
+	// discarded stands for all slots of the service. It is for tasks that are removed, and not replaced: if their
+	// service is created again, its tasks may have other slots.
+	discarded bool
 }
 
 // busyData has at least one stopping writer.
@@ -47,7 +50,7 @@ func (w *worker) trackWriter(c *taskState) {
 	keys, tracked := w.stopping.byTask[c]
 	switch {
 	case stopping && !tracked:
-		w.stopping.add(c, w.writtenData(c.task))
+		w.stopping.add(c, w.writtenData(c))
 	case !stopping && tracked:
 		for _, waiting := range w.stopping.remove(c, keys) {
 			w.reconcile(waiting)
@@ -106,25 +109,29 @@ func (w *worker) delayStart(c *taskState) bool {
 	return false
 }
 
-// writtenData returns the keys for which other tasks must wait while t stops.
-func (w *worker) writtenData(t *swarmv1.Task) (keys []dataKey) {
-	for _, m := range w.dataMounts(t) {
-		if !m.GetReadonly() {
-			keys = append(keys, dataKey{source: m.GetSource()}, replicaKey(t, m))
+// writtenData returns the keys for which other tasks must wait while a task stops.
+func (w *worker) writtenData(c *taskState) (keys []dataKey) {
+	for _, m := range w.dataMounts(c.task) {
+		if m.GetReadonly() {
+			continue
+		}
+		keys = append(keys, dataKey{source: m.GetSource()}, replicaKey(c.task, m))
+		if c.unassigned || c.task.GetDesiredState() == swarmv1.TaskState_REMOVE {
+			keys = append(keys, discardedKey(c.task, m))
 		}
 	}
 	return keys
 }
 
 // neededData returns the keys that t waits for. The sole writer of a volume waits for any task, and other writers for
-// those of their own replica.
+// those of their own replica, and those that their service has discarded.
 func (w *worker) neededData(t *swarmv1.Task) (keys []dataKey) {
 	for _, m := range w.dataMounts(t) {
 		switch {
 		case m.GetType() == swarmv1.Mount_VOLUME && extension.NotesOf(t).SoleWriter:
 			keys = append(keys, dataKey{source: m.GetSource()})
 		case !m.GetReadonly():
-			keys = append(keys, replicaKey(t, m))
+			keys = append(keys, replicaKey(t, m), discardedKey(t, m))
 		}
 	}
 	return keys
@@ -132,6 +139,10 @@ func (w *worker) neededData(t *swarmv1.Task) (keys []dataKey) {
 
 func replicaKey(t *swarmv1.Task, m *swarmv1.Mount) dataKey {
 	return dataKey{source: path.Clean(m.GetSource()), service: t.GetServiceAnnotations().GetName(), slot: t.GetSlot()}
+}
+
+func discardedKey(t *swarmv1.Task, m *swarmv1.Mount) dataKey {
+	return dataKey{source: path.Clean(m.GetSource()), service: t.GetServiceAnnotations().GetName(), discarded: true}
 }
 
 // dataMounts returns the named volumes and the writable bind mounts of a task, with their templates filled.

@@ -279,3 +279,21 @@ func TestWorker_looksForForeignWritersOnlyForSoleWriters(t *testing.T) {
 		}
 	})
 }
+
+func TestWorker_startsATaskOfARecreatedServiceOnlyAfterTheRemovedOne(t *testing.T) {
+	inSlot := func(id string, slot uint64) *swarmv1.Task {
+		return with(soleWriter(id, "data"), func(t *swarmv1.Task) {
+			t.Slot, t.ServiceAnnotations = slot, &swarmv1.Annotations{Name: "db"}
+			extension.SetNotes(t, extension.TaskNotes{})
+		})
+	}
+	old, engine := inSlot("old", 1), newSlowStopEngine()
+	removed := with(old, func(t *swarmv1.Task) { t.DesiredState = swarmv1.TaskState_REMOVE })
+	runWorker(t, engine, func(w *worker) {
+		w.applyAssignments(assignments(someChanges, old))
+		engine.expectAfter(t, time.Second, "old")
+		w.applyAssignments(assignments(someChanges, removed, inSlot("next", 2)))
+		engine.expectAfter(t, 59*time.Second, "old")
+		engine.expectAfter(t, time.Second, "next")
+	})
+}
