@@ -64,6 +64,8 @@ func TestNetworks(t *testing.T) {
 		{"docker run can use attachable networks", w.attachable},
 		{"an internal network has no external connectivity", w.internal},
 		{"IPv6 works between nodes, beside IPv4", w.bothFamilies},
+		{"the subnets of a network reach each other", w.severalSubnets},
+		{"a task that is disconnected from its network is replaced", w.disconnected},
 		{"fixed addresses of both families work between nodes, and are released", w.fixedAddresses},
 		{"full-size packets and large responses arrive", w.largePackets},
 		{"jumbo frames are used where the machines' network supports them", w.jumbo},

@@ -19,6 +19,7 @@ import (
 // the manager validates them and returns the error.
 type networkRequest struct {
 	Name, Driver                  string
+	EnableIPv4                    *bool
 	EnableIPv6                    bool
 	Internal, Attachable, Ingress bool
 	ConfigOnly                    bool
@@ -80,6 +81,9 @@ func storedNetwork(body []byte) (*swarmv1.NetworkSpec, error) {
 	}
 	if r.ConfigOnly {
 		return nil, dockerapi.Invalid("a network that only holds a configuration is one of a node: create it without --scope swarm and --driver overlay")
+	}
+	if r.EnableIPv4 != nil && !*r.EnableIPv4 {
+		return nil, dockerapi.Invalid("IPv4 cannot be disabled in a network of the swarm")
 	}
 	spec := &swarmv1.NetworkSpec{
 		Annotations:  &swarmv1.Annotations{Name: r.Name, Labels: r.Labels},

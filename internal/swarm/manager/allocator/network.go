@@ -1,6 +1,7 @@
 package allocator
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -73,9 +74,13 @@ func (al *allocations) newNetwork(view *store.View, n *swarmv1.Network) (*networ
 	for _, c := range n.GetSpec().GetIpam().GetConfigs() {
 		configs = append(configs, proto.CloneOf(c))
 	}
+	is6 := func(c *swarmv1.IPAMConfig) bool { return strings.Contains(c.GetSubnet(), ":") }
 	// Virtual addresses and those of nodes are IPv4.
-	if !slices.ContainsFunc(configs, func(c *swarmv1.IPAMConfig) bool { return !strings.Contains(c.GetSubnet(), ":") }) {
+	if !slices.ContainsFunc(configs, func(c *swarmv1.IPAMConfig) bool { return !is6(c) }) {
 		configs = append([]*swarmv1.IPAMConfig{{}}, configs...)
+	}
+	if n.GetSpec().GetIpv6Enabled() && !slices.ContainsFunc(configs, is6) {
+		configs = append(configs, &swarmv1.IPAMConfig{Subnet: uniqueLocalSubnet(n.GetId()).String()})
 	}
 	al.avoidMachines(view)
 	entry, err := al.register(n, configs, vnis)
@@ -89,6 +94,13 @@ func (al *allocations) newNetwork(view *store.View, n *swarmv1.Network) (*networ
 		Configs: configs,
 	}
 	return entry, nil
+}
+
+// uniqueLocalSubnet returns a /64 of RFC 4193 for a network. Its random part comes from the network's ID.
+func uniqueLocalSubnet(networkID string) netip.Prefix {
+	hash, address := sha256.Sum256([]byte(networkID)), [16]byte{0xfd}
+	copy(address[1:8], hash[:])
+	return netip.PrefixFrom(netip.AddrFrom16(address), 64)
 }
 
 // register records the resources that a network has, and allocates missing ones: subnets and

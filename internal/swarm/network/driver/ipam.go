@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,7 +77,23 @@ func (d *Driver) requestAddress(ctx context.Context, r *ipam.RequestAddressReque
 	if !addr.IsValid() {
 		addr = subnet.Masked().Addr().Next()
 	}
-	return ipam.RequestAddressResponse{Address: netip.PrefixFrom(addr, subnet.Bits()).String()}, nil
+	bits := cmp.Or(d.subnetWith(in, addr), subnet).Bits()
+	return ipam.RequestAddressResponse{Address: netip.PrefixFrom(addr, bits).String()}, nil
+}
+
+// subnetWith returns the subnet of a network that contains an address, or the zero Prefix. The engine asks only for
+// addresses of the first subnet, and accepts those of the others.
+func (d *Driver) subnetWith(in string, addr netip.Addr) netip.Prefix {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networks {
+		for _, s := range n.Subnets {
+			if n.ID == in && s.Prefix.Contains(addr) {
+				return s.Prefix
+			}
+		}
+	}
+	return netip.Prefix{}
 }
 
 // checkUnused returns an error if another running container on this node has an address of e. d.mu is held.
@@ -134,7 +151,7 @@ func (d *Driver) takeIPv6(ctx context.Context, in string, subnet netip.Prefix, w
 	return wish, d.cfg.Addresses.Replace(ctx, in, first, wish)
 }
 
-// allocate requests an address in a subnet from the swarm, and also returns the IPv6 address
+// allocate requests an address of a subnet's family from the swarm, and also returns the IPv6 address
 // that was allocated with it.
 func (d *Driver) allocate(ctx context.Context, in string, subnet netip.Prefix, wish netip.Addr) (found, second netip.Addr, err error) {
 	given, err := d.cfg.Addresses.Take(ctx, in, wish)
@@ -143,7 +160,7 @@ func (d *Driver) allocate(ctx context.Context, in string, subnet netip.Prefix, w
 	}
 	for _, a := range given {
 		switch {
-		case subnet.Contains(a):
+		case subnet.Contains(a), a.Is6() == subnet.Addr().Is6() && d.subnetWith(in, a).IsValid():
 			found = a
 		case a.Is6():
 			second = a

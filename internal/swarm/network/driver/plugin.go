@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -287,7 +288,30 @@ func (d *Driver) join(_ context.Context, r *network.JoinRequest) (any, error) {
 	}
 	// Without a gateway in this response, the engine also connects the container to its own
 	// bridge for external traffic, unless all of its networks are internal.
-	return network.JoinResponse{InterfaceName: network.InterfaceName{SrcName: name, DstPrefix: "eth"}}, nil
+	return network.JoinResponse{
+		InterfaceName: network.InterfaceName{SrcName: name, DstPrefix: "eth"}, StaticRoutes: d.otherSubnets(r),
+	}, nil
+}
+
+// routeOnLink is the engine's type of a route without a gateway.
+const routeOnLink = 1
+
+// otherSubnets returns routes to the subnets of a network in which a container has no address. All of them
+// share the network's bridge.
+func (d *Driver) otherSubnets(r *network.JoinRequest) (routes []*network.StaticRoute) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n, e := d.networks[r.NetworkID], d.endpoints[r.EndpointID]
+	if n == nil || e == nil {
+		return nil
+	}
+	for _, s := range n.Subnets {
+		hasFamily := slices.ContainsFunc(e.Addresses, func(a netip.Addr) bool { return a.Is6() == s.Prefix.Addr().Is6() })
+		if hasFamily && !slices.ContainsFunc(e.Addresses, s.Prefix.Contains) {
+			routes = append(routes, &network.StaticRoute{Destination: s.Prefix.String(), RouteType: routeOnLink})
+		}
+	}
+	return routes
 }
 
 // addInterface creates a container's interface, which the engine then moves into the
