@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,7 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		checkVolumes(ctx, v),
 		t.checkSecrets(ctx, v),
 		t.checkRestrictions(ctx, v),
+		t.checkInternalPorts(ctx, v),
 	}
 	switch {
 	case v.skep != "" && own == nil:
@@ -192,6 +194,43 @@ func (t *Takeover) checkRestrictions(ctx context.Context, v *view) error {
 	return errdefs.ErrInvalidArgument.WithMessage("Docker ignores the label " + skeplabel.Publish +
 		", and opens the ports of these services on all addresses: " + strings.Join(found, ", ") +
 		"; remove these ports and the label")
+}
+
+// checkInternalPorts returns an error if a service has ingress ports and only internal overlay networks. Such ports
+// work on engines, but not once its tasks have moved to skep.
+func (t *Takeover) checkInternalPorts(ctx context.Context, v *view) error {
+	if t.Back {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	networks, err := v.through.NetworkList(ctx, client.NetworkListOptions{})
+	if err != nil {
+		return fmt.Errorf("list the networks: %w", err)
+	}
+	services, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return fmt.Errorf("list the services: %w", err)
+	}
+	closed := map[string]bool{}
+	for _, n := range networks.Items {
+		closed[n.ID] = n.Internal && n.Driver == "overlay" && n.Options[extension.OptionCarrier] != extension.CarrierSkep
+	}
+	isOpen := func(a api.NetworkAttachmentConfig) bool { return !closed[a.Target] }
+	isIngress := func(p api.PortConfig) bool { return p.PublishMode != api.PortConfigPublishModeHost }
+	var found []string
+	for i := range services.Items {
+		s := &services.Items[i]
+		attached := s.Spec.TaskTemplate.Networks
+		if len(attached) > 0 && !slices.ContainsFunc(attached, isOpen) && slices.ContainsFunc(s.Endpoint.Ports, isIngress) {
+			found = append(found, s.Spec.Name)
+		}
+	}
+	if found == nil {
+		return nil
+	}
+	return errdefs.ErrInvalidArgument.WithMessage("with skep, a published port needs a network that is not internal, and " +
+		"these services have none: " + strings.Join(found, ", ") + "; add such a network, or remove their ports")
 }
 
 // checkNetworks returns an error if the swarm has networks that engines cannot connect.

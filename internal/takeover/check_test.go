@@ -138,3 +138,32 @@ func TestTakeover_refusesToGiveReadingTasksToDocker(t *testing.T) {
 		}
 	})
 }
+
+// withInternalPort is the Docker API of a swarm with one manager, and services on an internal network.
+type withInternalPort struct{}
+
+func (withInternalPort) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, ok := map[string]string{
+		"networks": `[{"Id":"in","Driver":"overlay","Internal":true},{"Id":"out","Driver":"overlay"}]`,
+		"services": `[{"Spec":{"Name":"db","TaskTemplate":{"Networks":[{"Target":"in"}]}},"Endpoint":{"Ports":[{}]}},
+			{"Spec":{"Name":"cache","TaskTemplate":{"Networks":[{"Target":"in"}]}}},
+			{"Spec":{"Name":"web","TaskTemplate":{"Networks":[{"Target":"in"},{"Target":"out"}]}},"Endpoint":{"Ports":[{}]}}]`,
+	}[path.Base(r.URL.Path)]
+	if !ok {
+		return lateManager{}.RoundTrip(r)
+	}
+	w := httptest.NewRecorder()
+	_, err := w.WriteString(body)
+	return w.Result(), err
+}
+
+func TestCheck_refusesPortsOfServicesWithOnlyInternalNetworks(t *testing.T) {
+	c, err := client.New(client.WithHTTPClient(&http.Client{Transport: withInternalPort{}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = (&Takeover{engine: c, skep: c}).Check(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "these services have none: db;") {
+		t.Errorf("got %v", err)
+	}
+}

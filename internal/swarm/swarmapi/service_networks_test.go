@@ -22,6 +22,7 @@ func openWithNetworks(t *testing.T) *harness {
 		"in":   {DriverConfig: &swarmv1.Driver{Name: "macvlan"}, ConfigFrom: from, Internal: true},
 		"br":   {DriverConfig: &swarmv1.Driver{Name: "bridge"}, ConfigFrom: from},
 		"ov":   {DriverConfig: &swarmv1.Driver{Name: "overlay"}},
+		"shut": {DriverConfig: &swarmv1.Driver{Name: "overlay"}, Internal: true},
 		"old":  {DriverConfig: &swarmv1.Driver{Name: "macvlan", Options: parent}},
 	} {
 		spec.Annotations = &swarmv1.Annotations{Name: name}
@@ -49,7 +50,7 @@ func attached(name, networks, mode string) string {
 		"EndpointSpec":{"Ports":[%s]}}`, name, strings.Join(targets, ","), port)
 }
 
-func TestServices_cannotPublishPortsOnMacvlan(t *testing.T) {
+func TestServices_cannotPublishPortsOnMacvlanOrInternalNetworks(t *testing.T) {
 	d := openWithNetworks(t)
 	ask[api.ServiceCreateResponse](d, "POST", "/services/create", attached("web", "lan", ""), 201)
 	update := fmt.Sprintf("/services/web/update?version=%d", d.service("web").Version.Index)
@@ -57,6 +58,7 @@ func TestServices_cannotPublishPortsOnMacvlan(t *testing.T) {
 		{"lan", "ingress", "a node cannot reach its tasks on the macvlan network lan"},
 		{"lan2 lan", "host", "a node cannot reach its tasks on the ipvlan network lan2"},
 		{"in", "ingress", "a node cannot reach its tasks on the macvlan network in"},
+		{"shut", "ingress", "the network shut is internal"},
 		{"ov lan", "ingress", "answers are lost, because the macvlan network lan has the default route"},
 	} {
 		for path, name := range map[string]string{"/services/create": "new", update: "web"} {
@@ -73,6 +75,7 @@ func TestServices_warnOfNetworksOfTheMachines(t *testing.T) {
 	for name, c := range map[string]struct{ networks, mode, want string }{
 		"internal": {"in ov", "ingress", ""},
 		"bridge":   {"br lan2", "host", "answers are lost if the ipvlan network lan2 has the default route"},
+		"two":      {"shut ov", "ingress", ""},
 		"no-ports": {"lan ov", "", ""},
 		"others":   {"br ov", "ingress", ""},
 		"stored":   {"old", "", "network old: all nodes would give out the same addresses"},

@@ -15,14 +15,14 @@ import (
 // those that an earlier release has accepted.
 func (c call) networkWarnings(spec *swarmv1.ServiceSpec) []string {
 	var all []string
-	var networks []*swarmv1.NetworkSpec
+	var networks []*swarmv1.Network
 	for _, a := range spec.GetTask().GetNetworks() {
 		found, err := c.control.GetNetwork(c.ctx, &swarmv1.GetNetworkRequest{NetworkId: a.GetTarget()})
 		if err != nil {
 			return append(all, fmt.Sprintf("the service is stored, but its networks were not checked: %v", err))
 		}
 		network := found.GetNetwork().GetSpec()
-		networks = append(networks, network)
+		networks = append(networks, found.GetNetwork())
 		if problem := validate.AddressProblem(network); problem != "" {
 			all = append(all, fmt.Sprintf("network %s: %s", network.GetAnnotations().GetName(), problem))
 		}

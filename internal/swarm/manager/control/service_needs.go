@@ -94,9 +94,9 @@ func checkPublishedPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
 	if len(ports) == 0 {
 		return nil
 	}
-	var networks []*swarmv1.NetworkSpec
+	var networks []*swarmv1.Network
 	for _, a := range spec.GetTask().GetNetworks() {
-		networks = append(networks, view.Networks.Get(a.GetTarget()).GetSpec())
+		networks = append(networks, view.Networks.Get(a.GetTarget()))
 	}
 	if problem, certain := validate.PortProblem(networks); certain {
 		return invalid("port %d cannot be published: %s",

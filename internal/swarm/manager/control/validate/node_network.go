@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // isLAN reports whether a network connects containers directly to an interface of their node, past the node's own
@@ -34,7 +35,23 @@ func AddressProblem(spec *swarmv1.NetworkSpec) string {
 // PortProblem returns why published ports do not reach a task on these networks, and what to do, or "". A port
 // needs a network that the node is part of, and the task's answers must not take the default route of a macvlan or
 // ipvlan network. certain is false if the engine may choose another default route.
-func PortProblem(networks []*swarmv1.NetworkSpec) (problem string, certain bool) {
+func PortProblem(networks []*swarmv1.Network) (problem string, certain bool) {
+	var specs []*swarmv1.NetworkSpec
+	var internal []string
+	for _, n := range networks {
+		specs = append(specs, n.GetSpec())
+		if n.GetSpec().GetInternal() && extension.CarrierOf(n) == extension.CarrierSkep {
+			internal = append(internal, n.GetSpec().GetAnnotations().GetName())
+		}
+	}
+	if len(internal) > 0 && len(internal) == len(networks) {
+		return fmt.Sprintf("the network %s is internal, so nothing outside reaches its tasks; "+
+			"add a network that is not internal, or leave the port out", internal[0]), true
+	}
+	return lanPortProblem(specs)
+}
+
+func lanPortProblem(networks []*swarmv1.NetworkSpec) (problem string, certain bool) {
 	name := func(n *swarmv1.NetworkSpec) string {
 		return fmt.Sprintf("the %s network %s", n.GetDriverConfig().GetName(), n.GetAnnotations().GetName())
 	}
