@@ -41,3 +41,14 @@ func Moving(n *swarmv1.Network) bool {
 
 // SkepSubnet returns the subnet of the tasks on skep's nodes if it is not the network's own, else "".
 func SkepSubnet(n *swarmv1.Network) string { return n.GetDriverState().GetOptions()[OptionSubnet] }
+
+// DataPathPort returns the UDP port of VXLAN between skep's nodes, for a swarm's setting. It is never the engines'
+// default, as they may have overlay networks of their own beside skep's. The next port is VXLAN inside encrypted
+// tunnels, and the one after that WireGuard.
+func DataPathPort(setting uint32) uint16 {
+	const enginesDefault, skepsDefault = 4789, 4799
+	if setting == 0 || setting == enginesDefault {
+		return skepsDefault
+	}
+	return uint16(setting)
+}

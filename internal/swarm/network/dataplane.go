@@ -23,18 +23,11 @@ import (
 
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/network/dns"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 	"github.com/skep/skep/internal/swarm/network/wireguard"
-)
-
-const (
-	// DefaultPort is the UDP port of VXLAN between nodes. It differs from enginesPort, as
-	// engines may have overlay networks of their own beside skep's. DefaultPort+1 is VXLAN
-	// inside encrypted tunnels, DefaultPort+2 is WireGuard.
-	DefaultPort = 4799
-	enginesPort = 4789
 )
 
 // maxParallelUpdates is the number of containers whose rules are updated concurrently.
@@ -171,13 +164,10 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	return p.driver.Serve(ctx, l)
 }
 
-// SetPort sets the UDP port for traffic between nodes that the swarm is configured with. 0 and
-// the engines' default port mean DefaultPort.
+// SetPort sets the UDP port for traffic between nodes that the swarm is configured with; see
+// [extension.DataPathPort].
 func (p *DataPlane) SetPort(wish uint32) {
-	port := uint16(wish)
-	if wish == 0 || wish == enginesPort {
-		port = DefaultPort
-	}
+	port := extension.DataPathPort(wish)
 	if err := p.driver.SetPorts(port, port+1); err != nil {
 		p.log.Error("cannot set up tunnels; containers do not reach other nodes", "err", err)
 	}

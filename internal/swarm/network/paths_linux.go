@@ -100,7 +100,7 @@ func (p *DataPlane) runProbes() {
 		p.mu.RLock()
 		member, local := p.node != "", p.tunnel
 		p.mu.RUnlock()
-		var plain, encrypted netip.AddrPort // see DefaultPort for their ports
+		var plain, encrypted netip.AddrPort // see extension.DataPathPort for their ports
 		if member && local.IsValid() {
 			plain = netip.AddrPortFrom(local, port-2)
 		}

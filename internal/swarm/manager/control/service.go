@@ -93,7 +93,7 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 		if err := resolveNetworks(tx.View, service.GetSpec()); err != nil {
 			return err
 		}
-		if err := cmp.Or(checkDependencies(tx.View, service), checkPublishedPorts(tx.View, service.GetSpec())); err != nil {
+		if err := cmp.Or(checkDependencies(tx.View, service), s.checkPublishedPorts(tx.View, service.GetSpec())); err != nil {
 			return err
 		}
 		if err := cmp.Or(checkStartOrder(tx.View, nil, service), checkManagersSupport(tx.View, nil, spec)); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -88,44 +87,6 @@ func checkPromotion(view *store.View, node *swarmv1.Node) error {
 	return nil
 }
 
-// checkPublishedPorts returns an error for published ports that cannot work on the service's networks.
-func checkPublishedPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
-	ports := spec.GetEndpoint().GetPorts()
-	if len(ports) == 0 {
-		return nil
-	}
-	var networks []*swarmv1.Network
-	for _, a := range spec.GetTask().GetNetworks() {
-		networks = append(networks, view.Networks.Get(a.GetTarget()))
-	}
-	if problem, certain := validate.PortProblem(networks); certain {
-		return invalid("port %d cannot be published: %s",
-			cmp.Or(ports[0].GetPublishedPort(), ports[0].GetTargetPort()), problem)
-	}
-	return checkHostNetworkPorts(view, spec)
-}
-
-// checkHostNetworkPorts returns an error for published ports that cannot work for tasks on the host
-// network. Such a task listens directly on its node, so a port can only be published in host mode
-// and with the same number.
-func checkHostNetworkPorts(view *store.View, spec *swarmv1.ServiceSpec) error {
-	networks := spec.GetTask().GetNetworks()
-	if len(networks) != 1 || view.Networks.Get(networks[0].GetTarget()).GetSpec().GetDriverConfig().GetName() != "host" {
-		return nil
-	}
-	if skeplabel.HasPublish(spec.GetAnnotations()) {
-		return invalid("label %s: on the host network, the task's program chooses the addresses on which it listens",
-			skeplabel.Publish)
-	}
-	for _, p := range spec.GetEndpoint().GetPorts() {
-		if p.GetPublishMode() != swarmv1.PortConfig_HOST || p.GetPublishedPort() != 0 && p.GetPublishedPort() != p.GetTargetPort() {
-			return invalid("port %d cannot be published: on the host network, a task answers on port %d of its own node; leave the port out, or publish it in host mode with the same number on both sides",
-				cmp.Or(p.GetPublishedPort(), p.GetTargetPort()), p.GetTargetPort())
-		}
-	}
-	return nil
-}
-
 func networksExist(view *store.View, attachments []*swarmv1.NetworkAttachmentConfig) error {
 	attached := make(map[string]bool)
 	carriers := map[string]string{} // the name of one network for each kind of overlay implementation
@@ -182,20 +143,4 @@ func notFound(kind string, names []string) error {
 		return invalid("%s not found: %s", kind, names[0])
 	}
 	return invalid("%ss not found: %s", kind, strings.Join(names, ", "))
-}
-
-func portsAreFree(view *store.View, service *swarmv1.Service) error {
-	if usesIngress(service) && ingress(view) == nil {
-		return unmet("service needs ingress network, but no ingress network is present")
-	}
-	p, owner := tasks.TakenPort(service.GetId(), service.GetSpec().GetEndpoint().GetPorts(), view.Services.All())
-	if owner == nil {
-		return nil
-	}
-	as := "an ingress port"
-	if p.GetPublishMode() == swarmv1.PortConfig_HOST {
-		as = "a host-published port"
-	}
-	return invalid("port '%d' is already in use by service '%s' (%s) as %s",
-		p.GetPublishedPort(), owner.GetSpec().GetAnnotations().GetName(), owner.GetId(), as)
 }

@@ -57,7 +57,8 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 			return err
 		}
 		// A service that an earlier release has accepted with such ports can still be scaled.
-		if err := checkPublishedPorts(tx.View, service.GetSpec()); err != nil && checkPublishedPorts(tx.View, old.GetSpec()) == nil {
+		err = s.checkPublishedPorts(tx.View, service.GetSpec())
+		if err != nil && s.checkPublishedPorts(tx.View, old.GetSpec()) == nil {
 			return err
 		}
 		if tasks.IsJob(service) {
