@@ -126,15 +126,16 @@ func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 	}
 }
 
-// serviceNeedsPlan reports whether a service was created, removed, updated, resumed or run again. old is
-// nil in the first two cases.
+// serviceNeedsPlan reports whether a service was created, removed, updated, resumed or run again, or has
+// got other ports. old is nil in the first two cases.
 func serviceNeedsPlan(old, s *swarmv1.Service) bool {
 	if old == nil {
 		return true
 	}
 	updated := old.GetSpec() != s.GetSpec() || old.GetSpecVersion().GetIndex() != s.GetSpecVersion().GetIndex()
 	resumed := old.GetUpdateStatus() != nil && s.GetUpdateStatus() == nil
-	return updated || resumed || old.GetJobStatus() != s.GetJobStatus()
+	reallocated := old.GetEndpoint() != nil && old.GetEndpoint() != s.GetEndpoint() // see tasks.HasOtherPorts
+	return updated || resumed || reallocated || old.GetJobStatus() != s.GetJobStatus()
 }
 
 func historyLimit(c *swarmv1.Cluster) int64 {

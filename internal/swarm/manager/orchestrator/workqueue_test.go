@@ -94,3 +94,14 @@ func nodeTo(change func(*swarmv1.Node)) func(tx *store.Tx) error {
 		return tx.Update(n)
 	}
 }
+
+func TestServiceNeedsPlan_whenItsPortsAreAllocatedAgain(t *testing.T) {
+	created := service("web", replicated(1))
+	allocated := store.Copy(created)
+	allocated.Endpoint = &swarmv1.Endpoint{}
+	again := store.Copy(allocated)
+	again.Endpoint = &swarmv1.Endpoint{}
+	if serviceNeedsPlan(created, allocated) || !serviceNeedsPlan(allocated, again) {
+		t.Error("want a plan after the second allocation only")
+	}
+}
