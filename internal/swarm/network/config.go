@@ -34,6 +34,7 @@ type Ports interface {
 	LoseTask(taskID string)
 	RemoveTask(taskID string)
 	SetInside(ingress.Inside)
+	SetPublishers(map[ingress.Port]string)
 }
 
 // Member describes this node as a member of a swarm.

@@ -242,6 +242,7 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 			p.ingressID = id
 			p.joinIngress(id, n)
 			p.cfg.Ports.ChangeRemoteTasks(func() { p.setRemoteTasks(n) })
+			p.cfg.Ports.SetPublishers(publishersIn(n))
 		case n == nil && id == p.ingressID:
 			p.leaveIngress()
 		}

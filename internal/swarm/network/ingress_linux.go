@@ -110,6 +110,7 @@ func (p *DataPlane) reportIngress(err error) {
 // leaveIngress limits published ports to the tasks of this node.
 func (p *DataPlane) leaveIngress() {
 	p.ingressID = ""
+	p.cfg.Ports.SetPublishers(nil)
 	for id := range p.remoteTasks {
 		p.cfg.Ports.RemoveTask(id)
 		delete(p.remoteTasks, id)

@@ -64,6 +64,17 @@ func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
 	}
 }
 
+// publishersIn returns the ID of the service of each port of the ingress network.
+func publishersIn(n *networkclient.Network) map[ingress.Port]string {
+	all := map[ingress.Port]string{}
+	for id, s := range n.Services {
+		for _, port := range slices.Concat(s.GetPorts(), s.GetBoundPorts()) {
+			all[ingress.Port{Network: port.GetProtocol(), Number: uint16(port.GetPublished())}] = id
+		}
+	}
+	return all
+}
+
 // boundPorts returns the addresses of a service's bound ports. No port has nil, which would mean all addresses.
 func boundPorts(s *skepv1.Balanced) map[ingress.Port][]netip.Addr {
 	if len(s.GetBoundPorts()) == 0 {

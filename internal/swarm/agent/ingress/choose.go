@@ -15,20 +15,31 @@ type routing struct {
 	proxied bool        // send the client's address to tasks, by the PROXY protocol
 }
 
-// computeRouting selects the targets for new connections to a port. It is PURE. For a moment, two
-// services can have the same port: one has released it or was removed, but its tasks have not
-// ended yet. The port then belongs to the service of the newest task. Tasks on other nodes that
-// are draining don't count, as they get no new connections.
-func computeRouting(at Port, backends []*backend) (c routing) {
-	if len(backends) == 0 {
-		return c
-	}
-	owner := backends[0]
-	for _, m := range backends[1:] {
-		if left, leaves := owner.Remote && owner.draining, m.Remote && m.draining; left && !leaves || left == leaves && m.Created.After(owner.Created) {
+// ownerOf returns the task that determines the service and the mode of a port. Tasks of two services can have the
+// same port: one has released it or was removed, but its tasks have not ended yet. The port then belongs to
+// the publisher, even if that has no task. If the publisher is "", it belongs to the service of the newest task.
+// Tasks on other nodes that are draining come last, as they get no new connections.
+func ownerOf(publisher string, backends []*backend) *backend {
+	var owner *backend
+	isLeaving := func(m *backend) bool { return m.Remote && m.draining }
+	for _, m := range backends {
+		switch {
+		case publisher != "" && m.Service != publisher:
+		case owner == nil, isLeaving(owner) && !isLeaving(m):
+			owner = m
+		case isLeaving(owner) == isLeaving(m) && m.Created.After(owner.Created):
 			owner = m
 		}
 	}
+	if owner == nil {
+		return &backend{Task: Task{Service: publisher}}
+	}
+	return owner
+}
+
+// computeRouting selects the targets for new connections to a port. It is PURE.
+func computeRouting(at Port, publisher string, backends []*backend) (c routing) {
+	owner := ownerOf(publisher, backends)
 	someOpen := slices.ContainsFunc(backends, func(m *backend) bool {
 		return m.Service == owner.Service && !m.draining && !m.closed
 	})

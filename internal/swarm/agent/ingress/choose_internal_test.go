@@ -49,9 +49,9 @@ func TestComputeRouting_selectsTheTargetsOfNewConnections(t *testing.T) {
 				m.Created = time.Unix(0, 0)
 			}
 			removed := &backend{draining: true, Task: Task{ID: "removed", Service: "removed", Remote: true, Created: time.Unix(1e9, 0)}}
-			got := computeRouting(at, append([]*backend{removed, older}, members...))
+			got := computeRouting(at, "", append([]*backend{removed, older}, members...))
 			if len(members) == 0 {
-				got = computeRouting(at, nil)
+				got = computeRouting(at, "", nil)
 			}
 			names := func(all []target) string {
 				var names []string

@@ -56,3 +56,28 @@ func TestChangeRemoteTasks_updatesAPortOnceAndDelaysNoLocalChange(t *testing.T) 
 		t.Errorf("the next update has %d targets, want all 1,001", got)
 	}
 }
+
+func TestSetPublishers_takesAPortFromTheTasksOfItsFormerService(t *testing.T) {
+	forwarded := make(chan map[ingress.Port]ingress.PortTargets)
+	i, _ := start(t, ingress.Config{Forward: func(all map[ingress.Port]ingress.PortTargets) {
+		select {
+		case forwarded <- all:
+		case <-t.Context().Done():
+		}
+	}})
+	port := ingress.Port{Network: "sctp", Number: 80}
+	awaitTargets := func(want int) {
+		for all := range forwarded {
+			if len(all[port].Outside) == want {
+				return
+			}
+		}
+	}
+	to := netip.MustParseAddrPort("10.0.0.2:80")
+	i.AddTask(ingress.Task{ID: "old", Service: "former", Ports: map[ingress.Port]netip.AddrPort{port: to}})
+	awaitTargets(1)
+	i.SetPublishers(map[ingress.Port]string{port: "without-tasks"})
+	awaitTargets(0)
+	i.SetPublishers(map[ingress.Port]string{port: "former"})
+	awaitTargets(1)
+}

@@ -91,6 +91,8 @@ type Ingress struct {
 	tasks  map[string]*backend
 	ports  map[Port]*port
 	closed map[string]bool // by task ID; see SetClosed
+	// publishers is the argument of the last SetPublishers.
+	publishers map[Port]string
 	// outdated has the ports that ChangeRemoteTasks must still update; it is nil at other times.
 	outdated map[*port]bool
 }
@@ -193,6 +195,20 @@ func (i *Ingress) SetInside(now Inside) {
 	}
 	for _, p := range i.ports {
 		i.updatePort(p)
+	}
+}
+
+// SetPublishers sets the ID of the service that publishes each port now. Tasks of other services get no new
+// connections to it.
+func (i *Ingress) SetPublishers(now map[Port]string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	before := i.publishers
+	i.publishers = now
+	for at, p := range i.ports {
+		if before[at] != now[at] {
+			i.updatePort(p)
+		}
 	}
 }
 
@@ -355,7 +371,7 @@ func (i *Ingress) updatePorts(m *backend) {
 
 // updatePort computes a port's routing after its tasks have changed, and opens or closes it.
 func (i *Ingress) updatePort(p *port) {
-	now := computeRouting(p.Port, p.backends)
+	now := computeRouting(p.Port, i.publishers[p.Port], p.backends)
 	// UDP needs the open port for existing clients too.
 	needed := p.Network != "sctp" && (len(now.outside) > 0 || p.Network == "udp" && len(p.backends) > 0)
 	var wanted []socket
