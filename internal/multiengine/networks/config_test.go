@@ -48,3 +48,18 @@ func TestConfigOnlyNetworks_inASwarm(t *testing.T) {
 		t.Errorf("left: %q", left)
 	}
 }
+
+func TestSwarmNetwork_isNeverTakenForALocalOneOfItsName(t *testing.T) {
+	engines := enginetest.StartMany(t, 1)
+	clustertest.AddBusybox(engines...)
+	engines[0].AddNetwork(enginetest.Network{Name: "shop"})
+	swarm := &clustertest.Swarm{Managers: []string{"n1"}, Networks: map[string]string{"shop-id": "shop"}}
+	c := swarm.Manage(t, multiengine.Config{}, engines...)
+	const refusal = "node n1 has another network shop"
+	for network, isRefused := range map[string]bool{"shop-id": true, "shop": true, "n1/shop": false} {
+		_, err := clustertest.Create(t.Context(), c, "", `{"Image":"busybox","HostConfig":{"NetworkMode":"`+network+`"}}`)
+		if (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), refusal) {
+			t.Errorf("with the network %s: got %v", network, err)
+		}
+	}
+}

@@ -47,10 +47,24 @@ func New(c *state.Cluster, cfg Config) *Networks {
 
 // EnsureNetwork makes a network of the swarm available on an engine until release is called.
 func (ns *Networks) EnsureNetwork(ctx context.Context, e *engine.Engine, name string) (release func(), err error) {
+	if ns.isHiddenOn(e, name) {
+		return nil, state.Errorf(errdefs.ErrConflict, "node %s has another network %s, so its containers cannot join "+
+			"that of the swarm: remove the node's network, or name it as %[1]s/%[2]s to use it", e.Name(), name)
+	}
 	if ns.cfg.Ensure == nil {
 		return func() {}, nil
 	}
 	return ns.cfg.Ensure(ctx, e, name)
+}
+
+// isHiddenOn reports whether an engine would take the name of a network of the swarm for one of its own.
+func (ns *Networks) isHiddenOn(e *engine.Engine, name string) bool {
+	if IsPredefined(name) || ns.swarmNetworkName(name) != name {
+		return false
+	}
+	return slices.ContainsFunc(e.Networks(), func(n *engine.Network) bool {
+		return n.Name == name && n.Scope == localScope && n.Labels[labelSwarmNetwork] == ""
+	})
 }
 
 // Network is a network of the cluster. A local network exists on one engine; any other is the
