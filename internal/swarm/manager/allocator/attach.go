@@ -181,6 +181,9 @@ func (al *allocations) allocateAddresses(tx *store.Tx, n *swarmv1.Network, reque
 		if err != nil {
 			return nil, fmt.Errorf("address %q: %w", text, err)
 		}
+		if pool := in.pool(a); pool != nil && pool.IsBroadcast(a) {
+			return nil, fmt.Errorf("address %s is the broadcast address of network %s", a, in.name)
+		}
 		if !in.hold(a) {
 			return nil, fmt.Errorf("address %s is in use, or not in a subnet of network %s", a, in.name)
 		}

@@ -69,6 +69,8 @@ func TestAttachNetwork_holdsAnAddressUntilDetachNetwork(t *testing.T) {
 	if got := s.View().Nodes.Get("n1").GetAttachments(); len(got) != 1 {
 		t.Errorf("got the node's attachments %v, want 1", got)
 	}
+	_, err = attach("open", "10.2.0.255")
+	fails(err, codes.ResourceExhausted, "address 10.2.0.255 is the broadcast address of network open")
 	_, err = attach("open", "10.2.0.77")
 	fails(err, codes.ResourceExhausted, "address 10.2.0.77 is in use, or not in a subnet of network open")
 	_, err = attach("small")

@@ -53,6 +53,9 @@ func (p *Pool) Reserve(a netip.Addr) bool {
 	return ok && p.hosts.Reserve(n)
 }
 
+// IsBroadcast reports whether an address is the subnet's broadcast address.
+func (p *Pool) IsBroadcast(a netip.Addr) bool { return a.Is4() && a == last(p.subnet) }
+
 // Spare makes Allocate return an address only if no other one is free.
 func (p *Pool) Spare(a netip.Addr) {
 	if n, ok := p.distance(a); ok {
