@@ -203,6 +203,8 @@ func (v *volume) checkPlaced(ctx context.Context, r *localvolume.Record) {
 	switch {
 	case v.probe.has(node, v.name) && v.hasOtherEngine(r) && v.probe.isEmpty(ctx, node, v.name):
 		r.State = localvolume.Missing // another container has created it anew
+	case v.probe.has(node, v.name) && v.wasRemovedSinceSeen(r) && v.probe.isEmpty(ctx, node, v.name):
+		v.vanish(r) // and it was created again before a pass found it missing
 	case v.probe.has(node, v.name):
 		r.Created, r.Engine = true, v.probe.inventories()[node].Engine
 	case r.Created:
@@ -238,6 +240,11 @@ func (v *volume) wasRemovedOnPurpose(r *localvolume.Record) bool {
 	return !at.IsZero() && !slices.ContainsFunc(v.soleWriters(true), func(u *volumes.User) bool {
 		return u.Service.GetMeta().GetCreatedAt().AsTime().Before(at)
 	})
+}
+
+// wasRemovedSinceSeen reports whether the engine has reported the removal of a volume after the record had it there.
+func (v *volume) wasRemovedSinceSeen(r *localvolume.Record) bool {
+	return r.Engine != "" && v.probe.engines.RemovedAt(r.Node.ID, v.name).After(volumes.WrittenAt(v.view, v.name))
 }
 
 func (v *volume) hasOtherEngine(r *localvolume.Record) bool {

@@ -293,6 +293,19 @@ func TestVanishedVolume(t *testing.T) {
 			s.wantWaiting("db", "has vanished from n2")
 		})
 	})
+	t.Run("is a loss if it was created again at once, until a user accepts that", func(t *testing.T) {
+		inSwarm(t, func(s *swarm) {
+			s.database("n2")
+			s.deploy("db", mounting("data"), replicas(0))
+			s.pass(time.Second)
+			s.engines.change("n2", func(d *disk) { d.volumes["data"], d.removed = "", time.Now() })
+			s.pass(time.Second)
+			s.deploy("db", mounting("data"))
+			s.wantWaiting("db", "has vanished from n2")
+			s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n2", time.Now()) })
+			s.wantRunning("db", "n2")
+		})
+	})
 	t.Run("ends the record if it was removed after its service", func(t *testing.T) {
 		inSwarm(t, func(s *swarm) {
 			s.database("n2")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"iter"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/types/known/anypb"
 
@@ -24,6 +25,11 @@ func Get(v *store.View, name string) *localvolume.Record {
 
 func resourceOf(v *store.View, name string) *swarmv1.Resource {
 	return v.Resources.ByName(localvolume.ResourceName(name))
+}
+
+// WrittenAt returns when the record of a volume was last changed.
+func WrittenAt(v *store.View, name string) time.Time {
+	return resourceOf(v, name).GetMeta().GetUpdatedAt().AsTime()
 }
 
 // All yields all records. The caller may modify them.
