@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -83,10 +84,11 @@ func (s *Server) RemoveConfig(ctx context.Context, req *swarmv1.RemoveConfigRequ
 		if err != nil {
 			return err
 		}
-		if err := checkUnused("config", config.GetSpec().GetAnnotations().GetName(), tx.Services.ByConfig(config.GetId())); err != nil {
+		this := content{store.KindConfig, config.GetId(), config.GetSpec().GetAnnotations().GetName()}
+		if err := checkUnused("config", this.name, slices.Values(this.users(tx.View))); err != nil {
 			return err
 		}
-		return cmp.Or(tx.Delete(config), content{store.KindConfig, config.GetId(), ""}.dropFormer(tx))
+		return cmp.Or(tx.Delete(config), this.dropFormer(tx))
 	})
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -53,7 +54,7 @@ func (s *Server) updateContent(ctx context.Context, c content, data []byte, writ
 func (s *Server) keepFormer(ctx context.Context, of content, data []byte) (former content, err error) {
 	err = s.update(ctx, func(tx *store.Tx) error {
 		object, old := of.copy(tx.View)
-		if len(data) == 0 || bytes.Equal(data, old) || !isUsed(of.users(tx.View)) {
+		if len(data) == 0 || bytes.Equal(data, old) || len(of.users(tx.View)) == 0 {
 			return nil
 		}
 		a := store.Annotations(object)
@@ -61,13 +62,6 @@ func (s *Server) keepFormer(ctx context.Context, of content, data []byte) (forme
 		return tx.Create(object)
 	})
 	return former, err
-}
-
-func isUsed(services iter.Seq[*swarmv1.Service]) bool {
-	for range services {
-		return true
-	}
-	return false
 }
 
 // copy returns a new object with the data of a config or secret; nil if there is none.
@@ -92,12 +86,41 @@ func (c content) noun() string {
 	return "config"
 }
 
-// users returns the services whose current spec refers to a config or secret.
-func (c content) users(view *store.View) iter.Seq[*swarmv1.Service] {
+// users returns the services whose current spec refers to a config or secret or, after a rollback, to a former
+// content of it.
+func (c content) users(view *store.View) (users []*swarmv1.Service) {
+	using := view.Services.ByConfig
 	if c.kind == store.KindSecret {
-		return view.Services.BySecret(c.id)
+		using = view.Services.BySecret
 	}
-	return view.Services.ByConfig(c.id)
+	for _, id := range append(slices.Collect(maps.Keys(c.formers(view))), c.id) {
+		for s := range using(id) {
+			if !slices.Contains(users, s) {
+				users = append(users, s)
+			}
+		}
+	}
+	return users
+}
+
+// formers returns the former contents of a config or secret by their IDs.
+func (c content) formers(view *store.View) map[string]store.Object {
+	found := map[string]store.Object{}
+	add := func(o store.Object) {
+		if store.Annotations(o).GetLabels()[skeplabel.FormerOf] == c.id {
+			found[o.GetId()] = o
+		}
+	}
+	if c.kind == store.KindSecret {
+		for o := range view.Secrets.All() {
+			add(o)
+		}
+	} else {
+		for o := range view.Configs.All() {
+			add(o)
+		}
+	}
+	return found
 }
 
 // isHidden reports whether a list omits an object because it is the former content of another one. It
@@ -111,7 +134,8 @@ func isHidden[T store.Object](t interface{ Get(id string) T }, f filters, a *swa
 // updateUsers updates the services that use a config or secret, whose former content is kept. A job
 // gets the new one in its next run.
 func (c content) updateUsers(tx *store.Tx, former content) error {
-	for _, old := range slices.Collect(c.users(tx.View)) {
+	formers := c.formers(tx.View)
+	for _, old := range c.users(tx.View) {
 		if tasks.IsJob(old) {
 			continue
 		}
@@ -122,6 +146,9 @@ func (c content) updateUsers(tx *store.Tx, former content) error {
 			setPrevious(tx.View, service, old)
 		}
 		service.PreviousSpec = c.redirect(service.GetPreviousSpec(), former)
+		for id := range formers { // a service that was rolled back gets the new content, too
+			service.Spec = content{kind: c.kind, id: id}.redirect(service.GetSpec(), c)
+		}
 		forceUpdate(tx.View, service)
 		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_UPDATING, StartedAt: timestamppb.Now(), Message: extension.ContentMessage(c.noun(), c.name)}
 		if err := tx.Update(service); err != nil {
@@ -187,21 +214,7 @@ func (c content) references(spec *swarmv1.ServiceSpec) iter.Seq2[*string, *strin
 
 // dropFormer deletes the former contents of a config or secret that no service can be rolled back to.
 func (c content) dropFormer(tx *store.Tx) error {
-	former := map[string]store.Object{}
-	add := func(o store.Object) {
-		if store.Annotations(o).GetLabels()[skeplabel.FormerOf] == c.id {
-			former[o.GetId()] = o
-		}
-	}
-	if c.kind == store.KindSecret {
-		for o := range tx.Secrets.All() {
-			add(o)
-		}
-	} else {
-		for o := range tx.Configs.All() {
-			add(o)
-		}
-	}
+	former := c.formers(tx.View)
 	if len(former) == 0 {
 		return nil
 	}

@@ -189,14 +189,12 @@ func TestUpdateService_afterARollbackOfContentReplacesEveryTask(t *testing.T) {
 	ids, use := s.withConfigs(t, "app.conf")
 	id := s.service(t, webSpec("web", use)).GetId()
 	unreached := s.runTask(t, id)
-	s.setConfig(t, ids[0], "bad")
-	failed := s.runTask(t, id)
+	s.setConfig(t, ids[0], "2")
 	must[*swarmv1.Service](t)(s.rollBack(t, id))
 
-	s.setConfig(t, ids[0], "corrected")
 	web := must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web", use)))
 
-	if tasks.UpToDate(web, unreached) || tasks.UpToDate(web, failed) {
+	if tasks.UpToDate(web, unreached) {
 		t.Errorf("a task keeps earlier content with the spec %v", web.GetSpec())
 	}
 }
@@ -214,4 +212,23 @@ func TestUpdateService_keepsTasksWithContentThatWasOnlyWrittenAgain(t *testing.T
 	if !tasks.UpToDate(web, unreached) {
 		t.Errorf("the task is replaced for the spec %v", web.GetSpec())
 	}
+}
+
+func TestConfig_stillBelongsToAServiceThatWasRolledBack(t *testing.T) {
+	s := newSwarm(t)
+	ids, use := s.withConfigs(t, "app.conf")
+	id := s.service(t, webSpec("web", use)).GetId()
+	unreached := s.runTask(t, id)
+	s.setConfig(t, ids[0], "bad")
+	must[*swarmv1.Service](t)(s.rollBack(t, id))
+
+	_, err := s.RemoveConfig(t.Context(), &swarmv1.RemoveConfigRequest{ConfigId: ids[0]})
+	wantError(t, err, codes.InvalidArgument, "config 'app.conf' is in use by the following service: web")
+	s.setConfig(t, ids[0], "corrected")
+	web := s.store.View().Services.Get(id)
+	got, before := s.configOf(web.GetSpec()), s.configOf(web.GetPreviousSpec())
+	if got != "corrected" || before != "1" || tasks.UpToDate(web, unreached) {
+		t.Errorf("the service has the content %q, and had %q: %v", got, before, web)
+	}
+	must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, web.GetSpec())) // its reference has the right name
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -87,10 +88,11 @@ func (s *Server) RemoveSecret(ctx context.Context, req *swarmv1.RemoveSecretRequ
 		if err != nil {
 			return err
 		}
-		if err := checkUnused("secret", secret.GetSpec().GetAnnotations().GetName(), tx.Services.BySecret(secret.GetId())); err != nil {
+		this := content{store.KindSecret, secret.GetId(), secret.GetSpec().GetAnnotations().GetName()}
+		if err := checkUnused("secret", this.name, slices.Values(this.users(tx.View))); err != nil {
 			return err
 		}
-		return cmp.Or(tx.Delete(secret), content{store.KindSecret, secret.GetId(), ""}.dropFormer(tx))
+		return cmp.Or(tx.Delete(secret), this.dropFormer(tx))
 	})
 	if err != nil {
 		return nil, err
