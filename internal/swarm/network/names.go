@@ -92,11 +92,52 @@ func (v visibleNetworks) lookup(name string, p precedence) (found []netip.Addr, 
 			}
 		}
 		if len(all) > 0 {
+			if other := v.servedElsewhere(r, name); other != nil {
+				return other.lookup(name, p, "")
+			}
 			return all, true
 		}
 		known = known || has
 	}
 	return nil, known
+}
+
+// servedElsewhere returns another network in which a name leads to ready tasks of the same service, if it leads
+// to a virtual IP without any in r. That is so while an update adds r to the service.
+func (v visibleNetworks) servedElsewhere(r *networkView, name string) *networkView {
+	service := r.balancedBy(name)
+	if service == "" || r.hasReadyTask(service) {
+		return nil
+	}
+	for _, id := range v.ids {
+		if other := v.views[id]; other != nil && other.balancedBy(name) == service && other.hasReadyTask(service) {
+			return other
+		}
+	}
+	return nil
+}
+
+// balancedBy returns the ID of a service if a name means its virtual IP and no other service, or else "".
+func (r *networkView) balancedBy(name string) (service string) {
+	for _, b := range r.names[name] {
+		switch {
+		case b.precedence != serviceName:
+		case service != "" || b.tasks || len(r.services[b.service].GetAddresses()) == 0:
+			return ""
+		default:
+			service = b.service
+		}
+	}
+	return service
+}
+
+func (r *networkView) hasReadyTask(service string) bool {
+	for _, m := range r.tasks[service] {
+		if readinessOf(m) == portsOpen {
+			return true
+		}
+	}
+	return false
 }
 
 // nameOf returns the qualified name of an address, or "". A container has none if its name resolves

@@ -120,3 +120,24 @@ func TestResolve_showsStartingTasksToTheirPeersButNotToClients(t *testing.T) {
 		}
 	}
 }
+
+func TestResolve_staysInTheNetworkThatHasTheTasksOfAService(t *testing.T) {
+	named := func(name string, n *networkclient.Network) *networkclient.Network {
+		n.Settings = &skepv1.NetworkSettings{Name: name}
+		return n
+	}
+	old := named("old", networkWith(virtual("db", 1, "sql"), member("t1", "db", 1, ready)))
+	inOld := answer(visible(old), "sql")
+	for name, c := range map[string]struct {
+		added  *networkclient.Network
+		useOld bool
+	}{
+		"an update has just added it": {networkWith(virtual("db", 2, "sql"), member("t2", "db", 2, present)), true},
+		"it has a ready task":         {networkWith(virtual("db", 2, "sql"), member("t2", "db", 2, ready)), false},
+		"it has another service":      {networkWith(virtual("other", 2, "sql")), false},
+	} {
+		if got := answer(visible(named("added", c.added), old), "sql"); (got == inOld) != c.useOld {
+			t.Errorf("%s: got %s, and %s in the old network", name, got, inOld)
+		}
+	}
+}
