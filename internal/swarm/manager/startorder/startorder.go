@@ -45,6 +45,9 @@ const recheckUnconfirmed = 250 * time.Millisecond
 func TaskReason(
 	view *store.View, s *swarmv1.Service, t *swarmv1.Task, now time.Time, confirmed Confirmed,
 ) (reason string, recheck time.Time) {
+	if s == nil && skeplabel.AfterOf(t.GetServiceAnnotations()) != nil { // it must not start before it is discarded
+		return "its service has been removed", recheck
+	}
 	if namesOf(s) == nil {
 		return "", recheck
 	}

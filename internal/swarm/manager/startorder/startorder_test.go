@@ -164,3 +164,11 @@ func TestReason_needsAGlobalJobToSucceedOnEachNode(t *testing.T) {
 		}
 	}
 }
+
+func TestTaskReason_holdsAWaitingTaskOfARemovedService(t *testing.T) {
+	waiting := task("1", "web", swarmv1.TaskState_PENDING, "")
+	waiting.ServiceAnnotations = service("", "web", "db").GetSpec().GetAnnotations()
+	if reason, _ := startorder.TaskReason(view(t), nil, waiting, second(0), nil); reason == "" {
+		t.Error("the task may start")
+	}
+}
