@@ -28,6 +28,7 @@ var schedules = []string{
 func (w *simulatedSwarm) combinedEvents() []event {
 	return []event{
 		{6, w.changeLabel}, {3, w.changeUpdateConfig}, {2, w.changeNeeds}, {6, w.deploy}, {2, w.force}, {4, w.rest},
+		{4, w.changeContent}, {2, w.changeConfigUse}, {3, w.changePort},
 	}
 }
 
@@ -60,6 +61,9 @@ func (w *simulatedSwarm) combine(s *swarmv1.ServiceSpec) {
 		w.drawLabel(s, name)
 	}
 	w.drawNeeds(s)
+	if w.rng.IntN(2) == 0 {
+		w.useConfig(s)
+	}
 }
 
 // labelNames returns the labels that a service of this mode may have.
@@ -175,6 +179,9 @@ func (w *simulatedSwarm) deploy() {
 			continue
 		}
 		spec := proto.CloneOf(s.GetSpec())
+		if hasConfig(spec) {
+			w.useConfig(spec)
+		}
 		if w.rng.IntN(5) > 0 {
 			w.release(spec)
 			names = append(names, serviceName(i))

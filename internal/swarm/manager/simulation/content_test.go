@@ -51,6 +51,13 @@ func configSpec(data string) *swarmv1.ConfigSpec {
 	return &swarmv1.ConfigSpec{Annotations: &swarmv1.Annotations{Name: "settings"}, Data: []byte(data)}
 }
 
+func referencesTo(config *swarmv1.Config) []*swarmv1.ConfigReference {
+	return []*swarmv1.ConfigReference{{
+		ConfigId: config.GetId(), ConfigName: "settings",
+		Target: &swarmv1.ConfigReference_File{File: &swarmv1.FileTarget{Name: "settings", Uid: "0", Gid: "0", Mode: 0o444}},
+	}}
+}
+
 // createWithConfig creates a service with a config, and a task for each GPU.
 func (w *simulatedSwarm) createWithConfig(ctx context.Context, m *manager) error {
 	_, err := m.control.CreateConfig(ctx, &swarmv1.CreateConfigRequest{Spec: configSpec("old")})
@@ -58,10 +65,7 @@ func (w *simulatedSwarm) createWithConfig(ctx context.Context, m *manager) error
 	if config == nil {
 		return err
 	}
-	container := &swarmv1.ContainerSpec{Image: lasting + ":1", Configs: []*swarmv1.ConfigReference{{
-		ConfigId: config.GetId(), ConfigName: "settings",
-		Target: &swarmv1.ConfigReference_File{File: &swarmv1.FileTarget{Name: "settings", Uid: "0", Gid: "0", Mode: 0o444}},
-	}}}
+	container := &swarmv1.ContainerSpec{Image: lasting + ":1", Configs: referencesTo(config)}
 	_, err = m.control.CreateService(ctx, &swarmv1.CreateServiceRequest{Spec: &swarmv1.ServiceSpec{
 		Annotations: &swarmv1.Annotations{Name: serviceName(0), Labels: map[string]string{skeplabel.Run: "--gpus 1"}},
 		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},

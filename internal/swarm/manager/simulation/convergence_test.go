@@ -73,6 +73,9 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 		if t.GetStatus().GetState() == swarmv1.TaskState_PENDING && tasks.Wanted(t) && noNodeFits(view, t) {
 			return "" // the service asks for more than the swarm has
 		}
+		if waitsForJobOnItsNode(view, s, t) {
+			return "" // the job has a check of its own
+		}
 		if waitsWithVolumes(t) {
 			return "" // unfinishedVolumes has checked its reason
 		}
@@ -137,6 +140,9 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 			good[p] = true
 			if !paused && !fails && !tasks.UpToDate(s, t) && policy.GetMaxAttempts() == 0 && policy.GetCondition() == swarmv1.RestartPolicy_ANY {
 				return taskName(t) + " has an old spec"
+			}
+			if why := w.staleParts(view, s, t); why != "" && !paused && !fails {
+				return why
 			}
 		}
 	}

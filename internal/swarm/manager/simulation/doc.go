@@ -24,8 +24,9 @@
 // # Combinations
 //
 // In combined lives, each service draws all labels, update settings and scarce resources independently, and users
-// change them at any time. Images answer at once, late or never. Users deploy a stack, and its services arrive in any
-// order. Sometimes nothing happens for a minute, so that services scale, tasks move and jobs become due.
+// change them at any time, also ports and the data of a config. Images answer at once, late or never. Users deploy a
+// stack, and its services arrive in any order.
+// Sometimes nothing happens for a minute, so that services scale, tasks move and jobs become due.
 //
 // # Volumes
 //
@@ -66,6 +67,8 @@
 // A task that answers is not stopped for one that does not: in a start-first update, in a drain of a start-first
 // service, or in a move. A start-first update ends unless its task fits nowhere even without the old one. An update
 // completes only when its tasks answer, unless it tolerates failures.
+//
+// Unless an update has failed, each task ends up with the ports and the config's data that its service has.
 //
 // A paused update stays paused until a user changes the service. The autoscaler changes only the number of replicas,
 // and reaches the number that the load needs. A service with skep.rebalance ends up spread evenly.

@@ -34,6 +34,7 @@ func (w *simulatedSwarm) injectFaults(d time.Duration) {
 	}
 	if w.combined {
 		events = append(events, w.combinedEvents()...)
+		w.changeContent()
 		for range 2 {
 			w.createService()
 		}

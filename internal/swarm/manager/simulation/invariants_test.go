@@ -153,7 +153,8 @@ func (r *invariants) checkService(old, s *swarmv1.Service) (broken []string) {
 	if newSpec {
 		r.updatedAt[s.GetId()] = time.Now()
 	}
-	requested := old == nil || r.requested[versionOf(old)]
+	_, hasNewContent := extension.ContentUpdate(s)
+	requested := old == nil || r.requested[versionOf(old)] || hasNewContent && newSpec
 	if !requested {
 		broken = r.checkUnrequested(old, s)
 	}

@@ -130,3 +130,17 @@ func starved(view *store.View) string {
 	}
 	return ""
 }
+
+// waitsForJobOnItsNode reports whether a task says so, and a global job that it awaits is indeed not complete there.
+func waitsForJobOnItsNode(view *store.View, s *swarmv1.Service, t *swarmv1.Task) bool {
+	return slices.ContainsFunc(skeplabel.AfterOf(s.GetSpec().GetAnnotations()), func(name string) bool {
+		job := view.Services.ByName(name)
+		for run := range view.Tasks.ByService(job.GetId()) {
+			isComplete := run.GetStatus().GetState() == swarmv1.TaskState_COMPLETE
+			if run.GetNodeId() == t.GetNodeId() && tasks.InRun(job, run) && isComplete {
+				return false
+			}
+		}
+		return tasks.Active(t) && t.GetStatus().GetErr() == "waits for job "+name+" to complete on this node"
+	})
+}

@@ -27,7 +27,7 @@ const maxRetryDelay = 16 * time.Minute
 // convergenceLimit returns how long the swarm may take to reach its desired state. That is longer if a move has failed
 // so often that its next attempt comes later: until then, the task shows the last failure.
 func (w *simulatedSwarm) convergenceLimit() time.Duration {
-	limit := 15 * time.Minute
+	limit := 20 * time.Minute // an update that tolerates closed ports waits two minutes on each node
 	for r := range volumes.All(w.log.committedStore.View()) {
 		if at := volumes.RetryAt(r, time.Now()); !at.IsZero() {
 			limit = max(limit, min(time.Until(at), maxRetryDelay)+time.Minute)
