@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -189,8 +190,16 @@ func (r *logSubscription) readTask(ctx context.Context, t *swarmv1.Task, lines c
 		options := &swarmv1.LogSubscriptionOptions{Streams: asked.GetStreams(), Follow: asked.GetFollow(), Since: since, Tail: tail}
 		return r.worker.exec.Logs(ctx, t, options, emit)
 	})
-	if err != nil && ctx.Err() == nil {
-		r.worker.log.Warn("reading a task's logs failed; the rest is missing", "task", t.GetId(), "err", err)
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	r.worker.log.Warn("reading a task's logs failed; the rest is missing", "task", t.GetId(), "err", err)
+	if !errdefs.IsNotFound(err) { // else its container was just removed
+		// The protocol has no errors of single tasks. emit fails only if ctx is canceled.
+		text := fmt.Sprintf("skep: cannot read the log of this task: %v\n", err)
+		_ = emit(&swarmv1.LogMessage{
+			Timestamp: timestamppb.Now(), Stream: swarmv1.LogStream_LOG_STREAM_STDERR, Data: []byte(text),
+		})
 	}
 }
 

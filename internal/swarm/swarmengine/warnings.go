@@ -17,7 +17,7 @@ func (e *Engine) Warnings() []string {
 	moves := e.cluster.Rescheduler
 	return slices.Concat(
 		e.engines.warnings(), silentEngines(e.cluster.Engines(), &e.engines), e.contestedPorts(),
-		moves.Unrecorded(), moves.FailedMoves(),
+		e.pausedTasks(), moves.Unrecorded(), moves.FailedMoves(),
 	)
 }
 
@@ -44,6 +44,30 @@ func silentEngines(engines []*engine.Engine, nodes *directory) (warnings []strin
 			"commands leave out their containers, images, networks and volumes.")
 	}
 	return warnings
+}
+
+// pausedTasks returns a warning if users have paused containers of tasks.
+func (e *Engine) pausedTasks() []string {
+	var names []string
+	for _, on := range e.cluster.Engines() {
+		names = append(names, pausedAmong(on.Containers())...)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []string{"These tasks are paused: " + state.SomeOf(names) + ". They count as running, and connections to " +
+		"them hang; run docker unpause."}
+}
+
+// pausedAmong returns the names of the paused containers that belong to tasks.
+func pausedAmong(containers []*engine.Container) (names []string) {
+	for _, c := range containers {
+		if c.State.Paused && state.IsTaskContainer(c) {
+			names = append(names, c.Name())
+		}
+	}
+	return names
 }
 
 // contestedPorts returns a warning if services publish ports on all nodes that containers publish, too.

@@ -53,3 +53,15 @@ func TestContestedBy_findsPortsThatAServiceTakesOver(t *testing.T) {
 		}
 	}
 }
+
+func TestPausedAmong_namesOnlyPausedTasks(t *testing.T) {
+	task, paused := labelset.Of(map[string]string{"com.docker.swarm.task": ""}), engine.ContainerState{Paused: true}
+	got := pausedAmong([]*engine.Container{
+		{Names: []string{"web.1"}, Labels: task, State: paused},
+		{Names: []string{"web.2"}, Labels: task},
+		{Names: []string{"users"}, State: paused},
+	})
+	if !slices.Equal(got, []string{"web.1"}) {
+		t.Errorf("got %q", got)
+	}
+}

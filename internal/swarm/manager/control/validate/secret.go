@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/template"
 )
 
 // Data has at least 1 byte and less than these limits: it must fit into an entry of the Raft log,
@@ -30,6 +31,13 @@ func Secret(spec *swarmv1.SecretSpec) error {
 	}
 	if size := len(spec.GetData()); size == 0 || size >= MaxSecretSize {
 		return tooLarge("secret", MaxSecretSize)
+	}
+	return templating(spec.GetTemplating())
+}
+
+func templating(driver *swarmv1.Driver) error {
+	if name := driver.GetName(); name != "" && name != template.Driver {
+		return invalid("unknown template driver %q: the only one is %s", name, template.Driver)
 	}
 	return nil
 }
@@ -62,7 +70,7 @@ func Config(spec *swarmv1.ConfigSpec) error {
 	if size := len(spec.GetData()); size == 0 || size >= MaxConfigSize {
 		return tooLarge("config", MaxConfigSize)
 	}
-	return nil
+	return templating(spec.GetTemplating())
 }
 
 // ConfigUpdate validates a spec that replaces old, like SecretUpdate.

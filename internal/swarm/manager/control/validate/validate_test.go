@@ -92,6 +92,12 @@ func TestSecretUpdate(t *testing.T) {
 		{name: "other data is fine", err: validate.SecretUpdate(old, &swarmv1.SecretSpec{Annotations: called("s"), Data: []byte("y")})},
 		{name: "too much data is refused", err: validate.SecretUpdate(old, &swarmv1.SecretSpec{Annotations: called("s"), Data: make([]byte, 512000)}), want: "secret data must be larger than 0 and less than 512000 bytes"},
 		{name: "another name is refused", err: validate.SecretUpdate(old, &swarmv1.SecretSpec{Annotations: called("t")}), want: refusal},
+		{
+			name: "an unknown template driver is refused", want: `unknown template driver "go": the only one is golang`,
+			err: validate.Config(&swarmv1.ConfigSpec{
+				Annotations: called("c"), Data: []byte("x"), Templating: &swarmv1.Driver{Name: "go"},
+			}),
+		},
 		{name: "other templating is refused", err: validate.SecretUpdate(old, &swarmv1.SecretSpec{Annotations: called("s"), Templating: &swarmv1.Driver{Name: "x"}}), want: refusal},
 		{name: "a driver is refused", err: validate.SecretUpdate(old, &swarmv1.SecretSpec{Annotations: called("s"), Driver: &swarmv1.Driver{Name: "x"}}), want: refusal},
 		{name: "a spec is needed", err: validate.SecretUpdate(old, nil), want: "a spec must be provided"},
