@@ -179,6 +179,10 @@ func (v *volume) runningOn(u *volumes.User) *swarmv1.Node {
 	if len(wanted) != 1 || !volumes.HasStarted(wanted[0]) {
 		return nil
 	}
+	// When a service is scaled down, its lowest slot stays, also if that has no task at the moment.
+	if slices.ContainsFunc(u.Tasks, func(t *swarmv1.Task) bool { return t.GetSlot() < wanted[0].GetSlot() }) {
+		return nil
+	}
 	// The task may be from a spec with a read-only mount.
 	mount, _ := volumes.MountOf(v.view, wanted[0], v.name)
 	if !mount.Writes || !tasks.NodeKeepsTasks(v.view.Nodes.Get(wanted[0].GetNodeId())) {

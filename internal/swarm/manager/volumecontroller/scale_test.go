@@ -1,0 +1,37 @@
+package volumecontroller_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumecontroller"
+)
+
+func TestRecord_doesNotFollowAReplicaThatIsAboutToBeRemoved(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.deploy("db", mounting("data"), replicas(2))
+		s.pass(time.Minute)
+		s.resign()
+		// As after a rollback to one replica, which the orchestrator has not seen yet.
+		s.do(func(tx *store.Tx) error {
+			failed := store.Copy(s.wanted("db")[0])
+			failed.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+			return tx.Update(failed)
+		})
+		s.deploy("db", mounting("data"))
+
+		ctx, cancel := context.WithTimeout(s.Context(), time.Second)
+		defer cancel()
+		if err := volumecontroller.New(volumecontroller.Config{Store: s.store, Engines: s.engines}).Run(ctx); err != nil {
+			s.Fatal(err)
+		}
+
+		if r := s.record("data"); r.Node.ID != "n1" {
+			s.Errorf("the record is %+v, want the data on n1", r)
+		}
+	})
+}
