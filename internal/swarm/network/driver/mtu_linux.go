@@ -23,18 +23,22 @@ func (d *Driver) LargestMTU(sealed bool) int {
 	largest := 0
 	for _, n := range d.all() {
 		if n.Sealed == sealed {
-			largest = max(largest, n.mtu(fitting))
+			largest = max(largest, n.mtu(fitting, d.tunnel))
 		}
 	}
 	return cmp.Or(largest, fitting)
 }
 
 // mtu returns the MTU of a network's interfaces.
-func (w *links) mtu(n *Network, local netip.Addr) int { return n.mtu(w.fittingMTU(n.Sealed, local)) }
+func (w *links) mtu(n *Network, local netip.Addr) int {
+	return n.mtu(w.fittingMTU(n.Sealed, local), local)
+}
 
-// mtu returns the network's MTU, given the result of fittingMTU.
-func (n *Network) mtu(fitting int) int {
-	if n.MTU != 0 {
+// mtu returns the network's MTU, given the result of fittingMTU and the address of this node's tunnels.
+func (n *Network) mtu(fitting int, local netip.Addr) int {
+	// Linux drops packets that are too large for a tunnel over IPv6, which encrypted networks use too.
+	isFragmented := !n.Sealed && !local.Is6()
+	if n.MTU != 0 && (n.MTU <= fitting || isFragmented) {
 		return n.MTU
 	}
 	if slices.ContainsFunc(n.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() }) {

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 )
 
@@ -21,5 +22,23 @@ func TestLargestMTU_costsTheSameForManyNetworks(t *testing.T) {
 	}
 	if many := allocations(); many > 3*one {
 		t.Errorf("%v allocations with 11 networks, and %v with one", many, one)
+	}
+}
+
+func TestMTU_ofANetworkIsLimitedWhereLargerPacketsWouldBeLost(t *testing.T) {
+	v4, v6 := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")
+	for _, c := range []struct {
+		network Network
+		tunnel  netip.Addr
+		want    int
+	}{
+		{Network{MTU: 1450}, v4, 1450},
+		{Network{MTU: 1450}, v6, 1350},
+		{Network{MTU: 1450, Sealed: true}, v4, 1350},
+		{Network{MTU: 1300, Sealed: true}, v4, 1300},
+	} {
+		if got := c.network.mtu(1350, c.tunnel); got != c.want {
+			t.Errorf("%+v over %s: got %d, want %d", c.network, c.tunnel, got, c.want)
+		}
 	}
 }
