@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/placement/constraint"
 	"github.com/skep/skep/internal/swarm/users"
 )
 
@@ -29,6 +30,17 @@ func (c call) networkWarnings(spec *swarmv1.ServiceSpec) []string {
 	}
 	if problem, _ := validate.PortProblem(networks); problem != "" && len(spec.GetEndpoint().GetPorts()) > 0 {
 		all = append(all, "published ports may not work: "+problem)
+	}
+	return all
+}
+
+// preferenceWarnings returns a warning for each placement preference that the scheduler ignores.
+func preferenceWarnings(spec *swarmv1.ServiceSpec) (all []string) {
+	for _, p := range spec.GetTask().GetPlacement().GetPreferences() {
+		if key := p.GetSpread().GetSpreadDescriptor(); constraint.Label(key) == nil {
+			all = append(all, fmt.Sprintf("the placement preference spread=%s has no effect: "+
+				"it must begin with node.labels. or engine.labels.", key))
+		}
 	}
 	return all
 }
