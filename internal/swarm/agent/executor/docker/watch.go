@@ -118,7 +118,9 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 		Since: fmt.Sprint(time.Now().Add(-overlap).Unix()),
 		Filters: client.Filters{}.Add("type", string(events.ContainerEventType), string(events.NetworkEventType)).
 			Add("event", string(events.ActionStart), string(events.ActionDie), string(events.ActionHealthStatus),
-				string(events.ActionDestroy), string(events.ActionRename), string(events.ActionDisconnect)),
+				string(events.ActionDestroy), string(events.ActionRename),
+				// These can also change the address at which published ports reach a container.
+				string(events.ActionConnect), string(events.ActionDisconnect)),
 	})
 	// The client has received the engine's response or an error by now.
 	select {
