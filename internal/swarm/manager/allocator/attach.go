@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -24,14 +26,15 @@ func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) erro
 	if err != nil {
 		return err
 	}
-	// The task gets the service's current ports, so it needs their addresses, even if it has an earlier spec.
+	// The task gets ports that the service has now, so it needs their addresses, even if it has an earlier spec.
 	annotations := skeplabel.InheritPublish(t.GetServiceAnnotations(), s.GetSpec().GetAnnotations())
 	isInherited := annotations != t.GetServiceAnnotations()
 	if isInherited && !extension.CapabilitiesOf(tx.Nodes.Get(t.GetNodeId()).GetDescription()).Publish {
 		return fmt.Errorf("node %s does not support the label %s of its service", t.GetNodeId(), skeplabel.Publish)
 	}
 	l := &lease{node: t.GetNodeId()}
-	networks, err := al.attachNetworks(tx, t, s, l)
+	endpoint := endpointFor(t, s)
+	networks, err := al.attachNetworks(tx, t, s, endpoint, l)
 	if err == nil && len(l.own) > 0 {
 		err = al.attachNode(tx, l)
 	}
@@ -41,10 +44,7 @@ func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) erro
 		}
 		return err
 	}
-	t.Networks, t.ServiceAnnotations = networks, annotations
-	if s.GetEndpoint() != nil {
-		t.Endpoint = s.GetEndpoint()
-	}
+	t.Networks, t.ServiceAnnotations, t.Endpoint = networks, annotations, endpoint
 	if len(l.own) > 0 {
 		l.virtual = al.serviceOf(s).virtual
 		for _, a := range l.virtual {
@@ -53,6 +53,30 @@ func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) erro
 		al.leases[t.GetId()] = l
 	}
 	return nil
+}
+
+// endpointFor returns the endpoint of a task. One with an earlier spec, as in a paused update, keeps the ports on which
+// its program listens. Of its ingress ports it gets those that the service still has, by their number or their target.
+func endpointFor(t *swarmv1.Task, s *swarmv1.Service) *swarmv1.Endpoint {
+	allocated, asked := s.GetEndpoint(), t.GetEndpoint().GetSpec()
+	if allocated == nil {
+		return t.GetEndpoint()
+	}
+	if asked == allocated.GetSpec() || proto.Equal(asked, allocated.GetSpec()) {
+		return allocated
+	}
+	own := &swarmv1.Endpoint{Spec: asked, VirtualIps: allocated.GetVirtualIps()}
+	for _, p := range asked.GetPorts() {
+		isHeld := slices.ContainsFunc(allocated.GetPorts(), port{p.GetProtocol(), p.GetPublishedPort()}.matches)
+		i := slices.IndexFunc(allocated.GetPorts(), func(q *swarmv1.PortConfig) bool { return sameTarget(p, q) })
+		switch {
+		case !viaIngress(p), isHeld:
+			own.Ports = append(own.Ports, p)
+		case i >= 0:
+			own.Ports = append(own.Ports, allocated.GetPorts()[i])
+		}
+	}
+	return own
 }
 
 // inlineSize is the size in bytes up to which objects are completed in the transactions of Attach,
@@ -126,9 +150,11 @@ func (al *allocations) serviceOf(s *swarmv1.Service) *service {
 }
 
 // attachNetworks allocates a task's own addresses, and adds them to l.
-func (al *allocations) attachNetworks(tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service, l *lease) ([]*swarmv1.NetworkAttachment, error) {
+func (al *allocations) attachNetworks(
+	tx *store.Tx, t *swarmv1.Task, s *swarmv1.Service, endpoint *swarmv1.Endpoint, l *lease,
+) ([]*swarmv1.NetworkAttachment, error) {
 	var joined []*swarmv1.NetworkAttachment
-	if slices.ContainsFunc(s.GetEndpoint().GetPorts(), viaIngress) {
+	if slices.ContainsFunc(endpoint.GetPorts(), viaIngress) {
 		if al.ingress == nil {
 			return nil, fmt.Errorf("the ingress network is not there any more")
 		}

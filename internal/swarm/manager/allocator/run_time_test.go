@@ -398,3 +398,18 @@ func TestAllocator_returnsAChosenPortAfterARollback(t *testing.T) {
 		same(t, "the port", s.store.View().Services.Get("web").GetEndpoint().GetPorts()[0], task.GetEndpoint().GetPorts()[0])
 	})
 }
+
+func TestAttach_keepsTheTargetsOfAnEarlierTask(t *testing.T) {
+	type ports = []*swarmv1.PortConfig
+	lead(t, func(s *swarm) {
+		s.create(network("ingress", &swarmv1.NetworkSpec{Ingress: true}), &swarmv1.Node{Id: "n1"})
+		s.create(web("web", ports{{PublishedPort: 1, TargetPort: 8080}, {PublishedPort: 20, TargetPort: 82}, {TargetPort: 84}}))
+		earlier := web("web", ports{
+			{PublishedPort: 1, TargetPort: 81}, {PublishedPort: 2, TargetPort: 82}, {PublishedPort: 3, TargetPort: 83},
+		})
+		task := tasks.New(nil, earlier, 1, "n1", time.Now())
+		s.change(func(tx *store.Tx) error { return s.alloc.Attach(tx, task) })
+		want := ports{{PublishedPort: 1, TargetPort: 81}, {PublishedPort: 20, TargetPort: 82}}
+		same(t, "the ports", &swarmv1.Endpoint{Ports: task.GetEndpoint().GetPorts()}, &swarmv1.Endpoint{Ports: want})
+	})
+}

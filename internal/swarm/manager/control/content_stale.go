@@ -20,15 +20,22 @@ func outdateStaleTasks(view *store.View, old, service *swarmv1.Service) {
 }
 
 func acceptsStaleTask(view *store.View, old, service *swarmv1.Service) bool {
+	// A comparison of specs is slow, and gives the same result for thousands of tasks.
+	type kind struct {
+		spec        *swarmv1.TaskSpec
+		annotations *swarmv1.Annotations
+		endpoint    *swarmv1.Endpoint
+	}
 	tracked := contentsOf(view, old.GetSpec().GetTask()) // their changes have outdated the tasks of that spec
 	for _, object := range contentsOf(view, service.GetSpec().GetTask()) {
 		changed := object.GetMeta().GetUpdatedAt().AsTime()
-		compared := map[*swarmv1.TaskSpec]bool{} // a comparison is slow, and thousands of tasks share a spec
+		compared := map[kind]bool{}
 		for t := range view.Tasks.ByService(service.GetId()) {
-			if !tasks.Active(t) || !t.GetMeta().GetCreatedAt().AsTime().Before(changed) || compared[t.GetSpec()] {
+			k := kind{t.GetSpec(), t.GetServiceAnnotations(), t.GetEndpoint()}
+			if !tasks.Active(t) || !t.GetMeta().GetCreatedAt().AsTime().Before(changed) || compared[k] {
 				continue
 			}
-			compared[t.GetSpec()] = true
+			compared[k] = true
 			isFresh := slices.Contains(tracked, object) && tasks.UpToDate(old, t)
 			if !isFresh && tasks.UpToDate(service, t) && slices.Contains(contentsOf(view, t.GetSpec()), object) {
 				return true

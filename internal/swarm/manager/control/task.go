@@ -72,7 +72,7 @@ func upToDateFunc(view *store.View) func(*swarmv1.Task) bool {
 	known := make(map[generation]bool)
 	return func(t *swarmv1.Task) bool {
 		service := view.Services.Get(t.GetServiceId())
-		if service == nil || hasLeftNode(view, service, t) {
+		if service == nil || hasLeftNode(view, service, t) || tasks.HasOtherPorts(service, t) {
 			return false
 		}
 		if t.GetSpecVersion() == nil {

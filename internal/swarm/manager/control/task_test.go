@@ -3,12 +3,14 @@ package control_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
 func task(id string, service *swarmv1.Service, slot uint64, node string, state, desired swarmv1.TaskState) *swarmv1.Task {
@@ -137,5 +139,23 @@ func TestListTasks_hasNoUpToDateTaskOnANodeThatAGlobalServiceHasLeft(t *testing.
 	got := must[*swarmv1.ListTasksResponse](t)(s.ListTasks(t.Context(), request)).GetTasks()
 	if len(got) != 1 || got[0].GetId() != "stays" {
 		t.Errorf("got %v, want only the task on node a", got)
+	}
+}
+
+func TestListTasks_tellsTasksOfOneVersionApartByTheirPorts(t *testing.T) {
+	s := newSwarm(t)
+	web := s.service(t, webSpec("web"))
+	for _, id := range []string{"a", "b"} {
+		one := tasks.New(nil, web, 1, "n1", time.Now())
+		one.Id, one.Status.State = id, swarmv1.TaskState_RUNNING
+		if id == "a" {
+			one.Endpoint = &swarmv1.Endpoint{Ports: []*swarmv1.PortConfig{{TargetPort: 80}}}
+		}
+		s.add(t, one)
+	}
+	request := &swarmv1.ListTasksRequest{Filters: &swarmv1.ListTasksRequest_Filters{UpToDate: true}}
+	got := must[*swarmv1.ListTasksResponse](t)(s.ListTasks(t.Context(), request)).GetTasks()
+	if len(got) != 1 || got[0].GetId() != "b" {
+		t.Errorf("got %v, want only the task without a port", got)
 	}
 }

@@ -8,14 +8,19 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
-// HasOtherPorts reports whether a task publishes other ports than those allocated for its service's current spec. A task
-// gets the ports that its service has at its assignment, so after a rollback they can differ although the specs do not.
+// HasOtherPorts reports whether a task publishes other ports than those allocated for its service's current spec, or on
+// other addresses. A task gets both at its assignment, so after a rollback they can differ although the specs do not.
 func HasOtherPorts(s *swarmv1.Service, t *swarmv1.Task) bool {
 	allocated, has := s.GetEndpoint(), t.GetEndpoint()
 	if allocated == nil || !WasAssigned(t) {
 		return false
+	}
+	own, current := t.GetServiceAnnotations(), s.GetSpec().GetAnnotations()
+	if own != current && !skeplabel.SamePublish(own, current) {
+		return true
 	}
 	if slices.EqualFunc(allocated.GetPorts(), has.GetPorts(), (*swarmv1.PortConfig).EqualVT) {
 		return false

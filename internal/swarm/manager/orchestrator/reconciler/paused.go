@@ -35,6 +35,7 @@ func (p *planner) previousPlanner() *planner {
 	in := p.Input
 	in.Service = swarmv1.Shallow(s)
 	in.Service.Spec, in.Service.SpecVersion = s.GetPreviousSpec(), s.GetPreviousSpecVersion()
+	in.Service.Endpoint = nil // it is that of the new version
 	previous := newPlanner(in, p.buffers, p.plan)
 	previous.update.paused, previous.update.active, previous.update.tracked = true, false, false
 	previous.stopping, previous.discardedAt = p.stopping, p.discardedAt

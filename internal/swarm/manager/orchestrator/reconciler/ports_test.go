@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 func TestReconcile_replacesATaskThatPublishesOtherPortsThanItsService(t *testing.T) {
@@ -33,5 +34,17 @@ func TestReconcile_replacesATaskThatPublishesOtherPortsThanItsService(t *testing
 		if isReplaced := w.of(1).GetId() != first.GetId(); isReplaced != test.isReplaced {
 			t.Errorf("%s: the task is replaced: %v, want %v", name, isReplaced, test.isReplaced)
 		}
+	}
+}
+
+func TestReconcile_replacesATaskWithTheAddressesOfAnotherVersion(t *testing.T) {
+	w := newSwarm(t, updating(1, &swarmv1.UpdateConfig{Parallelism: 1}), "a")
+	w.work()
+	first := w.of(1)
+	first.ServiceAnnotations = &swarmv1.Annotations{Labels: map[string]string{skeplabel.Publish: "127.0.0.1:80"}}
+	w.service.Endpoint = &swarmv1.Endpoint{}
+	w.settle()
+	if w.of(1).GetId() == first.GetId() {
+		t.Error("the task is not replaced")
 	}
 }
