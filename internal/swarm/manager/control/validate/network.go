@@ -88,12 +88,25 @@ func driver(spec *swarmv1.NetworkSpec) error {
 	case !slices.Contains([]string{"", extension.CarrierSkep, extension.CarrierEngines, extension.CarrierBoth}, carrier):
 		return invalid("option %s: want skep or engines, not %q", extension.OptionCarrier, carrier)
 	case swarmv1.SpansNodes(spec):
-		return nil
+		return encryption(spec.GetDriverConfig().GetOptions())
 	case spec.GetIngress():
 		return status.Errorf(codes.Unimplemented, "ingress network must have the overlay driver, not %s", name)
 	case !slices.Contains([]string{"bridge", "host", "ipvlan", "macvlan"}, name):
 		return status.Errorf(codes.Unimplemented,
 			"network driver %s is not for networks of a swarm: use overlay, or bridge, host, ipvlan or macvlan for one on each node", name)
+	}
+	return nil
+}
+
+// encryption refuses a misspelling of the option encrypted, which would leave the traffic in the clear.
+func encryption(options map[string]string) error {
+	if _, isEncrypted := options["encrypted"]; isEncrypted {
+		return nil
+	}
+	for name := range options {
+		if strings.HasPrefix(strings.ToLower(name), "encrypt") {
+			return invalid("unknown option %s: to encrypt the network, use --opt encrypted", name)
+		}
 	}
 	return nil
 }

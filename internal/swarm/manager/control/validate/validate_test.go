@@ -173,6 +173,9 @@ func TestNetwork(t *testing.T) {
 		{name: "an unknown carrier is refused", err: validate.Network(&swarmv1.NetworkSpec{
 			Annotations: called("n"), DriverConfig: &swarmv1.Driver{Options: map[string]string{"skep.carrier": "engine"}},
 		}), want: `option skep.carrier: want skep or engines, not "engine"`},
+		{name: "a misspelled option for encryption is refused", err: validate.Network(&swarmv1.NetworkSpec{
+			Annotations: called("n"), DriverConfig: &swarmv1.Driver{Options: map[string]string{"Encrypt": "true"}},
+		}), want: "unknown option Encrypt: to encrypt the network, use --opt encrypted"},
 		{name: "a network of each node is fine", err: validate.Network(&swarmv1.NetworkSpec{Annotations: called("n"), DriverConfig: &swarmv1.Driver{Name: "macvlan"}})},
 		{name: "a driver that the swarm cannot help is refused", err: validate.Network(&swarmv1.NetworkSpec{Annotations: called("n"), DriverConfig: &swarmv1.Driver{Name: "weave"}}),
 			want: "network driver weave is not for networks of a swarm: use overlay, or bridge, host, ipvlan or macvlan for one on each node", code: codes.Unimplemented},
