@@ -177,7 +177,9 @@ func (w *worker) removeOrphans(ctx context.Context) {
 		w.updateAll(func() {
 			for _, c := range w.tasks {
 				c.notOrphan = true
-				wanted = append(wanted, c.task)
+				t := swarmv1.Shallow(c.task)
+				t.Status = c.status
+				wanted = append(wanted, t)
 			}
 		})
 		return w.exec.Clean(ctx, wanted)

@@ -31,9 +31,9 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 	if node == nil {
 		return nil // this node was never in a swarm
 	}
-	keep := map[string]bool{}
+	keep, byID := map[string]bool{}, map[string]*swarmv1.Task{}
 	for _, t := range tasks {
-		keep[t.GetId()] = true
+		keep[t.GetId()], byID[t.GetId()] = true, t
 	}
 	existing, err := e.taskContainers(ctx)
 	if err != nil {
@@ -46,7 +46,9 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 			"containers", foreign, "this node", *node, "label", containerspec.LabelNodeID)
 	}
 	unwanted := func(nodeID, taskID string) bool { return nodeID == *node && !keep[taskID] }
-	return errors.Join(e.removeAll(ctx, own, keep), e.files.Clean(unwanted), e.networks.removeUnused(ctx))
+	return errors.Join(
+		e.adoptEnded(ctx, own, byID), e.removeAll(ctx, own, keep), e.files.Clean(unwanted), e.networks.removeUnused(ctx),
+	)
 }
 
 // taskContainers returns the containers of tasks. It leaves out users' containers that have a task's labels only

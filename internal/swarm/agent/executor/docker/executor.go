@@ -94,6 +94,7 @@ type Executor struct {
 	watch         watch
 	snapshots     snapshots
 	containerIDs  sync.Map // by task ID, until the container is gone
+	ended         sync.Map // has the IDs of the containers of tasks that have ended
 	checked       preflight.Cache
 	engineRun     atomic.Pointer[engineRun] // nil while no stream of events is open
 	files         *taskfiles.Store

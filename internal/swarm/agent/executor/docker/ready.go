@@ -102,6 +102,7 @@ func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe)
 			return extension.Started, err
 		}
 		if !c.State.Running {
+			e.ended.Store(c.ID, true)
 			return extension.Started, cmp.Or(exitResult(c.State, false), executor.ErrFinished)
 		}
 		if readiness == extension.Awaited && extension.NotesOf(t).MustAnswer {

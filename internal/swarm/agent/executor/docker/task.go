@@ -292,6 +292,7 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 		case c == nil:
 			return errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
 		case !c.State.Running:
+			e.ended.Store(c.ID, true)
 			return exitResult(c.State, stopped)
 		case defect != nil:
 			if err := e.stop(ctx, t, c.ID); !errdefs.IsUnavailable(err) {
@@ -379,6 +380,9 @@ func (e *Executor) stop(ctx context.Context, t *swarmv1.Task, id string) error {
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
+	if err == nil {
+		e.ended.Store(id, true)
+	}
 	return engineError(ctx, err)
 }
 
@@ -415,6 +419,7 @@ func (e *Executor) remove(ctx context.Context, taskID, id string) error {
 		_, err := e.engine.api().ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 		if err == nil || errdefs.IsNotFound(err) {
 			e.containerIDs.CompareAndDelete(taskID, id)
+			e.ended.Delete(id)
 		}
 		switch {
 		case errdefs.IsNotFound(err):

@@ -142,8 +142,13 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 		select {
 		case event := <-stream.Messages:
 			e.watch.notify(e.taskOf(event))
-			if event.Action == events.ActionRename {
+			switch event.Action {
+			case events.ActionRename:
 				e.watch.notify(event.Actor.ID)
+			case events.ActionStart:
+				e.killIfEnded(ctx, event.Actor.ID)
+			case events.ActionDestroy:
+				e.ended.Delete(event.Actor.ID)
 			}
 		case <-ticker.C:
 			names = e.checkAll(ctx, names)
@@ -179,6 +184,7 @@ func (e *Executor) checkAll(ctx context.Context, before map[string]string) (name
 	unchanged := map[string]bool{}
 	names = map[string]string{}
 	for _, c := range running.Items {
+		e.killIfEnded(ctx, c.ID)
 		names[c.ID] = strings.Join(c.Names, " ")
 		unchanged[c.ID] = names[c.ID] == before[c.ID]
 		_, isTask := c.Labels[skeplabel.Task]
