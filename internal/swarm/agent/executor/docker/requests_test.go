@@ -96,6 +96,8 @@ func launch(b *testing.B, e *docker.Executor, t, old *swarmv1.Task, files []exec
 func serveProgram(engine *fake, withSecret bool) {
 	fields := map[string]any{
 		"HostConfig": map[string]any{"Runtime": "runc", "LogConfig": map[string]string{"Type": "json-file"}},
+		// A task that is not in its overlay network fails.
+		"NetworkSettings": map[string]any{"Networks": map[string]any{"front": struct{}{}}},
 	}
 	if withSecret {
 		fields["Mounts"] = []map[string]string{{"Type": "bind", "Destination": "/secret"}}
