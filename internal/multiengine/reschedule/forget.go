@@ -72,11 +72,31 @@ func (s *Rescheduler) markPredecessorsRemoved(removed *ContainerRecord, h *engin
 	}
 	for id, rec := range s.records {
 		if isUnreachablePredecessor(rec, removed, h) {
-			marked := *rec
-			marked.Removed = true
-			s.records[id], s.unsaved[id] = &marked, true
+			s.markRemoved(id, rec)
 		}
 	}
+}
+
+// retirePredecessorsOfStopped marks the unreachable containers whose replacement has run and then stopped, as if that
+// had been removed. One that returns would otherwise take its place again, because it runs. The caller must hold s.mu.
+func (s *Rescheduler) retirePredecessorsOfStopped(h *engineSnapshot) {
+	stopped := map[string]*ContainerRecord{}
+	for _, rec := range s.records {
+		if _, host := h.engineOf(rec); host == hostAnswers && rec.Generation > 0 && rec.Started && !rec.Running {
+			stopped[rec.SwarmID] = rec
+		}
+	}
+	for id, rec := range s.records {
+		if of := stopped[rec.SwarmID]; of != nil && !rec.Removed && isUnreachablePredecessor(rec, of, h) {
+			s.markRemoved(id, rec)
+		}
+	}
+}
+
+func (s *Rescheduler) markRemoved(id string, rec *ContainerRecord) {
+	marked := *rec
+	marked.Removed = true
+	s.records[id], s.unsaved[id] = &marked, true
 }
 
 func isUnreachablePredecessor(rec, of *ContainerRecord, h *engineSnapshot) bool {

@@ -32,7 +32,7 @@ type ContainerRecord struct {
 	// Lost is set if the engine has failed. Such an engine may then leave the discovery, because
 	// its registration expires.
 	Lost bool
-	// Removed is set if the container's replacement was removed while its own engine did not answer.
+	// Removed is set if the container's replacement was removed or stopped while its own engine did not answer.
 	// It moves no more, and is stopped when its engine returns.
 	Removed bool `json:",omitzero"`
 	// Body is the body of the create request. It is empty until the container has been

@@ -278,6 +278,9 @@ func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time
 	}
 	s.forgetAbsent(h)
 	s.forgetRemoved(h, acting)
+	if acting {
+		s.retirePredecessorsOfStopped(h)
+	}
 	groups := s.groupReplicas(h)
 	var actions []action
 	hidden := map[string]bool{}
