@@ -65,7 +65,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 			return waitForMove(r)
 		case tasks.IsGlobal(service):
 			continue
-		case m.SoleWriter() && settings.Waits(service):
+		case m.Writes && (m.Exclusive || wasOnlyReplica(service, t, r)) && settings.Waits(service):
 			site.require(v, r, nameOf(service))
 			if r.State == localvolume.GivenUp && r.SeparateCopy(nameOf(service)) == nil {
 				givenUp = append(givenUp, r)
@@ -110,6 +110,16 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		site.waitForWriters(v, service, t)
 	}
 	return site
+}
+
+// wasOnlyReplica reports whether t restarts the only replica of the previous version, whose data r has, while an update
+// to more replicas is paused.
+func wasOnlyReplica(s *swarmv1.Service, t *swarmv1.Task, r *localvolume.Record) bool {
+	isPaused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
+	if !isPaused || t.GetSlot() != localvolume.FirstSlot(s) || r.Owner != nameOf(s) {
+		return false
+	}
+	return localvolume.HasOneReplica(&swarmv1.Service{Spec: s.GetPreviousSpec()}) && !tasks.UpToDate(s, t)
 }
 
 func waitForMove(r *localvolume.Record) Site {

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -48,6 +49,37 @@ func TestSiteOf_prefersTheFirstVolumeOnANodeThatTheTaskMayUse(t *testing.T) {
 		site := SiteOf(s.View(), localvolume.Settings{}, tasks.New(nil, service, 1, "", time.Now()))
 		if site.Node != want {
 			t.Errorf("with %s, the task prefers %q, want %q", constraint, site.Node, want)
+		}
+	}
+}
+
+func TestSiteOf_keepsThePreviousReplicaWithItsDataWhileMoreArePaused(t *testing.T) {
+	version := func(image string, replicas uint64) *swarmv1.ServiceSpec {
+		mounts := []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: "data", Target: "/data"}}
+		container := &swarmv1.ContainerSpec{Image: image, Mounts: mounts}
+		return &swarmv1.ServiceSpec{
+			Annotations: &swarmv1.Annotations{Name: "db"},
+			Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: replicas}},
+			Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
+		}
+	}
+	previous := &swarmv1.Service{Id: "db", Spec: version("good", 1)}
+	paused := &swarmv1.Service{
+		Id: "db", Spec: version("bad", 2), PreviousSpec: previous.GetSpec(),
+		UpdateStatus: &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED},
+	}
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		r := &localvolume.Record{Name: "data", Owner: "db"}
+		r.Place(localvolume.Node{ID: "a"}, true)
+		return errors.Join(tx.Create(&swarmv1.Node{Id: "a"}), Put(tx, r), tx.Create(paused))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for of, want := range map[*swarmv1.Service]bool{previous: true, paused: false} {
+		if site := SiteOf(s.View(), localvolume.Settings{}, tasks.New(nil, of, 1, "", time.Now())); site.Required != want {
+			t.Errorf("a task of %v has the site %+v, want it required: %v", of.GetSpec(), site, want)
 		}
 	}
 }
