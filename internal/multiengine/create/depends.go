@@ -67,6 +67,11 @@ func (cr *Creator) restrictToDependencies(r *Request) error {
 			unresolved = append(unresolved, d)
 			continue
 		}
+		if d.Kind == "--volumes-from" {
+			if err := cr.cluster.CheckStart(found); err != nil { // the new container would start on the same copies
+				return err
+			}
+		}
 		if err := r.Restrict([]*engine.Engine{found.Engine}, "container "+d.Target()); err != nil {
 			return err
 		}

@@ -76,3 +76,25 @@ func TestCreate_warnsIfALocalVolumeStandsInForThatOfAPlugin(t *testing.T) {
 		}
 	}
 }
+
+func TestCreate_goesToAnEngineThatHasTheNetworkVolume(t *testing.T) {
+	const withOptions = `{"Image":"busybox","HostConfig":{"Mounts":[{"Type":"volume","Source":"data","Target":"/data",
+		"VolumeOptions":{"DriverConfig":{"Options":{"type":"nfs"}}}}]}}`
+	const onN1 = `{"Image":"busybox","Env":["constraint:node==n1"],"HostConfig":{"Binds":["data:/data"]}}`
+	for _, c := range []struct{ body, node, warning string }{
+		{body: withData, node: "n2"},
+		{body: withOptions, node: "n1"},
+		{body: onN1, node: "n1", warning: "volume data with a network file system is on node n2"},
+	} {
+		engines := enginetest.StartMany(t, 2) // the strategy prefers n1
+		clustertest.AddBusybox(engines...)
+		clustertest.AddContainers(engines[1], 2)
+		engines[1].AddVolume(enginetest.Volume{Name: "data", DriverOpts: map[string]string{"type": "nfs"}})
+		cluster := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
+		options := create.Options{Query: url.Values{"name": {"new"}}, Body: []byte(c.body)}
+		answer, err := cluster.Creator.Create(t.Context(), options)
+		if err != nil || clustertest.NodeOf(t, cluster, "new") != c.node || !strings.Contains(string(answer), c.warning) {
+			t.Errorf("%s: got %s, %v; want it on %s", c.body, answer, err, c.node)
+		}
+	}
+}

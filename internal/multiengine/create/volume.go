@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/docker/volumespec"
+	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -22,10 +23,13 @@ func (r *Request) readDataVolumes() error {
 	}
 	names := NamedVolumes(host)
 	r.drivers = volumeDrivers(host.Bytes())
-	r.VolumePlugins = map[string]string{}
+	r.VolumePlugins, r.NetworkVolumes = map[string]string{}, map[string]bool{}
 	for name := range names {
-		if driver := r.drivers[name].Name; state.IsPlugin(driver) {
-			r.VolumePlugins[name] = driver
+		switch driver := r.drivers[name]; {
+		case state.IsPlugin(driver.Name):
+			r.VolumePlugins[name] = driver.Name
+		case !placement.KeepsData(driver.Name, driver.Options):
+			r.NetworkVolumes[name] = true
 		}
 	}
 	r.Volumes = slices.Sorted(maps.Keys(names))
@@ -87,18 +91,26 @@ func addVolumeWarnings(answer []byte, r *Request, e *engine.Engine) []byte {
 	return answer
 }
 
-// addPluginVolumeWarnings adds a warning to the answer to a create for each volume that is a plugin's on other
-// engines, but not on the container's.
+// addPluginVolumeWarnings adds a warning to the answer to a create for each volume that is a plugin's or a network
+// mount on other engines, but not on the container's.
 func (cr *Creator) addPluginVolumeWarnings(answer []byte, r *Request, e *engine.Engine) []byte {
 	for _, name := range r.Volumes {
-		isPlugins := func(v *engine.Volume) bool { return v.Name == name && state.IsPlugin(v.Driver) }
-		if r.drivers[name].Name != "" || slices.ContainsFunc(e.Volumes(), isPlugins) {
+		isNotLocal := func(v *engine.Volume) bool {
+			return v.Name == name && !placement.KeepsData(v.Driver, state.VolumeOptions(v))
+		}
+		if r.drivers[name].Name != "" || r.NetworkVolumes[name] || slices.ContainsFunc(e.Volumes(), isNotLocal) {
 			continue
 		}
-		if v, other := cr.cluster.PluginVolume(name); v != nil {
-			answer = withWarning(answer, fmt.Sprintf("volume %s of the plugin %.100s is on node %s; "+
-				"this container has a local volume of that name on node %s", name, v.Driver, other.Name(), e.Name()))
+		v, other := cr.cluster.PluginVolume(name)
+		if v == nil {
+			continue
 		}
+		kind := "with a network file system"
+		if state.IsPlugin(v.Driver) {
+			kind = fmt.Sprintf("of the plugin %.100s", v.Driver)
+		}
+		answer = withWarning(answer, fmt.Sprintf("volume %s %s is on node %s; "+
+			"this container has a local volume of that name on node %s", name, kind, other.Name(), e.Name()))
 	}
 	return answer
 }

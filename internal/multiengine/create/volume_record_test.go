@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -106,5 +107,19 @@ func TestCreate_warnsOfOtherDriverOptions(t *testing.T) {
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: got the warnings %q, want %q", mount, got, want)
 		}
+	}
+}
+
+func TestCreate_refusesTheVolumesOfAContainerWithAnOlderCopy(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	clustertest.AddBusybox(engines...)
+	engines[0].AddContainer(enginetest.Container{Name: "holder", Mounts: volumeAt("data")})
+	swarm := &clustertest.Swarm{}
+	c := swarm.Manage(t, clustertest.Strategy(t, "spread"), engines...)
+	older := map[string]state.VolumeCopy{"n1": {Superseded: time.Now().Add(time.Hour)}}
+	swarm.SetVolume("data", &state.VolumeRecord{NodeID: "n2", NodeName: "n2", Copies: older})
+	_, err := clustertest.Create(t.Context(), c, "dump", `{"Image":"busybox","HostConfig":{"VolumesFrom":["holder:ro"]}}`)
+	if !errdefs.IsConflict(err) || !strings.Contains(err.Error(), "volume data on node n1 is an older copy") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -8,7 +8,8 @@ import (
 )
 
 // An engine that does not list a plugin's volume creates an empty one of that name: a local one, unless the
-// request names the plugin. So containers follow such volumes like local ones, unless the volume is shared.
+// request names the plugin. So containers follow such volumes like local ones, unless the volume is shared. A local
+// volume that mounts a network file system counts as a plugin's with the scope global.
 
 // IsPlugin reports whether a volume driver is a plugin, and not the engine's own.
 func IsPlugin(driver string) bool { return driver != "" && driver != "local" }
@@ -36,12 +37,12 @@ func (c *Cluster) listingOf(name, plugin string) volumeListing {
 		i := slices.IndexFunc(all, func(v *engine.Volume) bool {
 			return v.Name == name && (plugin == "" || samePlugin(v.Driver, plugin))
 		})
-		if i >= 0 && IsPlugin(all[i].Driver) {
+		if i >= 0 && !keepsData(all[i]) {
 			l.plugin = append(l.plugin, m)
-			l.global = l.global && all[i].Scope == "global"
+			l.global = l.global && (all[i].Scope == "global" || !IsPlugin(all[i].Driver))
 			continue
 		}
-		if i >= 0 && keepsData(all[i]) {
+		if i >= 0 {
 			l.local = append(l.local, m)
 		}
 		l.everywhere = l.everywhere && m.Identity() == nil
@@ -62,7 +63,7 @@ func (c *Cluster) holdersFor(r *Request, name string) []volumeHolder {
 	l := c.listingOf(name, plugin)
 	var equal []*Member
 	switch {
-	case l.shared() && (l.everywhere || plugin != ""):
+	case l.shared() && (l.everywhere || plugin != "" || r.NetworkVolumes[name]):
 		return nil
 	case r.RescheduledID != "": // it must leave its failed engine
 		equal = slices.DeleteFunc(l.plugin, func(m *Member) bool { return !m.Answers() })
@@ -82,7 +83,7 @@ func (c *Cluster) holdersFor(r *Request, name string) []volumeHolder {
 func (c *Cluster) PluginVolume(name string) (*engine.Volume, *engine.Engine) {
 	for _, e := range c.Engines() {
 		for _, v := range e.Volumes() {
-			if v.Name == name && IsPlugin(v.Driver) {
+			if v.Name == name && !keepsData(v) {
 				return v, e
 			}
 		}

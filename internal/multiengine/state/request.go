@@ -26,6 +26,8 @@ type Request struct {
 	Volumes []string
 	// VolumePlugins has the plugins that the request names as drivers, by volume.
 	VolumePlugins map[string]string
+	// NetworkVolumes has the volumes for which the request has the options of a network file system.
+	NetworkVolumes map[string]bool
 	// VolumesWithNode are the volumes that the user has named as NODE/name.
 	VolumesWithNode []string
 	// Home, if not nil, is the engine on which the container stays, even if its node is drained.
