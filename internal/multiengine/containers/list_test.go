@@ -364,3 +364,18 @@ func reads(e *enginetest.Engine) (n int) {
 	}
 	return n
 }
+
+func TestList_ofAComposeProjectOmitsSupersededContainers(t *testing.T) {
+	engines := enginetest.StartMany(t, 1)
+	id := clustertest.ID("a")
+	engines[0].AddContainer(enginetest.Container{
+		ID: id, Name: "web-superseded-" + id[:12], Labels: map[string]string{"com.docker.compose.project": "shop"},
+	})
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	for label, want := range map[string]bool{"com.docker.compose.project=shop": false, "com.docker.compose.project": true} {
+		body, err := clustertest.ListJSON(c, containers.ListOptions{All: true, Filters: apifilter.New("label=" + label)})
+		if err != nil || strings.Contains(string(body), id) != want {
+			t.Errorf("with the label %s: got %s, %v; want it listed: %v", label, body, err, want)
+		}
+	}
+}

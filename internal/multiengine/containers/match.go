@@ -18,6 +18,7 @@ import (
 type containerMatch struct {
 	cluster           *state.Cluster
 	all               bool
+	project           bool             // see state.AsksForProject
 	ownProject        bool             // see state.Cluster.AsksForOwnProject
 	older, newerThan  *state.Container // exclusive bounds
 	filters           apifilter.Args
@@ -49,7 +50,7 @@ func (cs *Containers) newContainerMatch(o ListOptions) (*containerMatch, error) 
 	}
 	m := &containerMatch{cluster: cs.cluster, all: o.All || o.Limit > 0 || o.Before != "" || o.Since != "", filters: f,
 		networks: f.Get("network"), volumes: f.Get("volume"), ownProject: cs.cluster.AsksForOwnProject(f)}
-	m.fullNames = cs.cluster.FullNameFilter(f)
+	m.project, m.fullNames = state.AsksForProject(f), cs.cluster.FullNameFilter(f)
 	for _, s := range f.Get("status") {
 		if !slices.Contains(containerStates, s) {
 			return nil, state.Errorf(errdefs.ErrInvalidArgument, "invalid filter 'status=%s': use one of %s", s, strings.Join(containerStates, ", "))
@@ -146,6 +147,9 @@ func (m *containerMatch) matches(c *state.Container) bool {
 	active := s.Running || s.Paused || s.Restarting
 	if m.cluster.Config.StandaloneSwarm && !c.Engine.Answers() {
 		active = false
+	}
+	if m.project && !active && state.IsSuperseded(c.Container) {
+		return false // it still has its labels, so Compose would start it beside its replacement
 	}
 	return (m.all || active) &&
 		(m.exited == nil || m.exited[s.ExitCode] && !s.Running && !s.StartedAt.IsZero()) &&

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/multiengine/clustertest"
+	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
@@ -132,5 +133,25 @@ func TestCreate_concurrentCreatesWithANewVolumeShareANode(t *testing.T) {
 		if node == "" || node != on[0] {
 			t.Fatalf("they are on %v", on)
 		}
+	}
+}
+
+func TestCreate_ignoresTheVolumeOfAReplacementThatHasNeverRun(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	clustertest.AddBusybox(engines...)
+	for _, e := range engines {
+		e.AddVolume(enginetest.Volume{Name: "data"})
+	}
+	engines[0].AddContainer(enginetest.Container{
+		Name: "copy", Mounts: volumeAt("data"), Labels: map[string]string{state.LabelGeneration: "1"},
+		Created: time.Now().Unix(),
+	})
+	engines[1].AddContainer(enginetest.Container{
+		Name: "db", Mounts: volumeAt("data"), Created: time.Now().Add(-time.Hour).Unix(),
+	})
+	c := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
+	id, err := clustertest.Create(t.Context(), c, "", withData)
+	if err != nil || clustertest.NodeOf(t, c, id) != "n2" {
+		t.Errorf("the container is not on n2, which has the data: %v", err)
 	}
 }

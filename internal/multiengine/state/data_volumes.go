@@ -40,6 +40,9 @@ func lastUseBy(c *engine.Container) lastUse {
 	if c.State.Running || c.State.Restarting {
 		return lastUse{true, c.State.StartedAt}
 	}
+	if Generation(c.Labels) > 0 && !HasStarted(&c.State) {
+		return lastUse{} // a move has created it, and its volumes are still empty
+	}
 	at := c.Created
 	for _, t := range []time.Time{c.State.StartedAt, c.State.FinishedAt} {
 		if t.After(at) {

@@ -36,8 +36,13 @@ func PreferOwn[T any](c *Cluster, found []T, engineOf func(T) *engine.Engine) []
 // AsksForOwnProject reports whether a list must leave out the Compose projects of other machines. Compose selects a
 // project by its label, and replaces or removes all that it finds.
 func (c *Cluster) AsksForOwnProject(f apifilter.Args) bool {
+	return c.Config.RunHere && !f.Contains("node") && AsksForProject(f)
+}
+
+// AsksForProject reports whether filters select a Compose project.
+func AsksForProject(f apifilter.Args) bool {
 	isProject := func(label string) bool { return strings.HasPrefix(label, "com.docker.compose.project=") }
-	return c.Config.RunHere && !f.Contains("node") && slices.ContainsFunc(f.Get("label"), isProject)
+	return slices.ContainsFunc(f.Get("label"), isProject)
 }
 
 // ShownIP returns the address that replaces 0.0.0.0 in the published ports of an engine, or "" if that stays.
