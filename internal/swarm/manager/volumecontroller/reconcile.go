@@ -147,7 +147,7 @@ func (v *volume) followWriters(r *localvolume.Record) {
 		n := v.runningOn(u)
 		waits := v.settings.Waits(u.Service)
 		asRecorded := n.GetId() == r.Node.ID && (waits || r.State == localvolume.Placed)
-		if n == nil || asRecorded {
+		if n == nil || asRecorded || waits && returnsToItsData(u, r) {
 			continue
 		}
 		ownerWaits := slices.ContainsFunc(v.soleWriters(true), func(w *volumes.User) bool { return w.Name() == r.Owner })
@@ -165,6 +165,25 @@ func (v *volume) followWriters(r *localvolume.Record) {
 			v.addSeparate(r, u, n)
 		}
 	}
+}
+
+// returnsToItsData reports whether a service is going back to the version that has used the recorded copy, from one
+// with which its replica has left that. The task that still runs is about to be replaced.
+func returnsToItsData(u *volumes.User, r *localvolume.Record) bool {
+	if r.State != localvolume.Placed || r.Owner != u.Name() {
+		return false
+	}
+	returns := u.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_STARTED
+	for _, t := range u.Tasks {
+		if !tasks.UpToDate(u.Service, t) {
+			continue
+		}
+		if tasks.Active(t) && volumes.HasStarted(t) {
+			return false
+		}
+		returns = returns || t.GetNodeId() == r.Node.ID && volumes.HasStarted(t)
+	}
+	return returns
 }
 
 // addSeparate records that a service has data of its own on a node.

@@ -2,6 +2,7 @@ package volumecontroller_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -33,5 +34,20 @@ func TestRecord_doesNotFollowAReplicaThatIsAboutToBeRemoved(t *testing.T) {
 		if r := s.record("data"); r.Node.ID != "n1" {
 			s.Errorf("the record is %+v, want the data on n1", r)
 		}
+	})
+}
+
+func TestRecord_staysWhenAServiceReturnsToTheVersionThatHasUsedIt(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		newImage := func(spec *swarmv1.ServiceSpec) { spec.Task.GetContainer().Image = "db:2" }
+		s.deploy("db", mounting("data"), replicas(2), constrained("node.id!=n1"), newImage)
+		s.pass(time.Minute)
+		if nodes := s.nodesOf("db"); len(nodes) != 2 || slices.Contains(nodes, "n1") {
+			s.Fatalf("the replicas run on %v", nodes)
+		}
+		s.deploy("db", mounting("data"))
+		s.pass(time.Minute)
+		s.wantRunning("db", "n1")
 	})
 }
