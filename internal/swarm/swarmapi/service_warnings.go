@@ -88,6 +88,10 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 			"volumes without its data, and none waits for the data if its node fails; "+
 			"for a volume for each replica, put {{.Task.Slot}} into the name", volume))
 	}
+	if volume := newlyShared(s, old); volume != "" {
+		all = append(all, fmt.Sprintf("several replicas have used the local volume %s, so nodes may have different data: "+
+			"check with skep volume ls that the current copy is the one that you want", volume))
+	}
 	return all
 }
 

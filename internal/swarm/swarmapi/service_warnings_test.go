@@ -64,7 +64,7 @@ func TestUpdateService_warnsWhenReplicasBeginToShareAVolumeName(t *testing.T) {
 	}
 	wantWarning(t, "1 to 2", scale(2), "several replicas now use the local volume data")
 	wantWarning(t, "2 to 3", scale(3), "")
-	wantWarning(t, "3 to 1", scale(1), "")
+	wantWarning(t, "3 to 1", scale(1), "several replicas have used the local volume data")
 }
 
 func TestCreateService_warnsOfAStackThatOverlapsAGrant(t *testing.T) {
