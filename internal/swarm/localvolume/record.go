@@ -89,6 +89,9 @@ type Copy struct {
 	// Requested is set if a move has asked the node to install the copy. That may take effect after the move
 	// was undone.
 	Requested bool `json:"requested,omitempty"`
+	// Rival is set if the owner's first replica has last written to this copy, while it had several replicas. This
+	// copy may then have newer data than the current one, so a sole writer waits for a user's choice.
+	Rival bool `json:"rival,omitempty"`
 }
 
 // CopyOrigin is why a copy is not the current one.
@@ -170,6 +173,16 @@ func (r *Record) SeparateCopy(service string) *Copy {
 	return r.findCopy(func(c Copy) bool { return c.Origin == Separate && c.Service == service })
 }
 
+// Rival returns the copy that is marked as such, or nil.
+func (r *Record) Rival() *Copy { return r.findCopy(func(c Copy) bool { return c.Rival }) }
+
+// DropRival removes the mark Rival.
+func (r *Record) DropRival() {
+	if c := r.Rival(); c != nil {
+		c.Rival = false
+	}
+}
+
 func (r *Record) findCopy(matches func(Copy) bool) *Copy {
 	i := slices.IndexFunc(r.Copies, matches)
 	if i < 0 {
@@ -211,6 +224,7 @@ func (r *Record) DropCopy(nodeID string) {
 // Place makes the copy on a node the current one. The caller decides what becomes of the previous one.
 func (r *Record) Place(on Node, created bool) {
 	r.DropCopy(on.ID)
+	r.DropRival()
 	r.State, r.Node, r.Created, r.Engine = Placed, on, created, ""
 	r.Candidates, r.Surveyed = nil, false
 }

@@ -35,6 +35,7 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 	wasGivenUp := r.State == localvolume.GivenUp
 	v.updateCopies(ctx, r)
 	v.updateNode(r)
+	v.updateRival(r)
 	v.followWriters(r)
 	switch r.State {
 	case localvolume.Placed:
@@ -165,25 +166,6 @@ func (v *volume) followWriters(r *localvolume.Record) {
 			v.addSeparate(r, u, n)
 		}
 	}
-}
-
-// returnsToItsData reports whether a service is going back to the version that has used the recorded copy, from one
-// with which its replica has left that. The task that still runs is about to be replaced.
-func returnsToItsData(u *volumes.User, r *localvolume.Record) bool {
-	if r.State != localvolume.Placed || r.Owner != u.Name() {
-		return false
-	}
-	returns := u.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_STARTED
-	for _, t := range u.Tasks {
-		if !tasks.UpToDate(u.Service, t) {
-			continue
-		}
-		if tasks.Active(t) && volumes.HasStarted(t) {
-			return false
-		}
-		returns = returns || t.GetNodeId() == r.Node.ID && volumes.HasStarted(t)
-	}
-	return returns
 }
 
 // addSeparate records that a service has data of its own on a node.

@@ -9,6 +9,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumecontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 )
 
 func TestRecord_doesNotFollowAReplicaThatIsAboutToBeRemoved(t *testing.T) {
@@ -50,4 +51,27 @@ func TestRecord_staysWhenAServiceReturnsToTheVersionThatHasUsedIt(t *testing.T) 
 		s.pass(time.Minute)
 		s.wantRunning("db", "n1")
 	})
+}
+
+func TestReplica_waitsForAChoiceIfItHasLeftItsDataAsOneOfSeveral(t *testing.T) {
+	for _, choosesFirst := range []bool{true, false} {
+		inSwarm(t, func(s *swarm) {
+			s.database("n1")
+			s.deploy("db", mounting("data"), replicas(2))
+			s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
+			s.pass(time.Minute)
+			s.setAvailability("n1", swarmv1.NodeSpec_ACTIVE)
+			chosen := s.nodesOf("db")[0]
+			s.deploy("db", mounting("data"), replicas(0))
+			s.pass(time.Minute)
+
+			s.deploy("db", mounting("data"))
+			s.wantWaiting("db", "has data on n1 and "+chosen)
+			if choosesFirst {
+				chosen = "n1"
+			}
+			s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", chosen, time.Now()) })
+			s.wantRunning("db", chosen)
+		})
+	}
 }

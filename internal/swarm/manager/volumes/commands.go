@@ -41,7 +41,8 @@ func Use(tx *store.Tx, volume, nodeID string, now time.Time) error {
 	case r == nil:
 		r = &localvolume.Record{Name: volume}
 	case r.State == localvolume.Placed && r.Node.ID == nodeID:
-		return nil
+		r.DropRival()
+		return Put(tx, r)
 	default:
 		if _, err := idleRecord(tx.View, volume); err != nil {
 			return err

@@ -147,6 +147,11 @@ func (s *Site) require(v *store.View, r *localvolume.Record, service string) {
 	switch r.State {
 	case localvolume.New:
 	case localvolume.Placed:
+		if rival := r.Rival(); rival != nil {
+			both := nodeList([]localvolume.Copy{{Node: r.Node}, *rival})
+			s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", both, r.Name)
+			return
+		}
 		s.requireNode(v, r, r.Node)
 	case localvolume.GivenUp:
 		s.Unknown = s.Unknown || !r.Surveyed

@@ -1,0 +1,56 @@
+package volumecontroller
+
+import (
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+)
+
+// This file is for services that were scaled up from one replica. Their first replica may then leave the recorded copy,
+// and write to another one.
+
+// updateRival marks the copy on which the owner's first replica runs, if that is not the current one.
+func (v *volume) updateRival(r *localvolume.Record) {
+	i := slices.IndexFunc(v.users, func(u *volumes.User) bool { return u.Name() == r.Owner && u.Mount.Writes })
+	if r.State != localvolume.Placed || i < 0 || tasks.IsGlobal(v.users[i].Service) {
+		return
+	}
+	owner := v.users[i]
+	n := v.firstReplicaOn(owner)
+	switch {
+	case n.GetId() == r.Node.ID, owner.Mount.Exclusive && returnsToItsData(owner, r):
+		r.DropRival()
+	case n != nil && !owner.Mount.Exclusive && v.settings.Waits(owner.Service):
+		r.DropRival()
+		r.MarkWritten(n.GetId())
+		v.addFound(r, n.GetId())
+		r.CopyOn(n.GetId()).Rival = true
+	}
+}
+
+// firstReplicaOn returns the node on which the newest task of a user's first slot has started and not ended, or nil.
+func (v *volume) firstReplicaOn(u *volumes.User) *swarmv1.Node {
+	for _, t := range u.Tasks {
+		if t.GetSlot() == localvolume.FirstSlot(u.Service) && tasks.Active(t) && volumes.HasStarted(t) {
+			return v.view.Nodes.Get(volumes.Successor(v.view, t.GetNodeId()))
+		}
+	}
+	return nil
+}
+
+// returnsToItsData reports whether a service is going back to the version that has used the recorded copy, from one
+// with which its replica has left that. The task that still runs is about to be replaced.
+func returnsToItsData(u *volumes.User, r *localvolume.Record) bool {
+	if r.State != localvolume.Placed || r.Owner != u.Name() {
+		return false
+	}
+	for _, t := range u.Tasks { // the newest first
+		if t.GetSlot() == localvolume.FirstSlot(u.Service) && volumes.HasStarted(t) && tasks.UpToDate(u.Service, t) {
+			return t.GetNodeId() == r.Node.ID
+		}
+	}
+	return u.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_STARTED // the history may be short
+}
