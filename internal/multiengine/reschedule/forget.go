@@ -77,8 +77,8 @@ func (s *Rescheduler) markPredecessorsRemoved(removed *ContainerRecord, h *engin
 	}
 }
 
-// retirePredecessorsOfStopped marks the unreachable containers whose replacement has run and then stopped, as if that
-// had been removed. One that returns would otherwise take its place again, because it runs. The caller must hold s.mu.
+// retirePredecessorsOfStopped sets Removed on each unreachable container with a replacement that has run and stopped.
+// The old container may still run, and would otherwise be kept when its engine returns. The caller must hold s.mu.
 func (s *Rescheduler) retirePredecessorsOfStopped(h *engineSnapshot) {
 	stopped := map[string]*ContainerRecord{}
 	for _, rec := range s.records {

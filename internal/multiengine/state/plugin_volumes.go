@@ -79,7 +79,7 @@ func (c *Cluster) holdersFor(r *Request, name string) []volumeHolder {
 	return holders
 }
 
-// PluginVolume returns a plugin's volume of this name and the first engine that lists it, or nil.
+// PluginVolume returns a plugin's volume or a network mount of this name and the first engine that lists it, or nil.
 func (c *Cluster) PluginVolume(name string) (*engine.Volume, *engine.Engine) {
 	for _, e := range c.Engines() {
 		for _, v := range e.Volumes() {

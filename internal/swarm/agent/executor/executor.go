@@ -59,7 +59,7 @@ type Executor interface {
 	Logs(ctx context.Context, task *swarmv1.Task, options *swarmv1.LogSubscriptionOptions, emit func(*swarmv1.LogMessage) error) error
 	// Clean removes everything that was created for other tasks of this node: they were
 	// unassigned while no agent ran. The node is that of the last Configure; what belongs to
-	// other nodes is left. It also stops what still runs of given tasks whose status says that they have ended.
+	// other nodes is left. If a given task has ended and its container runs, Clean stops that.
 	Clean(ctx context.Context, tasks []*swarmv1.Task) error
 }
 

@@ -86,7 +86,7 @@ func (c content) noun() string {
 	return "config"
 }
 
-// users returns the services whose current spec refers to a config or secret or, after a rollback, to a former
+// users returns the services that use a config or secret now. That includes those that were rolled back to a former
 // content of it.
 func (c content) users(view *store.View) (users []*swarmv1.Service) {
 	using := view.Services.ByConfig

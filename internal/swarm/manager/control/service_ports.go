@@ -40,9 +40,9 @@ func (s *Server) checkSwarmsPorts(view *store.View, spec *swarmv1.ServiceSpec) e
 		switch protocol := p.GetProtocol(); {
 		case bindings.Addresses(p) != nil:
 		case protocol == swarmv1.PortConfig_UDP && tunnel <= number && number <= tunnel+2:
-			return invalid("port %d/udp cannot be published: the swarm's networks use it on every node", number)
+			return invalid("port %d/udp cannot be published: the swarm's networks use it; choose another one", number)
 		case protocol == swarmv1.PortConfig_TCP && isIngress && s.isManagerPort(number):
-			return invalid("port %d cannot be published: the swarm's managers listen on it", number)
+			return invalid("port %d cannot be published: the swarm's managers listen on it; choose another one", number)
 		}
 	}
 	return nil

@@ -41,8 +41,8 @@ func (v *volume) firstReplicaOn(u *volumes.User) *swarmv1.Node {
 	return nil
 }
 
-// returnsToItsData reports whether a service is going back to the version that has used the recorded copy, from one
-// with which its replica has left that. The task that still runs is about to be replaced.
+// returnsToItsData reports whether the current version of a service last ran on the recorded copy, as after a rollback.
+// A task on another copy is then outdated, and about to be replaced.
 func returnsToItsData(u *volumes.User, r *localvolume.Record) bool {
 	if r.State != localvolume.Placed || r.Owner != u.Name() {
 		return false

@@ -112,8 +112,8 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 	return site
 }
 
-// wasOnlyReplica reports whether t restarts the only replica of the previous version, whose data r has, while an update
-// to more replicas is paused.
+// wasOnlyReplica reports whether an update from one replica to several is paused, and t restarts that replica with the
+// previous version. r must be the record of its data.
 func wasOnlyReplica(s *swarmv1.Service, t *swarmv1.Task, r *localvolume.Record) bool {
 	isPaused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
 	if !isPaused || t.GetSlot() != localvolume.FirstSlot(s) || r.Owner != nameOf(s) {
