@@ -71,7 +71,7 @@ func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) strin
 	switch {
 	case c.Origin == localvolume.Separate:
 		return "separate"
-	case v.State == localvolume.Ambiguous && c.Origin == localvolume.Found:
+	case c.Rival, v.State == localvolume.Ambiguous && c.Origin == localvolume.Found:
 		return "may be current"
 	case c.Origin == localvolume.Found:
 		return fmt.Sprintf("other (found %s)", timeAgo(c.Since, now))

@@ -31,12 +31,15 @@ func TestPrintList_hasARowForEachCopy(t *testing.T) {
 			LastMove: &volumestatus.MoveResult{To: n1, At: now.Add(-5 * time.Minute), Error: "disk full"},
 		},
 		{Name: "logs", State: volumestatus.Untracked, Unrecorded: copies{{Node: n1, Containers: []string{"a\nb"}}}},
+		{Name: "site", State: localvolume.Placed, Copies: copies{{Node: n1, Origin: localvolume.Moved, Rival: true}}},
 		{Name: "wiki", State: localvolume.Ambiguous, Copies: copies{{Node: n1, Origin: localvolume.Found}}},
 	}
 	want := `NAME   NODE        STATE                       SIZE   USED BY
 db     n2 (down)   current                     ?      shop
 db     n1          older (moved 2 hours ago)   2KiB   -
 logs   n1          untracked                   ?      a?b
+site   -           current                     -      -
+site   n1          may be current              ?      -
 wiki   -           ambiguous                   -      -
 wiki   n1          may be current              ?      -
 

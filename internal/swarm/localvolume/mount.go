@@ -172,6 +172,18 @@ func UnsharedVolume(s *swarmv1.Service) string {
 	return ""
 }
 
+// NewlyShared returns a volume that one replica of old wrote to alone and several replicas of s write to, or "".
+func NewlyShared(old, s *swarmv1.Service) string {
+	before := MountsOfSlot(old, FirstSlot(old))
+	for _, m := range MountsOfSlot(s, FirstSlot(s)) {
+		wasOwn := func(b Mount) bool { return b.Name == m.Name && b.SoleWriter() }
+		if m.Writes && !m.Exclusive && slices.ContainsFunc(before, wasOwn) {
+			return m.Name
+		}
+	}
+	return ""
+}
+
 // IsWritableBind reports whether a mount is a writable bind mount that may hold data: neither a socket nor one of
 // the system's runtime files. It goes by the name, because a manager cannot see the files of nodes.
 func IsWritableBind(m *swarmv1.Mount) bool {

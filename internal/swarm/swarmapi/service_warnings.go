@@ -2,7 +2,6 @@ package swarmapi
 
 import (
 	"fmt"
-	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
@@ -83,12 +82,12 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 				"at the same time; if that is unsafe, use stop-first, a read-only mount or a named volume", bind))
 		}
 	}
-	if volume := newlyShared(old, s); volume != "" {
+	if volume := localvolume.NewlyShared(old, s); volume != "" {
 		all = append(all, fmt.Sprintf("several replicas now use the local volume %s: on other nodes they get separate "+
 			"volumes without its data, and none waits for the data if its node fails; "+
 			"for a volume for each replica, put {{.Task.Slot}} into the name", volume))
 	}
-	if volume := newlyShared(s, old); volume != "" {
+	if volume := localvolume.NewlyShared(s, old); volume != "" {
 		all = append(all, fmt.Sprintf("several replicas have used the local volume %s, so nodes may have different data: "+
 			"check with skep volume ls that the current copy is the one that you want", volume))
 	}
@@ -100,18 +99,6 @@ func writableBind(s *swarmv1.Service) string {
 	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
 		if localvolume.IsWritableBind(m) {
 			return m.GetSource()
-		}
-	}
-	return ""
-}
-
-// newlyShared returns a volume that one replica of old wrote to alone and several replicas of s write to, or "".
-func newlyShared(old, s *swarmv1.Service) string {
-	before := localvolume.MountsOfSlot(old, localvolume.FirstSlot(old))
-	for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
-		wasOwn := func(b localvolume.Mount) bool { return b.Name == m.Name && b.SoleWriter() }
-		if m.Writes && !m.Exclusive && slices.ContainsFunc(before, wasOwn) {
-			return m.Name
 		}
 	}
 	return ""

@@ -47,6 +47,10 @@ func TestVolume(t *testing.T) {
 			t.Errorf("%s: got %+v", s, got)
 		}
 	}
+	got = stored(localvolume.Record{State: localvolume.Placed, Node: a, Copies: []localvolume.Copy{{Node: b, Rival: true}}})
+	if !strings.Contains(got.Undecided, "n2/data") {
+		t.Errorf("with a rival copy: got %+v", got)
+	}
 	for _, s := range []localvolume.State{localvolume.New, localvolume.Shared} {
 		if got := stored(localvolume.Record{State: s}); got != nil {
 			t.Errorf("%s: got %+v, want no record", s, got)

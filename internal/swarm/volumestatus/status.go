@@ -38,6 +38,8 @@ type Copy struct {
 	// Origin and Since say why and since when one of Volume.Copies is not current.
 	Origin localvolume.CopyOrigin `json:",omitempty"`
 	Since  time.Time              `json:",omitzero"`
+	// Rival is set if the copy may have newer data than the current one; see localvolume.Copy.
+	Rival bool `json:",omitempty"`
 	// Size is the disk space in bytes. It is nil if it was not asked for, or the node did not answer in time.
 	Size *int64 `json:",omitempty"`
 	// Services have tasks on the node that mount the volume.

@@ -78,7 +78,11 @@ var copyOrigins = map[localvolume.CopyOrigin]string{
 func copyNames(copies []*volumestatus.Copy) []string {
 	var names []string
 	for _, c := range copies[:min(len(copies), manyCopies)] {
-		names = append(names, c.Node.String()+copyOrigins[c.Origin])
+		origin := copyOrigins[c.Origin]
+		if c.Rival {
+			origin = " (may be current)"
+		}
+		names = append(names, c.Node.String()+origin)
 	}
 	if len(copies) > manyCopies {
 		names = append(names, count(len(copies)-manyCopies)+" more")

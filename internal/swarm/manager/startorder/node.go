@@ -11,7 +11,7 @@ import (
 // nodeReason returns why a task of the current version of a global service has to wait for a global job on its own
 // node, or "". Such a job prepares each node, also one that joins or returns after the others have that version.
 func nodeReason(view *store.View, s *swarmv1.Service, t *swarmv1.Task) string {
-	if !tasks.IsGlobal(s) || isRolledBack(s) || hasRunOnNode(view, s, t) {
+	if !tasks.IsGlobal(s) || tasks.RolledBack(s) || hasRunOnNode(view, s, t) {
 		return ""
 	}
 	node := view.Nodes.Get(t.GetNodeId())

@@ -113,16 +113,7 @@ func deploymentEnd(view *store.View, s *swarmv1.Service, now time.Time) (end tim
 func wasRolledBack(before, s *swarmv1.Service) bool {
 	// A rollback that was in progress before the deployment began is not its failure.
 	failedAt := before.GetUpdateStatus().GetStartedAt().AsTime()
-	return isRolledBack(before) && deployedTogether(before, s) && !failedAt.Before(deployedAt(before))
-}
-
-// isRolledBack reports whether the current version of s is the result of a rollback, which may be incomplete.
-func isRolledBack(s *swarmv1.Service) bool {
-	switch s.GetUpdateStatus().GetState() {
-	case swarmv1.UpdateStatus_ROLLBACK_STARTED, swarmv1.UpdateStatus_ROLLBACK_PAUSED, swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
-		return true
-	}
-	return false
+	return tasks.RolledBack(before) && deployedTogether(before, s) && !failedAt.Before(deployedAt(before))
 }
 
 // isNewVersion reports whether the current version of s has yet to get its first node. After that, its tasks

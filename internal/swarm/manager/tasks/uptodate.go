@@ -151,3 +151,13 @@ func equalField(f protoreflect.FieldDescriptor, a, b protoreflect.Message) bool 
 	}
 	return equal(a.Get(f).Message(), b.Get(f).Message())
 }
+
+// RolledBack reports whether the current version of s is the result of a rollback, which may be incomplete.
+func RolledBack(s *swarmv1.Service) bool {
+	switch s.GetUpdateStatus().GetState() {
+	case swarmv1.UpdateStatus_ROLLBACK_STARTED, swarmv1.UpdateStatus_ROLLBACK_PAUSED,
+		swarmv1.UpdateStatus_ROLLBACK_COMPLETED:
+		return true
+	}
+	return false
+}

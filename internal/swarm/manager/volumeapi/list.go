@@ -117,7 +117,7 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 			continue // a separate copy has an entry for each of its services
 		}
 		other := copyOn(recorded.Node)
-		other.Origin, other.Since = recorded.Origin, recorded.Since
+		other.Origin, other.Since, other.Rival = recorded.Origin, recorded.Since, recorded.Rival
 		v.Copies = append(v.Copies, other)
 	}
 	for _, id := range holders {

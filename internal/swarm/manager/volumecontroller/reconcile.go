@@ -148,7 +148,8 @@ func (v *volume) followWriters(r *localvolume.Record) {
 		n := v.runningOn(u)
 		waits := v.settings.Waits(u.Service)
 		asRecorded := n.GetId() == r.Node.ID && (waits || r.State == localvolume.Placed)
-		if n == nil || asRecorded || waits && returnsToItsData(u, r) {
+		mustLeave := waits && (returnsToItsData(u, r) || volumes.NeedsChoice(u.Service, r))
+		if n == nil || asRecorded || mustLeave {
 			continue
 		}
 		ownerWaits := slices.ContainsFunc(v.soleWriters(true), func(w *volumes.User) bool { return w.Name() == r.Owner })

@@ -75,3 +75,38 @@ func TestReplica_waitsForAChoiceIfItHasLeftItsDataAsOneOfSeveral(t *testing.T) {
 		})
 	}
 }
+
+func TestReplica_waitsForAChoiceIfARollbackFindsItAwayFromItsData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.deploy("db", mounting("data"), replicas(2), constrained("node.id!=n1"))
+		s.pass(time.Minute)
+		other := s.nodesOf("db")[0]
+
+		s.do(func(tx *store.Tx) error {
+			db := store.Copy(tx.Services.Get("db"))
+			db.Spec, db.PreviousSpec = db.GetPreviousSpec(), db.GetSpec()
+			db.SpecVersion = &swarmv1.Version{Index: tx.Version()}
+			db.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_ROLLBACK_STARTED}
+			return tx.Update(db)
+		})
+
+		s.wantWaiting("db", "has data on n1 and "+other)
+		s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n1", time.Now()) })
+		s.wantRunning("db", "n1")
+	})
+}
+
+func TestReplica_staysWithItsDataInAStartFirstUpdateToSeveral(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.deploy("db", mounting("data"), replicas(2), func(spec *swarmv1.ServiceSpec) {
+			spec.Task.GetContainer().Image = "db:2"
+			spec.Task.Placement = &swarmv1.Placement{MaxReplicas: 1}
+			spec.Update = &swarmv1.UpdateConfig{Order: swarmv1.UpdateConfig_START_FIRST}
+		})
+		if nodes := s.nodesOf("db"); len(nodes) != 2 || nodes[0] != "n1" {
+			s.Errorf("the replicas run on %v, want the first on n1", nodes)
+		}
+	})
+}

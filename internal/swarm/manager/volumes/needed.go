@@ -10,7 +10,8 @@ import (
 )
 
 // Needed returns the names of the volumes that a node must keep even if no container uses them: those that are
-// being moved, and those with data that a service would get, or that a user may yet choose for it.
+// being moved, and those with data that a service would get, or that a user may yet choose for it. That includes copies
+// that were given up, because their data exists nowhere else.
 func Needed(v *store.View, nodeID string) []string {
 	hostname := v.Nodes.Get(nodeID).GetDescription().GetHostname()
 	// A machine has a second node during a takeover, and after it has joined again.
@@ -32,8 +33,12 @@ func Needed(v *store.View, nodeID string) []string {
 			needed = len(mountedBy(r.Name)) > 0
 		}
 		for _, c := range r.Copies {
-			if !needed && c.Origin == localvolume.Separate && here(c.Node) {
+			switch {
+			case needed || !here(c.Node):
+			case c.Origin == localvolume.Separate:
 				needed = slices.Contains(mountedBy(r.Name), c.Service)
+			case c.Origin == localvolume.Abandoned || c.Rival:
+				needed = len(mountedBy(r.Name)) > 0
 			}
 		}
 		if needed {

@@ -20,19 +20,24 @@ func TestNeeded(t *testing.T) {
 	}
 	moving := placed("unused", localvolume.Moved, "")
 	moving.Move = &localvolume.Move{To: b}
+	rival := placed("data", localvolume.Found, "")
+	rival.Copies[0].Rival = true
 	for name, c := range map[string]struct {
 		record localvolume.Record
 		on     string
 	}{
-		"current":              {placed("data", localvolume.Moved, ""), "a z"},
-		"of a removed slot":    {placed("pg1612", localvolume.Moved, ""), "a z"},
-		"without a service":    {placed("unused2", localvolume.Moved, ""), ""},
-		"separate":             {placed("data", localvolume.Separate, "db"), "a b z"},
-		"separate, and unused": {placed("data", localvolume.Separate, "removed"), "a z"},
-		"moving":               {moving, "a b c z"},
-		"ambiguous":            {localvolume.Record{Name: "data", State: localvolume.Ambiguous}, "a b c z"},
-		"missing":              {localvolume.Record{Name: "data", State: localvolume.Missing, Node: a}, "a b c z"},
-		"given up":             {localvolume.Record{Name: "data", State: localvolume.GivenUp}, ""},
+		"current":               {placed("data", localvolume.Moved, ""), "a z"},
+		"of a removed slot":     {placed("pg1612", localvolume.Moved, ""), "a z"},
+		"without a service":     {placed("unused2", localvolume.Moved, ""), ""},
+		"separate":              {placed("data", localvolume.Separate, "db"), "a b z"},
+		"separate, and unused":  {placed("data", localvolume.Separate, "removed"), "a z"},
+		"abandoned":             {placed("data", localvolume.Abandoned, ""), "a b z"},
+		"abandoned, and unused": {placed("unused2", localvolume.Abandoned, ""), ""},
+		"rival":                 {rival, "a b z"},
+		"moving":                {moving, "a b c z"},
+		"ambiguous":             {localvolume.Record{Name: "data", State: localvolume.Ambiguous}, "a b c z"},
+		"missing":               {localvolume.Record{Name: "data", State: localvolume.Missing, Node: a}, "a b c z"},
+		"given up":              {localvolume.Record{Name: "data", State: localvolume.GivenUp}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := storetest.New(t)

@@ -65,7 +65,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 			return waitForMove(r)
 		case tasks.IsGlobal(service):
 			continue
-		case m.Writes && (m.Exclusive || wasOnlyReplica(service, t, r)) && settings.Waits(service):
+		case m.SoleWriter() && settings.Waits(service), previousVersionWaits(settings, service, t, r):
 			site.require(v, r, nameOf(service))
 			if r.State == localvolume.GivenUp && r.SeparateCopy(nameOf(service)) == nil {
 				givenUp = append(givenUp, r)
@@ -112,14 +112,20 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 	return site
 }
 
-// wasOnlyReplica reports whether an update from one replica to several is paused, and t restarts that replica with the
-// previous version. r must be the record of its data.
-func wasOnlyReplica(s *swarmv1.Service, t *swarmv1.Task, r *localvolume.Record) bool {
+// previousVersionWaits reports whether an update is paused, and t restarts a replica with the previous version, which
+// waits for its data. The new version may have more replicas, or another policy. r must be the record of that data.
+func previousVersionWaits(
+	settings localvolume.Settings, s *swarmv1.Service, t *swarmv1.Task, r *localvolume.Record,
+) bool {
 	isPaused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
-	if !isPaused || t.GetSlot() != localvolume.FirstSlot(s) || r.Owner != nameOf(s) {
+	if !isPaused || r.Owner != nameOf(s) || tasks.UpToDate(s, t) {
 		return false
 	}
-	return localvolume.HasOneReplica(&swarmv1.Service{Spec: s.GetPreviousSpec()}) && !tasks.UpToDate(s, t)
+	previous := &swarmv1.Service{Id: s.GetId(), Spec: s.GetPreviousSpec()}
+	isOwn := func(m localvolume.Mount) bool {
+		return m.Name == r.Name && m.SoleWriter() && (m.PerSlot || t.GetSlot() == localvolume.FirstSlot(s))
+	}
+	return settings.Waits(previous) && slices.ContainsFunc(localvolume.MountsOf(previous, t), isOwn)
 }
 
 func waitForMove(r *localvolume.Record) Site {

@@ -53,7 +53,7 @@ func TestSiteOf_prefersTheFirstVolumeOnANodeThatTheTaskMayUse(t *testing.T) {
 	}
 }
 
-func TestSiteOf_keepsThePreviousReplicaWithItsDataWhileMoreArePaused(t *testing.T) {
+func TestSiteOf_keepsThePreviousReplicaWithItsDataWhileAnUpdateIsPaused(t *testing.T) {
 	version := func(image string, replicas uint64) *swarmv1.ServiceSpec {
 		mounts := []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: "data", Target: "/data"}}
 		container := &swarmv1.ContainerSpec{Image: image, Mounts: mounts}
@@ -63,23 +63,28 @@ func TestSiteOf_keepsThePreviousReplicaWithItsDataWhileMoreArePaused(t *testing.
 			Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
 		}
 	}
+	leaving := version("bad", 1)
+	leaving.Annotations.Labels = map[string]string{skeplabel.VolumePolicy: string(skeplabel.VolumeLeave)}
 	previous := &swarmv1.Service{Id: "db", Spec: version("good", 1)}
-	paused := &swarmv1.Service{
-		Id: "db", Spec: version("bad", 2), PreviousSpec: previous.GetSpec(),
-		UpdateStatus: &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED},
-	}
-	s := storetest.New(t)
-	err := s.Update(t.Context(), func(tx *store.Tx) error {
-		r := &localvolume.Record{Name: "data", Owner: "db"}
-		r.Place(localvolume.Node{ID: "a"}, true)
-		return errors.Join(tx.Create(&swarmv1.Node{Id: "a"}), Put(tx, r), tx.Create(paused))
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for of, want := range map[*swarmv1.Service]bool{previous: true, paused: false} {
-		if site := SiteOf(s.View(), localvolume.Settings{}, tasks.New(nil, of, 1, "", time.Now())); site.Required != want {
-			t.Errorf("a task of %v has the site %+v, want it required: %v", of.GetSpec(), site, want)
+	for _, next := range []*swarmv1.ServiceSpec{version("bad", 2), leaving} {
+		paused := &swarmv1.Service{
+			Id: "db", Spec: next, PreviousSpec: previous.GetSpec(),
+			UpdateStatus: &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED},
+		}
+		s := storetest.New(t)
+		err := s.Update(t.Context(), func(tx *store.Tx) error {
+			r := &localvolume.Record{Name: "data", Owner: "db"}
+			r.Place(localvolume.Node{ID: "a"}, true)
+			return errors.Join(tx.Create(&swarmv1.Node{Id: "a"}), Put(tx, r), tx.Create(paused))
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for of, want := range map[*swarmv1.Service]bool{previous: true, paused: false} {
+			site := SiteOf(s.View(), localvolume.Settings{}, tasks.New(nil, of, 1, "", time.Now()))
+			if site.Required != want {
+				t.Errorf("a task of %v has the site %+v, want it required: %v", of.GetSpec(), site, want)
+			}
 		}
 	}
 }

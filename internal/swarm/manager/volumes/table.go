@@ -75,8 +75,9 @@ func Delete(tx *store.Tx, name string) error {
 	return nil
 }
 
-// Displaced reports whether a task must stop because a volume that it mounts is being moved. Replicas that
-// only read it are stopped on any node, because a drain has sent them ahead without the data.
+// Displaced reports whether a task must stop because a volume that it mounts is being moved, or needs a user's choice
+// after a rollback. Replicas that only read a volume that is being moved are stopped on any node, because a drain has
+// sent them ahead without the data.
 func Displaced(v *store.View, t *swarmv1.Task) bool {
 	if !tasks.Occupies(t) || !localvolume.MayHaveMounts(t.GetSpec()) {
 		return false
@@ -84,9 +85,18 @@ func Displaced(v *store.View, t *swarmv1.Task) bool {
 	s := v.Services.Get(t.GetServiceId())
 	return slices.ContainsFunc(localvolume.MountsOf(s, t), func(m localvolume.Mount) bool {
 		r := Get(v, m.Name)
+		if m.SoleWriter() && NeedsChoice(s, r) && r.Rival().Node.ID == t.GetNodeId() && tasks.UpToDate(s, t) {
+			return true
+		}
 		follows := r != nil && !m.Writes && !tasks.IsGlobal(s)
 		return r.Displaces(t.GetNodeId()) || (follows && r.Displaces(r.Node.ID))
 	})
+}
+
+// NeedsChoice reports whether a service was rolled back to one replica after that had left its data as one of several.
+// A rollback promises the former data, but the other copy may have been in use for months. r may be nil.
+func NeedsChoice(s *swarmv1.Service, r *localvolume.Record) bool {
+	return r != nil && r.Rival() != nil && r.Owner == nameOf(s) && tasks.RolledBack(s)
 }
 
 // MayAffect reports whether a change in the store can affect records, or the sites of tasks.

@@ -22,7 +22,7 @@ type Input struct {
 	// Runs has the runs of tasks that have just ended during an update, by task ID.
 	// A task without an entry counts as having failed within the monitor period.
 	Runs map[string]Run
-	// Displaced reports whether a task must stop because a volume that it mounts is being moved. It may be nil.
+	// Displaced reports whether a task must stop because of a volume, for example one that is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool
 	// RollbackObstacle says why a service can no longer have its previous spec, or returns "". It may be nil.
 	RollbackObstacle func(*swarmv1.Service) string

@@ -14,6 +14,17 @@ import (
 // This file has the rules for two tasks that overlap in a slot: in a start-first update, while a node is
 // drained, and while a task is rebalanced.
 
+// mustStopFirst reports whether a replica has a volume of its own, or has had one until this update. A new task beside
+// the old one would write to the same files, or have to go to a node without the data.
+func (p *planner) mustStopFirst() bool {
+	if localvolume.UnsharedVolume(p.Service) != "" {
+		return true
+	}
+	previous := &swarmv1.Service{Id: p.Service.GetId(), Spec: p.Service.GetPreviousSpec()}
+	isOutdated := func(t *swarmv1.Task) bool { return tasks.Occupies(t) && !p.isCurrent(t) }
+	return localvolume.NewlyShared(previous, p.Service) != "" && slices.ContainsFunc(p.Tasks, isOutdated)
+}
+
 // overlap notes that a new task starts beside the running task of its slot, if there is one.
 func (slot *taskSlot) overlap(notes *extension.TaskNotes) {
 	notes.MustAnswer = notes.AnswerWithin > 0
@@ -64,7 +75,7 @@ func (p *planner) keepsOldTask(slot *taskSlot) bool {
 		return true
 	}
 	// A task that was told to start keeps the order that it had then.
-	keptOrder := tasks.Running(slot.old) && mayRunAlready(slot.current) && localvolume.UnsharedVolume(p.Service) == ""
+	keptOrder := tasks.Running(slot.old) && mayRunAlready(slot.current) && !p.mustStopFirst()
 	return (p.update.startFirst || keptOrder) && !p.isReady(slot, slot.current)
 }
 

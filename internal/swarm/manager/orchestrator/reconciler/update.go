@@ -9,7 +9,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
@@ -72,8 +71,7 @@ func (p *planner) loadUpdate() {
 	default:
 		u.config = spec.GetUpdate()
 	}
-	// Two tasks of a replica with a volume of its own would write to the same files.
-	u.startFirst = u.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST && localvolume.UnsharedVolume(p.Service) == ""
+	u.startFirst = u.config.GetOrder() == swarmv1.UpdateConfig_START_FIRST && !p.mustStopFirst()
 	u.tracked = status != nil && !u.paused && !p.job
 	u.started = status.GetStartedAt().AsTime()
 	if u.tracked && u.active && status.GetStartedAt() == nil {
