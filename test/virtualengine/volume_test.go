@@ -94,7 +94,6 @@ func TestVolume(t *testing.T) {
 		node := u.nodeOf("holder")
 		u.docker("volume", "inspect", node+"/data").ok()
 		u.docker("rm", "-fv", "holder").ok()
-		u.docker("volume", "create", "data").ok() // the failed rm may have removed it on some nodes
 		u.docker("volume", "rm", node+"/data").ok().wantStdout(node + "/data\n")
 		u.docker("volume", "rm", "data", "only").ok().wantStdout("data\nonly\n")
 		sameList(u.t, "volumes", list(u), nil)

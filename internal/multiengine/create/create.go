@@ -82,6 +82,8 @@ func (cr *Creator) parseAndCreate(ctx context.Context, o Options) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
+	r.warnings = append(r.warnings, cr.cluster.FindData(ctx, &r.Request)...)
+	r.warnings = append(r.warnings, cr.cluster.VoidExclusions(&r.Request)...)
 	answer, err := cr.createNearReplaced(ctx, r)
 	for retry := 0; err != nil && isRetryable(err) && retry < cr.cfg.Retries && ctx.Err() == nil; retry++ {
 		cr.cluster.Config.Logger.Warn("create failed; retrying", "name", r.Name, "retry", retry+1, "err", err)

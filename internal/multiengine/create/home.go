@@ -91,6 +91,9 @@ func (cr *Creator) explainPlacement(r *Request, err error) error {
 	if r.Home != nil {
 		return r.explainHome(err)
 	}
+	if e := cr.cluster.ExcludedChoice(&r.Request); e != nil {
+		err = fmt.Errorf("%w\nnode %s was not considered, because %s", err, e.Name(), r.Excluded(e))
+	}
 	for _, p := range r.plugins {
 		err = fmt.Errorf("%w\nonly nodes with %s were considered", err, p)
 	}

@@ -88,6 +88,13 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 		r.Labels = map[string]string{}
 	}
 	delete(r.Labels, images.LabelImage) // copied from another container
+	if err := state.CheckExpressionLabels(r.Labels); err != nil {
+		// Standalone Swarm and earlier releases have accepted such labels, so existing containers may have them.
+		if rescheduledID == "" && !cr.cluster.Config.StandaloneSwarm {
+			return nil, err
+		}
+		r.warnings = append(r.warnings, err.Error()+"; it is ignored")
+	}
 	expressions, rest := state.ExtractExpressions(r.Labels, env)
 	if err := r.ReadExpressions(expressions); err != nil {
 		return nil, err

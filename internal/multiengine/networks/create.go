@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,6 +17,9 @@ import (
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/state"
 )
+
+// labelComposeProject is set on the networks and volumes of a Compose project.
+const labelComposeProject = "com.docker.compose.project"
 
 // networkRequest is a parsed request to create a network.
 type networkRequest struct {
@@ -38,6 +42,7 @@ func (ns *Networks) CreateNetwork(ctx context.Context, body []byte, v apiversion
 		return nil, err
 	}
 	defer release()
+	ns.followProjectData(ctx, r)
 	e, err := ns.networkNode(r)
 	if err != nil {
 		return nil, err
@@ -125,6 +130,29 @@ func (ns *Networks) resolveConfigFrom(r *networkRequest) error {
 	rawjson.Must(from.Set("Network", name))
 	rawjson.Must(r.body.Set("ConfigFrom", from))
 	return nil
+}
+
+// followProjectData restricts a network of a Compose project to the engines with the data of the project's volumes. These
+// outlive `compose down`, and the containers need both.
+func (ns *Networks) followProjectData(ctx context.Context, r *networkRequest) {
+	var labels map[string]string
+	_, _ = r.body.Decode("Labels", &labels) // the engine reports fields that cannot be decoded
+	project := labels[labelComposeProject]
+	if project == "" || r.node != "" || r.candidates != nil || ns.cluster.Config.RunHere {
+		return
+	}
+	volumes := map[string]bool{}
+	for _, e := range ns.cluster.Engines() {
+		for _, v := range e.Volumes() {
+			if v.Labels[labelComposeProject] == project {
+				volumes[v.Name] = true
+			}
+		}
+	}
+	withData := ns.cluster.EnginesWithData(ctx, slices.Sorted(maps.Keys(volumes)))
+	if _, err := ns.cluster.PreferredEngine(withData); err == nil { // the project may no longer use these volumes
+		r.candidates = withData
+	}
 }
 
 // reserveNetworkName reserves a name until release is called. It fails if the name is in use.

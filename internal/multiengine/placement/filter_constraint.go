@@ -55,3 +55,6 @@ func constraintValue(e Expression) string { return e.Value }
 
 // NamesNode reports whether a constraint requires a node by its name or ID.
 func NamesNode(e Expression) bool { return e.Key == nodeKey && e.Operator == Equal && !e.Soft }
+
+// Meets reports whether a node meets a constraint, which must be from [ParseExpression].
+func Meets(n *Node, e Expression) bool { return constraintFilter{}.satisfies(n, &e) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -58,11 +57,7 @@ func (r *ContainerRecord) setNetwork(network string, endpoint json.RawMessage) e
 	if mode != "none" && (endpoint != nil || networkOfMode(mode) != network) {
 		return nil
 	}
-	mode = "none"
-	if len(r.Networks) > 0 {
-		mode = slices.Min(slices.Collect(maps.Keys(r.Networks)))
-	}
-	rawjson.Must(host.Set("NetworkMode", mode))
+	rawjson.Must(host.Set("NetworkMode", modeFor(r.Networks, mode)))
 	rawjson.Must(body.Set("HostConfig", host))
 	r.Body = body.Bytes()
 	return nil

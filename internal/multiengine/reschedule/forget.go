@@ -42,7 +42,8 @@ func (s *Rescheduler) forgetAbsent(h *engineSnapshot) {
 // hold s.mu.
 //
 // Only the acting manager marks their predecessors: it may have removed a replacement itself, because
-// the old engine is back, and other managers reach that engine a little later.
+// the old engine is back, and other managers reach that engine a little later. They keep the record of a
+// replacement for the time when they act, or they would move its predecessor again.
 func (s *Rescheduler) forgetRemoved(h *engineSnapshot, acting bool) {
 	for id, rec := range s.records {
 		e, host := h.engineOf(rec)
@@ -58,10 +59,21 @@ func (s *Rescheduler) forgetRemoved(h *engineSnapshot, acting bool) {
 		case acting:
 			s.forgetLocked(id)
 			s.markPredecessorsRemoved(rec, h)
-		case rec.Generation == 0 || !s.cluster.InSwarm(): // else the record stays for the leader
+		case rec.Generation == 0 || (!s.cluster.InSwarm() && !s.hasUnreachablePredecessor(rec, h)):
 			s.forgetLocked(id)
 		}
 	}
+}
+
+// hasUnreachablePredecessor reports whether a container has replaced one on an engine that does not answer. The caller
+// must hold s.mu.
+func (s *Rescheduler) hasUnreachablePredecessor(of *ContainerRecord, h *engineSnapshot) bool {
+	for _, rec := range s.records {
+		if isUnreachablePredecessor(rec, of, h) {
+			return true
+		}
+	}
+	return false
 }
 
 // markPredecessorsRemoved keeps the containers that a removed one has replaced from moving again. The

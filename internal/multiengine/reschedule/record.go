@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -144,7 +145,7 @@ func endpointSettings(shown, known map[string]json.RawMessage, own string, host 
 	}
 	endpoints = make(map[string]json.RawMessage, len(shown))
 	for name, raw := range shown {
-		if mode == "none" || mode == "host" || strings.HasPrefix(mode, state.ContainerMode) {
+		if name == "none" || mode == "host" || strings.HasPrefix(mode, state.ContainerMode) {
 			continue
 		}
 		all, err := rawjson.ParseObject(raw)
@@ -178,7 +179,20 @@ func endpointSettings(shown, known map[string]json.RawMessage, own string, host 
 		}
 		endpoints[name] = wishes.Bytes()
 	}
-	return endpoints, mode, nil
+	return endpoints, modeFor(endpoints, mode), nil
+}
+
+// modeFor returns the network mode that creates a container on one of its networks, or on none if it has none. The
+// mode that an engine shows does not change when the container is disconnected from that network.
+func modeFor(endpoints map[string]json.RawMessage, mode string) string {
+	_, isConnected := endpoints[networkOfMode(mode)]
+	switch {
+	case isConnected || mode == "host" || strings.HasPrefix(mode, state.ContainerMode):
+		return mode
+	case len(endpoints) == 0:
+		return "none"
+	}
+	return slices.Min(slices.Collect(maps.Keys(endpoints)))
 }
 
 // newRecord returns the record of a container that was just created, before it has been

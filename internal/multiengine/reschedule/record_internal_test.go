@@ -53,6 +53,25 @@ func TestReadInspect_keepsAddressesOnSwarmNetworksOnlyIfRequested(t *testing.T) 
 	}
 }
 
+func TestReadInspect_takesTheNetworkModeFromTheConnectedNetworks(t *testing.T) {
+	for _, c := range []struct{ mode, networks, want string }{
+		{"default", `{"bridge":{},"inner":{}}`, "default"},
+		{"default", `{"inner":{}}`, "inner"},
+		{"bridge", `{}`, "none"},
+		{"none", `{"none":{}}`, "none"},
+		{"none", `{"inner":{}}`, "inner"},
+		{"host", `{"host":{}}`, "host"},
+		{"container:db", `{}`, "container:db"},
+	} {
+		var rec ContainerRecord
+		err := rec.readInspect([]byte(`{"Config":{"Image":"busybox"},"HostConfig":{"NetworkMode":"` + c.mode + `"},
+			"NetworkSettings":{"Networks":` + c.networks + `}}`))
+		if err != nil || !strings.Contains(string(rec.Body), `"NetworkMode":"`+c.want+`"`) {
+			t.Errorf("%+v: got %s, %v", c, rec.Body, err)
+		}
+	}
+}
+
 func TestMove_suggestsARemedyForAStoredRecordWithoutBody(t *testing.T) {
 	text, err := json.Marshal(ContainerRecord{Name: "web", EngineName: "n1"})
 	if err != nil {

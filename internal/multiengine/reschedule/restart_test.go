@@ -3,6 +3,7 @@ package reschedule_test
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -113,4 +114,42 @@ func TestReschedule_goesOnWhenTheFailedEngineLeavesTheDiscovery(t *testing.T) {
 	enginetest.Eventually(t, "n1 is gone", func() bool { return len(clustertest.ShownNames(t, c)) == 0 })
 	engines[1].Up()
 	enginetest.Eventually(t, "it runs on n2", func() bool { return clustertest.Runs(engines[1], "web-a") })
+}
+
+func TestReschedule_theNextPrimaryDoesNotMoveAContainerThatWasRemoved(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	clustertest.AddBusybox(engines...)
+	original := engines[0].AddContainer(clustertest.Web("a"))
+	var acting atomic.Bool
+	var passes atomic.Int64
+	cfg := clustertest.Rescheduling()
+	cfg.Term = func(ctx context.Context) (context.Context, bool) { passes.Add(1); return ctx, acting.Load() }
+	c := enginetest.Cluster(t, cfg, engines...)
+	clustertest.WaitRecorded(t, cfg, 1)
+	engines[0].Down()
+	enginetest.WaitUnhealthy(t, c, 1)
+
+	// The primary moves the container, and a user removes it.
+	moved := clustertest.Web("a")
+	moved.Labels[state.LabelGeneration] = "1"
+	id := engines[1].AddContainer(moved)
+	clustertest.WaitRecorded(t, cfg, 2)
+	if err := c.Remove(t.Context(), id, url.Values{"force": {"1"}}); err != nil {
+		t.Fatal(err)
+	}
+	before := passes.Load()
+	enginetest.Eventually(t, "the replica has seen that", func() bool {
+		c.Rescheduler.Trigger()
+		return passes.Load() > before+2
+	})
+
+	acting.Store(true)
+	enginetest.Eventually(t, "the original counts as removed", func() bool {
+		c.Rescheduler.Trigger()
+		records, err := cfg.RescheduleStore.Load()
+		return err == nil && len(records) == 1 && records[0].ID == original && records[0].Removed
+	})
+	if clustertest.Named(engines[1], "web-a") != nil {
+		t.Error("the container has moved again")
+	}
 }

@@ -107,6 +107,9 @@ func (s *Rescheduler) checkSurvivor(ctx context.Context, a action) error {
 	return nil
 }
 
+// initPath is where an engine mounts the program of --init. In many images, /sbin is a link to /usr/sbin.
+const initPath = "/sbin/docker-init"
+
 // holdsData reports whether removing the container would lose data: in anonymous volumes, which
 // nothing else refers to, or in its own file system.
 func (s *Rescheduler) holdsData(ctx context.Context, e *engine.Engine, id string) (bool, error) {
@@ -131,6 +134,10 @@ func (s *Rescheduler) holdsData(ctx context.Context, e *engine.Engine, id string
 		if m.Type == "volume" && !named[m.Name] {
 			return true, nil
 		}
+	}
+	var hasInit bool
+	if _, err := host.Decode("Init", &hasInit); err == nil && hasInit { // the engine does not list that mount
+		mounts = append(mounts, engine.Mount{Destination: initPath}, engine.Mount{Destination: "/usr" + initPath})
 	}
 	var changes []struct{ Path string }
 	if err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/containers/" + id + "/changes"}, nil, &changes); err != nil {

@@ -131,19 +131,31 @@ func (c *Cluster) ReadOnlyFor(r *Request) []string {
 // suitable returns the names of the selected nodes that meet the conditions of a request.
 func (c *Cluster) suitable(r *Request, selects func(*Member) bool) (names []string) {
 	for _, m := range c.Members() {
-		if !selects(m) || r.Excluded(m.Engine) != "" {
-			continue
-		}
-		node := m.PlacementNode()
-		if node == nil {
-			continue
-		}
-		allowed, err := c.Config.Policy.Allowed([]*placement.Node{node}, &r.Request)
-		if err == nil && len(allowed) > 0 {
+		if selects(m) && r.Excluded(m.Engine) == "" && c.meetsConditions(m, r) {
 			names = append(names, m.Name())
 		}
 	}
 	return names
+}
+
+// ExcludedChoice returns an engine that the expressions of a request allow, but that lacks something else which the
+// container needs, such as a network. It returns nil if there is none, or the request has no expressions.
+func (c *Cluster) ExcludedChoice(r *Request) *engine.Engine {
+	for _, m := range c.Members() {
+		if r.HasExpressions() && r.Excluded(m.Engine) != "" && c.meetsConditions(m, r) {
+			return m.Engine
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) meetsConditions(m *Member, r *Request) bool {
+	node := m.PlacementNode()
+	if node == nil {
+		return false
+	}
+	allowed, err := c.Config.Policy.Allowed([]*placement.Node{node}, &r.Request)
+	return err == nil && len(allowed) > 0
 }
 
 // NodeAttributesChanged reloads the attributes of an engine. Call it when the result of

@@ -91,6 +91,7 @@ type Cluster struct {
 	// to an engine.
 	scheduling sync.Mutex
 	reserved   map[*Reservation]struct{} // guarded by scheduling
+	departed   []departedEngine          // guarded by scheduling
 	roster     nodeSet
 
 	mu       sync.RWMutex
@@ -110,6 +111,7 @@ type Member struct {
 	*engine.Engine
 	cancel     context.CancelFunc
 	view       nodeCache
+	added      time.Time
 	removed    atomic.Bool                    // no longer part of the cluster
 	attributes atomic.Pointer[NodeAttributes] // nil if there are no additional properties
 	// reservations are those of containers that are being created on this engine; guarded by
@@ -197,6 +199,7 @@ func (c *Cluster) setAddresses(ctx context.Context, addresses []string) {
 		c.Config.Logger.Info("engine left", "addr", m.Address(), "engine", m.Name())
 		c.Config.Observer.EngineRemoved(m.Engine)
 		c.scheduling.Lock()
+		c.recordDeparture(m)
 		c.roster.remove(m)
 		c.scheduling.Unlock()
 		m.cancel()
@@ -217,7 +220,7 @@ func (c *Cluster) add(ctx context.Context, addr string) error {
 	if c.members[addr] != nil {
 		return nil
 	}
-	m := &Member{view: newNodeCache(&c.Config)}
+	m := &Member{view: newNodeCache(&c.Config), added: time.Now()}
 	m.attributes.Store(c.attributesOf(addr))
 	e, err := engine.New(engine.Config{
 		Sent: c.Config.OnRequest, IP: c.addressOf(m), Node: c.nodeOf(m), Multiplexes: m.multiplexes,

@@ -18,7 +18,7 @@ import (
 //
 // `docker volume create` creates a volume on all engines, so several may have it. Then the
 // container goes to the engine where a container used the volume last. That is known from
-// the containers that mount it, and for removed containers from nodeCache.
+// the containers that mount it, and for removed containers from nodeCache. Otherwise FindData measures it.
 //
 // In a swarm, the managers' record of a volume comes first: see VolumeRecord.
 
@@ -67,6 +67,15 @@ type volumeHolder struct {
 	used lastUse // zero if unknown
 }
 
+// latestUse returns the later of h.used and the use by the engine's containers.
+func (h volumeHolder) latestUse(volume string) lastUse {
+	used := h.on.lastUseOf(volume)
+	if used.before(h.used) {
+		return h.used
+	}
+	return used
+}
+
 // volumeHolders returns the engines that have a volume's data; c.scheduling must be held.
 func (c *Cluster) volumeHolders(name string, listed volumeListing) (holders []volumeHolder) {
 	lists := map[*Member]bool{}
@@ -88,20 +97,20 @@ func (c *Cluster) volumeHolders(name string, listed volumeListing) (holders []vo
 		return holders // no need to find the latest use
 	}
 	for i := range holders {
-		h := &holders[i]
-		uses := []lastUse{h.on.view.lastVolumeUse(name)}
-		for _, ec := range h.on.Containers() {
-			if mountsVolume(ec, name) {
-				uses = append(uses, lastUseBy(ec))
-			}
-		}
-		for _, u := range uses {
-			if h.used.before(u) {
-				h.used = u
-			}
-		}
+		holders[i].used = holders[i].latestUse(name)
 	}
 	return holders
+}
+
+// lastUseOf returns when a container last used a volume on the engine, or zero if that is unknown.
+func (m *Member) lastUseOf(volume string) lastUse {
+	last := m.view.lastVolumeUse(volume)
+	for _, c := range m.Containers() {
+		if mountsVolume(c, volume) && last.before(lastUseBy(c)) {
+			last = lastUseBy(c)
+		}
+	}
+	return last
 }
 
 // followVolumes returns the engines on which the container finds the data of its volumes,
@@ -118,6 +127,9 @@ func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reaso
 		holders, err := c.recordedHolder(r, name, record)
 		if err == nil && len(holders) == 0 {
 			holders, err = c.allowedHolders(r, r.namedHolders(name, c.holdersFor(r, name)))
+		}
+		if err == nil {
+			err = c.checkDeparted(r, name, holders)
 		}
 		if err != nil {
 			return nil, "", err

@@ -108,6 +108,18 @@ func (v *nodeCache) recordVolumeUse(gone []*engine.Container) {
 	}
 }
 
+// recordData records that a volume has data, as a use that is older than that by any known container.
+func (v *nodeCache) recordData(name string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.volumes == nil {
+		v.volumes = map[string]lastUse{}
+	}
+	if _, known := v.volumes[name]; !known {
+		v.volumes[name] = lastUse{at: time.Unix(0, 0)}
+	}
+}
+
 // lastVolumeUse returns when a removed container last used a volume, or zero if that is
 // unknown.
 func (v *nodeCache) lastVolumeUse(name string) lastUse {

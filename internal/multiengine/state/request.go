@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -89,11 +90,11 @@ func (r *Request) workload() *placement.Workload {
 
 // expressionSources are the prefixes of environment variables that are placement
 // expressions, and the labels that store these expressions.
-var expressionSources = []struct{ env, label string }{
-	{"affinity:", LabelAffinities},
-	{"constraint:", LabelConstraints},
-	{"reschedule:", LabelReschedule},
-	{"whitelist:", LabelWhitelists},
+var expressionSources = []struct{ env, label, example string }{
+	{"affinity:", LabelAffinities, "container==db"},
+	{"constraint:", LabelConstraints, "node==n1"},
+	{"reschedule:", LabelReschedule, onNodeFailure},
+	{"whitelist:", LabelWhitelists, "node==n1|n2"},
 }
 
 // IsExpression reports whether an environment variable or a build argument of this name is a
@@ -107,9 +108,22 @@ func IsExpression(name string) bool {
 	return false
 }
 
+// CheckExpressionLabels returns an error if a label for placement expressions is neither empty nor a JSON list of
+// strings.
+func CheckExpressionLabels(labels map[string]string) error {
+	for _, s := range expressionSources {
+		var list []string
+		if text := labels[s.label]; text != "" && json.Unmarshal([]byte(text), &list) != nil {
+			return Invalidf(`the label %s must be a JSON list of strings, such as ["%s"], and not %.100q; `+
+				"a shell needs single quotes around it", s.label, s.example, text)
+		}
+	}
+	return nil
+}
+
 // ExtractExpressions moves placement expressions from the environment to the labels, where
 // they stay with the container. It returns all expressions of the labels, by label, and the
-// remaining environment. Labels that are not a JSON list of strings are ignored.
+// remaining environment. It ignores labels that [CheckExpressionLabels] refuses.
 func ExtractExpressions(labels map[string]string, env []string) (said map[string][]string, rest []string) {
 	said = map[string][]string{}
 	for _, s := range expressionSources {
@@ -161,6 +175,26 @@ func (r *Request) ReadExpressions(said map[string][]string) error {
 		return Invalidf("invalid reschedule policy: %s: use on-node-failure or off", policies[0])
 	}
 	return nil
+}
+
+// VoidExclusions returns a warning for each constraint that excludes a node by a name which no node has, or by a key of
+// services' constraints. Either is probably a mistake, and the container may run on the node that was meant.
+func (c *Cluster) VoidExclusions(r *Request) (warnings []string) {
+	for _, e := range r.Constraints {
+		isOfServices := strings.HasPrefix(e.Key, "node.") || strings.HasPrefix(e.Key, "engine.labels.")
+		if e.Operator != placement.NotEqual || (e.Key != "node" && !isOfServices) {
+			continue
+		}
+		excludesOne := slices.ContainsFunc(c.Members(), func(m *Member) bool {
+			node := m.PlacementNode()
+			return node == nil || !placement.Meets(node, e)
+		})
+		if !excludesOne {
+			warnings = append(warnings, fmt.Sprintf("the constraint %.100s excludes no node; "+
+				"write node!=NAME, node!=/NAME1|NAME2/ or LABEL!=VALUE", e))
+		}
+	}
+	return warnings
 }
 
 // Dependencies returns the containers that must be on the same engine.

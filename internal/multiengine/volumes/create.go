@@ -210,6 +210,9 @@ func (vs *Volumes) volumeNodes(r *volumeRequest, labels map[string]string) (to [
 			return nil, "", err
 		}
 	}
+	if err := state.CheckExpressionLabels(labels); err != nil && !vs.cluster.Config.StandaloneSwarm {
+		return nil, "", err
+	}
 	whitelists, err := parseWhitelists(labels[state.LabelWhitelists])
 	if err != nil {
 		return nil, "", err

@@ -20,12 +20,14 @@ var pruneAnonymousOnly = apiversion.Version{Major: 1, Minor: 42}
 
 // PruneVolumes removes unused volumes on all engines. From API 1.42 on, it removes only
 // anonymous volumes unless the filter all is set. With Config.NodeNames, the response lists
-// local volumes as NODE/name. In a swarm, the volumes that services or moves need are kept.
+// local volumes as NODE/name. It keeps the volumes that are in use on another engine, and in a swarm
+// those that services or moves need.
 func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v apiversion.Version) ([]byte, error) {
 	all, err := filters.GetBool("all", false)
 	if err != nil {
 		return nil, err
 	}
+	used := vs.usedNames()
 	return prune.Send(ctx, vs.cluster, prune.Request{
 		Path: "/volumes/prune", Filters: filters, Version: v, Deleted: "VolumesDeleted",
 		Shared: func(e *engine.Engine) (names []string) {
@@ -37,10 +39,7 @@ func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v a
 			return names
 		},
 		Instead: func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
-			if !vs.cluster.InSwarm() {
-				return nil, nil
-			}
-			return vs.pruneAroundRecords(ctx, e, filters, all || v.Less(pruneAnonymousOnly))
+			return vs.pruneAround(ctx, e, used, filters, all || v.Less(pruneAnonymousOnly))
 		},
 		Adapt: func(e *engine.Engine, f apifilter.Args) apifilter.Args {
 			id := e.Identity()

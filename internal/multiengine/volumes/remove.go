@@ -15,8 +15,8 @@ import (
 )
 
 // RemoveVolume removes a volume from all engines that have it, or NODE/name from that node
-// only. If an engine fails, the others continue, and the error lists where the volume was
-// removed. With force, it is no error if the volume does not exist. For RunHere, see removeHere.
+// only. It removes none if one is in use. If an engine fails otherwise, the others continue, and the
+// error lists where the volume was removed. With force, it is no error if the volume does not exist. For RunHere, see removeHere.
 func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) error {
 	if name := state.PlainName(ref); vs.cluster.Config.RunHere && vs.cluster.InSwarm() && !strings.Contains(name, "/") {
 		return vs.removeHere(ctx, name, force)
@@ -35,7 +35,19 @@ func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) err
 	if len(found) == 0 && !force {
 		return noSuchVolume(ref)
 	}
-	_, err := vs.removeAll(ctx, found, force, nil)
+	// Users rely on a volume that is in use being refused, so the other copies stay then, too.
+	var used, others []*volume
+	for _, v := range found {
+		if IsLocal(v.Volume) && containerUsing(v) != nil {
+			used = append(used, v)
+		} else {
+			others = append(others, v)
+		}
+	}
+	removed, err := vs.removeAll(ctx, used, force, nil)
+	if err == nil {
+		_, err = vs.removeAll(ctx, others, force, removed)
+	}
 	return err
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/url"
 	"sync"
 	"time"
 
@@ -189,23 +188,15 @@ func (v *volumes) reportedSize(ctx context.Context, node, volume string) (exists
 	if errdefs.IsNotFound(err) {
 		return false, 0, nil
 	}
-	var usage struct {
-		Volumes []struct {
-			Name      string
-			UsageData *struct{ Size int64 }
-		}
-	}
+	var sizes map[string]int64
 	if err == nil {
-		request := engine.Request{Method: http.MethodGet, Path: "/system/df", Query: url.Values{"type": {"volume"}}}
-		err = e.Call(ctx, request, nil, &usage)
+		sizes, err = e.VolumeSizes(ctx)
 	}
 	if err != nil {
 		return false, 0, fmt.Errorf("cannot measure volume %s on node %s: %w", volume, v.nameOf(node), err)
 	}
-	for _, found := range usage.Volumes {
-		if found.Name == volume && found.UsageData != nil {
-			return true, found.UsageData.Size, nil
-		}
+	if size, listed := sizes[volume]; listed {
+		return true, size, nil
 	}
 	return true, -1, nil
 }

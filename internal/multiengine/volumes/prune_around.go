@@ -12,21 +12,54 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// pruneAroundRecords prunes an engine of a swarm, and keeps the volumes that the swarm needs there. An engine's
-// prune cannot leave out names, so it removes the others one by one. It returns nil if the engine can prune by
+// usedNames returns the engines on which containers use a volume, by its name, unless users see each engine's volume as
+// a separate one. It leaves out tasks and recorded volumes, because the swarm knows which of their copies it needs.
+func (vs *Volumes) usedNames() map[string][]*engine.Engine {
+	if vs.cluster.Config.RunHere || vs.cluster.Config.NodeNames {
+		return nil
+	}
+	used := map[string][]*engine.Engine{}
+	for _, e := range vs.cluster.Engines() {
+		for _, c := range e.Containers() {
+			for _, m := range c.Mounts {
+				if m.Type == "volume" && !state.IsTask(&state.Container{Container: c}) && !vs.isRecorded(m.Name) {
+					used[m.Name] = append(used[m.Name], e)
+				}
+			}
+		}
+	}
+	return used
+}
+
+func (vs *Volumes) isRecorded(name string) bool {
+	return vs.cluster.InSwarm() && vs.cluster.Config.Swarm.Volume(name) != nil
+}
+
+// neededOn returns the volumes that the swarm needs on a node.
+func (vs *Volumes) neededOn(node *engine.Identity) []string {
+	if !vs.cluster.InSwarm() {
+		return nil
+	}
+	return vs.cluster.Config.Swarm.NeededVolumes(node.ID)
+}
+
+// pruneAround prunes an engine, and keeps the volumes that are used on other engines, or that the swarm needs there. An
+// engine's prune cannot leave out names, so it removes the others one by one. It returns nil if the engine can prune by
 // itself. named is set if volumes with names are pruned too.
-func (vs *Volumes) pruneAroundRecords(
-	ctx context.Context, e *engine.Engine, filters apifilter.Args, named bool,
+func (vs *Volumes) pruneAround(
+	ctx context.Context, e *engine.Engine, used map[string][]*engine.Engine, filters apifilter.Args, named bool,
 ) (*rawjson.Object, error) {
-	swarm, node := vs.cluster.Config.Swarm, e.Identity()
+	node := e.Identity()
 	if node == nil {
 		return nil, fmt.Errorf("engine %s is not connected", e.Name())
 	}
+	usedElsewhere := func(name string) bool { return len(used[name]) > 0 && !slices.Contains(used[name], e) }
 	// An older copy may become the current one while the prune runs.
-	recorded := func(v *engine.Volume) bool { return swarm.Volume(v.Name) != nil }
-	if !slices.ContainsFunc(e.Volumes(), recorded) && len(swarm.NeededVolumes(node.ID)) == 0 {
+	mayBeKept := func(v *engine.Volume) bool { return vs.isRecorded(v.Name) || usedElsewhere(v.Name) }
+	if !slices.ContainsFunc(e.Volumes(), mayBeKept) && len(vs.neededOn(node)) == 0 {
 		return nil, nil
 	}
 	if err := filters.Validate("all", "label", "label!", "node"); err != nil {
@@ -39,8 +72,9 @@ func (vs *Volumes) pruneAroundRecords(
 	if err != nil {
 		return nil, err
 	}
-	needed := swarm.NeededVolumes(node.ID)
-	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(needed, name) })
+	needed := vs.neededOn(node)
+	isKept := func(name string) bool { return usedElsewhere(name) || slices.Contains(needed, name) }
+	names = slices.DeleteFunc(names, isKept)
 	var sizes map[string]int64
 	if len(names) > 0 {
 		sizes = vs.sizesOn(ctx, e)
@@ -50,13 +84,13 @@ func (vs *Volumes) pruneAroundRecords(
 		if ctx.Err() != nil {
 			break
 		}
-		if swarm.Volume(name) != nil && slices.Contains(swarm.NeededVolumes(node.ID), name) {
+		if vs.isRecorded(name) && slices.Contains(vs.neededOn(node), name) {
 			continue // a move or a service has begun to need it
 		}
 		err := e.Call(ctx, engine.Request{Method: http.MethodDelete, Path: "/volumes/" + name}, nil, nil)
 		switch {
 		case err == nil:
-			deleted, reclaimed = append(deleted, name), reclaimed+sizes[name]
+			deleted, reclaimed = append(deleted, name), reclaimed+max(0, sizes[name])
 		case !errdefs.IsConflict(err) && !errdefs.IsNotFound(err):
 			vs.cluster.Config.Logger.Warn("pruning a volume failed", "node", e.Name(), "volume", name, "error", err)
 		}
@@ -93,20 +127,10 @@ func prunable(ctx context.Context, e *engine.Engine, filters apifilter.Args) ([]
 func (vs *Volumes) sizesOn(ctx context.Context, e *engine.Engine) map[string]int64 {
 	ctx, cancel := context.WithTimeout(ctx, volumeTimeout)
 	defer cancel()
-	var usage struct {
-		Volumes []struct {
-			Name      string
-			UsageData struct{ Size int64 }
-		}
-	}
-	request := engine.Request{Method: http.MethodGet, Path: "/system/df", Query: url.Values{"type": {"volume"}}}
-	if err := e.Call(ctx, request, nil, &usage); err != nil {
+	sizes, err := e.VolumeSizes(ctx)
+	if err != nil {
 		vs.cluster.Config.Logger.Warn("measuring volumes failed; the prune reports too little reclaimed space",
 			"node", e.Name(), "error", err)
-	}
-	sizes := map[string]int64{}
-	for _, v := range usage.Volumes {
-		sizes[v.Name] = max(0, v.UsageData.Size)
 	}
 	return sizes
 }

@@ -2,6 +2,7 @@ package volumes_test
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -83,5 +84,27 @@ func TestPruneVolumes_keepsACopyThatBecomesCurrentMeanwhile(t *testing.T) {
 	_, err := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max)
 	if _, left := engines[0].Volumes()["db"]; !left || err != nil {
 		t.Errorf("left: %t; error: %v", left, err)
+	}
+}
+
+func TestVolumes_stayOnAllEnginesWhileOneUsesThem(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	for _, e := range engines {
+		e.AddVolume(enginetest.Volume{Name: "data"})
+		e.AddVolume(enginetest.Volume{Name: "unused"})
+	}
+	engines[1].AddContainer(enginetest.Container{Name: "db", Mounts: []map[string]any{{"Type": "volume", "Name": "data"}}})
+	engines[1].Fail("DELETE", "/volumes/data", http.StatusConflict, "volume is in use")
+	cluster := enginetest.Cluster(t, multiengine.Config{}, engines...)
+
+	if err := cluster.Volumes.RemoveVolume(t.Context(), "data", false); !errdefs.IsConflict(err) {
+		t.Errorf("the removal returned %v, want a conflict", err)
+	}
+	if _, err := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max); err != nil {
+		t.Fatal(err)
+	}
+
+	if left := slices.Collect(maps.Keys(engines[0].Volumes())); !slices.Equal(left, []string{"data"}) {
+		t.Errorf("n1 has %v, want data", left)
 	}
 }
