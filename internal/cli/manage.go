@@ -174,6 +174,9 @@ func (f *manageFlags) config(args []string, getenv func(string) string, logger *
 	if len(cfg.Hosts) == 0 {
 		cfg.Hosts = hostsOf(getenv, "tcp://127.0.0.1:2375")
 	}
+	if f.advertise != "" && !f.replication {
+		cfg.Logger.Warn("--advertise has no effect without --replication; this manager acts alone, beside any others")
+	}
 	if f.replication {
 		if cfg.Replication, err = f.replicated(cfg.DiscoveryURL, opts, getenv); err != nil {
 			return cfg, err

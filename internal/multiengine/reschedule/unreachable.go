@@ -1,5 +1,7 @@
 package reschedule
 
+import "reflect"
+
 // UnreachableContainers returns the records of containers whose engines don't answer. A manager
 // that was started after the failure cannot query those engines itself, but may have to move the
 // containers when it becomes primary.
@@ -16,23 +18,39 @@ func (s *Rescheduler) UnreachableContainers() []ContainerRecord {
 	return unreachable
 }
 
-// AddUnreachable adds records returned by another manager's UnreachableContainers and returns
-// how many were added. It skips containers that are already known, and those on engines that
-// answer this manager, because the engines have newer information.
-func (s *Rescheduler) AddUnreachable(records []ContainerRecord) (n int) {
+// SyncUnreachable applies the result of the primary's UnreachableContainers, and returns how many records are new.
+//
+// The primary's list replaces the records of containers that this manager has not seen since it started, because users
+// may have removed or changed these while it was stopped. Engines that answer this manager have newer information.
+func (s *Rescheduler) SyncUnreachable(records []ContainerRecord) (added int) {
 	h := s.snapshot()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	listed := map[string]bool{}
 	for _, rec := range records {
 		_, host := h.engineOf(&rec)
-		if rec.ID == "" || rec.SwarmID == "" || rec.EngineID == "" || host == hostAnswers || s.records[rec.ID] != nil {
+		if rec.ID == "" || rec.SwarmID == "" || rec.EngineID == "" || host == hostAnswers {
 			continue
 		}
-		s.records[rec.ID], s.unsaved[rec.ID] = &rec, true
-		n++
+		listed[rec.ID] = true
+		known := s.records[rec.ID]
+		if known == nil {
+			added++
+		}
+		switch {
+		case known == nil || (!known.seen && !reflect.DeepEqual(*known, rec)):
+			s.records[rec.ID], s.unsaved[rec.ID] = &rec, true
+		case rec.Removed && !known.Removed:
+			s.markRemoved(rec.ID, known)
+		}
 	}
-	if n > 0 {
+	for id, rec := range s.records {
+		if _, host := h.engineOf(rec); host != hostAnswers && !rec.seen && !listed[id] {
+			s.forgetLocked(id)
+		}
+	}
+	if len(s.unsaved) > 0 {
 		s.Trigger()
 	}
-	return n
+	return added
 }

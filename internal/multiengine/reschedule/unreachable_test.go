@@ -36,10 +36,43 @@ func TestReschedule_aManagerAdoptsRecordsOfAnEngineItNeverReached(t *testing.T) 
 
 	replica, _, _ := manage(t, clustertest.Rescheduling(), engines[1:], engines...)
 	enginetest.WaitHealthy(t, replica, 1)
-	replica.Rescheduler.AddUnreachable(append(clustertest.Decode[[]reschedule.ContainerRecord](t, text), reschedule.ContainerRecord{}))
+	replica.Rescheduler.SyncUnreachable(append(clustertest.Decode[[]reschedule.ContainerRecord](t, text), reschedule.ContainerRecord{}))
 	enginetest.Eventually(t, "it runs on n2", func() bool { return clustertest.Runs(engines[1], "web-a") })
 	if on := clustertest.NodeOf(t, replica, "web-a"); on != "n2" {
 		t.Errorf("it is on %s", on)
+	}
+}
+
+func TestReschedule_thePrimarysRecordsReplaceThoseFromBeforeARestart(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[0].AddContainer(clustertest.Web("a"))
+	engines[0].AddContainer(clustertest.Web("b"))
+	cfg := clustertest.Rescheduling()
+	cfg.Term = func(ctx context.Context) (context.Context, bool) { return ctx, false }
+	_, _, stop := manage(t, cfg, engines, engines...)
+	clustertest.WaitRecorded(t, cfg, 2)
+	stop()
+	stored, err := cfg.RescheduleStore.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := json.Marshal(stored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored = clustertest.Decode[[]reschedule.ContainerRecord](t, text) // as from a disk
+	cfg.RescheduleStore = &clustertest.MemoryStore{}
+	if err := cfg.RescheduleStore.Apply(stored, nil); err != nil {
+		t.Fatal(err)
+	}
+
+	// Meanwhile, a user has renamed one container and removed the other. Then their engine has failed.
+	replica, _, _ := manage(t, cfg, engines[1:], engines...)
+	stored[0].Name = "renamed"
+	replica.Rescheduler.SyncUnreachable(stored[:1])
+
+	if got := replica.Rescheduler.UnreachableContainers(); len(got) != 1 || got[0].Name != "renamed" {
+		t.Errorf("got the records %+v, want the renamed one", got)
 	}
 }
 
@@ -57,7 +90,7 @@ func TestReschedule_doesNotAdoptRecordsOfAnsweringEngines(t *testing.T) {
 	}
 	stale := known[0]
 	stale.ID, stale.SwarmID = clustertest.ID("f"), clustertest.ID("f")
-	c.Rescheduler.AddUnreachable([]reschedule.ContainerRecord{stale})
+	c.Rescheduler.SyncUnreachable([]reschedule.ContainerRecord{stale})
 	enginetest.Eventually(t, "only the container that is there is recorded", func() bool {
 		return cfg.RescheduleStore.(*clustertest.MemoryStore).Size() == 1 && cfg.RescheduleStore.(*clustertest.MemoryStore).Complete(id)
 	})

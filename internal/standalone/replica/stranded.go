@@ -55,8 +55,12 @@ func (r *Replica) syncStranded(ctx context.Context, c *multiengine.Cluster, dial
 		changed := r.election.Changed()
 		if address, known := r.election.Primary(); known && !r.election.IsPrimary() {
 			records, err := fetchStranded(ctx, transport, address)
-			if n := c.Rescheduler.AddUnreachable(records); n > 0 {
-				r.logger.Info("received records of containers on unreachable engines", "containers", n, "from", address)
+			added := 0
+			if err == nil {
+				added = c.Rescheduler.SyncUnreachable(records)
+			}
+			if added > 0 {
+				r.logger.Info("received records of containers on unreachable engines", "containers", added, "from", address)
 			}
 			if err != nil && !silent && ctx.Err() == nil {
 				r.logger.Warn("cannot fetch the primary's records of containers on unreachable engines; retrying; after a failover, containers unknown to this manager are not rescheduled", "primary", address, "err", err)

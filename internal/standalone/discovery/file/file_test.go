@@ -100,7 +100,7 @@ func replace(t *testing.T, path, text string) {
 
 func TestWatch_readsTheSyntax(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "engines")
-	write(t, path, "# the first rack\r\n10.0.0.[1:2]:2375\r\n\n  [::1]:2375  # inline\n#off:2375\nunix:///run/docker.sock\n10.0.0.1:2375\nlast:2375")
+	write(t, path, "# the first rack\r\n10.0.0.[1:2]:2375\r\n\n\ufeff[::1]:2375  # inline\n#off:2375\r  unix:///run/docker.sock\n10.0.0.1:2375\nlast:2375")
 	wantEntries(t, next(t, startWatch(t, path, noHeartbeat)),
 		"10.0.0.1:2375", "10.0.0.2:2375", "[::1]:2375", "unix:///run/docker.sock", "last:2375")
 }

@@ -65,7 +65,9 @@ func parse(text []byte) (entries discovery.Entries, bad error) {
 		more     int
 		number   int
 	)
-	for line := range strings.Lines(string(text)) {
+	// Files that were joined with cat have a byte-order mark at the start of each part.
+	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(text))
+	for line := range strings.Lines(lines) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
 		if line = strings.TrimSpace(line); line == "" {
