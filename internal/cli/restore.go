@@ -14,6 +14,7 @@ import (
 func newRestoreCommand() *cobra.Command {
 	var r node.RestoreRequest
 	var keyFile, docker, unlockKeyFile string
+	var showsKey bool
 	cmd := &cobra.Command{
 		Use:   "restore [flags] {FILE | --from-docker DIRECTORY}",
 		Short: "Restore a swarm from a backup, or from a Docker manager's directory",
@@ -58,7 +59,7 @@ prints both, so try each with a --state-dir of its own.`,
 			if docker != "" {
 				summary, err = restoreFromDocker(r, docker, unlockKeyFile)
 			} else {
-				summary, err = restoreBackup(cmd, r, args[0], keyFile)
+				summary, err = restoreBackup(cmd, r, args[0], keyFile, showsKey)
 			}
 			if err == nil {
 				_, err = fmt.Fprint(cmd.OutOrStdout(), summary)
@@ -73,11 +74,13 @@ prints both, so try each with a --state-dir of its own.`,
 	flags.StringVar(&keyFile, "key-file", "", "`FILE` with the backup key (default: $"+backupKeyEnv+")")
 	flags.StringVar(&docker, "from-docker", "", "`DIRECTORY` with the swarm of a stopped Docker manager, or a copy of it")
 	flags.StringVar(&unlockKeyFile, "unlock-key-file", "", "`FILE` with the unlock key of the Docker managers, if autolock is enabled (default: $SKEP_UNLOCK_KEY)")
+	flags.BoolVar(&showsKey, "show-unlock-key", false, "print the unlock key that the backup has, if autolock is enabled")
 	cmd.MarkFlagsMutuallyExclusive("from-docker", "key-file")
+	cmd.MarkFlagsMutuallyExclusive("from-docker", "show-unlock-key")
 	return cmd
 }
 
-func restoreBackup(cmd *cobra.Command, r node.RestoreRequest, path, keyFile string) (string, error) {
+func restoreBackup(cmd *cobra.Command, r node.RestoreRequest, path, keyFile string, showsKey bool) (string, error) {
 	key, made, err := backupKey(keyFile, os.Getenv)
 	switch {
 	case err != nil:
@@ -98,7 +101,11 @@ func restoreBackup(cmd *cobra.Command, r node.RestoreRequest, path, keyFile stri
 	if err != nil {
 		return "", fmt.Errorf("restore %s: %w", path, err)
 	}
-	return restoreSummary(restored, r.Dir), nil
+	summary := restoreSummary(restored, r.Dir)
+	if showsKey && restored.UnlockKey != "" {
+		summary += "The unlock key is " + restored.UnlockKey + "\n"
+	}
+	return summary, nil
 }
 
 func restoreSummary(r *node.Restored, dir string) string {
@@ -113,17 +120,15 @@ func restoreSummary(r *node.Restored, dir string) string {
 			"If one has moved since the backup, that copy is outdated. Then stop the engine on its node before\n"+
 			"you start this manager, and choose the newer copy with skep volume use.\n", strings.Join(r.Volumes, "\n  "))
 	}
-	describeLock(&b, r)
+	fmt.Fprintln(&b, "Join tokens and users are those of the backup, even if they were rotated or removed since.")
+	if r.UnlockKey != "" {
+		fmt.Fprintln(&b, "Autolock is enabled: docker swarm unlock will ask for the unlock key from the time of the backup.\n"+
+			"If you do not have it, restore into another directory with --show-unlock-key.")
+	}
 	return b.String()
 }
 
 func describeRestored(b *strings.Builder, r *node.Restored, dir string) {
 	fmt.Fprintf(b, "Swarm %s is restored in %s: %d nodes, %d services.\n", r.ClusterID, dir, r.Nodes, r.Services)
 	fmt.Fprintf(b, "Its manager is now node %s at %s. ", r.NodeID, r.Advertise)
-}
-
-func describeLock(b *strings.Builder, r *node.Restored) {
-	if r.Locked {
-		b.WriteString("Autolock is enabled: docker swarm unlock will ask for the unlock key of the old swarm.\n")
-	}
 }

@@ -56,7 +56,9 @@ lead a second swarm. Next:
 	if !r.Here {
 		fmt.Fprintf(&b, "   Workers look for it at %s, which is not its address here. Either give this\n   machine that address and restore again, or let the workers leave and join anew.\n", r.OldAddr)
 	}
-	describeLock(&b, &r.Restored)
+	if r.UnlockKey != "" {
+		b.WriteString("Autolock is enabled: docker swarm unlock will ask for the unlock key of the old swarm.\n")
+	}
 	describeEngines(&b, r, swarmDir)
 	return b.String()
 }

@@ -48,7 +48,7 @@ grant. The former file then stops working.
   skep user add ana --role viewer --uid ana`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req, err := f.request(args[0], cmd.Flags().Changed("uid"))
+			req, err := f.request(args[0], cmd.Flags().Changed)
 			if err != nil {
 				return err
 			}
@@ -82,7 +82,8 @@ grant. The former file then stops working.
 }
 
 // request validates the flags. The manager checks the grant.
-func (f *userAddFlags) request(name string, hasUID bool) (*users.AddRequest, error) {
+func (f *userAddFlags) request(name string, isGiven func(flag string) bool) (*users.AddRequest, error) {
+	hasUID := isGiven("uid")
 	req := &users.AddRequest{
 		User:    access.User{Name: name, Role: access.Role(f.role), Stacks: f.stacks, Networks: f.networks},
 		Replace: f.replace, Address: f.address, Account: f.uid,
@@ -90,6 +91,10 @@ func (f *userAddFlags) request(name string, hasUID bool) (*users.AddRequest, err
 	switch {
 	case f.role == "":
 		return nil, errors.New("--role is required: viewer, deployer or admin")
+	case isGiven("stack") && len(f.stacks) == 0: // as from an unset variable; the default would grant more
+		return nil, errors.New("--stack needs the name of a stack")
+	case isGiven("expires") && f.expires == "":
+		return nil, errors.New("--expires needs a duration, such as 12h or 30d")
 	case hasUID && f.uid == "":
 		return nil, errors.New("--uid needs the number or name of an account")
 	case hasUID && (f.output != "" || f.address != ""):

@@ -64,3 +64,14 @@ func UpdatePaused(s *Service) bool {
 	state := s.GetUpdateStatus().GetState()
 	return state == UpdateStatus_PAUSED || state == UpdateStatus_ROLLBACK_PAUSED
 }
+
+// AwaitsCertificate reports whether a node has requested a certificate that the managers have yet to sign.
+func AwaitsCertificate(node *Node) bool {
+	switch node.GetCertificate().GetStatus().GetState() {
+	case IssuanceStatus_RENEW:
+		return true
+	case IssuanceStatus_PENDING:
+		return node.GetSpec().GetMembership() == NodeSpec_ACCEPTED
+	}
+	return false
+}

@@ -77,6 +77,8 @@ func Diagnose(facts Facts) Report {
 		d.checkService(s)
 	}
 	d.checkRoot()
+	d.checkSigning()
+	d.checkGrants()
 	d.checkBackup()
 	return d.report
 }
@@ -289,6 +291,29 @@ func (d *diagnosis) checkRoot() {
 	if end := d.Swarm.RootExpires; !end.IsZero() && end.Sub(d.Now) < rootNotice {
 		d.fault(finding.Certificate, "", "The certificate of the swarm's CA is valid only until "+date(end)+".",
 			"Replace it with docker swarm ca --rotate.")
+	}
+}
+
+func (d *diagnosis) checkSigning() {
+	const most = 5
+	names := d.Swarm.Unsigned
+	if len(names) == 0 {
+		return
+	}
+	cause := fmt.Sprintf("The managers do not sign the certificates of %d of the nodes, such as %s.",
+		len(names), strings.Join(names[:min(most, len(names))], ", "))
+	remedy := "The leader's log has the reason."
+	if len(d.Swarm.ExternalCAs) > 0 {
+		remedy = "Check the external CA at " + strings.Join(d.Swarm.ExternalCAs, " or ") + ". " + remedy
+	}
+	d.fault(finding.Certificate, "", cause, remedy)
+}
+
+func (d *diagnosis) checkGrants() {
+	for _, o := range d.Swarm.Overlaps {
+		cause := fmt.Sprintf("The stack %s overlaps the stack %s of the user %s: "+
+			"both can name the same volumes and other objects.", o.Stack, o.Granted, o.User)
+		d.fault(finding.Access, "", cause, "Rename one of the stacks, and check skep volume ls for volumes that both use.")
 	}
 }
 

@@ -97,3 +97,21 @@ func TestDiagnose_recognizesTheFormerNodeOfAMachine(t *testing.T) {
 		t.Errorf("got the remedy %q", remedy)
 	}
 }
+
+func TestDiagnose_namesAnExternalCAThatDoesNotSignAndOverlappingStacks(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	m := doctor.Member{ID: "a", Hostname: "n1", Manager: true, Asked: now, Received: now}
+	m.Facts = &doctor.NodeFacts{
+		State: node.Active, Began: now, Ended: now,
+		Raft: &doctor.RaftFacts{Leader: "a"}, Engine: doctor.EngineFacts{Version: "29.0"},
+	}
+	swarm := &doctor.SwarmFacts{
+		LastBackup: now, Unsigned: []string{"n3"}, ExternalCAs: []string{"https://ca.example"},
+		Overlaps: []doctor.Overlap{{Stack: "shop_eu", Granted: "shop", User: "ci"}},
+	}
+	report := doctor.Diagnose(doctor.Facts{Now: now, Nodes: []doctor.Member{m}, Swarm: swarm})
+	want(t, "faults", report.Findings, "certificate: such as n3", "access: shop_eu overlaps the stack shop of the user ci")
+	if remedy := report.Findings[0].Remedy; !strings.Contains(remedy, "https://ca.example") {
+		t.Errorf("got the remedy %q", remedy)
+	}
+}

@@ -46,7 +46,14 @@ type SwarmFacts struct {
 	Services    []Service
 	LastBackup  time.Time // zero for none
 	RootExpires time.Time // of the CA's certificate; zero if unknown
+	// Unsigned has the names of the nodes that have waited for a certificate for longer than signTime.
+	Unsigned    []string
+	ExternalCAs []string // URLs
+	Overlaps    []Overlap
 }
+
+// Overlap is a deployed stack that shares names with a stack that is granted to a user.
+type Overlap struct{ Stack, Granted, User string }
 
 // Service is the state of a service's replicas.
 type Service struct {

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -15,10 +16,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/users"
 )
 
 // The paths of the report, and of a node's facts. They are extensions of Docker's API.
@@ -36,6 +39,8 @@ const (
 	maxFacts = 256 << 10
 	// startTime is how long a task may take to start before its service counts as lacking it.
 	startTime = time.Minute
+	// signTime is how long the managers may take to sign a certificate. An external CA gets 10 seconds.
+	signTime = 15 * time.Second
 )
 
 // swarmFacts asks each node once, and reads the rest from the local store.
@@ -64,6 +69,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 	})
 	view, now := s.View(), time.Now()
 	swarm.Services, swarm.RootExpires = servicesOf(view, now), rootExpiry(view)
+	swarm.Unsigned, swarm.ExternalCAs, swarm.Overlaps = unsignedNodes(view, now), externalCAs(view), overlaps(view)
 	return Facts{Now: now, Nodes: members, Swarm: swarm}
 }
 
@@ -165,4 +171,45 @@ func rootExpiry(v *store.View) time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+func unsignedNodes(v *store.View, now time.Time) (names []string) {
+	for n := range v.Nodes.All() {
+		if swarmv1.AwaitsCertificate(n) && now.Sub(n.GetMeta().GetUpdatedAt().AsTime()) > signTime {
+			names = append(names, memberOf(n).Hostname)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func externalCAs(v *store.View) (urls []string) {
+	for c := range v.Clusters.All() {
+		for _, external := range c.GetSpec().GetCaConfig().GetExternalCas() {
+			urls = append(urls, printable(external.GetUrl()))
+		}
+	}
+	return urls
+}
+
+func overlaps(v *store.View) (all []Overlap) {
+	registry, err := users.Decode(v.Resources.ByName(users.ResourceName))
+	if err != nil {
+		return nil // no user is admitted then
+	}
+	stacks := map[string]bool{}
+	for s := range v.Services.All() {
+		stacks[s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]] = true
+	}
+	delete(stacks, "")
+	for _, stack := range slices.Sorted(maps.Keys(stacks)) {
+		for _, u := range registry.Users {
+			for _, granted := range u.Stacks {
+				if access.SharedName(stack, granted) != "" {
+					all = append(all, Overlap{Stack: printable(stack), Granted: granted, User: u.Name})
+				}
+			}
+		}
+	}
+	return all
 }

@@ -27,6 +27,7 @@ type Check string
 
 // The kinds of findings.
 const (
+	Access      Check = "access"      // a user's grant covers names of another stack
 	Address     Check = "address"     // a stored address is not one of the machine's
 	Backup      Check = "backup"      // the last backup is old
 	Certificate Check = "certificate" // a certificate has expired, or will soon

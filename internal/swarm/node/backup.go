@@ -95,7 +95,7 @@ type Restored struct {
 	Nodes     int
 	Services  int
 	Volumes   []string // where the backup has the current data of volumes, as "NAME on NODE"
-	Locked    bool     // the next start needs the swarm's unlock key
+	UnlockKey string   // that the next start needs; empty without autolock
 }
 
 // Restore creates the state directory of a new manager from a backup. After its next start, that
@@ -212,7 +212,10 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 	r := &Restored{
 		NodeID: me.NodeID, ClusterID: me.ClusterID, Advertise: set.Advertise,
 		Nodes: len(from.state.GetStore().GetNodes()), Services: len(from.state.GetStore().GetServices()),
-		Volumes: volumes, Locked: manager.UnlockKey(cluster) != nil,
+		Volumes: volumes,
+	}
+	if key := manager.UnlockKey(cluster); key != nil {
+		r.UnlockKey = ca.UnlockKeyString(key)
 	}
 	for _, former := range from.state.GetMembership().GetMembers() {
 		r.Managers = append(r.Managers, former.GetNodeId())

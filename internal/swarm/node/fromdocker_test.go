@@ -33,7 +33,7 @@ func TestRestoreFromDocker_continuesTheSwarmWithoutItsManagers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if restored.Term != 2 || restored.Index != 47 || restored.OldAddr != "10.129.0.11:2377" || restored.Here || !restored.Locked {
+	if restored.Term != 2 || restored.Index != 47 || restored.OldAddr != "10.129.0.11:2377" || restored.Here || restored.UnlockKey == "" {
 		t.Errorf("restored %+v", restored)
 	}
 	m.start()

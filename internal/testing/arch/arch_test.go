@@ -48,7 +48,7 @@ var inSwarm = map[string][]string{
 	"ca":                       {"manager/raft/raftkeys"},
 	"ca/catest":                {"ca"},
 	"ca/enroll":                {"ca", "rpc"},
-	"doctor":                   {"manager", "manager/store", "manager/tasks", "node", "pathprobe"},
+	"doctor":                   {"access", "manager", "manager/store", "manager/tasks", "node", "pathprobe", "users"},
 	"engineinfo":               {"runoptions"},
 	"engineproxy":              {"access", "node", "serviceimage", "swarmapi", "userapi", "volumecopy"},
 	"localvolume":              {"agent/template"},

@@ -56,7 +56,7 @@ func affectsSigning(e store.Event) bool {
 	case *swarmv1.Cluster:
 		return true
 	case *swarmv1.Node:
-		return e.Action != store.Remove && unsigned(o)
+		return e.Action != store.Remove && swarmv1.AwaitsCertificate(o)
 	}
 	return false
 }
@@ -81,7 +81,7 @@ func (i *Issuer) signAll(ctx context.Context, view *store.View) bool {
 	}
 	var waiting []*swarmv1.Node
 	for node := range view.Nodes.All() {
-		if unsigned(node) {
+		if swarmv1.AwaitsCertificate(node) {
 			waiting = append(waiting, node)
 		}
 	}
@@ -106,16 +106,6 @@ func (i *Issuer) signAll(ctx context.Context, view *store.View) bool {
 		i.log.Warn("cannot sign the certificates of some nodes; retrying", "err", failed)
 	}
 	return failed == nil
-}
-
-func unsigned(node *swarmv1.Node) bool {
-	switch node.GetCertificate().GetStatus().GetState() {
-	case swarmv1.IssuanceStatus_RENEW:
-		return true
-	case swarmv1.IssuanceStatus_PENDING:
-		return node.GetSpec().GetMembership() == swarmv1.NodeSpec_ACCEPTED
-	}
-	return false
 }
 
 // signOne returns an error if a retry may succeed; permanent errors are stored for the node.
