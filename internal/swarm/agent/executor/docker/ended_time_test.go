@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/testing/enginetest"
 )
 
 func (f *fake) runsAny() bool {
@@ -44,6 +45,27 @@ func TestExecutor_endsAContainerThatRunsAgainAfterItsTask(t *testing.T) {
 			}
 			if err != nil || engine.runsAny() {
 				t.Errorf("after a restart of skep: %v: the container runs on: %v", restartsSkep, err)
+			}
+		})
+	}
+}
+
+func TestWait_failsIfTheShutdownOfTheEngineHasEndedTheContainer(t *testing.T) {
+	for finishedAfterStart, wantsError := range map[time.Duration]bool{-time.Minute: true, time.Minute: false} {
+		synctest.Test(t, func(t *testing.T) {
+			engine := newFake(t, "app@"+digest)
+			started, finished := time.Now().Add(-time.Hour), time.Now().Add(-time.Hour+finishedAfterStart)
+			engine.AddNetwork(enginetest.Network{Name: "bridge"})
+			engine.Say("/networks/bridge", map[string]any{"Created": started})
+			e, given := run(t, engine), task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
+			if err := e.Prepare(t.Context(), given, nil); err != nil {
+				t.Fatal(err)
+			}
+			state := container.State{Status: container.StateExited, FinishedAt: finished.Format(time.RFC3339Nano)}
+			engine.Say("/containers/web.3.t1/json", map[string]any{"State": state})
+
+			if err := e.Wait(t.Context(), given); (err != nil) != wantsError {
+				t.Errorf("finished %v after the engine's start: got %v", finishedAfterStart, err)
 			}
 		})
 	}

@@ -61,6 +61,24 @@ func (e *engine) api() *client.Client { return e.client.Load() }
 
 func (e *engine) close() { _ = e.api().Close() }
 
+// startTime returns when the engine has started, or zero if that is not known. The API has no such field, but an engine
+// creates its default bridge network anew at each start.
+//
+// An engine that is shutting down counts as unavailable. Those before version 24 still answer on open connections then,
+// so it asks on a new one.
+func (e *engine) startTime(ctx context.Context) (time.Time, error) {
+	fresh, err := newEngine(e.address, e.dial)
+	if err != nil {
+		return time.Time{}, err
+	}
+	defer fresh.close()
+	bridge, err := fresh.api().NetworkInspect(ctx, "bridge", client.NetworkInspectOptions{})
+	if err != nil || bridge.Network.Created.After(time.Now()) { // the clock may have been set back
+		return time.Time{}, engineError(ctx, err)
+	}
+	return bridge.Network.Created, nil
+}
+
 // engineError converts a client's error to the executor's error contract: the engine's own
 // message if it has responded, else an error of the kind unavailable.
 func engineError(ctx context.Context, err error) error {

@@ -293,7 +293,14 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 			return errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
 		case !c.State.Running:
 			e.ended.Store(c.ID, true)
-			return exitResult(c.State, stopped)
+			result := exitResult(c.State, stopped)
+			if result == nil {
+				result = e.checkFinished(ctx, c.State)
+			}
+			if !errdefs.IsUnavailable(result) {
+				return result
+			}
+			again = time.After(unreachablePause)
 		case defect != nil:
 			if err := e.stop(ctx, t, c.ID); !errdefs.IsUnavailable(err) {
 				return cmp.Or(err, defect)
@@ -350,6 +357,20 @@ func exitResult(s *container.State, stopped bool) error {
 		return &executor.ExitError{Code: s.ExitCode, Cause: "out of memory"}
 	}
 	return &executor.ExitError{Code: s.ExitCode, Cause: s.Error}
+}
+
+// checkFinished returns an error if a container has exited with 0 before the engine's last start. An engine that shuts
+// down stops its containers, and many programs then exit with 0 without having finished their work.
+func (e *Executor) checkFinished(ctx context.Context, s *container.State) error {
+	finished, _ := time.Parse(time.RFC3339Nano, s.FinishedAt) // zero if it is not known
+	started, err := e.engine.startTime(ctx)
+	switch {
+	case errdefs.IsUnavailable(err) || ctx.Err() != nil:
+		return cmp.Or(err, ctx.Err())
+	case !finished.IsZero() && finished.Before(started):
+		return errors.New("the container was stopped when its engine shut down")
+	}
+	return nil
 }
 
 // Stop stops the task's container after draining its connections. The container is killed after
