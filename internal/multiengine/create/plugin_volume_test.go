@@ -98,3 +98,18 @@ func TestCreate_goesToAnEngineThatHasTheNetworkVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestReserve_keepsARescheduledContainerWaitingForItsNetworkMount(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[1].AddVolume(enginetest.Volume{Name: "data", DriverOpts: map[string]string{"type": "nfs"}})
+	c := enginetest.Cluster(t, clustertest.Impatient(), engines...)
+	engines[1].Down()
+	enginetest.WaitUnhealthy(t, c, 1)
+	r, err := c.Creator.Parse(create.Options{Body: []byte(withData)}, "gone")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Reserve(&r.Request); !strings.Contains(clustertest.ErrText(err), "volume data is on node n2") {
+		t.Errorf("got %v", err)
+	}
+}

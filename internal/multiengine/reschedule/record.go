@@ -107,6 +107,9 @@ func (r *ContainerRecord) readInspect(inspect []byte) error {
 	if found, err := body.Decode("Hostname", &hostname); found && err == nil && hostname == own {
 		body.Delete("Hostname") // generated from the container's ID; the new engine generates another
 	}
+	if entrypoint, found := body.Get("Entrypoint"); found && string(entrypoint) == "null" {
+		rawjson.Must(body.Set("Entrypoint", []string{""})) // null would ask for that of the image
+	}
 	var networks map[string]json.RawMessage
 	if _, err := settings.Decode("Networks", &networks); err != nil {
 		return err

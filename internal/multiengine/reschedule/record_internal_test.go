@@ -72,6 +72,14 @@ func TestReadInspect_takesTheNetworkModeFromTheConnectedNetworks(t *testing.T) {
 	}
 }
 
+func TestReadInspect_keepsAnEntrypointEmpty(t *testing.T) {
+	var rec ContainerRecord
+	err := rec.readInspect([]byte(`{"Config":{"Entrypoint":null,"Cmd":["sleep"]},"HostConfig":{},"NetworkSettings":{}}`))
+	if err != nil || !strings.Contains(string(rec.Body), `"Entrypoint":[""]`) {
+		t.Errorf("got %s, %v", rec.Body, err)
+	}
+}
+
 func TestMove_suggestsARemedyForAStoredRecordWithoutBody(t *testing.T) {
 	text, err := json.Marshal(ContainerRecord{Name: "web", EngineName: "n1"})
 	if err != nil {

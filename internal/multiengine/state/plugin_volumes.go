@@ -65,10 +65,10 @@ func (c *Cluster) holdersFor(r *Request, name string) []volumeHolder {
 	switch {
 	case l.shared() && (l.everywhere || plugin != "" || r.NetworkVolumes[name]):
 		return nil
+	case l.shared(): // any other engine would create a local volume
+		equal = l.plugin
 	case r.RescheduledID != "": // it must leave its failed engine
 		equal = slices.DeleteFunc(l.plugin, func(m *Member) bool { return !m.Answers() })
-	case l.shared():
-		equal = l.plugin
 	default:
 		return c.volumeHolders(name, l)
 	}
