@@ -117,8 +117,9 @@ func restoreSummary(r *node.Restored, dir string) string {
 	}
 	if len(r.Volumes) > 0 {
 		fmt.Fprintf(&b, "Warning: replicas will start on these copies of their volumes:\n  %s\n"+
-			"If one has moved since the backup, that copy is outdated. Then stop the engine on its node before\n"+
-			"you start this manager, and choose the newer copy with skep volume use.\n", strings.Join(r.Volumes, "\n  "))
+			"If one has moved since the backup, that copy is outdated. The replica waits for skep volume use if the\n"+
+			"node with the newer copy connects at once. If it may not, stop the engine with the outdated copy before\n"+
+			"you start this manager.\n", strings.Join(r.Volumes, "\n  "))
 	}
 	fmt.Fprintln(&b, "Join tokens and users are those of the backup, even if they were rotated or removed since.")
 	if r.UnlockKey != "" {

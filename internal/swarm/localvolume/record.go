@@ -35,6 +35,8 @@ type Record struct {
 	Candidates []string `json:"candidates,omitempty"`
 	// Surveyed is set once Candidates is valid in the state GivenUp.
 	Surveyed bool `json:"surveyed,omitempty"`
+	// Restored is set in the state Placed while the record is from a backup, and may be outdated. Sole writers wait.
+	Restored bool `json:"restored,omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:"move,omitempty"`
 	LastMove *MoveResult `json:"lastMove,omitempty"`
@@ -226,7 +228,7 @@ func (r *Record) Place(on Node, created bool) {
 	r.DropCopy(on.ID)
 	r.DropRival()
 	r.State, r.Node, r.Created, r.Engine = Placed, on, created, ""
-	r.Candidates, r.Surveyed = nil, false
+	r.Candidates, r.Surveyed, r.Restored = nil, false, false
 }
 
 // Unplace leaves the volume without a current copy. Moved copies become Abandoned, because the next current
@@ -238,7 +240,7 @@ func (r *Record) Unplace() {
 		}
 	}
 	r.State, r.Node, r.Created, r.Engine = GivenUp, Node{}, false, ""
-	r.Candidates, r.Surveyed = nil, false
+	r.Candidates, r.Surveyed, r.Restored = nil, false, false
 }
 
 // GiveUp marks the current copy as abandoned.
@@ -258,6 +260,7 @@ func (r *Record) MarkRestored(now time.Time) {
 		}
 	}
 	if r.Move == nil {
+		r.Restored = true
 		return
 	}
 	r.AddCopy(Copy{Node: r.Node, Origin: Found, Since: now})

@@ -65,10 +65,10 @@ func (c *Controller) Run(ctx context.Context) error {
 	changed := wake.New()
 	goroutines.Go(func() { c.watchStore(ctx, changed) })
 	moves := &runningMoves{goroutines: &goroutines, cancel: map[string]context.CancelFunc{}}
-	silent := silentNodes{}
+	silent, runningSince := silentNodes{}, map[string]time.Time{}
 	for {
 		enginesChanged, began := c.cfg.Engines.Changed(), time.Now()
-		p, err := c.pass(ctx, moves, silent)
+		p, err := c.pass(ctx, moves, silent, runningSince)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -114,7 +114,9 @@ type change struct {
 }
 
 // pass reconciles all records once, and starts or cancels moves.
-func (c *Controller) pass(ctx context.Context, moves *runningMoves, silent silentNodes) (*probe, error) {
+func (c *Controller) pass(
+	ctx context.Context, moves *runningMoves, silent silentNodes, runningSince map[string]time.Time,
+) (*probe, error) {
 	view := c.cfg.Store.View()
 	users := volumes.Users(view)
 	records := map[string]*localvolume.Record{}
@@ -135,7 +137,10 @@ func (c *Controller) pass(ctx context.Context, moves *runningMoves, silent silen
 			inProgress[old.Move.ID] = append(inProgress[old.Move.ID], old)
 			continue
 		}
-		v := &volume{name: name, users: users[name], view: view, probe: p, settings: c.cfg.Settings, now: time.Now()}
+		v := &volume{
+			name: name, users: users[name], view: view, probe: p,
+			settings: c.cfg.Settings, now: time.Now(), runningSince: runningSince,
+		}
 		next := v.reconcile(ctx, volumes.Get(view, name))
 		if (old == nil) != (next == nil) || (old != nil && !bytes.Equal(old.Encode(), next.Encode())) {
 			changes = append(changes, change{name, old, next})

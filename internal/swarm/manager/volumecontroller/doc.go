@@ -8,6 +8,8 @@
 //	controller.go  the loop
 //	reconcile.go   the next version of one record
 //	survey.go      looking for a volume that has no current copy
+//	replicas.go    services that were scaled up from one replica
+//	restored.go    records from a backup
 //	probe.go       what one pass has learned from the engines
 //	move.go        the steps of a move
 //	move_check.go  the reasons why a volume cannot move

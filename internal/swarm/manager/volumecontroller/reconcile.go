@@ -22,6 +22,8 @@ type volume struct {
 	probe    *probe
 	settings localvolume.Settings
 	now      time.Time
+	// runningSince is for records from a backup, by volume: see isConfirmed. It lasts across passes.
+	runningSince map[string]time.Time
 }
 
 // reconcile returns the next version of a record that has no move. It may modify r. Nil stands for no record.
@@ -35,6 +37,7 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 	wasGivenUp := r.State == localvolume.GivenUp
 	v.updateCopies(ctx, r)
 	v.updateNode(r)
+	v.verifyRestored(ctx, r)
 	v.updateRival(r)
 	v.followWriters(r)
 	switch r.State {

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 )
 
-// restoreDuringMove stops the leader in the middle of a move from n1 to n3, calls since, and starts a leader with the
-// record as a restore leaves it.
+// restoreDuringMove stops the leader in the middle of a move from n1 to n3, and restores it.
 func (s *swarm) restoreDuringMove(since func()) {
 	s.Helper()
 	s.database("n1")
@@ -18,6 +18,12 @@ func (s *swarm) restoreDuringMove(since func()) {
 		s.Fatal(err)
 	}
 	s.pass(copyTime / 2)
+	s.restore(since)
+}
+
+// restore stops the leader, calls since, and starts a leader with the record as a restore leaves it.
+func (s *swarm) restore(since func()) {
+	s.Helper()
 	s.resign()
 	since()
 	s.do(func(tx *store.Tx) error {
@@ -44,5 +50,60 @@ func TestRestore_usesTheSourceOfAMoveThatNeverArrived(t *testing.T) {
 		if r := s.record("data"); r.State != localvolume.Placed || len(r.Copies) > 0 {
 			s.Errorf("the record is %+v", r)
 		}
+	})
+}
+
+// failTask does what the node of db reports if it no longer has the task.
+func (s *swarm) failTask() {
+	s.do(func(tx *store.Tx) error {
+		failed := store.Copy(s.wanted("db")[0])
+		failed.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+		return tx.Update(failed)
+	})
+}
+
+func TestRestore_waitsForAChoiceIfAVolumeHasMovedSinceTheBackup(t *testing.T) {
+	for _, hasMovedBefore := range []bool{false, true} {
+		inSwarm(t, func(s *swarm) {
+			if hasMovedBefore {
+				s.database("n3")
+				if err := s.startMove(volumes.MoveRequest{Volume: "data", To: "n1"}); err != nil {
+					s.Fatal(err)
+				}
+				s.wantRunning("db", "n1")
+			} else {
+				s.database("n1")
+			}
+			s.restore(func() { s.fill("n3", "data", "newer rows") })
+			s.pass(time.Second)
+			s.failTask()
+
+			s.wantWaiting("db", "n1", "n3", "skep volume use")
+			s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n3", time.Now()) })
+			s.wantRunning("db", "n3")
+		})
+	}
+}
+
+func TestRestore_needsNoChoiceIfTheVolumeHasStayed(t *testing.T) {
+	t.Run("its task has failed", func(t *testing.T) {
+		inSwarm(t, func(s *swarm) {
+			s.database("n3")
+			if err := s.startMove(volumes.MoveRequest{Volume: "data", To: "n1"}); err != nil {
+				s.Fatal(err)
+			}
+			s.wantRunning("db", "n1")
+			s.restore(s.failTask)
+			s.wantRunning("db", "n1")
+		})
+	})
+	t.Run("its task has run on beside unrelated data", func(t *testing.T) {
+		inSwarm(t, func(s *swarm) {
+			s.database("n1")
+			s.restore(func() { s.fill("n3", "data", "unrelated") })
+			s.pass(time.Minute)
+			s.failTask()
+			s.wantRunning("db", "n1")
+		})
 	})
 }

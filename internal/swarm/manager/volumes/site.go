@@ -158,6 +158,7 @@ func (s *Site) require(v *store.View, r *localvolume.Record, service string) {
 			s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", both, r.Name)
 			return
 		}
+		s.Unknown = s.Unknown || r.Restored
 		s.requireNode(v, r, r.Node)
 	case localvolume.GivenUp:
 		s.Unknown = s.Unknown || !r.Surveyed
