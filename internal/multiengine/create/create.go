@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -109,6 +110,7 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 	r.tried[chosen], r.reservation = true, res
 	shown := true // false if the container exists but is not in the index yet
 	defer func() { cr.cluster.ReleaseAfterCreate(res, shown) }()
+	warnings := slices.Concat(r.warnings, cr.cluster.DataLeftBehind(&r.Request, chosen))
 	answer, err := cr.createOn(ctx, chosen, r)
 	if err != nil {
 		cr.cfg.Observer.CreateFailed(chosen, r.SwarmID, err)
@@ -136,7 +138,7 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 		}
 		answer = withWarning(answer, err.Error())
 	}
-	for _, warning := range r.warnings {
+	for _, warning := range warnings {
 		answer = withWarning(answer, warning)
 	}
 	answer = cr.addGPUWarning(addVolumeWarnings(answer, r, chosen), r)

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
@@ -53,7 +55,7 @@ func TestCreate_findsTheDataOfAVolumeWithoutAKnownUse(t *testing.T) {
 		node, warning string
 	}{
 		"one has data":    {[]int{0, 0, 7}, "n3", ""},
-		"two have data":   {[]int{0, 7, 7}, "n2", "has data on nodes n2, n3"},
+		"two have data":   {[]int{0, 7, 7}, "n2", "has data on 2 nodes"},
 		"one cannot tell": {[]int{-1, 0, 7}, "n3", "may have data on node n1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -71,6 +73,36 @@ func TestCreate_findsTheDataOfAVolumeWithoutAKnownUse(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCreate_isNotMisledByContainersThatHaveNotWrittenTheData(t *testing.T) {
+	engines := withSizes(t, 0, 0, 0, 7)
+	readOnly := volumeAt("data")
+	readOnly[0]["RW"] = false
+	engines[0].AddContainer(enginetest.Container{Name: "reader", Mounts: readOnly, Running: true})
+	engines[1].AddContainer(enginetest.Container{Name: "created", Mounts: volumeAt("data")})
+	left := enginetest.Container{Name: "left", Mounts: volumeAt("data"), Created: time.Now().Add(-time.Hour).Unix()}
+	engines[2].SetState(engines[2].AddContainer(left), container.State{Status: container.StateExited})
+	c := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
+
+	if node, warnings := createWithWarnings(t, c, withData); node != "n4" || warnings != "" {
+		t.Errorf("on %s with the warnings %q, want n4", node, warnings)
+	}
+}
+
+func TestCreate_doesNotLeaveDataBehindInSilence(t *testing.T) {
+	engines := withSizes(t, 0, 7)
+	engines[0].AddContainer(enginetest.Container{Name: "cache", Running: true})
+	c := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
+
+	linked := `{"Image":"busybox","HostConfig":{"Binds":["data:/data"],"Links":["cache:cache"]}}`
+	_, err := clustertest.Create(t.Context(), c, "", linked)
+	if !strings.Contains(clustertest.ErrText(err), "volume data is on node n2") {
+		t.Errorf("with a link to another node: got %v", err)
+	}
+	_, warnings := createWithWarnings(t, c,
+		`{"Image":"busybox","Env":["affinity:container==cache"],"HostConfig":{"Binds":["data:/data"]}}`)
+	wantWarning(t, warnings, "volume data has data on node n2")
 }
 
 func TestCreate_warnsThatAnEngineWhichWasNeverReachedMayHaveTheVolume(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 )
 
 func volumeAt(name string) []map[string]any {
-	return []map[string]any{{"Type": "volume", "Name": name, "Source": "/v/" + name, "Destination": "/data"}}
+	return []map[string]any{{"Type": "volume", "Name": name, "Source": "/v/" + name, "Destination": "/data", "RW": true}}
 }
 
 const (

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -24,21 +25,27 @@ import (
 
 // lastUse is when a container last used a volume.
 type lastUse struct {
+	// writes is false for a container that only reads, or has never run. Such a use only keeps the containers of a new
+	// volume together, so any other one counts as later.
+	writes  bool
 	running bool // a container uses it now
 	at      time.Time
 }
 
 func (u lastUse) before(v lastUse) bool {
-	if u.running != v.running {
+	switch {
+	case u.writes != v.writes:
+		return v.writes
+	case u.running != v.running:
 		return v.running
 	}
 	return u.at.Before(v.at)
 }
 
-// lastUseBy returns when a container last used its volumes.
-func lastUseBy(c *engine.Container) lastUse {
+// lastUseBy returns when a container last used one of its mounts.
+func lastUseBy(c *engine.Container, m engine.Mount) lastUse {
 	if c.State.Running || c.State.Restarting {
-		return lastUse{true, c.State.StartedAt}
+		return lastUse{writes: m.RW, running: true, at: c.State.StartedAt}
 	}
 	if Generation(c.Labels) > 0 && !HasStarted(&c.State) {
 		return lastUse{} // a move has created it, and its volumes are still empty
@@ -49,11 +56,7 @@ func lastUseBy(c *engine.Container) lastUse {
 			at = t
 		}
 	}
-	return lastUse{at: at}
-}
-
-func mountsVolume(c *engine.Container, name string) bool {
-	return slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Type == "volume" && m.Name == name })
+	return lastUse{writes: m.RW && HasStarted(&c.State), at: at}
 }
 
 // keepsData reports whether a volume's data exists on its engine only.
@@ -86,7 +89,7 @@ func (c *Cluster) volumeHolders(name string, listed volumeListing) (holders []vo
 		h, has := volumeHolder{on: m}, lists[m]
 		for res := range m.reservations {
 			if slices.Contains(res.volumes, name) && !res.expired() {
-				has, h.used = true, lastUse{true, res.since}
+				has, h.used = true, lastUse{writes: true, running: true, at: res.since}
 			}
 		}
 		if has {
@@ -106,8 +109,10 @@ func (c *Cluster) volumeHolders(name string, listed volumeListing) (holders []vo
 func (m *Member) lastUseOf(volume string) lastUse {
 	last := m.view.lastVolumeUse(volume)
 	for _, c := range m.Containers() {
-		if mountsVolume(c, volume) && last.before(lastUseBy(c)) {
-			last = lastUseBy(c)
+		for _, mount := range c.Mounts {
+			if mount.Type == "volume" && mount.Name == volume && last.before(lastUseBy(c, mount)) {
+				last = lastUseBy(c, mount)
+			}
 		}
 	}
 	return last
@@ -178,8 +183,9 @@ func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reaso
 		}
 		if len(home) == 0 {
 			// If the image is what is missing there, the caller copies it.
-			return nil, "", &placement.UnplaceableError{Summary: reason + ", where the container cannot run " +
-				"because of its networks, image, plugins or other volumes; move the data, or " + withoutDataHint}
+			obstacle := cmp.Or(r.Excluded(holders[0].on.Engine), "its other volumes are elsewhere")
+			return nil, "", &placement.UnplaceableError{Summary: reason + ", where the container cannot run because " +
+				obstacle + "; bring them together, or " + withoutDataHint}
 		}
 		only = home
 	}
@@ -212,7 +218,9 @@ func (c *Cluster) allowedHolders(r *Request, holders []volumeHolder) ([]volumeHo
 			known, nodes = append(known, h), append(nodes, node)
 		}
 	}
-	allowed, err := c.Config.Policy.Allowed(nodes, &r.Request)
+	conditions := r.Request
+	conditions.Dependencies = nil // an option such as --link does not ask for other data
+	allowed, err := c.Config.Policy.Allowed(nodes, &conditions)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func (c *Cluster) checkDeparted(r *Request, volume string, holders []volumeHolde
 			continue
 		}
 		if used.running {
-			used = lastUse{at: d.at}
+			used.running, used.at = false, d.at
 		}
 		if slices.ContainsFunc(holders, func(h volumeHolder) bool { return !h.latestUse(volume).before(used) }) {
 			continue

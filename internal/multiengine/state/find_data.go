@@ -12,42 +12,45 @@ import (
 )
 
 // A manager does not know the containers that were removed before it began to follow an engine. If several engines have
-// a volume and none is known to have used it, only the sizes show which one has the data.
+// a volume and none has written to it since then, only the sizes show which one has the data.
 
 // measureTimeout limits the wait for the sizes of an engine's volumes. The engine walks all their files.
 const measureTimeout = 20 * time.Second
 
-// FindData measures those volumes of a request that have no known use, so that Reserve follows their data. It returns
+// FindData measures those volumes of a request that have no known writer, so that Reserve follows their data. It returns
 // a warning for each volume that may have data on another engine than the container will get.
 func (c *Cluster) FindData(ctx context.Context, r *Request) (warnings []string) {
 	if r.RescheduledID != "" || (r.Home != nil && c.Config.RunHere) {
 		return nil
 	}
 	for _, name := range r.Volumes {
-		holders, isUnknown := c.holdersWithoutUse(r, name)
+		holders, isUnknown := c.holdersWithoutWriter(r, name)
 		if !isUnknown {
 			continue
 		}
-		var filled, unmeasured []string
+		var filled []*Member
+		var unmeasured []string
 		if len(holders) > 1 && slices.ContainsFunc(holders, func(m *Member) bool { return m.hadVolume(name) }) {
 			filled, unmeasured = measure(ctx, holders, name)
 		}
 		unmeasured = append(unmeasured, c.pendingNames()...)
+		chosen := chooseCopy(filled, name)
 		switch {
 		case len(filled) > 1:
-			warnings = append(warnings, fmt.Sprintf("volume %s has data on nodes %s, and no container shows which was "+
-				"used last; to choose, name it NODE/%[1]s", name, SomeOf(filled)))
+			warnings = append(warnings, fmt.Sprintf("volume %s has data on %d nodes, and this manager has not seen "+
+				"which was used last; it takes that on %s, unless you name another as NODE/%[1]s",
+				name, len(filled), chosen.Name()))
 		case len(unmeasured) > 0:
-			warnings = append(warnings, fmt.Sprintf("volume %s may have data on node %s, which has not answered; "+
+			warnings = append(warnings, fmt.Sprintf("volume %s may have data on node %s, where it cannot be measured; "+
 				"a container on another node gets a separate volume of that name", name, SomeOf(unmeasured)))
 		}
 	}
 	return warnings
 }
 
-// holdersWithoutUse returns the engines that have a local volume. isUnknown is false if a record, a container or the
+// holdersWithoutWriter returns the engines that have a local volume. isUnknown is false if a record, a container or the
 // request says where the data is.
-func (c *Cluster) holdersWithoutUse(r *Request, name string) (holders []*Member, isUnknown bool) {
+func (c *Cluster) holdersWithoutWriter(r *Request, name string) (holders []*Member, isUnknown bool) {
 	if r.choosesCopy(name) || r.VolumePlugins[name] != "" || r.NetworkVolumes[name] || c.recordOf(name) != nil {
 		return nil, false
 	}
@@ -55,7 +58,7 @@ func (c *Cluster) holdersWithoutUse(r *Request, name string) (holders []*Member,
 	defer c.scheduling.Unlock()
 	listed := c.listingOf(name, "")
 	for _, h := range c.volumeHolders(name, listed) {
-		if h.latestUse(name) != (lastUse{}) {
+		if used := h.latestUse(name); used.writes && (used.running || !h.on.predates(used.at)) {
 			return nil, false
 		}
 		holders = append(holders, h.on)
@@ -70,13 +73,31 @@ func (m *Member) hadVolume(name string) bool {
 		if v.Name != name || json.Unmarshal(v.Raw, &listed) != nil {
 			return v.Name == name
 		}
-		return EngineNow(m.Engine).Sub(listed.CreatedAt) > time.Since(m.added)
+		return m.predates(listed.CreatedAt)
 	})
 }
 
-// measure returns the names of the engines with data in a volume, and of those that could not tell. It records a use
-// of the volume on the first kind.
-func measure(ctx context.Context, holders []*Member, volume string) (filled, unmeasured []string) {
+// predates reports whether a time by the engine's clock is before the manager began to follow the engine.
+func (m *Member) predates(at time.Time) bool {
+	return EngineNow(m.Engine).Sub(at) > time.Since(m.added)
+}
+
+// chooseCopy returns the engine with the latest known use of a volume, or nil if filled is empty. It records that as
+// the latest write of all.
+func chooseCopy(filled []*Member, volume string) (chosen *Member) {
+	for _, m := range filled {
+		if chosen == nil || chosen.lastUseOf(volume).before(m.lastUseOf(volume)) {
+			chosen = m
+		}
+	}
+	if chosen != nil {
+		chosen.view.recordWrite(volume, EngineNow(chosen.Engine))
+	}
+	return chosen
+}
+
+// measure returns the engines with data in a volume, and the names of those that could not tell.
+func measure(ctx context.Context, holders []*Member, volume string) (filled []*Member, unmeasured []string) {
 	engines := make([]*engine.Engine, len(holders))
 	for i, m := range holders {
 		engines[i] = m.Engine
@@ -86,18 +107,39 @@ func measure(ctx context.Context, holders []*Member, volume string) (filled, unm
 			return -1, nil
 		}
 		sizes, err := e.VolumeSizes(ctx)
-		return sizes[volume], err
+		if size, listed := sizes[volume]; listed {
+			return size, nil
+		}
+		return -1, err // engines leave out volumes that mount a directory
 	})
 	for i, reply := range replies {
 		switch {
 		case reply.Err != nil || reply.Value < 0:
 			unmeasured = append(unmeasured, reply.From.Name())
 		case reply.Value > 0:
-			filled = append(filled, reply.From.Name())
-			holders[i].view.recordData(volume)
+			filled = append(filled, holders[i])
 		}
 	}
 	return filled, unmeasured
+}
+
+// DataLeftBehind returns a warning for each volume that was written to on another engine than e, but not on e. That
+// happens if expressions exclude the engine with the data.
+func (c *Cluster) DataLeftBehind(r *Request, e *engine.Engine) (warnings []string) {
+	if !r.HasExpressions() {
+		return nil
+	}
+	for _, name := range r.Volumes {
+		if r.choosesCopy(name) {
+			continue
+		}
+		written := slices.DeleteFunc(c.listingOf(name, "").local, func(m *Member) bool { return !m.lastUseOf(name).writes })
+		if len(written) > 0 && !slices.ContainsFunc(written, func(m *Member) bool { return m.Engine == e }) {
+			warnings = append(warnings, fmt.Sprintf("volume %s has data on node %s, which the container's expressions "+
+				"exclude; it gets a separate volume of that name on node %s", name, written[0].Name(), e.Name()))
+		}
+	}
+	return warnings
 }
 
 // pendingNames returns the names or addresses of the engines that this manager has never reached.

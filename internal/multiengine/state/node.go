@@ -93,11 +93,11 @@ func (v *nodeCache) recordVolumeUse(gone []*engine.Container) {
 		v.volumes = nil // the last use of these volumes is unknown from now on
 	}
 	for _, c := range gone {
-		used := lastUseBy(c)
-		if used.running {
-			used = lastUse{at: time.Now()}
-		}
 		for _, m := range c.Mounts {
+			used := lastUseBy(c, m)
+			if used.running {
+				used.running, used.at = false, time.Now()
+			}
 			if m.Type == "volume" && v.volumes[m.Name].before(used) {
 				if v.volumes == nil {
 					v.volumes = map[string]lastUse{}
@@ -108,16 +108,14 @@ func (v *nodeCache) recordVolumeUse(gone []*engine.Container) {
 	}
 }
 
-// recordData records that a volume has data, as a use that is older than that by any known container.
-func (v *nodeCache) recordData(name string) {
+// recordWrite records that a volume was written to at a time.
+func (v *nodeCache) recordWrite(name string, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.volumes == nil {
 		v.volumes = map[string]lastUse{}
 	}
-	if _, known := v.volumes[name]; !known {
-		v.volumes[name] = lastUse{at: time.Unix(0, 0)}
-	}
+	v.volumes[name] = lastUse{writes: true, at: at}
 }
 
 // lastVolumeUse returns when a removed container last used a volume, or zero if that is

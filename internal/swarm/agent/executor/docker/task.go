@@ -368,7 +368,7 @@ func (e *Executor) checkFinished(ctx context.Context, s *container.State) error 
 	case errdefs.IsUnavailable(err) || ctx.Err() != nil:
 		return cmp.Or(err, ctx.Err())
 	case !finished.IsZero() && finished.Before(started):
-		return errors.New("the container was stopped when its engine shut down")
+		return errors.New("the container exited with 0, but the shutdown of its engine may have stopped it")
 	}
 	return nil
 }
