@@ -16,6 +16,8 @@ const (
 	MessageEvicted = "assigned node no longer meets constraints"
 	// MessageUnhealthy is the error of a task that has failed its health check.
 	MessageUnhealthy = "dockerexec: unhealthy container"
+	// MessageEngineStopped ends the error of a task that was found ended after its engine had restarted.
+	MessageEngineStopped = "the container has ended before a restart of its engine, which may have stopped it"
 	// MessageHeartbeatFailure is the message of a node that has missed its heartbeats.
 	MessageHeartbeatFailure = "heartbeat failure"
 
@@ -37,6 +39,12 @@ const (
 // not a failure of the task.
 func Evicted(s *swarmv1.TaskStatus) bool {
 	return s.GetState() == swarmv1.TaskState_REJECTED && s.GetMessage() == MessageEvicted
+}
+
+// EndedWithEngine reports whether a task has probably failed because its engine or machine went down. Like the loss
+// of a node, that says nothing about the task's program.
+func EndedWithEngine(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_FAILED && strings.HasSuffix(s.GetErr(), MessageEngineStopped)
 }
 
 // NoSuitableNodeMessage returns the error of a task that fits on no node. details may be empty. Otherwise

@@ -112,11 +112,11 @@ func Serves(t *swarmv1.Task) bool {
 	return Running(t) && Wanted(t) && extension.ReadinessOf(t.GetStatus()) != extension.Awaited
 }
 
-// EndedItself reports whether a task ended without having been asked to.
+// EndedItself reports whether a task ended without having been asked to, by the managers or by its engine's shutdown.
 func EndedItself(t *swarmv1.Task) bool {
 	switch t.GetStatus().GetState() {
 	case swarmv1.TaskState_COMPLETE, swarmv1.TaskState_FAILED, swarmv1.TaskState_REJECTED:
-		return !extension.Evicted(t.GetStatus())
+		return !extension.Evicted(t.GetStatus()) && !extension.EndedWithEngine(t.GetStatus())
 	}
 	return false
 }

@@ -293,10 +293,7 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 			return errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
 		case !c.State.Running:
 			e.ended.Store(c.ID, true)
-			result := exitResult(c.State, stopped)
-			if result == nil {
-				result = e.checkFinished(ctx, c.State)
-			}
+			result := e.exitResult(ctx, c.State, stopped)
 			if !errdefs.IsUnavailable(result) {
 				return result
 			}
@@ -339,36 +336,6 @@ func (e *Executor) defectOf(t *swarmv1.Task, c *container.InspectResponse) error
 		if isOverlay(a) && joined[name] == nil && joined[name+movingSuffix] == nil {
 			return fmt.Errorf("the container was disconnected from the network %s", name)
 		}
-	}
-	return nil
-}
-
-// exitResult returns how a container has ended. stopped means that it was stopped because it was
-// unhealthy.
-func exitResult(s *container.State, stopped bool) error {
-	switch {
-	case stopped && s.ExitCode == 0:
-		return errors.New(unhealthy)
-	case s.ExitCode == 0:
-		return nil
-	case stopped:
-		return &executor.ExitError{Code: s.ExitCode, Cause: unhealthy}
-	case s.OOMKilled:
-		return &executor.ExitError{Code: s.ExitCode, Cause: "out of memory"}
-	}
-	return &executor.ExitError{Code: s.ExitCode, Cause: s.Error}
-}
-
-// checkFinished returns an error if a container has exited with 0 before the engine's last start. An engine that shuts
-// down stops its containers, and many programs then exit with 0 without having finished their work.
-func (e *Executor) checkFinished(ctx context.Context, s *container.State) error {
-	finished, _ := time.Parse(time.RFC3339Nano, s.FinishedAt) // zero if it is not known
-	started, err := e.engine.startTime(ctx)
-	switch {
-	case errdefs.IsUnavailable(err) || ctx.Err() != nil:
-		return cmp.Or(err, ctx.Err())
-	case !finished.IsZero() && finished.Before(started):
-		return errors.New("the container exited with 0, but the shutdown of its engine may have stopped it")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
@@ -409,4 +410,22 @@ func TestUpdate_beginsWhileTheOnlyReplicaWaitsForItsRestart(t *testing.T) {
 	w.report(w.of(1), stateFailed)
 	w.settle()
 	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused")
+}
+
+func TestUpdate_judgesTheNextTaskIfOneEndsWithItsEngine(t *testing.T) {
+	config := &swarmv1.UpdateConfig{Parallelism: 1, Monitor: seconds(60), FailureAction: swarmv1.UpdateConfig_ROLLBACK}
+	w := newSwarm(t, updating(1, config), "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.work()
+	w.pass(50 * time.Second)
+
+	w.report(w.of(1), stateFailed).Status.Err = extension.ExitMessage(143, extension.MessageEngineStopped)
+	w.work()
+	w.pass(50 * time.Second)
+	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
+
+	w.report(w.of(1), stateFailed)
+	w.settle()
+	w.expectUpdate(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back")
 }
