@@ -102,7 +102,21 @@ func TestCreate_doesNotLeaveDataBehindInSilence(t *testing.T) {
 	}
 	_, warnings := createWithWarnings(t, c,
 		`{"Image":"busybox","Env":["affinity:container==cache"],"HostConfig":{"Binds":["data:/data"]}}`)
-	wantWarning(t, warnings, "volume data has data on node n2")
+	wantWarning(t, warnings, "volume data was last written to on node n2")
+}
+
+func TestCreate_warnsIfABindMountKeepsAContainerFromNewerData(t *testing.T) {
+	engines := withSizes(t, 7, 7)
+	engines[1].AddContainer(enginetest.Container{Name: "db", Mounts: volumeAt("data"), Running: true})
+	engines[0].SetState(engines[0].AddContainer(enginetest.Container{Name: "old", Mounts: volumeAt("data")}),
+		container.State{Status: container.StateExited})
+	c := new(clustertest.Swarm).Manage(t, multiengine.Config{OwnNode: func() string { return "n1" }}, engines...)
+
+	node, warnings := createWithWarnings(t, c, `{"Image":"busybox","HostConfig":{"Binds":["data:/data","/srv:/backup"]}}`)
+	if node != "n1" {
+		t.Errorf("on %s, want n1", node)
+	}
+	wantWarning(t, warnings, "volume data was last written to on node n2")
 }
 
 func TestCreate_warnsThatAnEngineWhichWasNeverReachedMayHaveTheVolume(t *testing.T) {

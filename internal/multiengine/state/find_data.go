@@ -34,7 +34,7 @@ func (c *Cluster) FindData(ctx context.Context, r *Request) (warnings []string) 
 			filled, unmeasured = measure(ctx, holders, name)
 		}
 		unmeasured = append(unmeasured, c.pendingNames()...)
-		chosen := chooseCopy(filled, name)
+		chosen := chooseCopy(filled, name, r.Home)
 		switch {
 		case len(filled) > 1:
 			warnings = append(warnings, fmt.Sprintf("volume %s has data on %d nodes, and this manager has not seen "+
@@ -82,10 +82,14 @@ func (m *Member) predates(at time.Time) bool {
 	return EngineNow(m.Engine).Sub(at) > time.Since(m.added)
 }
 
-// chooseCopy returns the engine with the latest known use of a volume, or nil if filled is empty. It records that as
-// the latest write of all.
-func chooseCopy(filled []*Member, volume string) (chosen *Member) {
+// chooseCopy returns home if that is among filled, or else the engine with the latest known use of a volume. It records
+// that as the latest write of all. It returns nil if filled is empty.
+func chooseCopy(filled []*Member, volume string, home *engine.Engine) (chosen *Member) {
 	for _, m := range filled {
+		if m.Engine == home {
+			chosen = m
+			break
+		}
 		if chosen == nil || chosen.lastUseOf(volume).before(m.lastUseOf(volume)) {
 			chosen = m
 		}
@@ -123,20 +127,27 @@ func measure(ctx context.Context, holders []*Member, volume string) (filled []*M
 	return filled, unmeasured
 }
 
-// DataLeftBehind returns a warning for each volume that was written to on another engine than e, but not on e. That
-// happens if expressions exclude the engine with the data.
+// DataLeftBehind returns a warning for each volume that has newer data on another engine than e. That happens if
+// expressions exclude that engine, or the container stays on the manager's own machine because it uses a part of that.
+// With expressions, a copy that was written to before is taken for the container's own.
 func (c *Cluster) DataLeftBehind(r *Request, e *engine.Engine) (warnings []string) {
-	if !r.HasExpressions() {
+	staysHome := r.Home != nil && !c.Config.RunHere
+	if !staysHome && !r.HasExpressions() {
 		return nil
 	}
 	for _, name := range r.Volumes {
-		if r.choosesCopy(name) {
+		var here lastUse
+		local := c.listingOf(name, "").local
+		if i := slices.IndexFunc(local, func(m *Member) bool { return m.Engine == e }); i >= 0 {
+			here = local[i].lastUseOf(name)
+		}
+		if r.choosesCopy(name) || c.recordOf(name) != nil || (here.writes && !staysHome) {
 			continue
 		}
-		written := slices.DeleteFunc(c.listingOf(name, "").local, func(m *Member) bool { return !m.lastUseOf(name).writes })
-		if len(written) > 0 && !slices.ContainsFunc(written, func(m *Member) bool { return m.Engine == e }) {
-			warnings = append(warnings, fmt.Sprintf("volume %s has data on node %s, which the container's expressions "+
-				"exclude; it gets a separate volume of that name on node %s", name, written[0].Name(), e.Name()))
+		isNewer := func(m *Member) bool { return m.lastUseOf(name).writes && here.before(m.lastUseOf(name)) }
+		if i := slices.IndexFunc(local, isNewer); i >= 0 {
+			warnings = append(warnings, fmt.Sprintf("volume %s was last written to on node %s; this container gets the "+
+				"separate volume of that name on node %s", name, local[i].Name(), e.Name()))
 		}
 	}
 	return warnings
