@@ -164,6 +164,7 @@ type Engine struct {
 	failures    int       // consecutive failed probes
 	lastErr     error     // shown to users until the next success
 	updated     time.Time // time of the last response
+	connected   time.Time
 	alive       context.Context
 	die         context.CancelFunc
 	streams     context.Context // canceled and replaced when the engine's node is lost

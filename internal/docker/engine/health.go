@@ -32,7 +32,9 @@ func (e *Engine) moveLocked(to State, err error) {
 	}
 	e.state = to
 	answers := to == Healthy || to == Maintenance
-	e.answers.Store(answers)
+	if answered := e.answers.Swap(answers); answers && !answered {
+		e.connected = time.Now()
+	}
 	if answers && e.alive.Err() != nil {
 		e.alive, e.die = context.WithCancel(context.Background())
 	}
@@ -162,13 +164,15 @@ type Status struct {
 	Failures int       // consecutive failed probes
 	Err      error     // reason for the failures; nil if there are none
 	Updated  time.Time // time of the last response
+	// Connected is when the engine last began to answer, or zero.
+	Connected time.Time
 }
 
 // Status returns the engine's health.
 func (e *Engine) Status() Status {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return Status{State: e.state, Failures: e.failures, Err: e.lastErr, Updated: e.updated}
+	return Status{State: e.state, Failures: e.failures, Err: e.lastErr, Updated: e.updated, Connected: e.connected}
 }
 
 // State returns the engine's state.

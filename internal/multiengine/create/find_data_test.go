@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/multiengine/create"
+	"github.com/skep/skep/internal/multiengine/events"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
@@ -117,6 +118,42 @@ func TestCreate_warnsIfABindMountKeepsAContainerFromNewerData(t *testing.T) {
 		t.Errorf("on %s, want n1", node)
 	}
 	wantWarning(t, warnings, "volume data was last written to on node n2")
+}
+
+// writeUnseen sends the event of a container that has mounted the volume data, and is gone already.
+func writeUnseen(t *testing.T, c *multiengine.Cluster, e *enginetest.Engine) {
+	t.Helper()
+	stream := clustertest.Listen(t, c, events.Options{})
+	e.Emit("volume", "mount", "data", map[string]string{"container": "gone", "read/write": "true"})
+	for seen := ""; seen != e.Name()+":mount:data"; {
+		seen = stream.Next(1)[0]
+	}
+}
+
+func TestCreate_followsAWriterOfWhichOnlyAnEventIsLeft(t *testing.T) {
+	engines := withSizes(t, 7, 7)
+	c := enginetest.Cluster(t, clustertest.Fast(), engines...)
+	writeUnseen(t, c, engines[0])
+	writeUnseen(t, c, engines[1])
+
+	if node, warnings := createWithWarnings(t, c, withData); node != "n2" || warnings != "" {
+		t.Errorf("on %s with the warnings %q, want n2", node, warnings)
+	}
+}
+
+func TestCreate_measuresVolumesAgainAfterAnEngineWasUnreachable(t *testing.T) {
+	engines := withSizes(t, 0, 0)
+	c := enginetest.Cluster(t, clustertest.Impatient(), engines...)
+	writeUnseen(t, c, engines[0])
+	engines[1].Down()
+	enginetest.WaitUnhealthy(t, c, 1)
+	engines[1].Up()
+	enginetest.WaitHealthy(t, c, 2)
+	engines[1].Handle("GET", "/system/df", clustertest.Respond(`{"Volumes":[{"Name":"data","UsageData":{"Size":7}}]}`))
+
+	if node, _ := createWithWarnings(t, c, withData); node != "n2" {
+		t.Errorf("on %s, want n2", node)
+	}
 }
 
 func TestCreate_warnsThatAnEngineWhichWasNeverReachedMayHaveTheVolume(t *testing.T) {

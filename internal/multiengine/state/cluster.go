@@ -111,7 +111,6 @@ type Member struct {
 	*engine.Engine
 	cancel     context.CancelFunc
 	view       nodeCache
-	added      time.Time
 	removed    atomic.Bool                    // no longer part of the cluster
 	attributes atomic.Pointer[NodeAttributes] // nil if there are no additional properties
 	// reservations are those of containers that are being created on this engine; guarded by
@@ -220,7 +219,7 @@ func (c *Cluster) add(ctx context.Context, addr string) error {
 	if c.members[addr] != nil {
 		return nil
 	}
-	m := &Member{view: newNodeCache(&c.Config), added: time.Now()}
+	m := &Member{view: newNodeCache(&c.Config)}
 	m.attributes.Store(c.attributesOf(addr))
 	e, err := engine.New(engine.Config{
 		Sent: c.Config.OnRequest, IP: c.addressOf(m), Node: c.nodeOf(m), Multiplexes: m.multiplexes,

@@ -11,7 +11,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/fanout"
 )
 
-// A manager does not know the containers that were removed before it began to follow an engine. If several engines have
+// A manager does not know the containers that were removed before it connected to an engine. If several engines have
 // a volume and none has written to it since then, only the sizes show which one has the data.
 
 // measureTimeout limits the wait for the sizes of an engine's volumes. The engine walks all their files.
@@ -28,21 +28,27 @@ func (c *Cluster) FindData(ctx context.Context, r *Request) (warnings []string) 
 		if !isUnknown {
 			continue
 		}
-		var filled []*Member
-		var unmeasured []string
+		var filled, unmeasured []*Member
 		if len(holders) > 1 && slices.ContainsFunc(holders, func(m *Member) bool { return m.hadVolume(name) }) {
 			filled, unmeasured = measure(ctx, holders, name)
 		}
-		unmeasured = append(unmeasured, c.pendingNames()...)
+		doubtful := c.pendingNames()
+		for _, m := range unmeasured {
+			if m.lastUseOf(name).writes {
+				filled = append(filled, m)
+			} else {
+				doubtful = append(doubtful, m.Name())
+			}
+		}
 		chosen := chooseCopy(filled, name, r.Home)
 		switch {
 		case len(filled) > 1:
 			warnings = append(warnings, fmt.Sprintf("volume %s has data on %d nodes, and this manager has not seen "+
 				"which was used last; it takes that on %s, unless you name another as NODE/%[1]s",
 				name, len(filled), chosen.Name()))
-		case len(unmeasured) > 0:
+		case len(doubtful) > 0:
 			warnings = append(warnings, fmt.Sprintf("volume %s may have data on node %s, where it cannot be measured; "+
-				"a container on another node gets a separate volume of that name", name, SomeOf(unmeasured)))
+				"a container on another node gets a separate volume of that name", name, SomeOf(doubtful)))
 		}
 	}
 	return warnings
@@ -57,16 +63,19 @@ func (c *Cluster) holdersWithoutWriter(r *Request, name string) (holders []*Memb
 	c.scheduling.Lock()
 	defer c.scheduling.Unlock()
 	listed := c.listingOf(name, "")
+	var latest lastUse
 	for _, h := range c.volumeHolders(name, listed) {
-		if used := h.latestUse(name); used.writes && (used.running || !h.on.predates(used.at)) {
-			return nil, false
+		if used := h.latestUse(name); latest.before(used) {
+			latest = used
 		}
 		holders = append(holders, h.on)
 	}
-	return holders, len(listed.plugin) == 0
+	mayHaveMissedOne := slices.ContainsFunc(holders, func(m *Member) bool { return m.predates(latest.at) })
+	isKnown := latest.writes && (latest.running || !mayHaveMissedOne)
+	return holders, !isKnown && len(listed.plugin) == 0
 }
 
-// hadVolume reports whether the engine had a volume before the manager began to follow it, or may have.
+// hadVolume reports whether the engine had a volume before the manager last connected to it, or may have.
 func (m *Member) hadVolume(name string) bool {
 	return slices.ContainsFunc(m.Volumes(), func(v *engine.Volume) bool {
 		var listed struct{ CreatedAt time.Time }
@@ -77,9 +86,22 @@ func (m *Member) hadVolume(name string) bool {
 	})
 }
 
-// predates reports whether a time by the engine's clock is before the manager began to follow the engine.
+// predates reports whether a time by the engine's clock is before the manager last connected to the engine.
 func (m *Member) predates(at time.Time) bool {
-	return EngineNow(m.Engine).Sub(at) > time.Since(m.added)
+	return EngineNow(m.Engine).Sub(at) > time.Since(m.Status().Connected)
+}
+
+// recordMount records the write of a container that is not in the inventory. After a short loss of the connection, the
+// events are all that is left of one that was removed meanwhile.
+func (c *Cluster) recordMount(e *engine.Engine, ev engine.Event) {
+	if ev.Actor.Attributes["read/write"] != "true" || e.Container(ev.Actor.Attributes["container"]) != nil {
+		return
+	}
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if m := c.members[e.Address().String()]; m != nil && m.Engine == e {
+		m.view.recordWrite(ev.Actor.ID, time.Unix(0, ev.TimeNano))
+	}
 }
 
 // chooseCopy returns home if that is among filled, or else the engine with the latest known use of a volume. It records
@@ -100,8 +122,8 @@ func chooseCopy(filled []*Member, volume string, home *engine.Engine) (chosen *M
 	return chosen
 }
 
-// measure returns the engines with data in a volume, and the names of those that could not tell.
-func measure(ctx context.Context, holders []*Member, volume string) (filled []*Member, unmeasured []string) {
+// measure returns the engines with data in a volume, and those that could not tell.
+func measure(ctx context.Context, holders []*Member, volume string) (filled, unmeasured []*Member) {
 	engines := make([]*engine.Engine, len(holders))
 	for i, m := range holders {
 		engines[i] = m.Engine
@@ -119,7 +141,7 @@ func measure(ctx context.Context, holders []*Member, volume string) (filled []*M
 	for i, reply := range replies {
 		switch {
 		case reply.Err != nil || reply.Value < 0:
-			unmeasured = append(unmeasured, reply.From.Name())
+			unmeasured = append(unmeasured, holders[i])
 		case reply.Value > 0:
 			filled = append(filled, holders[i])
 		}

@@ -89,9 +89,6 @@ func (v *nodeCache) containersChanged(put, gone []*engine.Container) {
 // recordVolumeUse records when removed containers last used their volumes. The caller must hold
 // v.mu.
 func (v *nodeCache) recordVolumeUse(gone []*engine.Container) {
-	if len(v.volumes) > maxVolumes {
-		v.volumes = nil // the last use of these volumes is unknown from now on
-	}
 	for _, c := range gone {
 		for _, m := range c.Mounts {
 			used := lastUseBy(c, m)
@@ -99,24 +96,29 @@ func (v *nodeCache) recordVolumeUse(gone []*engine.Container) {
 			if used.running {
 				used.running, used.at = false, time.Now()
 			}
-			if m.Type == "volume" && v.volumes[m.Name].before(used) {
-				if v.volumes == nil {
-					v.volumes = map[string]lastUse{}
-				}
-				v.volumes[m.Name] = used
+			if m.Type == "volume" {
+				v.recordUse(m.Name, used)
 			}
 		}
 	}
+}
+
+// recordUse records a use of a volume, unless a later one is known. The caller must hold v.mu.
+func (v *nodeCache) recordUse(name string, used lastUse) {
+	if !v.volumes[name].before(used) {
+		return
+	}
+	if v.volumes == nil || len(v.volumes) > maxVolumes { // the last use of these volumes is unknown from now on
+		v.volumes = map[string]lastUse{}
+	}
+	v.volumes[name] = used
 }
 
 // recordWrite records that a volume was written to at a time.
 func (v *nodeCache) recordWrite(name string, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.volumes == nil {
-		v.volumes = map[string]lastUse{}
-	}
-	v.volumes[name] = lastUse{writes: true, at: at}
+	v.recordUse(name, lastUse{writes: true, at: at})
 }
 
 // lastVolumeUse returns when a removed container last used a volume, or zero if that is

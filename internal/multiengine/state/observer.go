@@ -112,5 +112,9 @@ func (o *observer) EngineObjects(e *engine.Engine) {
 }
 
 func (o *observer) EngineEvent(e *engine.Engine, ev engine.Event) {
-	(*Cluster)(o).Config.Observer.EngineEvent(e, ev)
+	c := (*Cluster)(o)
+	if ev.Type == "volume" && ev.Action == "mount" {
+		c.recordMount(e, ev)
+	}
+	c.Config.Observer.EngineEvent(e, ev)
 }

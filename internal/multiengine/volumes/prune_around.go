@@ -12,11 +12,10 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
-	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // usedNames returns the engines on which containers use a volume, by its name, unless users see each engine's volume as
-// a separate one. It leaves out tasks and recorded volumes, because the swarm knows which of their copies it needs.
+// a separate one. It leaves out recorded volumes, because the swarm knows which of their copies it needs.
 func (vs *Volumes) usedNames() map[string][]*engine.Engine {
 	if vs.cluster.Config.RunHere || vs.cluster.Config.NodeNames {
 		return nil
@@ -25,7 +24,7 @@ func (vs *Volumes) usedNames() map[string][]*engine.Engine {
 	for _, e := range vs.cluster.Engines() {
 		for _, c := range e.Containers() {
 			for _, m := range c.Mounts {
-				if m.Type == "volume" && !state.IsTask(&state.Container{Container: c}) && !vs.isRecorded(m.Name) {
+				if m.Type == "volume" && !vs.isRecorded(m.Name) {
 					used[m.Name] = append(used[m.Name], e)
 				}
 			}

@@ -178,10 +178,15 @@ func (r *Record) SeparateCopy(service string) *Copy {
 // Rival returns the copy that is marked as such, or nil.
 func (r *Record) Rival() *Copy { return r.findCopy(func(c Copy) bool { return c.Rival }) }
 
-// DropRival removes the mark Rival.
+// DropRival removes the mark Rival. That copy has data of the owner that exists nowhere else, so it counts as given up.
 func (r *Record) DropRival() {
-	if c := r.Rival(); c != nil {
-		c.Rival = false
+	c := r.Rival()
+	if c == nil {
+		return
+	}
+	c.Rival = false
+	if c.Origin == Found {
+		c.Origin = Abandoned
 	}
 }
 

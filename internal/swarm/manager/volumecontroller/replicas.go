@@ -23,6 +23,7 @@ func (v *volume) updateRival(r *localvolume.Record) {
 	switch {
 	case n.GetId() == r.Node.ID, owner.Mount.Exclusive && returnsToItsData(owner, r):
 		r.DropRival()
+	case r.Rival() != nil && r.Rival().Node.ID == n.GetId():
 	case n != nil && !owner.Mount.Exclusive && v.settings.Waits(owner.Service):
 		r.DropRival()
 		r.MarkWritten(n.GetId())

@@ -94,6 +94,9 @@ func TestReplica_waitsForAChoiceIfARollbackFindsItAwayFromItsData(t *testing.T) 
 		s.wantWaiting("db", "has data on n1 and "+other)
 		s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n1", time.Now()) })
 		s.wantRunning("db", "n1")
+		if !slices.Contains(volumes.Needed(s.store.View(), other), "data") {
+			s.Errorf("a prune would delete the copy on %s: %+v", other, s.record("data"))
+		}
 	})
 }
 
