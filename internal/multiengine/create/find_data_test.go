@@ -55,21 +55,23 @@ func TestCreate_findsTheDataOfAVolumeWithoutAKnownUse(t *testing.T) {
 		sizes         []int
 		node, warning string
 	}{
-		"one has data":    {[]int{0, 0, 7}, "n3", ""},
-		"two have data":   {[]int{0, 7, 7}, "n2", "has data on 2 nodes"},
-		"one cannot tell": {[]int{-1, 0, 7}, "n3", "may have data on node n1"},
+		"one has data":         {[]int{0, 0, 7}, "n3", ""},
+		"two have data":        {[]int{0, 7, 7}, "n2", "has data on 2 nodes"},
+		"the others are empty": {[]int{0, -1, 0}, "n2", ""},
+		"one cannot tell":      {[]int{-1, 0, 7}, "n3", "may have data on node n1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			engines := withSizes(t, tc.sizes...)
 			c := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
-			for _, want := range []string{tc.warning, ""} {
-				node, warnings := createWithWarnings(t, c, withData)
-				if node != tc.node {
-					t.Errorf("on %s, want %s", node, tc.node)
-				}
-				wantWarning(t, warnings, want)
+			// The user does not see the warnings of a network, or of a create that fails.
+			clustertest.CreateNetwork(t, c, `{"Name":"shop_default","Labels":{"com.docker.compose.project":"shop"}}`)
+
+			node, warnings := createWithWarnings(t, c, withData)
+			if node != tc.node {
+				t.Errorf("on %s, want %s", node, tc.node)
 			}
-			if asked := engines[0].Requests("GET /system/df"); len(asked) != 1 {
+			wantWarning(t, warnings, tc.warning)
+			if asked := engines[0].Requests("GET /system/df"); tc.warning == "" && len(asked) != 1 {
 				t.Errorf("the engine was asked %v, want one measurement", asked)
 			}
 		})

@@ -17,30 +17,22 @@ import (
 // measureTimeout limits the wait for the sizes of an engine's volumes. The engine walks all their files.
 const measureTimeout = 20 * time.Second
 
-// FindData measures those volumes of a request that have no known writer, so that Reserve follows their data. It returns
-// a warning for each volume that may have data on another engine than the container will get.
+// FindData measures those volumes of a request that have no known writer, so that Reserve follows their data. It
+// returns a warning for each volume that may have data on another engine than the container will get.
 func (c *Cluster) FindData(ctx context.Context, r *Request) (warnings []string) {
 	if r.RescheduledID != "" || (r.Home != nil && c.Config.RunHere) {
 		return nil
 	}
+	r.foundOn = map[string]*Member{}
 	for _, name := range r.Volumes {
 		holders, isUnknown := c.holdersWithoutWriter(r, name)
 		if !isUnknown {
 			continue
 		}
-		var filled, unmeasured []*Member
-		if len(holders) > 1 && slices.ContainsFunc(holders, func(m *Member) bool { return m.hadVolume(name) }) {
-			filled, unmeasured = measure(ctx, holders, name)
-		}
-		doubtful := c.pendingNames()
-		for _, m := range unmeasured {
-			if m.lastUseOf(name).writes {
-				filled = append(filled, m)
-			} else {
-				doubtful = append(doubtful, m.Name())
-			}
-		}
+		filled, doubtful := measure(ctx, holders, name)
+		doubtful = append(doubtful, c.pendingNames()...)
 		chosen := chooseCopy(filled, name, r.Home)
+		r.foundOn[name] = chosen
 		switch {
 		case len(filled) > 1:
 			warnings = append(warnings, fmt.Sprintf("volume %s has data on %d nodes, and this manager has not seen "+
@@ -49,6 +41,8 @@ func (c *Cluster) FindData(ctx context.Context, r *Request) (warnings []string) 
 		case len(doubtful) > 0:
 			warnings = append(warnings, fmt.Sprintf("volume %s may have data on node %s, where it cannot be measured; "+
 				"a container on another node gets a separate volume of that name", name, SomeOf(doubtful)))
+		case chosen != nil: // a doubt is not recorded, because this request may end without showing its warning
+			chosen.view.recordWrite(name, EngineNow(chosen.Engine))
 		}
 	}
 	return warnings
@@ -63,8 +57,12 @@ func (c *Cluster) holdersWithoutWriter(r *Request, name string) (holders []*Memb
 	c.scheduling.Lock()
 	defer c.scheduling.Unlock()
 	listed := c.listingOf(name, "")
+	known := c.volumeHolders(name, listed)
+	if c.checkDeparted(r, name, known) != nil {
+		return nil, false
+	}
 	var latest lastUse
-	for _, h := range c.volumeHolders(name, listed) {
+	for _, h := range known {
 		if used := h.latestUse(name); latest.before(used) {
 			latest = used
 		}
@@ -104,26 +102,26 @@ func (c *Cluster) recordMount(e *engine.Engine, ev engine.Event) {
 	}
 }
 
-// chooseCopy returns home if that is among filled, or else the engine with the latest known use of a volume. It records
-// that as the latest write of all. It returns nil if filled is empty.
+// chooseCopy returns home if that is among filled, or else the engine with the latest known use of a volume. It returns
+// nil if filled is empty.
 func chooseCopy(filled []*Member, volume string, home *engine.Engine) (chosen *Member) {
 	for _, m := range filled {
 		if m.Engine == home {
-			chosen = m
-			break
+			return m
 		}
 		if chosen == nil || chosen.lastUseOf(volume).before(m.lastUseOf(volume)) {
 			chosen = m
 		}
 	}
-	if chosen != nil {
-		chosen.view.recordWrite(volume, EngineNow(chosen.Engine))
-	}
 	return chosen
 }
 
-// measure returns the engines with data in a volume, and those that could not tell.
-func measure(ctx context.Context, holders []*Member, volume string) (filled, unmeasured []*Member) {
+// measure returns the holders with data in a volume, and the names of those that may have some. It asks none if the
+// manager has followed the volume since its creation, or there is no choice.
+func measure(ctx context.Context, holders []*Member, volume string) (filled []*Member, doubtful []string) {
+	if len(holders) < 2 || !slices.ContainsFunc(holders, func(m *Member) bool { return m.hadVolume(volume) }) {
+		return nil, nil
+	}
 	engines := make([]*engine.Engine, len(holders))
 	for i, m := range holders {
 		engines[i] = m.Engine
@@ -132,21 +130,25 @@ func measure(ctx context.Context, holders []*Member, volume string) (filled, unm
 		if !e.Answers() {
 			return -1, nil
 		}
-		sizes, err := e.VolumeSizes(ctx)
+		sizes, _ := e.VolumeSizes(ctx)
 		if size, listed := sizes[volume]; listed {
 			return size, nil
 		}
-		return -1, err // engines leave out volumes that mount a directory
+		return -1, nil // the request has failed, or the volume mounts a directory
 	})
+	var unmeasured *Member
 	for i, reply := range replies {
-		switch {
-		case reply.Err != nil || reply.Value < 0:
-			unmeasured = append(unmeasured, holders[i])
-		case reply.Value > 0:
-			filled = append(filled, holders[i])
+		switch m := holders[i]; {
+		case reply.Value > 0, reply.Value < 0 && m.lastUseOf(volume).writes:
+			filled = append(filled, m)
+		case reply.Value < 0:
+			unmeasured, doubtful = m, append(doubtful, m.Name())
 		}
 	}
-	return filled, unmeasured
+	if len(filled) == 0 && len(doubtful) == 1 && unmeasured.Answers() { // a large volume takes too long
+		return []*Member{unmeasured}, nil
+	}
+	return filled, doubtful
 }
 
 // DataLeftBehind returns a warning for each volume that has newer data on another engine than e. That happens if

@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
 )
@@ -70,7 +71,11 @@ func (c *Cluster) holdersFor(r *Request, name string) []volumeHolder {
 	case r.RescheduledID != "": // it must leave its failed engine
 		equal = slices.DeleteFunc(l.plugin, func(m *Member) bool { return !m.Answers() })
 	default:
-		return c.volumeHolders(name, l)
+		holders := c.volumeHolders(name, l)
+		if i := slices.IndexFunc(holders, func(h volumeHolder) bool { return h.on == r.foundOn[name] }); i >= 0 {
+			holders[i].used = lastUse{writes: true, running: true, at: time.Now()}
+		}
+		return holders
 	}
 	holders := make([]volumeHolder, len(equal))
 	for i, m := range equal {

@@ -40,7 +40,8 @@ type Request struct {
 	// taking over its name and swarm ID; "" for requests of users.
 	RescheduledID string
 
-	restrictions []restriction // from which Only follows
+	restrictions []restriction      // from which Only follows
+	foundOn      map[string]*Member // the engines that FindData has chosen, by volume
 }
 
 // restriction is a requirement of a container, with the engines that meet it.

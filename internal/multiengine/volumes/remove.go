@@ -16,7 +16,8 @@ import (
 
 // RemoveVolume removes a volume from all engines that have it, or NODE/name from that node
 // only. It removes none if one is in use. If an engine fails otherwise, the others continue, and the
-// error lists where the volume was removed. With force, it is no error if the volume does not exist. For RunHere, see removeHere.
+// error lists where the volume was removed. With force, it is no error if the volume does not exist.
+// For RunHere, see removeHere.
 func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) error {
 	if name := state.PlainName(ref); vs.cluster.Config.RunHere && vs.cluster.InSwarm() && !strings.Contains(name, "/") {
 		return vs.removeHere(ctx, name, force)
