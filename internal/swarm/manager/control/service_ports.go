@@ -3,7 +3,10 @@ package control
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
@@ -29,6 +32,19 @@ func (s *Server) checkPublishedPorts(view *store.View, spec *swarmv1.ServiceSpec
 			cmp.Or(ports[0].GetPublishedPort(), ports[0].GetTargetPort()), problem)
 	}
 	return cmp.Or(checkHostNetworkPorts(view, spec), s.checkSwarmsPorts(view, spec))
+}
+
+// checkChangedPorts is like checkPublishedPorts for an update. A service that an earlier release has accepted with such
+// ports can still be updated, unless that adds a port.
+func (s *Server) checkChangedPorts(view *store.View, old, spec *swarmv1.ServiceSpec) error {
+	isNew := func(p *swarmv1.PortConfig) bool {
+		isEqual := func(before *swarmv1.PortConfig) bool { return proto.Equal(before, p) }
+		return !slices.ContainsFunc(old.GetEndpoint().GetPorts(), isEqual)
+	}
+	if s.checkPublishedPorts(view, old) != nil && !slices.ContainsFunc(spec.GetEndpoint().GetPorts(), isNew) {
+		return nil
+	}
+	return s.checkPublishedPorts(view, spec)
 }
 
 // checkSwarmsPorts returns an error for a port that would take over the traffic between nodes on all their addresses.

@@ -248,6 +248,11 @@ func TestUpdateService_scalesServicesWithPortsAcceptedByEarlierReleases(t *testi
 	if _, err := s.updateServiceSpec(t, "old", scaled); err != nil {
 		t.Error(err)
 	}
+	more := proto.CloneOf(scaled)
+	more.Endpoint.Ports = append(more.Endpoint.Ports, port)
+	if _, err := s.updateServiceSpec(t, "old", more); err == nil {
+		t.Error("a further invalid port was accepted")
+	}
 }
 
 func TestRemoveService_leavesItsTasksToTheOrchestrator(t *testing.T) {

@@ -56,9 +56,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err := checkManagersSupport(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
 			return err
 		}
-		// A service that an earlier release has accepted with such ports can still be scaled.
-		err = s.checkPublishedPorts(tx.View, service.GetSpec())
-		if err != nil && s.checkPublishedPorts(tx.View, old.GetSpec()) == nil {
+		if err := s.checkChangedPorts(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
 			return err
 		}
 		if tasks.IsJob(service) {
