@@ -105,3 +105,17 @@ func TestListServiceStatuses_stillWantsAGlobalTaskThatHasFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestListServiceStatuses_countsATaskThatHasCompletedOnANodeThatWasDown(t *testing.T) {
+	s := newSwarm(t)
+	job := s.service(t, scheduledSpec(""))
+	late := task("t1", job, 0, "a", swarmv1.TaskState_COMPLETE, swarmv1.TaskState_SHUTDOWN)
+	late.JobIteration = job.GetJobStatus().GetJobIteration()
+	s.add(t, &swarmv1.Node{Id: "a"}, late)
+
+	request := &swarmv1.ListServiceStatusesRequest{Services: []string{job.GetId()}}
+	got := must[*swarmv1.ListServiceStatusesResponse](t)(s.ListServiceStatuses(t.Context(), request)).GetStatuses()[0]
+	if got.GetCompletedTasks() != 1 {
+		t.Errorf("got %v, want one completed task", got)
+	}
+}

@@ -63,6 +63,9 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 		if !tasks.BetweenRuns(service) {
 			status.DesiredTasks = mode.ReplicatedJob.GetMaxConcurrent()
 		}
+		if counts.Running+counts.Other == 0 && counts.Complete < mode.ReplicatedJob.GetTotalCompletions() {
+			status.CompletedTasks = completedSlots(view, service)
+		}
 	default:
 		status.DesiredTasks = counts.Running + counts.Complete + counts.Other - status.CompletedTasks // clients add the two numbers
 		if counts.Other > 0 {
@@ -73,6 +76,18 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 		}
 	}
 	return status
+}
+
+// completedSlots counts the slots of a job's run with a task that has succeeded. Unlike the store's counts, it includes
+// tasks that were told to stop because their node was down.
+func completedSlots(view *store.View, job *swarmv1.Service) uint64 {
+	slots := map[uint64]bool{}
+	for t := range view.Tasks.ByService(job.GetId()) {
+		if tasks.InRun(job, t) && t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE {
+			slots[t.GetSlot()] = true
+		}
+	}
+	return uint64(len(slots))
 }
 
 // failedNodes counts the nodes that have no wanted task of a global service or job, because the last one has failed.

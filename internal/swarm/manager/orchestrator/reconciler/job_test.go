@@ -146,3 +146,17 @@ func TestJob_keepsNoMoreHistoryThanServices(t *testing.T) {
 		t.Errorf("%d tasks are left, want 5 with the one that completed:\n%s", len(w.tasks), w)
 	}
 }
+
+func TestJob_dropsAReplacementThatHasNotStartedIfTheLostTaskSucceeds(t *testing.T) {
+	w := newSwarm(t, job(1, 1), "a")
+	w.work()
+	lost := w.of(0)
+	w.changeNode("a", down)
+	w.settle()
+	w.expect("0 a SHUTDOWN/RUNNING", "0 - COMPLETE/NEW")
+
+	w.changeNode("a", up)
+	w.report(lost, swarmv1.TaskState_COMPLETE)
+	w.settle()
+	w.expect("0 a SHUTDOWN/COMPLETE")
+}

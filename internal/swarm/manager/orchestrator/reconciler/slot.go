@@ -86,8 +86,8 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 	case updateStuck:
 		p.startIfDue(slot, slot.old)
 	case complete:
-		// A task on a lost node may succeed after its replacement was prepared.
-		if slot.current.GetDesiredState() == swarmv1.TaskState_READY {
+		// A task on a lost node may succeed after its replacement was created.
+		if slot.current != nil && slot.current.GetStatus().GetState() < swarmv1.TaskState_STARTING {
 			p.stop(slot, slot.current)
 		}
 	}
