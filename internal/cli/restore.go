@@ -101,14 +101,10 @@ func restoreBackup(cmd *cobra.Command, r node.RestoreRequest, path, keyFile stri
 	if err != nil {
 		return "", fmt.Errorf("restore %s: %w", path, err)
 	}
-	summary := restoreSummary(restored, r.Dir)
-	if showsKey && restored.UnlockKey != "" {
-		summary += "The unlock key is " + restored.UnlockKey + "\n"
-	}
-	return summary, nil
+	return restoreSummary(restored, r.Dir, showsKey), nil
 }
 
-func restoreSummary(r *node.Restored, dir string) string {
+func restoreSummary(r *node.Restored, dir string, showsKey bool) string {
 	var b strings.Builder
 	describeRestored(&b, r, dir)
 	fmt.Fprintln(&b, "Start it with skep daemon.")
@@ -122,7 +118,11 @@ func restoreSummary(r *node.Restored, dir string) string {
 			"you start this manager.\n", strings.Join(r.Volumes, "\n  "))
 	}
 	fmt.Fprintln(&b, "Join tokens and users are those of the backup, even if they were rotated or removed since.")
-	if r.UnlockKey != "" {
+	switch {
+	case r.UnlockKey == "":
+	case showsKey:
+		fmt.Fprintln(&b, "Autolock is enabled: docker swarm unlock will ask for the key", r.UnlockKey)
+	default:
 		fmt.Fprintln(&b, "Autolock is enabled: docker swarm unlock will ask for the unlock key from the time of the backup.\n"+
 			"If you do not have it, restore into another directory with --show-unlock-key.")
 	}

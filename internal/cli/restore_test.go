@@ -82,7 +82,7 @@ func TestRestore_needsTheKeyOfTheBackup(t *testing.T) {
 }
 
 func TestRestoreSummary_warnsOfTheOldManagers(t *testing.T) {
-	got := restoreSummary(&node.Restored{ClusterID: "c1", Nodes: 3, Services: 2, Managers: []string{"node1", "node2"}, UnlockKey: "SWMKEY-1-x"}, "/state")
+	got := restoreSummary(&node.Restored{ClusterID: "c1", Nodes: 3, Services: 2, Managers: []string{"node1", "node2"}, UnlockKey: "SWMKEY-1-x"}, "/state", false)
 	for _, want := range []string{"/state: 3 nodes, 2 services.", "Do not start these previous managers with their old state:\n  node1\n  node2\n", "--show-unlock-key"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in\n%s", want, got)

@@ -22,8 +22,7 @@ type volume struct {
 	probe    *probe
 	settings localvolume.Settings
 	now      time.Time
-	// runningSince is for records from a backup, by volume: see isConfirmed. It lasts across passes.
-	runningSince map[string]time.Time
+	restored *restoreChecks
 }
 
 // reconcile returns the next version of a record that has no move. It may modify r. Nil stands for no record.

@@ -107,3 +107,27 @@ func TestRestore_needsNoChoiceIfTheVolumeHasStayed(t *testing.T) {
 		})
 	})
 }
+
+func TestRestore_checksAVolumeWithoutATask(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.deploy("db", mounting("data"), replicas(0))
+		s.pass(time.Minute)
+		s.restore(func() { s.fill("n3", "data", "newer rows") })
+		s.pass(time.Second)
+		if r := s.record("data"); r.State != localvolume.Ambiguous {
+			s.Errorf("the record is %+v, want a choice", r)
+		}
+	})
+}
+
+func TestRestore_waitsForTheEngineOfANodeThatIsUp(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.engines.change("n3", func(d *disk) { d.silent = true })
+		s.restore(s.failTask)
+		s.wantWaiting("db", "has not moved since the backup")
+		s.engines.change("n3", func(d *disk) { d.silent = false })
+		s.wantRunning("db", "n1")
+	})
+}

@@ -17,22 +17,37 @@ import (
 // by then that the task is gone.
 const confirmTime = 30 * time.Second
 
+// restoreChecks is what has been found out about records from a backup. It lasts across passes.
+type restoreChecks struct {
+	// runningSince has the time since which a task runs on the recorded copy, by volume.
+	runningSince map[string]time.Time
+	// cleared has the nodes that are known to have no newer data.
+	cleared map[volumeOnNode]bool
+}
+
+type volumeOnNode struct{ volume, nodeID string }
+
+func newRestoreChecks() *restoreChecks {
+	return &restoreChecks{runningSince: map[string]time.Time{}, cleared: map[volumeOnNode]bool{}}
+}
+
 // verifyRestored ends the mark Restored once it is known whether the recorded copy is still the current one. If another
-// one may be newer, a user must choose.
+// one may be newer, a user must choose. Nodes that are down may return, so the mark stays until a task needs the volume.
 func (v *volume) verifyRestored(ctx context.Context, r *localvolume.Record) {
 	if !r.Restored {
 		return
 	}
-	if v.isConfirmed(r) {
-		r.Restored = false
+	runsThere := func(t *swarmv1.Task) bool {
+		return tasks.Wanted(t) && tasks.Running(t) && t.GetNodeId() == r.Node.ID
+	}
+	if anyTask(v.soleWriters(false), runsThere) {
+		r.Restored = !v.isConfirmed(r)
 		return
 	}
-	if !v.hasWaitingTask() || !v.probe.settled(ctx, true) {
-		return
-	}
-	r.Restored = false
-	newer := slices.DeleteFunc(v.probe.withData(ctx, v.name), func(id string) bool { return !v.mayBeNewer(ctx, r, id) })
+	delete(v.restored.runningSince, v.name)
+	newer, complete := v.findNewer(ctx, r)
 	if len(newer) == 0 {
+		r.Restored = !complete || !v.hasWaitingTask()
 		return
 	}
 	for _, id := range append(newer, r.Node.ID) {
@@ -43,20 +58,38 @@ func (v *volume) verifyRestored(ctx context.Context, r *localvolume.Record) {
 	r.State = localvolume.Ambiguous
 }
 
-// isConfirmed reports whether a task has gone on running on the recorded copy.
+// isConfirmed reports whether the task on the recorded copy has gone on running for confirmTime.
 func (v *volume) isConfirmed(r *localvolume.Record) bool {
-	runsThere := func(t *swarmv1.Task) bool {
-		return tasks.Wanted(t) && tasks.Running(t) && t.GetNodeId() == r.Node.ID
-	}
-	if !v.probe.inventories()[r.Node.ID].Answers || !anyTask(v.soleWriters(false), runsThere) {
-		delete(v.runningSince, v.name)
+	since := v.restored.runningSince
+	if !v.probe.inventories()[r.Node.ID].Answers {
+		delete(since, v.name)
 		return false
 	}
-	if v.runningSince[v.name].IsZero() {
-		v.runningSince[v.name] = v.now
+	if since[v.name].IsZero() {
+		since[v.name] = v.now
 	}
 	v.probe.incomplete = true // no event marks the end of that time
-	return v.now.Sub(v.runningSince[v.name]) >= confirmTime
+	return v.now.Sub(since[v.name]) >= confirmTime
+}
+
+// findNewer returns the sorted IDs of the nodes that may have newer data than the recorded copy. complete is false if a
+// node that is up has not answered.
+func (v *volume) findNewer(ctx context.Context, r *localvolume.Record) (newer []string, complete bool) {
+	complete = true
+	for id, inventory := range v.probe.inventories() {
+		at := volumeOnNode{v.name, id}
+		switch {
+		case v.restored.cleared[at]:
+		case !inventory.Answers:
+			complete = complete && (id == r.Node.ID || !v.probe.isUp(id))
+		case inventory.Volumes[v.name].KeepsData && v.mayBeNewer(ctx, r, id):
+			newer = append(newer, id)
+		default:
+			v.restored.cleared[at] = true
+		}
+	}
+	slices.Sort(newer)
+	return newer, complete
 }
 
 // mayBeNewer reports whether the data on a node is not what the record knows of that node.
@@ -66,7 +99,7 @@ func (v *volume) mayBeNewer(ctx context.Context, r *localvolume.Record, nodeID s
 	case tasks.SameHost(v.view.Nodes.Get(nodeID), v.view.Nodes.Get(r.Node.ID)) || nodeID == r.Node.ID:
 		return false
 	case known == nil:
-		return true
+		return !v.probe.isEmpty(ctx, nodeID, v.name)
 	case known.Origin != localvolume.Moved:
 		return false // it may have changed in any case
 	}

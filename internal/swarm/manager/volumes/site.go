@@ -158,7 +158,11 @@ func (s *Site) require(v *store.View, r *localvolume.Record, service string) {
 			s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", both, r.Name)
 			return
 		}
-		s.Unknown = s.Unknown || r.Restored
+		if r.Restored {
+			s.Wait, s.Record = extension.VolumeBusyMessage(fmt.Sprintf("the engines of all nodes that are up have shown "+
+				"that the volume %s has not moved since the backup; or choose it: skep volume use %[1]s %s", r.Name, r.Node)), r
+			return
+		}
 		s.requireNode(v, r, r.Node)
 	case localvolume.GivenUp:
 		s.Unknown = s.Unknown || !r.Surveyed

@@ -115,7 +115,7 @@ func (p *planner) evaluateUpdate(slots []taskSlot) (rolledBack bool) {
 		}
 		switch t := slot.updated; {
 		case t.GetStatus().GetState() < swarmv1.TaskState_RUNNING:
-		case !tasks.EndedItself(t):
+		case !tasks.EndedItself(t) && (!extension.EndedWithEngine(t.GetStatus()) || p.mayRestart(slot, t)):
 			p.monitor(t)
 		case p.countsAsFailure(t):
 			failed++

@@ -429,3 +429,16 @@ func TestUpdate_judgesTheNextTaskIfOneEndsWithItsEngine(t *testing.T) {
 	w.settle()
 	w.expectUpdate(swarmv1.UpdateStatus_ROLLBACK_STARTED, "update rolled back")
 }
+
+func TestUpdate_failsIfATaskEndsWithItsEngineAndGetsNoReplacement(t *testing.T) {
+	spec := updating(1, &swarmv1.UpdateConfig{Parallelism: 1, Monitor: seconds(60)})
+	spec.Task.Restart.Condition = swarmv1.RestartPolicy_NONE
+	w := newSwarm(t, spec, "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.work()
+
+	w.report(w.of(1), stateFailed).Status.Err = extension.MessageEngineStopped
+	w.settle()
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused")
+}
