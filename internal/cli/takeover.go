@@ -33,7 +33,7 @@ The command first says what it will do. It can be interrupted at any point: run 
 to go on, or run it with --back to return to Docker's managers.
 
 The tasks remain on Docker's engines, which are workers from then on. With --tasks, which
-you run on one machine, each task is replaced by one on skep's node of the same machine,
+you run on one machine, each task is replaced by one on a node of skep,
 and the engines leave the swarm. There is no way back from that, so the command shows its
 plan and asks before it begins, unless its input is no terminal.`,
 		Example: `  skep takeover --dry-run

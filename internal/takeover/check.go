@@ -37,6 +37,7 @@ func (t *Takeover) Check(ctx context.Context) (plan string, err error) {
 		t.checkSecrets(ctx, v),
 		t.checkRestrictions(ctx, v),
 		t.checkInternalPorts(ctx, v),
+		t.checkRoles(ctx, v),
 	}
 	switch {
 	case v.skep != "" && own == nil:

@@ -167,3 +167,27 @@ func TestCheck_refusesPortsOfServicesWithOnlyInternalNetworks(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// withRoleConstraint is the Docker API of a swarm with a service that must run on a manager.
+type withRoleConstraint struct{}
+
+func (withRoleConstraint) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !strings.HasSuffix(r.URL.Path, "/services") {
+		return lateManager{}.RoundTrip(r)
+	}
+	w := httptest.NewRecorder()
+	_, err := w.WriteString(`[{"Spec":{"Name":"web","TaskTemplate":{"Placement":{"Constraints":["node.labels.role==a"]}}}},
+		{"Spec":{"Name":"db","TaskTemplate":{"Placement":{"Constraints":["node.role == manager"]}}}}]`)
+	return w.Result(), err
+}
+
+func TestCheck_refusesConstraintsOnTheRole(t *testing.T) {
+	c, err := client.New(client.WithHTTPClient(&http.Client{Transport: withRoleConstraint{}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = (&Takeover{engine: c, skep: c}).Check(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "node.role: db;") {
+		t.Errorf("got %v", err)
+	}
+}

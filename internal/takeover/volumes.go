@@ -25,7 +25,7 @@ func volumeChanges(ctx context.Context, v *view) (string, error) {
 }
 
 func describeVolumes(services []api.Service) string {
-	var waiting, stopping []string
+	var waiting, stopping, idle []string
 	for i := range services {
 		spec, _ := convert.StoredServiceSpec(services[i].Spec, nil) // an error leaves the other fields valid
 		s := &swarmv1.Service{Id: services[i].ID, Spec: spec}
@@ -39,6 +39,9 @@ func describeVolumes(services []api.Service) string {
 		line := fmt.Sprintf("  %-40s volume %s\n", services[i].Spec.Name, volume)
 		if localvolume.OwnVolume(s) != "" && (localvolume.Settings{}).Waits(s) {
 			waiting = append(waiting, line)
+			if r := spec.GetReplicated(); r != nil && r.GetReplicas() == 0 {
+				idle = append(idle, line)
+			}
 		}
 		if localvolume.StartsFirst(s) {
 			stopping = append(stopping, line)
@@ -46,6 +49,7 @@ func describeVolumes(services []api.Service) string {
 	}
 	slices.Sort(waiting)
 	slices.Sort(stopping)
+	slices.Sort(idle)
 	var b strings.Builder
 	if len(waiting) > 0 {
 		fmt.Fprintf(&b, "If the node with its volume fails, Docker starts a replica elsewhere with an empty volume.\n"+
@@ -53,6 +57,10 @@ func describeVolumes(services []api.Service) string {
 			"To let one start without its data: docker service update --label-add %s=%s SERVICE\n"+
 			"For all of them, start skep daemon on the managers with --volume-policy %[3]s.\n",
 			strings.Join(waiting, ""), skeplabel.VolumePolicy, skeplabel.VolumeLeave)
+	}
+	if len(idle) > 0 {
+		b.WriteString("These services have no task that shows where their data is, and skep cannot ask the engines of\n" +
+			"workers. Before you scale one up, run skep volume use VOLUME NODE:\n" + strings.Join(idle, ""))
 	}
 	if len(stopping) > 0 {
 		b.WriteString("These services have the order start-first. skep stops their old task first, so that two tasks\n" +

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/mount"
@@ -36,5 +37,8 @@ never write to one volume:
 `
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	if got := describeVolumes([]api.Service{service("db", 0, "data")}); !strings.Contains(got, "skep volume use") {
+		t.Errorf("a service without replicas: got %q", got)
 	}
 }

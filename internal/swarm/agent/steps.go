@@ -163,7 +163,7 @@ func (w *worker) recordResult(c *taskState, s step, r stepResult) {
 	state := c.status.GetState()
 	switch {
 	case s == stepPrepare && r.err == nil:
-		c.prepared, c.checkWriters = true, extension.NotesOf(c.task).SoleWriter
+		c.prepared, c.checkWriters = true, w.writesAlone(c.task)
 		w.advanceState(c, swarmv1.TaskState_READY, "prepared")
 	case s == stepPrepare && state < swarmv1.TaskState_STARTING:
 		w.setStatus(c, swarmv1.TaskState_REJECTED, "preparing failed", r)

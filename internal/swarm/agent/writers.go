@@ -137,6 +137,14 @@ func (w *worker) neededData(t *swarmv1.Task) (keys []dataKey) {
 	return keys
 }
 
+// writesAlone reports whether no other task of its service may write to the volumes of t on this engine. The task of a
+// global service has no slot, and its node's copy is its own.
+func (w *worker) writesAlone(t *swarmv1.Task) bool {
+	isWritten := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_VOLUME && !m.GetReadonly() }
+	isGlobal := t.GetSlot() == 0 && t.GetJobIteration() == nil
+	return extension.NotesOf(t).SoleWriter || (isGlobal && slices.ContainsFunc(w.dataMounts(t), isWritten))
+}
+
 func replicaKey(t *swarmv1.Task, m *swarmv1.Mount) dataKey {
 	return dataKey{source: path.Clean(m.GetSource()), service: t.GetServiceAnnotations().GetName(), slot: t.GetSlot()}
 }

@@ -35,8 +35,9 @@ type Record struct {
 	Candidates []string `json:"candidates,omitempty"`
 	// Surveyed is set once Candidates is valid in the state GivenUp.
 	Surveyed bool `json:"surveyed,omitempty"`
-	// Restored is set in the state Placed while the record is from a backup, and may be outdated. Sole writers wait.
-	Restored bool `json:"restored,omitempty"`
+	// Unverified is set in the state Placed while another node may have newer data: the record is from a backup, or
+	// from a survey that could not ask all nodes. Sole writers wait until the nodes were asked.
+	Unverified bool `json:"unverified,omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:"move,omitempty"`
 	LastMove *MoveResult `json:"lastMove,omitempty"`
@@ -233,7 +234,7 @@ func (r *Record) Place(on Node, created bool) {
 	r.DropCopy(on.ID)
 	r.DropRival()
 	r.State, r.Node, r.Created, r.Engine = Placed, on, created, ""
-	r.Candidates, r.Surveyed, r.Restored = nil, false, false
+	r.Candidates, r.Surveyed, r.Unverified = nil, false, false
 }
 
 // Unplace leaves the volume without a current copy. Moved copies become Abandoned, because the next current
@@ -245,7 +246,7 @@ func (r *Record) Unplace() {
 		}
 	}
 	r.State, r.Node, r.Created, r.Engine = GivenUp, Node{}, false, ""
-	r.Candidates, r.Surveyed, r.Restored = nil, false, false
+	r.Candidates, r.Surveyed, r.Unverified = nil, false, false
 }
 
 // GiveUp marks the current copy as abandoned.
@@ -265,7 +266,7 @@ func (r *Record) MarkRestored(now time.Time) {
 		}
 	}
 	if r.Move == nil {
-		r.Restored = true
+		r.Unverified = true
 		return
 	}
 	r.AddCopy(Copy{Node: r.Node, Origin: Found, Since: now})

@@ -77,7 +77,39 @@ func describe(s *state, o Options) string {
 	add("wait for the end of these jobs: %s", ", ", jobs)
 	add("end the engines' tasks of these global services, which run twice on each machine until then: %s", ", ", global)
 	add("let the engines of %s leave the swarm", ", ", machines)
-	return b.String()
+	return b.String() + sideEffects(s)
+}
+
+// sideEffects returns what the move does besides replacing tasks, as text.
+func sideEffects(s *state) (text string) {
+	var repeated, attachable []string
+	for _, service := range inOrder(s.services, nil) {
+		mode := service.Spec.Mode
+		if mode.GlobalJob != nil || (mode.Global != nil && mayFinish(service)) {
+			repeated = append(repeated, service.Spec.Name)
+		}
+	}
+	for _, n := range s.networks {
+		if n.Attachable && carriedByEngines(n) {
+			attachable = append(attachable, n.Name)
+		}
+	}
+	slices.Sort(attachable)
+	if len(repeated) > 0 {
+		text += "These global jobs and services run again on each machine, even if they have finished; " +
+			"remove those that must not: " + strings.Join(repeated, ", ") + "\n"
+	}
+	if len(attachable) > 0 {
+		text += "Containers of docker run in these networks go on, but must be created anew before their next start: " +
+			strings.Join(attachable, ", ") + "\n"
+	}
+	return text
+}
+
+// mayFinish reports whether a service's tasks are not restarted after a success.
+func mayFinish(s swarm.Service) bool {
+	policy := s.Spec.TaskTemplate.RestartPolicy
+	return policy != nil && policy.Condition != "" && policy.Condition != swarm.RestartPolicyConditionAny
 }
 
 // describeService says what the users of a service notice while its tasks are replaced.
@@ -93,6 +125,9 @@ func describeService(s swarm.Service, tasks int) string {
 	}
 	if allAtOnce := parallelism == 0 || parallelism >= replicas; allAtOnce && !startsFirst {
 		text += "; it is down until a new task runs"
+	}
+	if p := s.Spec.TaskTemplate.RestartPolicy; p != nil && p.Condition == swarm.RestartPolicyConditionNone {
+		text += "; its work is interrupted, and begins again"
 	}
 	if len(s.Endpoint.Ports) > 0 {
 		text += "; its published ports refuse connections for a moment"

@@ -1,6 +1,8 @@
 package tasks_test
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -34,5 +36,41 @@ func TestCheck_describesTheWholeMove(t *testing.T) {
 	}
 	if got, err := tasks.Check(t.Context(), f, options); err != nil || got.Final {
 		t.Errorf("after the move, got %+v, %v", got, err)
+	}
+}
+
+func TestCheck_namesWorkThatRunsAgain(t *testing.T) {
+	f := newSwarm("import")
+	f.services[0].Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	f.services[1].Spec.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}}
+	f.networks[0].Attachable = true
+	got, err := tasks.Check(t.Context(), f, tasks.Options{})
+	for _, want := range []string{"import: 2 tasks; its work is interrupted", "must not: agent", "next start: app"} {
+		if err != nil || !strings.Contains(got.Steps, want) {
+			t.Errorf("got %v, and no %q in\n%s", err, want, got.Steps)
+		}
+	}
+}
+
+func TestCheck_refusesWhatWouldMeanSomethingElseOnSkepsNodes(t *testing.T) {
+	f := newSwarm()
+	f.services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id != engine0"}}
+	f.nodes[2].Spec.Availability = swarm.NodeAvailabilityPause
+	_, err := tasks.Check(t.Context(), f, tasks.Options{})
+	refused, ok := errors.AsType[*tasks.ProblemsError](err)
+	if !ok || len(refused.Problems) != 2 {
+		t.Fatalf("got %v, want two problems", err)
+	}
+	if !strings.Contains(refused.Problems[0], "m1 is paused") || !strings.Contains(refused.Problems[1], "ID of an engine") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestMove_replacesATaskThatWaitsForItsRestart(t *testing.T) {
+	f := newSwarm("cron")
+	f.stop(func(t swarm.Task) bool { return t.ServiceID == "cron" && t.NodeID == "engine1" })
+	f.tasks[0].DesiredState, f.tasks[0].Status.State = swarm.TaskStateReady, swarm.TaskStateReady
+	if err := move(t, f, tasks.Options{}); err != nil {
+		t.Fatal(err)
 	}
 }

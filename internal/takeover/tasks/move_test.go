@@ -111,7 +111,10 @@ func TestMove_changesNothingIfTasksCannotMove(t *testing.T) {
 		{"a network with IPv6", func(f *fakeSwarm) { f.networks[0].EnableIPv6 = true }, "network app has IPv6 addresses"},
 		{"a service on an engine's node ID", func(f *fakeSwarm) {
 			f.services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==engine0"}}
-		}, "no node of skep meets the constraints of service a (node.id==engine0)"},
+		}, "node.id==engine0 of service a has the ID of an engine"},
+		{"a service that fits on no node", func(f *fakeSwarm) {
+			f.services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==m9"}}
+		}, "no node of skep meets the constraints of service a (node.hostname==m9)"},
 		{"a secret with a driver", func(f *fakeSwarm) {
 			f.secrets = []swarm.Secret{{ID: "s", Spec: swarm.SecretSpec{Driver: &swarm.Driver{Name: "vault"}}}}
 			f.services[0].Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{

@@ -168,7 +168,8 @@ func hasStopped(s swarm.Service) bool {
 // isOutdated reports whether an update of the service has yet to replace the tasks.
 func isOutdated(s swarm.Service, all []swarm.Task) bool {
 	return !slices.ContainsFunc(all, func(t swarm.Task) bool {
-		return t.DesiredState == swarm.TaskStateRunning && t.Spec.ForceUpdate >= s.Spec.TaskTemplate.ForceUpdate
+		isWanted := t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady
+		return isWanted && t.Spec.ForceUpdate >= s.Spec.TaskTemplate.ForceUpdate
 	})
 }
 

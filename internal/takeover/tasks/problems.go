@@ -44,6 +44,9 @@ func problems(s *state) (all []string) {
 			continue
 		case s.blocksUpdates(e):
 			say("%s", engineDown(e))
+		case e.Spec.Availability == swarm.NodeAvailabilityPause && n.Spec.Availability != swarm.NodeAvailabilityActive:
+			say("the engine of %s is paused, so skep's node there would take none of its tasks: "+
+				"make node %s active, or drain it", e.Description.Hostname, e.ID)
 		}
 		withEngine[n.ID] = true
 	}
@@ -97,7 +100,15 @@ func immovable(s *state) (all []string) {
 			all = append(all, secretProblems(s, service)...)
 			all = append(all, networkProblems(service, on[service.ID])...)
 		}
-		if len(on[service.ID]) == 0 || placement == nil {
+		if placement == nil {
+			continue
+		}
+		if i := slices.IndexFunc(placement.Constraints, s.namesEngineByID); i >= 0 {
+			all = append(all, fmt.Sprintf("the constraint %s of service %s has the ID of an engine, and skep's node has "+
+				"another one: use node.hostname", placement.Constraints[i], service.Spec.Name))
+			continue
+		}
+		if len(on[service.ID]) == 0 {
 			continue
 		}
 		set, err := constraint.Parse(placement.Constraints)
@@ -107,6 +118,13 @@ func immovable(s *state) (all []string) {
 		}
 	}
 	return all
+}
+
+func (s *state) namesEngineByID(expression string) bool {
+	text := strings.ToLower(constraint.Canonical(expression))
+	return slices.ContainsFunc(s.engines, func(e swarm.Node) bool {
+		return text == "node.id=="+e.ID || text == "node.id!="+e.ID
+	})
 }
 
 // networkProblems names a network with --config-from that the tasks of a service use. skep rejects new tasks there

@@ -41,7 +41,9 @@ type clusterState struct {
 	// volumesChanged is set if the site of a task with local volumes may have changed since the last round.
 	volumesChanged bool
 	volumeSettings localvolume.Settings
-	confirmed      startorder.Confirmed
+	// pausedEngines has the IDs of the paused nodes without skep. Their tasks may be moving to skep's nodes.
+	pausedEngines map[string]bool
+	confirmed     startorder.Confirmed
 	// rebalanceAt is the time of the next rebalancing. Zero means that none is planned.
 	rebalanceAt time.Time
 	// failedMoves has the last task that was moved to a node and has ended there, by service and node. The task
@@ -60,7 +62,7 @@ type specKey struct {
 type groupKey struct {
 	specKey
 	node string // preassigned node, as in global services
-	task string // the ID of the group's only task, if that has named volumes
+	task string // the ID of the group's only task, if that needs a volumes.Site
 	// successor is the ID of the group's only task, if that competes with its predecessor.
 	successor string
 }
@@ -101,10 +103,10 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 		groups: map[groupKey]*group{}, positions: map[string]position{},
 		requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
 		successions: map[string]*succession{}, changedSuccessions: map[string]bool{},
-		rebalanceAt: now.Add(settleTime),
+		rebalanceAt: now.Add(settleTime), pausedEngines: map[string]bool{},
 	}
 	for n := range view.Nodes.All() {
-		cs.nodes.Update(n)
+		cs.updateNode(n)
 	}
 	var waiting []*swarmv1.Task
 	for t := range view.Tasks.Unordered() {
@@ -133,7 +135,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 // onCommit updates cs with the events of a store commit.
 func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 	for _, e := range c.Events {
-		cs.volumesChanged = cs.volumesChanged || volumes.MayAffect(e)
+		cs.volumesChanged = cs.volumesChanged || volumes.MayAffect(e) || len(cs.pausedEngines) > 0
 		switch o := e.Object.(type) {
 		case *swarmv1.Task:
 			old, _ := e.Old.(*swarmv1.Task)
@@ -145,9 +147,10 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 			old, _ := e.Old.(*swarmv1.Node)
 			if e.Action == store.Remove {
 				cs.nodes.Remove(o.GetId())
+				delete(cs.pausedEngines, o.GetId())
 				continue
 			}
-			cs.nodes.Update(o)
+			cs.updateNode(o)
 			if isOpen(o) && !isOpen(old) {
 				cs.rebalanceAt = now.Add(settleTime)
 			}
@@ -175,6 +178,14 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 				cs.resetRequirements()
 			}
 		}
+	}
+}
+
+func (cs *clusterState) updateNode(n *swarmv1.Node) {
+	cs.nodes.Update(n)
+	delete(cs.pausedEngines, n.GetId())
+	if n.GetSpec().GetAvailability() == swarmv1.NodeSpec_PAUSE && extension.Stock(n) {
+		cs.pausedEngines[n.GetId()] = true
 	}
 }
 
@@ -249,7 +260,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 		return
 	}
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if localvolume.HasNamedVolume(t.GetSpec()) {
+	if localvolume.HasNamedVolume(t.GetSpec()) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
 		key.task = t.GetId()
 	}
 	if predecessorOf(t) != "" && competes(t) {

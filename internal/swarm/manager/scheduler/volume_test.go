@@ -189,3 +189,26 @@ func TestRun_namesThePluginThatTheNodeWithTheDataLacks(t *testing.T) {
 		t.Errorf("the task waits with %q, want %q", got, want)
 	}
 }
+
+func TestRun_aTaskWithABindMountStaysOnItsMachineInATakeover(t *testing.T) {
+	onMachine := func(plugin string) func(*swarmv1.Node) {
+		return func(n *swarmv1.Node) {
+			n.Description.Hostname, n.Status.Addr = "m", "10.0.0.2"
+			n.Description.Engine = &swarmv1.EngineDescription{Plugins: []*swarmv1.PluginDescription{{Type: plugin}}}
+		}
+	}
+	spec := mounting("/srv", "")
+	spec.GetContainer().GetMounts()[0].Type = swarmv1.Mount_BIND
+	all := service("db", 1, spec)
+	old := tasks.New(nil, all[0].(*swarmv1.Service), 1, "engine", time.Now())
+	old.Id, old.DesiredState, old.Status = "old", swarmv1.TaskState_SHUTDOWN, stoppedAfterRunning()
+	moving := &swarmv1.Annotations{Name: "default", Labels: map[string]string{"skep.takeover": "tasks"}}
+	all = append(all, old, &swarmv1.Cluster{Id: "c", Spec: &swarmv1.ClusterSpec{Annotations: moving}},
+		ready("a"), ready("b", onMachine("Engine API")),
+		ready("engine", onMachine("Volume"), available(swarmv1.NodeSpec_PAUSE)))
+	all = append(service("other", 1, constrained("node.id==b")), all...) // b is busier
+
+	if got := newSwarm(t, all...).settled().Tasks.Get("db.1").GetNodeId(); got != "b" {
+		t.Errorf("the task is on %q, want b", got)
+	}
+}

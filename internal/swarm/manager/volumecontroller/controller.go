@@ -65,10 +65,10 @@ func (c *Controller) Run(ctx context.Context) error {
 	changed := wake.New()
 	goroutines.Go(func() { c.watchStore(ctx, changed) })
 	moves := &runningMoves{goroutines: &goroutines, cancel: map[string]context.CancelFunc{}}
-	silent, restored := silentNodes{}, newRestoreChecks()
+	silent, verified := silentNodes{}, newVerifications()
 	for {
 		enginesChanged, began := c.cfg.Engines.Changed(), time.Now()
-		p, err := c.pass(ctx, moves, silent, restored)
+		p, err := c.pass(ctx, moves, silent, verified)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -115,7 +115,7 @@ type change struct {
 
 // pass reconciles all records once, and starts or cancels moves.
 func (c *Controller) pass(
-	ctx context.Context, moves *runningMoves, silent silentNodes, restored *restoreChecks,
+	ctx context.Context, moves *runningMoves, silent silentNodes, verified *verifications,
 ) (*probe, error) {
 	view := c.cfg.Store.View()
 	users := volumes.Users(view)
@@ -139,7 +139,7 @@ func (c *Controller) pass(
 		}
 		v := &volume{
 			name: name, users: users[name], view: view, probe: p,
-			settings: c.cfg.Settings, now: time.Now(), restored: restored,
+			settings: c.cfg.Settings, now: time.Now(), verified: verified,
 		}
 		next := v.reconcile(ctx, volumes.Get(view, name))
 		if (old == nil) != (next == nil) || (old != nil && !bytes.Equal(old.Encode(), next.Encode())) {

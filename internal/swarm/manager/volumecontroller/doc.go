@@ -9,7 +9,7 @@
 //	reconcile.go   the next version of one record
 //	survey.go      looking for a volume that has no current copy
 //	replicas.go    services that were scaled up from one replica
-//	restored.go    records from a backup
+//	verify.go      records that may be outdated, such as those from a backup
 //	probe.go       what one pass has learned from the engines
 //	move.go        the steps of a move
 //	move_check.go  the reasons why a volume cannot move

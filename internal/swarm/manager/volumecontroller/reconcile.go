@@ -22,7 +22,7 @@ type volume struct {
 	probe    *probe
 	settings localvolume.Settings
 	now      time.Time
-	restored *restoreChecks
+	verified *verifications
 }
 
 // reconcile returns the next version of a record that has no move. It may modify r. Nil stands for no record.
@@ -36,7 +36,7 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 	wasGivenUp := r.State == localvolume.GivenUp
 	v.updateCopies(ctx, r)
 	v.updateNode(r)
-	v.verifyRestored(ctx, r)
+	v.verify(ctx, r)
 	v.updateRival(r)
 	v.followWriters(r)
 	switch r.State {

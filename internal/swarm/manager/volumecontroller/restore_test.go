@@ -126,8 +126,24 @@ func TestRestore_waitsForTheEngineOfANodeThatIsUp(t *testing.T) {
 		s.database("n1")
 		s.engines.change("n3", func(d *disk) { d.silent = true })
 		s.restore(s.failTask)
-		s.wantWaiting("db", "has not moved since the backup")
+		s.wantWaiting("db", "have no newer data")
 		s.engines.change("n3", func(d *disk) { d.silent = false })
 		s.wantRunning("db", "n1")
+	})
+}
+
+func TestRecord_isVerifiedWhenANodeThatCouldNotBeAskedCan(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.do(func(tx *store.Tx) error { return tx.Create(&swarmv1.Node{Id: "engine"}) })
+		s.fill("n1", "data", "old rows")
+		s.deploy("db", mounting("data"), replicas(0))
+		s.pass(time.Minute)
+
+		s.resign()
+		s.join("n4", "n4")
+		s.fill("n4", "data", "new rows")
+		s.lead()
+		s.deploy("db", mounting("data"))
+		s.wantWaiting("db", "n1", "n4", "skep volume use")
 	})
 }

@@ -52,6 +52,7 @@ func (v *volume) discover(ctx context.Context, old *localvolume.Record) *localvo
 		r.State = localvolume.New
 	case len(holders) == 1:
 		r.Place(r.Copies[0].Node, true)
+		r.Unverified = !awaited && v.hasUnreadableNode()
 	case len(inUse) == 1:
 		r.Place(localvolume.NodeOf(v.view.Nodes.Get(inUse[0])), true)
 	default:
@@ -59,6 +60,9 @@ func (v *volume) discover(ctx context.Context, old *localvolume.Record) *localvo
 	}
 	return r
 }
+
+// hasUnreadableNode reports whether managers cannot ask all nodes, as between the steps of a takeover.
+func (v *volume) hasUnreadableNode() bool { return len(v.probe.inventories()) < v.view.Nodes.Len() }
 
 func (v *volume) hasWaitingTask() bool {
 	return anyTask(v.users, func(t *swarmv1.Task) bool { return tasks.Active(t) && !tasks.WasAssigned(t) })

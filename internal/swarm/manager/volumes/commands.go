@@ -42,7 +42,7 @@ func Use(tx *store.Tx, volume, nodeID string, now time.Time) error {
 		r = &localvolume.Record{Name: volume}
 	case r.State == localvolume.Placed && r.Node.ID == nodeID:
 		r.DropRival()
-		r.Restored = false
+		r.Unverified = false
 		return Put(tx, r)
 	default:
 		if _, err := idleRecord(tx.View, volume); err != nil {

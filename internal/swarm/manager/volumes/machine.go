@@ -1,6 +1,8 @@
 package volumes
 
 import (
+	"slices"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -25,6 +27,32 @@ func Successor(v *store.View, nodeID string) string {
 		}
 	}
 	return nodeID
+}
+
+// UsesMachine reports whether a task has mounts or ports that belong to its machine.
+func UsesMachine(t *swarmv1.Task) bool {
+	isOfHost := func(p *swarmv1.PortConfig) bool { return p.GetPublishMode() == swarmv1.PortConfig_HOST }
+	hasMounts := len(t.GetSpec().GetContainer().GetMounts()) > 0
+	return hasMounts || slices.ContainsFunc(t.GetEndpoint().GetSpec().GetPorts(), isOfHost)
+}
+
+// formerEngine returns the stock engine on which the slot of t ran last, if that has a Successor, or else "". The
+// replacement should stay on that machine: its bind mounts have their data there, and other machines may still have
+// its ports in use.
+func formerEngine(v *store.View, t *swarmv1.Task) string {
+	if t.GetNodeId() != "" || !extension.MovesTasks(v.Cluster()) {
+		return ""
+	}
+	var last *swarmv1.Task
+	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
+		if HasStarted(other) && (last == nil || byAge(last, other) < 0) {
+			last = other
+		}
+	}
+	if last == nil || Successor(v, last.GetNodeId()) == last.GetNodeId() {
+		return ""
+	}
+	return last.GetNodeId()
 }
 
 // HasRejoined reports whether n is down while a node that is up has its hostname, as after a machine has left

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -104,7 +105,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		}
 	}
 	if !site.Required {
-		site.Node = Successor(v, preferred)
+		site.Node = Successor(v, cmp.Or(preferred, formerEngine(v, t)))
 	}
 	if site.Wait == "" && !site.Unknown {
 		site.waitForWriters(v, service, t)
@@ -158,9 +159,9 @@ func (s *Site) require(v *store.View, r *localvolume.Record, service string) {
 			s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", both, r.Name)
 			return
 		}
-		if r.Restored {
+		if r.Unverified {
 			s.Wait, s.Record = extension.VolumeBusyMessage(fmt.Sprintf("the engines of all nodes that are up have shown "+
-				"that the volume %s has not moved since the backup; or choose it: skep volume use %[1]s %s", r.Name, r.Node)), r
+				"that they have no newer data of the volume %s; or choose it: skep volume use %[1]s %s", r.Name, r.Node)), r
 			return
 		}
 		s.requireNode(v, r, r.Node)

@@ -51,7 +51,10 @@ func mustStopBefore(c container.Summary, t *swarmv1.Task) bool {
 	if c.Labels[containerspec.LabelNodeID] == t.GetNodeId() {
 		return false
 	}
-	slot := t.GetServiceAnnotations().GetName() + "." + swarmv1.TaskPlace(t) + "."
+	slot := t.GetServiceAnnotations().GetName() + "."
+	if t.GetSlot() > 0 { // else the name has the ID of the node, which the engine does not share with skep
+		slot += swarmv1.TaskPlace(t) + "."
+	}
 	return c.Labels[skeplabel.Task] != "" || strings.HasPrefix(c.Labels[containerspec.LabelTaskName], slot)
 }
 

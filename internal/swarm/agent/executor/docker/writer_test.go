@@ -44,3 +44,16 @@ func TestForeignWriter_findsOnlyWritersOfOtherNodes(t *testing.T) {
 		})
 	}
 }
+
+func TestForeignWriter_findsDockersTaskOfAGlobalService(t *testing.T) {
+	engine := newFake(t)
+	engine.AddContainer(enginetest.Container{
+		Name: "old", Running: true, Mounts: []map[string]any{{"Type": "volume", "Name": "data", "RW": true}},
+		Labels: map[string]string{"com.docker.swarm.node.id": "n0", "com.docker.swarm.task.name": "web.n0.t0"},
+	})
+	global := taskWithVolume(nil)
+	global.Slot = 0
+	if got, err := run(t, engine).ForeignWriter(t.Context(), global); err != nil || got == nil {
+		t.Errorf("got %v, %v", got, err)
+	}
+}

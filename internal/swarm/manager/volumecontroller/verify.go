@@ -10,15 +10,14 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// This file is for records from a backup. A volume may have moved since, which leaves data that the record does not
-// know on another node.
+// This file is for records with the mark Unverified. If one is outdated, another node has data that it does not know.
 
 // confirmTime is how long a task from a backup must stay running while its node answers. The node would have reported
 // by then that the task is gone.
 const confirmTime = 30 * time.Second
 
-// restoreChecks is what has been found out about records from a backup. It lasts across passes.
-type restoreChecks struct {
+// verifications is what has been found out about such records. It lasts across passes.
+type verifications struct {
 	// runningSince has the time since which a task runs on the recorded copy, by volume.
 	runningSince map[string]time.Time
 	// cleared has the nodes that are known to have no newer data.
@@ -27,27 +26,27 @@ type restoreChecks struct {
 
 type volumeOnNode struct{ volume, nodeID string }
 
-func newRestoreChecks() *restoreChecks {
-	return &restoreChecks{runningSince: map[string]time.Time{}, cleared: map[volumeOnNode]bool{}}
+func newVerifications() *verifications {
+	return &verifications{runningSince: map[string]time.Time{}, cleared: map[volumeOnNode]bool{}}
 }
 
-// verifyRestored ends the mark Restored once it is known whether the recorded copy is still the current one. If another
+// verify ends the mark Unverified once it is known whether the recorded copy is still the current one. If another
 // one may be newer, a user must choose. Nodes that are down may return, so the mark stays until a task needs the volume.
-func (v *volume) verifyRestored(ctx context.Context, r *localvolume.Record) {
-	if !r.Restored {
+func (v *volume) verify(ctx context.Context, r *localvolume.Record) {
+	if !r.Unverified {
 		return
 	}
 	runsThere := func(t *swarmv1.Task) bool {
 		return tasks.Wanted(t) && tasks.Running(t) && t.GetNodeId() == r.Node.ID
 	}
 	if anyTask(v.soleWriters(false), runsThere) {
-		r.Restored = !v.isConfirmed(r)
+		r.Unverified = !v.isConfirmed(r)
 		return
 	}
-	delete(v.restored.runningSince, v.name)
+	delete(v.verified.runningSince, v.name)
 	newer, complete := v.findNewer(ctx, r)
 	if len(newer) == 0 {
-		r.Restored = !complete || !v.hasWaitingTask()
+		r.Unverified = !complete || !v.hasWaitingTask()
 		return
 	}
 	for _, id := range append(newer, r.Node.ID) {
@@ -60,7 +59,7 @@ func (v *volume) verifyRestored(ctx context.Context, r *localvolume.Record) {
 
 // isConfirmed reports whether the task on the recorded copy has gone on running for confirmTime.
 func (v *volume) isConfirmed(r *localvolume.Record) bool {
-	since := v.restored.runningSince
+	since := v.verified.runningSince
 	if !v.probe.inventories()[r.Node.ID].Answers {
 		delete(since, v.name)
 		return false
@@ -79,13 +78,13 @@ func (v *volume) findNewer(ctx context.Context, r *localvolume.Record) (newer []
 	for id, inventory := range v.probe.inventories() {
 		at := volumeOnNode{v.name, id}
 		switch {
-		case v.restored.cleared[at]:
+		case v.verified.cleared[at]:
 		case !inventory.Answers:
 			complete = complete && (id == r.Node.ID || !v.probe.isUp(id))
 		case inventory.Volumes[v.name].KeepsData && v.mayBeNewer(ctx, r, id):
 			newer = append(newer, id)
 		default:
-			v.restored.cleared[at] = true
+			v.verified.cleared[at] = true
 		}
 	}
 	slices.Sort(newer)
