@@ -173,7 +173,9 @@ func (t *Tracker) countFailures(s Snapshot) {
 		// After an automatic rollback, the tasks of the failed version are not up to date.
 		if isCurrent(s, task) || isRollback(updateState(s.Service)) && t.change == Deployed {
 			t.culprit = &task
-			t.failures[replicaOf(s.Service, task)]++
+			if !extension.EndedWithEngine(&swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED, Err: task.Status.Err}) {
+				t.failures[replicaOf(s.Service, task)]++
+			}
 		}
 	}
 }

@@ -180,3 +180,13 @@ func TestObserve_showsOldTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestObserve_doesNotCountRestartsOfEngines(t *testing.T) {
+	restarted := snapshot(replicas(1), "1:failed 1:failed 1:failed 1:ready")
+	for i := range 3 {
+		restarted.Tasks[i].Status.Err = extension.MessageEngineStopped
+	}
+	if got := progress.NewTracker(progress.Deployed, nil).Observe(restarted, time.Time{}); got.State != progress.Waiting {
+		t.Errorf("got %+v", got)
+	}
+}
