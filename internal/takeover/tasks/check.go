@@ -100,7 +100,7 @@ func sideEffects(s *state) (text string) {
 			"remove those that must not: " + strings.Join(repeated, ", ") + "\n"
 	}
 	if len(attachable) > 0 {
-		text += "Containers of docker run in these networks go on, but must be created anew before their next start: " +
+		text += "Containers of docker run in these networks must be created anew before their next start: " +
 			strings.Join(attachable, ", ") + "\n"
 	}
 	return text

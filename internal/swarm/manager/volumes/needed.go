@@ -3,64 +3,48 @@ package volumes
 import (
 	"slices"
 	"strconv"
+	"sync"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
-// Needed returns the names of the volumes that a node must keep even if no container uses them: those that are
-// being moved, and those with data that a service would get, or that a user may yet choose for it. That includes copies
-// that were given up, because their data exists nowhere else.
+// Needed returns the names of the volumes that a node must keep even if no container uses them: those that are being
+// moved, and those of existing services. The exception is a copy that a move has left, because all its data went into
+// the current one.
 func Needed(v *store.View, nodeID string) []string {
 	hostname := v.Nodes.Get(nodeID).GetDescription().GetHostname()
 	// A machine has a second node during a takeover, and after it has joined again.
 	here := func(n localvolume.Node) bool {
 		return n.ID == nodeID || (hostname != "" && hostname == v.Nodes.Get(n.ID).GetDescription().GetHostname())
 	}
-	var users map[string][]*User
-	mountedBy := func(volume string) []string {
-		if users == nil {
-			users = Users(v)
-		}
-		return servicesOf(v, users[volume], volume)
-	}
+	users := sync.OnceValue(func() map[string][]*User { return Users(v) })
 	var names []string
 	for r := range All(v) {
-		undecided := r.State == localvolume.Ambiguous || r.State == localvolume.Missing
-		needed := r.Move != nil
-		if !needed && (undecided || here(r.Node)) {
-			needed = len(mountedBy(r.Name)) > 0
-		}
-		for _, c := range r.Copies {
-			switch {
-			case needed || !here(c.Node):
-			case c.Origin == localvolume.Separate:
-				needed = slices.Contains(mountedBy(r.Name), c.Service)
-			case c.Origin == localvolume.Abandoned || c.Rival:
-				needed = len(mountedBy(r.Name)) > 0
-			}
-		}
-		if needed {
+		isOlder := slices.ContainsFunc(r.Copies, func(c localvolume.Copy) bool {
+			return c.Origin == localvolume.Moved && !c.Rival && here(c.Node)
+		})
+		isExpendable := isOlder && r.State == localvolume.Placed && !r.Unverified && !here(r.Node)
+		if r.Move != nil || (!isExpendable && isMounted(v, users(), r.Name)) {
 			names = append(names, r.Name)
 		}
 	}
 	return names
 }
 
-// servicesOf returns the names of a volume's users, and of the services that mount it once they are scaled up.
-func servicesOf(v *store.View, users []*User, volume string) []string {
-	var names []string
-	for _, u := range users {
-		names = append(names, u.Name())
+// isMounted reports whether a volume has users, or a service mounts it once it is scaled up.
+func isMounted(v *store.View, users map[string][]*User, volume string) bool {
+	if len(users[volume]) > 0 {
+		return true
 	}
 	slots := numbersIn(volume)
 	for s := range v.Services.All() {
 		if mountsInAny(s, slots, volume) {
-			names = append(names, nameOf(s))
+			return true
 		}
 	}
-	return names
+	return false
 }
 
 func mountsInAny(s *swarmv1.Service, slots []uint64, volume string) bool {

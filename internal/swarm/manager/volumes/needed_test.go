@@ -14,30 +14,27 @@ import (
 // The service db has no replicas. It mounts data, and a volume for each slot. The machine of a has joined again as z.
 func TestNeeded(t *testing.T) {
 	a, b := localvolume.Node{ID: "a"}, localvolume.Node{ID: "b"}
-	placed := func(name string, origin localvolume.CopyOrigin, service string) localvolume.Record {
-		copies := []localvolume.Copy{{Node: b, Origin: origin, Service: service}}
+	placed := func(name string, origin localvolume.CopyOrigin) localvolume.Record {
+		copies := []localvolume.Copy{{Node: b, Origin: origin}}
 		return localvolume.Record{Name: name, State: localvolume.Placed, Node: a, Copies: copies}
 	}
-	moving := placed("unused", localvolume.Moved, "")
+	moving := placed("unused", localvolume.Moved)
 	moving.Move = &localvolume.Move{To: b}
-	rival := placed("data", localvolume.Found, "")
-	rival.Copies[0].Rival = true
+	rival, unverified := placed("data", localvolume.Moved), placed("data", localvolume.Moved)
+	rival.Copies[0].Rival, unverified.Unverified = true, true
 	for name, c := range map[string]struct {
 		record localvolume.Record
 		on     string
 	}{
-		"current":               {placed("data", localvolume.Moved, ""), "a z"},
-		"of a removed slot":     {placed("pg1612", localvolume.Moved, ""), "a z"},
-		"without a service":     {placed("unused2", localvolume.Moved, ""), ""},
-		"separate":              {placed("data", localvolume.Separate, "db"), "a b z"},
-		"separate, and unused":  {placed("data", localvolume.Separate, "removed"), "a z"},
-		"abandoned":             {placed("data", localvolume.Abandoned, ""), "a b z"},
-		"abandoned, and unused": {placed("unused2", localvolume.Abandoned, ""), ""},
-		"rival":                 {rival, "a b z"},
-		"moving":                {moving, "a b c z"},
-		"ambiguous":             {localvolume.Record{Name: "data", State: localvolume.Ambiguous}, "a b c z"},
-		"missing":               {localvolume.Record{Name: "data", State: localvolume.Missing, Node: a}, "a b c z"},
-		"given up":              {localvolume.Record{Name: "data", State: localvolume.GivenUp}, ""},
+		"left by a move":    {placed("data", localvolume.Moved), "a c z"},
+		"of a removed slot": {placed("pg1612", localvolume.Moved), "a c z"},
+		"without a service": {placed("unused2", localvolume.Abandoned), ""},
+		"given up":          {placed("data", localvolume.Abandoned), "a b c z"},
+		"rival":             {rival, "a b c z"},
+		"unverified":        {unverified, "a b c z"},
+		"moving":            {moving, "a b c z"},
+		"ambiguous":         {localvolume.Record{Name: "data", State: localvolume.Ambiguous}, "a b c z"},
+		"missing":           {localvolume.Record{Name: "data", State: localvolume.Missing, Node: a}, "a b c z"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := storetest.New(t)
