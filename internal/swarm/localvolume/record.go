@@ -35,8 +35,8 @@ type Record struct {
 	Candidates []string `json:"candidates,omitempty"`
 	// Surveyed is set once Candidates is valid in the state GivenUp.
 	Surveyed bool `json:"surveyed,omitempty"`
-	// Unverified is set in the state Placed while another node may have newer data: the record is from a backup, or
-	// from a survey that could not ask all nodes. Sole writers wait until the nodes were asked.
+	// Unverified is set in the state Placed while another node may have newer data: the record is from a backup, from
+	// old tasks, or from a survey that could not ask all nodes. Sole writers wait until the nodes were asked.
 	Unverified bool `json:"unverified,omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:"move,omitempty"`

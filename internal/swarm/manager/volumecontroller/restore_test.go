@@ -7,6 +7,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 )
 
@@ -145,5 +146,25 @@ func TestRecord_isVerifiedWhenANodeThatCouldNotBeAskedCan(t *testing.T) {
 		s.lead()
 		s.deploy("db", mounting("data"))
 		s.wantWaiting("db", "n1", "n4", "skep volume use")
+	})
+}
+
+func TestRecord_doesNotTrustTheHistoryOfASlotThatDockerHasScaledAway(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.resign()
+		s.fill("n1", "data", "old rows")
+		s.fill("n2", "data", "new rows")
+		s.deploy("db", mounting("data"), replicas(0))
+		s.do(func(tx *store.Tx) error {
+			older := tasks.New(nil, tx.Services.Get("db"), 1, "n1", time.Now())
+			older.DesiredState = swarmv1.TaskState_SHUTDOWN
+			older.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+			return tx.Create(older)
+		})
+		s.lead()
+		s.pass(time.Minute)
+
+		s.deploy("db", mounting("data"))
+		s.wantWaiting("db", "n1", "n2", "skep volume use")
 	})
 }

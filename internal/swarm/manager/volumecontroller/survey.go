@@ -87,6 +87,8 @@ func (v *volume) fromHistory(ctx context.Context) *localvolume.Record {
 		case r == nil:
 			r = &localvolume.Record{Name: v.name, Owner: u.Name()}
 			r.Place(localvolume.NodeOf(n), true)
+			// When Docker scales a slot away, it deletes the newest task, and keeps older ones.
+			r.Unverified = !slices.ContainsFunc(u.Tasks, tasks.Wanted)
 		case n.GetId() != r.Node.ID && v.settings.Waits(u.Service):
 			v.addSeparate(r, u, n)
 		}
