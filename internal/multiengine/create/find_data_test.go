@@ -83,10 +83,13 @@ func TestCreate_isNotMisledByContainersThatHaveNotWrittenTheData(t *testing.T) {
 	readOnly := volumeAt("data")
 	readOnly[0]["RW"] = false
 	engines[0].AddContainer(enginetest.Container{Name: "reader", Mounts: readOnly, Running: true})
-	engines[1].AddContainer(enginetest.Container{Name: "created", Mounts: volumeAt("data")})
+	created := engines[1].AddContainer(enginetest.Container{Name: "created", Mounts: volumeAt("data")})
 	left := enginetest.Container{Name: "left", Mounts: volumeAt("data"), Created: time.Now().Add(-time.Hour).Unix()}
 	engines[2].SetState(engines[2].AddContainer(left), container.State{Status: container.StateExited})
 	c := enginetest.Cluster(t, clustertest.Strategy(t, "spread"), engines...)
+	if err := c.Remove(t.Context(), created, nil); err != nil {
+		t.Fatal(err)
+	}
 
 	if node, warnings := createWithWarnings(t, c, withData); node != "n4" || warnings != "" {
 		t.Errorf("on %s with the warnings %q, want n4", node, warnings)

@@ -132,8 +132,8 @@ func (ns *Networks) resolveConfigFrom(r *networkRequest) error {
 	return nil
 }
 
-// followProjectData restricts a network of a Compose project to the engines with the data of the project's volumes. These
-// outlive `compose down`, and the containers need both.
+// followProjectData restricts a network of a Compose project to the engines with the data of the project's volumes.
+// These outlive `compose down`, and the containers need both.
 func (ns *Networks) followProjectData(ctx context.Context, r *networkRequest) {
 	var labels map[string]string
 	_, _ = r.body.Decode("Labels", &labels) // the engine reports fields that cannot be decoded

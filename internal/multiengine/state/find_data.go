@@ -76,11 +76,11 @@ func (c *Cluster) holdersWithoutWriter(r *Request, name string) (holders []*Memb
 // hadVolume reports whether the engine had a volume before the manager last connected to it, or may have.
 func (m *Member) hadVolume(name string) bool {
 	return slices.ContainsFunc(m.Volumes(), func(v *engine.Volume) bool {
-		var listed struct{ CreatedAt time.Time }
-		if v.Name != name || json.Unmarshal(v.Raw, &listed) != nil {
-			return v.Name == name
+		if v.Name != name || VolumeOptions(v)["type"] == "tmpfs" { // that is empty without a container
+			return false
 		}
-		return m.predates(listed.CreatedAt)
+		var listed struct{ CreatedAt time.Time }
+		return json.Unmarshal(v.Raw, &listed) != nil || m.predates(listed.CreatedAt)
 	})
 }
 
@@ -89,10 +89,11 @@ func (m *Member) predates(at time.Time) bool {
 	return EngineNow(m.Engine).Sub(at) > time.Since(m.Status().Connected)
 }
 
-// recordMount records the write of a container that is not in the inventory. After a short loss of the connection, the
-// events are all that is left of one that was removed meanwhile.
+// recordMount records the write of a container that the inventory does not show as started. With --rm, it may be gone
+// before it is inspected, and after a short loss of the connection, the events are all that is left of it.
 func (c *Cluster) recordMount(e *engine.Engine, ev engine.Event) {
-	if ev.Actor.Attributes["read/write"] != "true" || e.Container(ev.Actor.Attributes["container"]) != nil {
+	known := e.Container(ev.Actor.Attributes["container"])
+	if ev.Actor.Attributes["read/write"] != "true" || (known != nil && HasStarted(&known.State)) {
 		return
 	}
 	c.mu.RLock()

@@ -92,7 +92,6 @@ func (v *nodeCache) recordVolumeUse(gone []*engine.Container) {
 	for _, c := range gone {
 		for _, m := range c.Mounts {
 			used := lastUseBy(c, m)
-			used.writes = m.RW && !used.at.IsZero() // with --rm, it may have run and ended before it was inspected
 			if used.running {
 				used.running, used.at = false, time.Now()
 			}
