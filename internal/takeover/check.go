@@ -169,15 +169,13 @@ func (t *Takeover) checkRestrictions(ctx context.Context, v *view) error {
 	if !t.Back && len(v.engineManagers()) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	all, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	services, err := v.services(ctx)
 	if err != nil {
-		return fmt.Errorf("list the services: %w", err)
+		return err
 	}
 	var found, reading []string
-	for i := range all.Items {
-		spec := &all.Items[i].Spec
+	for i := range services {
+		spec := &services[i].Spec
 		if _, ok := spec.Labels[skeplabel.Publish]; ok {
 			found = append(found, spec.Name)
 		}
@@ -209,9 +207,9 @@ func (t *Takeover) checkInternalPorts(ctx context.Context, v *view) error {
 	if err != nil {
 		return fmt.Errorf("list the networks: %w", err)
 	}
-	services, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	services, err := v.services(ctx)
 	if err != nil {
-		return fmt.Errorf("list the services: %w", err)
+		return err
 	}
 	closed := map[string]bool{}
 	for _, n := range networks.Items {
@@ -220,8 +218,8 @@ func (t *Takeover) checkInternalPorts(ctx context.Context, v *view) error {
 	isOpen := func(a api.NetworkAttachmentConfig) bool { return !closed[a.Target] }
 	isIngress := func(p api.PortConfig) bool { return p.PublishMode != api.PortConfigPublishModeHost }
 	var found []string
-	for i := range services.Items {
-		s := &services.Items[i]
+	for i := range services {
+		s := &services[i]
 		attached := s.Spec.TaskTemplate.Networks
 		if len(attached) > 0 && !slices.ContainsFunc(attached, isOpen) && slices.ContainsFunc(s.Endpoint.Ports, isIngress) {
 			found = append(found, s.Spec.Name)

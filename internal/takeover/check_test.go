@@ -186,8 +186,17 @@ func TestCheck_refusesConstraintsOnTheRole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = (&Takeover{engine: c, skep: c}).Check(t.Context())
+	takeover := &Takeover{engine: c, skep: c, Out: io.Discard}
+	_, err = takeover.Check(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "node.role: db;") {
-		t.Errorf("got %v", err)
+		t.Errorf("Check = %v", err)
 	}
+	// With --join, Check cannot read the services yet.
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if err := takeover.Run(ctx); err == nil || !strings.Contains(err.Error(), "node.role: db;") {
+			t.Errorf("Run = %v", err)
+		}
+	})
 }

@@ -2,12 +2,10 @@ package takeover
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/client"
 )
 
 // checkRoles returns an error if a service has a constraint on the role of nodes while engines are still managers.
@@ -16,18 +14,16 @@ func (t *Takeover) checkRoles(ctx context.Context, v *view) error {
 	if t.Back || len(v.engineManagers()) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	all, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	services, err := v.services(ctx)
 	if err != nil {
-		return fmt.Errorf("list the services: %w", err)
+		return err
 	}
 	isAboutRole := func(constraint string) bool {
 		return strings.HasPrefix(strings.ToLower(strings.TrimSpace(constraint)), "node.role")
 	}
 	var found []string
-	for i := range all.Items {
-		spec := &all.Items[i].Spec
+	for i := range services {
+		spec := &services[i].Spec
 		if p := spec.TaskTemplate.Placement; p != nil && slices.ContainsFunc(p.Constraints, isAboutRole) {
 			found = append(found, spec.Name)
 		}

@@ -64,6 +64,16 @@ type view struct {
 	locked *client.Client
 }
 
+func (v *view) services(ctx context.Context) ([]api.Service, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	all, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("list the services: %w", err)
+	}
+	return all.Items, nil
+}
+
 // look reads the swarm.
 func (t *Takeover) look(ctx context.Context) (*view, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -114,7 +124,7 @@ func (t *Takeover) Run(ctx context.Context) error {
 	read := func(ctx context.Context) (*view, error) {
 		v, err := t.look(ctx)
 		if err == nil && v.through != nil && !checked {
-			err = cmp.Or(t.checkSecrets(ctx, v), t.checkRestrictions(ctx, v))
+			err = cmp.Or(t.checkSecrets(ctx, v), t.checkRestrictions(ctx, v), t.checkRoles(ctx, v))
 			checked = err == nil
 		}
 		return v, err

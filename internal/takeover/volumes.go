@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	api "github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/localvolume"
@@ -17,11 +16,11 @@ import (
 
 // volumeChanges returns what changes for services with local volumes when skep manages them, as text.
 func volumeChanges(ctx context.Context, v *view) (string, error) {
-	all, err := v.through.ServiceList(ctx, client.ServiceListOptions{})
+	services, err := v.services(ctx)
 	if err != nil {
-		return "", fmt.Errorf("list the services: %w", err)
+		return "", err
 	}
-	return describeVolumes(all.Items), nil
+	return describeVolumes(services), nil
 }
 
 func describeVolumes(services []api.Service) string {
