@@ -185,6 +185,17 @@ func TestManage_logsDiscoveryWarnings(t *testing.T) {
 	}
 }
 
+func TestManage_warnsOfAnAdvertisedAddressWithoutReplication(t *testing.T) {
+	var f manageFlags
+	f.register(&cobra.Command{})
+	f.advertise = "10.0.0.1:4000"
+	var log bytes.Buffer
+	_, err := f.config([]string{"nodes://10.0.0.1:2375"}, noEnv, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil || !strings.Contains(log.String(), "no effect without --replication") {
+		t.Errorf("got %v, and the log %q", err, log.String())
+	}
+}
+
 func TestHostsOf_readsTheEnvironmentOrTakesLoopback(t *testing.T) {
 	env := map[string]string{"SWARM_HOST": "tcp://127.0.0.1:1, unix:///x"}
 	if got := hostsOf(func(n string) string { return env[n] }, ""); len(got) != 2 || got[1] != "unix:///x" {

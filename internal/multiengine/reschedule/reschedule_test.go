@@ -125,9 +125,9 @@ func TestReschedule_stopsAContainerThatReturnsWhileItsReplacementRuns(t *testing
 	data.Mounts = []map[string]any{{"Type": "volume", "Name": clustertest.ID("aa"), "Destination": "/data"}}
 	holds := engines[0].AddContainer(data)
 	empty := clustertest.Web("b")
-	empty.HostConfig = map[string]any{"Binds": []string{"named:/data"}}
+	empty.HostConfig = map[string]any{"Binds": []string{"named:/data"}, "Init": true}
 	empty.Mounts = []map[string]any{{"Type": "volume", "Name": "named", "Destination": "/data"}}
-	engines[0].AddContainer(empty)
+	withInit := engines[0].AddContainer(empty)
 	written := engines[0].AddContainer(clustertest.Web("c"))
 	c := enginetest.Cluster(t, cfg, engines...)
 	events := clusterEvents(t, c)
@@ -138,6 +138,8 @@ func TestReschedule_stopsAContainerThatReturnsWhileItsReplacementRuns(t *testing
 	})
 	engines[0].Up()
 	unchanged(engines[0])
+	mountPoints := `[{"Path":"/sbin","Kind":0},{"Path":"/sbin/docker-init","Kind":1},{"Path":"/data","Kind":1}]`
+	engines[0].Handle("GET", "/containers/"+withInit+"/changes", clustertest.Respond(mountPoints))
 	engines[0].Handle("GET", "/containers/"+written+"/changes", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `[{"Path":"/x","Kind":1}]`) })
 	enginetest.Eventually(t, "all is settled on n1", func() bool {
 		return len(engines[0].Containers()) == 2 &&

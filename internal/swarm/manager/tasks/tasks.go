@@ -112,7 +112,7 @@ func Serves(t *swarmv1.Task) bool {
 	return Running(t) && Wanted(t) && extension.ReadinessOf(t.GetStatus()) != extension.Awaited
 }
 
-// EndedItself reports whether a task ended without having been asked to, by the managers or by its engine's shutdown.
+// EndedItself reports whether a task has ended on its own: neither the managers nor its engine's shutdown stopped it.
 func EndedItself(t *swarmv1.Task) bool {
 	switch t.GetStatus().GetState() {
 	case swarmv1.TaskState_COMPLETE, swarmv1.TaskState_FAILED, swarmv1.TaskState_REJECTED:

@@ -65,7 +65,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	changed := wake.New()
 	goroutines.Go(func() { c.watchStore(ctx, changed) })
 	moves := &runningMoves{goroutines: &goroutines, cancel: map[string]context.CancelFunc{}}
-	silent, verified := silentNodes{}, newVerifications()
+	silent, verified := silentNodes{}, verifications{}
 	for {
 		enginesChanged, began := c.cfg.Engines.Changed(), time.Now()
 		p, err := c.pass(ctx, moves, silent, verified)
@@ -115,7 +115,7 @@ type change struct {
 
 // pass reconciles all records once, and starts or cancels moves.
 func (c *Controller) pass(
-	ctx context.Context, moves *runningMoves, silent silentNodes, verified *verifications,
+	ctx context.Context, moves *runningMoves, silent silentNodes, verified verifications,
 ) (*probe, error) {
 	view := c.cfg.Store.View()
 	users := volumes.Users(view)
@@ -128,6 +128,7 @@ func (c *Controller) pass(
 	for r := range volumes.All(view) {
 		records[r.Name] = r
 	}
+	maps.DeleteFunc(verified, func(name string, _ *verification) bool { return records[name] == nil })
 	p := newProbe(c.cfg.Engines, view, silent)
 	var changes []change
 	inProgress := map[string][]*localvolume.Record{}

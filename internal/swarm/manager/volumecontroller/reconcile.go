@@ -22,7 +22,7 @@ type volume struct {
 	probe    *probe
 	settings localvolume.Settings
 	now      time.Time
-	verified *verifications
+	verified verifications
 }
 
 // reconcile returns the next version of a record that has no move. It may modify r. Nil stands for no record.

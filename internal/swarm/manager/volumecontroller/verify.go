@@ -16,25 +16,23 @@ import (
 // by then that the task is gone.
 const confirmTime = 30 * time.Second
 
-// verifications is what has been found out about such records. It lasts across passes.
-type verifications struct {
-	// runningSince has the time since which a task runs on the recorded copy, by volume.
-	runningSince map[string]time.Time
-	// cleared has the nodes that are known to have no newer data.
-	cleared map[volumeOnNode]bool
-}
+// verifications has the progress for each such record, by volume. It lasts across passes.
+type verifications map[string]*verification
 
-type volumeOnNode struct{ volume, nodeID string }
-
-func newVerifications() *verifications {
-	return &verifications{runningSince: map[string]time.Time{}, cleared: map[volumeOnNode]bool{}}
+type verification struct {
+	runningSince time.Time       // of the task on the recorded copy; zero if there is none
+	cleared      map[string]bool // the IDs of the nodes that are known to have no newer data
 }
 
 // verify ends the mark Unverified once it is known whether the recorded copy is still the current one. If another
 // one may be newer, a user must choose. Nodes that are down may return, so the mark stays until a task needs the volume.
 func (v *volume) verify(ctx context.Context, r *localvolume.Record) {
 	if !r.Unverified {
+		delete(v.verified, v.name)
 		return
+	}
+	if v.verified[v.name] == nil {
+		v.verified[v.name] = &verification{cleared: map[string]bool{}}
 	}
 	runsThere := func(t *swarmv1.Task) bool {
 		return tasks.Wanted(t) && tasks.Running(t) && t.GetNodeId() == r.Node.ID
@@ -43,7 +41,7 @@ func (v *volume) verify(ctx context.Context, r *localvolume.Record) {
 		r.Unverified = !v.isConfirmed(r)
 		return
 	}
-	delete(v.verified.runningSince, v.name)
+	v.verified[v.name].runningSince = time.Time{}
 	newer, complete := v.findNewer(ctx, r)
 	if len(newer) == 0 {
 		r.Unverified = !complete || !v.hasWaitingTask()
@@ -59,16 +57,16 @@ func (v *volume) verify(ctx context.Context, r *localvolume.Record) {
 
 // isConfirmed reports whether the task on the recorded copy has gone on running for confirmTime.
 func (v *volume) isConfirmed(r *localvolume.Record) bool {
-	since := v.verified.runningSince
+	progress := v.verified[v.name]
 	if !v.probe.inventories()[r.Node.ID].Answers {
-		delete(since, v.name)
+		progress.runningSince = time.Time{}
 		return false
 	}
-	if since[v.name].IsZero() {
-		since[v.name] = v.now
+	if progress.runningSince.IsZero() {
+		progress.runningSince = v.now
 	}
 	v.probe.incomplete = true // no event marks the end of that time
-	return v.now.Sub(since[v.name]) >= confirmTime
+	return v.now.Sub(progress.runningSince) >= confirmTime
 }
 
 // findNewer returns the sorted IDs of the nodes that may have newer data than the recorded copy. complete is false if a
@@ -76,15 +74,14 @@ func (v *volume) isConfirmed(r *localvolume.Record) bool {
 func (v *volume) findNewer(ctx context.Context, r *localvolume.Record) (newer []string, complete bool) {
 	complete = true
 	for id, inventory := range v.probe.inventories() {
-		at := volumeOnNode{v.name, id}
 		switch {
-		case v.verified.cleared[at]:
+		case v.verified[v.name].cleared[id]:
 		case !inventory.Answers:
 			complete = complete && (id == r.Node.ID || !v.probe.isUp(id))
 		case inventory.Volumes[v.name].KeepsData && v.mayBeNewer(ctx, r, id):
 			newer = append(newer, id)
 		default:
-			v.verified.cleared[at] = true
+			v.verified[v.name].cleared[id] = true
 		}
 	}
 	slices.Sort(newer)
