@@ -14,6 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/node"
@@ -73,14 +74,7 @@ func (e *shownEngine) Prepare(ctx context.Context, task *swarmv1.Task, files []e
 	id := e.api.AddContainer(simengine.Container{
 		Name: name, Image: task.GetSpec().GetContainer().GetImage(), Created: time.Now().Unix(),
 		ImageID: fmt.Sprintf("sha256:%064d", 1), HostConfig: e.host,
-		Labels: map[string]string{
-			"com.docker.swarm.node.id":      task.GetNodeId(),
-			"com.docker.swarm.service.id":   task.GetServiceId(),
-			"com.docker.swarm.service.name": task.GetServiceAnnotations().GetName(),
-			"com.docker.swarm.task":         "",
-			"com.docker.swarm.task.id":      task.GetId(),
-			"com.docker.swarm.task.name":    name,
-		},
+		Labels: containerspec.Labels(task),
 	})
 	e.mu.Lock()
 	defer e.mu.Unlock()

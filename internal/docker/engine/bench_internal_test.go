@@ -14,7 +14,7 @@ func taskJSON(i int) (entry, event string) {
 	name := fmt.Sprintf("%s.%d.%025x", service, i%50+1, i)
 	labels := fmt.Sprintf(`"com.docker.swarm.node.id":"n%024x","com.docker.swarm.service.id":"s%024x",`+
 		`"com.docker.swarm.service.name":%q,"com.docker.swarm.task":"","com.docker.swarm.task.id":"%025x",`+
-		`"com.docker.swarm.task.name":%q`, i%1000, i/50, service, i, name)
+		`"com.docker.swarm.task.name":%q,"skep.task":"%025[4]x"`, i%1000, i/50, service, i, name)
 	entry = fmt.Sprintf(`{"Id":"c%063x","Names":["/%s"],"Image":"registry.example.com/team/web:1.2",`+
 		`"ImageID":"sha256:%064x","Command":"/web --listen :80","Created":%d,"Ports":[],"Labels":{%s},`+
 		`"State":"running","Status":"Up 1 second","HostConfig":{"NetworkMode":"shop"},`+

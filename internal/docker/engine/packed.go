@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"unique"
+
+	"github.com/skep/skep/internal/docker/labelset"
 )
 
 // PackedEntry is a container's list entry in little memory. The entries of replicas differ only in a few values, so
@@ -22,10 +24,10 @@ func differsInReplicas(key []byte) bool {
 	case "Id", "Created", "EndpointID", "MacAddress", "IPAddress", "IPv4Address", "IPv6Address", "GlobalIPv6Address",
 		"NetworkID",      // each node has its own for a swarm's network
 		"Name", "Source", // of mounts
-		"com.docker.swarm.id", "com.docker.swarm.node.id", "com.docker.swarm.task.id", "com.docker.swarm.task.name":
+		"com.docker.swarm.id":
 		return true
 	}
-	return false
+	return labelset.DiffersInReplicas(string(key))
 }
 
 // pack packs valid JSON. It need not parse it: wherever the text is cut, AppendTo joins the same bytes again.

@@ -10,12 +10,17 @@ import (
 )
 
 // ownKeys has the labels that differ between the containers of a service.
-var ownKeys = [...]string{"com.docker.swarm.node.id", "com.docker.swarm.task.id", "com.docker.swarm.task.name"}
+var ownKeys = [...]string{
+	"com.docker.swarm.node.id", "com.docker.swarm.task.id", "com.docker.swarm.task.name", "skep.task",
+}
+
+// DiffersInReplicas reports whether each container of a service has its own value for a label.
+func DiffersInReplicas(key string) bool { return slices.Contains(ownKeys[:], key) }
 
 // Set is an immutable set of labels. The zero value is empty.
 type Set struct {
 	common map[string]string
-	own    *[len(ownKeys)]string // the values of ownKeys; nil if common has all labels
+	own    *[len(ownKeys)]string // the values of ownKeys, "" for those that are unset or in common; may be nil
 }
 
 // Of returns a set with these labels. It does not copy them.
@@ -27,7 +32,7 @@ func (s Set) Lookup(key string) (string, bool) {
 		return value, ok
 	}
 	if i := slices.Index(ownKeys[:], key); i >= 0 {
-		return s.own[i], true
+		return s.own[i], s.own[i] != ""
 	}
 	return "", false
 }
@@ -51,15 +56,15 @@ type Table struct {
 
 // Share returns a set with these labels. It takes ownership of the map.
 func (t *Table) Share(labels map[string]string) Set {
-	for _, key := range ownKeys {
-		if _, ok := labels[key]; !ok {
-			return Of(labels)
-		}
+	if !slices.ContainsFunc(ownKeys[:], func(key string) bool { return labels[key] != "" }) {
+		return Of(labels)
 	}
 	own := new([len(ownKeys)]string)
 	for i, key := range ownKeys {
-		own[i] = labels[key]
-		delete(labels, key)
+		if labels[key] != "" {
+			own[i] = labels[key]
+			delete(labels, key)
+		}
 	}
 	return Set{common: t.intern(labels), own: own}
 }

@@ -62,7 +62,7 @@ func CreateOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
 		Image: spec.GetImage(), Hostname: spec.GetHostname(), User: spec.GetUser(), WorkingDir: spec.GetDir(),
 		Entrypoint: spec.GetCommand(), Cmd: spec.GetArgs(),
 		Env:    slices.Concat(spec.GetEnv(), resourceEnv(t.GetAssignedGenericResources())),
-		Labels: labels(t), Tty: spec.GetTty(), OpenStdin: spec.GetOpenStdin(),
+		Labels: Labels(t), Tty: spec.GetTty(), OpenStdin: spec.GetOpenStdin(),
 		StopSignal: spec.GetStopSignal(), Healthcheck: healthcheck(spec.GetHealthcheck()),
 		ExposedPorts: exposed(ports, skeplabel.ExposeOf(t.GetServiceAnnotations())),
 	}
@@ -88,9 +88,9 @@ func networkMode(t *swarmv1.Task) string {
 	return networks[0].GetNetwork().GetSpec().GetAnnotations().GetName()
 }
 
-// labels returns the container's labels. Labels of the task override those of the container spec,
+// Labels returns the container's labels. Labels of the task override those of the container spec,
 // and Docker's own override both.
-func labels(t *swarmv1.Task) map[string]string {
+func Labels(t *swarmv1.Task) map[string]string {
 	all := maps.Clone(t.GetSpec().GetContainer().GetLabels())
 	if all == nil {
 		all = map[string]string{}
