@@ -40,7 +40,7 @@ func (l *load) profile(step string) (end func() error, err error) {
 			for part := 0; failed[i] == nil; part++ {
 				select {
 				case <-over:
-					failed[i] = fetch(addr, "heap?gc=1", file(who, "heap"))
+					failed[i] = fetchMemory(addr, file(who, ""))
 					return
 				default:
 					failed[i] = fetch(addr, "profile?seconds=2", file(who, fmt.Sprint("cpu", part)))
@@ -54,6 +54,16 @@ func (l *load) profile(step string) (end func() error, err error) {
 		sampling.Wait()
 		return errors.Join(append(failed, nodes.Close())...)
 	}, nil
+}
+
+// fetchMemory writes a manager's heap profile, also as text, which ends with the statistics of Go's runtime, and
+// the list of its goroutines.
+func fetchMemory(addr, prefix string) error {
+	return errors.Join(
+		fetch(addr, "heap?gc=1", prefix+"heap"),
+		fetch(addr, "heap?debug=1", prefix+"heap.txt"),
+		fetch(addr, "goroutine?debug=1", prefix+"goroutines.txt"),
+	)
 }
 
 func fetch(addr, profile, into string) error {
