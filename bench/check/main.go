@@ -21,7 +21,7 @@ import (
 
 // suites are the benchmarks: a pattern, and the number of iterations.
 var suites = []struct{ pkg, pattern, times string }{
-	{"swarm/manager/store", "Publish/10$|CreateNode|UpdateNode|GroupCommit", "1000x"},
+	{"swarm/manager/store", "Publish/10$|CreateNode|UpdateNode|GroupCommit|Decode", "1000x"},
 	{"swarm/manager/orchestrator", "Run_|Reconcile", "1x"},
 	{"swarm/manager/scheduler", "Schedule/1000_nodes/10000_tasks|Schedule/100000_nodes|Start", "5x"},
 	{"swarm/manager/allocator", "Attach", "100x"},

@@ -50,6 +50,7 @@ type applier struct {
 	proposer     func(term uint64) store.Proposer
 	onLeadership func(bool) // called after the store has started to lead, and before it stops
 
+	decoder store.Decoder
 	applied checkpoint // the last applied entry, without a view of the store
 	leading bool
 	reads   []*read // waiting for entries that are not applied yet
@@ -113,8 +114,8 @@ func (a *applier) apply(c committed) error {
 	case c.proposal != nil:
 		c.proposal.done(e.GetIndex(), nil)
 	case e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0:
-		req := &swarmv1.InternalRaftRequest{}
-		if err := req.UnmarshalVT(e.GetData()); err != nil {
+		req, err := a.decoder.Decode(e.GetData())
+		if err != nil {
 			return err
 		}
 		return a.machine.Apply(e.GetIndex(), req)

@@ -53,8 +53,8 @@ func (a *singleManager) replicate(index uint64, req *swarmv1.InternalRaftRequest
 	if err != nil {
 		return err
 	}
-	copied := &swarmv1.InternalRaftRequest{}
-	if err := proto.Unmarshal(entry, copied); err != nil {
+	copied, err := new(store.Decoder).Decode(entry)
+	if err != nil {
 		return err
 	}
 	return a.follower.Apply(index, copied)
