@@ -12,6 +12,7 @@ type Log interface {
 	Save(hs *raftpb.HardState, entries []*raftpb.Entry, sync bool) error
 	SaveSnapshot(s *raftpb.Snapshot) error
 	WriteSnapshot(meta *raftpb.SnapshotMetadata, write func(io.Writer) error) error
+	KeepAfter(index uint64)
 }
 
 // disk persists the messages of the core. Its methods must not be called concurrently.

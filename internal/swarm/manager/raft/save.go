@@ -46,6 +46,7 @@ func (n *Node) saveSnapshot(stop context.CancelCauseFunc) {
 	if at == nil || at.index <= n.snapshotIndex || n.savingSnapshot.Load() {
 		return
 	}
+	n.cfg.Log.KeepAfter(at.index)
 	kept, due := snapshotDue(n.machine.Settings(), at.index-n.snapshotIndex, n.bytesSinceSnapshot, int(n.snapshotSize.Load()))
 	if !due {
 		return

@@ -87,6 +87,8 @@ func (d *memoryDisk) keep(s *raftpb.Snapshot) error {
 	return nil
 }
 
+func (*memoryDisk) KeepAfter(uint64) {}
+
 func (d *memoryDisk) WriteSnapshot(meta *raftpb.SnapshotMetadata, write func(io.Writer) error) error {
 	var data snapshotBuffer
 	if err := write(&data); err != nil {

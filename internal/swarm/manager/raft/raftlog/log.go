@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -58,6 +59,8 @@ type Log struct {
 	lock   *fileutil.LockedFile
 	loss   error // what the log lacked when it was opened for a recovery; may be nil
 
+	keepAfter atomic.Uint64 // see KeepAfter
+
 	// snapshots serializes the writing of snapshots. It must be locked before mu.
 	snapshots sync.Mutex
 
@@ -72,7 +75,6 @@ type Log struct {
 	seq      uint64   // sequence number of the base
 	write    uint64   // number of the last write with entries
 	failure  error
-	saving   bool   // a snapshot is being written: the entries after it must stay in memory
 	buffer   []byte // for the encrypted entries of a write
 
 	// Saved without sync: in log, but not on disk.
@@ -99,7 +101,7 @@ func (l *Log) Save(hard *raftpb.HardState, entries []*raftpb.Entry, sync bool) e
 		return fmt.Errorf("write to the raft log: entry %d cannot be committed, the last one is %d", hard.GetCommit(), last)
 	}
 	l.log.entries = all
-	l.recent.added(all, len(entries), !l.saving)
+	l.recent.added(all, len(entries), l.keepAfter.Load())
 	l.waiting = append(l.waiting, entries...)
 	if !raft.IsEmptyHardState(hard) {
 		l.log.hard = proto.CloneOf(hard)
@@ -153,6 +155,10 @@ func (l *Log) fail(err error) error {
 	return l.failure
 }
 
+// KeepAfter lets the log drop the entries up to index from memory. The next snapshot should not be older, because
+// WriteSnapshot would then read the whole log from the disk, and block Save meanwhile.
+func (l *Log) KeepAfter(index uint64) { l.keepAfter.Store(index) }
+
 // SaveSnapshot stores a snapshot, made by this member or received from the leader, and removes
 // everything from the disk that it covers. A snapshot that is older than the current one is
 // ignored. Save may be called concurrently.
@@ -168,13 +174,7 @@ func (l *Log) WriteSnapshot(meta *raftpb.SnapshotMetadata, write func(io.Writer)
 	start := startOf(meta)
 	l.mu.Lock()
 	failure, known, key := l.failure, l.log.start.GetIndex(), &l.keys[0]
-	l.saving = true
 	l.mu.Unlock()
-	defer func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.saving = false
-	}()
 	if failure != nil || start.GetIndex() <= known {
 		return failure
 	}
@@ -269,7 +269,7 @@ func (l *Log) replace(next image, write func(seq uint64, log image) error) error
 	}
 	l.log, l.seq, l.write, l.waiting, l.stale = next, seq, 0, nil, false
 	l.recent = recent{limit: l.recent.limit}
-	l.recent.added(next.entries, len(next.entries), false)
+	l.recent.added(next.entries, len(next.entries), 0)
 	if err := l.saveProgress(); err != nil {
 		return err
 	}

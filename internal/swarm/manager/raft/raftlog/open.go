@@ -160,7 +160,7 @@ func (l *Log) open(acceptLoss bool) (*State, error) {
 		}
 	}
 	l.log, l.seq, l.write = found.image, found.segments[0].seq, found.write
-	l.recent.added(l.log.entries, len(l.log.entries), false)
+	l.recent.added(l.log.entries, len(l.log.entries), 0)
 	l.removeObsolete()
 	if err := l.append(); err != nil {
 		return nil, fmt.Errorf("open the raft log: %w", err)

@@ -18,9 +18,9 @@ type recent struct {
 	limit int // limit in bytes; 0 means maxRecent
 }
 
-// added accounts for the last n of all entries, which may have replaced others. With forget, it
-// drops the data of the oldest ones beyond the limit.
-func (r *recent) added(all []*raftpb.Entry, n int, forget bool) {
+// added accounts for the last n of all entries, which may have replaced others. It drops the data of
+// the oldest ones beyond the limit, up to the index keepAfter.
+func (r *recent) added(all []*raftpb.Entry, n int, keepAfter uint64) {
 	next := len(all) - n
 	if next < r.last {
 		next = min(r.first, next)
@@ -30,7 +30,7 @@ func (r *recent) added(all []*raftpb.Entry, n int, forget bool) {
 	for _, entry := range all[next:] {
 		r.size += len(entry.GetData())
 	}
-	for forget && r.size > cmp.Or(r.limit, maxRecent) {
+	for r.size > cmp.Or(r.limit, maxRecent) && all[r.first].GetIndex() <= keepAfter {
 		entry := all[r.first]
 		r.size -= len(entry.GetData())
 		all[r.first] = withData(entry, nil)

@@ -46,3 +46,18 @@ func TestLog_readsEntriesBackThatAreNotInMemory(t *testing.T) {
 		})
 	}
 }
+
+func TestKeepAfter_keepsTheEntriesOfTheNextSnapshotBeyondTheLimit(t *testing.T) {
+	l := create(t, config(t))
+	l.KeepInMemory(5000)
+	l.KeepAfter(10)
+	must(t, l.Save(hard(1, 7, 30), large(1, 1, 30), true))
+	if got := l.FirstInMemory(); got != 11 {
+		t.Errorf("the entries from %d on are in memory, want those from 11 on", got)
+	}
+	l.KeepAfter(30)
+	must(t, l.Save(nil, large(1, 31, 31), true))
+	if got := l.FirstInMemory(); got != 30 {
+		t.Errorf("the entries from %d on are in memory, want the two that fit the limit", got)
+	}
+}
