@@ -103,3 +103,8 @@ func (cr *Creator) nameOnEngine(ref string) string {
 	}
 	return found.Name()
 }
+
+// refersToContainers reports whether other containers may decide where this one is placed.
+func (r *Request) refersToContainers() bool {
+	return len(r.Affinities) > 0 || len(state.Dependencies(&r.host)) > 0
+}

@@ -128,3 +128,28 @@ func TestCreate_takesANameThatAnEventHasJustFreed(t *testing.T) {
 		}
 	})
 }
+
+func TestCreate_isPlacedByContainersThatEventsHaveJustAnnounced(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"Env":["affinity:container==web"]`:                                   "n2",
+		`"Env":["affinity:container!=web","constraint:node==~n2"]`:            "n1",
+		`"HostConfig":{"VolumesFrom":["web"]},"Env":["constraint:node==~n1"]`: "n2",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			engines := enginetest.StartMany(t, 2)
+			clustertest.AddBusybox(engines...)
+			c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
+			labels := map[string]string{"com.docker.swarm.task": ""}
+			web := engines[1].AddContainer(enginetest.Container{Name: "web", Labels: labels})
+			engines[1].Emit("container", "create", web, labels)
+			synctest.Wait()
+			id, err := clustertest.Create(t.Context(), c, "", `{"Image":"busybox",`+fields+`}`)
+			if err != nil {
+				t.Fatalf("%s: %v", fields, err)
+			}
+			if got := clustertest.NodeOf(t, c, id); got != want {
+				t.Errorf("%s: it is on %s, want %s", fields, got, want)
+			}
+		})
+	}
+}
