@@ -281,6 +281,7 @@ func (e *Engine) noteEvent(ev *Event, precedesStart bool) {
 	switch {
 	case ev.Type == "volume":
 		e.removals.note(*ev)
+		e.tasks.noteMount(id)
 		ofTask = false // managers decide by volumes where tasks may run
 	case ev.Type == "container" && ev.Action == "destroy" && ev.Actor.ID != "":
 		e.ForgetContainer(ev.Actor.ID) // final, although the response to an earlier request may still list the container

@@ -30,6 +30,11 @@ const (
 	// startingInterval is the time between two reads, and between two probes, of an engine that is starting tasks.
 	// Its events show that it answers, and users' requests read the announced containers themselves.
 	startingInterval = 4 * time.Second
+	// From minBurst new containers on, those that have started are not read either, until the engine's tasks have had
+	// no event for burstQuiet, but at most for maxStartPatience. The lists of three managers would slow the other
+	// starts down: with containerd's store, the engine looks up the image of each listed container.
+	minBurst   = 5
+	burstQuiet = 2 * time.Second
 	// maxNewTasks is the number of new containers that are tracked for each engine. Others are read at each event.
 	maxNewTasks = 1024
 )
@@ -41,16 +46,18 @@ func NewTaskPace() *rate.Limiter { return rate.NewLimiter(taskReadsPerSecond, ta
 type taskEvents struct {
 	changed wake.Job
 
-	mu    sync.Mutex
-	marks dirtySet           // guarded by mu
-	new   map[string]newTask // by the container's ID; guarded by mu
-	last  time.Time          // of the latest event, by this machine's clock; guarded by mu
+	mu     sync.Mutex
+	marks  dirtySet           // guarded by mu
+	starts dirtySet           // the marks of first starts, which wait for the end of a burst; guarded by mu
+	new    map[string]newTask // by the container's ID; guarded by mu
+	last   time.Time          // of the latest event, by this machine's clock; guarded by mu
 }
 
 // newTask is a container that has had no events but its creation and its first start, and was not read yet.
 type newTask struct {
 	created, started time.Time // by the engine's clock
 	due              time.Time // when it is read at the latest, by this machine's clock
+	hasVolume        bool      // its start does not wait for a burst, because managers decide by the users of volumes
 }
 
 // isOfTask reports whether an event is about a task's container, and returns the container's ID.
@@ -90,6 +97,8 @@ func (t *taskEvents) note(id string, ev *Event, marks dirtySet) {
 	case ev.Action == "start" && isNew && task.started.IsZero():
 		task.started = time.Unix(0, ev.TimeNano)
 		t.new[id] = task
+		t.starts.add(marks)
+		marks.containers = nil
 	case isNew && !isIgnored(ev.Action):
 		delete(t.new, id)
 	}
@@ -114,6 +123,41 @@ func (t *taskEvents) markUnstarted(now time.Time) (marked, waiting bool) {
 		}
 	}
 	return !t.marks.isEmpty(), waiting
+}
+
+// markStarted marks the new containers that have started, unless they are part of a burst that has not ended. It reports
+// whether they still wait for that.
+func (t *taskEvents) markStarted(now time.Time) (waiting bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.starts.isEmpty() && t.inBurst(now) {
+		return true
+	}
+	t.marks.add(t.starts)
+	t.starts = dirtySet{}
+	return false
+}
+
+// inBurst reports whether many containers are starting, and none is due to be read. The caller holds mu.
+func (t *taskEvents) inBurst(now time.Time) bool {
+	unstarted := false
+	for _, task := range t.new {
+		if task.hasVolume || !now.Before(task.due) {
+			return false
+		}
+		unstarted = unstarted || task.started.IsZero()
+	}
+	return len(t.new) >= minBurst && (unstarted || now.Sub(t.last) < burstQuiet)
+}
+
+// noteMount records that a container mounts a volume.
+func (t *taskEvents) noteMount(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if task, isNew := t.new[id]; isNew {
+		task.hasVolume = true
+		t.new[id] = task
+	}
 }
 
 // isStarting reports whether new containers have had an event within startPatience.
@@ -150,8 +194,9 @@ type taskPacer struct {
 // passMarks waits for the engine's turn and passes the marks on, unless more starts are expected soon.
 func (p *taskPacer) passMarks(ctx context.Context) {
 	e := p.engine
+	inBurst := e.tasks.markStarted(time.Now())
 	marked, waiting := e.tasks.markUnstarted(time.Now())
-	if waiting {
+	if waiting || inBurst {
 		e.tasks.changed.NotifyIn(startPatience / 2)
 	}
 	if !marked || (waiting && time.Since(p.lastRead) < startingInterval) {
@@ -160,6 +205,7 @@ func (p *taskPacer) passMarks(ctx context.Context) {
 	if e.cfg.TaskPace.Wait(ctx) != nil {
 		return
 	}
+	e.tasks.markStarted(time.Now()) // a burst may have ended during the wait
 	marks := e.tasks.takeMarks()
 	e.dirty.mark(func(d *dirtySet) { d.add(marks) })
 	p.lastRead = time.Now()

@@ -116,9 +116,12 @@ func TestTasks_areReadOnceIfTheyStartInTurn(t *testing.T) {
 			advance(400 * time.Millisecond)
 			web.start(container.State{Status: container.StateRunning})
 		}
-		advance(time.Second)
-		if lists := f.asked("GET /v1.44/containers/json"); lists != 2 {
-			t.Errorf("got %d lists, want 2: for the first start, and after the last", lists)
+		if lists := f.asked("GET /v1.44/containers/json"); lists != 0 || len(e.Announced()) != 10 {
+			t.Errorf("got %d lists during the starts, and the announcements %v; want none, and all", lists, e.Announced())
+		}
+		advance(3 * time.Second)
+		if lists := f.asked("GET /v1.44/containers/json"); lists != 1 {
+			t.Errorf("got %d lists, want one after the last start", lists)
 		}
 		if got := f.Requests("GET /v1.44/containers/web"); len(got) != 0 || len(e.Containers()) != 10 {
 			t.Errorf("%d containers are known after the inspects %v, want 10 after none", len(e.Containers()), got)
@@ -126,7 +129,37 @@ func TestTasks_areReadOnceIfTheyStartInTurn(t *testing.T) {
 	})
 }
 
-func TestTasks_thatKeepStartingAreShownWithinSeconds_andSaveProbes(t *testing.T) {
+func TestTasks_ofABurstAreShownAfter20SecondsAtTheLatest(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		for i := range 5 {
+			f.createTask(fmt.Sprint("waits", i))
+		}
+		for i := range 21 {
+			f.createTask(fmt.Sprint("web", i, "x")).start(container.State{Status: container.StateRunning})
+			advance(time.Second)
+		}
+		if c := e.Container("web0x"); c == nil || !c.State.Running {
+			t.Errorf("after 21 s, the first container is %+v", c)
+		}
+	})
+}
+
+func TestTasks_thatEndDuringABurstDoNotWaitForIt(t *testing.T) {
+	inVirtualTime(t, asNode, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		for i := range 10 {
+			f.createTask(fmt.Sprint("waits", i))
+		}
+		web := f.createTask("web")
+		web.start(container.State{Status: container.StateExited, ExitCode: 3})
+		web.emit("die")
+		advance(50 * time.Millisecond)
+		if c := e.Container("web"); c == nil || c.State.ExitCode != 3 {
+			t.Errorf("got %+v, want the exit code 3", c)
+		}
+	})
+}
+
+func TestTasks_withVolumesThatKeepStartingAreShownWithinSeconds_andSaveProbes(t *testing.T) {
 	probeOften := func(f *fake, cfg *engine.Config) {
 		asNode(f, cfg)
 		cfg.ProbeInterval = time.Second
@@ -138,6 +171,7 @@ func TestTasks_thatKeepStartingAreShownWithinSeconds_andSaveProbes(t *testing.T)
 		}
 		f.ForgetRequests()
 		for i, web := range created[:30] {
+			f.Emit("volume", "mount", "data", map[string]string{"container": web.id})
 			web.start(container.State{Status: container.StateRunning})
 			advance(500 * time.Millisecond)
 			if known := len(e.Containers()); known < i-8 {
