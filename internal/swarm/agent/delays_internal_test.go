@@ -54,7 +54,7 @@ func TestAwaitReports_waitsForStatusesThatMayReplaceThePendingOne(t *testing.T) 
 				w.updateAll(func() { w.usedSlots = 0 })
 				w.reportWake.Notify()
 			})
-			if w.awaitReports(t.Context()); time.Since(began) != c.want {
+			if w.awaitReports(t.Context(), time.Time{}); time.Since(began) != c.want {
 				t.Errorf("%s: the report waited for %v, want %v", c.name, time.Since(began), c.want)
 			}
 		})
@@ -68,8 +68,33 @@ func TestAwaitReports_doesNotHoldBackTheStartOfATaskWithAVolume(t *testing.T) {
 		w, began := newWorker(Config{}), time.Now()
 		w.sessionSynced, w.usedSlots = true, 1
 		w.setStatus(task, swarmv1.TaskState_STARTING, "", stepResult{})
-		if w.awaitReports(t.Context()); time.Since(began) != maxReportDelay {
+		if w.awaitReports(t.Context(), time.Time{}); time.Since(began) != maxReportDelay {
 			t.Errorf("the report waited for %v, want %v", time.Since(began), maxReportDelay)
 		}
 	})
+}
+
+func TestAwaitReports_collectsOnlyTheLaterStartsOfABurst(t *testing.T) {
+	const recently = 200 * time.Millisecond
+	for name, c := range map[string]struct {
+		state           swarmv1.TaskState
+		starting        int
+		lastStart, want time.Duration
+	}{
+		"the first start":        {swarmv1.TaskState_RUNNING, manyStarts, time.Minute, 0},
+		"a later start":          {swarmv1.TaskState_RUNNING, manyStarts, recently, burstInterval - recently},
+		"one of the last starts": {swarmv1.TaskState_RUNNING, manyStarts - 1, recently, 0},
+		"a failure":              {swarmv1.TaskState_FAILED, manyStarts, recently, 0},
+		"a stop":                 {swarmv1.TaskState_SHUTDOWN, manyStarts, recently, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w, began := newWorker(Config{}), time.Now()
+			w.sessionSynced, w.startingTasks = true, c.starting
+			w.setStatus(&taskState{}, c.state, "", stepResult{})
+			w.awaitReports(t.Context(), began.Add(-c.lastStart))
+			if got := time.Since(began); got != c.want {
+				t.Errorf("%s: the report waited for %v, want %v", name, got, c.want)
+			}
+		})
+	}
 }

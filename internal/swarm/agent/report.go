@@ -58,16 +58,20 @@ func (w *worker) receiveAssignments(ctx context.Context, client swarmv1.Dispatch
 // only the latest status of each task. After an error, the next session reports again what the managers lack.
 func (w *worker) reportStatuses(ctx context.Context, conn grpc.ClientConnInterface, sessionID string) error {
 	client := statusClient{conn: conn}
+	var lastStart time.Time
 	for {
 		if client.stream != nil && !w.waitWhile(ctx, time.After(statusStreamIdle), w.hasNoReports) {
 			if err := client.closeStream(); err != nil {
 				return fmt.Errorf("report task statuses: %w", err)
 			}
 		}
-		if w.awaitReports(ctx); ctx.Err() != nil {
+		if w.awaitReports(ctx, lastStart); ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if updates := w.takeReports(); len(updates) > 0 {
+			if slices.ContainsFunc(updates, reportsStart) {
+				lastStart = time.Now()
+			}
 			request := &swarmv1.UpdateTaskStatusRequest{SessionId: sessionID, Updates: updates}
 			if err := client.send(ctx, request); err != nil {
 				return fmt.Errorf("report task statuses: %w", err)
@@ -86,13 +90,30 @@ const (
 	maxProgressDelay = time.Second
 	// maxReportDelay is for the other statuses, which wait only while more tasks start.
 	maxReportDelay = 50 * time.Millisecond
+	// While manyStarts or more tasks are starting, those that run are reported only once in burstInterval. Each
+	// report of these changes the load balancing on all nodes of their networks.
+	manyStarts    = 4
+	burstInterval = time.Second
 )
 
-// awaitReports blocks until statuses are due to be reported, or ctx is done.
-func (w *worker) awaitReports(ctx context.Context) {
+// awaitReports blocks until statuses are due to be reported, or ctx is done. lastStart is when a running task was last
+// reported.
+func (w *worker) awaitReports(ctx context.Context, lastStart time.Time) {
 	w.waitWhile(ctx, nil, w.hasNoReports)
 	w.waitWhile(ctx, time.After(maxProgressDelay), func() bool { return !slices.ContainsFunc(w.pendingReports, managersActOn) })
 	w.waitWhile(ctx, time.After(maxReportDelay), func() bool { return w.usedSlots > 0 })
+	w.waitWhile(ctx, time.After(time.Until(lastStart.Add(burstInterval))), w.canWaitForMoreStarts)
+}
+
+// canWaitForMoreStarts reports whether many tasks are starting, and the pending reports say only that others have
+// started or made progress. w.mu is held.
+func (w *worker) canWaitForMoreStarts() bool {
+	isUrgent := func(c *taskState) bool { return managersActOn(c) && c.status.GetState() != swarmv1.TaskState_RUNNING }
+	return w.startingTasks >= manyStarts && !slices.ContainsFunc(w.pendingReports, isUrgent)
+}
+
+func reportsStart(u *swarmv1.UpdateTaskStatusRequest_TaskStatusUpdate) bool {
+	return u.GetStatus().GetState() == swarmv1.TaskState_RUNNING
 }
 
 // managersActOn reports whether a task's status is more than progress. STARTING tells the managers

@@ -76,6 +76,7 @@ func (w *worker) startStep(c *taskState, s step) {
 		w.advanceState(c, swarmv1.TaskState_PREPARING, "preparing")
 	case stepStart:
 		w.advanceState(c, swarmv1.TaskState_STARTING, "starting")
+		w.startingTasks++
 	}
 	var p *startSlot
 	if needsSlot(s) {
@@ -151,6 +152,9 @@ func (w *worker) finishStep(ctx context.Context, c *taskState, r stepResult, p *
 	s, interrupted := c.activeStep, ctx.Err() != nil
 	c.cancel()
 	c.activeStep, c.cancel = stepNone, nil
+	if s == stepStart {
+		w.startingTasks--
+	}
 	if r.err == nil || !interrupted || isTaskExit(r.err) {
 		w.recordResult(c, s, r)
 	}

@@ -40,6 +40,7 @@ type worker struct {
 	sessionSynced  bool         // a manager has sent the assignments in this session
 	startQueue     []*taskState // waiting for a start slot
 	usedSlots      int          // number of start slots in use
+	startingTasks  int          // tasks in stepStart, with or without a slot
 	pendingReports []*taskState // with a status that the managers lack
 	pendingSaves   []*taskState // with changes for the task database
 	savedNode      *swarmv1.Node
