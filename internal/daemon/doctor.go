@@ -19,6 +19,8 @@ func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 		Node: d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
 		Dial:   new(net.Dialer).DialContext,
 		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
+
+		SwarmModeIsOff: describer.SwarmModeIsOff,
 	}
 	if d.dataPlane != nil {
 		cfg.Tunnels = d.dataPlane

@@ -25,6 +25,8 @@ type Config struct {
 	Version string
 	// Engine examines the node's engine until ctx is done.
 	Engine func(ctx context.Context) EngineStatus
+	// SwarmModeIsOff saves calls of Engine in the background. False means on or unknown. It may be nil.
+	SwarmModeIsOff func(context.Context) bool
 	// Tunnels is nil if the node has no overlay networks.
 	Tunnels Tunnels
 	// Dial connects to the ports of managers.

@@ -132,6 +132,10 @@ func plainEngineFinding(view *store.View, n *swarmv1.Node) finding.Finding {
 func (d *Doctor) watchEngine(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
+	if d.cfg.SwarmModeIsOff != nil && d.cfg.SwarmModeIsOff(ctx) {
+		d.lastEngine = &EngineFacts{}
+		return
+	}
 	status := d.cfg.Engine(ctx)
 	if status.Version == "" {
 		return

@@ -52,3 +52,14 @@ func (d *Describer) Examine(ctx context.Context) (s Status) {
 	}
 	return s
 }
+
+// SwarmModeIsOff reports whether a ping shows that the engine's own swarm mode is off. Engines before version 23 do not
+// say. It is much cheaper than Examine, for which the engine runs several programs.
+func (d *Describer) SwarmModeIsOff(ctx context.Context) bool {
+	resp, err := d.engine.Do(ctx, engine.Request{Method: http.MethodHead, Path: "/_ping", Unversioned: true})
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	return resp.Header.Get("Swarm") == "inactive"
+}

@@ -40,3 +40,18 @@ func TestExamine_tellsAFrozenEngineFromASlowOne(t *testing.T) {
 		}
 	}
 }
+
+func TestSwarmModeIsOff_onlyIfThePingSaysSo(t *testing.T) {
+	for header, want := range map[string]bool{"inactive": true, "active/worker": false, "pending": false, "": false} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/_ping" {
+				t.Errorf("the engine was asked for %s", r.URL.Path)
+			}
+			w.Header().Set("Swarm", header)
+		}))
+		if got := describerOf(t, server).SwarmModeIsOff(t.Context()); got != want {
+			t.Errorf("with the header %q: got %t, want %t", header, got, want)
+		}
+		server.Close()
+	}
+}
