@@ -13,7 +13,7 @@ const (
 	// batchDelay is the longest time for which data is held back.
 	batchDelay = time.Millisecond
 	// firstReadSize is the size of a read buffer until a read has filled it.
-	firstReadSize = 32 << 10
+	firstReadSize = 4 << 10
 )
 
 // Batched returns a request body that package http sends in large pieces if it arrives fast and has no

@@ -59,8 +59,8 @@ func TestBatched_makesPackageHTTPSendLargeChunks(t *testing.T) {
 		if err := request.Write(&sent); err != nil {
 			t.Fatal(err)
 		}
-		if chunks := bytes.Count(sent.Bytes(), []byte("\r\n20000\r\n")); chunks != 31 {
-			t.Errorf("got %d chunks of 128 KiB, want 31 between the first and the last one", chunks)
+		if chunks := bytes.Count(sent.Bytes(), []byte("\r\n20000\r\n")); chunks != 30 {
+			t.Errorf("got %d chunks of 128 KiB, want 30 between the first two and the last one", chunks)
 		}
 		received, err := http.ReadRequest(bufio.NewReader(&sent))
 		if err != nil {

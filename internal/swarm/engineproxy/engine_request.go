@@ -25,6 +25,9 @@ const sendGrace = 100 * time.Millisecond
 // sendBufferSize is the size of writes to the engine, in bytes: a chunk of 32 KiB with its header.
 const sendBufferSize = 33 << 10
 
+// headerBufferSize replaces sendBufferSize for GET requests, which managers send all the time.
+const headerBufferSize = 1 << 10
+
 // engineRequest is a request that is being sent to the engine, and the connection from which
 // the response is read at the same time: engines reject some requests before they have
 // read them to the end.
@@ -55,7 +58,11 @@ func newEngineRequest(w http.ResponseWriter, r *http.Request, conn net.Conn) *en
 // closes it toward the engine too.
 func (q *engineRequest) send(out *http.Request) {
 	defer close(q.done)
-	pieces := bufio.NewWriterSize(q.Conn, sendBufferSize)
+	size := sendBufferSize
+	if out.Method == http.MethodGet {
+		size = headerBufferSize
+	}
+	pieces := bufio.NewWriterSize(q.Conn, size)
 	err := out.Write(pieces)
 	if err == nil {
 		err = pieces.Flush()
