@@ -193,12 +193,15 @@ func meetsConstraints(t *swarmv1.Task, n *swarmv1.Node) bool {
 }
 
 // isDisplaced reports whether a task has to stop for the move of a volume, or because a rollback to one replica finds it
-// on another copy than the recorded one.
+// on another copy than the recorded one, or because it is the only replica left on an ambiguous volume.
 func isDisplaced(view *store.View, t *swarmv1.Task) bool {
 	s := view.Services.Get(t.GetServiceId())
 	return slices.ContainsFunc(mountsOf(t), func(m mount) bool {
 		r := volumes.Get(view, m.volume)
 		if c := r.CopyOn(t.GetNodeId()); c != nil && c.Rival && tasks.RolledBack(s) && isSoleWriter(s.GetSpec(), m) {
+			return true
+		}
+		if r != nil && r.State == localvolume.Ambiguous && isSoleWriter(s.GetSpec(), m) {
 			return true
 		}
 		return r != nil && r.Move != nil && r.Move.Phase != localvolume.Checking

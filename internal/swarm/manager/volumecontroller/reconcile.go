@@ -48,6 +48,7 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 	case localvolume.Missing:
 		v.checkMissing(ctx, r)
 	case localvolume.Ambiguous:
+		v.addFirstReplicaCopy(r)
 		v.checkAmbiguous(r)
 	}
 	if r.State != localvolume.GivenUp {
@@ -150,7 +151,7 @@ func (v *volume) followWriters(r *localvolume.Record) {
 		n := v.runningOn(u)
 		waits := v.settings.Waits(u.Service)
 		asRecorded := n.GetId() == r.Node.ID && (waits || r.State == localvolume.Placed)
-		mustLeave := waits && (returnsToItsData(u, r) || volumes.NeedsChoice(u.Service, r))
+		mustLeave := waits && (returnsToItsData(u, r) || volumes.NeedsChoice(u.Service, r) || skippedChoice(u, r))
 		if n == nil || asRecorded || mustLeave {
 			continue
 		}

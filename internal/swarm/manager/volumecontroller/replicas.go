@@ -32,6 +32,23 @@ func (v *volume) updateRival(r *localvolume.Record) {
 	}
 }
 
+// addFirstReplicaCopy adds the copy on which the owner's first replica runs to the choices for an ambiguous volume.
+func (v *volume) addFirstReplicaCopy(r *localvolume.Record) {
+	for _, u := range v.users {
+		n := v.firstReplicaOn(u)
+		if n != nil && u.Name() == r.Owner && u.Mount.Writes && v.probe.has(n.GetId(), v.name) {
+			v.addFound(r, n.GetId())
+		}
+	}
+}
+
+// skippedChoice reports whether a sole writer has a task that is about to be stopped, so that a user chooses a copy.
+func skippedChoice(u *volumes.User, r *localvolume.Record) bool {
+	return slices.ContainsFunc(u.Tasks, func(t *swarmv1.Task) bool {
+		return tasks.Active(t) && volumes.SkippedChoice(u.Service, t, r)
+	})
+}
+
 // firstReplicaOn returns the node on which the newest task of a user's first slot has started and not ended, or nil.
 func (v *volume) firstReplicaOn(u *volumes.User) *swarmv1.Node {
 	for _, t := range u.Tasks {

@@ -113,3 +113,55 @@ func TestReplica_staysWithItsDataInAStartFirstUpdateToSeveral(t *testing.T) {
 		}
 	})
 }
+
+// scaleUpWithoutAChoice gives db two replicas on a node while it waits for a choice between n1 and n3.
+func (s *swarm) scaleUpWithoutAChoice(node string) {
+	s.Helper()
+	s.fill("n1", "data", "a")
+	s.fill("n3", "data", "b")
+	s.deploy("db", mounting("data"))
+	s.wantWaiting("db", "has data on n1 and n3")
+	s.deploy("db", mounting("data"), replicas(2), constrained("node.id=="+node))
+}
+
+func TestReplica_stillWaitsForAChoiceAfterScalingUpAndDown(t *testing.T) {
+	for _, node := range []string{"n1", "n2", "n3"} {
+		// The shorter times end before the replicas run.
+		for _, d := range []time.Duration{0, 100 * time.Millisecond, 200 * time.Millisecond, time.Minute} {
+			t.Run(node+" for "+d.String(), func(t *testing.T) {
+				inSwarm(t, func(s *swarm) {
+					s.scaleUpWithoutAChoice(node)
+					s.pass(d)
+					s.deploy("db", mounting("data"))
+					s.wantWaiting("db", "n1", "n3", "skep volume use data NODE")
+					if d == time.Minute {
+						s.wantWaiting("db", node)
+					}
+					s.use("data", "n3")
+					s.wantRunning("db", "n3")
+				})
+			})
+		}
+	}
+}
+
+func TestReplica_needsNoChoiceOnceAllMayLeaveTheirData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.scaleUpWithoutAChoice("n1")
+		s.wantRunning("db", "n1", "n1")
+		s.resign()
+		s.settings.Policy = "leave"
+		s.lead()
+		s.deploy("db", mounting("data"))
+		s.wantRunning("db", "n1")
+	})
+}
+
+func TestReplica_needsNoChoiceOnceItMayLeaveItsData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.scaleUpWithoutAChoice("n1")
+		s.wantRunning("db", "n1", "n1")
+		s.deploy("db", mounting("data"), labeled("skep.volume-policy", "leave"))
+		s.wantRunning("db", "n1")
+	})
+}

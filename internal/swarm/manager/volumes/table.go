@@ -10,9 +10,11 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // payloadType is the type of a record's payload.
@@ -76,8 +78,8 @@ func Delete(tx *store.Tx, name string) error {
 }
 
 // Displaced reports whether a task must stop because a volume that it mounts is being moved, or needs a user's choice
-// after a rollback. Replicas that only read a volume that is being moved are stopped on any node, because a drain has
-// sent them ahead without the data.
+// after a rollback or scaling. Replicas that only read a volume that is being moved are stopped on any node, because a
+// drain has sent them ahead without the data.
 func Displaced(v *store.View, t *swarmv1.Task) bool {
 	if !tasks.Occupies(t) || !localvolume.MayHaveMounts(t.GetSpec()) {
 		return false
@@ -86,6 +88,9 @@ func Displaced(v *store.View, t *swarmv1.Task) bool {
 	return slices.ContainsFunc(localvolume.MountsOf(s, t), func(m localvolume.Mount) bool {
 		r := Get(v, m.Name)
 		if m.SoleWriter() && NeedsChoice(s, r) && r.Rival().Node.ID == t.GetNodeId() && tasks.UpToDate(s, t) {
+			return true
+		}
+		if m.SoleWriter() && SkippedChoice(s, t, r) {
 			return true
 		}
 		follows := r != nil && !m.Writes && !tasks.IsGlobal(s)
@@ -97,6 +102,16 @@ func Displaced(v *store.View, t *swarmv1.Task) bool {
 // A rollback promises the former data, but the other copy may have been in use for months. r may be nil.
 func NeedsChoice(s *swarmv1.Service, r *localvolume.Record) bool {
 	return r != nil && r.Rival() != nil && r.Owner == nameOf(s) && tasks.RolledBack(s)
+}
+
+// SkippedChoice reports whether t, which is now the sole writer of an ambiguous volume, got its node as one of several
+// replicas. Those do not wait for a choice, so the node says nothing about the current copy. r may be nil.
+func SkippedChoice(s *swarmv1.Service, t *swarmv1.Task, r *localvolume.Record) bool {
+	if r == nil || r.State != localvolume.Ambiguous || len(r.Copies) == 0 { // an unreadable record stops no task
+		return false
+	}
+	mayLeave := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeLeave
+	return !mayLeave && !extension.NotesOf(t).SoleWriter && r.SeparateCopy(nameOf(s)) == nil
 }
 
 // MayAffect reports whether a change in the store can affect records, or the sites of tasks.
