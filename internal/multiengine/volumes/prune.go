@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/prune"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // labelAnonymous marks volumes that were created without a name, on engines with API 1.42 or
@@ -20,14 +21,18 @@ var pruneAnonymousOnly = apiversion.Version{Major: 1, Minor: 42}
 
 // PruneVolumes removes unused volumes on all engines. From API 1.42 on, it removes only
 // anonymous volumes unless the filter all is set. With Config.NodeNames, the response lists
-// local volumes as NODE/name. It keeps the volumes that are in use on another engine, and in a swarm
+// local volumes as NODE/name. It keeps the volumes that may be in use on another engine, and in a swarm
 // those that services or moves need.
 func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v apiversion.Version) ([]byte, error) {
 	all, err := filters.GetBool("all", false)
 	if err != nil {
 		return nil, err
 	}
-	used := vs.usedNames()
+	used, named := vs.currentUsage(), all || v.Less(pruneAnonymousOnly)
+	if named && len(used.unknown) > 0 {
+		vs.cluster.Config.Logger.Warn("the prune keeps named volumes, because engines that have not answered yet "+
+			"may use them; repeat it when they answer, or use docker volume rm", "engines", state.SomeOf(used.unknown))
+	}
 	return prune.Send(ctx, vs.cluster, prune.Request{
 		Path: "/volumes/prune", Filters: filters, Version: v, Deleted: "VolumesDeleted",
 		Shared: func(e *engine.Engine) (names []string) {
@@ -39,7 +44,7 @@ func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v a
 			return names
 		},
 		Instead: func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
-			return vs.pruneAround(ctx, e, used, filters, all || v.Less(pruneAnonymousOnly))
+			return vs.pruneAround(ctx, e, used, filters, named)
 		},
 		Adapt: func(e *engine.Engine, f apifilter.Args) apifilter.Args {
 			id := e.Identity()

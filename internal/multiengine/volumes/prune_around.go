@@ -12,20 +12,30 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// usedNames returns the engines on which containers use a volume, by its name, unless users see each engine's volume as
-// a separate one. It leaves out recorded volumes, because the swarm knows which of their copies it needs.
-func (vs *Volumes) usedNames() map[string][]*engine.Engine {
+// usage says where containers use volumes.
+type usage struct {
+	engines map[string][]*engine.Engine // by the name of the volume
+	unknown []string                    // the names of the engines whose containers this manager has not seen
+}
+
+// currentUsage returns the usage on all engines, or none if users see each engine's volume as a separate one. It leaves
+// out recorded volumes, because the swarm knows which of their copies it needs.
+func (vs *Volumes) currentUsage() usage {
 	if vs.cluster.Config.RunHere || vs.cluster.Config.NodeNames {
-		return nil
+		return usage{}
 	}
-	used := map[string][]*engine.Engine{}
+	used := usage{engines: map[string][]*engine.Engine{}}
 	for _, e := range vs.cluster.Engines() {
+		if e.State() == engine.Pending {
+			used.unknown = append(used.unknown, e.Name())
+		}
 		for _, c := range e.Containers() {
 			for _, m := range c.Mounts {
 				if m.Type == "volume" && !vs.isRecorded(m.Name) {
-					used[m.Name] = append(used[m.Name], e)
+					used.engines[m.Name] = append(used.engines[m.Name], e)
 				}
 			}
 		}
@@ -49,13 +59,18 @@ func (vs *Volumes) neededOn(node *engine.Identity) []string {
 // engine's prune cannot leave out names, so it removes the others one by one. It returns nil if the engine can prune by
 // itself. named is set if volumes with names are pruned too.
 func (vs *Volumes) pruneAround(
-	ctx context.Context, e *engine.Engine, used map[string][]*engine.Engine, filters apifilter.Args, named bool,
+	ctx context.Context, e *engine.Engine, used usage, filters apifilter.Args, named bool,
 ) (*rawjson.Object, error) {
 	node := e.Identity()
 	if node == nil {
 		return nil, fmt.Errorf("engine %s is not connected", e.Name())
 	}
-	usedElsewhere := func(name string) bool { return len(used[name]) > 0 && !slices.Contains(used[name], e) }
+	usedElsewhere := func(name string) bool {
+		if named && len(used.unknown) > 0 && !state.IsFullID(name) { // anonymous volumes are named like IDs
+			return !vs.isRecorded(name)
+		}
+		return len(used.engines[name]) > 0 && !slices.Contains(used.engines[name], e)
+	}
 	// An older copy may become the current one while the prune runs.
 	mayBeKept := func(v *engine.Volume) bool { return vs.isRecorded(v.Name) || usedElsewhere(v.Name) }
 	if !slices.ContainsFunc(e.Volumes(), mayBeKept) && len(vs.neededOn(node)) == 0 {

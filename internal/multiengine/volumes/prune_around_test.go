@@ -108,3 +108,29 @@ func TestVolumes_stayOnAllEnginesWhileOneUsesThem(t *testing.T) {
 		t.Errorf("n1 has %v, want data", left)
 	}
 }
+
+func TestPruneVolumes_keepsNamedVolumesUntilAllEnginesHaveAnswered(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	for _, name := range []string{"data", "unused", strings.Repeat("a", 64)} {
+		engines[0].AddVolume(enginetest.Volume{Name: name})
+	}
+	mounts := []map[string]any{{"Type": "volume", "Name": "data"}}
+	engines[1].AddContainer(enginetest.Container{Name: "db", Mounts: mounts})
+	engines[1].Down()
+	cluster := new(clustertest.Swarm).Start(t, clustertest.Fast(), engines...)
+	pruneWith := func(answering int, want ...string) {
+		t.Helper()
+		enginetest.Eventually(t, "the engines answer", func() bool { return len(cluster.Answering()) == answering })
+		_, err := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max)
+		if left := slices.Sorted(maps.Keys(engines[0].Volumes())); err != nil || !slices.Equal(left, want) {
+			t.Fatalf("n1 has %v, want %v; error: %v", left, want, err)
+		}
+	}
+	engines[0].Handle("POST", "/volumes/prune", func(http.ResponseWriter, *http.Request) {
+		t.Error("n1 was told to remove all volumes that it does not use itself")
+	})
+
+	pruneWith(1, "data", "unused")
+	engines[1].Up()
+	pruneWith(2, "data")
+}
