@@ -263,6 +263,11 @@ func (d *diagnosis) checkService(s Service) {
 		return
 	}
 	remedy := "Run " + tasks + ": the column ERROR has the details."
+	if s.OutOfRestarts > 0 {
+		runs += fmt.Sprintf(" Exited with 0 and not restarted: %d.", s.OutOfRestarts)
+		remedy = fmt.Sprintf("See why with docker service logs %s. If its restart attempts are used up, "+
+			"start it again with docker service update --force %[1]s.", s.Name)
+	}
 	if s.Pending["volume"] > 0 {
 		remedy += " A replica waits until the node with its data is back; skep volume ls names that node."
 	}

@@ -414,3 +414,31 @@ func TestExamine_waitsForAllSilentNodesAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestExamine_findsServicesThatHaveUsedUpTheirRestartsWithoutFailing(t *testing.T) {
+	replicated := &swarmv1.ServiceSpec{
+		Mode: &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: 1}},
+	}
+	global := &swarmv1.ServiceSpec{Mode: &swarmv1.ServiceSpec_Global{Global: &swarmv1.GlobalService{}}}
+	job := &swarmv1.ServiceSpec{Mode: &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}}}
+	exited := func(like *swarmv1.ServiceSpec, condition swarmv1.RestartPolicy_RestartCondition) func(*swarm) {
+		return func(s *swarm) {
+			s.create(&swarmv1.Service{Id: "s", Spec: &swarmv1.ServiceSpec{
+				Annotations: &swarmv1.Annotations{Name: "web"}, Mode: like.GetMode(),
+				Task: &swarmv1.TaskSpec{Restart: &swarmv1.RestartPolicy{Condition: condition, MaxAttempts: 2}},
+			}})
+			s.create(&swarmv1.Task{
+				Id: "t", ServiceId: "s", Slot: like.GetReplicated().GetReplicas(), NodeId: "id5",
+				DesiredState: swarmv1.TaskState_SHUTDOWN,
+				Status:       &swarmv1.TaskStatus{State: swarmv1.TaskState_COMPLETE},
+			})
+		}
+	}
+	faults := []string{"replicas: runs 0 of 1 tasks. Exited with 0 and not restarted: 1."}
+	runScenarios(t, []scenario{
+		{name: "replicated", cause: exited(replicated, swarmv1.RestartPolicy_ANY), faults: faults},
+		{name: "global", cause: exited(global, swarmv1.RestartPolicy_ANY), faults: faults},
+		{name: "restarted only after failures", cause: exited(replicated, swarmv1.RestartPolicy_ON_FAILURE)},
+		{name: "a job", cause: exited(job, swarmv1.RestartPolicy_ANY)},
+	})
+}

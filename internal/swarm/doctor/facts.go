@@ -61,6 +61,8 @@ type Service struct {
 	Desired, Running int
 	// Starting counts the new tasks that meet no obstacle.
 	Starting int
+	// OutOfRestarts counts the tasks that have exited with 0, and have no restart attempts left.
+	OutOfRestarts int
 	// Pending and Failed count tasks by their reasons, as the metrics do.
 	Pending, Failed map[string]int
 	Job, Paused     bool // Paused is about its update

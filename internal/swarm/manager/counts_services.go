@@ -13,12 +13,14 @@ import (
 type ServiceCounts struct {
 	Name string
 	// Desired is the number of tasks that should run now. It excludes tasks that have completed and
-	// are not restarted, and tasks of global services on nodes that are down. Between its runs, a job
+	// need no restart, and tasks of global services on nodes that are down. Between its runs, a job
 	// with a schedule lacks only the tasks that have failed or were interrupted.
 	Desired, Running int
 	// Pending has the tasks that should run and do not run yet. Failed has those that have failed in
 	// the last ten minutes or were not replaced. The keys are reasons such as "no_node".
 	Pending, Failed map[string]int
+	// OutOfRestarts counts the desired tasks that have exited with 0, and have no restart attempts left.
+	OutOfRestarts int
 	// UpdateState is the state of the last update, as in Docker's API; "" if there was none. The
 	// service has been in this state since UpdateSince.
 	UpdateState string
@@ -126,6 +128,9 @@ func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 	if c.ended && (c.job || c.global || c.active < replicas) {
 		for _, t := range tasks.NotReplaced(c.service, v.Tasks.ByService(id), v.Nodes.Get) {
 			switch {
+			case tasks.OutOfRestarts(c.service, t):
+				failed++
+				c.OutOfRestarts++
 			case t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE:
 				completed++
 			case hasFailed(t):

@@ -94,7 +94,7 @@ func completedSlots(view *store.View, job *swarmv1.Service) uint64 {
 func failedNodes(view *store.View, s *swarmv1.Service) (n uint64) {
 	for _, t := range tasks.NotReplaced(s, view.Tasks.ByService(s.GetId()), view.Nodes.Get) {
 		hasFailed := tasks.EndedItself(t) && t.GetStatus().GetState() != swarmv1.TaskState_COMPLETE
-		if !tasks.Wanted(t) && (hasFailed || tasks.Interrupted(s, t)) {
+		if !tasks.Wanted(t) && (hasFailed || tasks.Interrupted(s, t) || tasks.OutOfRestarts(s, t)) {
 			n++
 		}
 	}

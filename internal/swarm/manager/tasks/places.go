@@ -52,6 +52,14 @@ func NotReplaced(s *swarmv1.Service, all iter.Seq[*swarmv1.Task], node func(id s
 	return found
 }
 
+// OutOfRestarts reports whether a task that was not replaced has exited with 0, although its service should keep
+// running. Only the limit of restart attempts leaves such a service down.
+func OutOfRestarts(s *swarmv1.Service, t *swarmv1.Task) bool {
+	policy := s.GetSpec().GetTask().GetRestart()
+	isLimited := !IsJob(s) && policy.GetCondition() == swarmv1.RestartPolicy_ANY && policy.GetMaxAttempts() > 0
+	return isLimited && !Wanted(t) && t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE
+}
+
 // supersedes reports whether t, rather than another task of its place, says what state the place is in.
 func supersedes(t, other *swarmv1.Task) bool {
 	switch {
