@@ -138,9 +138,9 @@ func (c *Client) checkUsers(ctx context.Context, kind, id string, idsOf func(*sw
 	for _, s := range all.GetServices() {
 		switch {
 		case uses(s.GetSpec()): // new data does not reach its previous spec, which keeps the former content
-			_, err = c.judge(ctx, s.GetSpec())
+			err = c.judgeStored(ctx, s.GetSpec())
 		case uses(s.GetPreviousSpec()):
-			_, err = c.judge(ctx, s.GetPreviousSpec())
+			err = c.judgeStored(ctx, s.GetPreviousSpec())
 		}
 		if errdefs.IsPermissionDenied(err) {
 			return access.Denied("the role %s does not allow changing the Data of this %s, or removing it: "+

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
@@ -43,6 +44,15 @@ func (c *Client) judge(ctx context.Context, spec *swarmv1.ServiceSpec) (networkI
 		facts.ForeignVolumes = c.foreignVolumes(ctx, all.GetServices())
 	}
 	return networkIDs, access.CheckService(c.user, spec, facts)
+}
+
+// judgeStored is like judge for a spec that is stored already. It ignores skep.after: that label gives a service no
+// privilege, and another stack can take one of its names at any time.
+func (c *Client) judgeStored(ctx context.Context, spec *swarmv1.ServiceSpec) error {
+	spec = proto.CloneOf(spec)
+	delete(spec.GetAnnotations().GetLabels(), skeplabel.After)
+	_, err := c.judge(ctx, spec)
+	return err
 }
 
 func attachmentsOf(spec *swarmv1.ServiceSpec) []*swarmv1.NetworkAttachmentConfig {

@@ -108,7 +108,7 @@ func (c *Client) CheckTask(ctx context.Context, t *swarmv1.Task) error {
 		Annotations: &swarmv1.Annotations{Name: nameOf(service), Labels: labels},
 		Task:        t.GetSpec(), Endpoint: t.GetEndpoint().GetSpec(),
 	}
-	_, err = c.judge(ctx, spec)
+	err = c.judgeStored(ctx, spec)
 	return because(err, "only an admin can enter task "+swarmv1.TaskName(t))
 }
 
@@ -119,7 +119,7 @@ func (c *Client) changeable(ctx context.Context, id string) (*swarmv1.Service, e
 		return nil, err
 	}
 	service := found.GetService()
-	_, err = c.judge(ctx, service.GetSpec())
+	err = c.judgeStored(ctx, service.GetSpec())
 	return service, because(err, "only an admin can change or enter service "+nameOf(service)+" as it is now")
 }
 

@@ -180,3 +180,21 @@ func TestService_keepsItsLoginOnlyForTheSameRegistry(t *testing.T) {
 		}
 	}
 }
+
+func TestService_staysTheDeployersWhenAnotherStackTakesTheNameThatItWaitsFor(t *testing.T) {
+	m := newManager(t)
+	waiting := func(name string) string {
+		return strings.Replace(service(name), `"Labels":{`, `"Labels":{"skep.after":"bank_db",`, 1)
+	}
+	m.must(deployer(), "POST /services/create", waiting("shop_web"))
+	m.must(deployer(), "POST /services/create", waiting("shop_api"))
+	m.run("shop_web")
+	m.create("services", service("bank_db"))
+
+	m.answers["/containers/id-shop_web/exec"] = `{"Id":"own"}`
+	m.must(deployer(), "POST /containers/shop_web/exec", "{}")
+	m.refused(deployer(), m.update("services", "shop_web"), waiting("shop_web"), 403, "skep.after")
+	m.must(deployer(), m.update("services", "shop_web"), service("shop_web"))
+	m.refused(deployer(), m.update("services", "shop_web")+"&rollback=previous", "{}", 403, "skep.after")
+	m.must(deployer(), "DELETE /services/shop_api", "")
+}
