@@ -269,7 +269,7 @@ func (d *diagnosis) checkService(s Service) {
 			"start it again with docker service update --force %[1]s.", s.Name)
 	}
 	if s.Pending["volume"] > 0 {
-		remedy += " A replica waits until the node with its data is back; skep volume ls names that node."
+		remedy += " A replica waits for the node with its data, or for you to choose a copy: see skep volume ls."
 	}
 	d.fault(finding.Replicas, "", runs+reasons(" Waiting", s.Pending)+reasons(" Recently failed", s.Failed), remedy)
 }

@@ -159,3 +159,26 @@ func TestRun_logsOnceThatTheEngineHasJoinedASwarm(t *testing.T) {
 		})
 	}
 }
+
+func TestRun_logsAJoinOfTheEngineInItsFirstSeconds(t *testing.T) {
+	inSwarm(t, 2, 1, func(s *swarm) {
+		var warnings warningCounter
+		m, joined := s.n(2), time.Now().Add(2*time.Second)
+		isOff := func(context.Context) bool { return time.Now().Before(joined) }
+		examine := func(ctx context.Context) doctor.EngineStatus {
+			if isOff(ctx) {
+				t.Error("the engine was examined although a ping was enough")
+			}
+			return doctor.EngineStatus{Version: "29.0", InSwarm: true, Managers: []string{"id1"}}
+		}
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+		defer cancel()
+		logger := slog.New(slog.NewTextHandler(&warnings, nil))
+		doctor.New(doctor.Config{
+			Node: m, Tunnels: m, Dial: s.dialManager, Engine: examine, SwarmModeIsOff: isOff, Logger: logger,
+		}).Run(ctx)
+		if got := warnings.Load(); got != 1 {
+			t.Errorf("%d warnings, want 1", got)
+		}
+	})
+}

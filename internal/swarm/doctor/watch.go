@@ -29,6 +29,7 @@ type WatchedPath struct {
 
 // Run probes the node's paths and examines its engine at intervals until ctx is done.
 func (d *Doctor) Run(ctx context.Context) {
+	d.watchEngine(ctx) // so that a join in the first interval is not taken for a takeover
 	for backoff.Sleep(ctx, watchInterval) == nil {
 		d.mu.Lock()
 		suspicious := slices.ContainsFunc(d.watched, func(w watchedPath) bool { return w.strikes > 0 })
