@@ -232,3 +232,17 @@ func TestCreate_waitsForTheVolumeOfAFailedEngineThatHasLeftTheDiscovery(t *testi
 		t.Errorf("with a constraint: on %s", node)
 	}
 }
+
+func TestCreate_saysThatANodeDoesNotAnswerBeforeWhatItLacks(t *testing.T) {
+	engines := withSizes(t, 0, 0)
+	c := enginetest.Cluster(t, clustertest.Fast(), engines...)
+	clustertest.CreateNetwork(t, c, `{"Name":"n1/front"}`)
+	engines[1].Down()
+	enginetest.Eventually(t, "n2 is silent", func() bool { return len(c.Answering()) == 1 })
+
+	body := `{"Image":"busybox","Env":["constraint:node==n2"],"HostConfig":{"NetworkMode":"front"}}`
+	_, err := clustertest.Create(t.Context(), c, "", body)
+	if want := "n2 was not considered, because it does not answer"; !strings.Contains(clustertest.ErrText(err), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}

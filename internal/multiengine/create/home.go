@@ -92,7 +92,11 @@ func (cr *Creator) explainPlacement(r *Request, err error) error {
 		return r.explainHome(err)
 	}
 	if e := cr.cluster.ExcludedChoice(&r.Request); e != nil {
-		err = fmt.Errorf("%w\nnode %s was not considered, because %s", err, e.Name(), r.Excluded(e))
+		why := r.Excluded(e)
+		if !e.Answers() { // which also excludes it from the holders of images and networks
+			why = "it does not answer"
+		}
+		err = fmt.Errorf("%w\nnode %s was not considered, because %s", err, e.Name(), why)
 	}
 	for _, p := range r.plugins {
 		err = fmt.Errorf("%w\nonly nodes with %s were considered", err, p)
