@@ -7,7 +7,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -26,6 +28,7 @@ func (im *Images) CheckUnused(ctx context.Context, name string) error {
 			"conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories",
 			strings.TrimPrefix(name, "sha256:"))
 	}
+	im.cluster.CatchUp(ctx)
 	for _, e := range im.cluster.Answering() {
 		for _, c := range e.Containers() {
 			if !im.isOrCopies(m, e, c.ImageID) {
@@ -75,4 +78,45 @@ func inUseError(name string, byID bool, e *engine.Engine, c *engine.Container) e
 	return state.Errorf(errdefs.ErrConflict,
 		"conflict: unable to delete %.12s (%s) - image is being used by %s container %.12s on node %s",
 		strings.TrimPrefix(name, "sha256:"), force, status, c.ID, e.Name())
+}
+
+// containerCounts has the numbers of containers by the IDs of their images. It is nil if they are not counted.
+type containerCounts map[string]int
+
+// countContainers counts the containers of the engines in a list of images. Engines do that since API 1.51, but each
+// only for itself, and their lists are not read again when containers change.
+func (im *Images) countContainers(ctx context.Context, o ListOptions) containerCounts {
+	if o.Version.Less(apiversion.Version{Major: 1, Minor: 51}) {
+		return nil
+	}
+	im.cluster.CatchUp(ctx)
+	counts := containerCounts{}
+	for _, e := range im.listedEngines(o) {
+		for _, c := range e.Containers() {
+			counts[c.ImageID]++
+		}
+	}
+	return counts
+}
+
+// of returns the number of an image's containers, or -1 if they are not counted.
+func (c containerCounts) of(img *mergedImage) int {
+	if c == nil {
+		return -1
+	}
+	n := c[img.ID]
+	for _, id := range img.otherIDs {
+		n += c[id]
+	}
+	return n
+}
+
+// withContainers returns an image's list entry with a number of containers.
+func withContainers(entry []byte, n int) []byte {
+	o, err := rawjson.ParseObject(entry)
+	if err != nil { // a duplicate key
+		return entry
+	}
+	rawjson.Must(o.Set("Containers", n))
+	return o.Bytes()
 }

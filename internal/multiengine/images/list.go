@@ -36,6 +36,7 @@ func (im *Images) ListImages(ctx context.Context, o ListOptions) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
+	counts := im.countContainers(ctx, o)
 	var out []byte
 	out = append(out, '[')
 	for _, img := range im.mergedImages(ctx, o) {
@@ -46,7 +47,7 @@ func (im *Images) ListImages(ctx context.Context, o ListOptions) ([]byte, error)
 		if len(out) > 1 {
 			out = append(out, ',')
 		}
-		out = append(out, img.entry(tags, digests, o.Version)...)
+		out = append(out, withContainers(img.entry(tags, digests, o.Version), counts.of(img))...)
 	}
 	return append(out, ']', '\n'), nil
 }
@@ -57,11 +58,7 @@ func (im *Images) Count() int { return len(im.mergedImages(context.Background(),
 // mergedImages returns the merged images of the selected engines, before other filters are
 // applied.
 func (im *Images) mergedImages(ctx context.Context, o ListOptions) []*mergedImage {
-	engines := im.cluster.Answering()
-	byNode := o.Filters.Contains("node")
-	if byNode {
-		engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !state.MatchesNode(o.Filters, e) })
-	}
+	engines := im.listedEngines(o)
 	sets := make([]engine.ImageSet, len(engines))
 	for i, e := range engines {
 		sets[i] = e.Images()
@@ -69,7 +66,7 @@ func (im *Images) mergedImages(ctx context.Context, o ListOptions) []*mergedImag
 	if o.SharedSize || o.Manifests {
 		sets = im.fetchImageLists(ctx, o, engines, sets)
 	}
-	if byNode {
+	if o.Filters.Contains("node") {
 		return mergeImages(sets) // what these engines have, whatever the names mean
 	}
 	var merged []*mergedImage
@@ -81,12 +78,21 @@ func (im *Images) mergedImages(ctx context.Context, o ListOptions) []*mergedImag
 	return im.nameOnce(merged)
 }
 
+// listedEngines returns the engines that answer, and match the filter node.
+func (im *Images) listedEngines(o ListOptions) []*engine.Engine {
+	engines := im.cluster.Answering()
+	if !o.Filters.Contains("node") {
+		return engines
+	}
+	return slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !state.MatchesNode(o.Filters, e) })
+}
+
 // nameOnce returns a copy of a list in which each tag is only on the image that it means, and an
 // image of two stores is listed once.
 func (im *Images) nameOnce(merged []*mergedImage) []*mergedImage {
 	list, byTag := make([]*mergedImage, len(merged)), map[string][]*mergedImage{}
 	for i, m := range merged {
-		list[i] = &mergedImage{m.Image, slices.Clip(m.tags), slices.Clip(m.digests), m.leaf}
+		list[i] = &mergedImage{Image: m.Image, tags: slices.Clip(m.tags), digests: slices.Clip(m.digests), leaf: m.leaf}
 		for _, tag := range m.tags {
 			byTag[tag] = append(byTag[tag], list[i])
 		}
@@ -189,6 +195,8 @@ type mergedImage struct {
 	tags, digests []string // from all engines, without <none>
 	// leaf reports whether at least one engine has no other image built from this one.
 	leaf bool
+	// otherIDs has the image's IDs in containerd's store, if it is listed under that of its configuration.
+	otherIDs []string
 }
 
 // mergeImages merges the image lists of engines, newest first.

@@ -87,3 +87,27 @@ func TestListImages_hasTheImagesOfEnginesThatDoNotSaySizes(t *testing.T) {
 		t.Errorf("listed %v after %v", got, engines[0].Requests("GET /images/json"))
 	}
 }
+
+func TestListImages_countsTheContainersOfAllEngines(t *testing.T) {
+	engines, id := enginetest.StartMany(t, 3), imageID("feed")
+	for i, e := range engines {
+		e.AddImage(enginetest.Image{ID: id, Tags: []string{"web:1"}})
+		for range i {
+			e.AddContainer(enginetest.Container{Image: "web:1", ImageID: id})
+		}
+	}
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	for want, o := range map[int]images.ListOptions{
+		3:  {Version: apiversion.Version{Major: 1, Minor: 51}},
+		2:  {Version: apiversion.Version{Major: 1, Minor: 51}, Filters: apifilter.New("node=n3")},
+		-1: {Version: apiversion.Version{Major: 1, Minor: 50}},
+	} {
+		body, err := c.Images.ListImages(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := clustertest.Decode[[]struct{ Containers int }](t, body); len(got) != 1 || got[0].Containers != want {
+			t.Errorf("with %+v: got %v, want one image with %d", o, got, want)
+		}
+	}
+}

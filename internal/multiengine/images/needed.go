@@ -15,6 +15,7 @@ import (
 //   - a container uses a copy of it, or
 //   - only dangling images are pruned, and a name means it, but only copies are left.
 func (im *Images) neededImages(ctx context.Context, danglingOnly bool) map[*engine.Engine][]string {
+	im.cluster.CatchUp(ctx)
 	ids := append(im.originalsInUse(), im.buildsOfServices(ctx)...)
 	if danglingOnly {
 		ids = append(ids, im.namedOnlyByRecord()...)

@@ -86,6 +86,7 @@ func joinSameImages(merged []*mergedImage) []*mergedImage {
 			if twin := byKey[key]; twin != nil {
 				twin.tags, twin.digests = addNames(twin.tags, m.tags), addNames(twin.digests, m.digests)
 				twin.leaf = twin.leaf || m.leaf
+				twin.otherIDs = append(twin.otherIDs, m.ID)
 				return true
 			}
 		}
