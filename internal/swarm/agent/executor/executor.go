@@ -79,7 +79,7 @@ type Writer struct{ Container, Volume string }
 var ErrFinished = errors.New("the task has finished")
 
 // SetupError is returned for a task that has not started, but may start once it is prepared again: another container
-// has one of its host ports, or one of its networks was removed from the engine.
+// has one of its host ports, or its container or one of its networks was removed from the engine.
 type SetupError struct{ Err error }
 
 func (e *SetupError) Error() string { return e.Err.Error() }

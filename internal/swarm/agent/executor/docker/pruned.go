@@ -6,15 +6,28 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
-// An engine protects only the networks of running containers. So docker network prune removes those of a task that
-// has not started yet, and the task has to be prepared again.
+// An engine protects only running containers and their networks. So prunes remove those of a task that has not
+// started yet, and the task has to be prepared again.
+
+// isPruned reports whether a task's container is gone, or is being removed.
+func (e *Executor) isPruned(ctx context.Context, t *swarmv1.Task) bool {
+	c, err := e.find(ctx, t)
+	return err == nil && (c == nil || c.State.Status == container.StateRemoving)
+}
+
+// prunedError returns the error of a task that has lost its container before its start.
+func prunedError(t *swarmv1.Task) error {
+	return &executor.SetupError{Err: errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))}
+}
 
 // pruneRetries limits how often the creation of a container is repeated because a network was removed.
 const pruneRetries = 5

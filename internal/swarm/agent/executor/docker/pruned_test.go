@@ -83,3 +83,33 @@ func TestPrepare_createsNetworksAgainAfterAPrune(t *testing.T) {
 		}
 	}
 }
+
+func TestStart_asksForAnotherPrepareIfTheContainerWasPruned(t *testing.T) {
+	for name, duringStart := range map[string]bool{"before the start": false, "during the start": true} {
+		t.Run(name, func(t *testing.T) {
+			engine := newFake(t, "app@"+digest)
+			e, web := run(t, engine), taskIn("t1")
+			if err := e.Prepare(t.Context(), web, nil); err != nil {
+				t.Fatal(err)
+			}
+			id := slices.Collect(maps.Keys(engine.Containers()))[0]
+			engine.Handle("POST", "/containers/"+id+"/start", func(w http.ResponseWriter, _ *http.Request) {
+				engine.RemoveContainer(id)
+				http.Error(w, "container is marked for removal", http.StatusConflict)
+			})
+			if !duringStart {
+				engine.RemoveContainer(id)
+			}
+			_, err := e.Start(t.Context(), web)
+			if _, isSetup := errors.AsType[*executor.SetupError](err); !isSetup {
+				t.Fatalf("got %T: %[1]v", err)
+			}
+			if err := e.Prepare(t.Context(), web, nil); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := e.Start(t.Context(), web); err != nil {
+				t.Errorf("the second start: %v", err)
+			}
+		})
+	}
+}

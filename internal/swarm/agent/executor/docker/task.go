@@ -193,7 +193,7 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		return extension.Started, err
 	}
 	if c == nil {
-		return extension.Started, errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
+		return extension.Started, prunedError(t)
 	}
 	forget := e.expect(t)
 	defer forget()
@@ -205,6 +205,9 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 			carrier.AwaitNetworks(ctx, t)
 		}
 		if err := e.startContainer(ctx, c); err != nil {
+			if e.isPruned(ctx, t) {
+				return extension.Started, prunedError(t)
+			}
 			created, _ := time.Parse(time.RFC3339Nano, c.Created) // at worst, the task is tried again in vain
 			return extension.Started, startFailure(ctx, e.networks.explain(ctx, t, created, err))
 		}
