@@ -30,8 +30,9 @@ func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v a
 	}
 	used, named := vs.currentUsage(), all || v.Less(pruneAnonymousOnly)
 	if named && len(used.unknown) > 0 {
-		vs.cluster.Config.Logger.Warn("the prune keeps named volumes, because engines that have not answered yet "+
-			"may use them; repeat it when they answer, or use docker volume rm", "engines", state.SomeOf(used.unknown))
+		vs.cluster.Config.Logger.Warn("the prune keeps named volumes without a record, because engines that have not "+
+			"answered yet may use them; repeat it when they answer, or use docker volume rm",
+			"engines", state.SomeOf(used.unknown))
 	}
 	return prune.Send(ctx, vs.cluster, prune.Request{
 		Path: "/volumes/prune", Filters: filters, Version: v, Deleted: "VolumesDeleted",
