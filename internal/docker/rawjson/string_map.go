@@ -29,7 +29,7 @@ func plainStrings(object []byte) StringMap {
 		s.skipString()
 		return text[start+1 : s.pos-1]
 	}
-	m := StringMap{}
+	m := make(StringMap, bytes.Count(object, []byte(`":"`)))
 	for s.space(); object[s.pos] != '}'; s.comma() {
 		key := next()
 		s.space()
