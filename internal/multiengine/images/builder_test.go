@@ -58,7 +58,7 @@ func TestPrepareBuilder_usesItsOwnCopyWhileTheOriginalIsUnreachable(t *testing.T
 		t.Fatal(err)
 	}
 	engines[0].Down()
-	enginetest.WaitUnhealthy(t, c, 0)
+	enginetest.WaitUnhealthy(t, c, 1)
 	c.Images.PrepareBuilder(t.Context(), builder)
 	if got := builder.Images().ByRef("app:latest").ID; got != release(1).ID {
 		t.Errorf("app is %s on the builder, want %s", got, release(1).ID)
