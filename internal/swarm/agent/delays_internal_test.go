@@ -71,6 +71,12 @@ func TestAwaitReports_doesNotHoldBackTheStartOfATaskWithAVolume(t *testing.T) {
 		if w.awaitReports(t.Context(), time.Time{}); time.Since(began) != maxReportDelay {
 			t.Errorf("the report waited for %v, want %v", time.Since(began), maxReportDelay)
 		}
+
+		w.usedSlots, w.startingTasks, began = 0, manyStarts, time.Now()
+		w.setStatus(task, swarmv1.TaskState_RUNNING, "", stepResult{})
+		if w.awaitReports(t.Context(), began); time.Since(began) != 0 {
+			t.Errorf("in a burst, the report that it runs waited for %v", time.Since(began))
+		}
 	})
 }
 

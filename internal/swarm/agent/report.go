@@ -106,9 +106,14 @@ func (w *worker) awaitReports(ctx context.Context, lastStart time.Time) {
 }
 
 // canWaitForMoreStarts reports whether many tasks are starting, and the pending reports say only that others have
-// started or made progress. w.mu is held.
+// started or made progress. A start with a volume does not wait; see managersActOn. w.mu is held.
 func (w *worker) canWaitForMoreStarts() bool {
-	isUrgent := func(c *taskState) bool { return managersActOn(c) && c.status.GetState() != swarmv1.TaskState_RUNNING }
+	isUrgent := func(c *taskState) bool {
+		if c.status.GetState() == swarmv1.TaskState_RUNNING {
+			return mountsVolume(c.task)
+		}
+		return managersActOn(c)
+	}
 	return w.startingTasks >= manyStarts && !slices.ContainsFunc(w.pendingReports, isUrgent)
 }
 
@@ -123,10 +128,14 @@ func managersActOn(c *taskState) bool {
 		return c.task.GetDesiredState() == swarmv1.TaskState_READY
 	}
 	if c.status.GetState() == swarmv1.TaskState_STARTING {
-		isVolume := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_VOLUME }
-		return slices.ContainsFunc(c.task.GetSpec().GetContainer().GetMounts(), isVolume)
+		return mountsVolume(c.task)
 	}
 	return c.status.GetState() >= swarmv1.TaskState_RUNNING
+}
+
+func mountsVolume(t *swarmv1.Task) bool {
+	isVolume := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_VOLUME }
+	return slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), isVolume)
 }
 
 // waitWhile blocks while holds returns true, at most until late. It calls holds with w.mu held, after
