@@ -14,7 +14,7 @@ import (
 
 var figures = flag.Bool("figures", false, "count the requests for tasks, and print them for bench/check")
 
-// TestFigures_ofTasks counts all requests of a manager to an engine on which tasks start, stop and are removed.
+// TestFigures_ofTasks counts the requests of a manager to an engine as tasks start, stop and are removed.
 func TestFigures_ofTasks(t *testing.T) {
 	if !*figures {
 		t.Skip("needs -figures; make bench-check runs it")
@@ -27,6 +27,7 @@ func TestFigures_ofTasks(t *testing.T) {
 func countTaskRequests(t *testing.T, name string, engines int) {
 	share := func(f *fake, cfg *engine.Config) {
 		asNode(f, cfg)
+		cfg.ProbeInterval = time.Hour // probes, and the full refreshes after them, come at random times
 		cfg.TaskPace = rate.NewLimiter(cfg.TaskPace.Limit()/rate.Limit(engines), cfg.TaskPace.Burst()/engines)
 	}
 	inVirtualTime(t, share, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
