@@ -28,6 +28,7 @@ func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v a
 	if err != nil {
 		return nil, err
 	}
+	vs.cluster.CatchUp(ctx)
 	used, named := vs.currentUsage(), all || v.Less(pruneAnonymousOnly)
 	if named && len(used.unknown) > 0 {
 		vs.cluster.Config.Logger.Warn("the prune keeps named volumes without a record, because engines that have not "+

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/containerd/errdefs"
 
@@ -133,4 +134,22 @@ func TestPruneVolumes_keepsNamedVolumesUntilAllEnginesHaveAnswered(t *testing.T)
 	pruneWith(1, "data", "unused")
 	engines[1].Up()
 	pruneWith(2, "data")
+}
+
+func TestPruneVolumes_keepsTheVolumeOfATaskThatAnEventHasJustAnnounced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		engines := enginetest.StartMany(t, 2)
+		engines[0].AddVolume(enginetest.Volume{Name: "data"})
+		cluster := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
+		labels := map[string]string{"com.docker.swarm.task": ""}
+		mounts := []map[string]any{{"Type": "volume", "Name": "data"}}
+		id := engines[1].AddContainer(enginetest.Container{Name: "db", Labels: labels, Mounts: mounts})
+		engines[1].Emit("container", "create", id, labels)
+		synctest.Wait()
+
+		_, err := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max)
+		if left := engines[0].Volumes(); err != nil || len(left) != 1 {
+			t.Errorf("n1 has %v, want data; error: %v", left, err)
+		}
+	})
 }
