@@ -51,10 +51,15 @@ func testSwarm(t *testing.T, c *testCluster) {
 	// The released version must bear this record, after the downgrade and in a backup.
 	s.waitForRecord(t, "db", s.places(t, 1, "db")["db.1"])
 	s.runPlain(t, "recorded")
-	// The released version has recorded nothing, so its container would no longer move.
+	// Releases before 0.2.0 have recorded nothing, so their container would no longer move.
+	version, err := s.trySkep(s.nodes[0].Name, s.released, "version")
+	if err != nil {
+		t.Fatal(err)
+	}
+	isUnrecorded := strings.Contains(version, "0.1.0")
 	labtest.Eventually(t, waitTimeout, func() error { // until the record has reached this manager
 		got, err := s.tryDocker(s.nodes[0].host, "info", "--format", "{{.Warnings}}")
-		if err == nil && (!strings.Contains(got, `"plain"`) || strings.Contains(got, `"recorded"`)) {
+		if err == nil && (strings.Contains(got, `"plain"`) != isUnrecorded || strings.Contains(got, `"recorded"`)) {
 			err = fmt.Errorf("docker info has the warnings %s", got)
 		}
 		return err
