@@ -2,6 +2,7 @@ package swarmv1
 
 import (
 	"fmt"
+	"net/netip"
 	"strconv"
 )
 
@@ -11,6 +12,9 @@ func SpansNodes(spec *NetworkSpec) bool {
 	name := spec.GetDriverConfig().GetName()
 	return name == "" || name == "overlay"
 }
+
+// AsksForSize reports whether the subnet in a spec, such as 0.0.0.0/22 or ::/64, stands for any free one of its size.
+func AsksForSize(subnet netip.Prefix) bool { return subnet.Addr().IsUnspecified() }
 
 // OptionVNIs is the option in which the engines' overlay driver finds the VXLAN IDs of a network: one for
 // each IPv4 subnet, separated by commas. skep uses the first.

@@ -57,7 +57,7 @@ var inSwarm = map[string][]string{
 	"manager/allocator/...":    {},
 	"manager/allocator/ipam":   {"manager/allocator/idset"},
 	"manager/autoscaler":       {"manager/store", "manager/tasks"},
-	"manager/control":          {"manager/control/...", "manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "runoptions"},
+	"manager/control":          {"manager/allocator/ipam", "manager/control/...", "manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "runoptions"},
 	"manager/control/...":      {"agent/template", "manager/tasks", "placement/constraint"},
 	"manager/dispatcher":       {"manager/reported", "manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
 	"manager/issuer":           {"ca", "manager/store", "rpc"},
@@ -170,7 +170,7 @@ func TestImports_followThePicture(t *testing.T) {
 func TestImports_inSwarmFollowTheTable(t *testing.T) {
 	for _, p := range packages(t, "./internal/swarm/...") {
 		_, from, _ := folderOf(p.ImportPath)
-		allowed := append(rowOf(from), "extension", "finding", "localvolume", "skeplabel")
+		allowed := append(rowOf(from), "extension", "finding", "localvolume", "servicename", "skeplabel")
 		for _, imported := range p.Imports {
 			folder, to, _ := folderOf(imported)
 			if folder == "swarm" && !slices.ContainsFunc(allowed, func(rule string) bool { return covers(rule, to) }) {

@@ -14,12 +14,13 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
 )
 
-// Defaults for swarms without configured address pools.
-const defaultPool, defaultSubnet = "10.0.0.0/8", 24
+// defaultSubnet is the prefix length of new subnets if the swarm configures none.
+const defaultSubnet = 24
 
 // load derives the allocations from the store. The error lists resources with two owners; the older
 // owner keeps them.
@@ -52,20 +53,8 @@ func load(view *store.View, now time.Time) (*allocations, error) {
 }
 
 func poolsOf(view *store.View) ([]netip.Prefix, int) {
-	var pools []netip.Prefix
-	bits := defaultSubnet
-	for c := range view.Clusters.All() {
-		for _, pool := range c.GetDefaultAddressPool() {
-			if p, err := netip.ParsePrefix(pool); err == nil && p.Addr().Is4() {
-				pools = append(pools, p)
-			}
-		}
-		bits = cmp.Or(int(c.GetSubnetSize()), bits)
-	}
-	if pools == nil {
-		pools = []netip.Prefix{netip.MustParsePrefix(defaultPool)}
-	}
-	return pools, bits
+	c := view.Cluster()
+	return ipam.ParsePools(c.GetDefaultAddressPool()), cmp.Or(int(c.GetSubnetSize()), defaultSubnet)
 }
 
 // eldest returns the objects in the order of their creation.

@@ -80,7 +80,7 @@ func (al *allocations) newNetwork(view *store.View, n *swarmv1.Network) (*networ
 		configs = append([]*swarmv1.IPAMConfig{{}}, configs...)
 	}
 	if n.GetSpec().GetIpv6Enabled() && !slices.ContainsFunc(configs, is6) {
-		configs = append(configs, &swarmv1.IPAMConfig{Subnet: uniqueLocalSubnet(n.GetId()).String()})
+		configs = append(configs, &swarmv1.IPAMConfig{Subnet: "::/64"})
 	}
 	al.avoidMachines(view)
 	entry, err := al.register(n, configs, vnis)
@@ -96,11 +96,38 @@ func (al *allocations) newNetwork(view *store.View, n *swarmv1.Network) (*networ
 	return entry, nil
 }
 
-// uniqueLocalSubnet returns a /64 of RFC 4193 for a network. Its random part comes from the network's ID.
-func uniqueLocalSubnet(networkID string) netip.Prefix {
+// chooseSubnet puts a free subnet into a config that has none, or only a size. It does not reserve the subnet.
+func (al *allocations) chooseSubnet(n *swarmv1.Network, c *swarmv1.IPAMConfig) error {
+	wanted, _ := netip.ParsePrefix(c.GetSubnet()) // addSubnet reports an invalid one
+	var subnet netip.Prefix
+	var found bool
+	switch {
+	case c.GetSubnet() == "" && n.GetSpec().GetIngress():
+		subnet, found = al.space.AllocateLarge() // every node has an address there, and every task with a published port
+	case c.GetSubnet() == "":
+		subnet, found = al.space.Allocate()
+	case !swarmv1.AsksForSize(wanted):
+		return nil
+	case wanted.Addr().Is4():
+		subnet, found = al.space.AllocateSize(wanted.Bits())
+	default:
+		c.Subnet = uniqueLocalSubnet(n.GetId(), wanted.Bits()).String()
+		return nil
+	}
+	if !found {
+		return exhaustedError("all subnets of the swarm's address pools are in use: " +
+			"give the network one with --subnet, or remove networks")
+	}
+	al.space.Free(subnet)
+	c.Subnet = subnet.String()
+	return nil
+}
+
+// uniqueLocalSubnet returns a subnet of RFC 4193 for a network. Its random part comes from the network's ID.
+func uniqueLocalSubnet(networkID string, bits int) netip.Prefix {
 	hash, address := sha256.Sum256([]byte(networkID)), [16]byte{0xfd}
 	copy(address[1:8], hash[:])
-	return netip.PrefixFrom(netip.AddrFrom16(address), 64)
+	return netip.PrefixFrom(netip.AddrFrom16(address), bits).Masked()
 }
 
 // register records the resources that a network has, and allocates missing ones: subnets and
@@ -112,7 +139,14 @@ func (al *allocations) register(n *swarmv1.Network, configs []*swarmv1.IPAMConfi
 		virtual: map[netip.Addr]int{},
 	}
 	for _, c := range configs {
-		if err := al.addSubnet(entry, c); err != nil {
+		var err error
+		if !allocated(n) { // earlier releases have stored sizes such as 0.0.0.0/22 as subnets, and tasks may use them
+			err = al.chooseSubnet(n, c)
+		}
+		if err == nil {
+			err = al.addSubnet(entry, c)
+		}
+		if err != nil {
 			al.releaseNetwork(entry)
 			return nil, err
 		}
@@ -131,18 +165,6 @@ func (al *allocations) register(n *swarmv1.Network, configs []*swarmv1.IPAMConfi
 }
 
 func (al *allocations) addSubnet(n *network, c *swarmv1.IPAMConfig) error {
-	if c.GetSubnet() == "" {
-		take := al.space.Allocate
-		if n.ingress { // every node has an address there, and every task with a published port
-			take = al.space.AllocateLarge
-		}
-		subnet, ok := take()
-		if !ok {
-			return exhaustedError("all subnets of the swarm's address pools are in use: give the network one with --subnet, or remove networks")
-		}
-		al.space.Free(subnet) // Reserve allocates it again below
-		c.Subnet = subnet.String()
-	}
 	subnet, err := netip.ParsePrefix(c.GetSubnet())
 	if err != nil {
 		return fmt.Errorf("subnet: %w", err)

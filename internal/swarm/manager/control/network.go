@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
+	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
@@ -57,6 +58,9 @@ func (s *Server) CreateNetwork(ctx context.Context, req *swarmv1.CreateNetworkRe
 		if err := checkSubnets(tx.View, network.GetSpec()); err != nil {
 			return err
 		}
+		if err := checkPools(tx.View, network.GetSpec()); err != nil {
+			return err
+		}
 		return create(tx, network, "network with name", network.GetSpec().GetAnnotations().GetName())
 	})
 	if err != nil {
@@ -68,7 +72,7 @@ func (s *Server) CreateNetwork(ctx context.Context, req *swarmv1.CreateNetworkRe
 // checkSubnets returns an error if another network uses one of the subnets, because addresses would
 // be ambiguous.
 func checkSubnets(view *store.View, spec *swarmv1.NetworkSpec) error {
-	wanted := subnetsOf(spec.GetIpam())
+	wanted := slices.DeleteFunc(subnetsOf(spec.GetIpam()), swarmv1.AsksForSize)
 	if len(wanted) == 0 || !swarmv1.SpansNodes(spec) {
 		return nil
 	}
@@ -81,13 +85,40 @@ func checkSubnets(view *store.View, spec *swarmv1.NetworkSpec) error {
 		if !swarmv1.SpansNodes(other.GetSpec()) {
 			continue
 		}
-		for _, has := range append(subnetsOf(other.GetIpam()), subnetsOf(other.GetSpec().GetIpam())...) {
+		for _, has := range usedSubnets(other) {
 			if i := slices.IndexFunc(wanted, has.Overlaps); i >= 0 {
 				return invalid("invalid pool request: Pool overlaps with other one on this address space: subnet %s overlaps %s of network %s: choose another one", wanted[i], has, other.GetSpec().GetAnnotations().GetName())
 			}
 		}
 	}
 	return nil
+}
+
+// checkPools returns an error if a spec asks for an IPv4 subnet by its size, and the address pools have no such room.
+func checkPools(view *store.View, spec *swarmv1.NetworkSpec) error {
+	for _, size := range subnetsOf(spec.GetIpam()) {
+		if !swarmv1.AsksForSize(size) || !size.Addr().Is4() {
+			continue
+		}
+		pools := ipam.ParsePools(view.Cluster().GetDefaultAddressPool())
+		space := ipam.NewSpace(pools, size.Bits())
+		for other := range view.Networks.All() {
+			for _, used := range usedSubnets(other) {
+				space.Reserve(used)
+			}
+		}
+		if _, found := space.Allocate(); !found {
+			return invalid("the swarm's address pools %v have no free subnet of the size /%d: "+
+				"ask for a smaller one, or name a subnet", pools, size.Bits())
+		}
+	}
+	return nil
+}
+
+// usedSubnets returns the subnets that a network has, and those that it has named and not got yet.
+func usedSubnets(n *swarmv1.Network) []netip.Prefix {
+	named := slices.DeleteFunc(subnetsOf(n.GetSpec().GetIpam()), swarmv1.AsksForSize)
+	return append(subnetsOf(n.GetIpam()), named...)
 }
 
 func subnetsOf(options *swarmv1.IPAMOptions) []netip.Prefix {

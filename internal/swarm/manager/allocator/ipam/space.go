@@ -28,6 +28,19 @@ func NewSpace(pools []netip.Prefix, bits int) *Space {
 	return s
 }
 
+// ParsePools returns the IPv4 pools among the address pools of a swarm, or the default pool if there are none.
+func ParsePools(texts []string) (pools []netip.Prefix) {
+	for _, text := range texts {
+		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() {
+			pools = append(pools, p)
+		}
+	}
+	if pools == nil {
+		return []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
+	}
+	return pools
+}
+
 // Bits returns the prefix length of the subnets that Allocate returns.
 func (s *Space) Bits() int { return s.bits }
 
@@ -45,7 +58,12 @@ func (s *Space) Avoid(lists ...[]netip.Prefix) {
 }
 
 // Allocate allocates a free subnet, or returns false if there is none.
-func (s *Space) Allocate() (netip.Prefix, bool) { return s.avoiding(s.allocate) }
+func (s *Space) Allocate() (netip.Prefix, bool) { return s.AllocateSize(s.bits) }
+
+// AllocateSize is like Allocate for a subnet with the given prefix length.
+func (s *Space) AllocateSize(bits int) (netip.Prefix, bool) {
+	return s.avoiding(func(avoided *Space) (netip.Prefix, bool) { return s.allocate(bits, avoided) })
+}
 
 // AllocateLarge allocates a subnet for many addresses: 1/256 of a pool, if that is larger than the
 // subnets of Allocate. It starts at the end of the pool, which is usually free.
@@ -61,14 +79,14 @@ func (s *Space) avoiding(allocate func(avoided *Space) (netip.Prefix, bool)) (ne
 	return allocate(&Space{})
 }
 
-func (s *Space) allocate(avoided *Space) (netip.Prefix, bool) {
+func (s *Space) allocate(bits int, avoided *Space) (netip.Prefix, bool) {
 	// The first pool is searched twice: from next on, and at last as a whole.
 	for i := 0; len(s.pools) > 0 && i <= len(s.pools); i++ {
 		pool, from := s.pools[(s.pool+i)%len(s.pools)], s.next
 		if i > 0 || !pool.Contains(from) {
 			from = pool.Addr()
 		}
-		if free, ok := s.search(pool, from, avoided); ok {
+		if free, ok := s.search(pool, from, bits, avoided); ok {
 			s.Reserve(free)
 			s.Resume(free)
 			return free, true
@@ -92,12 +110,12 @@ func (s *Space) allocateLarge(avoided *Space) (netip.Prefix, bool) {
 			break
 		}
 	}
-	return s.allocate(avoided)
+	return s.allocate(s.bits, avoided)
 }
 
-func (s *Space) search(pool netip.Prefix, from netip.Addr, avoided *Space) (netip.Prefix, bool) {
-	for pool.Contains(from) && pool.Bits() <= s.bits {
-		slot := netip.PrefixFrom(from, s.bits).Masked()
+func (s *Space) search(pool netip.Prefix, from netip.Addr, bits int, avoided *Space) (netip.Prefix, bool) {
+	for pool.Contains(from) && pool.Bits() <= bits {
+		slot := netip.PrefixFrom(from, bits).Masked()
 		other, overlaps := s.overlapping(slot)
 		if !overlaps {
 			other, overlaps = avoided.overlapping(slot)

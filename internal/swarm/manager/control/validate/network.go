@@ -1,6 +1,7 @@
 package validate
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -119,9 +120,34 @@ func ipam(options *swarmv1.IPAMOptions) error {
 		return status.Errorf(codes.Unimplemented, "ipam driver %s is not for networks of a swarm: leave it out, and the swarm gives the addresses", name)
 	}
 	for _, c := range options.GetConfigs() {
-		if err := ipamConfig(c); err != nil {
+		if err := cmp.Or(subnetSize(c, options.GetConfigs()), ipamConfig(c)); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// subnetSize validates a config that asks for a subnet by its size. all are the configs of the network.
+func subnetSize(c *swarmv1.IPAMConfig, all []*swarmv1.IPAMConfig) error {
+	size, _ := netip.ParsePrefix(c.GetSubnet()) // ipamConfig reports an invalid one
+	if !swarmv1.AsksForSize(size) {
+		return nil
+	}
+	shortest, longest := 1, 29
+	if size.Addr().Is6() {
+		shortest, longest = 48, 125
+	}
+	isSibling := func(other *swarmv1.IPAMConfig) bool {
+		return other != c && strings.Contains(other.GetSubnet(), ":") == size.Addr().Is6()
+	}
+	const intro = "ipam configuration: subnet %s asks for any free subnet of that size"
+	switch {
+	case size.Bits() < shortest || size.Bits() > longest:
+		return invalid(intro+": use a prefix length from %d to %d", size, shortest, longest)
+	case c.GetGateway() != "" || c.GetRange() != "" || len(c.GetReserved()) > 0:
+		return invalid(intro+": leave out the gateway, the range and reserved addresses, or name the subnet", size)
+	case slices.ContainsFunc(all, isSibling):
+		return invalid(intro+": it must be the only subnet of its address family", size)
 	}
 	return nil
 }
