@@ -429,13 +429,15 @@ func (x *NetworkUpdate) GetSettings() *NetworkSettings {
 }
 
 type NetworkSettings struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Ingress       bool                   `protobuf:"varint,2,opt,name=ingress,proto3" json:"ingress,omitempty"`
-	Internal      bool                   `protobuf:"varint,3,opt,name=internal,proto3" json:"internal,omitempty"`
-	Subnets       []string               `protobuf:"bytes,4,rep,name=subnets,proto3" json:"subnets,omitempty"`
-	Vni           uint32                 `protobuf:"varint,5,opt,name=vni,proto3" json:"vni,omitempty"`
-	Options       map[string]string      `protobuf:"bytes,6,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Ingress  bool                   `protobuf:"varint,2,opt,name=ingress,proto3" json:"ingress,omitempty"`
+	Internal bool                   `protobuf:"varint,3,opt,name=internal,proto3" json:"internal,omitempty"`
+	Subnets  []string               `protobuf:"bytes,4,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	Vni      uint32                 `protobuf:"varint,5,opt,name=vni,proto3" json:"vni,omitempty"`
+	Options  map[string]string      `protobuf:"bytes,6,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Empty for a network without a stack. Earlier managers do not set the field.
+	Stack         string `protobuf:"bytes,7,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -512,6 +514,13 @@ func (x *NetworkSettings) GetOptions() map[string]string {
 	return nil
 }
 
+func (x *NetworkSettings) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
 // Member is a task, or a container that was put onto the network by hand.
 type Member struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -529,7 +538,9 @@ type Member struct {
 	// With READY: its ports accept no connections, so it gets them only if no other task does.
 	Closed bool `protobuf:"varint,9,opt,name=closed,proto3" json:"closed,omitempty"`
 	// With PRESENT: its node is down, so connections to it are ended.
-	Lost          bool `protobuf:"varint,10,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost bool `protobuf:"varint,10,opt,name=lost,proto3" json:"lost,omitempty"`
+	// The stack of a task, for the time in which it outlives its service. Earlier managers do not set the field.
+	Stack         string `protobuf:"bytes,11,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -634,6 +645,13 @@ func (x *Member) GetLost() bool {
 	return false
 }
 
+func (x *Member) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
 // Balanced is a service in a network.
 type Balanced struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -652,7 +670,13 @@ type Balanced struct {
 	Polled bool `protobuf:"varint,8,opt,name=polled,proto3" json:"polled,omitempty"`
 	// Like ports, for those that the label skep.publish names. Earlier releases ignore the field, and so
 	// keep these ports closed.
-	BoundPorts    []*Published `protobuf:"bytes,9,rep,name=bound_ports,json=boundPorts,proto3" json:"bound_ports,omitempty"`
+	BoundPorts []*Published `protobuf:"bytes,9,rep,name=bound_ports,json=boundPorts,proto3" json:"bound_ports,omitempty"`
+	// The next three fields decide between services with the same name. Earlier managers do not set them.
+	Stack string `protobuf:"bytes,10,opt,name=stack,proto3" json:"stack,omitempty"`
+	// When the service was created, in nanoseconds of Unix time.
+	Created int64 `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
+	// The hostname of all its tasks; empty if it has none, or a template.
+	Hostname      string `protobuf:"bytes,12,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -748,6 +772,27 @@ func (x *Balanced) GetBoundPorts() []*Published {
 		return x.BoundPorts
 	}
 	return nil
+}
+
+func (x *Balanced) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+func (x *Balanced) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *Balanced) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
 }
 
 type Published struct {
@@ -1126,17 +1171,18 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\bservices\x18\x05 \x03(\v2\x11.skep.v1.BalancedR\bservices\x12#\n" +
 	"\x05hosts\x18\x06 \x03(\v2\r.skep.v1.HostR\x05hosts\x12\x12\n" +
 	"\x04gone\x18\a \x03(\tR\x04gone\x124\n" +
-	"\bsettings\x18\b \x01(\v2\x18.skep.v1.NetworkSettingsR\bsettings\"\x84\x02\n" +
+	"\bsettings\x18\b \x01(\v2\x18.skep.v1.NetworkSettingsR\bsettings\"\x9a\x02\n" +
 	"\x0fNetworkSettings\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aingress\x18\x02 \x01(\bR\aingress\x12\x1a\n" +
 	"\binternal\x18\x03 \x01(\bR\binternal\x12\x18\n" +
 	"\asubnets\x18\x04 \x03(\tR\asubnets\x12\x10\n" +
 	"\x03vni\x18\x05 \x01(\rR\x03vni\x12?\n" +
-	"\aoptions\x18\x06 \x03(\v2%.skep.v1.NetworkSettings.OptionsEntryR\aoptions\x1a:\n" +
+	"\aoptions\x18\x06 \x03(\v2%.skep.v1.NetworkSettings.OptionsEntryR\aoptions\x12\x14\n" +
+	"\x05stack\x18\a \x01(\tR\x05stack\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb2\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1149,10 +1195,11 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\bstarting\x18\b \x01(\bR\bstarting\x12\x16\n" +
 	"\x06closed\x18\t \x01(\bR\x06closed\x12\x12\n" +
 	"\x04lost\x18\n" +
-	" \x01(\bR\x04lost\"\x1f\n" +
+	" \x01(\bR\x04lost\x12\x14\n" +
+	"\x05stack\x18\v \x01(\tR\x05stack\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
-	"\x05READY\x10\x01\"\x94\x02\n" +
+	"\x05READY\x10\x01\"\xe0\x02\n" +
 	"\bBalanced\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1163,7 +1210,11 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x05drain\x18\a \x01(\tH\x00R\x05drain\x88\x01\x01\x12\x16\n" +
 	"\x06polled\x18\b \x01(\bR\x06polled\x123\n" +
 	"\vbound_ports\x18\t \x03(\v2\x12.skep.v1.PublishedR\n" +
-	"boundPortsB\b\n" +
+	"boundPorts\x12\x14\n" +
+	"\x05stack\x18\n" +
+	" \x01(\tR\x05stack\x12\x18\n" +
+	"\acreated\x18\v \x01(\x03R\acreated\x12\x1a\n" +
+	"\bhostname\x18\f \x01(\tR\bhostnameB\b\n" +
 	"\x06_drain\"{\n" +
 	"\tPublished\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\tR\bprotocol\x12\x1c\n" +

@@ -127,12 +127,16 @@ func (r *networkView) compare(n *networkclient.Network) (wrong []string) {
 func sameMember(a, b *skepv1.Member) bool {
 	b = proto.CloneOf(b)
 	b.Starting, b.Closed, b.Lost = a.GetStarting(), a.GetClosed(), a.GetLost()
+	b.Stack = a.GetStack()
 	return proto.Equal(a, b)
 }
 
 func sameService(a, b *skepv1.Balanced) bool {
+	b = proto.CloneOf(b)
+	if a.GetCreated() == 0 || b.GetCreated() == 0 {
+		b.Stack, b.Created, b.Hostname = a.GetStack(), a.GetCreated(), a.GetHostname()
+	}
 	if a.Drain == nil || b.Drain == nil { // only earlier releases leave it out
-		b = proto.CloneOf(b)
 		b.Drain, b.Polled, b.BoundPorts = a.Drain, a.GetPolled(), a.GetBoundPorts()
 	}
 	return proto.Equal(a, b)

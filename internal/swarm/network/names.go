@@ -3,6 +3,7 @@
 package network
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -11,7 +12,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 )
 
-// precedence decides between the owners of one DNS name: only those with the lowest value count.
+// precedence decides between the owners of one DNS name in a stack: only those with the lowest value count.
 // Names that a manager has accepted come before those that a node has reported.
 type precedence uint8
 
@@ -23,15 +24,18 @@ const (
 	taskHostname
 	// attachmentName is any name of a container that is not a task's.
 	attachmentName
-	precedences // number of precedences
 )
 
 // nameOwner is a service or a member that has a DNS name.
 type nameOwner struct {
 	service, member string
 	tasks           bool // resolves to the addresses of all tasks, not to the virtual IP
+	alias           bool // the name is an alias of a service, so other services may have it too
 	precedence      precedence
 }
+
+// reservesHostname reports whether the owner is a service that gives the name to its tasks as their hostname.
+func (b nameOwner) reservesHostname() bool { return b.service != "" && b.precedence == taskHostname }
 
 // reverseName is the name of an address.
 type reverseName struct {
@@ -58,106 +62,27 @@ func eachName(m *skepv1.Member, do func(name string, b nameOwner)) {
 	}
 }
 
-// visibleNetworks are the networks of one container.
-type visibleNetworks struct {
-	ids   []string // in the order in which they are searched
-	views map[string]*networkView
-	own   map[string]netip.Addr // the container's address in each network
+// eachServiceName calls do with each name of a service. Its hostname has no addresses of its own: the entry keeps
+// that name for the stack while no task has it.
+func eachServiceName(s *skepv1.Balanced, do func(name string, b nameOwner)) {
+	for i, name := range append([]string{s.GetName()}, s.GetAliases()...) {
+		do(name, nameOwner{service: s.GetId(), alias: i > 0})
+		do("tasks."+name, nameOwner{service: s.GetId(), alias: i > 0, tasks: true})
+	}
+	do(s.GetHostname(), nameOwner{service: s.GetId(), precedence: taskHostname})
 }
 
-// resolve returns the addresses of a name in lower case, and whether the name exists. The name may be
-// qualified with the name of its network. An owner without addresses, such as a service without
-// running tasks, still hides the owners of lower precedence in all networks.
-func (v visibleNetworks) resolve(name string) (found []netip.Addr, known bool) {
-	for p := range precedences {
-		if found, known = v.lookup(name, p); known {
-			return found, true
-		}
-	}
-	return nil, false
+// serviceOf returns the service that an owner is, or is a task of. It returns nil if the network has no such service.
+func (r *networkView) serviceOf(b nameOwner) *skepv1.Balanced {
+	return r.services[cmp.Or(b.service, r.members[b.member].GetServiceId())]
 }
 
-// lookup is resolve for the owners of one precedence. The first network with addresses answers.
-func (v visibleNetworks) lookup(name string, p precedence) (found []netip.Addr, known bool) {
-	for _, id := range v.ids {
-		r := v.views[id]
-		if r == nil {
-			continue
-		}
-		asker := r.owners[v.own[id]].member
-		all, has := r.lookup(name, p, asker)
-		if !has {
-			if short, ok := strings.CutSuffix(name, "."+strings.ToLower(r.name)); ok {
-				all, has = r.lookup(short, p, asker)
-			}
-		}
-		if len(all) > 0 {
-			if other := v.servedElsewhere(r, name); other != nil {
-				return other.lookup(name, p, "")
-			}
-			return all, true
-		}
-		known = known || has
+// stackOf returns the stack of an owner, or "" if it has none.
+func (r *networkView) stackOf(b nameOwner) string {
+	if s := r.serviceOf(b); s != nil {
+		return s.GetStack()
 	}
-	return nil, known
-}
-
-// servedElsewhere returns another network in which a name leads to ready tasks of the same service, if it leads
-// to a virtual IP without any in r. That is so while an update adds r to the service.
-func (v visibleNetworks) servedElsewhere(r *networkView, name string) *networkView {
-	service := r.balancedBy(name)
-	if service == "" || r.hasReadyTask(service) {
-		return nil
-	}
-	for _, id := range v.ids {
-		if other := v.views[id]; other != nil && other.balancedBy(name) == service && other.hasReadyTask(service) {
-			return other
-		}
-	}
-	return nil
-}
-
-// balancedBy returns the ID of a service if a name means its virtual IP and no other service, or else "".
-func (r *networkView) balancedBy(name string) (service string) {
-	for _, b := range r.names[name] {
-		switch {
-		case b.precedence != serviceName:
-		case service != "" || b.tasks || len(r.services[b.service].GetAddresses()) == 0:
-			return ""
-		default:
-			service = b.service
-		}
-	}
-	return service
-}
-
-func (r *networkView) hasReadyTask(service string) bool {
-	for _, m := range r.tasks[service] {
-		if readinessOf(m) == portsOpen {
-			return true
-		}
-	}
-	return false
-}
-
-// nameOf returns the qualified name of an address, or "". A container has none if its name resolves
-// to a service or a task.
-func (v visibleNetworks) nameOf(a netip.Addr) string {
-	for _, id := range v.ids {
-		r := v.views[id]
-		if r == nil || r.owners[a].name == "" {
-			continue
-		}
-		owner := r.owners[a]
-		name := owner.name + "." + r.name
-		for p := range owner.precedence {
-			if _, taken := v.lookup(strings.ToLower(name), p); taken {
-				return ""
-			}
-		}
-		return name
-	}
-	return ""
+	return r.members[b.member].GetStack()
 }
 
 func (r *networkView) addName(name string, b nameOwner) {
@@ -175,16 +100,16 @@ func (r *networkView) removeName(name string, b nameOwner) {
 	}
 }
 
-// lookup returns the addresses of a name's owners with precedence p, and whether there are such owners. asker is
+// lookup returns the addresses of a name's owners that have the stack and the precedence of the winner. asker is
 // the ID of the member that wants to know.
-func (r *networkView) lookup(name string, p precedence, asker string) (all []netip.Addr, known bool) {
+func (r *networkView) lookup(name string, winner nameOwner, asker string) (all []netip.Addr) {
+	stack := r.stackOf(winner)
 	var members []*skepv1.Member
 	least := starting // a client of a single task gains nothing by not finding it
 	for _, b := range r.names[name] {
-		if b.precedence != p {
+		if b.precedence != winner.precedence || r.stackOf(b) != stack || b.reservesHostname() {
 			continue
 		}
-		known = true
 		s := r.services[b.service]
 		switch {
 		case s == nil:
@@ -206,5 +131,5 @@ func (r *networkView) lookup(name string, p precedence, asker string) (all []net
 			all = append(all, parseAddrs(m.GetAddresses())...)
 		}
 	}
-	return all, known
+	return all
 }

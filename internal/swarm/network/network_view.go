@@ -17,6 +17,7 @@ import (
 // backends. It has no side effects, and update keeps it current.
 type networkView struct {
 	name      string
+	stack     string
 	encrypted bool
 	subnets   []string
 	members   map[string]*skepv1.Member
@@ -68,7 +69,7 @@ func onlyGrows(before, now loadbalancer.Backends) bool {
 // members and services must be the same objects as before.
 func (r *networkView) update(n *networkclient.Network) backendChanges {
 	r.name, r.hosts = n.Settings.GetName(), maps.Clone(n.Hosts)
-	r.subnets = n.Settings.GetSubnets()
+	r.stack, r.subnets = n.Settings.GetStack(), n.Settings.GetSubnets()
 	r.encrypted = isEncrypted(n)
 	r.skep, r.engines = movingSubnets(n.Settings)
 	stirred, moved := map[string]bool{}, map[netip.Addr]bool{}
@@ -167,10 +168,7 @@ func (r *networkView) removeMember(m *skepv1.Member) {
 
 func (r *networkView) addService(s *skepv1.Balanced) {
 	r.services[s.GetId()] = s
-	for _, name := range append([]string{s.GetName()}, s.GetAliases()...) {
-		r.addName(name, nameOwner{service: s.GetId()})
-		r.addName("tasks."+name, nameOwner{service: s.GetId(), tasks: true})
-	}
+	eachServiceName(s, r.addName)
 	for _, a := range parseAddrs(s.GetAddresses()) {
 		r.owners[a] = reverseName{name: s.GetName(), precedence: serviceName}
 	}
@@ -178,10 +176,7 @@ func (r *networkView) addService(s *skepv1.Balanced) {
 
 func (r *networkView) removeService(s *skepv1.Balanced) {
 	delete(r.services, s.GetId())
-	for _, name := range append([]string{s.GetName()}, s.GetAliases()...) {
-		r.removeName(name, nameOwner{service: s.GetId()})
-		r.removeName("tasks."+name, nameOwner{service: s.GetId(), tasks: true})
-	}
+	eachServiceName(s, r.removeName)
 	for _, a := range parseAddrs(s.GetAddresses()) {
 		delete(r.backends, a)
 		if r.owners[a].name == s.GetName() {

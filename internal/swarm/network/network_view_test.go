@@ -132,10 +132,11 @@ func TestNetworkView_keepsNoConnectionsToATaskOnALostNode(t *testing.T) {
 
 func TestNetworkView_movesANameToItsNewOwner(t *testing.T) {
 	r := viewOf(networkWith(member("old", "", 1, ready, "db")), networkWith(member("new", "", 1, ready, "db")))
-	if found, _ := r.lookup("db", attachmentName, ""); len(found) != 2 || found[0].String() != "10.0.0.1" {
+	v := visibleNetworks{ids: []string{"red"}, views: map[string]*networkView{"red": r}}
+	if found, _ := v.resolve("db"); len(found) != 2 || found[0].String() != "10.0.0.1" {
 		t.Errorf("lookup(\"db\") = %v", found)
 	}
-	_, known := r.lookup("name-of-old", attachmentName, "")
+	_, known := v.resolve("name-of-old")
 	if known || r.owners[netip.MustParseAddr("10.0.0.1")].name != "name-of-new" {
 		t.Errorf("the address still belongs to the removed container: %v", r.owners)
 	}

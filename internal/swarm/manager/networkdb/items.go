@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/template"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/servicename"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -71,6 +72,7 @@ func memberOf(t *swarmv1.Task, at endpoint, on *swarmv1.Node) *skepv1.Member {
 	}
 	if t.GetSpec().GetAttachment() == nil { // otherwise the aliases are in the service
 		m.Aliases = hostnamesOf(t, on)
+		m.Stack = t.GetServiceAnnotations().GetLabels()[swarmv1.LabelStack]
 	}
 	switch {
 	case !reachable(on):
@@ -187,6 +189,8 @@ func balancedOf(s *swarmv1.Service, in *network, aliases []string) *skepv1.Balan
 		}
 	}
 	if !ingress {
+		b.Stack, b.Hostname = labels[swarmv1.LabelStack], servicename.FixedHostname(s.GetSpec())
+		b.Created = s.GetMeta().GetCreatedAt().AsTime().UnixNano()
 		return b
 	}
 	b.Way = string(skeplabel.IngressOf(s.GetSpec().GetAnnotations()))
@@ -239,7 +243,7 @@ func allocated(n *swarmv1.Network) bool {
 func settingsOf(n *swarmv1.Network) *skepv1.NetworkSettings {
 	s := &skepv1.NetworkSettings{
 		Name: n.GetSpec().GetAnnotations().GetName(), Ingress: n.GetSpec().GetIngress(), Internal: n.GetSpec().GetInternal(),
-		Options: n.GetDriverState().GetOptions(),
+		Options: n.GetDriverState().GetOptions(), Stack: n.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack],
 	}
 	for _, c := range n.GetIpam().GetConfigs() {
 		s.Subnets = append(s.Subnets, c.GetSubnet())
