@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/lib/gcpace"
 	"github.com/skep/skep/internal/lib/memtrim"
 	"github.com/skep/skep/internal/lib/version"
@@ -80,6 +81,9 @@ const (
 // Daemon serves the local engine as a node of a swarm until ctx is done. Before the node is in a
 // swarm, requests go to the local engine.
 func Daemon(ctx context.Context, cfg DaemonConfig) error {
+	journal := new(faultlog.Journal)
+	cfg.Logger = journal.Logger(cfg.Logger)
+	cfg.Node.Logger = cfg.Logger
 	address, err := engine.ParseAddress(cfg.Engine)
 	if err != nil {
 		return fmt.Errorf("--engine: %w", err)
@@ -114,6 +118,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	if err != nil {
 		return err
 	}
+	d.journal = journal
 	registry.Watch(func() metrics.Swarm { return swarmMetrics(d.node) })
 	registry.WatchDisk(d.diskMetrics)
 	registry.WatchHealth(d.healthMetrics)
@@ -153,6 +158,7 @@ type nodeDaemon struct {
 	images     *imagegc.Collector // nil if the engine may be on another machine
 	engines    *swarmengine.Engine
 	doctor     *doctor.Doctor
+	journal    *faultlog.Journal
 	volumes    *volumecopy.Server
 	users      *userEndpoints
 	ownManager *rpc.Pipe // takes the place of a tunnel for this node's own manager
@@ -210,7 +216,7 @@ func assemble(
 	d.engines, err = swarmengine.New(d.node, swarmengine.Config{
 		Local: local, IncludesLocal: cfg.EngineAPI != engineproxy.None, Dial: credentials.Dial, ProvideNetwork: provide,
 		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
-		DialOwn: d.ownManager.Dial, RunHere: cfg.RunHere,
+		DialOwn: d.ownManager.Dial, RunHere: cfg.RunHere, CheckStart: d.executor.CheckStart,
 	})
 	if err != nil {
 		return nil, err
@@ -223,6 +229,7 @@ func assemble(
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
+		CheckStart: d.executor.CheckStart,
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks
@@ -261,7 +268,8 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 		Ports: ports, Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if err != nil {
-		cfg.Logger.Warn("overlay networks are disabled on this node", "err", err)
+		cfg.Logger.Warn("overlay networks are disabled on this node", "err", err,
+			faultlog.UntilRestart("overlay networks"))
 		return ports, nil
 	}
 	kernel.plane = plane
@@ -285,7 +293,8 @@ func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener, h
 	s.Grace = engineAPIGrace
 	s.Multiplexes = true
 	if err := s.Serve(ctx, managers); err != nil {
-		d.cfg.Logger.Error("cannot serve the engine API to managers any more", "err", err)
+		d.cfg.Logger.Error("cannot serve the engine API to managers any more", "err", err,
+			faultlog.UntilRestart("engine API"))
 	}
 }
 
@@ -352,7 +361,8 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	if d.dataPlane != nil {
 		running.Go(func() {
 			if err := d.dataPlane.Run(serving); err != nil {
-				d.cfg.Logger.Error("overlay networks have stopped working on this node; restart skep", "err", err)
+				d.cfg.Logger.Error("overlay networks have stopped working on this node; restart skep", "err", err,
+					faultlog.UntilRestart("overlay networks"))
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/lib/dockersocket"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/doctor"
 	"github.com/skep/skep/internal/swarm/engineinfo"
@@ -20,7 +21,7 @@ func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 		Dial:   new(net.Dialer).DialContext,
 		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
 
-		SwarmModeIsOff: describer.SwarmModeIsOff,
+		SwarmModeIsOff: describer.SwarmModeIsOff, Notes: d.loggedErrors, SwarmFindings: d.engines.Findings,
 	}
 	if d.dataPlane != nil {
 		cfg.Tunnels = d.dataPlane
@@ -31,6 +32,10 @@ func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 // findings returns the problems that the node's components know of.
 func (d *nodeDaemon) findings() []finding.Finding {
 	all := append(d.cfg.Node.Findings.List(), d.socketFindings()...)
+	lasting, _ := d.journal.Entries()
+	for _, e := range lasting {
+		all = append(all, finding.Finding{Check: finding.Log, Cause: loggedAt(e), Remedy: e.Remedy})
+	}
 	if d.dataPlane == nil {
 		return all
 	}
@@ -42,6 +47,22 @@ func (d *nodeDaemon) findings() []finding.Finding {
 		})
 	}
 	return all
+}
+
+// loggedErrors returns the recent errors of which the node cannot tell whether they still matter.
+func (d *nodeDaemon) loggedErrors() (all []finding.Finding) {
+	_, past := d.journal.Entries()
+	for _, e := range past {
+		all = append(all, finding.Finding{
+			Check: finding.Log, Cause: loggedAt(e),
+			Remedy: "This may be over. The log of skep on that node has more: journalctl -u skep-daemon.",
+		})
+	}
+	return all
+}
+
+func loggedAt(e faultlog.Entry) string {
+	return "At " + e.Time.UTC().Format("2006-01-02 15:04 UTC") + ": " + e.Text + "."
 }
 
 // socketFindings returns a finding if the machine's Docker socket should lead to skep, and does not.

@@ -68,6 +68,8 @@ type Config struct {
 	// container is created on it there, and until release is called. An engine of a swarm
 	// knows only those networks of the swarm that it uses. Nil does nothing.
 	EnsureNetwork func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
+	// CheckTaskStart returns an error if users must not start or restart the container of a task. It may be nil.
+	CheckTaskStart func(ctx context.Context, c *state.Container, restart bool) error
 	// OwnNode returns the ID of this manager's node in a swarm. It may be nil.
 	OwnNode func() string
 	// RunHere keeps new containers, local volumes and local networks on OwnNode, unless their requests say otherwise.
@@ -103,11 +105,14 @@ type Cluster struct {
 	Creator     *create.Creator
 	Rescheduler *reschedule.Rescheduler
 	Reporter    *info.Reporter
+
+	// CheckTaskStart is that of the Config.
+	CheckTaskStart func(ctx context.Context, c *state.Container, restart bool) error
 }
 
 // New returns a cluster without engines.
 func New(cfg Config) (*Cluster, error) {
-	c := &Cluster{}
+	c := &Cluster{CheckTaskStart: cfg.CheckTaskStart}
 	var err error
 	c.Cluster, err = state.New(state.Config{
 		Policy: cfg.Policy, TLS: cfg.TLS, Logger: cfg.Logger, Dial: cfg.Dial,

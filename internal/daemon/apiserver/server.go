@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/multiengine/info"
 )
 
@@ -115,7 +116,8 @@ func (s *Server) Serve(ctx context.Context, h http.Handler) error {
 	if s.metricsListener != nil {
 		wg.Go(func() {
 			if err := s.metrics.Serve(serving, s.metricsListener); err != nil {
-				s.logger.Error("cannot serve metrics any more", "err", err)
+				s.logger.Error("cannot serve metrics any more", "err", err,
+					faultlog.UntilRestart("metrics"))
 			}
 		})
 	}
@@ -138,7 +140,8 @@ func (s *Server) ServeUsers(ctx context.Context, h http.Handler, listeners []net
 	server := s.newServer(h)
 	server.MaxConnections = maxUserConnections
 	if err := server.Serve(ctx, listeners...); err != nil {
-		s.logger.Error("cannot serve users any more; restart skep", "err", err)
+		s.logger.Error("cannot serve users any more; restart skep", "err", err,
+			faultlog.UntilRestart("users"))
 	}
 }
 
@@ -172,9 +175,11 @@ func (s *Server) reload() {
 	err := s.credentials.Reload()
 	s.metrics.Reloaded(err == nil)
 	if err != nil {
-		s.logger.Error("reloading certificates failed; the previous ones stay in use", "err", err)
+		s.logger.Error("reloading certificates failed; the previous ones stay in use", "err", err,
+			faultlog.Lasting("reload", "Correct the files, and reload skep again."))
 		return
 	}
+	faultlog.Ended(s.logger, "reload")
 	s.logger.Info("certificates reloaded; they apply to new connections")
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/faultlog"
 )
 
 // OpenTaskSocket opens a socket for tasks. kept reports that a service manager has opened it,
@@ -29,7 +30,8 @@ func (s *Server) OpenTaskSocket(path string) (l net.Listener, kept bool) {
 	}
 	if err != nil {
 		s.logger.Warn("cannot open an API socket for tasks; tasks that need it do not reach the swarm API",
-			"path", path, "err", err)
+			"path", path, "err", err,
+			faultlog.UntilRestart(path))
 		return nil, false
 	}
 	// Containers that mount the socket can be started while skep is not running.
@@ -59,7 +61,8 @@ func (s *Server) OpenReadSocket(path string) (l net.Listener, kept bool) {
 		err = os.Chmod(path, 0o666)
 	}
 	if err != nil {
-		s.logger.Warn("cannot change the mode of the socket for skep.socket=read; only root can use it", "err", err)
+		s.logger.Warn("cannot change the mode of the socket for skep.socket=read; only root can use it", "err", err,
+			faultlog.UntilRestart(path))
 	}
 	return l, kept
 }
@@ -68,6 +71,7 @@ func (s *Server) OpenReadSocket(path string) (l net.Listener, kept bool) {
 // ended.
 func (s *Server) ServeTasks(ctx context.Context, h http.Handler, l net.Listener) {
 	if err := s.newServer(h).Serve(ctx, l); err != nil {
-		s.logger.Error("cannot serve the API socket for tasks any more", "err", err)
+		s.logger.Error("cannot serve the API socket for tasks any more", "err", err,
+			faultlog.UntilRestart("socket for tasks"))
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/skep/skep/internal/lib/faultlog"
 )
 
 // Requests that change nothing cost a client little, and need no permission if they are refused. Each class of
@@ -55,7 +57,11 @@ func (l *Log) Write(e Entry) {
 		err = l.append(e.class(), append(line, '\n'))
 	}
 	if err != nil && !l.failed {
-		l.logger.Error("cannot write audit log", "err", err)
+		l.logger.Error("cannot write audit log", "err", err,
+			faultlog.Lasting("audit log", "Check the file of --audit-log and its disk; skep retries with the next request."))
+	}
+	if err == nil {
+		faultlog.Ended(l.logger, "audit log")
 	}
 	l.failed = err != nil
 }

@@ -24,7 +24,7 @@ func (im *Images) PrepareBuilder(ctx context.Context, e *engine.Engine) {
 	defer cancel()
 	im.updateNames(ctx, e)
 	if err := im.keepBuildsOfServices(ctx, e); err != nil {
-		im.cluster.Config.Logger.Warn("cannot protect the images of services; a build under their names may delete them",
+		im.cluster.Config.Logger.Error("cannot protect the images of services; a build under their names may delete them",
 			"node", e.Name(), "err", err)
 	}
 }
@@ -40,7 +40,7 @@ func (im *Images) updateNames(ctx context.Context, e *engine.Engine) {
 				continue
 			}
 			if err := im.updateName(ctx, e, im.Meaning(name)); err != nil && !isOtherPlatform(err) {
-				im.cluster.Config.Logger.Warn("cannot update an image on the engine of a build; FROM gets an older one",
+				im.cluster.Config.Logger.Error("cannot update an image on the engine of a build; FROM gets an older one",
 					"image", name, "node", e.Name(), "err", err)
 			}
 		}

@@ -112,7 +112,7 @@ func (im *Images) record(ctx context.Context, rec nameRecord, on []*engine.Engin
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
 	if err := im.writeRecord(ctx, recordKey(ref.familiar), value); err != nil {
-		im.cluster.Config.Logger.Warn("cannot record an image; it is copied only while a manager has it",
+		im.cluster.Config.Logger.Error("cannot record an image; it is copied only while a manager has it",
 			"image", ref.familiar, "err", err)
 		return
 	}

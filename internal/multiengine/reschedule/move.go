@@ -108,7 +108,7 @@ func (s *Rescheduler) move(ctx context.Context, of ContainerRecord, run bool) er
 	}
 	s.cluster.Config.Logger.Info("container rescheduled", "name", of.Name, "from", of.EngineName, "to", on.Engine.Name(), "container", made.ID, "replaces", of.ID)
 	if fresh := s.newLocalVolumes(of, on.Engine); len(fresh) > 0 {
-		s.cluster.Config.Logger.Warn("local volumes remain on the failed engine; the container starts with empty ones", "name", of.Name, "volumes", fresh)
+		s.cluster.Config.Logger.Error("local volumes remain on the failed engine; the container starts with empty ones", "name", of.Name, "volumes", fresh)
 	}
 	if run {
 		err = s.startReplacement(ctx, on.Engine, made.ID, of)

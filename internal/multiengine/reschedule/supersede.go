@@ -206,7 +206,7 @@ func (s *Rescheduler) inspect(ctx context.Context, e *engine.Engine, id string) 
 	}
 	rec := *known
 	if err := rec.readInspect(body); err != nil {
-		s.cluster.Config.Logger.Warn("cannot parse inspect output; the container will not be rescheduled if its engine fails", "container", id, "engine", e.Name(), "err", err)
+		s.cluster.Config.Logger.Error("cannot parse inspect output; the container will not be rescheduled if its engine fails", "container", id, "engine", e.Name(), "err", err)
 		return
 	}
 	s.records[id], s.unsaved[id] = &rec, true

@@ -6,6 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/faultlog"
 )
 
 // saveInterval is the minimum time between two writes to the task database. All changes in
@@ -26,6 +27,7 @@ func (w *worker) queueSave(c *taskState) {
 
 // runSaver writes changed tasks to the task database until ctx is canceled.
 func (w *worker) runSaver(ctx context.Context) {
+	defer faultlog.Ended(w.log, "task database")
 	failing := false
 	for {
 		select {
@@ -35,7 +37,11 @@ func (w *worker) runSaver(ctx context.Context) {
 		}
 		err := w.save()
 		if err != nil && !failing {
-			w.log.Error("cannot write the task database; retrying. If skep restarts before that, it may not know which tasks have ended", "err", err)
+			w.log.Error("cannot write the task database; retrying. If skep restarts before that, it may not know which tasks have ended", "err", err,
+				faultlog.Lasting("task database", "Check the disk with the state directory; skep retries by itself."))
+		}
+		if err == nil {
+			faultlog.Ended(w.log, "task database")
 		}
 		failing = err != nil
 		if backoff.Sleep(ctx, saveInterval) != nil {

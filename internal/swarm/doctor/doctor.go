@@ -33,6 +33,10 @@ type Config struct {
 	Dial pathprobe.DialFunc
 	// Findings returns the problems that the node's components have posted. The caller may modify them.
 	Findings func() []finding.Finding
+	// Notes is like Findings for problems that may be over. It may be nil.
+	Notes func() []finding.Finding
+	// SwarmFindings returns the problems that a manager sees in the containers of all nodes. It may be nil.
+	SwarmFindings func() []finding.Finding
 	// Dirs returns the directories on the disks that the node needs, the state directory first.
 	Dirs   func() []string
 	Logger *slog.Logger // nil discards
@@ -133,6 +137,9 @@ func (d *Doctor) ownFacts(ctx context.Context) NodeFacts {
 	f.Raft = raftFacts(d.cfg.Node.Members())
 	f.Disks = measureDisks(d.cfg.Dirs())
 	f.Findings = append(d.cfg.Findings(), d.PlainEngines()...)
+	if d.cfg.Notes != nil {
+		f.Notes = d.cfg.Notes()
+	}
 	f.cleanTexts() // they contain names that other nodes have chosen
 	f.Ended = time.Now()
 	return f

@@ -50,6 +50,8 @@ type SwarmFacts struct {
 	Unsigned    []string
 	ExternalCAs []string // URLs
 	Overlaps    []Overlap
+	// Findings and Notes go into the report as they are.
+	Findings, Notes []finding.Finding
 }
 
 // Overlap is a deployed stack that shares names with a stack that is granted to a user.
@@ -109,6 +111,8 @@ type NodeFacts struct {
 	Survey                         pathprobe.Survey
 	// Findings are those that the node's components have posted.
 	Findings []finding.Finding
+	// Notes are about errors that the node has logged recently. Earlier releases send none.
+	Notes []finding.Finding `json:",omitempty"`
 }
 
 // RaftFacts is a manager's view of the others. It has node IDs.

@@ -17,6 +17,7 @@ const (
 func (f *NodeFacts) limitLists() {
 	f.Disks = f.Disks[:min(len(f.Disks), maxItems)]
 	f.Survey.Paths = f.Survey.Paths[:min(len(f.Survey.Paths), maxItems)]
+	f.Notes = f.Notes[:min(len(f.Notes), maxItems)]
 	if len(f.Findings) > maxItems {
 		f.Findings = append(f.Findings[:maxItems-1], finding.Finding{
 			Check: finding.Node, Cause: "The node has more findings than are shown.", Remedy: "Run skep doctor there.",
@@ -33,12 +34,19 @@ func (f *NodeFacts) cleanTexts() {
 	for i := range f.Survey.Paths {
 		texts = append(texts, &f.Survey.Paths[i].Peer, &f.Survey.Paths[i].Address)
 	}
-	for i := range f.Findings {
-		p := &f.Findings[i]
-		texts = append(texts, (*string)(&p.Check), &p.Node, &p.Peer, &p.Cause, &p.Remedy)
-	}
+	cleanFindings(f.Findings)
+	cleanFindings(f.Notes)
 	for _, text := range texts {
 		*text = printable(*text)
+	}
+}
+
+func cleanFindings(all []finding.Finding) {
+	for i := range all {
+		f := &all[i]
+		for _, text := range []*string{(*string)(&f.Check), &f.Node, &f.Peer, &f.Cause, &f.Remedy} {
+			*text = printable(*text)
+		}
 	}
 }
 

@@ -70,6 +70,11 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 	view, now := s.View(), time.Now()
 	swarm.Services, swarm.RootExpires = servicesOf(view, now), rootExpiry(view)
 	swarm.Unsigned, swarm.ExternalCAs, swarm.Overlaps = unsignedNodes(view, now), externalCAs(view), overlaps(view)
+	swarm.Notes = append(ambiguousNames(view), mistakenLabels(view)...)
+	if d.cfg.SwarmFindings != nil {
+		swarm.Findings = d.cfg.SwarmFindings()
+		cleanFindings(swarm.Findings)
+	}
 	return Facts{Now: now, Nodes: members, Swarm: swarm}
 }
 

@@ -23,6 +23,9 @@ func (p *Proxy) forwardToEngine(w http.ResponseWriter, r *http.Request) error {
 	release, err := p.ensureNetworks(r)
 	defer release()
 	if err == nil {
+		err = p.refuseStart(r)
+	}
+	if err == nil {
 		err = p.exchange(w, p.withEngineNetwork(r))
 	}
 	if err != nil {

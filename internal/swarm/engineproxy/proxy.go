@@ -36,6 +36,8 @@ type Config struct {
 	// one that is attachable, until release is called. Nil if the engine has no swarm
 	// networks.
 	Networks func(ctx context.Context, name string) (release func(), err error)
+	// CheckStart returns an error if users must not start or restart a container of the engine. It may be nil.
+	CheckStart func(ctx context.Context, container string, restart bool) error
 	// UserEngines has the containers and volumes for the checks of users; nil if all are admins or readers.
 	UserEngines userapi.Engines
 	// Images has the images of all engines for services; nil if none are known.
@@ -65,6 +67,7 @@ type Proxy struct {
 	onlyAll    bool // see Config.OnlyAllEngines
 	logger     *slog.Logger
 	networks   func(ctx context.Context, name string) (release func(), err error)
+	checkStart func(ctx context.Context, container string, restart bool) error
 	examiner   Doctor
 	volumes    http.Handler
 	auditLog   *audit.Log
@@ -83,7 +86,7 @@ func New(cfg Config) (*Proxy, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	upstream := newUpstream(address, cfg.TLS)
 	p := &Proxy{
-		engine: upstream, node: cfg.Node, volumes: cfg.Volumes, onlyAll: cfg.OnlyAllEngines,
+		engine: upstream, node: cfg.Node, volumes: cfg.Volumes, onlyAll: cfg.OnlyAllEngines, checkStart: cfg.CheckStart,
 		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
 	}
 	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}

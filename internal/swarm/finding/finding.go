@@ -32,11 +32,13 @@ const (
 	Backup      Check = "backup"      // the last backup is old
 	Certificate Check = "certificate" // a certificate has expired, or will soon
 	Clock       Check = "clock"       // clocks differ
-	Container   Check = "container"   // a container cannot be restarted, or is left over from another swarm
+	Container   Check = "container"   // a container is paused, cannot be restarted or moved, or is left over from another swarm
 	Disk        Check = "disk"        // a disk is full, or nearly so
 	Engine      Check = "engine"      // an engine does not answer, or has joined without its skep
 	Firewall    Check = "firewall"    // rules are missing, or block the swarm's traffic
 	Identity    Check = "identity"    // two machines claim to be the same node
+	Label       Check = "label"       // a label of skep is misspelled, or has no effect
+	Log         Check = "log"         // skep has logged that it cannot do what was asked
 	Network     Check = "network"     // the kernel's configuration is wrong, or subnets overlap
 	Node        Check = "node"        // a node is down, locked or does not answer
 	Path        Check = "path"        // packets between two nodes are lost

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/rpc"
@@ -22,6 +23,7 @@ const lockRetryDelay = 10 * time.Second
 // and marks the manager as ready once that object has been replicated. changed is called when the
 // cluster's settings may have changed. It returns when ctx is canceled.
 func (m *Manager) followCluster(ctx context.Context, log *raftlog.Log, health *rpc.Health, changed func()) {
+	defer faultlog.Ended(m.log, "unlock key")
 	for ctx.Err() == nil {
 		view, watch := m.store.Watch(store.KindCluster)
 		for ctx.Err() == nil {
@@ -33,8 +35,11 @@ func (m *Manager) followCluster(ctx context.Context, log *raftlog.Log, health *r
 					close(m.ready)
 				})
 				if err := m.lockAs(cluster, log); err != nil {
-					m.log.Error("cannot update the unlock key of this manager; retrying", "err", err)
+					m.log.Error("cannot update the unlock key of this manager; retrying", "err", err,
+						faultlog.Lasting("unlock key", "Keep the former unlock key, and check the disk with the state directory."))
 					timeout = lockRetryDelay
+				} else {
+					faultlog.Ended(m.log, "unlock key")
 				}
 			}
 			if !next(ctx, watch, timeout) {

@@ -60,7 +60,7 @@ func (i *images) resolveService(ctx context.Context, s *swarmv1.Service, askRegi
 	case err != nil:
 		// The registry serves nodes, but not managers. Later tasks must not wait for more attempts.
 		image = nil
-		i.log.Warn("cannot resolve an image that a node has pulled; tasks of the service may get different images",
+		i.log.Error("cannot resolve an image that a node has pulled; tasks of the service may get different images",
 			"service", s.GetSpec().GetAnnotations().GetName(), "err", err)
 	case image == nil:
 		return nil

@@ -68,18 +68,14 @@ func (p *DataPlane) attach(is driver.Container, inherited bool) {
 		switch {
 		case c.ctx.Err() != nil:
 		case err != nil:
-			p.log.Error("cannot set up DNS and load balancing for a container", "container", c.sandbox, "err", err)
+			p.reportOf(c, "dns", err, "cannot set up DNS and load balancing for a container")
 		default:
 			p.syncServices(c)
 		}
 	})
 }
 
-func (p *DataPlane) syncServices(c *container) {
-	if err := p.syncBackends(c); err != nil {
-		p.log.Error("cannot update load balancing for a container; it may reach outdated tasks", "container", c.sandbox, "err", err)
-	}
-}
+func (p *DataPlane) syncServices(c *container) { p.reportBackends(c, p.syncBackends(c)) }
 
 const (
 	namespacePoll    = time.Millisecond
@@ -143,6 +139,7 @@ func (p *DataPlane) onLeave(is driver.Container) {
 		return
 	}
 	c.cancel()
+	p.endFaultsOf(c)
 	c.rulesMu.Lock()
 	defer c.rulesMu.Unlock()
 	if c.balancer != nil {
@@ -191,7 +188,7 @@ func (p *DataPlane) setup(c *container, ns netns.NsHandle) error {
 			Forward: func(ctx context.Context, network string) (net.Conn, error) { return dialEngineDNS(ctx, ns, network) },
 		}
 		if err := p.dns.Serve(c.ctx, client); err != nil {
-			p.log.Error("the DNS server of a container has failed", "container", c.sandbox, "err", err)
+			p.reportOf(c, "dns", err, "the DNS server of a container has failed")
 		}
 	})
 	return nil

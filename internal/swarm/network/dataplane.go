@@ -151,15 +151,13 @@ func (p *DataPlane) Run(ctx context.Context) error {
 			p.checkAttachments()
 			p.repairIngress()
 			p.checkOverlaps() // after the repair, which may remove a route that overlaps
-			if err := p.encryption.repair(); err != nil {
-				p.log.Error("cannot repair the encrypted tunnels to other nodes", "err", err)
-			}
+			err := p.encryption.repair()
+			p.report("encrypted tunnels", err, "cannot repair the encrypted tunnels to other nodes")
 		}
 	})
 	p.background.Go(func() {
-		if err := p.encryption.rotate(p.ctx); err != nil {
-			p.log.Error("key rotation for encrypted networks has failed; this node keeps its key", "err", err)
-		}
+		err := p.encryption.rotate(p.ctx)
+		p.report("key rotation", err, "key rotation for encrypted networks has failed; this node keeps its key")
 	})
 	return p.driver.Serve(ctx, l)
 }
@@ -168,8 +166,8 @@ func (p *DataPlane) Run(ctx context.Context) error {
 // [extension.DataPathPort].
 func (p *DataPlane) SetPort(wish uint32) {
 	port := extension.DataPathPort(wish)
-	if err := p.driver.SetPorts(port, port+1); err != nil {
-		p.log.Error("cannot set up tunnels; containers do not reach other nodes", "err", err)
+	if err := p.driver.SetPorts(port, port+1); err != nil { // without an error, it may have created nothing
+		p.reportTunnels(err)
 	}
 	p.encryption.setPort(port+2, port+1)
 	p.portOnce.Do(func() { close(p.portKnown) })
@@ -189,9 +187,7 @@ func (p *DataPlane) Follow(ctx context.Context, m Member) {
 	p.mu.Lock()
 	p.node, p.connect, p.eachManager, p.tunnel = m.NodeID, m.Connect, m.Each, m.Address
 	p.mu.Unlock()
-	if err := p.driver.SetTunnels(m.Address, netip.IPv6Unspecified()); err != nil {
-		p.log.Error("cannot set up tunnels; containers do not reach other nodes", "err", err)
-	}
+	p.reportTunnels(p.driver.SetTunnels(m.Address, netip.IPv6Unspecified()))
 	p.addresses.setNode(m.NodeID)
 	p.resumePortRules()
 	p.addresses.setConnect(m.Connect) // from now on containers can attach
@@ -233,9 +229,8 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 	defer p.applied.Notify()
 	defer p.probes.wake()
 	defer p.checkAttachments() // before a restored manager gives their addresses to others
-	if err := p.encryption.setPeers(p.encryptionPeers(s)); err != nil {
-		p.log.Error("cannot set the peers of encrypted networks; their containers may not reach other nodes", "err", err)
-	}
+	err := p.encryption.setPeers(p.encryptionPeers(s))
+	p.report("encrypted peers", err, "cannot set the peers of encrypted networks; their containers may not reach other nodes")
 	for _, id := range changed {
 		switch n := s[id]; {
 		case n != nil && n.Settings.GetIngress():
@@ -290,10 +285,7 @@ func (p *DataPlane) updateEach(containers []*container, update func(*container) 
 	changing.SetLimit(maxParallelUpdates)
 	for _, c := range containers {
 		changing.Go(func() error {
-			if err := update(c); err != nil {
-				p.log.Error("cannot update load balancing for a container; it may reach outdated tasks",
-					"container", c.sandbox, "err", err)
-			}
+			p.reportBackends(c, update(c))
 			return nil
 		})
 	}
@@ -336,9 +328,8 @@ func (p *DataPlane) AwaitTasks(ctx context.Context) {
 }
 
 func (p *DataPlane) setNeighbours(id string, n *networkclient.Network) {
-	if err := p.driver.SetNeighbours(id, p.neighbours(n)); err != nil {
-		p.log.Error("cannot set the neighbours of a network; its containers may not reach other nodes", "err", err)
-	}
+	err := p.driver.SetNeighbours(id, p.neighbours(n))
+	p.report("neighbours in "+id, err, "cannot set the neighbours of a network; its containers may not reach other nodes")
 }
 
 // neighbours returns the members of a network that are on other nodes, by address.

@@ -91,7 +91,7 @@ func (n *Node) joinAtStart(ctx context.Context) {
 			n.log.Error("this node cannot join the swarm", "err", err)
 			return // each retry would add a node to that swarm and remove it again
 		}
-		n.log.Error("joining the swarm failed; retrying", "err", err, "in", joinRetry)
+		n.log.Warn("joining the swarm failed; retrying", "err", err, "in", joinRetry)
 		if backoff.Sleep(ctx, joinRetry) != nil {
 			return
 		}

@@ -113,7 +113,7 @@ func (m *membership) removeFromSwarm(ctx context.Context) {
 		done(err == nil)
 	}
 	if err != nil {
-		m.log.Warn("cannot remove this node from the swarm: use docker node rm on a manager", "err", err)
+		m.log.Error("cannot remove this node from the swarm: use docker node rm on a manager", "err", err)
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/router"
+	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/engineproxy"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
@@ -61,6 +62,8 @@ type Config struct {
 	Dial          engine.DialFunc // for engines with a network address
 	// DialOwn connects to the API that this node offers to managers. Its own manager has no tunnel to it.
 	DialOwn func(context.Context) (net.Conn, error)
+	// CheckStart returns an error if users must not start or restart a container of the local engine.
+	CheckStart func(ctx context.Context, container string, restart bool) error
 	// ProvideNetwork creates a network of the swarm on the local engine, until release is called.
 	ProvideNetwork func(ctx context.Context, network string) (release func(), err error)
 	Strategy       string
@@ -82,7 +85,8 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	e.cluster, err = multiengine.New(multiengine.Config{
 		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,
 		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork, OwnNode: func() string { return n.Local().NodeID },
-		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log), OnChange: inventories.markChanged,
+		CheckTaskStart: e.checkTaskStart,
+		OnRequest:      dockerapi.EngineRequests(cfg.Options.Audit.Log), OnChange: inventories.markChanged,
 		RunHere: cfg.RunHere,
 		// Only the leader reschedules containers of failed nodes.
 		Term: func(ctx context.Context) (context.Context, bool) { return ctx, e.node.Leads() },
@@ -119,8 +123,20 @@ func (e *Engine) dialDaemon(ctx context.Context, nodeID string) (net.Conn, error
 	return e.node.DialEngine(ctx, nodeID)
 }
 
+// isLocal reports whether an engine is that of this node. Requests to it pass no other skep daemon.
+func (e *Engine) isLocal(on *engine.Engine) bool {
+	return on.Address() == engine.Address{Network: engine.NodeNetwork, Target: e.node.Local().NodeID}
+}
+
+func (e *Engine) checkTaskStart(ctx context.Context, c *state.Container, restart bool) error {
+	if !e.isLocal(c.Engine) {
+		return nil // the node's own skep daemon checks the request
+	}
+	return e.cfg.CheckStart(ctx, c.ID, restart)
+}
+
 func (e *Engine) ensureNetwork(ctx context.Context, on *engine.Engine, network string) (func(), error) {
-	if on.Address() != (engine.Address{Network: engine.NodeNetwork, Target: e.node.Local().NodeID}) {
+	if !e.isLocal(on) {
 		return func() {}, nil // the node's own skep daemon creates the network
 	}
 	return e.cfg.ProvideNetwork(ctx, network)

@@ -291,6 +291,6 @@ func (t *batch) recordResult(o store.Object, why error) {
 	}
 	refused[o.GetId()] = why
 	if was == nil || was.Error() != why.Error() {
-		t.log.Warn("cannot allocate network resources; retrying when some are released", "name", store.Annotations(o).GetName(), "id", o.GetId(), "err", why)
+		t.log.Error("cannot allocate network resources; retrying when some are released", "name", store.Annotations(o).GetName(), "id", o.GetId(), "err", why)
 	}
 }

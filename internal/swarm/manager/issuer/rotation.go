@@ -172,7 +172,7 @@ func (i *Issuer) step(ctx context.Context, r *rotation) (rotating, waiting bool)
 	}
 	if rotating && p.complete() {
 		if err := i.finish(ctx, signer, r, p); err != nil && ctx.Err() == nil {
-			i.log.Warn("cannot complete the rotation of the root certificate; retrying", "err", err)
+			i.log.Error("cannot complete the rotation of the root certificate; retrying", "err", err)
 		}
 	}
 	return rotating, p.waiting > 0

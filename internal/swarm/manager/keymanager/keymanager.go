@@ -49,7 +49,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			known = made
 			wait = time.Until(made.Add(period))
 		case ctx.Err() == nil:
-			m.log.Warn("cannot rotate the keys of the swarm's networks; retrying", "error", err)
+			m.log.Error("cannot rotate the keys of the swarm's networks; retrying", "error", err)
 		}
 		if backoff.Sleep(ctx, wait) != nil {
 			return nil

@@ -208,5 +208,5 @@ func (r *Roles) logFailure(ctx context.Context, s step, err error) {
 		return
 	}
 	r.logged[s.nodeID] = err.Error()
-	r.log.Warn("cannot change the role of a node; retrying", "node", s.nodeID, "step", s.action, "error", err)
+	r.log.Error("cannot change the role of a node; retrying", "node", s.nodeID, "step", s.action, "error", err)
 }

@@ -210,14 +210,14 @@ func (c *Controller) report(ch change) {
 	left := next.CopyOn(old.Node.ID)
 	switch {
 	case left != nil && left.Origin == localvolume.Abandoned:
-		c.log.Warn("data of a volume is given up: its node was removed, or its service runs elsewhere",
+		c.log.Error("data of a volume is given up: its node was removed, or its service runs elsewhere",
 			"volume", ch.name, "node", old.Node.String())
 		c.audit(ch.name, "give-up", old.Node)
 	case next.State == old.State:
 	case next.State == localvolume.Missing:
 		c.log.Error("volume has vanished from its node; its writers wait", "volume", ch.name, "node", next.Node.String())
 	case next.State == localvolume.Ambiguous:
-		c.log.Warn("several nodes have data in a volume; choose one with skep volume use", "volume", ch.name)
+		c.log.Error("several nodes have data in a volume; choose one with skep volume use", "volume", ch.name)
 	case next.State == localvolume.Placed:
 		c.log.Info("volume was found", "volume", ch.name, "node", next.Node.String())
 	case old.Created:

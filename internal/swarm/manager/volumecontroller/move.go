@@ -321,7 +321,7 @@ func (m *mover) undo(ctx context.Context, failure error) error {
 		return nil
 	}
 	if err == nil {
-		m.log.Warn("volume move has failed; the data stays on its node", append(m.attributes(), "err", why)...)
+		m.log.Error("volume move has failed; the data stays on its node", append(m.attributes(), "err", why)...)
 	}
 	return err
 }

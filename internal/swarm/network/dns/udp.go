@@ -34,7 +34,7 @@ func (p *servedClient) serveUDP(ctx context.Context) error {
 		leave := p.slots.acquire()
 		if leave == nil {
 			if n := lost.add(time.Now()); n > 0 {
-				p.log.Warn("a container sends more DNS queries than the upstream resolver answers; some were dropped", "dropped", n)
+				p.log.Error("a container sends more DNS queries than the upstream resolver answers; some were dropped", "dropped", n)
 			}
 			continue
 		}

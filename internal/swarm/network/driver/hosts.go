@@ -49,7 +49,7 @@ func (d *Driver) SetEngineRoot(dir string) error {
 // endpointInfo handles the engine's first request after it has written the hosts file for a new endpoint.
 func (d *Driver) endpointInfo(_ context.Context, r *network.InfoRequest) (any, error) {
 	if err := d.correctHosts(r.EndpointID); err != nil {
-		d.log.Warn("cannot correct /etc/hosts of a container; it may have an IPv4-mapped address", "err", err)
+		d.log.Error("cannot correct /etc/hosts of a container; it may have an IPv4-mapped address", "err", err)
 	}
 	return network.InfoResponse{Value: map[string]string{}}, nil
 }

@@ -75,7 +75,7 @@ func (c *certificates) last(local string, reason error) (*tls.Config, error) {
 	}
 	c.mu.Unlock()
 	if warn {
-		c.auth.logger.Warn("refusing connections at --user-listen", "reason", reason)
+		c.auth.logger.Error("refusing connections at --user-listen", "reason", reason)
 	}
 	if !ok {
 		return nil, reason

@@ -45,7 +45,7 @@ func (e *Executor) setEngineRoot(ctx context.Context) {
 		err = e.networks.carrier.SetEngineRoot(found.DockerRootDir)
 	}
 	if err != nil && ctx.Err() == nil {
-		e.log.Warn("cannot find the engine's data directory; "+
+		e.log.Error("cannot find the engine's data directory; "+
 			"with Docker Engine 28, /etc/hosts of containers may have IPv4-mapped addresses", "err", err)
 	}
 }

@@ -42,7 +42,7 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 	isForeign := func(c container.Summary) bool { return c.Labels[containerspec.LabelNodeID] != *node }
 	own := slices.DeleteFunc(slices.Clone(existing), isForeign)
 	if foreign := len(existing) - len(own); foreign > 0 && !e.recovers(ctx) {
-		e.log.Warn("ignoring containers of another node's tasks on this engine: if no other skep uses this engine, remove them by hand",
+		e.log.Error("ignoring containers of another node's tasks on this engine: if no other skep uses this engine, remove them by hand",
 			"containers", foreign, "this node", *node, "label", containerspec.LabelNodeID)
 	}
 	unwanted := func(nodeID, taskID string) bool { return nodeID == *node && !keep[taskID] }

@@ -89,7 +89,7 @@ func (r *recovery) clear(ctx context.Context, nodeID string) error {
 	}
 	for _, n := range overlays {
 		if err := r.Plugin.Adopt(n.Network); err != nil {
-			e.log.Warn("cannot adopt a network of the engine; its containers cannot start",
+			e.log.Error("cannot adopt a network of the engine; its containers cannot start",
 				"network", n.Name, "err", err)
 		}
 	}

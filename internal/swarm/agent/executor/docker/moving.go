@@ -74,7 +74,7 @@ func (e *Executor) joinEngineNetwork(ctx context.Context, a *swarmv1.NetworkAtta
 	name := a.GetNetwork().GetSpec().GetAnnotations().GetName()
 	_, err := e.engine.api().NetworkConnect(ctx, a.GetNetwork().GetId(), client.NetworkConnectOptions{Container: containerID, EndpointConfig: settings})
 	if errdefs.IsNotFound(err) {
-		e.log.Warn("this machine's engine is not in the swarm, so a task does not reach those that are still on other engines", "network", name, "container", containerID)
+		e.log.Error("this machine's engine is not in the swarm, so a task does not reach those that are still on other engines", "network", name, "container", containerID)
 		return nil
 	}
 	if err != nil {
@@ -95,7 +95,7 @@ func (e *Executor) announceToEngines(ctx context.Context, t *swarmv1.Task, c *co
 		}
 		_, err := e.engine.api().NetworkDisconnect(ctx, a.GetNetwork().GetId(), client.NetworkDisconnectOptions{Container: c.ID})
 		if err != nil {
-			e.log.Warn("a healthy task has no name among tasks on engines", "task", t.GetId(), "err", err)
+			e.log.Error("a healthy task has no name among tasks on engines", "task", t.GetId(), "err", err)
 			continue
 		}
 		settings := &network.EndpointSettings{Aliases: aliases(t, a)}
@@ -109,7 +109,7 @@ func (e *Executor) announceToEngines(ctx context.Context, t *swarmv1.Task, c *co
 		}
 		cancel()
 		if err != nil {
-			e.log.Warn("a task does not reach tasks on engines any more", "task", t.GetId(), "err", err)
+			e.log.Error("a task does not reach tasks on engines any more", "task", t.GetId(), "err", err)
 		}
 	}
 }
@@ -241,7 +241,7 @@ func (e *Executor) joinSkep(ctx context.Context, containerID, name, skeps string
 		_, err = e.engine.api().NetworkConnect(ctx, skeps, client.NetworkConnectOptions{Container: containerID, EndpointConfig: settings})
 	}
 	if err != nil {
-		e.log.Warn("a container loses a network because its engine leaves the swarm; attach it again with docker network connect",
+		e.log.Error("a container loses a network because its engine leaves the swarm; attach it again with docker network connect",
 			"container", containerID, "network", name, "err", err)
 	}
 	return err == nil

@@ -13,6 +13,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/dockersocket"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -63,7 +64,8 @@ func (e *Executor) renewSockets(ctx context.Context, path string) {
 			continue
 		}
 		if err := e.renewSocket(ctx, c.ID, path); err != nil && ctx.Err() == nil {
-			e.log.Warn("cannot replace skep's socket in a container; the container must be restarted to use it", "container", c.ID, "err", err)
+			e.log.Warn("cannot replace skep's socket in a container; the container must be restarted to use it", "container", c.ID, "err", err,
+				faultlog.Lasting(c.ID, "Replace its task with docker service update --force."))
 		}
 	}
 }

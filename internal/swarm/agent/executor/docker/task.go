@@ -278,6 +278,7 @@ func (e *Executor) Wait(ctx context.Context, t *swarmv1.Task) error {
 func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func(*container.InspectResponse) bool) error {
 	wake, forget := e.watch.on(t.GetId())
 	defer forget()
+	defer e.trackRestartPolicy(t)()
 	stopped := false
 	for {
 		c, err := e.findAndDrop(ctx, t)

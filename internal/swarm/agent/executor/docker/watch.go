@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/skeplabel"
@@ -147,6 +148,8 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 				e.watch.notify(event.Actor.ID)
 			case events.ActionStart:
 				e.killIfEnded(ctx, event.Actor.ID)
+			case events.ActionDie:
+				faultlog.Ended(e.log, event.Actor.ID)
 			case events.ActionDestroy:
 				e.ended.Delete(event.Actor.ID)
 			}

@@ -27,7 +27,7 @@ const (
 	LabelTaskName    = "com.docker.swarm.task.name"
 	LabelNodeID      = "com.docker.swarm.node.id"
 	labelServiceID   = "com.docker.swarm.service.id"
-	labelServiceName = "com.docker.swarm.service.name"
+	LabelServiceName = "com.docker.swarm.service.name"
 )
 
 // CreateOptions returns the engine's options for creating a task's container, without the swarm's
@@ -98,7 +98,7 @@ func Labels(t *swarmv1.Task) map[string]string {
 	maps.Copy(all, t.GetAnnotations().GetLabels())
 	maps.Copy(all, map[string]string{
 		labelTask: "", LabelTaskID: t.GetId(), LabelTaskName: swarmv1.TaskName(t), LabelNodeID: t.GetNodeId(),
-		labelServiceID: t.GetServiceId(), labelServiceName: t.GetServiceAnnotations().GetName(),
+		labelServiceID: t.GetServiceId(), LabelServiceName: t.GetServiceAnnotations().GetName(),
 		skeplabel.Task: t.GetId(),
 	})
 	return all
