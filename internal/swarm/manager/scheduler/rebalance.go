@@ -39,9 +39,13 @@ func isOpen(n *swarmv1.Node) bool {
 	return n.GetStatus().GetState() == swarmv1.NodeStatus_READY && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
 }
 
+func hasFullDisk(n *swarmv1.Node) bool {
+	return extension.DiskOf(n.GetDescription()) != extension.DiskOK
+}
+
 // rebalance chooses tasks to move once cs.rebalanceAt has passed. Rebalancing is planned when the scheduler
-// starts, a node becomes available, a volume gets another node, or a service with the label changes. It is repeated
-// every movePause while a service has moves or is changing.
+// starts, a node becomes available or has room on its disk again, a volume gets another node, or a service with the
+// label changes. It is repeated every movePause while a service has moves or is changing.
 func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
 	if cs.rebalanceAt.IsZero() {
 		return

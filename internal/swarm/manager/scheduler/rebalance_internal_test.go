@@ -99,6 +99,22 @@ func TestRebalance(t *testing.T) {
 	}
 }
 
+func TestRebalance_waitsUntilADiskHasRoom(t *testing.T) {
+	full := openNode("b")
+	plugins := []*swarmv1.PluginDescription{extension.DiskNearlyFull.Plugin()}
+	full.Description.Engine = &swarmv1.EngineDescription{Plugins: plugins}
+	view := storeWith(t, append(running(movable("1"), "a", "a"), openNode("a"), full)...).View()
+	now := time.Now()
+	cs := newClusterState(view, nodeset.Spread, now.Add(-settleTime))
+	if moves := cs.plan(view, now).moves; len(moves) > 0 {
+		t.Errorf("got the moves %v to a full disk", moves)
+	}
+	cs.onCommit(&store.Commit{Events: []store.Event{{Action: store.Update, Old: full, Object: openNode("b")}}}, now)
+	if moves := cs.plan(view, now.Add(settleTime)).moves; len(moves) != 1 {
+		t.Errorf("got the moves %v, want one to the disk that has room", moves)
+	}
+}
+
 func storeWith(t *testing.T, objects ...store.Object) *store.Store {
 	t.Helper()
 	s := storetest.New(t)

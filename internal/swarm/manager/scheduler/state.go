@@ -151,7 +151,7 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 				continue
 			}
 			cs.updateNode(o)
-			if isOpen(o) && !isOpen(old) {
+			if isOpen(o) && (!isOpen(old) || hasFullDisk(old) && !hasFullDisk(o)) {
 				cs.rebalanceAt = now.Add(settleTime)
 			}
 			_, marked := cs.changedNodes[o.GetId()]

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/placement/constraint"
 	"github.com/skep/skep/internal/swarm/placement/nodeset"
 	"github.com/skep/skep/internal/testing/longtest"
@@ -133,9 +134,12 @@ func (m *naive) trouble(t *swarmv1.Task, id string) int {
 		}
 	}
 	if n < 5 {
-		return 0
+		n = 0
 	}
-	return n
+	if extension.DiskOf(m.nodes[id].GetDescription()) != extension.DiskOK {
+		return 2*n + 1 // less than another failure
+	}
+	return 2 * n
 }
 
 // best goes down the preferences; "" if no node fits.
@@ -190,6 +194,10 @@ func drawNode(t *rapid.T, id string) *swarmv1.Node {
 			}},
 		},
 		Description: &swarmv1.NodeDescription{Resources: &swarmv1.Resources{NanoCpus: number("cpu", 4, 8), MemoryBytes: number("memory", 4, 8)}},
+	}
+	if number("full disk", 0, 0, 0, 1) > 0 {
+		plugins := []*swarmv1.PluginDescription{extension.DiskNearlyFull.Plugin()}
+		n.Description.Engine = &swarmv1.EngineDescription{Plugins: plugins}
 	}
 	if gpus := number("gpus", 0, 0, 2); gpus > 0 {
 		n.Description.Resources.Generic = []*swarmv1.GenericResource{discrete("gpu", gpus), named("gpu", "x"), named("gpu", "y")}

@@ -15,6 +15,7 @@ type node struct {
 	class  int32
 	// ready is set if the node is connected. open is set if it is also active, so that it accepts new tasks.
 	open, ready bool
+	fullDisk    bool // the engine's disk is nearly full
 
 	cpu, memory         int64          // capacity
 	usedCPU, usedMemory int64          // allocated

@@ -31,8 +31,8 @@ type branchState struct {
 	iter *btree.IterG[*node]
 	next *node
 	// candidates contains the nodes that rank differently for this service: those with repeated failures
-	// and, with Spread, those that run its tasks. If Place was given a list of nodes, all of them are
-	// here, and iter is nil.
+	// or a nearly full disk and, with Spread, those that run its tasks. If Place was given a list of nodes, all
+	// of them are here, and iter is nil.
 	candidates heap[candidate]
 }
 
@@ -65,6 +65,9 @@ func (s *Set) begin(g *Group, now time.Time, among []string) *pass {
 	}
 	if len(among) == 0 || len(g.levels) > 0 {
 		p.collectServiceNodes(now, len(among) == 0)
+	}
+	if len(among) == 0 {
+		p.addCandidates(now, s.fullDisks)
 	}
 	p.addCandidates(now, among)
 	// Iterate backwards, so that children are updated before their parents.
@@ -193,10 +196,22 @@ func (p *pass) place() Placement {
 	return at
 }
 
+// compareRisks returns a negative number if a task is less likely to fail on a than on b. Repeated failures count
+// more than a nearly full disk, on which a task may still run.
+func compareRisks(a, b candidate) int {
+	switch {
+	case a.failures != b.failures || a.node.fullDisk == b.node.fullDisk:
+		return cmp.Compare(a.failures, b.failures)
+	case a.node.fullDisk:
+		return 1
+	}
+	return -1
+}
+
 // compareCandidates reports whether a is a better node for the service than b.
 func (p *pass) compareCandidates(a, b candidate) bool {
-	if a.failures != b.failures {
-		return a.failures < b.failures
+	if order := compareRisks(a, b); order != 0 {
+		return order < 0
 	}
 	if a.tasks != b.tasks && p.group.strategy != Binpack {
 		return a.tasks < b.tasks
@@ -204,10 +219,10 @@ func (p *pass) compareCandidates(a, b candidate) bool {
 	return p.group.strategy.compare(a.node, b.node, a.node.weight, b.node.weight) < 0
 }
 
-// compareBranches reports whether a is a better branch than b. It compares the recent failures on their
+// compareBranches reports whether a is a better branch than b. It compares the risks of their
 // best nodes, then the service's tasks in the branches, then the best nodes themselves.
 func (p *pass) compareBranches(a, b *branchState) bool {
-	if order := cmp.Or(cmp.Compare(a.best.failures, b.best.failures), cmp.Compare(a.tasks, b.tasks)); order != 0 {
+	if order := cmp.Or(compareRisks(a.best, b.best), cmp.Compare(a.tasks, b.tasks)); order != 0 {
 		return order < 0
 	}
 	return p.compareCandidates(a.best, b.best)

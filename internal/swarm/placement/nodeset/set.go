@@ -5,6 +5,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/extension"
 )
 
 // Set records the resources and allocations of all nodes. It is not safe for concurrent use.
@@ -13,10 +14,11 @@ type Set struct {
 	services  map[string]*service
 	classes   classes
 	orders    []*order
-	outdated  []*node // nodes that updateOrders must re-sort
-	changed   []*node // nodes that the next call of Changed returns
-	passes    uint64  // number of the current pass
-	nodeCount int     // number of nodes in the swarm
+	outdated  []*node  // nodes that updateOrders must re-sort
+	changed   []*node  // nodes that the next call of Changed returns
+	fullDisks []string // IDs of the nodes with a nearly full disk
+	passes    uint64   // number of the current pass
+	nodeCount int      // number of nodes in the swarm
 }
 
 // service contains the nodes with tasks or recent failures of a service.
@@ -56,6 +58,17 @@ func (s *Set) Update(object *swarmv1.Node) {
 	has := object.GetDescription().GetResources()
 	n.cpu, n.memory = has.GetNanoCpus(), has.GetMemoryBytes()
 	n.weigh()
+	s.setFullDisk(n, extension.DiskOf(object.GetDescription()) != extension.DiskOK)
+}
+
+func (s *Set) setFullDisk(n *node, full bool) {
+	switch {
+	case full && !n.fullDisk:
+		s.fullDisks = append(s.fullDisks, n.id)
+	case !full && n.fullDisk:
+		s.fullDisks = slices.DeleteFunc(s.fullDisks, func(id string) bool { return id == n.id })
+	}
+	n.fullDisk = full
 }
 
 // reclassify rebuilds the classes and discards the orders, which frees unused classes.
@@ -79,6 +92,7 @@ func (s *Set) Remove(id string) {
 	}
 	s.nodeCount--
 	n.object, n.open, n.ready, n.cpu, n.memory = nil, false, false, 0, 0
+	s.setFullDisk(n, false)
 	s.markChanged(n)
 	s.forget(n)
 }
