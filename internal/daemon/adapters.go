@@ -20,10 +20,21 @@ import (
 
 type describeFunc = func(context.Context) (*swarmv1.NodeDescription, error)
 
-// withLabelSupport adds to a node's description that its executor and its ingress support the labels skep.publish
-// and skep.socket=read.
-func withLabelSupport(describe describeFunc) describeFunc {
-	plugins := extension.Capabilities{Publish: true, ReadSocket: true}.Plugins()
+// plugins returns what the managers need to know of the daemon's components: the labels that they support, a disk
+// that is nearly full, and the published ports that other programs use.
+func (d *nodeDaemon) plugins() []*swarmv1.PluginDescription {
+	all := extension.Capabilities{Publish: true, ReadSocket: true}.Plugins()
+	if disk := d.diskStatus().Disk; disk != extension.DiskOK {
+		all = append(all, disk.Plugin())
+	}
+	for _, c := range d.ports.Conflicts() {
+		all = append(all, c.Plugin())
+	}
+	return all
+}
+
+// withPlugins adds plugins to a node's description.
+func withPlugins(describe describeFunc, plugins func() []*swarmv1.PluginDescription) describeFunc {
 	return func(ctx context.Context) (*swarmv1.NodeDescription, error) {
 		description, err := describe(ctx)
 		if description == nil {
@@ -31,7 +42,7 @@ func withLabelSupport(describe describeFunc) describeFunc {
 		}
 		description = proto.CloneOf(description)
 		description.Engine = cmp.Or(description.GetEngine(), &swarmv1.EngineDescription{})
-		description.Engine.Plugins = append(description.Engine.Plugins, plugins...)
+		description.Engine.Plugins = append(description.Engine.Plugins, plugins()...)
 		return description, err
 	}
 }

@@ -130,9 +130,11 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	if err := server.Open(); err != nil {
 		return err
 	}
+	d.restorePorts()
 	d.checkEngine = describer.AwaitVersion
 	return d.run(ctx, server, d.withImageGC(node.Components{
-		Describe: withLabelSupport(describer.Describe),
+		Describe:           withPlugins(describer.Describe, d.plugins),
+		DescriptionChanged: d.ports.ConflictsChanged(), PortConflicts: d.portConflicts,
 		Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
@@ -154,6 +156,7 @@ type nodeDaemon struct {
 	node       *node.Node
 	dataPlane  *network.DataPlane // nil if this machine cannot run overlay networks
 	networks   node.Networks      // dataPlane, or nil
+	ports      *ingress.Ingress
 	executor   *docker.Executor
 	images     *imagegc.Collector // nil if the engine may be on another machine
 	engines    *swarmengine.Engine
@@ -196,7 +199,8 @@ func assemble(
 		tasks.Pulling = d.images.Pulling
 	}
 	examiner := engineproxy.Doctor{Warnings: d.warnings}
-	tasks.Ingress, d.dataPlane = openNetworks(cfg)
+	d.ports, d.dataPlane = openNetworks(cfg)
+	tasks.Ingress = d.ports
 	if plane := d.dataPlane; plane != nil {
 		tasks.Carrier, d.networks = plane, networks{plane}
 		tasks.Recovery = &docker.RecoveryConfig{Node: d.node, Plugin: plane, Findings: cfg.Node.Findings}
@@ -257,7 +261,10 @@ func assemble(
 // completed afterwards. The data plane is nil if this machine cannot run overlay networks.
 func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 	kernel := new(kernelPorts)
-	ports := ingress.New(ingress.Config{AwaitTasks: kernel.awaitTasks, Forward: kernel.forward, Logger: cfg.Logger})
+	ports := ingress.New(ingress.Config{
+		AwaitTasks: kernel.awaitTasks, Forward: kernel.forward, Machine: network.Machine{},
+		File: filepath.Join(cfg.Node.Dir, "ports.json"), Findings: cfg.Node.Findings, Logger: cfg.Logger,
+	})
 	if !strings.HasPrefix(cfg.Engine, "unix://") {
 		cfg.Logger.Warn("overlay networks are disabled on this node: its engine may be on another machine",
 			"engine", cfg.Engine)

@@ -6,14 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/imagegc"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -29,21 +26,12 @@ func openImageGC(cfg DaemonConfig, here *node.Node, dial engine.DialFunc) (*imag
 	})
 }
 
-// withImageGC adds the collector to the components of a node: it sees the tasks, and managers see the disk.
+// withImageGC adds the collector to the components of a node, so that it sees the tasks.
 func (d *nodeDaemon) withImageGC(components node.Components) node.Components {
 	if d.images == nil {
 		return components
 	}
 	components.Executor = imageTracker{d.executor, d.images}
-	describe := components.Describe
-	components.Describe = func(ctx context.Context) (*swarmv1.NodeDescription, error) {
-		description, err := describe(ctx)
-		if disk := d.diskStatus().Disk; disk != extension.DiskOK && description.GetEngine() != nil {
-			description = proto.CloneOf(description)
-			description.Engine.Plugins = append(description.Engine.Plugins, disk.Plugin())
-		}
-		return description, err
-	}
 	return components
 }
 

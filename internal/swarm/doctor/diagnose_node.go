@@ -25,10 +25,7 @@ const (
 func (d *diagnosis) checkMember(m Member) {
 	d.checkPresence(m)
 	if m.Facts == nil {
-		if m.DiskNearlyFull && !m.Down {
-			d.note(finding.Disk, m.Hostname, fmt.Sprintf("The engine's disk on %s is nearly full.", m.Hostname),
-				diskRemedy)
-		}
+		d.checkDescription(m)
 		return
 	}
 	d.checkState(m)
@@ -47,6 +44,19 @@ func (d *diagnosis) checkMember(m Member) {
 		}
 	}
 	d.checkPaths(m)
+}
+
+// checkDescription reports what the managers know of a node that has not answered.
+func (d *diagnosis) checkDescription(m Member) {
+	if m.Down {
+		return
+	}
+	if m.DiskNearlyFull {
+		d.note(finding.Disk, m.Hostname, fmt.Sprintf("The engine's disk on %s is nearly full.", m.Hostname), diskRemedy)
+	}
+	for _, c := range m.PortConflicts {
+		d.fault(finding.Port, m.Hostname, c.Cause(m.Hostname), c.Remedy())
+	}
 }
 
 func (d *diagnosis) checkPresence(m Member) {

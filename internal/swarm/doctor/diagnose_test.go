@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/swarm/doctor"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/pathprobe"
@@ -41,6 +42,14 @@ func TestDiagnose_tellsWrongClocksFromDelays(t *testing.T) {
 		})
 		want(t, c.offset.String(), report.Findings, c.faults...)
 	}
+}
+
+func TestDiagnose_knowsThePortConflictsOfANodeThatIsNotExamined(t *testing.T) {
+	report := diagnose(func(m *doctor.Member) {
+		m.Facts, m.Outcome = nil, doctor.Closed
+		m.PortConflicts = []extension.PortConflict{{Protocol: "tcp", Number: 22, Outcome: extension.PortOfProgram}}
+	})
+	want(t, "after that of the quorum", report.Findings[1:], "port n1: port 22/tcp is in use on n1")
 }
 
 func TestDiagnose_checksDisks(t *testing.T) {

@@ -6,6 +6,7 @@ package doctor
 import (
 	"time"
 
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/pathprobe"
@@ -76,6 +77,7 @@ type Member struct {
 	Manager               bool
 	Down, Drained         bool
 	DiskNearlyFull        bool
+	PortConflicts         []extension.PortConflict
 
 	// Facts is nil unless Outcome is Answered.
 	Facts   *NodeFacts

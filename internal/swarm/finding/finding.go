@@ -42,6 +42,7 @@ const (
 	Network     Check = "network"     // the kernel's configuration is wrong, or subnets overlap
 	Node        Check = "node"        // a node is down, locked or does not answer
 	Path        Check = "path"        // packets between two nodes are lost
+	Port        Check = "port"        // a published port does not lead to its service
 	Quorum      Check = "quorum"      // there is no leader, or a manager is missing
 	RaftLog     Check = "raft-log"    // a manager's log is damaged, or lacks entries
 	Replicas    Check = "replicas"    // a service lacks replicas

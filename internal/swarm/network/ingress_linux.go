@@ -51,9 +51,6 @@ func (p *DataPlane) joinIngress(id string, n *networkclient.Network) {
 		p.reportIngress(nil)
 		return
 	}
-	if _, err := swarmv1.ParseMTU(wanted.mtu); err != nil && wanted.mtu != p.ingress.wanted.mtu {
-		p.log.Warn("ignoring the MTU of the ingress network; create the network again to set one", "err", err)
-	}
 	isJoined := wanted == p.ingress.wanted && p.ingress.err == nil
 	p.ingress.wanted = wanted
 	// A new node gets its address in a moment. If it does not, repairIngress reports that.
@@ -80,7 +77,7 @@ func (p *DataPlane) setIngress(s ingressSettings) error {
 	if err != nil {
 		return fmt.Errorf("ingress network: %w", err)
 	}
-	mtu, _ := swarmv1.ParseMTU(s.mtu) // earlier releases work with an invalid one; joinIngress logs it
+	mtu, _ := swarmv1.ParseMTU(s.mtu) // earlier releases work with an invalid one; see reportIngress
 	network := driver.Network{ID: s.id, VNI: s.vni, MTU: mtu, Sealed: s.sealed}
 	if err := p.driver.SetIngress(network, netip.PrefixFrom(s.address, subnet.Bits())); err != nil {
 		return fmt.Errorf("published ports do not reach tasks on other nodes: %w", err)
@@ -96,15 +93,22 @@ func (p *DataPlane) setIngress(s ingressSettings) error {
 // reportIngress records the result of setIngress, and posts it as a finding. ingress.mu is held.
 func (p *DataPlane) reportIngress(err error) {
 	p.ingress.err = err
-	if err == nil {
-		p.cfg.Findings.Replace("ingress")
-		return
+	var found []finding.Finding
+	if err != nil {
+		found = append(found, finding.Finding{
+			Check:  finding.Network,
+			Cause:  fmt.Sprintf("This node cannot join the ingress network: %v.", err),
+			Remedy: "Remove the cause; skep retries every 15 seconds.",
+		})
 	}
-	p.cfg.Findings.Replace("ingress", finding.Finding{
-		Check:  finding.Network,
-		Cause:  fmt.Sprintf("This node cannot join the ingress network: %v.", err),
-		Remedy: "Remove the cause; skep retries every 15 seconds.",
-	})
+	if _, err := swarmv1.ParseMTU(p.ingress.wanted.mtu); err != nil {
+		found = append(found, finding.Finding{
+			Check:  finding.Network,
+			Cause:  fmt.Sprintf("The MTU of the ingress network is ignored: %v.", err),
+			Remedy: "Create the network again with a valid MTU, or without one.",
+		})
+	}
+	p.cfg.Findings.Replace("ingress", found...)
 }
 
 // leaveIngress limits published ports to the tasks of this node.

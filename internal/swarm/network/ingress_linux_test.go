@@ -1,7 +1,6 @@
 package network
 
 import (
-	"log/slog"
 	"strings"
 	"testing"
 
@@ -34,16 +33,16 @@ func TestRepairIngress_warnsWhileANodeWithPortsHasNoAddress(t *testing.T) {
 	}
 }
 
-func TestJoinIngress_logsAnInvalidMTUOnce(t *testing.T) {
-	var log strings.Builder
-	p := &DataPlane{node: "new", log: slog.New(slog.NewTextHandler(&log, nil))}
+func TestRepairIngress_reportsAnInvalidMTU(t *testing.T) {
+	findings := new(finding.Set)
+	p := &DataPlane{node: "new", cfg: Config{Findings: findings}}
 	n := &networkclient.Network{
 		Settings: &skepv1.NetworkSettings{Ingress: true, Options: map[string]string{driver.OptionMTU: "big"}},
 		Services: map[string]*skepv1.Balanced{"web": {}},
 	}
 	p.joinIngress("ingress", n)
-	p.joinIngress("ingress", n)
-	if got := strings.Count(log.String(), "ignoring the MTU of the ingress network"); got != 1 {
-		t.Errorf("got %d such lines, want 1: %s", got, &log)
+	p.repairIngress()
+	if got := findings.List(); len(got) != 2 || !strings.Contains(got[1].Cause, "MTU of the ingress network") {
+		t.Errorf("got %v, want findings about the address and the MTU", got)
 	}
 }

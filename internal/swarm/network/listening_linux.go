@@ -18,12 +18,28 @@ func (p *DataPlane) Listening(sandbox, protocol string) (map[uint16]bool, error)
 		return nil, err
 	}
 	defer ns.Close()
-	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, &netlink.Config{NetNS: int(ns)})
+	all, err := listeners(&netlink.Config{NetNS: int(ns)}, protocol)
+	if err != nil {
+		return nil, err
+	}
+	ports := map[uint16]bool{}
+	for _, local := range all {
+		if !local.Addr().IsLoopback() {
+			ports[local.Port()] = true
+		}
+	}
+	return ports, nil
+}
+
+// Listeners implements ingress.Machine.
+func (Machine) Listeners(protocol string) ([]netip.AddrPort, error) { return listeners(nil, protocol) }
+
+func listeners(namespace *netlink.Config, protocol string) (all []netip.AddrPort, _ error) {
+	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, namespace)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	ports := map[uint16]bool{}
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		sockets, err := conn.Execute(listenersRequest(family, protocol))
 		if err != nil {
@@ -34,12 +50,10 @@ func (p *DataPlane) Listening(sandbox, protocol string) (map[uint16]bool, error)
 			if err != nil {
 				return nil, err
 			}
-			if !local.Addr().IsLoopback() {
-				ports[local.Port()] = true
-			}
+			all = append(all, local)
 		}
 	}
-	return ports, nil
+	return all, nil
 }
 
 // listenersRequest returns an inet_diag_req_v2 of sock_diag(7). It asks only for sockets without a peer: for other

@@ -55,3 +55,8 @@ func (*DataPlane) Reattach(context.Context, string) (gone []string, err error) {
 }
 func (*DataPlane) Hostname(string) string                            { return "" }
 func (*DataPlane) ProbePaths(context.Context, bool) pathprobe.Survey { return pathprobe.Survey{} }
+
+func (*DataPlane) ForwardedPorts() map[ingress.Port][]netip.Addr { return nil }
+
+// Listeners implements ingress.Machine.
+func (Machine) Listeners(string) ([]netip.AddrPort, error) { return nil, errNotLinux }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,6 +63,29 @@ func (p *DataPlane) ForwardPorts(all map[ingress.Port]ingress.PortTargets) {
 	defer p.portRules.mu.Unlock()
 	p.portRules.ports = ports
 	p.setPortRules()
+}
+
+// ForwardedPorts returns the ports that the kernel forwards for clients, with their addresses; nil means all. Before
+// the first ForwardPorts, they are those of the previous process.
+func (p *DataPlane) ForwardedPorts() map[ingress.Port][]netip.Addr {
+	g := &p.portRules
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := p.openPortRules(p.hasStoredPortRules()); err != nil || g.table == nil {
+		return nil // setPortRules tries again, and reports the error
+	}
+	all := map[ingress.Port][]netip.Addr{}
+	for port, t := range g.table.Ports() {
+		at := ingress.Port{Network: port.Protocol, Number: port.Number}
+		switch {
+		case len(t.Outside) == 0:
+		case t.Bound4:
+			all[at] = append([]netip.Addr{}, t.Addresses...)
+		default:
+			all[at] = nil
+		}
+	}
+	return all
 }
 
 func targets(all []ingress.Target) []loadbalancer.Target {

@@ -162,6 +162,8 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 				changed = identity.Changed()
 				worker.Refresh()
 				m.conns.keepVerified()
+			case <-m.node.components.DescriptionChanged:
+				worker.Refresh()
 			case <-ctx.Done():
 				return
 			}

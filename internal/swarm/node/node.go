@@ -20,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager"
@@ -83,6 +84,10 @@ type Components struct {
 	ResolveImage manager.ResolveFunc
 	// Subnets returns the subnets that the machine uses, which new networks avoid.
 	Subnets func() ([]netip.Prefix, error)
+	// DescriptionChanged receives a value when the managers need a new result of Describe at once.
+	DescriptionChanged <-chan struct{}
+	// PortConflicts is for Node.PortConflicts.
+	PortConflicts func(*swarmv1.Service) []extension.PortConflict
 }
 
 // Node is this machine's membership in a swarm. Its methods block until Run has loaded the previous

@@ -88,6 +88,7 @@ func (s *Router) addClusterInfo(ctx context.Context, info *api.Info) error {
 	}
 	info.Warnings = append(info.Warnings, labelWarnings(c, nodes.GetNodes())...)
 	info.Warnings = append(info.Warnings, diskWarnings(nodes.GetNodes(), info.NodeID)...)
+	info.Warnings = append(info.Warnings, portsInfo(nodes.GetNodes(), info.NodeID)...)
 	info.Warnings = append(info.Warnings, oldNodesInfo(nodes.GetNodes())...)
 	filters := &swarmv1.ListTasksRequest_Filters{WaitsForVolume: true}
 	waiting, err := control.ListTasks(ctx, &swarmv1.ListTasksRequest{Filters: filters})

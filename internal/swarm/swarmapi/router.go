@@ -89,7 +89,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: get, Path: "/services/{id}/logs", Handler: s.logs(serviceOutput)},
 		{Method: remove, Path: "/services/{id}", Handler: s.withManager(removeService)},
 		{Method: get, Path: "/tasks", Handler: s.withManager(listTasks)},
-		{Method: get, Path: "/tasks/{id}", Handler: s.withManager(inspect(findTask, convert.Task))},
+		{Method: get, Path: "/tasks/{id}", Handler: s.withManager(inspect(findShownTask, convert.Task))},
 		{Method: get, Path: "/tasks/{id}/logs", Handler: s.logs(taskOutput)},
 
 		{Method: get, Path: WatchPath, Handler: s.watch},
@@ -128,6 +128,7 @@ type call struct {
 	control swarmv1.ControlClient
 	ref     string // the object's ID or name in the path; may be empty
 	images  *serviceimage.Resolver
+	node    Node
 }
 
 // withManager returns a handler for requests that need a manager.
@@ -139,7 +140,7 @@ func (s *Router) withManager(h managerHandler) dockerapi.Handler {
 		if err != nil {
 			return err
 		}
-		return dockerError(h(call{ctx, control, vars["id"], s.images}, w, r))
+		return dockerError(h(call{ctx, control, vars["id"], s.images, s.node}, w, r))
 	}
 }
 

@@ -88,6 +88,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	warnings = append(warnings, c.oldNodeWarnings(nil, made.GetSpec())...)
 	warnings = append(warnings, dataWarnings(nil, made)...)
+	warnings = append(warnings, c.portWarnings(nil, made)...)
 	warnings = append(warnings, c.networkWarnings(made.GetSpec())...)
 	warnings = append(warnings, preferenceWarnings(made.GetSpec())...)
 	warnings = append(warnings, c.stackWarnings(made.GetSpec())...)
@@ -164,6 +165,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	warnings = append(warnings, c.oldLeaderWarnings(service.GetSpec(), answer.GetService().GetSpec())...)
 	warnings = append(warnings, c.oldNodeWarnings(service.GetSpec(), answer.GetService().GetSpec())...)
 	warnings = append(warnings, dataWarnings(service, answer.GetService())...)
+	warnings = append(warnings, c.portWarnings(service, answer.GetService())...)
 	warnings = append(warnings, c.networkWarnings(answer.GetService().GetSpec())...)
 	warnings = append(warnings, preferenceWarnings(answer.GetService().GetSpec())...)
 	if hasLostRollback(service, answer.GetService()) {

@@ -22,7 +22,11 @@ func listTasks(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeList(w, all.GetTasks(), newTaskList().write)
+	shown, err := c.withPortConflicts(all.GetTasks()...)
+	if err != nil {
+		return err
+	}
+	return writeList(w, shown, newTaskList().write)
 }
 
 // taskFilters converts the filters of a task list. It resolves the names of services and

@@ -9,6 +9,7 @@ import (
 
 // routing is where new connections to a port are sent.
 type routing struct {
+	service string      // the ID of the service that has the port
 	outside []target    // for clients
 	inside  []target    // for connections forwarded by other nodes
 	targets PortTargets // for the kernel; includes tasks that only keep their connections
@@ -40,6 +41,7 @@ func ownerOf(publisher string, backends []*backend) *backend {
 // computeRouting selects the targets for new connections to a port. It is PURE.
 func computeRouting(at Port, publisher string, backends []*backend) (c routing) {
 	owner := ownerOf(publisher, backends)
+	c.service = owner.Service
 	someOpen := slices.ContainsFunc(backends, func(m *backend) bool {
 		return m.Service == owner.Service && !m.draining && !m.closed
 	})

@@ -10,8 +10,10 @@
 // A port that is bound to addresses is open only on them, and for other nodes on the ingress network.
 //
 // A port is open as long as some task accepts new connections. A stopping task gets none, but
-// keeps its existing ones until it ends. If another program uses a port, it is opened as soon as
-// it is free.
+// keeps its existing ones until it ends.
+//
+// Another program that listens on a port keeps its addresses, and the service gets the others. Other
+// nodes still reach this node's tasks through the kernel.
 //
 // The package does not know containers: its callers provide the tasks' addresses.
 package ingress

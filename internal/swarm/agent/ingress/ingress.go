@@ -3,7 +3,7 @@ package ingress
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
@@ -37,6 +39,12 @@ type Config struct {
 	// not block. Forward is not called before: the kernel keeps the targets of the previous process,
 	// and its connections.
 	AwaitTasks func(ctx context.Context)
+	// Machine lists the sockets of other programs. If it is nil, a program has its port on all addresses.
+	Machine Machine
+	// File records the ports that other programs use; "" for none. See Restore.
+	File string
+	// Findings gets the ports that do not work as published; may be nil.
+	Findings *finding.Set
 	// Logger may be nil.
 	Logger *slog.Logger
 }
@@ -45,6 +53,12 @@ type Config struct {
 type Port struct {
 	Network string // tcp, udp or sctp; the latter only works with Config.Forward
 	Number  uint16
+}
+
+func (p Port) String() string { return fmt.Sprintf("%d/%s", p.Number, p.Network) }
+
+func (p Port) compare(other Port) int {
+	return cmp.Or(cmp.Compare(p.Number, other.Number), cmp.Compare(p.Network, other.Network))
 }
 
 // Task is a task of a service that publishes ports.
@@ -78,10 +92,17 @@ type Ingress struct {
 	awaitTasks      func(context.Context)
 	targetsChanged  wake.Signal // Config.Forward must be called again
 	retry, idle     time.Duration
-	openFailed      wake.Signal     // a port could not be opened
 	ctx             context.Context // the context of all connections; canceled when Run returns
 	cancel          context.CancelFunc
 	goroutines      sync.WaitGroup // listeners and their connections
+
+	host             Machine
+	file             string
+	saved            []record // the content of file
+	findings         *finding.Set
+	problemsChanged  wake.Signal // report must be called again
+	conflictsChanged wake.Signal
+	overload         atomic.Pointer[overload]
 
 	connections connectionCount
 	flows       flowTable
@@ -95,6 +116,14 @@ type Ingress struct {
 	publishers map[Port]string
 	// outdated has the ports that ChangeRemoteTasks must still update; it is nil at other times.
 	outdated map[*port]bool
+
+	conflicts map[Port]*conflict
+	reported  []extension.PortConflict
+	machine   *machineView // see examine
+	// inherited has the ports of Restore until they are opened, and kept the ID of each service that keeps one of
+	// them despite a conflict. See inherit.
+	inherited map[Port][]netip.Addr
+	kept      map[Port]string
 }
 
 // backend is a task that has not ended.
@@ -112,9 +141,9 @@ type backend struct {
 // port is a port with at least one backend.
 type port struct {
 	Port
-	backends   []*backend
-	listeners  map[socket]io.Closer // empty while the port is closed
-	openFailed bool                 // opening failed, and was logged
+	backends  []*backend
+	listeners map[socket]io.Closer // empty while the port is closed
+	openErr   error                // why a socket is missing that no conflict explains
 	// routing is for new connections. It is replaced, never modified.
 	routing atomic.Pointer[routing]
 	turn    atomic.Uint64
@@ -144,12 +173,14 @@ type PortTargets struct {
 func New(cfg Config) *Ingress {
 	i := &Ingress{
 		log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), retry: cmp.Or(cfg.Retry, time.Second), idle: cmp.Or(cfg.Idle, 2*time.Minute),
-		forwardInKernel: cfg.Forward, awaitTasks: cfg.AwaitTasks, targetsChanged: wake.New(), openFailed: wake.New(), tasks: map[string]*backend{}, ports: map[Port]*port{},
-		closed: map[string]bool{},
-		flows:  flowTable{limit: cmp.Or(cfg.MaxFlows, defaultFlowLimit()), byClient: map[client]*flow{}},
+		forwardInKernel: cfg.Forward, awaitTasks: cfg.AwaitTasks, targetsChanged: wake.New(),
+		tasks: map[string]*backend{}, ports: map[Port]*port{},
+		host: cfg.Machine, file: cfg.File, findings: cfg.Findings,
+		problemsChanged: wake.New(), conflictsChanged: wake.New(),
+		closed: map[string]bool{}, conflicts: map[Port]*conflict{}, kept: map[Port]string{},
+		flows: flowTable{limit: cmp.Or(cfg.MaxFlows, defaultFlowLimit()), byClient: map[client]*flow{}},
 	}
 	i.connections.limit = int64(cmp.Or(cfg.MaxConnections, defaultConnectionLimit()))
-	i.connections.warning.Interval = time.Minute
 	i.ctx, i.cancel = context.WithCancel(context.Background())
 	return i
 }
@@ -164,14 +195,17 @@ func (i *Ingress) Run(ctx context.Context) error {
 	var again <-chan time.Time
 	for {
 		select {
-		case <-i.openFailed:
-			again = time.After(i.retry)
+		case <-i.problemsChanged:
 		case <-again:
+			again = nil
 			i.mu.Lock()
-			i.reopen()
+			i.recheck()
 			i.mu.Unlock()
 		case <-ctx.Done():
 			return nil
+		}
+		if pending := i.report(); pending && again == nil {
+			again = time.After(i.retry)
 		}
 	}
 }
@@ -205,6 +239,13 @@ func (i *Ingress) SetPublishers(now map[Port]string) {
 	defer i.mu.Unlock()
 	before := i.publishers
 	i.publishers = now
+	maps.DeleteFunc(i.inherited, func(at Port, _ []netip.Addr) bool { return now[at] == "" })
+	for at, service := range i.kept {
+		if now[at] != service {
+			delete(i.kept, at)
+			i.problemsChanged.Notify()
+		}
+	}
 	for at, p := range i.ports {
 		if before[at] != now[at] {
 			i.updatePort(p)
@@ -235,8 +276,8 @@ func (i *Ingress) AddTask(t Task) {
 	}
 	i.tasks[t.ID] = m
 	for at, to := range t.Ports {
-		if why := i.unsupported(at, to); why != "" {
-			i.log.Warn("cannot forward a published port to a task: "+why, "protocol", at.Network, "port", at.Number, "task", t.ID)
+		if i.unsupported(at, to) != "" {
+			i.problemsChanged.Notify()
 			continue
 		}
 		if i.ports[at] == nil {
@@ -317,15 +358,13 @@ func (i *Ingress) updateTask(taskID string, how func(*backend)) {
 	}
 }
 
-// RemoveTask removes a task that has ended. It also retries ports that could not be opened: the task may
-// have used them itself, even if it has no published ports here.
+// RemoveTask removes a task that has ended.
 func (i *Ingress) RemoveTask(taskID string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.removeBackend(i.tasks[taskID])
 	delete(i.tasks, taskID)
 	delete(i.closed, taskID)
-	i.reopen()
 }
 
 // LoseTask removes a task on a node that is down, and resets its connections: that node cannot end them.
@@ -334,16 +373,7 @@ func (i *Ingress) LoseTask(taskID string) {
 	i.RemoveTask(taskID)
 }
 
-// reopen retries ports that another program was using. i.mu is held here and in the functions
-// below.
-func (i *Ingress) reopen() {
-	for _, p := range i.ports {
-		if p.openFailed {
-			i.updatePort(p)
-		}
-	}
-}
-
+// removeBackend removes a task from its ports. i.mu is held here and in the functions below.
 func (i *Ingress) removeBackend(m *backend) {
 	if m == nil {
 		return
@@ -374,16 +404,29 @@ func (i *Ingress) updatePort(p *port) {
 	now := computeRouting(p.Port, i.publishers[p.Port], p.backends)
 	// UDP needs the open port for existing clients too.
 	needed := p.Network != "sctp" && (len(now.outside) > 0 || p.Network == "udp" && len(p.backends) > 0)
+	needed = needed && i.ctx.Err() == nil
+	bound := now.targets.Bound
 	var wanted []socket
-	if needed && i.ctx.Err() == nil {
-		wanted = sockets(now.targets.Bound, i.inside.Load())
+	if needed {
+		wanted = i.freeSockets(p.Port, bound)
 	}
 	p.closeExcept(wanted) // first, so that no other address leads to the new targets
 	p.routing.Store(&now)
-	i.targetsChanged.Notify()
-	if wanted != nil {
-		i.open(p, wanted)
+	p.openErr = i.open(p, wanted)
+	if p.openErr != nil {
+		i.findConflict(p.Port)
+		wanted = i.freeSockets(p.Port, bound)
+		p.closeExcept(wanted)
+		p.openErr = i.open(p, wanted)
+		i.problemsChanged.Notify()
 	}
+	if needed {
+		i.inherit(p.Port, now.service)
+		if c := i.conflicts[p.Port]; c != nil {
+			c.service, c.bound = now.service, bound
+		}
+	}
+	i.targetsChanged.Notify()
 	if len(p.backends) == 0 {
 		delete(i.ports, p.Port)
 	}
@@ -398,7 +441,10 @@ func (i *Ingress) runForward(ctx context.Context) {
 		i.mu.Lock()
 		all := make(map[Port]PortTargets, len(i.ports))
 		for at, p := range i.ports {
-			all[at] = p.routing.Load().targets
+			now := p.routing.Load()
+			targets := now.targets
+			targets.Bound = i.forwardedAddresses(at, now.service, targets.Bound)
+			all[at] = targets
 		}
 		i.mu.Unlock()
 		i.forwardInKernel(all)
@@ -410,29 +456,19 @@ func (i *Ingress) runForward(ctx context.Context) {
 	}
 }
 
-// open opens those of the wanted sockets that the port lacks.
-func (i *Ingress) open(p *port, wanted []socket) {
+// open opens those of the wanted sockets that the port lacks, and returns the first error.
+func (i *Ingress) open(p *port, wanted []socket) error {
 	var err error
 	for _, at := range wanted {
 		switch {
 		case p.listeners[at] != nil:
 		case p.Network == "udp":
-			err = errors.Join(err, i.openUDP(p, at))
+			err = cmp.Or(err, i.openUDP(p, at))
 		default:
-			err = errors.Join(err, i.openTCP(p, at))
+			err = cmp.Or(err, i.openTCP(p, at))
 		}
 	}
-	switch {
-	case err == nil && p.openFailed:
-		p.openFailed = false
-		i.log.Info("a published port is open now; another program was using it", "protocol", p.Network, "port", p.Number)
-	case err != nil:
-		if !p.openFailed {
-			p.openFailed = true
-			i.log.Warn("cannot open a published port on this node; retrying. The service's tasks keep running", "protocol", p.Network, "port", p.Number, "err", err)
-		}
-		i.openFailed.Notify()
-	}
+	return err
 }
 
 func (p *port) closeExcept(wanted []socket) {

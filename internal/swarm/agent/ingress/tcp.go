@@ -3,13 +3,13 @@ package ingress
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"net"
 	"sync/atomic"
 	"time"
 
 	"github.com/pires/go-proxyproto"
-	"golang.org/x/time/rate"
 
 	"github.com/skep/skep/internal/lib/backoff"
 )
@@ -27,9 +27,8 @@ const (
 // connectionCount limits the connections of all ports together. Clients could otherwise use up the files of the
 // process, which also serves the API and DNS.
 type connectionCount struct {
-	limit   int64
-	open    atomic.Int64
-	warning rate.Sometimes
+	limit int64
+	open  atomic.Int64
 }
 
 // defaultConnectionLimit allows half of the files that the process may open.
@@ -67,7 +66,7 @@ func (i *Ingress) accept(l *net.TCPListener, p *port) {
 
 // pause delays the next attempt when this process has run out of files or memory.
 func (i *Ingress) pause(p *port, err error) {
-	i.log.Error("cannot receive on a published port; retrying", "protocol", p.Network, "port", p.Number, "err", err)
+	i.recordOverload(fmt.Sprintf("port %s: %v", p.Port, err))
 	_ = backoff.Sleep(i.ctx, i.retry)
 }
 
@@ -79,10 +78,7 @@ func (i *Ingress) forward(client *net.TCPConn, p *port) {
 	count := &i.connections
 	defer count.open.Add(-1)
 	if count.open.Add(1) > count.limit {
-		count.warning.Do(func() {
-			i.log.Warn("resetting connections to published ports; raise this process's limit of open files",
-				"port", p.Number, "connections", count.limit)
-		})
+		i.recordOverload(fmt.Sprintf("skep has files for only %d", count.limit))
 		return
 	}
 	inside := i.isInside(client.LocalAddr().(*net.TCPAddr).IP)

@@ -1,12 +1,9 @@
 package ingress_test
 
 import (
-	"bytes"
 	"errors"
-	"log/slog"
 	"net"
 	"net/netip"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -145,24 +142,32 @@ func TestTCP_usesATasksNewAddress(t *testing.T) {
 	}
 }
 
-func TestTCP_opensAPortOnceAnotherProgramReleasesIt(t *testing.T) {
-	i, _ := start(t, ingress.Config{Retry: time.Millisecond})
+func TestPort_isForwardedOnceAnotherProgramHasReleasedIt(t *testing.T) {
 	other, err := net.Listen("tcp", ":0")
 	must(t, err)
 	at := ingress.Port{Network: "tcp", Number: uint16(other.Addr().(*net.TCPAddr).Port)}
-	l := server(t)
-	i.AddTask(task("a", at, l.Addr()))
-	if addr := i.ListenAddr(at); addr != nil {
-		t.Fatalf("port %v has a second listener, %v", at, addr)
+	bound := make(chan []netip.Addr)
+	i, _ := start(t, ingress.Config{Retry: time.Millisecond, Forward: func(all map[ingress.Port]ingress.PortTargets) {
+		if targets, ok := all[at]; ok {
+			select {
+			case bound <- targets.Bound:
+			case <-t.Context().Done():
+			}
+		}
+	}})
+	i.AddTask(task("a", at, server(t).Addr()))
+	got := <-bound
+	if got == nil || len(got) > 0 {
+		t.Fatalf("the kernel forwards the port at %#v, want no address", got)
+	}
+	<-i.ConflictsChanged()
+	if conflicts := i.Conflicts(); len(conflicts) != 1 || conflicts[0].Number != at.Number {
+		t.Errorf("got the conflicts %v, want that of %v", conflicts, at)
 	}
 	must(t, other.Close())
-	for began := time.Now(); i.ListenAddr(at) == nil; {
-		if time.Since(began) > testTimeout {
-			t.Fatal("the port is still closed after the other program released it")
-		}
+	for got != nil {
+		got = <-bound
 	}
-	dial(t, i, at)
-	accept(t, l)
 }
 
 func TestRun_resetsAllConnectionsAtItsEnd(t *testing.T) {
@@ -201,22 +206,21 @@ func TestPort_belongsToTheServiceOfTheNewestTask(t *testing.T) {
 
 // A port used by the task itself is free once the task has ended. Another task may have been
 // assigned the same port.
-func TestRemoveTask_opensPortsThatTheTaskUsedItself(t *testing.T) {
+func TestRelease_opensAPortAtOnce(t *testing.T) {
 	i, _ := start(t, ingress.Config{Retry: time.Hour})
 	other, err := net.Listen("tcp", ":0")
 	must(t, err)
 	at := ingress.Port{Network: "tcp", Number: uint16(other.Addr().(*net.TCPAddr).Port)}
 	i.AddTask(task("a", at, server(t).Addr()))
 	must(t, other.Close())
-	i.RemoveTask("other")
+	i.Release(at)
 	if i.ListenAddr(at) == nil {
-		t.Error("the port is still closed after RemoveTask")
+		t.Error("the port is still closed after Release")
 	}
 }
 
-func TestAddTask_logsPortsThatCannotBeForwarded(t *testing.T) {
-	var said bytes.Buffer
-	i, _ := start(t, ingress.Config{Logger: slog.New(slog.NewTextHandler(&said, nil))})
+func TestAddTask_skipsPortsThatCannotBeForwarded(t *testing.T) {
+	i, _ := start(t, ingress.Config{})
 	l := server(t)
 	sctp := ingress.Port{Network: "sctp", Number: 9}
 	given := task("a", sctp, l.Addr())
@@ -224,11 +228,6 @@ func TestAddTask_logsPortsThatCannotBeForwarded(t *testing.T) {
 	given.Ports[tcp] = netip.MustParseAddrPort(l.Addr().String())
 	i.AddTask(given)
 	i.AddTask(given)
-	for _, want := range []string{"only tcp and udp", "in no network that this node can reach"} {
-		if n := strings.Count(said.String(), want); n != 1 {
-			t.Errorf("%q was logged %d times, want 1:\n%s", want, n, said.String())
-		}
-	}
 	dial(t, i, tcp) // the other ports are forwarded
 	accept(t, l)
 	i.DrainTask("a")

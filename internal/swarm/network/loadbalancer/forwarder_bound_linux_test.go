@@ -82,6 +82,19 @@ func TestGate_endsConnectionsWhenAPortLosesAddresses(t *testing.T) {
 	}
 }
 
+func TestGate_keepsConnectionsAtTheRemainingAddresses(t *testing.T) {
+	h := newGateLab(t)
+	h.publish(t, boundTo("192.0.2.1", "172.20.0.1"))
+	conn := h.client.mustDial("udp", published)
+	mustAsk(t, conn)
+	fewer := boundTo("192.0.2.1")
+	for i := range fewer.Outside {
+		fewer.Outside[i].Leaving = true // so that no new connection can replace it
+	}
+	h.publish(t, fewer)
+	mustAsk(t, conn)
+}
+
 func TestGate_doesNotForwardALoopbackAddressForNeighbours(t *testing.T) {
 	h := newGateLab(t)
 	h.client.links(func(links *netlink.Handle) error {

@@ -42,6 +42,9 @@ func OpenPortForwarder(ns netns.NsHandle, cfg ForwarderConfig) (*PortForwarder, 
 // Close releases the netlink socket. The rules stay in place and keep working.
 func (g *PortForwarder) Close() error { return g.tables.close() }
 
+// Ports returns what the kernel's tables contain. The result must not be modified.
+func (g *PortForwarder) Ports() map[Port]PortTargets { return g.current }
+
 // Remove deletes the table. Open connections stay, and the next Set creates the table again.
 func (g *PortForwarder) Remove() error {
 	if err := g.open(); err != nil {
@@ -81,8 +84,8 @@ func (g *PortForwarder) elements(is6 bool) (all []element) {
 
 // Set replaces all published ports. Only differences are sent to the kernel, and each port
 // changes atomically. Conntrack entries of connections to removed targets are deleted: their
-// next packet reaches another target, which resets TCP connections. So are those of a port that
-// loses addresses.
+// next packet reaches another target, which resets TCP connections. If a port loses addresses, only
+// the connections to its remaining ones stay.
 //
 // Set keeps the slices, so they must not be modified afterwards.
 func (g *PortForwarder) Set(ports map[Port]PortTargets) error {

@@ -32,7 +32,8 @@ func (g *PortForwarder) recordRemoved(port Port, old, now PortTargets) {
 		g.rebound[port] = true
 	}
 	starts := !anyReady(old.Outside) && anyReady(now.Outside) || !anyReady(old.Inside) && anyReady(now.Inside)
-	if starts && port.Protocol == "udp" {
+	widens := old.Bound4 && (!now.Bound4 || len(now.Addresses) > len(old.Addresses))
+	if (starts || widens) && port.Protocol == "udp" {
 		g.removed[portPath{port: port}] = true
 	}
 }
@@ -82,7 +83,8 @@ func (g *PortForwarder) endRemoved() error {
 		if f.Mark&MarkPublished == 0 {
 			return local[answers.Addr()] && g.removed[portPath{port: port}]
 		}
-		return g.removed[portPath{port, answers}] || g.rebound[port]
+		lostAddress := g.rebound[port] && !slices.Contains(g.current[port].Addresses, f.TupleOrig.IP.DestinationAddress)
+		return g.removed[portPath{port, answers}] || lostAddress
 	}
 	if err := g.tables.endFlows(among, gone, nil); err != nil {
 		return err

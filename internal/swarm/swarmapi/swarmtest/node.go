@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
@@ -153,6 +154,9 @@ func (n *Node) HasNetwork(name string) bool { return n.Store.View().Networks.ByN
 
 // Secret implements swarmapi.Node.
 func (n *Node) Secret(id string) *swarmv1.Secret { return n.Store.View().Secrets.Get(id) }
+
+// PortConflicts implements swarmapi.Node.
+func (*Node) PortConflicts(*swarmv1.Service) []extension.PortConflict { return nil }
 
 // Set replaces the node's state, and the error that its methods return.
 func (n *Node) Set(local node.Local, refusal error) {

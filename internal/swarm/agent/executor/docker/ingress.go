@@ -42,6 +42,16 @@ func (e *Executor) updateIngress(t *swarmv1.Task, c *container.InspectResponse) 
 	})
 }
 
+// releasePorts removes a task that was stopped from the ingress, which may now have its ports in host mode.
+func (e *Executor) releasePorts(t *swarmv1.Task) {
+	e.ingress.RemoveTask(t.GetId())
+	for _, p := range t.GetEndpoint().GetPorts() {
+		if !isIngressPort(p) {
+			e.ingress.Release(ingressPort(p))
+		}
+	}
+}
+
 // isOverlay reports whether a network spans nodes. This machine itself is not part of such
 // networks.
 func isOverlay(a *swarmv1.NetworkAttachment) bool {

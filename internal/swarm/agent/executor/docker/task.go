@@ -357,7 +357,7 @@ func (e *Executor) Stop(ctx context.Context, t *swarmv1.Task) error {
 		err = e.stop(ctx, t, c.ID)
 	}
 	if err == nil {
-		e.ingress.RemoveTask(t.GetId())
+		e.releasePorts(t)
 	}
 	return err
 }
