@@ -28,8 +28,6 @@ func TestPublishedPort_leavesAProgramOfTheMachineItsAddresses(t *testing.T) {
 		t.Helper()
 		awaitOutput(t, want, s.fromClient, "get", "http://"+n.addr+":"+port+"/")
 	}
-	// Only the kernel passes the client's address on, so this waits until the rules are written.
-	awaitRules := func() { awaitOutput(t, s.lanAddress(t), s.fromClient, "get", "http://"+worker.addr+":8080/client") }
 	sshd := worker.program(t, "get http://127.0.0.1:22/", "serve", ":22")
 	worker.program(t, "udpget "+worker.addr+":53", "udp", worker.addr+":53")
 	mgr.program(t, "get http://127.0.0.1:8080/", "serve", "127.0.0.1:8080")
@@ -39,7 +37,8 @@ func TestPublishedPort_leavesAProgramOfTheMachineItsAddresses(t *testing.T) {
 	if !strings.Contains(created.err, "port 8080/tcp is in use on "+mgr.name) {
 		t.Errorf("want a warning: %s", created)
 	}
-	awaitRules()
+	// Only the kernel passes the client's address on, so this waits until the rules are written.
+	awaitOutput(t, s.lanAddress(t), s.fromClient, "get", "http://"+worker.addr+":8080/client")
 	answers(worker, "22", "hello from "+worker.name)
 	s.fromClient("udpget", worker.addr+":53").wantOutput(t, "hello from "+worker.name)
 	answers(mgr, "22", "hello from git.1")
@@ -54,13 +53,15 @@ func TestPublishedPort_leavesAProgramOfTheMachineItsAddresses(t *testing.T) {
 		t.Errorf("want a warning: %s", r)
 	}
 
-	// As in a reboot, skep starts before the program.
+	// As in a reboot, skep starts before one program. As in an upgrade, another is on a port that is forwarded.
 	worker.daemon.Stop(t)
 	sshd.Stop(t)
+	worker.program(t, "get http://127.0.0.1:8080/", "serve", ":8080")
 	worker.daemon.Start(t)
 	answers(worker, "22", "hello from git.1")
 	worker.program(t, "get http://127.0.0.1:22/", "serve", ":22")
 	answers(worker, "22", "hello from "+worker.name)
+	answers(worker, "8080", "hello from git.1")
 
 	mgr.docker("service", "rm", "git").ok(t)
 	eventually(t, func() error {
