@@ -53,6 +53,8 @@ func TestNetworks(t *testing.T) {
 	}{
 		{"a service can be resolved only on its own networks", w.serviceDiscovery},
 		{"a virtual IP balances over all tasks, from every node", w.virtualIP},
+		{"each stack reaches its own service by a name that two stacks have", w.twoStacks},
+		{"no socket of skep starts the container of a task that has ended", w.startOfEndedTask},
 		{"DNS round-robin returns all tasks", w.roundRobin},
 		{"a published port answers on every node, and tasks see the client's address", w.published},
 		{"a port with local ingress answers only on nodes with a task", w.publishedLocally},

@@ -76,6 +76,8 @@ func Diagnose(facts Facts) Report {
 	for _, s := range d.Swarm.Services {
 		d.checkService(s)
 	}
+	d.report.Findings = append(d.report.Findings, d.Swarm.Findings...)
+	d.report.Notes = append(d.report.Notes, d.Swarm.Notes...)
 	d.checkRoot()
 	d.checkSigning()
 	d.checkGrants()

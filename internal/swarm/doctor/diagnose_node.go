@@ -35,6 +35,9 @@ func (d *diagnosis) checkMember(m Member) {
 			d.report.Findings = append(d.report.Findings, f)
 		}
 	}
+	for _, f := range m.Facts.Notes {
+		d.note(f.Check, m.Hostname, f.Cause, f.Remedy)
+	}
 	d.checkEngine(m)
 	d.checkCertificate(m)
 	d.checkClock(m)

@@ -66,7 +66,7 @@ func (c *Collector) measure() bool {
 	s := &c.status
 	if err := cmp.Or(imagesErr, rootErr); err != nil && err.Error() != s.failure {
 		s.failure = err.Error()
-		c.log.Warn("cannot measure the engine's disk; skep neither warns when it is full nor frees it", "err", err)
+		c.log.Error("cannot measure the engine's disk; skep neither warns when it is full nor frees it", "err", err)
 	}
 	switch {
 	case imagesErr == nil && images >= root:

@@ -143,7 +143,7 @@ func (w *nodeWriter) commit(ctx context.Context, ids []string, changes map[strin
 				continue
 			}
 			if c.status != changes[id].status { // admit has added a conflict
-				w.log.Warn("node reports the hostname or key of another node", "node", id, "conflict", c.status.GetMessage())
+				w.log.Error("node reports the hostname or key of another node", "node", id, "conflict", c.status.GetMessage())
 			}
 			n := store.Copy(old)
 			n.Status = c.status
