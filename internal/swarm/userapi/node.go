@@ -38,8 +38,13 @@ func (n Node) Watch(ctx context.Context) (swarmv1.WatchClient, error) {
 // Volumes implements swarmapi.Node.
 func (n Node) Volumes(ctx context.Context) (skepv1.VolumesClient, error) {
 	client, err := n.Node.Volumes(ctx)
-	if user := access.UserOf(ctx); err == nil && !user.IsAdmin() {
-		return scope.Volumes(client, user, n), nil
+	user := access.UserOf(ctx)
+	if err != nil || user.IsAdmin() {
+		return client, err
 	}
-	return client, err
+	control, err := n.Node.Control(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return scope.Volumes(client, scope.Control(control, user, n)), nil
 }

@@ -91,7 +91,7 @@ var inSwarm = map[string][]string{
 	"placement/nodeset":        {"placement/constraint", "runoptions"},
 	"readsocket":               {"access", "node", "swarmapi"},
 	"rpc":                      {"ca", "rpc/tlsbatch"},
-	"scope":                    {"access"},
+	"scope":                    {"access", "volumestatus"},
 	"serviceimage":             {"manager/tasks"},
 	"skeplabel":                {"runoptions"},
 	"swarmapi":                 {"access", "node", "ca", "scope", "swarmapi/convert", "manager/control/validate", "placement/constraint", "serviceimage", "users", "volumestatus"},
