@@ -2,6 +2,7 @@ package stack
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -104,7 +105,10 @@ func (w *workload) image() (name string, built bool) {
 // checkTemplate refuses a variable that the swarm cannot expand. Its own message would show the value.
 func (w *workload) checkTemplate(name, value string) {
 	container := &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Env: []string{name + "=" + value}}}
-	if strings.Contains(value, "{{") && template.Check(&swarmv1.TaskSpec{Runtime: container}) != nil {
+	switch err := template.Check(&swarmv1.TaskSpec{Runtime: container}, nil); {
+	case errors.Is(err, template.ErrTooExpensive):
+		w.refuse(template.ErrTooExpensive.Error(), "environment", name)
+	case err != nil:
 		w.refuse(`the swarm reads {{ as the start of a template; write {{"{{"}} for two braces`, "environment", name)
 	}
 }

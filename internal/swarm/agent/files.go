@@ -27,10 +27,11 @@ func (w *worker) taskFiles(t *swarmv1.Task) ([]executor.File, error) {
 		return nil, err
 	}
 	quotes := template.Files{Secret: byTarget(secrets), Config: byTarget(configs)}
+	budget := template.PayloadBudget(template.NewContext(t, w.description()))
 	var files []executor.File
 	for _, p := range append(secrets, configs...) {
 		if p.template {
-			if p.data, err = template.ExpandPayload(t, w.description(), quotes, p.data); err != nil {
+			if p.data, err = budget.ExpandPayload(t, quotes, p.data); err != nil {
 				if p.secret { // template errors quote the template, and task statuses are not secret
 					err = errors.New("the error is hidden because it may quote the secret: try the template as a config, without its secret parts")
 				}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -52,17 +51,19 @@ func mounts(
 	include func(*swarmv1.Mount) bool,
 ) []Mount {
 	var all []Mount
+	index := map[string]int{} // in all, by name
+	names := expander{serviceID: s.GetId(), service: service, slot: slot, newBudget: template.NameBudget}
 	for _, m := range spec.GetContainer().GetMounts() {
 		if !include(m) {
 			continue
 		}
-		name, varies := expand(m.GetSource(), s.GetId(), service, slot)
+		name, varies := names.expand(m.GetSource())
 		if name == "" || varies.byTask || (varies.bySlot && isGlobal(s)) {
 			continue
 		}
-		i := slices.IndexFunc(all, func(other Mount) bool { return other.Name == name })
-		if i < 0 {
-			i = len(all)
+		i, found := index[name]
+		if !found {
+			i, index[name] = len(all), len(all)
 			all = append(all, Mount{Name: name, Exclusive: varies.bySlot || HasOneReplica(s), PerSlot: varies.bySlot})
 		}
 		all[i].Writes = all[i].Writes || !m.GetReadonly()
@@ -92,35 +93,6 @@ func keepsData(m *swarmv1.Mount) bool {
 // KeepsData reports whether a volume has data that exists on one node only and outlives its containers.
 func KeepsData(driver string, options map[string]string) bool {
 	return placement.KeepsData(driver, options) && options["type"] != "tmpfs"
-}
-
-// variation says what the value of a template depends on.
-type variation struct {
-	bySlot bool
-	byTask bool // the task's ID or node
-}
-
-// expand returns the value of a template in a slot, or "" if the template is invalid.
-func expand(text, serviceID string, service *swarmv1.Annotations, slot uint64) (string, variation) {
-	if !strings.Contains(text, "{{") {
-		return text, variation{}
-	}
-	// Nearly all templates have only these two fields. Replacing them saves compiling the template.
-	named := strings.ReplaceAll(text, "{{.Service.Name}}", service.GetName())
-	simple := strings.ReplaceAll(named, "{{.Task.Slot}}", strconv.FormatUint(slot, 10))
-	if !strings.Contains(simple, "{{") {
-		return simple, variation{bySlot: simple != named}
-	}
-	fill := func(slot uint64, id string) string {
-		value, _ := template.Fill(text, template.Context{ // the agent rejects tasks with invalid templates
-			Service: template.Service{ID: serviceID, Name: service.GetName(), Labels: service.GetLabels()},
-			Node:    template.Node{ID: id, Hostname: id, Platform: template.Platform{Architecture: id, OS: id}},
-			Task:    template.Task{ID: id, Name: id, Slot: strconv.FormatUint(slot, 10)},
-		})
-		return value
-	}
-	value := fill(slot, "a")
-	return value, variation{bySlot: value != fill(slot+1, "a"), byTask: value != fill(slot, "b")}
 }
 
 // HasOneReplica reports whether a service or job never has more than one slot.
@@ -211,8 +183,9 @@ func SlotsHaveIdentity(s *swarmv1.Service) bool {
 	for _, m := range c.GetMounts() {
 		texts = append(texts, m.GetSource())
 	}
+	e := expander{serviceID: s.GetId(), service: s.GetSpec().GetAnnotations(), slot: 1, newBudget: template.SpecBudget}
 	return OwnVolume(s) != "" || slices.ContainsFunc(texts, func(text string) bool {
-		_, varies := expand(text, s.GetId(), s.GetSpec().GetAnnotations(), 1)
+		_, varies := e.expand(text)
 		return varies.bySlot
 	})
 }

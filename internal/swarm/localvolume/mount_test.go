@@ -101,3 +101,16 @@ func TestSlotsHaveIdentity(t *testing.T) {
 		}
 	}
 }
+
+// Allocations stand for time here: each step of a template has some.
+func TestMountsOfSlot_spendsOneBudgetOnASpecThatWasNeverChecked(t *testing.T) {
+	loops := slices.Repeat([]*swarmv1.Mount{volume("a{{range 100000}}{{end}}")}, 60)
+	s := replicated(2, append(loops, volume("data-{{.Task.Slot}}"))...)
+	var got []localvolume.Mount
+	if n := testing.AllocsPerRun(1, func() { got = localvolume.MountsOfSlot(s, 1) }); n > 30_000 {
+		t.Errorf("got %v allocations", n)
+	}
+	if len(got) != 1 || got[0].Name != "data-1" {
+		t.Errorf("got %v, want only the volume with a plain name", got)
+	}
+}

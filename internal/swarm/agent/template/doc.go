@@ -4,5 +4,5 @@
 //
 // Templates use Go's syntax. They are written by users of the swarm and executed on all of its
 // nodes. So they can only access the fields of [Context], and their effort and output are
-// limited.
+// limited by a [Budget].
 package template

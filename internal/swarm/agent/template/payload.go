@@ -19,10 +19,10 @@ type Files struct {
 
 // ExpandPayload expands the template in the payload of a secret or config. The templates of the
 // task must have been expanded.
-func ExpandPayload(t *swarmv1.Task, n *swarmv1.NodeDescription, files Files, data []byte) ([]byte, error) {
-	return run("payload", string(data), NewContext(t, n), texttemplate.FuncMap{
-		"secret": payloadFunc("secret", files.Secret),
-		"config": payloadFunc("config", files.Config),
+func (b *Budget) ExpandPayload(t *swarmv1.Task, files Files, data []byte) ([]byte, error) {
+	filled, err := b.run("payload", string(data), texttemplate.FuncMap{
+		"secret": b.payloadFunc("secret", files.Secret),
+		"config": b.payloadFunc("config", files.Config),
 		// As in a shell, unset variables are empty.
 		"env": func(name string) string {
 			value := ""
@@ -34,13 +34,14 @@ func ExpandPayload(t *swarmv1.Task, n *swarmv1.NodeDescription, files Files, dat
 			return value
 		},
 	})
+	return filled, b.explain(err)
 }
 
-func payloadFunc(kind string, find func(target string) ([]byte, bool)) func(string) (string, error) {
+func (b *Budget) payloadFunc(kind string, find func(target string) ([]byte, bool)) func(string) (string, error) {
 	return func(target string) (string, error) {
 		if find != nil {
 			if data, ok := find(target); ok {
-				return string(data), nil
+				return string(data), b.take(cost{bytes: len(data)})
 			}
 		}
 		return "", fmt.Errorf("the service has no %s with the target %q", kind, target)

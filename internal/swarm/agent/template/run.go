@@ -1,10 +1,9 @@
 package template
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"reflect"
-	"regexp"
 	"strings"
 	texttemplate "text/template"
 	"text/template/parse"
@@ -14,79 +13,79 @@ const (
 	// maxText is the maximum size of a template's output in bytes: about twice the maximum size of
 	// a config.
 	maxText = 2 << 20
-	// maxCost limits the total cost of one execution: one per byte of generated text, including
-	// intermediate results, and nodeCost for each executed node of the template.
-	maxCost  = 32 << 20
-	nodeCost = 256
 	// spend is the name of a function that compile inserts at the start of each template and loop
 	// body, to charge for its cost.
 	spend = "_spend"
 )
 
-var errTooExpensive = errors.New("it does not end, or makes too much text")
+var errTooLong = fmt.Errorf("%w: one text may have %d MiB", ErrTooExpensive, maxText>>20)
 
-// budget is the remaining cost of an execution.
-type budget int
-
-func (b *budget) take(n int) error {
-	if n > int(*b) {
-		return errTooExpensive
-	}
-	*b -= budget(n)
-	return nil
+// Fill returns the value of a template.
+func (b *Budget) Fill(text string) (string, error) {
+	filled, err := b.run("template", text, nil)
+	return string(filled), err
 }
 
 // run executes a template and returns its output.
-func run(name, text string, see Context, more texttemplate.FuncMap) ([]byte, error) {
-	left := budget(maxCost)
-	t, err := compile(name, text, &left, more)
+func (b *Budget) run(name, text string, more texttemplate.FuncMap) ([]byte, error) {
+	t, err := b.compile(name, text, more)
 	if err != nil {
 		return nil, err
 	}
-	out := output{left: &left}
-	if err := t.Execute(&out, see); err != nil {
-		return nil, simplify(err)
+	out := output{budget: b}
+	if err := t.Execute(&out, b.data); err != nil {
+		return nil, cmp.Or(b.take(cost{bytes: len(err.Error())}), err) // an error can print values
 	}
 	return out.text, nil
 }
 
 type output struct {
-	text []byte
-	left *budget
+	text   []byte
+	budget *Budget
 }
 
 func (o *output) Write(p []byte) (int, error) {
+	if err := o.budget.take(cost{bytes: len(p)}); err != nil {
+		return 0, err
+	}
 	if len(o.text)+len(p) > maxText {
-		return 0, errTooExpensive
+		return 0, errTooLong
 	}
 	o.text = append(o.text, p...)
-	return len(p), o.left.take(len(p))
+	return len(p), nil
 }
 
 // compile parses a template, checks that its fields exist, and inserts cost accounting into it
 // and its loops.
-func compile(name, text string, left *budget, more texttemplate.FuncMap) (*texttemplate.Template, error) {
-	t, err := texttemplate.New(name).Option("missingkey=error").Funcs(functions(left)).Funcs(more).Parse(text)
-	if err != nil {
-		return nil, simplify(err)
+func (b *Budget) compile(name, text string, more texttemplate.FuncMap) (*texttemplate.Template, error) {
+	// The parser cannot be interrupted, and its time grows with the square of the number of variables.
+	steps := compileSteps + strings.Count(text, "{{") + strings.Count(text, "$")
+	if err := b.take(cost{steps: steps, bytes: len(text)}); err != nil {
+		return nil, err
 	}
+	t, err := texttemplate.New(name).Option("missingkey=error").Funcs(b.functions()).Funcs(more).Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	// After parsing, so that the text cannot call it.
+	t.Funcs(texttemplate.FuncMap{spend: func(n int) (string, error) { return "", b.take(cost{steps: n}) }})
 	for _, part := range t.Templates() {
 		if part.Tree == nil || part.Root == nil {
 			continue
 		}
-		r := checker{}
-		cost := r.list(part.Root, part.Name() == name)
+		r := checker{labelSteps: b.labels.steps}
+		nodes := r.list(part.Root, part.Name() == name)
 		if r.err != nil {
 			return nil, r.err
 		}
-		part.Root.Nodes = append([]parse.Node{costNode(cost)}, part.Root.Nodes...)
+		part.Root.Nodes = append([]parse.Node{costNode(nodes)}, part.Root.Nodes...)
 	}
 	return t, nil
 }
 
 // costNode returns the parsed form of {{_spend COST}}.
 func costNode(nodes int) parse.Node {
-	text := fmt.Sprintf("{{%s %d}}", spend, nodes*nodeCost)
+	text := fmt.Sprintf("{{%s %d}}", spend, nodes+bodySteps)
 	trees, err := parse.Parse("toll", text, "", "", map[string]any{spend: true})
 	if err != nil {
 		panic(err) // the text is constant except for a number
@@ -95,8 +94,11 @@ func costNode(nodes int) parse.Node {
 }
 
 // checker checks a parsed template, and inserts cost accounting into its loops. Its methods
-// return the number of nodes.
-type checker struct{ err error }
+// return the number of steps.
+type checker struct {
+	labelSteps int // a loop may sort the labels before its first round
+	err        error
+}
 
 // list checks a list of nodes. atContext says whether the dot is the Context there.
 func (r *checker) list(l *parse.ListNode, atContext bool) int {
@@ -121,9 +123,9 @@ func (r *checker) node(node parse.Node, atContext bool) int {
 	case *parse.RangeNode:
 		round := r.list(node.List, false)
 		node.List.Nodes = append([]parse.Node{costNode(round)}, node.List.Nodes...)
-		return r.pipe(node.Pipe, atContext) + r.list(node.ElseList, atContext)
+		return nestingSteps + r.labelSteps + r.pipe(node.Pipe, atContext) + r.list(node.ElseList, atContext)
 	case *parse.TemplateNode:
-		return 1 + r.pipe(node.Pipe, atContext)
+		return nestingSteps + r.pipe(node.Pipe, atContext)
 	case *parse.PipeNode:
 		return r.pipe(node, atContext)
 	case *parse.ChainNode:
@@ -174,68 +176,4 @@ func (r *checker) field(path []string) {
 		}
 		return
 	}
-}
-
-// functions returns the functions available in templates: join, and limited versions of Go's
-// built-in functions that generate text.
-func functions(left *budget) texttemplate.FuncMap {
-	bounded := func(f func(...any) string) func(...any) (string, error) {
-		return func(args ...any) (string, error) {
-			if size(args) > maxText {
-				return "", errTooExpensive
-			}
-			s := f(args...)
-			if len(s) > maxText {
-				return "", errTooExpensive
-			}
-			return s, left.take(len(s))
-		}
-	}
-	return texttemplate.FuncMap{
-		spend:  func(n int) (string, error) { return "", left.take(n) },
-		"call": func(...any) (string, error) { return "", errors.New("there is nothing to call") },
-		"join": func(separator string, parts ...string) (string, error) {
-			n := len(separator) * len(parts)
-			for _, p := range parts {
-				n += len(p)
-			}
-			if n > maxText {
-				return "", errTooExpensive
-			}
-			return strings.Join(parts, separator), left.take(n)
-		},
-		"html": bounded(texttemplate.HTMLEscaper), "js": bounded(texttemplate.JSEscaper), "urlquery": bounded(texttemplate.URLQueryEscaper),
-		"print": bounded(fmt.Sprint), "println": bounded(fmt.Sprintln),
-		"printf": func(format string, args ...any) (string, error) {
-			if largeFormat.MatchString(format) {
-				return "", errors.New("printf supports only widths below 1000, and no argument indexes")
-			}
-			if strings.Count(format, "%")*1000 > maxText {
-				return "", errTooExpensive
-			}
-			return bounded(func(args ...any) string { return fmt.Sprintf(format, args...) })(args...)
-		},
-	}
-}
-
-// largeFormat matches formats that could generate long text from short arguments.
-var largeFormat = regexp.MustCompile(`%[-+# 0-9.]*([\[*]|[0-9]{4})`)
-
-// size returns the total length of the string arguments, a lower bound of the output.
-func size(args []any) int {
-	n := 0
-	for _, a := range args {
-		if s, ok := a.(string); ok {
-			n += len(s)
-		}
-	}
-	return n
-}
-
-// simplify removes Go's position information from cost errors.
-func simplify(err error) error {
-	if errors.Is(err, errTooExpensive) {
-		return errTooExpensive
-	}
-	return err
 }

@@ -1,9 +1,12 @@
 package template
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	texttemplate "text/template"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
@@ -53,11 +56,7 @@ func Expand(t *swarmv1.Task, n *swarmv1.NodeDescription) (*swarmv1.Task, error) 
 	if !hasTemplates(c) {
 		return t, nil
 	}
-	see := NewContext(t, n)
-	filled, err := expandAll(c, func(what, text string) (string, error) {
-		out, err := run(what, text, see, nil)
-		return string(out), err
-	})
+	filled, err := expandAll(c, NewContext(t, n), func(error) bool { return true })
 	if err != nil {
 		return nil, err
 	}
@@ -75,28 +74,22 @@ func Hostname(t *swarmv1.Task, n *swarmv1.NodeDescription) string {
 	if !isTemplate(name) {
 		return name
 	}
-	filled, err := run("hostname", name, NewContext(t, n), nil)
-	if err != nil {
-		return ""
-	}
-	return string(filled)
+	filled, _ := NameBudget(NewContext(t, n)).Fill(name)
+	return filled
 }
 
-// Fill returns the value of a template for the given data.
-func Fill(text string, data Context) (string, error) {
-	filled, err := run("template", text, data, nil)
-	return string(filled), err
-}
-
-// Check validates the templates in a task's spec, including that their fields exist.
-func Check(spec *swarmv1.TaskSpec) error {
+// Check validates the templates in the task spec of a service: their fields exist, and they keep within their budgets
+// for a sample task. Other errors of that run do not count, because they may depend on the task or the node.
+func Check(spec *swarmv1.TaskSpec, service *swarmv1.Annotations) error {
 	c := spec.GetContainer()
 	if !hasTemplates(c) {
 		return nil
 	}
-	_, err := expandAll(c, func(what, text string) (string, error) {
-		_, err := compile(what, text, new(budget), nil)
-		return text, err
+	const id = "0123456789abcdefghijklmno"
+	task := &swarmv1.Task{Id: id, ServiceId: id, NodeId: id, Slot: 1, ServiceAnnotations: service}
+	node := &swarmv1.NodeDescription{Hostname: id, Platform: &swarmv1.Platform{Architecture: "x86_64", Os: "linux"}}
+	_, err := expandAll(c, NewContext(task, node), func(err error) bool {
+		return !errors.As(err, new(texttemplate.ExecError))
 	})
 	return err
 }
@@ -119,22 +112,24 @@ func hasTemplates(c *swarmv1.ContainerSpec) bool {
 
 func isTemplate(text string) bool { return strings.Contains(text, "{{") }
 
-// expandAll returns a copy of a container spec in which replace was applied to every text with a
-// template. It stops at the first error.
-func expandAll(c *swarmv1.ContainerSpec, replace func(what, text string) (string, error)) (*swarmv1.ContainerSpec, error) {
+// expandAll returns a copy of a container spec with its templates expanded. It stops at the first fatal error.
+func expandAll(c *swarmv1.ContainerSpec, data Context, isFatal func(error) bool) (*swarmv1.ContainerSpec, error) {
 	var failed error
-	fill := func(what, text string) string {
-		if failed != nil || !isTemplate(text) {
-			return text
+	within := func(b *Budget) func(what, text string) string {
+		return func(what, text string) string {
+			if failed != nil || !isTemplate(text) {
+				return text
+			}
+			filled, err := b.run(what, text, nil)
+			if err != nil && isFatal(err) {
+				failed = fmt.Errorf("the template %q of the %s: %w", shorten(text), what, b.explain(err))
+			}
+			return string(filled)
 		}
-		filled, err := replace(what, text)
-		if err != nil {
-			failed = fmt.Errorf("the template %q of the %s: %w", shorten(text), what, err)
-		}
-		return filled
 	}
+	fillName, fill := within(NameBudget(data)), within(SpecBudget(data))
 	c = swarmv1.Shallow(c)
-	c.Hostname = fill("hostname", c.Hostname)
+	c.Hostname = fillName("hostname", c.Hostname)
 	env := make([]string, len(c.Env))
 	for i, e := range c.Env {
 		env[i] = fill("environment", e)
@@ -142,15 +137,19 @@ func expandAll(c *swarmv1.ContainerSpec, replace func(what, text string) (string
 	c.Env = env
 	mounts := make([]*swarmv1.Mount, len(c.Mounts))
 	for i, m := range c.Mounts {
-		mounts[i] = expandMount(m, fill)
+		mounts[i] = expandMount(m, fillName, fill)
 	}
 	c.Mounts = mounts
 	return c, failed
 }
 
-func expandMount(m *swarmv1.Mount, fill func(what, text string) string) *swarmv1.Mount {
+func expandMount(m *swarmv1.Mount, fillName, fill func(what, text string) string) *swarmv1.Mount {
 	m = swarmv1.Shallow(m)
-	m.Source = fill("mount's source", m.Source)
+	if m.Type == swarmv1.Mount_VOLUME {
+		m.Source = fillName("mount's source", m.Source)
+	} else {
+		m.Source = fill("mount's source", m.Source)
+	}
 	m.Target = fill("mount's target", m.Target)
 	if m.VolumeOptions == nil {
 		return m
@@ -170,8 +169,8 @@ func expandValues(of map[string]string, what string, fill func(what, text string
 		return nil
 	}
 	filled := make(map[string]string, len(of))
-	for k, v := range of {
-		filled[k] = fill(what, v)
+	for _, k := range slices.Sorted(maps.Keys(of)) {
+		filled[k] = fill(what, of[k])
 	}
 	return filled
 }

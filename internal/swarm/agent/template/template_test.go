@@ -1,6 +1,7 @@
 package template_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -120,13 +121,13 @@ func TestCheck_rejectsInvalidTemplates(t *testing.T) {
 		"{{if .Service.Name.Length}}{{end}}":     "there is no .Service.Name.Length, but",
 		"{{secret \"a\"}}":                       "function \"secret\" not defined",
 	} {
-		err := template.Check(task(&swarmv1.ContainerSpec{Env: []string{"A=" + text}}).GetSpec())
+		err := template.Check(task(&swarmv1.ContainerSpec{Env: []string{"A=" + text}}).GetSpec(), nil)
 		switch {
 		case want == "" && err != nil, want != "" && (err == nil || !strings.Contains(err.Error(), want)):
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
 	}
-	if err := template.Check(nil); err != nil {
+	if err := template.Check(nil, nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -134,12 +135,13 @@ func TestCheck_rejectsInvalidTemplates(t *testing.T) {
 func TestExpandPayload_insertsSecretsConfigsAndEnvironment(t *testing.T) {
 	files := template.Files{Secret: func(target string) ([]byte, bool) { return []byte("hunter2"), target == "password" }}
 	of := task(&swarmv1.ContainerSpec{Env: []string{"MODE=fast", "MODE=slow=er"}})
-	got, err := template.ExpandPayload(of, node, files, []byte(`{{.Service.Name}}:{{secret "password"}}@{{.Node.Hostname}}?{{env "MODE"}}{{env "NONE"}}`))
+	budget := template.PayloadBudget(template.NewContext(of, node))
+	got, err := budget.ExpandPayload(of, files, []byte(`{{.Service.Name}}:{{secret "password"}}@{{.Node.Hostname}}?{{env "MODE"}}{{env "NONE"}}`))
 	if string(got) != "web:hunter2@host-1?slow=er" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 	for _, text := range []string{`{{secret "other"}}`, `{{config "password"}}`} {
-		if got, err := template.ExpandPayload(of, node, files, []byte(text)); err == nil {
+		if got, err := budget.ExpandPayload(of, files, []byte(text)); err == nil {
 			t.Errorf("%s was expanded to %q, want an error", text, got)
 		}
 	}
@@ -158,7 +160,8 @@ func FuzzExpand(f *testing.F) {
 		if err == nil && len(got.GetSpec().GetContainer().GetHostname()) > 2<<20 {
 			t.Error("the expanded text is longer than the limit")
 		}
-		if err == nil && template.Check(of.GetSpec()) != nil {
+		refusal := template.Check(of.GetSpec(), of.GetServiceAnnotations())
+		if err == nil && refusal != nil && !errors.Is(refusal, template.ErrTooExpensive) { // its sample has longer IDs
 			t.Error("a valid template was rejected")
 		}
 	})

@@ -39,6 +39,7 @@ func Service(spec *swarmv1.ServiceSpec) error {
 	}
 	return cmp.Or(
 		task(spec.GetTask()),
+		templates(spec),
 		mode(spec),
 		updateConfig("update", spec.GetUpdate()),
 		updateConfig("rollback", spec.GetRollback()),

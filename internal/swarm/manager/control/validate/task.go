@@ -27,7 +27,6 @@ func task(spec *swarmv1.TaskSpec) error {
 		notNegative("TaskSpec: restart-delay", spec.GetRestart().GetDelay()),
 		notNegative("TaskSpec: restart-window", spec.GetRestart().GetWindow()),
 		constraints(spec.GetPlacement().GetConstraints()),
-		templates(spec),
 	)
 }
 
@@ -108,8 +107,8 @@ func constraints(expressions []string) error {
 	return nil
 }
 
-func templates(spec *swarmv1.TaskSpec) error {
-	if err := template.Check(spec); err != nil {
+func templates(spec *swarmv1.ServiceSpec) error {
+	if err := template.Check(spec.GetTask(), spec.GetAnnotations()); err != nil {
 		return invalid("%s", err)
 	}
 	return nil
