@@ -897,9 +897,11 @@ type UpdateServiceRequest struct {
 	Spec           *ServiceSpec                  `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Rollback       UpdateServiceRequest_Rollback `protobuf:"varint,4,opt,name=rollback,proto3,enum=docker.swarmkit.v1.UpdateServiceRequest_Rollback" json:"rollback,omitempty"`
 	// Only skep has this field; see Deployment.
-	DeploymentId  string `protobuf:"bytes,1000,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DeploymentId string `protobuf:"bytes,1000,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
+	// Only skep has this field. The service loses its previous spec before the update, so that nothing returns to it.
+	DropPreviousSpec bool `protobuf:"varint,1001,opt,name=drop_previous_spec,json=dropPreviousSpec,proto3" json:"drop_previous_spec,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UpdateServiceRequest) Reset() {
@@ -965,6 +967,13 @@ func (x *UpdateServiceRequest) GetDeploymentId() string {
 		return x.DeploymentId
 	}
 	return ""
+}
+
+func (x *UpdateServiceRequest) GetDropPreviousSpec() bool {
+	if x != nil {
+		return x.DropPreviousSpec
+	}
+	return false
 }
 
 type UpdateServiceResponse struct {
@@ -2104,8 +2113,10 @@ type UpdateSecretRequest struct {
 	SecretId      string                 `protobuf:"bytes,1,opt,name=secret_id,json=secretId,proto3" json:"secret_id,omitempty"`
 	SecretVersion *Version               `protobuf:"bytes,2,opt,name=secret_version,json=secretVersion,proto3" json:"secret_version,omitempty"`
 	Spec          *SecretSpec            `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Only skep has this field. It has IDs of services; see UpdateServiceRequest.drop_previous_spec.
+	DropPreviousSpecOf []string `protobuf:"bytes,1000,rep,name=drop_previous_spec_of,json=dropPreviousSpecOf,proto3" json:"drop_previous_spec_of,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *UpdateSecretRequest) Reset() {
@@ -2155,6 +2166,13 @@ func (x *UpdateSecretRequest) GetSecretVersion() *Version {
 func (x *UpdateSecretRequest) GetSpec() *SecretSpec {
 	if x != nil {
 		return x.Spec
+	}
+	return nil
+}
+
+func (x *UpdateSecretRequest) GetDropPreviousSpecOf() []string {
+	if x != nil {
+		return x.DropPreviousSpecOf
 	}
 	return nil
 }
@@ -2552,8 +2570,10 @@ type UpdateConfigRequest struct {
 	ConfigId      string                 `protobuf:"bytes,1,opt,name=config_id,json=configId,proto3" json:"config_id,omitempty"`
 	ConfigVersion *Version               `protobuf:"bytes,2,opt,name=config_version,json=configVersion,proto3" json:"config_version,omitempty"`
 	Spec          *ConfigSpec            `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Only skep has this field. It has IDs of services; see UpdateServiceRequest.drop_previous_spec.
+	DropPreviousSpecOf []string `protobuf:"bytes,1000,rep,name=drop_previous_spec_of,json=dropPreviousSpecOf,proto3" json:"drop_previous_spec_of,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *UpdateConfigRequest) Reset() {
@@ -2603,6 +2623,13 @@ func (x *UpdateConfigRequest) GetConfigVersion() *Version {
 func (x *UpdateConfigRequest) GetSpec() *ConfigSpec {
 	if x != nil {
 		return x.Spec
+	}
+	return nil
+}
+
+func (x *UpdateConfigRequest) GetDropPreviousSpecOf() []string {
+	if x != nil {
+		return x.DropPreviousSpecOf
 	}
 	return nil
 }
@@ -4963,14 +4990,15 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12'\n" +
 	"\x0finsert_defaults\x18\x02 \x01(\bR\x0einsertDefaults\"K\n" +
 	"\x12GetServiceResponse\x125\n" +
-	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"\xc9\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"\xf8\x02\n" +
 	"\x14UpdateServiceRequest\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12D\n" +
 	"\x0fservice_version\x18\x02 \x01(\v2\x1b.docker.swarmkit.v1.VersionR\x0eserviceVersion\x123\n" +
 	"\x04spec\x18\x03 \x01(\v2\x1f.docker.swarmkit.v1.ServiceSpecR\x04spec\x12M\n" +
 	"\brollback\x18\x04 \x01(\x0e21.docker.swarmkit.v1.UpdateServiceRequest.RollbackR\brollback\x12$\n" +
-	"\rdeployment_id\x18\xe8\a \x01(\tR\fdeploymentId\"\"\n" +
+	"\rdeployment_id\x18\xe8\a \x01(\tR\fdeploymentId\x12-\n" +
+	"\x12drop_previous_spec\x18\xe9\a \x01(\bR\x10dropPreviousSpec\"\"\n" +
 	"\bRollback\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bPREVIOUS\x10\x01\"N\n" +
@@ -5069,11 +5097,12 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x10GetSecretRequest\x12\x1b\n" +
 	"\tsecret_id\x18\x01 \x01(\tR\bsecretId\"G\n" +
 	"\x11GetSecretResponse\x122\n" +
-	"\x06secret\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.SecretR\x06secret\"\xaa\x01\n" +
+	"\x06secret\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.SecretR\x06secret\"\xde\x01\n" +
 	"\x13UpdateSecretRequest\x12\x1b\n" +
 	"\tsecret_id\x18\x01 \x01(\tR\bsecretId\x12B\n" +
 	"\x0esecret_version\x18\x02 \x01(\v2\x1b.docker.swarmkit.v1.VersionR\rsecretVersion\x122\n" +
-	"\x04spec\x18\x03 \x01(\v2\x1e.docker.swarmkit.v1.SecretSpecR\x04spec\"J\n" +
+	"\x04spec\x18\x03 \x01(\v2\x1e.docker.swarmkit.v1.SecretSpecR\x04spec\x122\n" +
+	"\x15drop_previous_spec_of\x18\xe8\a \x03(\tR\x12dropPreviousSpecOf\"J\n" +
 	"\x14UpdateSecretResponse\x122\n" +
 	"\x06secret\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.SecretR\x06secret\"\xd5\x02\n" +
 	"\x12ListSecretsRequest\x12H\n" +
@@ -5099,11 +5128,12 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x10GetConfigRequest\x12\x1b\n" +
 	"\tconfig_id\x18\x01 \x01(\tR\bconfigId\"G\n" +
 	"\x11GetConfigResponse\x122\n" +
-	"\x06config\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.ConfigR\x06config\"\xaa\x01\n" +
+	"\x06config\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.ConfigR\x06config\"\xde\x01\n" +
 	"\x13UpdateConfigRequest\x12\x1b\n" +
 	"\tconfig_id\x18\x01 \x01(\tR\bconfigId\x12B\n" +
 	"\x0econfig_version\x18\x02 \x01(\v2\x1b.docker.swarmkit.v1.VersionR\rconfigVersion\x122\n" +
-	"\x04spec\x18\x03 \x01(\v2\x1e.docker.swarmkit.v1.ConfigSpecR\x04spec\"J\n" +
+	"\x04spec\x18\x03 \x01(\v2\x1e.docker.swarmkit.v1.ConfigSpecR\x04spec\x122\n" +
+	"\x15drop_previous_spec_of\x18\xe8\a \x03(\tR\x12dropPreviousSpecOf\"J\n" +
 	"\x14UpdateConfigResponse\x122\n" +
 	"\x06config\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.ConfigR\x06config\"\xd5\x02\n" +
 	"\x12ListConfigsRequest\x12H\n" +

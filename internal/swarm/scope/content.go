@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // CreateSecret implements swarmv1.ControlClient.
@@ -39,7 +40,8 @@ func (c *Client) UpdateSecret(
 	stored := c.local.Secret(old.GetId()) // the leader never returns the data
 	isCurrent := checkVersion(stored.GetMeta(), r.GetSecretVersion()) == nil
 	if !isCurrent || changesData(stored.GetSpec().GetData(), r.GetSpec().GetData()) {
-		if err := c.checkUsers(ctx, "secret", old.GetId(), secretIDs); err != nil {
+		r.DropPreviousSpecOf, err = c.checkUsers(ctx, "secret", old.GetId(), secretIDs)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -53,7 +55,7 @@ func (c *Client) RemoveSecret(
 	if _, err := c.ownSecret(ctx, r.GetSecretId()); err != nil {
 		return nil, err
 	}
-	if err := c.checkUsers(ctx, "secret", r.GetSecretId(), secretIDs); err != nil {
+	if _, err := c.checkUsers(ctx, "secret", r.GetSecretId(), secretIDs); err != nil {
 		return nil, err
 	}
 	return c.leader.RemoveSecret(ctx, r)
@@ -94,7 +96,8 @@ func (c *Client) UpdateConfig(
 		return nil, err
 	}
 	if changesData(old.GetSpec().GetData(), r.GetSpec().GetData()) {
-		if err := c.checkUsers(ctx, "config", old.GetId(), configIDs); err != nil {
+		r.DropPreviousSpecOf, err = c.checkUsers(ctx, "config", old.GetId(), configIDs)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -108,7 +111,7 @@ func (c *Client) RemoveConfig(
 	if _, err := c.ownConfig(ctx, r.GetConfigId()); err != nil {
 		return nil, err
 	}
-	if err := c.checkUsers(ctx, "config", r.GetConfigId(), configIDs); err != nil {
+	if _, err := c.checkUsers(ctx, "config", r.GetConfigId(), configIDs); err != nil {
 		return nil, err
 	}
 	return c.leader.RemoveConfig(ctx, r)
@@ -128,27 +131,63 @@ func (c *Client) ownConfig(ctx context.Context, id string) (*swarmv1.Config, err
 func changesData(old, given []byte) bool { return len(given) > 0 && !bytes.Equal(old, given) }
 
 // checkUsers returns an error if a service that the user may not change uses a secret or config, or would after a
-// rollback. The error does not name that service, which may be hidden.
-func (c *Client) checkUsers(ctx context.Context, kind, id string, idsOf func(*swarmv1.ContainerSpec) []string) error {
+// rollback. The error does not name that service, which may be hidden. Otherwise it returns the IDs of the services
+// that new data would update, and that must lose their previous spec then.
+func (c *Client) checkUsers(
+	ctx context.Context, kind, id string, idsOf func(*swarmv1.ContainerSpec) []string,
+) (dropPrevious []string, err error) {
 	all, err := c.leader.ListServices(ctx, &swarmv1.ListServicesRequest{})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	uses := func(spec *swarmv1.ServiceSpec) bool { return slices.Contains(idsOf(spec.GetTask().GetContainer()), id) }
+	versions, err := c.withFormerContents(ctx, kind, id)
+	if err != nil {
+		return nil, err
+	}
+	isVersion := func(id string) bool { return slices.Contains(versions, id) }
 	for _, s := range all.GetServices() {
+		isUpdated := slices.ContainsFunc(idsOf(s.GetSpec().GetTask().GetContainer()), isVersion)
 		switch {
-		case uses(s.GetSpec()): // new data does not reach its previous spec, which keeps the former content
+		case isUpdated: // new data does not reach its previous spec, which keeps the former content
 			err = c.judgeStored(ctx, s.GetSpec())
-		case uses(s.GetPreviousSpec()):
+		case slices.Contains(idsOf(s.GetPreviousSpec().GetTask().GetContainer()), id):
 			err = c.judgeStored(ctx, s.GetPreviousSpec())
+		default:
+			continue
 		}
 		if errdefs.IsPermissionDenied(err) {
-			return access.Denied("the role %s does not allow changing the Data of this %s, or removing it: "+
+			return nil, access.Denied("the role %s does not allow changing the Data of this %s, or removing it: "+
 				"a service that only an admin can change uses it, or would after a rollback", c.user.Role, kind)
 		}
-		if err != nil {
-			return err
+		if err == nil && isUpdated {
+			err = c.judgePrevious(ctx, s)
+		}
+		if errdefs.IsPermissionDenied(err) {
+			dropPrevious = append(dropPrevious, s.GetId())
+		} else if err != nil {
+			return nil, err
 		}
 	}
-	return nil
+	return dropPrevious, nil
+}
+
+// withFormerContents returns the ID of a secret or config, and those of its former contents. A service that was rolled
+// back to one of them gets new data too.
+func (c *Client) withFormerContents(ctx context.Context, kind, id string) ([]string, error) {
+	ids, labels := []string{id}, map[string]string{skeplabel.FormerOf: id}
+	anyID := []string{""} // lists have former contents only if they are filtered by name or ID
+	if kind == "secret" {
+		filters := &swarmv1.ListSecretsRequest_Filters{IdPrefixes: anyID, Labels: labels}
+		found, err := c.leader.ListSecrets(ctx, &swarmv1.ListSecretsRequest{Filters: filters})
+		for _, former := range found.GetSecrets() {
+			ids = append(ids, former.GetId())
+		}
+		return ids, err
+	}
+	filters := &swarmv1.ListConfigsRequest_Filters{IdPrefixes: anyID, Labels: labels}
+	found, err := c.leader.ListConfigs(ctx, &swarmv1.ListConfigsRequest{Filters: filters})
+	for _, former := range found.GetConfigs() {
+		ids = append(ids, former.GetId())
+	}
+	return ids, err
 }

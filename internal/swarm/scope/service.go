@@ -58,21 +58,36 @@ func (c *Client) UpdateService(
 			return nil, err
 		}
 	}
-	if previous := service.GetPreviousSpec(); previous != nil && mayRollBack(service, r) {
-		if _, err := c.judge(ctx, previous); err != nil {
-			return nil, because(err, "this would allow a rollback to the previous version of service "+nameOf(service))
-		}
+	switch err := c.judgePrevious(ctx, service); {
+	case err == nil:
+	case !errdefs.IsPermissionDenied(err), r.GetRollback() != swarmv1.UpdateServiceRequest_NONE:
+		return nil, because(err, "only an admin can roll back to the previous version of service "+nameOf(service))
+	case fallsBackToPrevious(service, r.GetSpec()):
+		return nil, because(err, "use --update-failure-action pause for this update, because it would allow "+
+			"a rollback to the previous version of service "+nameOf(service))
+	default:
+		r.DropPreviousSpec = true
 	}
 	return c.leader.UpdateService(ctx, r)
 }
 
-// mayRollBack reports whether a request can bring back the previous spec. An update replaces that spec, unless the
-// update before it has not finished.
-func mayRollBack(s *swarmv1.Service, r *swarmv1.UpdateServiceRequest) bool {
+// judgePrevious returns an error if the user may not have the previous spec of a service. Each change by that user must
+// then drop it: the leader runs it again in a rollback, and while an update is paused or held back.
+func (c *Client) judgePrevious(ctx context.Context, s *swarmv1.Service) error {
+	if s.GetPreviousSpec() == nil {
+		return nil
+	}
+	_, err := c.judge(ctx, s.GetPreviousSpec())
+	return err
+}
+
+// fallsBackToPrevious reports whether spec asks for automatic rollbacks while only the previous spec is known to work.
+// Without that spec the request cannot be met, and leaders of older releases would not drop it.
+func fallsBackToPrevious(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
 	state := s.GetUpdateStatus().GetState()
 	unfinished := state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_PAUSED
-	automatic := r.GetSpec().GetUpdate().GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK
-	return r.GetRollback() != swarmv1.UpdateServiceRequest_NONE || unfinished && automatic
+	automatic := spec.GetUpdate().GetFailureAction() == swarmv1.UpdateConfig_ROLLBACK
+	return automatic && (unfinished || swarmv1.HasFailedVersion(s))
 }
 
 // checkVersion returns the error of the leader unless a request is based on the version that was checked.

@@ -53,7 +53,7 @@ func (s *Server) CreateConfig(ctx context.Context, req *swarmv1.CreateConfigRequ
 func (s *Server) UpdateConfig(ctx context.Context, req *swarmv1.UpdateConfigRequest) (*swarmv1.UpdateConfigResponse, error) {
 	this := content{store.KindConfig, req.GetConfigId(), req.GetSpec().GetAnnotations().GetName()}
 	var config *swarmv1.Config
-	err := s.updateContent(ctx, this, req.GetSpec().GetData(), func(tx *store.Tx) error {
+	err := s.updateContent(ctx, this, req.GetSpec().GetData(), req.GetDropPreviousSpecOf(), func(tx *store.Tx) error {
 		old, err := getCurrent(tx.Configs, "config", req.GetConfigId(), req.GetConfigVersion())
 		if err != nil {
 			return err

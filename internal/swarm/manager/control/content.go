@@ -30,8 +30,11 @@ type content struct {
 }
 
 // updateContent runs a transaction that may give a config or secret new data. If it does, updateContent also
-// keeps the former content, and updates the services that use it.
-func (s *Server) updateContent(ctx context.Context, c content, data []byte, write func(*store.Tx) error) error {
+// keeps the former content, and updates the services that use it. Those with an ID in dropPrevious lose their
+// previous spec first.
+func (s *Server) updateContent(
+	ctx context.Context, c content, data []byte, dropPrevious []string, write func(*store.Tx) error,
+) error {
 	former, err := s.keepFormer(ctx, c, data)
 	if err != nil {
 		return err
@@ -39,7 +42,7 @@ func (s *Server) updateContent(ctx context.Context, c content, data []byte, writ
 	err = s.update(ctx, func(tx *store.Tx) error {
 		err := write(tx)
 		if err == nil && former.id != "" {
-			err = c.updateUsers(tx, former)
+			err = c.updateUsers(tx, former, dropPrevious)
 		}
 		return cmp.Or(err, c.dropFormer(tx))
 	})
@@ -133,11 +136,14 @@ func isHidden[T store.Object](t interface{ Get(id string) T }, f filters, a *swa
 
 // updateUsers updates the services that use a config or secret, whose former content is kept. A job
 // gets the new one in its next run.
-func (c content) updateUsers(tx *store.Tx, former content) error {
+func (c content) updateUsers(tx *store.Tx, former content, dropPrevious []string) error {
 	formers := c.formers(tx.View)
 	for _, old := range c.users(tx.View) {
 		if tasks.IsJob(old) {
 			continue
+		}
+		if slices.Contains(dropPrevious, old.GetId()) {
+			old = withoutPrevious(old)
 		}
 		service := store.Copy(old)
 		if c.changesAgain(tx.View, old) {

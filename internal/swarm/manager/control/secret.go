@@ -57,7 +57,7 @@ func (s *Server) CreateSecret(ctx context.Context, req *swarmv1.CreateSecretRequ
 func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequest) (*swarmv1.UpdateSecretResponse, error) {
 	this := content{store.KindSecret, req.GetSecretId(), req.GetSpec().GetAnnotations().GetName()}
 	var secret *swarmv1.Secret
-	err := s.updateContent(ctx, this, req.GetSpec().GetData(), func(tx *store.Tx) error {
+	err := s.updateContent(ctx, this, req.GetSpec().GetData(), req.GetDropPreviousSpecOf(), func(tx *store.Tx) error {
 		old, err := getCurrent(tx.Secrets, "secret", req.GetSecretId(), req.GetSecretVersion())
 		if err != nil {
 			return err

@@ -35,6 +35,13 @@ func setPreviousIfWorking(view *store.View, service, old *swarmv1.Service) {
 	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()
 }
 
+// withoutPrevious returns a copy of a service that has no previous spec.
+func withoutPrevious(s *swarmv1.Service) *swarmv1.Service {
+	s = store.Copy(s)
+	s.PreviousSpec, s.PreviousSpecVersion = nil, nil
+	return s
+}
+
 // checkPreviousNetworks returns an error if a network of a service's previous spec has been removed.
 func checkPreviousNetworks(view *store.View, service *swarmv1.Service) error {
 	for _, a := range service.GetPreviousSpec().GetTask().GetNetworks() {

@@ -32,6 +32,9 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err != nil {
 			return err
 		}
+		if req.GetDropPreviousSpec() {
+			old = withoutPrevious(old)
+		}
 		service = store.Copy(old)
 		switch req.GetRollback() {
 		case swarmv1.UpdateServiceRequest_NONE:
