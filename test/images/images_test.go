@@ -347,8 +347,10 @@ func (c *cluster) credentialHelper(t *testing.T) {
 	c.create(t, "helped", "--mode", "global", "--update-parallelism", "0", c.push(t, "helped:1", "1"))
 	c.waitForRelease(t, "helped", "1", 2)
 
-	t.Log("with a stored login that has expired")
+	t.Log("with a stored login that has expired, whatever the registry calls that")
 	c.update(t, "helped", "--with-registry-auth")
+	must(t, c.registry.SetFault(t.Context(), registry.Fault{OddRefusal: true}))
+	defer func() { must(t, c.registry.SetFault(t.Context(), registry.Fault{})) }()
 	must(t, c.registry.SetPassword("third"))
 	installHelper()
 	c.update(t, "helped", "--image", c.push(t, "helped:2", "2"))

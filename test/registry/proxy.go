@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/netip"
+	"strings"
 	"time"
 )
 
@@ -18,6 +19,8 @@ type Fault struct {
 	Rate   int           // bytes per second of each response; 0 is no limit
 	Hang   bool          // requests get no response
 	Refuse bool          // connections are closed, and new ones are refused
+	// OddRefusal replaces the refusal of a wrong login by a status and words that do not mention logins.
+	OddRefusal bool
 }
 
 // SetFault replaces the fault.
@@ -72,6 +75,11 @@ func (r *Registry) forward(w http.ResponseWriter, req *http.Request) {
 		ErrorLog:  log.New(io.Discard, "", 0), // engines cancel requests
 		Rewrite:   func(p *httputil.ProxyRequest) { p.Out.URL.Scheme, p.Out.URL.Host = "http", Host },
 		ModifyResponse: func(resp *http.Response) error {
+			if f.OddRefusal && resp.StatusCode == http.StatusUnauthorized && req.Header.Get("Authorization") != "" {
+				_ = resp.Body.Close() // it is replaced
+				resp.StatusCode, resp.Header = http.StatusBadRequest, http.Header{"Content-Type": {"application/json"}}
+				resp.Body = io.NopCloser(strings.NewReader(`{"errors":[{"code":"UNKNOWN","message":"not today"}]}`))
+			}
 			if f.Rate > 0 {
 				resp.Body = &throttled{ReadCloser: resp.Body, rate: f.Rate, due: time.Now()}
 			}

@@ -54,10 +54,37 @@ func TestRefused(t *testing.T) {
 		"unexpected status from HEAD request to https://r.example/v2/: 403 Forbidden":  true,
 		"mkdir /var/lib/docker/tmp: permission denied":                                 false,
 		"dial tcp 192.0.2.1:443: connect: connection refused":                          false,
-		"manifest unknown": false,
+		"manifest unknown":            false,
+		"error from registry: denied": true,
+		"error from registry: Your authorization token has expired": true,
 	} {
 		if got := registryauth.Refused(errors.New(message)); got != want {
 			t.Errorf("Refused(%q) = %t", message, got)
+		}
+	}
+}
+
+func TestTry_usesTheHelpersAfterAnyAnswerOfTheRegistry(t *testing.T) {
+	helpers := registryauth.Helpers(func(context.Context, string) (string, error) { return "new", nil })
+	for _, c := range []struct{ stored, fresh, want string }{
+		{"error from registry: denied", "", "<nil>"},
+		{"error from registry: Anmeldung abgelaufen", "", "<nil>"},
+		{"error from registry: your session has timed out", "", "<nil>"},
+		{"r.test/timeout:1: not found", "", "<nil>"},
+		{"dial tcp: i/o timeout", "", "dial tcp: i/o timeout"},
+		{"manifest unknown", "unauthorized", "manifest unknown"},
+		{"unauthorized", "manifest unknown", "manifest unknown"},
+		{"manifest unknown", "manifest unknown", "manifest unknown"},
+		{"go away", "no space left", "go away; second attempt: no space left"},
+	} {
+		err := helpers.Try(t.Context(), "app", "old", func(auth string) error {
+			if answer := map[string]string{"old": c.stored, "new": c.fresh}[auth]; answer != "" {
+				return errors.New(answer)
+			}
+			return nil
+		})
+		if fmt.Sprint(err) != c.want {
+			t.Errorf("%q and then %q: got %v, want %s", c.stored, c.fresh, err, c.want)
 		}
 	}
 }
