@@ -76,6 +76,9 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	if err := p.checkEnvFiles(dir); err != nil {
 		return nil, err
 	}
+	if err := p.checkDependencies(profiles); err != nil {
+		return nil, err
+	}
 	if p.Project, err = loader.LoadWithContext(ctx, details, common); err != nil {
 		return nil, err
 	}

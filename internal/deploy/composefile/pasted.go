@@ -81,15 +81,19 @@ func LoadPasted(ctx context.Context, pasted Pasted) (p *Project, err error) {
 		file := types.ConfigFile{Filename: pastedName, Content: []byte{}, Config: asMap(d.tree)}
 		details.ConfigFiles = append(details.ConfigFiles, file)
 	}
+	profiles := strings.Split(strings.ReplaceAll(variables[consts.ComposeProfiles], " ", ""), ",")
 	isolated := func(l *loader.Options) {
 		l.SetProjectName(name, true)
-		l.Profiles = strings.Split(strings.ReplaceAll(variables[consts.ComposeProfiles], " ", ""), ",")
+		l.Profiles = profiles
 		l.ResolvePaths, l.SkipInclude, l.SkipResolveEnvironment, l.SkipResolveLabels = false, true, true, true
 		l.ResourceLoaders = []loader.ResourceLoader{noResources{}}
 		l.Interpolate.Substitute = substitute
 	}
 	if p.model, err = loader.LoadModelWithContext(ctx, details, isolated); err != nil {
 		return nil, p.withLines(err)
+	}
+	if err := p.checkDependencies(profiles); err != nil {
+		return nil, err
 	}
 	if p.Project, err = loader.LoadWithContext(ctx, details, isolated); err != nil {
 		return nil, p.withLines(err)
