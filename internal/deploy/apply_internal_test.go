@@ -64,6 +64,27 @@ func TestRenewLogins_updatesTheServicesThatAnUpdateLeavesAsTheyAre(t *testing.T)
 	}
 }
 
+func TestRenewLogins_skipsAKeptServiceOfAnAdminWithAWarning(t *testing.T) {
+	s := &swarm.Service{ID: "agent"}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "agent"}
+	d := deploymentAt(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			http.Error(w, "only an admin can change it", http.StatusForbidden)
+			return
+		}
+		_ = json.NewEncoder(w).Encode(s)
+	})
+	d.cfg.Login = func(context.Context, string) (string, error) { return "login", nil }
+	for action, skips := range map[plan.Action]bool{plan.Keep: true, plan.Update: false} {
+		var out strings.Builder
+		d.cfg.Progress = &out
+		err := d.renewLogins(t.Context(), []*step{{Service: &plan.Service{Name: "agent", Action: action, Old: s}}})
+		if (err == nil) != skips || strings.Contains(out.String(), "agent: warning") != skips {
+			t.Errorf("%v: got %v and the output %q", action, err, &out)
+		}
+	}
+}
+
 func TestProvideImage_givesAnEarlierBuildItsTagsBack(t *testing.T) {
 	var requests []string
 	d := deploymentAt(t, func(_ http.ResponseWriter, r *http.Request) {

@@ -47,7 +47,7 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 }
 
 // renewLogins stores the user's logins with the services as they are. Those that the plan keeps need them for their
-// next pull, and the others for a rollback.
+// next pull, and the others for a rollback. A kept service may be one that only an admin can change.
 func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
 	for _, s := range steps {
 		if s.Old == nil || s.Old.Spec.TaskTemplate.ContainerSpec == nil {
@@ -62,7 +62,9 @@ func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
 				return &client.ServiceUpdateOptions{Spec: now.Spec, EncodedRegistryAuth: login}, nil
 			})
 		}
-		if err != nil {
+		if s.Action == plan.Keep && errdefs.IsPermissionDenied(err) {
+			d.warn(s, []string{"it keeps its stored login: " + err.Error()})
+		} else if err != nil {
 			return fmt.Errorf("store the login of service %s: %w", s.Name, err)
 		}
 	}
