@@ -250,7 +250,7 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 		if err != nil {
 			return cfg, fmt.Errorf("--registry-config: %w", err)
 		}
-		cfg.Login = logins.Login
+		cfg.Login = logins.NodeLogin
 	}
 	// Docker Engine reads the same variable for its own swarm mode.
 	cfg.PreferLocalImages = getenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE") == "1"

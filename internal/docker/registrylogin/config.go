@@ -117,6 +117,13 @@ func (c *config) helperFor(host string) string {
 	return c.CredsStore
 }
 
+// lists reports whether the file names a registry. docker login adds it to auths, also with a credsStore.
+func (c *config) lists(host string) bool {
+	_, hasHelper := lookup(c.CredHelpers, host)
+	_, hasAuth := lookup(c.Auths, host)
+	return hasHelper || hasAuth
+}
+
 // lookup returns a registry's entry. The key that docker login writes takes precedence over other spellings.
 func lookup[V any](entries map[string]V, host string) (entry V, found bool) {
 	if entry, found = entries[serverAddress(host)]; found {

@@ -33,6 +33,16 @@ func Open(path string) (*Source, error) {
 // Login returns the value of the header X-Registry-Auth for an image, or "" if there is no login for its
 // registry. It reads the file each time, because logins change.
 func (s *Source) Login(ctx context.Context, image string) (string, error) {
+	return s.login(ctx, image, false)
+}
+
+// NodeLogin is like Login for an image that another user has named. Some helpers give the same token for every host. If
+// credsStore does, it serves only the registries that the file lists, so that a user's own registry does not get it.
+func (s *Source) NodeLogin(ctx context.Context, image string) (string, error) {
+	return s.login(ctx, image, true)
+}
+
+func (s *Source) login(ctx context.Context, image string, untrusted bool) (string, error) {
 	ref, err := reference.ParseAnyReference(image)
 	if err != nil {
 		return "", fmt.Errorf("image %q: %w", image, err)
@@ -52,6 +62,11 @@ func (s *Source) Login(ctx context.Context, image string) (string, error) {
 			return "", err
 		}
 	}
+	if untrusted && hasSecret(login) && !cfg.lists(host) {
+		if err := s.checkStore(ctx, cfg.CredsStore, host); err != nil {
+			return "", err
+		}
+	}
 	if !hasSecret(login) {
 		login, _ = lookup(cfg.Auths, host)
 	}
@@ -61,6 +76,16 @@ func (s *Source) Login(ctx context.Context, image string) (string, error) {
 	login.ServerAddress = serverAddress(host)
 	encoded, err := json.Marshal(login)
 	return base64.URLEncoding.EncodeToString(encoded), err
+}
+
+// checkStore returns an error if a helper has a login for a registry that cannot exist.
+func (s *Source) checkStore(ctx context.Context, helper, host string) error {
+	login, _ := s.askHelper(ctx, helper, "registry.invalid") // many helpers fail for a host that they do not know
+	if hasSecret(login) {
+		return fmt.Errorf("the node's login was not sent, because the credsStore %q has one for any host: "+
+			"if it is meant for %s, add that registry to credHelpers in %s", helper, host, s.path)
+	}
+	return ctx.Err()
 }
 
 func hasSecret(login registry.AuthConfig) bool {

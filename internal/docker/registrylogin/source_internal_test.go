@@ -83,6 +83,26 @@ func TestLogin_asksCredHelpersThenCredsStoreThenAuths(t *testing.T) {
 	}
 }
 
+func TestNodeLogin_givesATokenForAnyHostOnlyToListedRegistries(t *testing.T) {
+	const (
+		config  = `{"credsStore": "x", "credHelpers": {"helped.test": "x"}, "auths": {"https://logged-in.test": {}}}`
+		anyHost = `echo '{"Username": "u", "Secret": "p"}'`
+		oneHost = `[ "$(cat)" = other.test ] && ` + anyHost
+	)
+	for _, c := range []struct {
+		helper, host string
+		want         bool
+	}{
+		{anyHost, "helped.test", true}, {anyHost, "logged-in.test", true},
+		{anyHost, "other.test", false}, {oneHost, "other.test", true},
+	} {
+		auth, err := open(t, config, map[string]string{"x": c.helper}).NodeLogin(t.Context(), c.host+"/app")
+		if (auth != "") != c.want || (err == nil) != c.want {
+			t.Errorf("%s, %s: got %q, %v", c.helper, c.host, auth, err)
+		}
+	}
+}
+
 func TestLogin_matchesKeysByHostAndPort(t *testing.T) {
 	for _, c := range []struct {
 		key, image string
