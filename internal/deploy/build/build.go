@@ -100,16 +100,18 @@ func (b *Build) Args() []string {
 	args := append([]string{"build", "--tag=" + b.Image, "--file=" + b.dockerfile()}, b.contentFlags()...)
 	args = appendFlags(args, "network", c.Network)
 	args = appendFlags(args, "isolation", c.Isolation)
-	args = appendFlags(args, "add-host", c.ExtraHosts.AsList(":")...)
+	args = appendFlags(args, "add-host", slices.Sorted(slices.Values(c.ExtraHosts.AsList(":")))...)
 	args = appendFlags(args, "cache-from", c.CacheFrom...)
 	args = appendFlags(args, "cache-to", c.CacheTo...)
 	args = appendFlags(args, "no-cache-filter", c.NoCacheFilter...)
 	args = appendFlags(args, "build-context", c.AdditionalContexts.Values()...)
 	args = appendFlags(args, "secret", b.Secrets...)
-	for _, key := range c.SSH {
+	byID := func(a, b types.SSHKey) int { return strings.Compare(a.ID, b.ID) } // the loader takes them from a map
+	for _, key := range slices.SortedFunc(slices.Values(c.SSH), byID) {
 		args = appendFlags(args, "ssh", strings.TrimSuffix(key.ID+"="+key.Path, "="))
 	}
-	for name, limit := range c.Ulimits {
+	for _, name := range slices.Sorted(maps.Keys(c.Ulimits)) {
+		limit := c.Ulimits[name]
 		args = append(args, fmt.Sprintf("--ulimit=%s=%d:%d", name, limit.Single+limit.Soft, limit.Single+limit.Hard))
 	}
 	if c.ShmSize > 0 {

@@ -58,7 +58,8 @@ func find(tree any, pattern []string) []string {
 		if len(pattern) == 0 && len(value) > 0 {
 			return []string{}
 		}
-		for key, below := range value {
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			below := value[key]
 			if pattern[0] != key && pattern[0] != "*" {
 				continue
 			}

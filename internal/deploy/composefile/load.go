@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/cli"
@@ -115,7 +117,8 @@ func readEnvFiles(o *cli.ProjectOptions) error {
 // checkEnvFiles checks the env_file and label_file of all services and jobs.
 func (p *Project) checkEnvFiles(dir string) error {
 	for _, section := range []string{"services", "jobs"} {
-		for _, workload := range asMap(p.model[section]) {
+		for _, name := range slices.Sorted(maps.Keys(asMap(p.model[section]))) {
+			workload := asMap(p.model[section])[name]
 			for _, entry := range append(asList(asMap(workload)["env_file"]), asList(asMap(workload)["label_file"])...) {
 				if err := checkEnvFile(absolute(dir, pathOf(entry, "path"))); err != nil {
 					return err

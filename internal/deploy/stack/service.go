@@ -68,7 +68,7 @@ func (w *workload) deploy() types.DeployConfig {
 func (w *workload) service() *Service {
 	d := w.deploy()
 	w.spec.Name, w.spec.Labels = w.scoped(w.Name), w.labels(d.Labels)
-	for label := range d.Labels {
+	for _, label := range slices.Sorted(maps.Keys(d.Labels)) {
 		if strings.HasPrefix(label, "skep.") {
 			w.needsSkep("deploy", "labels", label)
 		}

@@ -151,14 +151,16 @@ func (t *translator) workloads() []*workload {
 		}
 		all[w.Name] = w
 	}
-	for name, config := range t.project.Services {
+	for _, name := range slices.Sorted(maps.Keys(t.project.Services)) {
+		config := t.project.Services[name]
 		w := &workload{translator: t, ServiceConfig: config, path: []string{"services", name}}
 		for _, job := range w.preStartJobs() {
 			add(job)
 		}
 		add(w)
 	}
-	for name, job := range t.project.Jobs {
+	for _, name := range slices.Sorted(maps.Keys(t.project.Jobs)) {
+		job := t.project.Jobs[name]
 		config := types.ServiceConfig{Name: name, ContainerSpec: job.ContainerSpec, WorkloadSpec: job.WorkloadSpec}
 		add(&workload{translator: t, ServiceConfig: config, path: []string{"jobs", name}, isJob: true, triggers: job.Triggers})
 	}

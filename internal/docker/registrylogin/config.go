@@ -78,7 +78,8 @@ func parseConfig(text []byte) (*config, error) {
 				"write NAME for the program docker-credential-NAME in $PATH", helper)
 		}
 	}
-	for key, login := range cfg.Auths {
+	for _, key := range slices.Sorted(maps.Keys(cfg.Auths)) {
+		login := cfg.Auths[key]
 		if login.Auth == "" {
 			continue
 		}

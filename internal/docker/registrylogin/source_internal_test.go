@@ -229,3 +229,12 @@ func FuzzParseConfig(f *testing.F) {
 		}
 	})
 }
+
+func TestParseConfig_namesTheSameInvalidLoginEachTime(t *testing.T) {
+	for range 20 {
+		_, err := parseConfig([]byte(`{"auths": {"b.test": {"auth": "?"}, "a.test": {"auth": "?"}}}`))
+		if err == nil || !strings.Contains(err.Error(), "a.test") {
+			t.Fatalf("got %v", err)
+		}
+	}
+}

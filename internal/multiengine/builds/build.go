@@ -81,7 +81,8 @@ func extractPlacementArgs(query url.Values) (env []string, err error) {
 	if err := json.Unmarshal([]byte(text), &args); err != nil {
 		return nil, state.Invalidf("error reading build args: %v", err)
 	}
-	for key, raw := range args {
+	for _, key := range slices.Sorted(maps.Keys(args)) { // the order of soft expressions can decide the node
+		raw := args[key]
 		if !state.IsExpression(key) {
 			continue
 		}
