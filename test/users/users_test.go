@@ -36,6 +36,8 @@ func TestUsers(t *testing.T) {
 		run  func(*testing.T, *usertest.User)
 	}{
 		{"the file works with every manager", s.testFile},
+		{"no update returns to a bind mount", s.testNoWayBack},
+		{"expensive templates are refused", s.testTemplates},
 		{"rm ends streams and revokes for good", s.testRemove},
 		{"an admin renews itself", s.testReplace},
 		{"a user expires", s.testExpiry},
