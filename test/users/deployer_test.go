@@ -42,3 +42,17 @@ func (*swarm) testTemplates(t *testing.T, ci *usertest.User) {
 	_, err := ci.Docker(append(args, image, "/bin/tiny", "stay")...)
 	mustFail(t, err, "too much time or memory")
 }
+
+func (s *swarm) testNames(t *testing.T, _ *usertest.User) {
+	s.docker(t, s.n1, "network", "create", "-d", "overlay", "proxy")
+	blog := s.n1.admin.Add(t, "blog", "--role", "deployer", "--stack", "blog", "--network", "proxy")
+	defer s.n1.user(t, "rm", "blog")
+	create := func(alias string) error {
+		_, err := blog.Docker("service", "create", "-d", "--name", "blog_web", "--replicas", "0",
+			"--label=com.docker.stack.namespace=blog", "--network", "name=proxy,alias="+alias, image)
+		return err
+	}
+	mustFail(t, create("shop_web"), "belong to the stack shop")
+	must(t, create("web"))
+	s.docker(t, s.n1, "service", "rm", "blog_web")
+}

@@ -38,6 +38,7 @@ func TestUsers(t *testing.T) {
 		{"the file works with every manager", s.testFile},
 		{"no update returns to a bind mount", s.testNoWayBack},
 		{"expensive templates are refused", s.testTemplates},
+		{"a name of another stack is refused", s.testNames},
 		{"rm ends streams and revokes for good", s.testRemove},
 		{"an admin renews itself", s.testReplace},
 		{"a user expires", s.testExpiry},

@@ -38,7 +38,7 @@ func (c *Client) CheckSpec(ctx context.Context, service *swarmv1.Service, spec *
 	for _, a := range attachmentsOf(spec) {
 		a.Target = networkIDs[a.GetTarget()]
 	}
-	return nil
+	return c.checkNames(ctx, spec)
 }
 
 // UpdateService implements swarmv1.ControlClient. The leader refuses the request if the service has changed since
@@ -77,8 +77,10 @@ func (c *Client) judgePrevious(ctx context.Context, s *swarmv1.Service) error {
 	if s.GetPreviousSpec() == nil {
 		return nil
 	}
-	_, err := c.judge(ctx, s.GetPreviousSpec())
-	return err
+	if _, err := c.judge(ctx, s.GetPreviousSpec()); err != nil {
+		return err
+	}
+	return c.checkNames(ctx, s.GetPreviousSpec())
 }
 
 // fallsBackToPrevious reports whether spec asks for automatic rollbacks while only the previous spec is known to work.
