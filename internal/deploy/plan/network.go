@@ -5,6 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
 )
 
@@ -46,6 +47,9 @@ func (p *planner) findNetwork(name string) (found network.Summary, exists bool) 
 func differingKey(want stack.Network, has network.Summary) string {
 	lacksPool := func(pool network.IPAMConfig) bool {
 		return !slices.ContainsFunc(has.IPAM.Config, func(other network.IPAMConfig) bool {
+			if swarmv1.AsksForSize(pool.Subnet) {
+				return pool.Subnet.Bits() == other.Subnet.Bits()
+			}
 			sameGateway := !pool.Gateway.IsValid() || pool.Gateway == other.Gateway
 			return pool.Subnet == other.Subnet && pool.IPRange == other.IPRange && sameGateway
 		})

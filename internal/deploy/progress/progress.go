@@ -210,6 +210,7 @@ type counts struct {
 	paused                  int         // like outdated, but on paused nodes, where an update does not replace them
 	stopping                int         // tasks that are to stop, but still run
 	cause                   string      // why a replica is not ready
+	warning                 string      // the error of a replica that is ready, such as a port that is in use
 	abandoned               *swarm.Task // has failed, and is needed, but has no successor
 	starting                *swarm.Task
 }
@@ -249,6 +250,7 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 			c.complete++
 		case t.isReady(s.Service, task, now):
 			c.ready++
+			c.warning = cmp.Or(c.warning, task.Status.Err)
 		default:
 			starting++
 			c.starting = cmp.Or(c.starting, &task)
@@ -275,6 +277,9 @@ func (c counts) text(isJob bool) string {
 	}
 	if c.paused > 0 {
 		text += fmt.Sprintf(", warning: %d on paused nodes keep an earlier version", c.paused)
+	}
+	if c.warning != "" {
+		text += ", warning: " + c.warning
 	}
 	if c.stopping > 0 {
 		text += fmt.Sprintf(", %d stopping", c.stopping)

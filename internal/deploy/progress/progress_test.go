@@ -190,3 +190,12 @@ func TestObserve_doesNotCountRestartsOfEngines(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestObserve_showsTheErrorOfATaskThatRuns(t *testing.T) {
+	s := snapshot(replicas(1), "1:running")
+	s.Tasks[0].Status.Err = "port 22/tcp is in use"
+	got := progress.NewTracker(progress.Unchanged, nil).Observe(s, time.Unix(1e9, 0))
+	if got.State != progress.Done || got.Text != "1/1 running, warning: port 22/tcp is in use" {
+		t.Errorf("got %+v", got)
+	}
+}
