@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http/httptest"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/swarm/doctor"
 	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/finding"
@@ -47,7 +49,7 @@ func TestNodeDaemon_showsProblemsAsWarningsAndMetrics(t *testing.T) {
 		cfg := DaemonConfig{Node: node.Config{Dir: t.TempDir(), Findings: &finding.Set{}}}
 		tunnel := &tunnelToN2{store: storetest.New(t)}
 		engine := func(context.Context) doctor.EngineStatus { return doctor.EngineStatus{} }
-		d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node),
+		d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), journal: new(faultlog.Journal),
 			doctor: doctor.New(doctor.Config{Node: tunnel, Tunnels: tunnel, Engine: engine})}
 		registry := metrics.New("1.0", nil)
 		registry.WatchHealth(d.healthMetrics)
@@ -83,6 +85,9 @@ func TestNodeDaemon_showsProblemsAsWarningsAndMetrics(t *testing.T) {
 		check("It is full. Free it.", path+"1", `skep_findings{check="disk"} 1`)
 
 		cfg.Node.Findings.Replace("test")
+		d.journal.Logger(slog.New(slog.DiscardHandler)).Error("cannot serve users", faultlog.UntilRestart("users"))
+		check("", `skep_findings{check="log"} 1`)
+
 		for i, plugins := range [][]*swarmv1.PluginDescription{
 			extension.Capabilities{Skep: true}.Plugins(), {{Type: "Volume", Name: "local"}},
 		} {

@@ -133,6 +133,20 @@ func TestExamine_tellsANodeFromTheOneThatItHasReplaced(t *testing.T) {
 	})
 }
 
+func TestExamine_showsMistakenLabelsAndLoggedErrors(t *testing.T) {
+	runScenarios(t, []scenario{
+		{name: "a misspelled label", notes: []string{"label: skep.drian"}, cause: func(s *swarm) {
+			a := &swarmv1.Annotations{Name: "web", Labels: map[string]string{"skep.drian": "5"}}
+			s.create(&swarmv1.Service{Id: "web", Spec: &swarmv1.ServiceSpec{Annotations: a}})
+		}},
+		{name: "an error in a worker's log", notes: []string{"log n4: It has failed."}, cause: func(s *swarm) {
+			s.n(4).lie(func(f *doctor.NodeFacts) {
+				f.Notes = []finding.Finding{{Check: finding.Log, Node: "n1", Cause: "It\x1bhas failed.", Remedy: "Look."}}
+			})
+		}},
+	})
+}
+
 func TestExamine_checksPaths(t *testing.T) {
 	runScenarios(t, []scenario{
 		{name: "a manager refuses", cause: func(s *swarm) { s.n(2).refuses = true }, faults: []string{

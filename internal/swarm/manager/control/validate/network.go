@@ -2,6 +2,7 @@ package validate
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -104,7 +105,7 @@ func encryption(options map[string]string) error {
 	if _, isEncrypted := options["encrypted"]; isEncrypted {
 		return nil
 	}
-	for name := range options {
+	for _, name := range slices.Sorted(maps.Keys(options)) {
 		if strings.HasPrefix(strings.ToLower(name), "encrypt") {
 			return invalid("unknown option %s: to encrypt the network, use --opt encrypted", name)
 		}
@@ -178,7 +179,7 @@ func ipamConfig(c *swarmv1.IPAMConfig) error {
 			return invalid("ipam configuration: subnet %s does not contain gateway %s", c.GetSubnet(), g)
 		}
 	}
-	for _, r := range c.GetReserved() {
+	for _, r := range slices.Sorted(maps.Values(c.GetReserved())) {
 		if reserved, err := netip.ParseAddr(r); err != nil || !subnet.Contains(reserved) {
 			return invalid("ipam configuration: subnet %s does not contain reserved address %s", c.GetSubnet(), r)
 		}
