@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -39,7 +40,8 @@ const (
 )
 
 var (
-	errRefresh          = errors.New("the node's description has changed")
+	errRefresh          = errors.New("the node needs a new connection")
+	errNewDescription   = errors.New("the node's description has changed")
 	errSessionTimeout   = errors.New("the manager did not begin the session in time")
 	errHeartbeatTimeout = errors.New("the manager did not answer a heartbeat in time")
 )
@@ -54,9 +56,39 @@ func (a *Agent) runSession(ctx context.Context) (begun bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("connect to a manager: %w", err)
 	}
-	defer func() { done(begun && !errors.Is(err, errHeartbeatTimeout)) }()
-	client := swarmv1.NewDispatcherClient(conn)
+	defer func() { done(begun && !errors.Is(err, errHeartbeatTimeout) && !errors.Is(err, errSessionTimeout)) }()
 
+	ctx, cancel := context.WithCancelCause(ctx)
+	var logs sync.WaitGroup
+	defer logs.Wait()
+	defer cancel(nil)
+	onOpen := func() {
+		if !begun && a.worker != nil {
+			logs.Go(func() {
+				if err := a.worker.serveLogs(ctx, swarmv1.NewLogBrokerClient(conn)); err != nil {
+					cancel(err)
+				}
+			})
+		}
+		begun = true
+	}
+	// Only the request for a session carries a description. So a new description resumes the session, while the
+	// connection and its log streams stay open.
+	for {
+		err := a.runDispatcherStreams(ctx, conn, onOpen)
+		if ctx.Err() != nil {
+			return begun, context.Cause(ctx)
+		}
+		if !errors.Is(err, errNewDescription) {
+			return begun, err
+		}
+	}
+}
+
+// runDispatcherStreams opens or resumes the session with the present description, calls onOpen, and exchanges
+// assignments, statuses and heartbeats. It returns why that ended.
+func (a *Agent) runDispatcherStreams(ctx context.Context, conn *grpc.ClientConn, onOpen func()) error {
+	client := swarmv1.NewDispatcherClient(conn)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	a.sessionTimeout = min(max(a.sessionTimeout, time.Duration(a.swarmSize)*sessionTimeoutPerNode), maxSessionTimeout)
@@ -66,22 +98,22 @@ func (a *Agent) runSession(ctx context.Context) (begun bool, err error) {
 	switch {
 	case errors.Is(context.Cause(ctx), errSessionTimeout):
 		a.sessionTimeout = min(2*a.sessionTimeout, maxSessionTimeout)
-		return false, errSessionTimeout
+		return errSessionTimeout
 	case err != nil:
-		return false, fmt.Errorf("open a session: %w", err)
+		return fmt.Errorf("open a session: %w", err)
 	}
 	timeout.Stop()
 	a.sessionTimeout = initialSessionTimeout
 	a.sessionID = first.GetSessionId()
 	a.cfg.Outage(nil)
 	a.handleMessage(first)
+	onOpen()
 
 	group, ctx := errgroup.WithContext(ctx)
 	if a.worker != nil {
 		a.worker.beginSession()
 		group.Go(func() error { return a.worker.receiveAssignments(ctx, client, first.GetSessionId()) })
 		group.Go(func() error { return a.worker.reportStatuses(ctx, conn, first.GetSessionId()) })
-		group.Go(func() error { return a.worker.serveLogs(ctx, swarmv1.NewLogBrokerClient(conn)) })
 	}
 	group.Go(func() error { return a.receiveMessages(stream) })
 	group.Go(func() error { return a.sendHeartbeats(ctx, conn, first.GetSessionId()) })
@@ -95,7 +127,7 @@ func (a *Agent) runSession(ctx context.Context) (begun bool, err error) {
 	} else {
 		a.heartbeatTimeout = minHeartbeatTimeout
 	}
-	return true, err
+	return err
 }
 
 func (a *Agent) openSession(ctx context.Context, client swarmv1.DispatcherClient) (grpc.ServerStreamingClient[swarmv1.SessionMessage], *swarmv1.SessionMessage, error) {
@@ -125,8 +157,8 @@ func (a *Agent) handleMessage(message *swarmv1.SessionMessage) {
 	a.cfg.Messages(message)
 }
 
-// watchDescription returns errRefresh when the node's description has changed or a new session is
-// requested.
+// watchDescription returns errNewDescription when the node's description has changed, and errRefresh
+// when a new connection is requested.
 func (a *Agent) watchDescription(ctx context.Context) error {
 	for {
 		interval := describeInterval
@@ -139,7 +171,7 @@ func (a *Agent) watchDescription(ctx context.Context) error {
 			if err := a.describe(ctx); err != nil {
 				a.cfg.Logger.Warn("cannot describe this node; the managers keep its previous description", "err", err)
 			} else if a.description != before {
-				return errRefresh
+				return errNewDescription
 			}
 		case <-a.refresh:
 			return errRefresh
