@@ -73,6 +73,62 @@ func (LogStream) EnumDescriptor() ([]byte, []int) {
 	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{0}
 }
 
+type LogPosition_State int32
+
+const (
+	// The reader needs all lines after the offsets.
+	LogPosition_READING LogPosition_State = 0
+	// Nothing was read, and the option tail applies.
+	LogPosition_TAIL LogPosition_State = 1
+	// The task has ended, and the reader has all its lines.
+	LogPosition_COMPLETE LogPosition_State = 2
+	// The task was removed: the reader deletes its position.
+	LogPosition_FORGOTTEN LogPosition_State = 3
+)
+
+// Enum value maps for LogPosition_State.
+var (
+	LogPosition_State_name = map[int32]string{
+		0: "READING",
+		1: "TAIL",
+		2: "COMPLETE",
+		3: "FORGOTTEN",
+	}
+	LogPosition_State_value = map[string]int32{
+		"READING":   0,
+		"TAIL":      1,
+		"COMPLETE":  2,
+		"FORGOTTEN": 3,
+	}
+)
+
+func (x LogPosition_State) Enum() *LogPosition_State {
+	p := new(LogPosition_State)
+	*p = x
+	return p
+}
+
+func (x LogPosition_State) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LogPosition_State) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_swarm_v1_logbroker_proto_enumTypes[1].Descriptor()
+}
+
+func (LogPosition_State) Type() protoreflect.EnumType {
+	return &file_api_swarm_v1_logbroker_proto_enumTypes[1]
+}
+
+func (x LogPosition_State) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LogPosition_State.Descriptor instead.
+func (LogPosition_State) EnumDescriptor() ([]byte, []int) {
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{6, 0}
+}
+
 type LogSubscriptionOptions struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Streams []LogStream            `protobuf:"varint,1,rep,name=streams,proto3,enum=docker.swarmkit.v1.LogStream" json:"streams,omitempty"`
@@ -315,12 +371,14 @@ func (x *LogAttr) GetValue() string {
 }
 
 type LogMessage struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Context       *LogContext            `protobuf:"bytes,1,opt,name=context,proto3" json:"context,omitempty"`
-	Timestamp     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
-	Stream        LogStream              `protobuf:"varint,3,opt,name=stream,proto3,enum=docker.swarmkit.v1.LogStream" json:"stream,omitempty"`
-	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
-	Attrs         []*LogAttr             `protobuf:"bytes,5,rep,name=attrs,proto3" json:"attrs,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Context   *LogContext            `protobuf:"bytes,1,opt,name=context,proto3" json:"context,omitempty"`
+	Timestamp *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
+	Stream    LogStream              `protobuf:"varint,3,opt,name=stream,proto3,enum=docker.swarmkit.v1.LogStream" json:"stream,omitempty"`
+	Data      []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	Attrs     []*LogAttr             `protobuf:"bytes,5,rep,name=attrs,proto3" json:"attrs,omitempty"`
+	// Only skep has this field: the line is skep's report about the log, and no output of the task.
+	Notice        bool `protobuf:"varint,1000,opt,name=notice,proto3" json:"notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -390,17 +448,189 @@ func (x *LogMessage) GetAttrs() []*LogAttr {
 	return nil
 }
 
+func (x *LogMessage) GetNotice() bool {
+	if x != nil {
+		return x.Notice
+	}
+	return false
+}
+
+// Only skep has this message: how far one stream of a task was read.
+type LogOffset struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The time of the last message.
+	UnixNanoseconds int64 `protobuf:"varint,1,opt,name=unix_nanoseconds,json=unixNanoseconds,proto3" json:"unix_nanoseconds,omitempty"`
+	// The complete lines with that time, and the bytes of an incomplete line after them.
+	Lines         int64 `protobuf:"varint,2,opt,name=lines,proto3" json:"lines,omitempty"`
+	Bytes         int64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogOffset) Reset() {
+	*x = LogOffset{}
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogOffset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogOffset) ProtoMessage() {}
+
+func (x *LogOffset) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogOffset.ProtoReflect.Descriptor instead.
+func (*LogOffset) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LogOffset) GetUnixNanoseconds() int64 {
+	if x != nil {
+		return x.UnixNanoseconds
+	}
+	return 0
+}
+
+func (x *LogOffset) GetLines() int64 {
+	if x != nil {
+		return x.Lines
+	}
+	return 0
+}
+
+func (x *LogOffset) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+// Only skep has this message: how far the log of a task was read.
+type LogPosition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State LogPosition_State      `protobuf:"varint,1,opt,name=state,proto3,enum=docker.swarmkit.v1.LogPosition_State" json:"state,omitempty"`
+	// Of standard output, then of standard error.
+	Offsets       []*LogOffset `protobuf:"bytes,2,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogPosition) Reset() {
+	*x = LogPosition{}
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogPosition) ProtoMessage() {}
+
+func (x *LogPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
+func (*LogPosition) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *LogPosition) GetState() LogPosition_State {
+	if x != nil {
+		return x.State
+	}
+	return LogPosition_READING
+}
+
+func (x *LogPosition) GetOffsets() []*LogOffset {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+// Only skep has this message.
+type LogCheckpoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By task ID.
+	Tasks         map[string]*LogPosition `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogCheckpoint) Reset() {
+	*x = LogCheckpoint{}
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogCheckpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogCheckpoint) ProtoMessage() {}
+
+func (x *LogCheckpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogCheckpoint.ProtoReflect.Descriptor instead.
+func (*LogCheckpoint) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LogCheckpoint) GetTasks() map[string]*LogPosition {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
 type SubscribeLogsRequest struct {
-	state         protoimpl.MessageState  `protogen:"open.v1"`
-	Selector      *LogSelector            `protobuf:"bytes,1,opt,name=selector,proto3" json:"selector,omitempty"`
-	Options       *LogSubscriptionOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
+	state    protoimpl.MessageState  `protogen:"open.v1"`
+	Selector *LogSelector            `protobuf:"bytes,1,opt,name=selector,proto3" json:"selector,omitempty"`
+	Options  *LogSubscriptionOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
+	// Only skep has this field: the positions of an earlier call, to continue it. Other tasks are read whole.
+	Resume        *LogCheckpoint `protobuf:"bytes,1000,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscribeLogsRequest) Reset() {
 	*x = SubscribeLogsRequest{}
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[5]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -412,7 +642,7 @@ func (x *SubscribeLogsRequest) String() string {
 func (*SubscribeLogsRequest) ProtoMessage() {}
 
 func (x *SubscribeLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[5]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -425,7 +655,7 @@ func (x *SubscribeLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeLogsRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeLogsRequest) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{5}
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SubscribeLogsRequest) GetSelector() *LogSelector {
@@ -442,16 +672,25 @@ func (x *SubscribeLogsRequest) GetOptions() *LogSubscriptionOptions {
 	return nil
 }
 
+func (x *SubscribeLogsRequest) GetResume() *LogCheckpoint {
+	if x != nil {
+		return x.Resume
+	}
+	return nil
+}
+
 type SubscribeLogsMessage struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Messages      []*LogMessage          `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Messages []*LogMessage          `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	// Only skep has this field: the positions that have changed. A leader that can resume always sets it.
+	Checkpoint    *LogCheckpoint `protobuf:"bytes,1000,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscribeLogsMessage) Reset() {
 	*x = SubscribeLogsMessage{}
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[6]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +702,7 @@ func (x *SubscribeLogsMessage) String() string {
 func (*SubscribeLogsMessage) ProtoMessage() {}
 
 func (x *SubscribeLogsMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[6]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,12 +715,19 @@ func (x *SubscribeLogsMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeLogsMessage.ProtoReflect.Descriptor instead.
 func (*SubscribeLogsMessage) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{6}
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SubscribeLogsMessage) GetMessages() []*LogMessage {
 	if x != nil {
 		return x.Messages
+	}
+	return nil
+}
+
+func (x *SubscribeLogsMessage) GetCheckpoint() *LogCheckpoint {
+	if x != nil {
+		return x.Checkpoint
 	}
 	return nil
 }
@@ -494,7 +740,7 @@ type ListenSubscriptionsRequest struct {
 
 func (x *ListenSubscriptionsRequest) Reset() {
 	*x = ListenSubscriptionsRequest{}
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[7]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +752,7 @@ func (x *ListenSubscriptionsRequest) String() string {
 func (*ListenSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListenSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[7]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +765,7 @@ func (x *ListenSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListenSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{7}
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{10}
 }
 
 type SubscriptionMessage struct {
@@ -528,14 +774,18 @@ type SubscriptionMessage struct {
 	Selector *LogSelector            `protobuf:"bytes,2,opt,name=selector,proto3" json:"selector,omitempty"`
 	Options  *LogSubscriptionOptions `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"`
 	// The subscription has ended.
-	Close         bool `protobuf:"varint,4,opt,name=close,proto3" json:"close,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Close bool `protobuf:"varint,4,opt,name=close,proto3" json:"close,omitempty"`
+	// Only skep has this field: times that replace the options since and tail, by task ID.
+	TaskSince map[string]*timestamppb.Timestamp `protobuf:"bytes,1000,rep,name=task_since,json=taskSince,proto3" json:"task_since,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Only skep has this field: selected tasks that need not be followed.
+	CompleteTaskIds []string `protobuf:"bytes,1001,rep,name=complete_task_ids,json=completeTaskIds,proto3" json:"complete_task_ids,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SubscriptionMessage) Reset() {
 	*x = SubscriptionMessage{}
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[8]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +797,7 @@ func (x *SubscriptionMessage) String() string {
 func (*SubscriptionMessage) ProtoMessage() {}
 
 func (x *SubscriptionMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[8]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +810,7 @@ func (x *SubscriptionMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionMessage.ProtoReflect.Descriptor instead.
 func (*SubscriptionMessage) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{8}
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubscriptionMessage) GetId() string {
@@ -591,6 +841,20 @@ func (x *SubscriptionMessage) GetClose() bool {
 	return false
 }
 
+func (x *SubscriptionMessage) GetTaskSince() map[string]*timestamppb.Timestamp {
+	if x != nil {
+		return x.TaskSince
+	}
+	return nil
+}
+
+func (x *SubscriptionMessage) GetCompleteTaskIds() []string {
+	if x != nil {
+		return x.CompleteTaskIds
+	}
+	return nil
+}
+
 type PublishLogsMessage struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SubscriptionId string                 `protobuf:"bytes,1,opt,name=subscription_id,json=subscriptionId,proto3" json:"subscription_id,omitempty"`
@@ -603,7 +867,7 @@ type PublishLogsMessage struct {
 
 func (x *PublishLogsMessage) Reset() {
 	*x = PublishLogsMessage{}
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[9]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -615,7 +879,7 @@ func (x *PublishLogsMessage) String() string {
 func (*PublishLogsMessage) ProtoMessage() {}
 
 func (x *PublishLogsMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[9]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -628,7 +892,7 @@ func (x *PublishLogsMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishLogsMessage.ProtoReflect.Descriptor instead.
 func (*PublishLogsMessage) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{9}
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PublishLogsMessage) GetSubscriptionId() string {
@@ -660,7 +924,7 @@ type PublishLogsResponse struct {
 
 func (x *PublishLogsResponse) Reset() {
 	*x = PublishLogsResponse{}
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +936,7 @@ func (x *PublishLogsResponse) String() string {
 func (*PublishLogsResponse) ProtoMessage() {}
 
 func (x *PublishLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_logbroker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +949,7 @@ func (x *PublishLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishLogsResponse.ProtoReflect.Descriptor instead.
 func (*PublishLogsResponse) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{10}
+	return file_api_swarm_v1_logbroker_proto_rawDescGZIP(), []int{13}
 }
 
 var File_api_swarm_v1_logbroker_proto protoreflect.FileDescriptor
@@ -711,25 +975,54 @@ const file_api_swarm_v1_logbroker_proto_rawDesc = "" +
 	"\atask_id\x18\x03 \x01(\tR\x06taskId\"1\n" +
 	"\aLogAttr\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xfe\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\x97\x02\n" +
 	"\n" +
 	"LogMessage\x128\n" +
 	"\acontext\x18\x01 \x01(\v2\x1e.docker.swarmkit.v1.LogContextR\acontext\x128\n" +
 	"\ttimestamp\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\ttimestamp\x125\n" +
 	"\x06stream\x18\x03 \x01(\x0e2\x1d.docker.swarmkit.v1.LogStreamR\x06stream\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x121\n" +
-	"\x05attrs\x18\x05 \x03(\v2\x1b.docker.swarmkit.v1.LogAttrR\x05attrs\"\x99\x01\n" +
+	"\x05attrs\x18\x05 \x03(\v2\x1b.docker.swarmkit.v1.LogAttrR\x05attrs\x12\x17\n" +
+	"\x06notice\x18\xe8\a \x01(\bR\x06notice\"b\n" +
+	"\tLogOffset\x12)\n" +
+	"\x10unix_nanoseconds\x18\x01 \x01(\x03R\x0funixNanoseconds\x12\x14\n" +
+	"\x05lines\x18\x02 \x01(\x03R\x05lines\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\"\xc0\x01\n" +
+	"\vLogPosition\x12;\n" +
+	"\x05state\x18\x01 \x01(\x0e2%.docker.swarmkit.v1.LogPosition.StateR\x05state\x127\n" +
+	"\aoffsets\x18\x02 \x03(\v2\x1d.docker.swarmkit.v1.LogOffsetR\aoffsets\";\n" +
+	"\x05State\x12\v\n" +
+	"\aREADING\x10\x00\x12\b\n" +
+	"\x04TAIL\x10\x01\x12\f\n" +
+	"\bCOMPLETE\x10\x02\x12\r\n" +
+	"\tFORGOTTEN\x10\x03\"\xae\x01\n" +
+	"\rLogCheckpoint\x12B\n" +
+	"\x05tasks\x18\x01 \x03(\v2,.docker.swarmkit.v1.LogCheckpoint.TasksEntryR\x05tasks\x1aY\n" +
+	"\n" +
+	"TasksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x125\n" +
+	"\x05value\x18\x02 \x01(\v2\x1f.docker.swarmkit.v1.LogPositionR\x05value:\x028\x01\"\xd5\x01\n" +
 	"\x14SubscribeLogsRequest\x12;\n" +
 	"\bselector\x18\x01 \x01(\v2\x1f.docker.swarmkit.v1.LogSelectorR\bselector\x12D\n" +
-	"\aoptions\x18\x02 \x01(\v2*.docker.swarmkit.v1.LogSubscriptionOptionsR\aoptions\"R\n" +
+	"\aoptions\x18\x02 \x01(\v2*.docker.swarmkit.v1.LogSubscriptionOptionsR\aoptions\x12:\n" +
+	"\x06resume\x18\xe8\a \x01(\v2!.docker.swarmkit.v1.LogCheckpointR\x06resume\"\x96\x01\n" +
 	"\x14SubscribeLogsMessage\x12:\n" +
-	"\bmessages\x18\x01 \x03(\v2\x1e.docker.swarmkit.v1.LogMessageR\bmessages\"\x1c\n" +
-	"\x1aListenSubscriptionsRequest\"\xbe\x01\n" +
+	"\bmessages\x18\x01 \x03(\v2\x1e.docker.swarmkit.v1.LogMessageR\bmessages\x12B\n" +
+	"\n" +
+	"checkpoint\x18\xe8\a \x01(\v2!.docker.swarmkit.v1.LogCheckpointR\n" +
+	"checkpoint\"\x1c\n" +
+	"\x1aListenSubscriptionsRequest\"\x9d\x03\n" +
 	"\x13SubscriptionMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12;\n" +
 	"\bselector\x18\x02 \x01(\v2\x1f.docker.swarmkit.v1.LogSelectorR\bselector\x12D\n" +
 	"\aoptions\x18\x03 \x01(\v2*.docker.swarmkit.v1.LogSubscriptionOptionsR\aoptions\x12\x14\n" +
-	"\x05close\x18\x04 \x01(\bR\x05close\"\x8f\x01\n" +
+	"\x05close\x18\x04 \x01(\bR\x05close\x12V\n" +
+	"\n" +
+	"task_since\x18\xe8\a \x03(\v26.docker.swarmkit.v1.SubscriptionMessage.TaskSinceEntryR\ttaskSince\x12+\n" +
+	"\x11complete_task_ids\x18\xe9\a \x03(\tR\x0fcompleteTaskIds\x1aX\n" +
+	"\x0eTaskSinceEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"\x8f\x01\n" +
 	"\x12PublishLogsMessage\x12'\n" +
 	"\x0fsubscription_id\x18\x01 \x01(\tR\x0esubscriptionId\x12:\n" +
 	"\bmessages\x18\x02 \x03(\v2\x1e.docker.swarmkit.v1.LogMessageR\bmessages\x12\x14\n" +
@@ -757,47 +1050,61 @@ func file_api_swarm_v1_logbroker_proto_rawDescGZIP() []byte {
 	return file_api_swarm_v1_logbroker_proto_rawDescData
 }
 
-var file_api_swarm_v1_logbroker_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_swarm_v1_logbroker_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_api_swarm_v1_logbroker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_api_swarm_v1_logbroker_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_api_swarm_v1_logbroker_proto_goTypes = []any{
 	(LogStream)(0),                     // 0: docker.swarmkit.v1.LogStream
-	(*LogSubscriptionOptions)(nil),     // 1: docker.swarmkit.v1.LogSubscriptionOptions
-	(*LogSelector)(nil),                // 2: docker.swarmkit.v1.LogSelector
-	(*LogContext)(nil),                 // 3: docker.swarmkit.v1.LogContext
-	(*LogAttr)(nil),                    // 4: docker.swarmkit.v1.LogAttr
-	(*LogMessage)(nil),                 // 5: docker.swarmkit.v1.LogMessage
-	(*SubscribeLogsRequest)(nil),       // 6: docker.swarmkit.v1.SubscribeLogsRequest
-	(*SubscribeLogsMessage)(nil),       // 7: docker.swarmkit.v1.SubscribeLogsMessage
-	(*ListenSubscriptionsRequest)(nil), // 8: docker.swarmkit.v1.ListenSubscriptionsRequest
-	(*SubscriptionMessage)(nil),        // 9: docker.swarmkit.v1.SubscriptionMessage
-	(*PublishLogsMessage)(nil),         // 10: docker.swarmkit.v1.PublishLogsMessage
-	(*PublishLogsResponse)(nil),        // 11: docker.swarmkit.v1.PublishLogsResponse
-	(*timestamppb.Timestamp)(nil),      // 12: google.protobuf.Timestamp
+	(LogPosition_State)(0),             // 1: docker.swarmkit.v1.LogPosition.State
+	(*LogSubscriptionOptions)(nil),     // 2: docker.swarmkit.v1.LogSubscriptionOptions
+	(*LogSelector)(nil),                // 3: docker.swarmkit.v1.LogSelector
+	(*LogContext)(nil),                 // 4: docker.swarmkit.v1.LogContext
+	(*LogAttr)(nil),                    // 5: docker.swarmkit.v1.LogAttr
+	(*LogMessage)(nil),                 // 6: docker.swarmkit.v1.LogMessage
+	(*LogOffset)(nil),                  // 7: docker.swarmkit.v1.LogOffset
+	(*LogPosition)(nil),                // 8: docker.swarmkit.v1.LogPosition
+	(*LogCheckpoint)(nil),              // 9: docker.swarmkit.v1.LogCheckpoint
+	(*SubscribeLogsRequest)(nil),       // 10: docker.swarmkit.v1.SubscribeLogsRequest
+	(*SubscribeLogsMessage)(nil),       // 11: docker.swarmkit.v1.SubscribeLogsMessage
+	(*ListenSubscriptionsRequest)(nil), // 12: docker.swarmkit.v1.ListenSubscriptionsRequest
+	(*SubscriptionMessage)(nil),        // 13: docker.swarmkit.v1.SubscriptionMessage
+	(*PublishLogsMessage)(nil),         // 14: docker.swarmkit.v1.PublishLogsMessage
+	(*PublishLogsResponse)(nil),        // 15: docker.swarmkit.v1.PublishLogsResponse
+	nil,                                // 16: docker.swarmkit.v1.LogCheckpoint.TasksEntry
+	nil,                                // 17: docker.swarmkit.v1.SubscriptionMessage.TaskSinceEntry
+	(*timestamppb.Timestamp)(nil),      // 18: google.protobuf.Timestamp
 }
 var file_api_swarm_v1_logbroker_proto_depIdxs = []int32{
 	0,  // 0: docker.swarmkit.v1.LogSubscriptionOptions.streams:type_name -> docker.swarmkit.v1.LogStream
-	12, // 1: docker.swarmkit.v1.LogSubscriptionOptions.since:type_name -> google.protobuf.Timestamp
-	3,  // 2: docker.swarmkit.v1.LogMessage.context:type_name -> docker.swarmkit.v1.LogContext
-	12, // 3: docker.swarmkit.v1.LogMessage.timestamp:type_name -> google.protobuf.Timestamp
+	18, // 1: docker.swarmkit.v1.LogSubscriptionOptions.since:type_name -> google.protobuf.Timestamp
+	4,  // 2: docker.swarmkit.v1.LogMessage.context:type_name -> docker.swarmkit.v1.LogContext
+	18, // 3: docker.swarmkit.v1.LogMessage.timestamp:type_name -> google.protobuf.Timestamp
 	0,  // 4: docker.swarmkit.v1.LogMessage.stream:type_name -> docker.swarmkit.v1.LogStream
-	4,  // 5: docker.swarmkit.v1.LogMessage.attrs:type_name -> docker.swarmkit.v1.LogAttr
-	2,  // 6: docker.swarmkit.v1.SubscribeLogsRequest.selector:type_name -> docker.swarmkit.v1.LogSelector
-	1,  // 7: docker.swarmkit.v1.SubscribeLogsRequest.options:type_name -> docker.swarmkit.v1.LogSubscriptionOptions
-	5,  // 8: docker.swarmkit.v1.SubscribeLogsMessage.messages:type_name -> docker.swarmkit.v1.LogMessage
-	2,  // 9: docker.swarmkit.v1.SubscriptionMessage.selector:type_name -> docker.swarmkit.v1.LogSelector
-	1,  // 10: docker.swarmkit.v1.SubscriptionMessage.options:type_name -> docker.swarmkit.v1.LogSubscriptionOptions
-	5,  // 11: docker.swarmkit.v1.PublishLogsMessage.messages:type_name -> docker.swarmkit.v1.LogMessage
-	6,  // 12: docker.swarmkit.v1.Logs.SubscribeLogs:input_type -> docker.swarmkit.v1.SubscribeLogsRequest
-	8,  // 13: docker.swarmkit.v1.LogBroker.ListenSubscriptions:input_type -> docker.swarmkit.v1.ListenSubscriptionsRequest
-	10, // 14: docker.swarmkit.v1.LogBroker.PublishLogs:input_type -> docker.swarmkit.v1.PublishLogsMessage
-	7,  // 15: docker.swarmkit.v1.Logs.SubscribeLogs:output_type -> docker.swarmkit.v1.SubscribeLogsMessage
-	9,  // 16: docker.swarmkit.v1.LogBroker.ListenSubscriptions:output_type -> docker.swarmkit.v1.SubscriptionMessage
-	11, // 17: docker.swarmkit.v1.LogBroker.PublishLogs:output_type -> docker.swarmkit.v1.PublishLogsResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	5,  // 5: docker.swarmkit.v1.LogMessage.attrs:type_name -> docker.swarmkit.v1.LogAttr
+	1,  // 6: docker.swarmkit.v1.LogPosition.state:type_name -> docker.swarmkit.v1.LogPosition.State
+	7,  // 7: docker.swarmkit.v1.LogPosition.offsets:type_name -> docker.swarmkit.v1.LogOffset
+	16, // 8: docker.swarmkit.v1.LogCheckpoint.tasks:type_name -> docker.swarmkit.v1.LogCheckpoint.TasksEntry
+	3,  // 9: docker.swarmkit.v1.SubscribeLogsRequest.selector:type_name -> docker.swarmkit.v1.LogSelector
+	2,  // 10: docker.swarmkit.v1.SubscribeLogsRequest.options:type_name -> docker.swarmkit.v1.LogSubscriptionOptions
+	9,  // 11: docker.swarmkit.v1.SubscribeLogsRequest.resume:type_name -> docker.swarmkit.v1.LogCheckpoint
+	6,  // 12: docker.swarmkit.v1.SubscribeLogsMessage.messages:type_name -> docker.swarmkit.v1.LogMessage
+	9,  // 13: docker.swarmkit.v1.SubscribeLogsMessage.checkpoint:type_name -> docker.swarmkit.v1.LogCheckpoint
+	3,  // 14: docker.swarmkit.v1.SubscriptionMessage.selector:type_name -> docker.swarmkit.v1.LogSelector
+	2,  // 15: docker.swarmkit.v1.SubscriptionMessage.options:type_name -> docker.swarmkit.v1.LogSubscriptionOptions
+	17, // 16: docker.swarmkit.v1.SubscriptionMessage.task_since:type_name -> docker.swarmkit.v1.SubscriptionMessage.TaskSinceEntry
+	6,  // 17: docker.swarmkit.v1.PublishLogsMessage.messages:type_name -> docker.swarmkit.v1.LogMessage
+	8,  // 18: docker.swarmkit.v1.LogCheckpoint.TasksEntry.value:type_name -> docker.swarmkit.v1.LogPosition
+	18, // 19: docker.swarmkit.v1.SubscriptionMessage.TaskSinceEntry.value:type_name -> google.protobuf.Timestamp
+	10, // 20: docker.swarmkit.v1.Logs.SubscribeLogs:input_type -> docker.swarmkit.v1.SubscribeLogsRequest
+	12, // 21: docker.swarmkit.v1.LogBroker.ListenSubscriptions:input_type -> docker.swarmkit.v1.ListenSubscriptionsRequest
+	14, // 22: docker.swarmkit.v1.LogBroker.PublishLogs:input_type -> docker.swarmkit.v1.PublishLogsMessage
+	11, // 23: docker.swarmkit.v1.Logs.SubscribeLogs:output_type -> docker.swarmkit.v1.SubscribeLogsMessage
+	13, // 24: docker.swarmkit.v1.LogBroker.ListenSubscriptions:output_type -> docker.swarmkit.v1.SubscriptionMessage
+	15, // 25: docker.swarmkit.v1.LogBroker.PublishLogs:output_type -> docker.swarmkit.v1.PublishLogsResponse
+	23, // [23:26] is the sub-list for method output_type
+	20, // [20:23] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_logbroker_proto_init() }
@@ -810,8 +1117,8 @@ func file_api_swarm_v1_logbroker_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_swarm_v1_logbroker_proto_rawDesc), len(file_api_swarm_v1_logbroker_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   11,
+			NumEnums:      2,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -1,17 +1,16 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
@@ -19,7 +18,7 @@ import (
 
 const (
 	// maxLogSubscriptions is the maximum number of concurrent log subscriptions on this node.
-	// Further ones get an empty log.
+	// Further ones get a notice for each task.
 	maxLogSubscriptions = 200
 	// maxLines and maxLogBytes limit one message. The last line may exceed maxLogBytes. The
 	// tasks' log readers are blocked while it is sent.
@@ -59,7 +58,7 @@ func (w *worker) serveLogs(ctx context.Context, client swarmv1.LogBrokerClient) 
 		r.ctx, r.cancel = context.WithCancel(ctx)
 		full := len(open) >= maxLogSubscriptions
 		if full {
-			w.log.Warn("too many log subscriptions on this node; a new one gets an empty log", "limit", maxLogSubscriptions)
+			w.log.Warn("too many log subscriptions on this node; a new one is refused", "limit", maxLogSubscriptions)
 		}
 		open[m.GetId()] = r
 		publishers.Go(func() {
@@ -80,19 +79,22 @@ type logSubscription struct {
 	taskStarted wake.Signal // another task has started
 }
 
-// publish sends the requested logs until they end or the subscription is closed. With empty, it
-// sends only the end of the log.
-func (r *logSubscription) publish(client swarmv1.LogBrokerClient, empty bool) error {
+// publish sends the requested logs until they end or the subscription is closed. With refuse, it
+// sends only the reason.
+func (r *logSubscription) publish(client swarmv1.LogBrokerClient, refuse bool) error {
 	stream, err := client.PublishLogs(r.ctx)
 	if err != nil {
 		return err
 	}
-	if !empty {
-		if err := r.send(stream); err != nil {
-			return err
-		}
-	}
 	last := &swarmv1.PublishLogsMessage{SubscriptionId: r.request.GetId(), Close: true}
+	if refuse {
+		reason := fmt.Errorf("its node already serves %d readers", maxLogSubscriptions)
+		for _, t := range r.worker.tasksWithLogs(r.request.GetSelector()) {
+			last.Messages = append(last.Messages, unreadableNotice(t, reason))
+		}
+	} else if err := r.send(stream); err != nil {
+		return err
+	}
 	if err := stream.Send(last); err != nil {
 		_, err := stream.CloseAndRecv()
 		return err
@@ -116,7 +118,7 @@ func (r *logSubscription) send(stream grpc.ClientStreamingClient[swarmv1.Publish
 		select {
 		case first = <-lines:
 		case <-done:
-			return nil
+			return ctx.Err()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -143,64 +145,11 @@ func batchLines(first *swarmv1.LogMessage, lines <-chan *swarmv1.LogMessage) []*
 	return all
 }
 
-// readTasks reads the logs of all selected tasks. With Follow, it includes tasks that start
-// later.
-func (r *logSubscription) readTasks(ctx context.Context, lines chan<- *swarmv1.LogMessage) {
-	r.worker.setSubscribed(r, true)
-	defer r.worker.setSubscribed(r, false)
-	var tasks sync.WaitGroup
-	defer tasks.Wait()
-	started := map[string]bool{}
-	for {
-		for _, t := range r.worker.tasksWithLogs(r.request.GetSelector()) {
-			if started[t.GetId()] {
-				continue
-			}
-			started[t.GetId()] = true
-			tasks.Go(func() { r.readTask(ctx, t, lines) })
-		}
-		if !r.request.GetOptions().GetFollow() {
-			return
-		}
-		select {
-		case <-r.taskStarted:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-func (r *logSubscription) readTask(ctx context.Context, t *swarmv1.Task, lines chan<- *swarmv1.LogMessage) {
-	from := &swarmv1.LogContext{ServiceId: t.GetServiceId(), NodeId: t.GetNodeId(), TaskId: t.GetId()}
-	t, _ = r.worker.expandTemplates(t)
-	asked := r.request.GetOptions()
-	since, tail := asked.GetSince(), asked.GetTail()
-	emit := func(l *swarmv1.LogMessage) error {
-		l.Context = from
-		select {
-		case lines <- l:
-			// Where to resume if the engine is unavailable for a while.
-			since, tail = timestamppb.New(l.GetTimestamp().AsTime().Add(1)), 0
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	err := retry(ctx, isPermanent, func() error {
-		options := &swarmv1.LogSubscriptionOptions{Streams: asked.GetStreams(), Follow: asked.GetFollow(), Since: since, Tail: tail}
-		return r.worker.exec.Logs(ctx, t, options, emit)
-	})
-	if err == nil || ctx.Err() != nil {
-		return
-	}
-	r.worker.log.Warn("reading a task's logs failed; the rest is missing", "task", t.GetId(), "err", err)
-	if !errdefs.IsNotFound(err) { // else its container was just removed
-		// The protocol has no errors of single tasks. emit fails only if ctx is canceled.
-		text := fmt.Sprintf("skep: cannot read the log of this task: %v\n", err)
-		_ = emit(&swarmv1.LogMessage{
-			Timestamp: timestamppb.Now(), Stream: swarmv1.LogStream_LOG_STREAM_STDERR, Data: []byte(text),
-		})
-	}
+// knowsTasks reports whether a manager has sent the assignments. Before that, a log could lack tasks.
+func (w *worker) knowsTasks() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.assigned
 }
 
 // setSubscribed adds a subscription to those notified of new tasks, or removes it.
@@ -221,7 +170,7 @@ func (w *worker) notifySubscriptions() {
 	}
 }
 
-// tasksWithLogs returns the selected tasks that have a log or may soon have one.
+// tasksWithLogs returns the selected tasks that have a log or may soon have one, sorted by ID.
 func (w *worker) tasksWithLogs(s *swarmv1.LogSelector) []*swarmv1.Task {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -235,5 +184,6 @@ func (w *worker) tasksWithLogs(s *swarmv1.LogSelector) []*swarmv1.Task {
 			tasks = append(tasks, t)
 		}
 	}
+	slices.SortFunc(tasks, func(a, b *swarmv1.Task) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	return tasks
 }

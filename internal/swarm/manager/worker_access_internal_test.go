@@ -187,11 +187,11 @@ func (s *twoWorkers) wantNoForgedLogs(w *testWorker, ownService string) {
 	})
 	check(s.t, err)
 	broker := swarmv1.NewLogBrokerClient(w.conn)
-	subscriptions, err := broker.ListenSubscriptions(s.ctx, &swarmv1.ListenSubscriptionsRequest{})
-	check(s.t, err)
-	subscription, err := subscriptions.Recv()
-	check(s.t, err)
 	for _, node := range []string{s.db.id, w.id} {
+		subscriptions, err := broker.ListenSubscriptions(s.ctx, &swarmv1.ListenSubscriptionsRequest{})
+		check(s.t, err)
+		subscription, err := subscriptions.Recv()
+		check(s.t, err)
 		publish, err := broker.PublishLogs(s.ctx)
 		check(s.t, err)
 		line := &swarmv1.LogMessage{Context: &swarmv1.LogContext{ServiceId: s.ledger, NodeId: node, TaskId: s.task}}

@@ -42,6 +42,7 @@ type logWriter struct {
 type taskStream struct {
 	task   string
 	stream swarmv1.LogStream
+	notice bool // notices are no part of the task's lines
 }
 
 // partialLine is an incomplete line.
@@ -52,7 +53,7 @@ type partialLine struct {
 
 // add adds the data of a log message: a line, a piece of one, or several lines.
 func (l *logWriter) add(m *swarmv1.LogMessage) {
-	from := taskStream{m.GetContext().GetTaskId(), m.GetStream()}
+	from := taskStream{m.GetContext().GetTaskId(), m.GetStream(), m.GetNotice()}
 	for line := range bytes.Lines(m.GetData()) {
 		begun := l.open[from]
 		whole := line[len(line)-1] == '\n'
@@ -87,7 +88,10 @@ func (l *logWriter) forget(from taskStream) {
 
 // end writes all incomplete lines, with a newline.
 func (l *logWriter) end() {
-	for _, line := range l.open {
+	byTime := func(a, b *partialLine) int {
+		return a.first.GetTimestamp().AsTime().Compare(b.first.GetTimestamp().AsTime())
+	}
+	for _, line := range slices.SortedFunc(maps.Values(l.open), byTime) {
 		l.line(line.first, append(line.text, '\n'))
 	}
 	l.open, l.held = nil, 0

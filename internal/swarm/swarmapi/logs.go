@@ -51,8 +51,8 @@ func (s *Router) logs(find func(call) (logSource, error)) dockerapi.Handler {
 		}
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel() // cancels the subscription
-		stream, err := client.SubscribeLogs(ctx, &swarmv1.SubscribeLogsRequest{Selector: wanted.of, Options: options})
-		if err != nil {
+		stream := &logStream{client: client, request: &swarmv1.SubscribeLogsRequest{Selector: wanted.of, Options: options}}
+		if err := stream.subscribe(ctx); err != nil {
 			return err
 		}
 		lines := &logWriter{w: w, tty: wanted.tty, timestamps: dockerapi.Bool(r, "timestamps"), details: dockerapi.Bool(r, "details")}
@@ -62,13 +62,13 @@ func (s *Router) logs(find func(call) (logSource, error)) dockerapi.Handler {
 	}
 }
 
-func passLogs(ctx context.Context, stream swarmv1.Logs_SubscribeLogsClient, lines *logWriter) error {
+func passLogs(ctx context.Context, stream *logStream, lines *logWriter) error {
 	for {
 		if lines.flush() != nil {
 			return nil // the client has disconnected
 		}
-		batch, err := stream.Recv()
-		for _, m := range batch.GetMessages() {
+		messages, err := stream.next(ctx)
+		for _, m := range messages {
 			lines.add(m)
 		}
 		if err != nil {

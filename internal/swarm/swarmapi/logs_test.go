@@ -157,3 +157,31 @@ func TestLogs_followUntilClientDisconnects(t *testing.T) {
 	cancel()
 	receive(t, ended)
 }
+
+func TestLogs_continueWithALeaderThatKnowsPositions(t *testing.T) {
+	d := openWithSwarm(t)
+	d.create(web)
+	changeLeader := func(before, after *swarmv1.LogCheckpoint) {
+		d.node.SetOutput(func(r *swarmv1.SubscribeLogsRequest, reader logReader) error {
+			if r.GetResume() == nil {
+				_ = reader.Send(&swarmv1.SubscribeLogsMessage{Messages: []*swarmv1.LogMessage{wrote("t1", "a")}, Checkpoint: before})
+				return status.Error(codes.Unavailable, "lost")
+			}
+			if got := r.GetResume().GetTasks(); len(got) != 1 || got["t1"] == nil {
+				t.Errorf("got the positions %v, want that of t1", got)
+			}
+			notice := wrote("t1", "skep: notice\n")
+			notice.Notice = true
+			return reader.Send(&swarmv1.SubscribeLogsMessage{Messages: []*swarmv1.LogMessage{notice, wrote("t1", "b\n")}, Checkpoint: after})
+		})
+	}
+	const path, failed = "/services/web/logs?stdout=1", "3 Error grabbing logs: "
+	positions := &swarmv1.LogCheckpoint{Tasks: map[string]*swarmv1.LogPosition{"t1": {}, "t2": {State: swarmv1.LogPosition_FORGOTTEN}}}
+	changeLeader(positions, &swarmv1.LogCheckpoint{})
+	d.wantFrames(path, "1 skep: notice\n", "1 ab\n")
+	changeLeader(nil, positions)
+	d.wantFrames(path, "1 a\n", failed+"rpc error: code = Unavailable desc = lost\n")
+	changeLeader(positions, nil)
+	d.wantFrames(path, "1 a\n",
+		failed+"the swarm's new leader has an older release, and cannot continue this log: run the command again, with --since\n")
+}

@@ -39,8 +39,8 @@ var folders = map[string][]string{
 }
 
 // inSwarm maps the packages of internal/swarm to those that they may import there, besides extension, finding,
-// localvolume and skeplabel. A path that ends in /... stands for all packages below it, and a package without a row may
-// import none. Above all, the table keeps the components of a manager from calling each other.
+// localvolume, logcursor and skeplabel. A path that ends in /... stands for all packages below it, and a package without
+// a row may import none. Above all, the table keeps the components of a manager from calling each other.
 var inSwarm = map[string][]string{
 	"agent":                    {"agent/...", "rpc/remotes"},
 	"agent/executor/docker":    {"agent/executor", "agent/executor/docker/...", "agent/ingress"},
@@ -170,7 +170,7 @@ func TestImports_followThePicture(t *testing.T) {
 func TestImports_inSwarmFollowTheTable(t *testing.T) {
 	for _, p := range packages(t, "./internal/swarm/...") {
 		_, from, _ := folderOf(p.ImportPath)
-		allowed := append(rowOf(from), "extension", "finding", "localvolume", "servicename", "skeplabel")
+		allowed := append(rowOf(from), "extension", "finding", "localvolume", "logcursor", "servicename", "skeplabel")
 		for _, imported := range p.Imports {
 			folder, to, _ := folderOf(imported)
 			if folder == "swarm" && !slices.ContainsFunc(allowed, func(rule string) bool { return covers(rule, to) }) {

@@ -54,7 +54,7 @@ type Executor interface {
 	Remove(ctx context.Context, task *swarmv1.Task) error
 	// Status returns the task's container and its host ports; nil for those that do not exist.
 	Status(ctx context.Context, task *swarmv1.Task) (*swarmv1.ContainerStatus, *swarmv1.PortStatus, error)
-	// Logs passes the task's log to emit, in whole lines. With Follow, it returns when the task
+	// Logs passes the task's log to emit, in lines or parts of long ones. With Follow, it returns when the task
 	// has ended, else at the end of the log. It leaves the messages' Context empty.
 	Logs(ctx context.Context, task *swarmv1.Task, options *swarmv1.LogSubscriptionOptions, emit func(*swarmv1.LogMessage) error) error
 	// Clean removes everything that was created for other tasks of this node: they were

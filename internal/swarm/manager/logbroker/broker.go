@@ -1,10 +1,14 @@
 // Package logbroker forwards the log output of tasks from their nodes to readers. It runs on the
 // leader and stores nothing.
 //
-// A reader subscribes to the logs of services, tasks or nodes (reader.go). Each node that has some
-// of them is notified, and publishes them (node.go). A subscription (subscription.go) connects both
-// sides with a small buffer: when it is full, nodes block until the reader continues. If a node
-// does not respond, the reader gets the output of the others, and an error at the end.
+// A reader subscribes to the logs of services, tasks or nodes (reader.go, subscription.go). Each node
+// that has some of them is asked for its past lines, then for new ones (source.go), and publishes them
+// (node.go). Its lines wait in a small queue, from which they are merged by time (queue.go): when that
+// is full, the node blocks until the reader continues. If a node does not respond, the reader gets the
+// output of the others, and a report (missing.go).
+//
+// The broker keeps a position for each task, from which a node continues in its next session. The reader
+// gets these positions with the lines, and passes them to the next leader.
 package logbroker
 
 import (

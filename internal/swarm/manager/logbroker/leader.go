@@ -1,6 +1,7 @@
 package logbroker
 
 import (
+	"iter"
 	"sync"
 	"time"
 
@@ -16,7 +17,7 @@ type leaderState struct {
 	done  chan struct{} // closed when the term ends
 
 	mu            sync.Mutex // guards the fields below and their contents
-	subscriptions map[string]*subscription
+	subscriptions map[*subscription]bool
 	listeners     map[string]*listener // by node ID
 }
 
@@ -27,7 +28,7 @@ type listener struct {
 }
 
 func newLeaderState(s *store.Store) *leaderState {
-	return &leaderState{store: s, done: make(chan struct{}), subscriptions: map[string]*subscription{}, listeners: map[string]*listener{}}
+	return &leaderState{store: s, done: make(chan struct{}), subscriptions: map[*subscription]bool{}, listeners: map[string]*listener{}}
 }
 
 // onCommit notifies nodes with new tasks of subscriptions, and ends the wait for nodes and tasks
@@ -38,19 +39,23 @@ func (r *leaderState) onCommit(commit *store.Commit) {
 	if len(r.subscriptions) == 0 {
 		return
 	}
-	removed := false
+	v, removed := r.store.View(), false
 	for _, e := range commit.Events {
 		switch o := e.Object.(type) {
 		case *swarmv1.Task:
-			if e.Action != store.Remove {
-				r.addTask(o)
+			if e.Action == store.Remove {
+				for from := range r.sourcesOf(o.GetNodeId()) {
+					from.removeTask(v, o.GetId())
+				}
+			} else {
+				r.addTask(v, o)
 			}
 			removed = removed || e.Action == store.Remove || tasks.Ended(o)
 		case *swarmv1.Node:
-			if e.Action == store.Remove || !available(o) {
-				r.disconnectNode(o.GetId())
-				removed = removed || e.Action == store.Remove
+			for from := range r.sourcesOf(o.GetId()) {
+				from.subscription.changed.Notify()
 			}
+			removed = removed || e.Action == store.Remove
 		case *swarmv1.Service:
 			removed = removed || e.Action == store.Remove
 		}
@@ -65,39 +70,58 @@ func (r *leaderState) resync() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	v := r.store.View()
-	for _, s := range r.subscriptions {
+	for s := range r.subscriptions {
 		for t := range selected(v, s.selector) {
-			r.addTask(t)
+			r.addTask(v, t)
 		}
-		for id := range s.sources {
-			if !available(v.Nodes.Get(id)) {
-				r.disconnectNode(id)
+		for _, from := range s.sources {
+			for id := range from.logs {
+				if v.Tasks.Get(id) == nil {
+					from.removeTask(v, id)
+				}
 			}
 		}
+		s.changed.Notify()
 	}
 	r.checkExhausted()
 }
 
-// addTask adds the node of a task to all subscriptions that follow the task. The caller must hold
-// r.mu.
-func (r *leaderState) addTask(t *swarmv1.Task) {
-	for _, s := range r.subscriptions {
-		if s.follows() && selects(s.selector, t) && s.join(t, all(s.options, nil), time.Now()) {
-			r.notify(t.GetNodeId())
+// addTask adds a task to all subscriptions that follow it. The caller must hold r.mu.
+func (r *leaderState) addTask(v *store.View, t *swarmv1.Task) {
+	for s := range r.subscriptions {
+		if !s.follow || !selects(s.selector, t) {
+			continue
+		}
+		known := s.sources[t.GetNodeId()] != nil
+		if from := s.addTask(t, time.Now()); from != nil && !known {
+			r.ask(v, from)
 		}
 	}
 }
 
-func (r *leaderState) disconnectNode(nodeID string) {
-	for _, s := range r.subscriptions {
-		s.failNode(nodeID, unavailable(nodeID))
+// ask starts the requests to a node, if it has a stream. The caller must hold r.mu.
+func (r *leaderState) ask(v *store.View, from *source) {
+	if r.listeners[from.nodeID] != nil {
+		from.askForPast(v, time.Now())
+		r.notify(from.nodeID)
+	}
+}
+
+// sourcesOf yields the sources of a node in all subscriptions. The caller must hold r.mu.
+func (r *leaderState) sourcesOf(nodeID string) iter.Seq[*source] {
+	return func(yield func(*source) bool) {
+		for s := range r.subscriptions {
+			if from := s.sources[nodeID]; from != nil && !yield(from) {
+				return
+			}
+		}
 	}
 }
 
 func (r *leaderState) checkExhausted() {
 	v := r.store.View()
-	for _, s := range r.subscriptions {
-		if s.follows() && s.exhausted.IsZero() && exhausted(v, s.selector) {
+	for s := range r.subscriptions {
+		if s.follow && s.exhausted.IsZero() && exhausted(v, s.selector) {
 			s.exhausted = time.Now()
 			s.changed.Notify()
 		}

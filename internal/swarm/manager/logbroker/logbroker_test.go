@@ -1,6 +1,7 @@
 package logbroker_test
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 
@@ -27,13 +28,11 @@ func TestSubscribeLogs_returnsTheLogsOfAllNodes(t *testing.T) {
 	if o := question.GetOptions(); o.GetTail() != -4 || o.GetSince() != since {
 		t.Errorf("got the options %v, want those of the subscription", o)
 	}
+	ids := map[string]string{"n0": question.GetId(), "n1": (<-n1.sent).GetId()}
 	for _, c := range []struct{ task, node, text string }{{"a", "n0", "from a"}, {"d", "n1", "from d"}} {
 		p := publish(t, b, c.node)
-		if c.node == "n1" {
-			<-n1.sent
-		}
-		p.say <- lines(question.GetId(), line(c.task, c.node, c.text, 1))
-		p.say <- end(question.GetId())
+		p.say <- lines(ids[c.node], line(c.task, c.node, c.text, 1))
+		p.say <- end(ids[c.node])
 		defer func() {
 			if err := <-p.ended; err != nil {
 				t.Error(err)
@@ -44,8 +43,8 @@ func TestSubscribeLogs_returnsTheLogsOfAllNodes(t *testing.T) {
 	if slices.Sort(got); err != nil || !slices.Equal(got, []string{"from a", "from d"}) {
 		t.Errorf("the reader got %q, %v", got, err)
 	}
-	for _, n := range []*stream[swarmv1.SubscriptionMessage]{n0, n1} {
-		if m := <-n.sent; !m.GetClose() || m.GetId() != question.GetId() {
+	for node, n := range map[string]*stream[swarmv1.SubscriptionMessage]{"n0": n0, "n1": n1} {
+		if m := <-n.sent; !m.GetClose() || m.GetId() != ids[node] {
 			t.Errorf("got %v after the end of the subscription, want Close", m)
 		}
 	}
@@ -68,7 +67,7 @@ func TestSubscribeLogs_reportsMissingLogs(t *testing.T) {
 	id := (<-n0.sent).GetId()
 	p := publish(t, b, "n0")
 	p.say <- lines(id, line("a", "n0", "from a", 1))
-	close(p.say)
+	p.say <- end(id)
 	got, err := texts(reader)
 	const want = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: " +
 		"node n1 is not available, node removed is not available, task waits has not been scheduled"
@@ -94,50 +93,13 @@ func TestSubscribeLogs_doesNotWaitForANodeThatGoesDown(t *testing.T) {
 	}
 }
 
-func TestSubscribeLogs_followsNewTasksToOtherNodes(t *testing.T) {
-	s := swarm(t, task("a", "n0", running))
-	b, stop := lead(t, s)
-	defer stop()
-	n0, n1 := listen(t, b, "n0"), listen(t, b, "n1")
-	reader := read(t, b, web, &swarmv1.LogSubscriptionOptions{Follow: true, Tail: -2})
-	first := <-n0.sent
-	if !slices.Equal(first.GetSelector().GetServiceIds(), []string{"web"}) || first.GetOptions().GetTail() != -2 {
-		t.Errorf("got the subscription %v on the first node, want service web with the last 2 lines", first)
-	}
-	write(t, s, func(tx *store.Tx) error { return tx.Create(task("b", "n1", assigned)) })
-	second := <-n1.sent
-	if second.GetId() != first.GetId() || second.GetOptions().GetTail() != 0 || !second.GetOptions().GetFollow() {
-		t.Errorf("got the subscription %v on the second node, want the same one without earlier lines", second)
-	}
-	p := publish(t, b, "n1")
-	p.say <- lines(first.GetId(), line("b", "n1", "from b", 7))
-	if m := <-reader.sent; string(m.GetMessages()[0].GetData()) != "from b" {
-		t.Errorf("got %v", m)
-	}
-
-	// A node with a new session continues from where it was.
-	p.hangUp()
-	<-p.ended
-	n1.hangUp()
-	<-n1.ended
-	again := <-listen(t, b, "n1").sent
-	if o := again.GetOptions(); again.GetId() != first.GetId() || o.GetSince().AsTime().Unix() != 7 || o.GetSince().GetNanos() != 1 {
-		t.Errorf("got the subscription %v in the node's new session, want one since the last line", again)
-	}
-
-	reader.hangUp()
-	if m := <-n0.sent; !m.GetClose() {
-		t.Errorf("got %v after the reader disconnected, want Close", m)
-	}
-}
-
 func TestPublishLogs_acceptsOnlyRequestedLogsOfTheNode(t *testing.T) {
 	s := swarm(t, task("a", "n0", running), task("b", "n1", running), task("c", "n0", running))
 	b, stop := lead(t, s)
 	defer stop()
-	n0 := listen(t, b, "n0")
 	read(t, b, &swarmv1.LogSelector{TaskIds: []string{"a"}}, follow)
-	id := (<-n0.sent).GetId()
+	const id = "" // replaced with that of a new request, because a refusal ends one
+	newID := func() string { return (<-listen(t, b, "n0").sent).GetId() }
 	mislabeled := line("a", "n0", "x", 1)
 	mislabeled.Context.ServiceId = "db"
 	for name, c := range map[string]struct {
@@ -155,13 +117,14 @@ func TestPublishLogs_acceptsOnlyRequestedLogsOfTheNode(t *testing.T) {
 		"a message that says of nothing": {"n0", lines(id, &swarmv1.LogMessage{}), codes.PermissionDenied},
 	} {
 		p := publish(t, b, c.node)
+		c.say.SubscriptionId = cmp.Or(c.say.GetSubscriptionId(), newID())
 		p.say <- c.say
 		if err := <-p.ended; status.Code(err) != c.want {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 	p := publish(t, b, "n0")
-	p.say <- lines(id)
+	p.say <- lines(newID())
 	p.say <- lines("other")
 	if err := <-p.ended; status.Code(err) != codes.InvalidArgument {
 		t.Errorf("two subscriptions in one call: got %v", err)

@@ -34,11 +34,14 @@ func (e *Executor) Logs(ctx context.Context, t *swarmv1.Task, o *swarmv1.LogSubs
 			return emitter.Err()
 		case err != nil && (!options.Follow || !errdefs.IsUnavailable(err)):
 			return err
-		case err == nil && (c == nil || !options.Follow || c.State.Status != container.StateCreated && !e.mayLog(ctx, t)):
+		case err != nil:
+		case c == nil || !options.Follow && c.State.Running:
 			return nil
+		case !options.Follow || c.State.Status != container.StateCreated && !e.mayLog(ctx, t):
+			return emitter.End()
 		}
-		if !emitter.Last().IsZero() {
-			options.Since, options.Tail = unixNano(emitter.Last().Add(1)), ""
+		if position := emitter.Position(); !position.IsZero() {
+			options.Since, options.Tail = unixNano(position.Since(o.GetSince().AsTime())), ""
 		}
 		select {
 		case <-wake:
@@ -71,7 +74,7 @@ func logOptions(o *swarmv1.LogSubscriptionOptions) (client.ContainerLogsOptions,
 	case tail < 0:
 		options.Tail = strconv.FormatInt(-(tail + 1), 10)
 	}
-	if since := o.GetSince(); since != nil {
+	if since := o.GetSince(); since.GetSeconds() != 0 {
 		options.Since = unixNano(since.AsTime())
 	}
 	return options, nil

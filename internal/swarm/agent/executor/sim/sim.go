@@ -35,6 +35,8 @@ type container struct {
 	ended   chan struct{} // nil before the start; closed when the container exits
 	err     error         // the result of Wait; set before ended is closed
 	exited  bool          // ended is closed
+	// startedAt is the time of its log line in Unix nanoseconds; set together with ended.
+	startedAt int64
 }
 
 var _ executor.Executor = (*Executor)(nil)
@@ -122,7 +124,7 @@ func (e *Executor) Start(ctx context.Context, task *swarmv1.Task) (extension.Rea
 		return extension.Started, errNoContainer(task)
 	}
 	if c.ended == nil {
-		c.ended = make(chan struct{})
+		c.ended, c.startedAt = make(chan struct{}), time.Now().UnixNano()
 		close(c.started)
 	}
 	return extension.Ready, nil
@@ -200,7 +202,7 @@ func (e *Executor) Logs(ctx context.Context, task *swarmv1.Task, options *swarmv
 		return nil
 	}
 	err := emit(&swarmv1.LogMessage{
-		Timestamp: timestamppb.Now(), Stream: swarmv1.LogStream_LOG_STREAM_STDOUT, Data: []byte(task.GetId() + " runs\n"),
+		Timestamp: timestamppb.New(time.Unix(0, c.startedAt)), Stream: swarmv1.LogStream_LOG_STREAM_STDOUT, Data: []byte(task.GetId() + " runs\n"),
 	})
 	if err != nil || !options.GetFollow() {
 		return err

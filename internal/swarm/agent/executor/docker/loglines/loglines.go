@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/logcursor"
 )
 
 const (
@@ -24,11 +25,13 @@ const (
 	maxLine = 256 << 10
 )
 
-// Emitter emits whole lines, and records the time of the last one.
+// Emitter emits each line of a log once. It joins the parts of a line that follow each other, and keeps the order of
+// the log.
 type Emitter struct {
 	emit    func(*swarmv1.LogMessage) error
-	last    time.Time // of the last line
-	emitErr error     // returned by emit
+	cursor  logcursor.Cursor
+	partial *swarmv1.LogMessage // an incomplete line that was not emitted yet
+	emitErr error               // returned by emit
 }
 
 // NewEmitter returns an Emitter that passes each line to emit.
@@ -37,6 +40,7 @@ func NewEmitter(emit func(*swarmv1.LogMessage) error) *Emitter { return &Emitter
 // Copy emits the lines of one response of the engine, which must have timestamps and details. tty is set if the
 // container has a terminal.
 func (e *Emitter) Copy(body io.Reader, tty bool) (err error) {
+	e.cursor.Rewind()
 	stdout := &lineAssembler{Emitter: e, stream: swarmv1.LogStream_LOG_STREAM_STDOUT}
 	stderr := &lineAssembler{Emitter: e, stream: swarmv1.LogStream_LOG_STREAM_STDERR}
 	if tty {
@@ -44,34 +48,46 @@ func (e *Emitter) Copy(body io.Reader, tty bool) (err error) {
 	} else {
 		_, err = stdcopy.StdCopy(stdout, stderr, body)
 	}
-	return errors.Join(err, stdout.flush(), stderr.flush())
+	return errors.Join(err, e.flush())
 }
 
-// Last returns the time of the last emitted line, or the zero time.
-func (e *Emitter) Last() time.Time { return e.last }
+// End completes the last lines of a container that has ended, so that readers do not wait for their rest.
+func (e *Emitter) End() error {
+	for _, m := range e.cursor.LineBreaks() {
+		if err := e.emit(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Position returns the position after the last emitted line.
+func (e *Emitter) Position() logcursor.Position { return e.cursor.Position }
 
 // Err returns the error with which emit has refused a line, or nil.
 func (e *Emitter) Err() error { return e.emitErr }
 
 func (e *Emitter) emitLine(m *swarmv1.LogMessage) error {
-	e.emitErr = e.emit(m)
-	if e.emitErr != nil {
-		return e.emitErr
+	if isNew, _ := e.cursor.Advance(m); isNew {
+		e.emitErr = e.emit(m)
 	}
-	e.last = m.GetTimestamp().AsTime()
-	return nil
+	return e.emitErr
 }
 
 // lineAssembler assembles lines from the engine's log messages. Each call of Write must pass one
 // message.
 type lineAssembler struct {
 	*Emitter
-	stream  swarmv1.LogStream
-	partial *swarmv1.LogMessage // an incomplete line
+	stream swarmv1.LogStream
 }
 
 func (l *lineAssembler) Write(message []byte) (int, error) {
 	head, text := splitHeader(message)
+	if l.partial != nil && l.partial.GetStream() != l.stream {
+		if err := l.flush(); err != nil {
+			return 0, err
+		}
+	}
 	if l.partial == nil {
 		l.partial = &swarmv1.LogMessage{Stream: l.stream}
 		l.partial.Timestamp, l.partial.Attrs = parseHeader(head)
@@ -84,12 +100,12 @@ func (l *lineAssembler) Write(message []byte) (int, error) {
 }
 
 // flush emits a line that has no line break.
-func (l *lineAssembler) flush() error {
-	line := l.partial
-	if l.partial = nil; line == nil || l.emitErr != nil {
-		return l.emitErr
+func (e *Emitter) flush() error {
+	line := e.partial
+	if e.partial = nil; line == nil || e.emitErr != nil {
+		return e.emitErr
 	}
-	return l.emitLine(line)
+	return e.emitLine(line)
 }
 
 // splitHeader splits a message "TIME DETAILS text". The details may be empty.
