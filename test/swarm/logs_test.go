@@ -3,7 +3,9 @@
 package swarm_test
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"strings"
 	"testing"
@@ -77,6 +79,21 @@ func TestLogs(t *testing.T) {
 		maps.DeleteFunc(past, func(task string, lines int) bool { return followed[task] >= lines })
 		return len(past) == 0
 	})
+
+	// A log that its own manager cuts does not look complete.
+	cut := client.command(t.Context(), s.clis[0], "service", "logs", "--follow", "--raw", "--tail", "0", "clock")
+	out, err := cut.StdoutPipe()
+	if err := errors.Join(err, cut.Start()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := out.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	client.daemon.Stop(t)
+	_, _ = io.Copy(io.Discard, out) // Wait returns the result
+	if cut.Wait() == nil {
+		t.Error("the command succeeded, although its manager has stopped")
+	}
 }
 
 // tickCounts has the number of lines of each task.

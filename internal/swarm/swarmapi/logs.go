@@ -14,6 +14,8 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 )
 
+var errLogCut = errors.New("this manager has ended the log early: run the command again, with --since")
+
 // logSource selects the logs of some tasks.
 type logSource struct {
 	of  *swarmv1.LogSelector
@@ -73,7 +75,11 @@ func passLogs(ctx context.Context, stream *logStream, lines *logWriter) error {
 		}
 		if err != nil {
 			lines.end()
-			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
+			switch {
+			case errors.Is(err, io.EOF):
+			case ctx.Err() != nil:
+				lines.fail(errLogCut)
+			default:
 				lines.fail(err)
 			}
 			_ = lines.flush()
