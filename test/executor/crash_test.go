@@ -100,7 +100,7 @@ func agentCrashes(t *testing.T, s *testEngine) {
 			}
 			if step.name == "start" {
 				must(t, e.Wait(ctx, job))
-				if got := readLogs(t, e, job, nil); got != "o word\n" && got != "o word" {
+				if got := readLogs(t, e, job, nil); got != "o word\n" {
 					t.Errorf("call %d, in %s: the task's output is %q", n, in, got)
 				}
 			}

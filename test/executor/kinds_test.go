@@ -114,7 +114,7 @@ func secrets(t *testing.T, s *testEngine) {
 	must(t, e.Prepare(ctx, config, files))
 	must(t, startError(e.Start(ctx, config)))
 	must(t, e.Wait(ctx, config))
-	if got := readLogs(t, e, config, nil); got != "o key=value\n" && got != "o key=value" {
+	if got := readLogs(t, e, config, nil); got != "o key=value\n" {
 		t.Errorf("the config says %q", got)
 	}
 	stranger := reader("stranger", "/run/secrets/word")

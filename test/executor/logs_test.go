@@ -23,6 +23,9 @@ func readLogs(t *testing.T, e executor.Executor, task *swarmv1.Task, o *swarmv1.
 		if age := time.Since(m.GetTimestamp().AsTime()); age < -stepTimeout || age > stepTimeout {
 			t.Errorf("a line is %s old", age)
 		}
+		if all.Len() > 0 && !strings.HasSuffix(all.String(), "\n") && string(m.GetData()) == "\n" {
+			return all.WriteByte('\n') // the executor completes the last line
+		}
 		fmt.Fprintf(&all, "%s %s", strings.ToLower(m.GetStream().String()[len("LOG_STREAM_STD"):])[:1], m.GetData())
 		for _, a := range m.GetAttrs() {
 			fmt.Fprintf(&all, " %s=%s\n", a.GetKey(), a.GetValue())
