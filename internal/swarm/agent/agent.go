@@ -55,6 +55,8 @@ type Config struct {
 	// Describe returns the current description of this node. It is called often, and must return
 	// quickly.
 	Describe func(ctx context.Context) (*swarmv1.NodeDescription, error)
+	// DescriptionChanged receives a value when Describe must be called at once; may be nil.
+	DescriptionChanged <-chan struct{}
 	// Messages is called with each session message, in order: this node's object, the managers,
 	// the network keys, the root certificates. It must not block for long.
 	Messages func(*swarmv1.SessionMessage)

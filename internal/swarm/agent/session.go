@@ -167,16 +167,17 @@ func (a *Agent) watchDescription(ctx context.Context) error {
 		}
 		select {
 		case <-time.After(interval):
-			before := a.description
-			if err := a.describe(ctx); err != nil {
-				a.cfg.Logger.Warn("cannot describe this node; the managers keep its previous description", "err", err)
-			} else if a.description != before {
-				return errNewDescription
-			}
+		case <-a.cfg.DescriptionChanged:
 		case <-a.refresh:
 			return errRefresh
 		case <-ctx.Done():
 			return ctx.Err()
+		}
+		before := a.description
+		if err := a.describe(ctx); err != nil {
+			a.cfg.Logger.Warn("cannot describe this node; the managers keep its previous description", "err", err)
+		} else if a.description != before {
+			return errNewDescription
 		}
 	}
 }

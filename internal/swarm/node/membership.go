@@ -135,7 +135,7 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 	worker := agent.New(agent.Config{
 		Connect: m.connect, Race: m.race, Describe: m.describeNode, Messages: m.onSessionMessage,
 		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
-		Instance: m.node.instance, Outage: m.reportOutage,
+		Instance: m.node.instance, Outage: m.reportOutage, DescriptionChanged: m.node.components.DescriptionChanged,
 	})
 
 	var wg sync.WaitGroup
@@ -162,8 +162,6 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 				changed = identity.Changed()
 				worker.Refresh()
 				m.conns.keepVerified()
-			case <-m.node.components.DescriptionChanged:
-				worker.Refresh()
 			case <-ctx.Done():
 				return
 			}
