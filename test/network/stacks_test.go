@@ -40,6 +40,18 @@ func (w networkTest) twoStacks(t *testing.T) {
 
 	manager.docker("service", "scale", "--detach", "stage_api=0").ok(t)
 	eventually(t, func() error { return onlyReaches(survey(), "api unknown unknown", "prod_api") })
+
+	// The node learns of the new service only after the removal.
+	manager.docker("service", "rm", "stage_api").ok(t)
+	w.service(t, "stage_late", stack+"stage", "--network", "webnet")
+	eventually(t, func() error {
+		return manager.docker("exec", "stage_web.1", "tiny", "get", "http://stage_late/").asError()
+	})
+	survey().wantOutput(t, "api unknown unknown")
+
+	// skep deploy reserves the name before it creates dev_api.
+	w.service(t, "dev_web", stack+"dev", "--network", "webnet", "--label", "skep-deploy.names=api")
+	manager.docker("exec", "dev_web.1", "tiny", "lookup", "api").wantOutput(t, "unknown")
 }
 
 // doctorSays returns an error unless the output of skep doctor contains a text.

@@ -675,8 +675,8 @@ type Balanced struct {
 	Stack string `protobuf:"bytes,10,opt,name=stack,proto3" json:"stack,omitempty"`
 	// When the service was created, in nanoseconds of Unix time.
 	Created int64 `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
-	// The hostname of all its tasks; empty if it has none, or a template.
-	Hostname      string `protobuf:"bytes,12,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// Further names that must not lead its stack to another one, such as its hostname. "#" stands for a number.
+	ReservedNames []string `protobuf:"bytes,12,rep,name=reserved_names,json=reservedNames,proto3" json:"reserved_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -788,11 +788,11 @@ func (x *Balanced) GetCreated() int64 {
 	return 0
 }
 
-func (x *Balanced) GetHostname() string {
+func (x *Balanced) GetReservedNames() []string {
 	if x != nil {
-		return x.Hostname
+		return x.ReservedNames
 	}
-	return ""
+	return nil
 }
 
 type Published struct {
@@ -1199,7 +1199,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x05stack\x18\v \x01(\tR\x05stack\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
-	"\x05READY\x10\x01\"\xe0\x02\n" +
+	"\x05READY\x10\x01\"\xeb\x02\n" +
 	"\bBalanced\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1213,8 +1213,8 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"boundPorts\x12\x14\n" +
 	"\x05stack\x18\n" +
 	" \x01(\tR\x05stack\x12\x18\n" +
-	"\acreated\x18\v \x01(\x03R\acreated\x12\x1a\n" +
-	"\bhostname\x18\f \x01(\tR\bhostnameB\b\n" +
+	"\acreated\x18\v \x01(\x03R\acreated\x12%\n" +
+	"\x0ereserved_names\x18\f \x03(\tR\rreservedNamesB\b\n" +
 	"\x06_drain\"{\n" +
 	"\tPublished\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\tR\bprotocol\x12\x1c\n" +

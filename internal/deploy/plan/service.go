@@ -66,6 +66,9 @@ func (p *planner) planServices() {
 		if err != nil {
 			p.refuse("service %s: %s", s.Spec.Name, message(err))
 		}
+		if planned.Action == Create || planned.Action == Update {
+			planned.reserve(p.namesToReserve(s))
+		}
 		p.Services = append(p.Services, planned)
 	}
 	for _, s := range p.want.Services {
@@ -84,6 +87,7 @@ func (p *planner) planService(want *stack.Service) (*Service, error) {
 	if s.Old != nil && !p.isOwn(s.Old.Spec.Labels) {
 		return s, fmt.Errorf("a service of this name exists, but not in the stack %s", p.Stack)
 	}
+	s.keepReserved(p.namesToReserve(want))
 	p.setReferences(s.Spec.TaskTemplate.ContainerSpec)
 	if err := p.setImage(s, want); err != nil {
 		return s, err

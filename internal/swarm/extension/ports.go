@@ -84,6 +84,6 @@ func (c PortConflict) Remedy() string {
 	if c.Outcome == PortShared {
 		other += ", or only other addresses with the label skep.publish"
 	}
-	return fmt.Sprintf("Stop that program or container (ss -lnp --%s sport = %d names it), or %s.",
-		c.Protocol, c.Number, other)
+	return fmt.Sprintf("Stop that program or container (ss -lnp --%s sport = %d names it), or %s. "+
+		"This ends within two minutes after the program has stopped.", c.Protocol, c.Number, other)
 }

@@ -33,8 +33,9 @@ type container struct {
 	moving   int                    // number of its networks that reachEngines has set up
 
 	// Guarded by DataPlane.mu.
-	networks  []string
-	addresses map[string]netip.Addr // by network
+	networks    []string
+	addresses   map[string]netip.Addr // by network
+	formerNames map[string]bool       // see visibleNetworks.former
 }
 
 func (c *container) isIn(network string) bool { return slices.Contains(c.networks, network) }
@@ -50,7 +51,7 @@ func (p *DataPlane) attach(is driver.Container, inherited bool) {
 	c := p.containers[is.Sandbox]
 	fresh := c == nil
 	if fresh {
-		c = &container{sandbox: is.Sandbox, inherited: inherited}
+		c = &container{sandbox: is.Sandbox, inherited: inherited, formerNames: map[string]bool{}}
 		c.ctx, c.cancel = context.WithCancel(p.ctx)
 		p.containers[is.Sandbox] = c
 	}
@@ -288,5 +289,6 @@ func (k containerNames) NameOf(a netip.Addr) string {
 
 // networks returns the container's networks. DataPlane.mu is held.
 func (k containerNames) networks() visibleNetworks {
-	return visibleNetworks{ids: k.container.networks, views: k.dataPlane.networks, own: k.container.addresses}
+	c := k.container
+	return visibleNetworks{ids: c.networks, views: k.dataPlane.networks, own: c.addresses, former: c.formerNames}
 }

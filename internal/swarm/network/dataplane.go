@@ -255,7 +255,13 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 		if p.networks[id] == nil {
 			p.networks[id] = newNetworkView()
 		}
-		if shift := p.networks[id].update(s[id]); shift.canWait {
+		shift := p.networks[id].update(s[id])
+		if len(shift.former) > 0 {
+			for _, c := range p.containersIn([]string{id}) {
+				containerNames{p, c}.networks().rememberNames(shift.former)
+			}
+		}
+		if shift.canWait {
 			p.deferGrowth(id)
 		} else {
 			shifts[id] = shift

@@ -134,7 +134,7 @@ func sameMember(a, b *skepv1.Member) bool {
 func sameService(a, b *skepv1.Balanced) bool {
 	b = proto.CloneOf(b)
 	if a.GetCreated() == 0 || b.GetCreated() == 0 {
-		b.Stack, b.Created, b.Hostname = a.GetStack(), a.GetCreated(), a.GetHostname()
+		b.Stack, b.Created, b.ReservedNames = a.GetStack(), a.GetCreated(), a.GetReservedNames()
 	}
 	if a.Drain == nil || b.Drain == nil { // only earlier releases leave it out
 		b.Drain, b.Polled, b.BoundPorts = a.Drain, a.GetPolled(), a.GetBoundPorts()

@@ -24,6 +24,8 @@ const (
 	taskHostname
 	// attachmentName is any name of a container that is not a task's.
 	attachmentName
+	// reservedName is a name that a service keeps for its stack. It has no addresses.
+	reservedName
 )
 
 // nameOwner is a service or a member that has a DNS name.
@@ -33,9 +35,6 @@ type nameOwner struct {
 	alias           bool // the name is an alias of a service, so other services may have it too
 	precedence      precedence
 }
-
-// reservesHostname reports whether the owner is a service that gives the name to its tasks as their hostname.
-func (b nameOwner) reservesHostname() bool { return b.service != "" && b.precedence == taskHostname }
 
 // reverseName is the name of an address.
 type reverseName struct {
@@ -62,14 +61,15 @@ func eachName(m *skepv1.Member, do func(name string, b nameOwner)) {
 	}
 }
 
-// eachServiceName calls do with each name of a service. Its hostname has no addresses of its own: the entry keeps
-// that name for the stack while no task has it.
+// eachServiceName calls do with each name of a service.
 func eachServiceName(s *skepv1.Balanced, do func(name string, b nameOwner)) {
 	for i, name := range append([]string{s.GetName()}, s.GetAliases()...) {
 		do(name, nameOwner{service: s.GetId(), alias: i > 0})
 		do("tasks."+name, nameOwner{service: s.GetId(), alias: i > 0, tasks: true})
 	}
-	do(s.GetHostname(), nameOwner{service: s.GetId(), precedence: taskHostname})
+	for _, name := range s.GetReservedNames() {
+		do(name, nameOwner{service: s.GetId(), precedence: reservedName})
+	}
 }
 
 // serviceOf returns the service that an owner is, or is a task of. It returns nil if the network has no such service.
@@ -107,7 +107,7 @@ func (r *networkView) lookup(name string, winner nameOwner, asker string) (all [
 	var members []*skepv1.Member
 	least := starting // a client of a single task gains nothing by not finding it
 	for _, b := range r.names[name] {
-		if b.precedence != winner.precedence || r.stackOf(b) != stack || b.reservesHostname() {
+		if b.precedence != winner.precedence || r.stackOf(b) != stack {
 			continue
 		}
 		s := r.services[b.service]

@@ -44,6 +44,8 @@ func newNetworkView() *networkView {
 type backendChanges struct {
 	set     map[netip.Addr]loadbalancer.Backends
 	removed []netip.Addr
+	// former has the previous versions of the services that were changed or removed.
+	former []*skepv1.Balanced
 	// canWait is set if large services have gained backends, and nothing else has changed.
 	canWait bool
 }
@@ -79,9 +81,11 @@ func (r *networkView) update(n *networkclient.Network) backendChanges {
 			stirred[was.GetServiceId()] = true
 		}
 	}
+	var former []*skepv1.Balanced
 	for id, was := range r.services {
 		if n.Services[id] != was {
 			r.removeService(was)
+			former = append(former, was)
 			stirred[id] = true
 			for _, a := range parseAddrs(was.GetAddresses()) {
 				moved[a] = true
@@ -109,7 +113,7 @@ func (r *networkView) update(n *networkclient.Network) backendChanges {
 			}
 		}
 	}
-	s := backendChanges{set: make(map[netip.Addr]loadbalancer.Backends, len(moved))}
+	s := backendChanges{set: make(map[netip.Addr]loadbalancer.Backends, len(moved)), former: former}
 	s.canWait = canWait && len(moved) > 0
 	for a := range moved {
 		if b, there := r.backends[a]; there {

@@ -8,6 +8,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/servicename"
 )
 
 // visibleNetworks are the networks of one container. They decide what a name means there.
@@ -15,6 +18,8 @@ type visibleNetworks struct {
 	ids   []string // in any order
 	views map[string]*networkView
 	own   map[string]netip.Addr // the container's address in each network
+	// former has the names that services of its stack have had while it ran, in lower case.
+	former map[string]bool
 }
 
 // candidate is one possible meaning of a name.
@@ -62,7 +67,7 @@ func (v visibleNetworks) candidates(name string) (all []candidate) {
 		for _, name := range names {
 			for _, b := range r.names[name] {
 				c := candidate{nameOwner: b, network: r, name: name, stack: r.stackOf(b), asker: r.owners[v.own[id]].member}
-				if c.stack == stack || !b.reservesHostname() {
+				if b.precedence != reservedName && (c.stack == stack || !v.belongsTo(stack, name)) {
 					all = append(all, c)
 				}
 			}
@@ -70,6 +75,38 @@ func (v visibleNetworks) candidates(name string) (all []candidate) {
 	}
 	slices.SortFunc(all, func(a, b candidate) int { return compareCandidates(stack, a, b) })
 	return all
+}
+
+// belongsTo reports whether a service of the container's stack has a name, reserves it, or has done so earlier.
+func (v visibleNetworks) belongsTo(stack, name string) bool {
+	for _, name := range servicename.Reservations(name) {
+		if v.former[name] {
+			return true
+		}
+		for _, id := range v.ids {
+			r := v.views[id]
+			isOwn := func(b nameOwner) bool { return b.service != "" && r.stackOf(b) == stack }
+			if r != nil && slices.ContainsFunc(r.names[name], isOwn) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// rememberNames keeps the names of the stack's services that were removed or changed. While a stack is removed, its
+// last tasks would otherwise reach another stack by them.
+func (v visibleNetworks) rememberNames(former []*skepv1.Balanced) {
+	for _, s := range former {
+		if s.GetStack() == "" || s.GetStack() != v.stack() {
+			continue
+		}
+		eachServiceName(s, func(name string, b nameOwner) {
+			if !b.tasks && len(v.former) < servicename.MaxReserved {
+				v.former[strings.ToLower(name)] = true
+			}
+		})
+	}
 }
 
 // stack returns the stack of the container. All containers and services without a stack have the stack "".
@@ -94,7 +131,6 @@ func compareCandidates(stack string, a, b candidate) int {
 		return 1
 	}
 	return cmp.Or(
-		prefer(func(c candidate) bool { return c.stack == stack && c.service != "" }),
 		cmp.Compare(a.precedence, b.precedence),
 		prefer(func(c candidate) bool { return c.stack == stack }),
 		prefer(func(c candidate) bool { return !c.alias }),

@@ -33,15 +33,6 @@ func Of(spec *swarmv1.ServiceSpec) (all []Name) {
 	return all
 }
 
-// FixedHostname returns the hostname that all tasks of a service have, or "" if it has none or uses a template.
-func FixedHostname(spec *swarmv1.ServiceSpec) string {
-	name := spec.GetTask().GetContainer().GetHostname()
-	if strings.Contains(name, "{{") {
-		return ""
-	}
-	return name
-}
-
 // Stack returns the stack of a service, or "" if it has none.
 func Stack(s *swarmv1.Service) string {
 	return s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]

@@ -113,7 +113,7 @@ func (s *subscription) take(v *store.View, now time.Time) (entries []entry, ende
 			lastActive = from.lastActive
 		}
 	}
-	entries, s.notices = append(s.notices, merge(s.sources, now)...), nil
+	entries, s.notices = slices.Concat(s.notices, merge(s.sources, now)), nil
 	switch {
 	case len(entries) > 0:
 		s.progressed.Notify()

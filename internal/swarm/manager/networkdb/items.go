@@ -189,7 +189,7 @@ func balancedOf(s *swarmv1.Service, in *network, aliases []string) *skepv1.Balan
 		}
 	}
 	if !ingress {
-		b.Stack, b.Hostname = labels[swarmv1.LabelStack], servicename.FixedHostname(s.GetSpec())
+		b.Stack, b.ReservedNames = labels[swarmv1.LabelStack], servicename.Reserved(s.GetSpec())
 		b.Created = s.GetMeta().GetCreatedAt().AsTime().UnixNano()
 		return b
 	}
