@@ -26,7 +26,7 @@ func (s *swarm) testNoWayBack(t *testing.T, ci *usertest.User) {
 		return nil
 	})
 	_, err := ci.Docker("service", "rollback", "-d", "shop_agent")
-	mustFail(t, err, "only an admin can roll back")
+	mustFail(t, err, "this would allow a rollback")
 	_, err = ci.Docker("service", "update", "-d", "--update-failure-action", "continue", "--env-add", "A=b", "shop_agent")
 	must(t, err)
 	if out := s.docker(t, s.n1, "service", "inspect", "shop_agent"); strings.Contains(out, "/host") {

@@ -61,7 +61,7 @@ func (c *Client) UpdateService(
 	switch err := c.judgePrevious(ctx, service); {
 	case err == nil:
 	case !errdefs.IsPermissionDenied(err), r.GetRollback() != swarmv1.UpdateServiceRequest_NONE:
-		return nil, because(err, "only an admin can roll back to the previous version of service "+nameOf(service))
+		return nil, because(err, "this would allow a rollback to the previous version of service "+nameOf(service))
 	case fallsBackToPrevious(service, r.GetSpec()):
 		return nil, because(err, "use --update-failure-action pause for this update, because it would allow "+
 			"a rollback to the previous version of service "+nameOf(service))
