@@ -31,8 +31,8 @@ var suites = []struct{ pkg, pattern, times string }{
 	{"swarm/manager/networkdb", "NetworkState", "10x"},
 	{"docker/engine", "TaskContainers|TaskEvents", "3x"},
 	{"multiengine/state", "TaskIndex", "3x"},
-	{"swarm/swarmapi", "Lists/(service_ls|nodes|node_ps)", "1000x"},
-	{"swarm/swarmapi", "Lists/(service_ps|progress)", "10x"},
+	{"swarm/api/swarmapi", "Lists/(service_ls|nodes|node_ps)", "1000x"},
+	{"swarm/api/swarmapi", "Lists/(service_ps|progress)", "10x"},
 }
 
 // virtualTimeSuites are packages that measure in virtual time. Only tests can do that, so with -figures their

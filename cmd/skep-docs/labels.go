@@ -9,7 +9,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // labelsPage is the template of docs/labels.md. It has the labels of Docker, the constraints and the options.

@@ -20,12 +20,12 @@ import (
 	"github.com/skep/skep/internal/docker/registrylogin"
 	"github.com/skep/skep/internal/lib/format"
 	"github.com/skep/skep/internal/lib/textfile"
-	"github.com/skep/skep/internal/swarm/engineproxy"
-	"github.com/skep/skep/internal/swarm/imagegc"
-	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/agent/imagegc"
+	"github.com/skep/skep/internal/swarm/api/engineproxy"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/runoptions"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/node"
-	"github.com/skep/skep/internal/swarm/runoptions"
-	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // daemonFlags are the unparsed flags of `skep daemon`.

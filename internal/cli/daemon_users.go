@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/daemon"
+	"github.com/skep/skep/internal/swarm/api/users"
 	"github.com/skep/skep/internal/swarm/node"
-	"github.com/skep/skep/internal/swarm/users"
 )
 
 // userListenFlags are the flags of `skep daemon` with which a manager serves users.

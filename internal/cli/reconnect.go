@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // reconnectPause is the time between two attempts of skep reconnect.

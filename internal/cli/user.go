@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/users"
+	"github.com/skep/skep/internal/swarm/api/users"
 )
 
 func newUserCommand() *cobra.Command {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/users"
+	"github.com/skep/skep/internal/swarm/api/users"
 )
 
 // userAddFlags are the unparsed flags of `skep user add`.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/users"
+	"github.com/skep/skep/internal/swarm/api/users"
 )
 
 type fullDisk struct{}

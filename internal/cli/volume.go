@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeCommand() *cobra.Command {

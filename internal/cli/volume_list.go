@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/volumetext"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeListCommand() *cobra.Command {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeMoveCommand() *cobra.Command {

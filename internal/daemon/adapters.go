@@ -12,9 +12,9 @@ import (
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/multiengine"
-	"github.com/skep/skep/internal/swarm/agent/ingress"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/node"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/skep/skep/internal/lib/dockersocket"
 	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/lib/version"
-	"github.com/skep/skep/internal/swarm/doctor"
-	"github.com/skep/skep/internal/swarm/engineinfo"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/agent/engineinfo"
+	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {

@@ -11,7 +11,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
-	"github.com/skep/skep/internal/swarm/imagegc"
+	"github.com/skep/skep/internal/swarm/agent/imagegc"
 	"github.com/skep/skep/internal/swarm/node"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/plan"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // deploymentAt returns a deployment with an empty plan, whose API is a handler.

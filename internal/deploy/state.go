@@ -24,8 +24,8 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/serviceimage"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // readState reads what a plan needs to know of the swarm.

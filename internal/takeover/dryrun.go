@@ -8,8 +8,8 @@ import (
 
 	api "github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // maxDryRunSteps ends a dry run with options that allow no progress, such as two equal ports.

@@ -6,8 +6,8 @@ import (
 
 	api "github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/takeover/loop"
 )
 

@@ -9,9 +9,9 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/skeplabel"
-	"github.com/skep/skep/internal/swarm/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // volumeChanges returns what changes for services with local volumes when skep manages them, as text.

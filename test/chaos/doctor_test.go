@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // namingLimit is how long after the beginning of a fault skep doctor may still miss it.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // faultKind is something that happens to a machine, or between two.

@@ -17,7 +17,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 	"github.com/skep/skep/internal/testing/leaktest"
 	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/crash/faultfs"

@@ -12,9 +12,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/raft"
-	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/transport/raftkeys"
 	"github.com/skep/skep/test/crash/faultfs"
 )
 

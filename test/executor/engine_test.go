@@ -19,7 +19,7 @@ import (
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/test/programs"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // pathFault is a firewall rule on n3, and a part of the cause that n2 then reports about its path to n3.

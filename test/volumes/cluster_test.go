@@ -15,8 +15,8 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/test/programs"
 )
 

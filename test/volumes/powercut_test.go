@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/testing/longtest"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/docker/go-units"
 
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // PrintList prints a row for each copy, and then what needs the user's attention.

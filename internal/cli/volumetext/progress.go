@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // progressBarWidth lets a line of progress fit into 80 columns.

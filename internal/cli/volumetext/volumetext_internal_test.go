@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func TestProgress_redrawsABarOnATerminal(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/swarm/servicename"
+	"github.com/skep/skep/internal/swarm/model/servicename"
 )
 
 // A deploy creates services in the order of their dependencies. Until a service exists, its name could lead to another

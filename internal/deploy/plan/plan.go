@@ -12,7 +12,7 @@ import (
 
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/serviceimage"
+	"github.com/skep/skep/internal/swarm/api/serviceimage"
 )
 
 // Action is what a deploy does with an object.

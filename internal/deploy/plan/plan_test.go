@@ -12,7 +12,7 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/swarm/serviceimage"
+	"github.com/skep/skep/internal/swarm/api/serviceimage"
 )
 
 // world is a swarm that carries plans out at once.

@@ -17,8 +17,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/composefile"
-	"github.com/skep/skep/internal/swarm/agent/template"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/template"
 )
 
 // addBuild adds the workload's build to the stack, if it has one.

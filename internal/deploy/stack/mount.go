@@ -12,7 +12,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/mount"
 
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func (w *workload) addMount(m mount.Mount) {

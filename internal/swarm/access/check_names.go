@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/servicename"
+	"github.com/skep/skep/internal/swarm/model/servicename"
 )
 
 // CheckNames returns a permission error if a spec would give a service a DNS name of another stack, in a network that

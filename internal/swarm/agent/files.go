@@ -8,7 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
-	"github.com/skep/skep/internal/swarm/agent/template"
+	"github.com/skep/skep/internal/swarm/model/template"
 )
 
 // payload is a secret or a config of a task.

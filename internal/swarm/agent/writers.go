@@ -10,9 +10,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/swarm/agent/template"
-	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/template"
 )
 
 // stoppingWriters indexes the tasks that are being stopped and may still write to volumes or bind mounts. The

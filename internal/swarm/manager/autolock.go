@@ -10,7 +10,7 @@ import (
 	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
 // managerKeys is the subsystem of the key that encrypts managers' own keys, in Cluster.UnlockKeys.

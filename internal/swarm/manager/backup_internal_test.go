@@ -12,7 +12,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca/catest"
+	"github.com/skep/skep/internal/swarm/transport/ca/catest"
 )
 
 // readBackup returns the snapshot that a manager sends, and whether its end was marked.

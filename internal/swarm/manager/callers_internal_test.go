@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/ca/catest"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca/catest"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
 const (

@@ -1,9 +1,9 @@
 package manager
 
 import (
-	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // VolumeCounts is the state of the swarm's local volumes.

@@ -16,7 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumecontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
 )
 
 // followLeadership runs lead during each leadership term of this manager. It returns when the raft

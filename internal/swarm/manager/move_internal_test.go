@@ -11,7 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/skep/skep/internal/swarm/ca/catest"
+	"github.com/skep/skep/internal/swarm/transport/ca/catest"
 )
 
 // freeAddr returns an address of this machine that was free just now.

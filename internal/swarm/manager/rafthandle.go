@@ -13,14 +13,14 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/issuer"
 	"github.com/skep/skep/internal/swarm/manager/raft"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/manager/roles"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
 // raftHandle gives other components access to the raft node, which is created after them. Without a

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // dockerManager is the part of a manager of Docker's swarm mode that this test needs.

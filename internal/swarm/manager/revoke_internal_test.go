@@ -16,9 +16,9 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/ca/enroll"
-	"github.com/skep/skep/internal/swarm/rpc/tunnel"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca/enroll"
+	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
 )
 
 // session opens a session, and returns a function that waits for its end.

@@ -14,7 +14,6 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/dispatcher"
@@ -22,10 +21,11 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/logbroker"
 	"github.com/skep/skep/internal/swarm/manager/networkdb"
 	"github.com/skep/skep/internal/swarm/manager/readapi"
-	"github.com/skep/skep/internal/swarm/manager/volumeapi"
+	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
-	"github.com/skep/skep/internal/swarm/rpc"
-	"github.com/skep/skep/internal/swarm/rpc/tunnel"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
+	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
 )
 
 // services are the gRPC services of a manager. Requests that only the leader can answer are

@@ -12,12 +12,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/ca/catest"
-	"github.com/skep/skep/internal/swarm/ca/enroll"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca/catest"
+	"github.com/skep/skep/internal/swarm/transport/ca/enroll"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
 // twoWorkers is a manager with a worker named db, for tests that add another. Only db has the network

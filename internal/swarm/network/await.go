@@ -7,7 +7,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // networksTimeout limits AwaitNetworks. Even busy managers send changes within 4 seconds.

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skep/skep/internal/swarm/agent/ingress"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/network/ingress"
 )
 
 // Config configures a DataPlane. Logger may be nil.

@@ -8,9 +8,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/agent/ingress"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network/driver"
+	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )

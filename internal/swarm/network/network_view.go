@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )

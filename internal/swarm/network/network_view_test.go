@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 	"github.com/skep/skep/internal/testing/longtest"

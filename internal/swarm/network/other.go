@@ -10,8 +10,8 @@ import (
 	enginenetwork "github.com/moby/moby/api/types/network"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/agent/ingress"
-	"github.com/skep/skep/internal/swarm/pathprobe"
+	"github.com/skep/skep/internal/swarm/network/ingress"
+	"github.com/skep/skep/internal/swarm/network/pathprobe"
 )
 
 var errNotLinux = errors.New("networks between nodes need Linux")

@@ -12,8 +12,8 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/network/pathprobe"
 	"github.com/skep/skep/internal/swarm/network/wireguard"
-	"github.com/skep/skep/internal/swarm/pathprobe"
 )
 
 // probeRetryInterval is how often the tunnels for probes are compared with the wanted ones, besides changes.

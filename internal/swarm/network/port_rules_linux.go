@@ -12,9 +12,9 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"github.com/skep/skep/internal/swarm/agent/ingress"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/firewall"
+	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 )
 

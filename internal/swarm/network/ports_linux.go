@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
-	"github.com/skep/skep/internal/swarm/skeplabel"
 )
 
 // setRemoteTasks makes published ports forward to tasks on other nodes.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	"github.com/skep/skep/internal/swarm/servicename"
+	"github.com/skep/skep/internal/swarm/model/servicename"
 )
 
 // visibleNetworks are the networks of one container. They decide what a name means there.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/model/servicename"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
-	"github.com/skep/skep/internal/swarm/servicename"
 )
 
 // stacked returns the service STACK_NAME with its short name as an alias. A lower n means an older service; see

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/localvolume"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 func TestRestoreVolumes_keepsMovesFromReplacingNewerData(t *testing.T) {

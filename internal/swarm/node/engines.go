@@ -10,16 +10,16 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/rpc/remotes"
-	"github.com/skep/skep/internal/swarm/rpc/tlsbatch"
-	"github.com/skep/skep/internal/swarm/rpc/tunnel"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/rpc/remotes"
+	"github.com/skep/skep/internal/swarm/transport/rpc/tlsbatch"
+	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
 )
 
 // EngineAPI is the access that managers have to this node's engine.

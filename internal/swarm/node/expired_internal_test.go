@@ -7,7 +7,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 func TestLoad_refusesAWorkersExpiredCertificate(t *testing.T) {

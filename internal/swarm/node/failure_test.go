@@ -15,9 +15,9 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 func must(t *testing.T, err error) {

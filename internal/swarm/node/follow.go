@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // addressInterval is how often the node's addresses are compared with the machine's.

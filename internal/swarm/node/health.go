@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // The sources of the node's findings.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // State is the membership state of a node, with the values of Docker's API.

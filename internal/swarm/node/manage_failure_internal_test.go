@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 func TestAwaitRestart_waitsForSpaceAndNeverRetriesABrokenDisk(t *testing.T) {

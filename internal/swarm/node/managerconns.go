@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // managerConns is the set of a node's open connections to managers. A former manager may keep its

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/finding"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 func TestReconnect_joinsASwarmInWhichAllAddressesHaveChanged(t *testing.T) {

@@ -2,7 +2,7 @@ package node
 
 import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // PortConflicts returns the conflicts that the ports of a service have on this machine, or will have.

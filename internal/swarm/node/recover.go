@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // Recovery restarts a swarm that has lost most of its managers for good, with a single manager whose

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/swarm/node"
-	"github.com/skep/skep/internal/swarm/rpc/remotes"
+	"github.com/skep/skep/internal/swarm/transport/rpc/remotes"
 )
 
 // Once a manager has a certificate, the others may count it in the quorum, even if it is stopped

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	identity "github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/node"
+	identity "github.com/skep/skep/internal/swarm/transport/ca"
 	"github.com/skep/skep/internal/testing/leaktest"
 )
 

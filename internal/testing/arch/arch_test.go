@@ -38,73 +38,22 @@ var folders = map[string][]string{
 	"testing":     {"multiengine", "docker"},
 }
 
-// inSwarm maps the packages of internal/swarm to those that they may import there, besides extension, finding,
-// localvolume, logcursor and skeplabel. A path that ends in /... stands for all packages below it, and a package without
-// a row may import none. Above all, the table keeps the components of a manager from calling each other.
-var inSwarm = map[string][]string{
-	"agent":                    {"agent/...", "rpc/remotes"},
-	"agent/executor/docker":    {"agent/executor", "agent/executor/docker/...", "agent/ingress"},
-	"agent/executor/sim":       {"agent/executor"},
-	"ca":                       {"manager/raft/raftkeys"},
-	"ca/catest":                {"ca"},
-	"ca/enroll":                {"ca", "rpc"},
-	"doctor":                   {"access", "manager", "manager/store", "manager/tasks", "node", "pathprobe", "users"},
-	"engineinfo":               {"runoptions"},
-	"engineproxy":              {"access", "node", "serviceimage", "swarmapi", "userapi", "volumecopy"},
-	"localvolume":              {"agent/template"},
-	"manager":                  {"ca", "manager/...", "rpc", "runoptions", "rpc/tunnel"},
-	"manager/allocator":        {"manager/allocator/...", "manager/reported", "manager/store", "manager/tasks", "rpc"},
-	"manager/allocator/...":    {},
-	"manager/allocator/ipam":   {"manager/allocator/idset"},
-	"manager/autoscaler":       {"manager/store", "manager/tasks"},
-	"manager/control":          {"manager/allocator/ipam", "manager/control/...", "manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "runoptions"},
-	"manager/control/...":      {"agent/template", "manager/tasks", "placement/constraint"},
-	"manager/dispatcher":       {"manager/reported", "manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
-	"manager/issuer":           {"ca", "manager/store", "rpc"},
-	"manager/keymanager":       {"manager/store"},
-	"manager/logbroker":        {"manager/store", "manager/tasks", "manager/leaderstate", "rpc"},
-	"manager/networkdb":        {"agent/template", "manager/store", "manager/tasks", "rpc"},
-	"manager/nodeinfo":         {"manager/store", "manager/tasks", "placement/nodeset"},
-	"manager/orchestrator":     {"manager/orchestrator/...", "manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "placement/..."},
-	"manager/orchestrator/...": {"manager/tasks", "placement/constraint"},
-	"manager/raft":             {"manager/raft/raftlog", "manager/raft/transport", "manager/store", "rpc"},
-	"manager/raft/raftlog":     {"manager/raft/raftkeys"},
-	"manager/readapi":          {"access", "manager/store", "manager/tasks", "rpc", "scope"},
-	"manager/roles":            {"manager/store"},
-	"manager/scheduler":        {"manager/startorder", "manager/store", "manager/tasks", "manager/volumes", "placement/..."},
-	"manager/startorder":       {"manager/store", "manager/tasks"},
-	"manager/store":            {"manager/store/ptree"},
-	"manager/store/...":        {"manager/store"},
-	"manager/tasks":            {"placement/constraint"},
-	"manager/volumeapi":        {"manager/store", "manager/tasks", "manager/volumes", "placement/...", "volumestatus"},
-	"manager/volumecontroller": {"manager/store", "manager/tasks", "manager/volumes"},
-	"manager/volumes":          {"manager/store", "manager/tasks", "placement/..."},
-	"manager/watchapi":         {"manager/store"},
-	"network":                  {"agent/ingress", "network/...", "pathprobe"},
-	"network/driver":           {"network/wireguard"},
-	"network/firewall":         {"network/loadbalancer"},
-	"network/loadbalancer":     {"network/nftrules"},
-	"network/wireguard":        {"network/nftrules"},
-	"network/networkclient":    {"rpc"},
-	"node":                     {"agent", "agent/executor", "ca", "ca/enroll", "manager", "manager/...", "node/...", "rpc", "rpc/...", "runoptions"},
-	"node/dockerstate":         {"ca", "manager/raft/raftkeys", "manager/store"},
-	"placement/nodeset":        {"placement/constraint", "runoptions"},
-	"readsocket":               {"access", "node", "swarmapi"},
-	"rpc":                      {"ca", "rpc/tlsbatch"},
-	"scope":                    {"access", "volumestatus"},
-	"serviceimage":             {"manager/tasks"},
-	"skeplabel":                {"runoptions"},
-	"swarmapi":                 {"access", "node", "ca", "scope", "swarmapi/convert", "manager/control/validate", "placement/constraint", "serviceimage", "users", "volumestatus"},
-	"swarmapi/swarmtest":       {"node", "ca", "swarmapi", "manager/control", "manager/store", "manager/store/storetest", "manager/volumeapi", "manager/watchapi", "rpc"},
-	"swarmengine":              {"engineproxy", "manager/autoscaler", "manager/scheduler", "node", "placement/nodeset", "runoptions", "scope", "swarmstate", "userapi", "volumecopy"},
-	"swarmstate":               {"manager/store", "manager/tasks", "manager/volumes", "runoptions"},
-	"userapi":                  {"access", "scope", "serviceimage", "swarmapi", "volumestatus"},
-	"users":                    {"access"},
-	"users/authn":              {"access", "node", "users"},
-	"volumecopy":               {"volumecopy/archive"},
-
-	"agent/executor/docker/taskfiles": {"agent/executor"},
+// swarmFolders maps each folder of internal/swarm to the other folders there that it may import.
+// CONTRIBUTING.md has the same as a picture.
+var swarmFolders = map[string][]string{
+	"api":       {"node", "manager", "agent", "network", "access", "transport", "model"},
+	"node":      {"manager", "agent", "network", "access", "transport", "model"},
+	"manager":   {"access", "transport", "model"},
+	"agent":     {"network", "transport", "model"},
+	"network":   {"transport", "model"},
+	"access":    {"model"},
+	"transport": {"model"},
+	"model":     {},
 }
+
+// managerLibraries contains the packages of internal/swarm/manager that all its components may import.
+// The components themselves never call each other: each one watches the store.
+var managerLibraries = []string{"store", "nodeset", "volumes", "startorder", "reported", "leaderstate", "allocator/ipam", "allocator/idset"}
 
 // foreign contains modules that must not be imported: skep replaces them, or they are
 // internals of Docker Engine.
@@ -167,38 +116,35 @@ func TestImports_followThePicture(t *testing.T) {
 	}
 }
 
-func TestImports_inSwarmFollowTheTable(t *testing.T) {
+func TestImports_inSwarmFollowThePicture(t *testing.T) {
+	const swarm = module + "/internal/swarm/"
 	for _, p := range packages(t, "./internal/swarm/...") {
-		_, from, _ := folderOf(p.ImportPath)
-		allowed := append(rowOf(from), "extension", "finding", "localvolume", "logcursor", "servicename", "skeplabel")
+		from, _, _ := strings.Cut(strings.TrimPrefix(p.ImportPath, swarm), "/")
+		allowed, known := swarmFolders[from]
+		if !known {
+			t.Errorf("%s is in none of the folders that CONTRIBUTING.md shows", p.ImportPath)
+		}
 		for _, imported := range p.Imports {
-			folder, to, _ := folderOf(imported)
-			if folder == "swarm" && !slices.ContainsFunc(allowed, func(rule string) bool { return covers(rule, to) }) {
-				t.Errorf("swarm/%s must not import swarm/%s: use the store or an interface, or change inSwarm", from, to)
+			name, inSwarm := strings.CutPrefix(imported, swarm)
+			to, _, _ := strings.Cut(name, "/")
+			if inSwarm && to != from && !slices.Contains(allowed, to) {
+				t.Errorf("%s must not import %s: declare an interface, or move what both need further down", p.ImportPath, imported)
 			}
 		}
 	}
 }
 
-// rowOf returns a package's row of inSwarm. An exact path takes precedence over one with /... .
-func rowOf(name string) []string {
-	for row := name; row != "."; row = path.Dir(row) {
-		key := row
-		if row != name {
-			key += "/..."
-		}
-		if rules, ok := inSwarm[key]; ok {
-			return slices.Clone(rules)
+func TestImports_keepTheComponentsOfAManagerApart(t *testing.T) {
+	const manager = module + "/internal/swarm/manager/"
+	for _, p := range packages(t, "./internal/swarm/manager/...") {
+		for _, imported := range p.Imports {
+			name, inManager := strings.CutPrefix(imported, manager)
+			ownPart := strings.HasPrefix(imported, p.ImportPath+"/")
+			if inManager && !ownPart && !slices.Contains(managerLibraries, name) {
+				t.Errorf("%s must not import %s: use the store", p.ImportPath, imported)
+			}
 		}
 	}
-	return nil
-}
-
-func covers(rule, name string) bool {
-	if prefix, ok := strings.CutSuffix(rule, "/..."); ok {
-		return strings.HasPrefix(name, prefix+"/")
-	}
-	return rule == name
 }
 
 func TestProduct_containsNoTestSupport(t *testing.T) {

@@ -28,8 +28,8 @@ import (
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/standalone/hub"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/manager"
-	"github.com/skep/skep/internal/swarm/swarmapi"
 )
 
 var update = flag.Bool("update", false, "add what is new to the lists in testdata; nothing is removed from them")

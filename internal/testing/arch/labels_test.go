@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // notLabels are names that start with "skep." and are index entries of tasks, or options of networks.
@@ -25,7 +25,7 @@ func TestLabels_areAllInTheTable(t *testing.T) {
 	for _, line := range names(t) {
 		name := strings.TrimPrefix(line, "label ")
 		if strings.HasPrefix(name, "skep.") && !slices.Contains(known, name) {
-			t.Errorf("%s has no row in internal/swarm/skeplabel/table.go; if it is no label, add it to notLabels", name)
+			t.Errorf("%s has no row in internal/swarm/model/skeplabel/table.go; if it is no label, add it to notLabels", name)
 		}
 	}
 }

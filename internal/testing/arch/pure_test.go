@@ -14,7 +14,7 @@ var impure = regexp.MustCompile(`^(time\.(Now|Since|Until|Sleep|After|NewTimer)|
 
 func TestReconciler_isPure(t *testing.T) {
 	fset := token.NewFileSet()
-	for _, p := range packages(t, "./internal/swarm/manager/orchestrator/reconciler", "./internal/swarm/extension") {
+	for _, p := range packages(t, "./internal/swarm/manager/orchestrator/reconciler", "./internal/swarm/model/extension") {
 		for _, name := range p.GoFiles {
 			for n := range ast.Preorder(parse(t, fset, filepath.Join(p.Dir, name), nil)) {
 				selector, ok := n.(*ast.SelectorExpr)

@@ -31,7 +31,7 @@ func TestStatusText_isComparedOnlyInExtension(t *testing.T) {
 		if !internal || !slices.Contains([]string{"swarm", "daemon", "takeover", "ui", "cli"}, folder) {
 			continue // the others never see a status
 		}
-		if rest == "extension" || rest == "manager/store" { // the store only shares equal strings
+		if rest == "model/extension" || rest == "manager/store" { // the store only shares equal strings
 			continue
 		}
 		var files []*ast.File
@@ -39,7 +39,7 @@ func TestStatusText_isComparedOnlyInExtension(t *testing.T) {
 			files = append(files, parse(t, fset, filepath.Join(p.Dir, name), nil))
 		}
 		for _, at := range comparisons(t, fset, imports, files) {
-			t.Errorf("%s: the text of a status is compared; get a typed value from internal/swarm/extension", at)
+			t.Errorf("%s: the text of a status is compared; get a typed value from internal/swarm/model/extension", at)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (f textFlow) compares(n ast.Node) bool {
 
 // Index entries are read by extension, and are otherwise only stored, copied or selected by their key.
 func TestIndexEntries_areReadOnlyByExtension(t *testing.T) {
-	allowed := []string{"extension", "manager/store", "manager/watchapi", "swarmapi/convert"}
+	allowed := []string{"model/extension", "manager/store", "manager/watchapi", "api/swarmapi/convert"}
 	for _, p := range packages(t, "./internal/...") {
 		if _, rest, _ := folderOf(p.ImportPath); slices.Contains(allowed, rest) {
 			continue

@@ -16,8 +16,8 @@ import (
 
 	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/docker/rawjson"
-	"github.com/skep/skep/internal/swarm/serviceimage"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/url"
 
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // runJob starts a run as docker service update --force does.

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/placement/constraint"
+	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/ui/model"
 )
 

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/doctor"
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/ui/model"
 )
 

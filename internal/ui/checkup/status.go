@@ -6,7 +6,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/skep/skep/internal/swarm/finding"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/ui/model"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // Ability is a label of skep on a service or its containers, and what it does.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func specWith(on skeplabel.Object, name, value string) *swarmv1.ServiceSpec {

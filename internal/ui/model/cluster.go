@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 
 	"github.com/moby/moby/api/types/swarm"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // Health groups the states of tasks, nodes and containers.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/placement/constraint"
+	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 const nanoCPUs = 1e9

@@ -3,7 +3,7 @@ package model
 import (
 	"slices"
 
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // This file predicts what the API refuses, so that pages do not offer it.

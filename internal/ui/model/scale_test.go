@@ -17,10 +17,10 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/node"
-	"github.com/skep/skep/internal/swarm/swarmapi"
-	"github.com/skep/skep/internal/swarm/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/ui/model"
 )
 

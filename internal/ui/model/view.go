@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // Feed provides views of a cluster.

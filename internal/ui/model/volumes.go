@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/ui/model"
 )
 

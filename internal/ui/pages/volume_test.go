@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 

@@ -11,7 +11,7 @@ import (
 	"io/fs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // Executor runs tasks on this node. It is safe for concurrent use. For one task, only Wait,

@@ -15,8 +15,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
 func newStore(t *testing.T, objects ...store.Object) *store.Store {

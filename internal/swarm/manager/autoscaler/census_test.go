@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // censusOf returns the census of a service with a letter for each replica: w is warm, c cold, p pending, x runs

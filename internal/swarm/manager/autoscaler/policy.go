@@ -4,7 +4,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // cpusOf returns how many processors each task may use: its limit, its reservation, or one.

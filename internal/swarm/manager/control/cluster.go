@@ -10,7 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func (s *Server) GetCluster(ctx context.Context, req *swarmv1.GetClusterRequest) (*swarmv1.GetClusterResponse, error) {

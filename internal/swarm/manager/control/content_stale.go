@@ -5,7 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // A spec names configs and secrets, but not their data. So a task may match a spec, and still have data that was

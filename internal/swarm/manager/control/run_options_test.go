@@ -8,8 +8,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control"
-	"github.com/skep/skep/internal/swarm/runoptions"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/runoptions"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func TestRunOptions_thatTheManagersForbid(t *testing.T) {

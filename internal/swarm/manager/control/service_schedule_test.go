@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // scheduledSpec returns a job, which has no schedule if that is "".

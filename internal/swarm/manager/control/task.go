@@ -6,8 +6,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 func (s *Server) GetTask(ctx context.Context, req *swarmv1.GetTaskRequest) (*swarmv1.GetTaskResponse, error) {

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/reported"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
 // writeTimeout limits how long Session waits for the node's status to be committed. Engines give up if

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // authority signs certificates according to the cluster's root and spec.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // bridge is the certificate of the current root, cross-signed by the previous one. While there are

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 const (

@@ -23,8 +23,8 @@ import (
 	"sync/atomic"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // Config configures an [Issuer].

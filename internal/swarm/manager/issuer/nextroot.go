@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // minRootValidity is the least remaining validity of a root certificate that a user provides.

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/issuer"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 func TestNextRoot_isUnchangedWithoutARequest(t *testing.T) {

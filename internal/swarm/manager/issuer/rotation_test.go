@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // live makes nodes renew their certificates on request, until the test ends.

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 // requestedWithToken is Certificate.RequestedWith of a node that had no certificate on record before.

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/ca/catest"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca/catest"
 )
 
 func (s *swarm) accepts(identity *ca.Identity) bool {

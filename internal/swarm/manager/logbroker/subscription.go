@@ -7,9 +7,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
-	"github.com/skep/skep/internal/swarm/logcursor"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/model/logcursor"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 const (

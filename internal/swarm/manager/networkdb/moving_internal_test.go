@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // Containers on skep's nodes must not keep a virtual IP that goes away with the engines.

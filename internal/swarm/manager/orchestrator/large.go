@@ -7,7 +7,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // This file is tuning for services with many tasks. Without it the orchestrator would make the same

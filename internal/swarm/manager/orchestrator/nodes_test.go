@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
-	"github.com/skep/skep/internal/swarm/placement/nodeset"
 )
 
 func TestBlocks_onlyIfStoppingTheOldTaskMakesRoom(t *testing.T) {

@@ -20,10 +20,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/rpc"
+	"github.com/skep/skep/internal/swarm/transport/raftkeys"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
 // testTimeout ends tests that hang; it is much longer than they usually take.

@@ -7,7 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/scope"
+	"github.com/skep/skep/internal/swarm/access/scope"
 )
 
 // read calls a method of the Control service in the role of a reading task.

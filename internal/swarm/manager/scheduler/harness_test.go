@@ -13,7 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // swarm is a leader's store with a running scheduler, and helpers to change and check objects.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/skep/skep/internal/swarm/placement/nodeset"
+	"github.com/skep/skep/internal/swarm/manager/nodeset"
 )
 
 // Others reports the resources of containers that are not tasks, such as those of docker run.

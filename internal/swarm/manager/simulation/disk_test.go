@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // storage has the disks of all machines, and what the invariants expect to find on them.

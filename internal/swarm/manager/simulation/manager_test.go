@@ -13,7 +13,6 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control"
@@ -22,7 +21,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumecontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // manager is one of the managers that share the log, with all components that a leader runs for

@@ -18,8 +18,8 @@ import (
 	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
-	"github.com/skep/skep/internal/swarm/extension"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // engine simulates a container engine, which keeps running without an agent. The image's name

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
 	"github.com/skep/skep/internal/swarm/manager/store/ptree"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // View is an immutable snapshot of the store. Reading it needs no locks or copies. The returned

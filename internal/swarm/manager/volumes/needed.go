@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/localvolume"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // Needed returns the names of the volumes that a node must keep even if no container uses them: those that are being

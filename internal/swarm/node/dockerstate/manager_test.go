@@ -14,9 +14,9 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/ca"
-	"github.com/skep/skep/internal/swarm/ca/catest"
 	"github.com/skep/skep/internal/swarm/node/dockerstate"
+	"github.com/skep/skep/internal/swarm/transport/ca"
+	"github.com/skep/skep/internal/swarm/transport/ca/catest"
 )
 
 const (

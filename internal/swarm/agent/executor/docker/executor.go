@@ -18,7 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/taskfiles"
-	"github.com/skep/skep/internal/swarm/agent/ingress"
+	"github.com/skep/skep/internal/swarm/network/ingress"
 )
 
 // Config configures an Executor.

@@ -15,8 +15,8 @@ import (
 	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
-	"github.com/skep/skep/internal/swarm/finding"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // maxLeftoverStops is the number of containers that are stopped at a time. Most of that time is their grace period.

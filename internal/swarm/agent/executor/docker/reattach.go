@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/swarm/finding"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // displaced is a container of docker run that was disconnected from a network of a former swarm. It waits

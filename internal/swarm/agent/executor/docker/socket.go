@@ -14,7 +14,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/dockersocket"
 	"github.com/skep/skep/internal/lib/faultlog"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // Socket is a socket of skep that tasks get when they mount the engine's socket.

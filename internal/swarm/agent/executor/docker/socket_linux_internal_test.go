@@ -8,7 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func TestServeSwarm_replacesTheEnginesSocket(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // ServeReadSocket sets the socket for tasks with the label skep.socket=read. full are the paths of this node's

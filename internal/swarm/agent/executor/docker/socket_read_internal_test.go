@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func readingTask(source string) *swarmv1.Task {

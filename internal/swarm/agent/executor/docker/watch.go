@@ -14,7 +14,7 @@ import (
 	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/swarm/agent/executor"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/extension"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // MTU returns an error if no container could join a new network because of its MTU. Other invalid values have

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/agent/template"
+	"github.com/skep/skep/internal/swarm/model/template"
 )
 
 // Data has at least 1 byte and less than these limits: it must fit into an entry of the Raft log,

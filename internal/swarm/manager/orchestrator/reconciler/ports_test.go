@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func TestReconcile_replacesATaskThatPublishesOtherPortsThanItsService(t *testing.T) {

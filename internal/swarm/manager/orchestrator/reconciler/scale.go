@@ -6,9 +6,9 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/localvolume"
-	"github.com/skep/skep/internal/swarm/manager/tasks"
-	"github.com/skep/skep/internal/swarm/placement/constraint"
+	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // maxNewSlots limits the slots that one plan adds, so that a mistyped number of replicas does not

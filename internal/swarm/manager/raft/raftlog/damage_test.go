@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/skep/skep/internal/lib/format"
-	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/transport/raftkeys"
 )
 
 // newClosedLog returns a closed log with a snapshot, several writes and several segments.

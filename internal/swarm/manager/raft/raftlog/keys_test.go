@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/transport/raftkeys"
 )
 
 func TestRotateKey_makesTheOldKeyUseless(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
+	"github.com/skep/skep/internal/swarm/transport/raftkeys"
 )
 
 const (

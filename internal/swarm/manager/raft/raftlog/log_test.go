@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
+	"github.com/skep/skep/internal/swarm/transport/raftkeys"
 	"github.com/skep/skep/internal/testing/leaktest"
 )
 

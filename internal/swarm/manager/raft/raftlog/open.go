@@ -17,7 +17,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/durable"
-	"github.com/skep/skep/internal/swarm/manager/raft/raftkeys"
+	"github.com/skep/skep/internal/swarm/transport/raftkeys"
 )
 
 // Exists reports whether dir holds a log, or has held one whose segments are lost.

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // hostPorts returns the ports that the container itself publishes. Others are published by the

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/logcursor"
+	"github.com/skep/skep/internal/swarm/model/logcursor"
 )
 
 const (

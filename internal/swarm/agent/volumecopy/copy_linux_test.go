@@ -1,0 +1,336 @@
+package volumecopy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// serve serves h in memory until the test ends.
+func serve(t *testing.T, h http.Handler) func(context.Context) (net.Conn, error) {
+	pipe, server := rpc.NewPipe(), &http.Server{Handler: h}
+	go func() { _ = server.Serve(pipe) }()
+	t.Cleanup(func() {
+		_ = server.Close()
+		time.Sleep(time.Second) // package http lingers on connections with unread requests
+	})
+	return pipe.Dial
+}
+
+func mountMemory(t *testing.T, dir string) {
+	t.Helper()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"); err != nil {
+		t.Skipf("this test needs root: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }) // it may have gone with its parent
+}
+
+// machine is a node with an engine that knows only the volume "data".
+type machine struct {
+	Node
+	t    *testing.T
+	root string
+
+	mu              sync.Mutex
+	labels, options map[string]string
+	security        []string
+	// containers answers the next requests for running containers with these names; "" is none.
+	containers []string
+}
+
+func newMachine(t *testing.T, name string) *machine {
+	m := &machine{Node: Node{Name: name}, t: t, root: t.TempDir()}
+	mountMemory(t, m.root)
+	must(t, os.Mkdir(m.root+"/volumes", 0o700))
+	m.startDaemon()
+	return m
+}
+
+func (m *machine) startDaemon() {
+	dial := serve(m.t, m)
+	dialEngine := func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }
+	server, err := NewServer("unix:///engine", dialEngine, true, slog.New(slog.DiscardHandler))
+	must(m.t, err)
+	if !server.CanCopy() {
+		m.t.Skip(server.unreadable)
+	}
+	m.Dial = serve(m.t, server)
+	go server.Run(m.t.Context())
+	synctest.Wait()
+}
+
+func (m *machine) dataDir() string { return m.root + "/volumes/data/_data" }
+
+func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var answer any
+	switch r.URL.Path {
+	case "/info":
+		answer = map[string]any{"ID": m.Name, "DockerRootDir": m.root, "SecurityOptions": m.security}
+	case "/volumes/create":
+		var body struct{ Labels map[string]string }
+		must(m.t, errors.Join(json.NewDecoder(r.Body).Decode(&body), os.MkdirAll(m.dataDir(), 0o755)))
+		m.labels = body.Labels
+	case "/volumes/data":
+		if _, err := os.Lstat(m.dataDir()); err != nil {
+			http.NotFound(w, r)
+			return
+		}
+		answer = map[string]any{"Driver": "local", "Mountpoint": m.dataDir(), "Labels": m.labels, "Options": m.options}
+	case "/containers/json":
+		if len(m.containers) > 0 && m.containers[0] != "" {
+			answer = []any{map[string]any{"Names": []string{"/" + m.containers[0]}}}
+		}
+		m.containers = m.containers[min(1, len(m.containers)):]
+	}
+	_ = dockerapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+func (m *machine) write(content string) {
+	must(m.t, os.MkdirAll(m.dataDir(), 0o755))
+	must(m.t, os.WriteFile(m.dataDir()+"/file", []byte(content), 0o644))
+}
+
+func (m *machine) wantContent(want string) {
+	m.t.Helper()
+	if got, _ := os.ReadFile(m.dataDir() + "/file"); string(got) != want {
+		m.t.Errorf("%s has %.20q, want %.20q", m.Name, got, want)
+	}
+}
+
+func (m *machine) wantStaged(want int) {
+	m.t.Helper()
+	synctest.Wait()
+	outside, _ := filepath.Glob(m.root + "/skep-staging/*")
+	inside, _ := filepath.Glob(m.root + "/volumes/*/skep-staging/*")
+	if len(outside)+len(inside) != want {
+		m.t.Errorf("%s has staged %v %v, want %d", m.Name, outside, inside, want)
+	}
+}
+
+// withMachines runs a test with a source that has data, and a target without the volume.
+func withMachines(t *testing.T, test func(t *testing.T, from, to *machine)) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to := newMachine(t, "n1"), newMachine(t, "n2")
+		from.write("current")
+		test(t, from, to)
+	})
+}
+
+func (m *machine) copyFrom(source Node, attempt string) error {
+	return Copy(m.t.Context(), "data", source, m.Node, attempt, func(int64) {})
+}
+
+func wantError(t *testing.T, err error, text string, dueToTarget bool) {
+	t.Helper()
+	_, isTarget := errors.AsType[*localvolume.TargetError](err)
+	if err == nil || !strings.Contains(err.Error(), text) || isTarget != dueToTarget {
+		t.Errorf("error %v (due to the target: %t), want %q (%t)", err, isTarget, text, dueToTarget)
+	}
+}
+
+func TestInstall_createsTheVolumeWithTheLabelsOfTheSource(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		content := strings.Repeat("x", 1<<20)
+		from.write(content)
+		from.labels = map[string]string{"com.docker.stack.namespace": "shop"}
+		var copied int64
+		must(t, Copy(t.Context(), "data", from.Node, to.Node, "a", func(n int64) { copied = n }))
+		if entries, _ := os.ReadDir(to.root + "/volumes"); len(entries) > 0 || copied < 1<<20 {
+			t.Errorf("before Install, the engine sees %v, and the progress is %d", entries, copied)
+		}
+		must(t, to.Install(t.Context(), "data", "a"))
+		to.wantContent(content)
+		to.wantStaged(0)
+		if to.labels["com.docker.stack.namespace"] != "shop" {
+			t.Errorf("labels %v", to.labels)
+		}
+	})
+}
+
+func TestInstall_takesOnlyTheLatestAttemptAndOnlyOnce(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		to.write("older")
+		must(t, errors.Join(to.copyFrom(from.Node, "a"), to.copyFrom(from.Node, "b")))
+		must(t, to.Discard(t.Context(), "data", "a"))
+		to.wantStaged(1)
+		wantError(t, to.Install(t.Context(), "data", "a"), "the copied data is gone", true)
+		to.wantContent("older")
+		must(t, to.Install(t.Context(), "data", "b"))
+		wantError(t, to.Install(t.Context(), "data", "b"), "the copied data is gone", true)
+		to.wantContent("current")
+	})
+}
+
+func TestInstall_keepsTheVolumeOfARunningContainer(t *testing.T) {
+	for _, containers := range [][]string{{"db"}, {"", "db"}} {
+		withMachines(t, func(t *testing.T, from, to *machine) {
+			to.write("older")
+			must(t, to.copyFrom(from.Node, "a"))
+			to.containers = containers
+			wantError(t, to.Install(t.Context(), "data", "a"), "on node n2: container db runs", true)
+			to.wantContent("older")
+		})
+	}
+}
+
+func TestInstall_worksIfVolumesHaveTheirOwnDisk(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		mountMemory(t, to.root+"/volumes")
+		must(t, to.copyFrom(from.Node, "a"))
+		to.wantStaged(1)
+		must(t, to.Install(t.Context(), "data", "a"))
+		to.wantContent("current")
+		to.wantStaged(0)
+	})
+}
+
+func TestServer_removesStagedData(t *testing.T) {
+	ends := map[string]func(*machine){
+		"discarded": func(m *machine) { must(m.t, m.Discard(m.t.Context(), "data", "a")) },
+		"restart":   (*machine).startDaemon,
+		"forgotten": func(*machine) { time.Sleep(stagedLifetime + 2*expiryInterval) },
+	}
+	for name, end := range ends {
+		t.Run(name, func(t *testing.T) {
+			withMachines(t, func(t *testing.T, from, to *machine) {
+				must(t, to.copyFrom(from.Node, "a"))
+				to.wantStaged(1)
+				end(to)
+				to.wantStaged(0)
+				wantError(t, to.Install(t.Context(), "data", "a"), "the copied data is gone", true)
+			})
+		})
+	}
+}
+
+func TestCopy_saysWhyAndWhereItFails(t *testing.T) {
+	answering := func(m *machine, body string) {
+		m.Dial = serve(m.t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }))
+	}
+	tests := []struct {
+		want        string
+		dueToTarget bool
+		prepare     func(from, to *machine)
+	}{
+		{"n1: container db runs", false, func(from, _ *machine) { from.containers = []string{"db"} }},
+		{"n1: container late runs", false, func(from, _ *machine) { from.containers = []string{"", "late"} }},
+		{"n1: the volume does not exist", false, func(from, _ *machine) { _ = os.RemoveAll(from.dataDir()) }},
+		{"n1: the volume has driver options (o)", false, func(from, _ *machine) {
+			from.options = map[string]string{"o": "size=1g"}
+		}},
+		{"n1: it runs without skep", false, func(from, _ *machine) { from.Dial = serve(from.t, http.NotFoundHandler()) }},
+		{"from node n1: the stream of data is invalid", false, func(from, _ *machine) { answering(from, "{}\nother") }},
+		{"n2: the engines map users differently", true, func(from, _ *machine) { from.security = []string{"name=userns"} }},
+		{"n2: its engine is rootless", true, func(_, to *machine) { to.security = []string{"name=rootless"} }},
+		{"n2: its skep daemon does not see", true, func(_, to *machine) {
+			must(to.t, os.WriteFile(to.root+"/engine-id", []byte("another"), 0o600))
+		}},
+		{"n2: a file system is mounted", true, func(_, to *machine) {
+			must(to.t, os.MkdirAll(to.dataDir()+"/disk", 0o755))
+			mountMemory(to.t, to.dataDir()+"/disk")
+		}},
+		{"n2: the volume's directory is a link", true, func(_, to *machine) {
+			must(to.t, errors.Join(os.Mkdir(to.root+"/volumes/data", 0o755), os.Symlink(to.root, to.dataDir())))
+		}},
+		{`n2: "file": the disk has no room`, true, func(from, to *machine) {
+			from.write(strings.Repeat("x", 6<<20))
+			to.write(strings.Repeat("x", 6<<20))
+		}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.want, func(t *testing.T) {
+			withMachines(t, func(t *testing.T, from, to *machine) {
+				tc.prepare(from, to)
+				wantError(t, to.copyFrom(from.Node, "a"), tc.want, tc.dueToTarget)
+				to.wantStaged(0)
+			})
+		})
+	}
+}
+
+// silent returns a node that begins to answer an export, and then neither reads nor writes until the test ends.
+func silent(t *testing.T) Node {
+	return Node{Name: "silent", Dial: serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, opDiscard) {
+			return
+		}
+		if strings.HasSuffix(r.URL.Path, opExport) {
+			_, _ = io.WriteString(w, "{}\n")
+			w.(http.Flusher).Flush()
+		}
+		<-t.Context().Done()
+	}))}
+}
+
+func TestCopy_endsIfANodeStalls(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		wantError(t, to.copyFrom(silent(t), "a"), "node silent", false)
+		to.wantStaged(0)
+		err := Copy(t.Context(), "data", from.Node, silent(t), "a", func(int64) {})
+		wantError(t, err, "to node silent: no data has moved", true)
+	})
+}
+
+func TestCopy_replacesTheCopyOfAnEarlierLeaderAtOnce(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		earlier := make(chan error, 1)
+		stuck := silent(t)
+		go func() { earlier <- to.copyFrom(stuck, "a") }()
+		to.wantStaged(1)
+		began := time.Now()
+		must(t, to.copyFrom(from.Node, "b"))
+		if err := <-earlier; err == nil || time.Since(began) > answerGrace {
+			t.Errorf("the earlier copy has ended after %s with %v", time.Since(began), err)
+		}
+		must(t, to.Install(t.Context(), "data", "b"))
+		to.wantContent("current")
+	})
+}
+
+func TestUsage_reportsSizeAndRoom(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		got, err := from.Usage(t.Context(), "data", 0)
+		want := Usage{Exists: true, Measured: true, Bytes: 4096, Files: 1, Free: got.Free, LastChange: got.LastChange}
+		if got != want || got.LastChange == 0 || err != nil {
+			t.Errorf("%+v, %v", got, err)
+		}
+		got, err = to.Peek(t.Context(), "data")
+		if want := (Usage{Measured: true, Free: 8<<20 - 8<<20/20}); got != want || err != nil {
+			t.Errorf("without the volume: %+v, %v", got, err)
+		}
+		from.options = map[string]string{"device": "/srv"}
+		if got, err := from.Peek(t.Context(), "data"); got.Measured || got.Immovable == "" || err != nil {
+			t.Errorf("with driver options: %+v, %v", got, err)
+		}
+		if _, err := from.Usage(t.Context(), "..", 0); err == nil {
+			t.Error("a path was taken for a name")
+		}
+	})
+}

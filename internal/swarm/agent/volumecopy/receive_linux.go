@@ -1,0 +1,208 @@
+package volumecopy
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+)
+
+// expiryInterval is the time between two looks for staged data that has expired.
+const expiryInterval = time.Hour
+
+// Run removes staged data that is not needed, first that of an earlier process, until ctx is done.
+func (s *Server) Run(ctx context.Context) {
+	if s.unreadable != "" {
+		s.log.Warn("volumes cannot move from or to this node", "reason", s.unreadable)
+		return
+	}
+	expiry := time.NewTicker(expiryInterval)
+	defer expiry.Stop()
+	s.staging.garbage.Notify()
+	for {
+		select {
+		case <-s.staging.garbage:
+			s.sweepWhenEngineAnswers(ctx)
+		case <-expiry.C:
+			if s.staging.expire() {
+				s.staging.garbage.Notify()
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// sweepWhenEngineAnswers waits for the engine, which starts after skep, and removes the garbage.
+func (s *Server) sweepWhenEngineAnswers(ctx context.Context) {
+	pause := backoff.Backoff{Min: time.Second, Max: time.Minute}
+	for {
+		in, err := s.engine.storage(ctx)
+		if err == nil {
+			if err := s.staging.sweep(in); err != nil {
+				s.log.Warn("cannot remove an unused copy of a volume; remove it by hand", "err", err)
+			}
+			return
+		}
+		if errdefs.IsConflict(err) || pause.Wait(ctx) != nil {
+			return
+		}
+	}
+}
+
+// stage extracts the result of an export into a new staging directory.
+func (s *Server) stage(w http.ResponseWriter, r *http.Request, name, attempt string) error {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	end, err := s.staging.begin(ctx, name, operation{attempt: attempt, cancel: cancel}, func(string) bool { return true })
+	if err != nil {
+		return err
+	}
+	defer end()
+	body := &requestBody{ctx: ctx, body: r.Body, conn: http.NewResponseController(w)}
+	defer context.AfterFunc(ctx, body.interrupt)()
+	err = s.receive(ctx, bufio.NewReaderSize(body, maxHeader), name, attempt)
+	if err == nil {
+		return nil
+	}
+	s.log.Warn("receiving a volume failed", "volume", name, "err", err)
+	s.staging.drop(name)
+	s.staging.garbage.Notify()
+	w.Header().Set("Connection", "close") // or the server would wait for more of the body before it answers
+	switch {
+	case ctx.Err() != nil:
+		return errdefs.ErrAborted.WithMessage("another request has ended the copy")
+	case errors.Is(err, archive.ErrInvalid):
+		return errdefs.ErrInvalidArgument.WithMessage(err.Error())
+	}
+	return err
+}
+
+func (s *Server) receive(ctx context.Context, stream *bufio.Reader, name, attempt string) error {
+	v, err := s.find(ctx, name)
+	if err != nil {
+		return err
+	}
+	s.staging.drop(name)
+	if err := s.staging.sweep(v.storage); err != nil {
+		s.log.Warn("cannot remove an unused copy of a volume; remove it by hand", "err", err)
+	}
+	var source header
+	line, err := stream.ReadSlice('\n')
+	if err != nil || json.Unmarshal(line, &source) != nil {
+		return fmt.Errorf("%w: it has no header", archive.ErrInvalid)
+	}
+	if source.UserMapping != v.userMapping {
+		return immovableError(fmt.Sprintf("the engines map users differently: userns-remap is %s here and %.40s on "+
+			"the source", cmp.Or(v.userMapping, "off"), cmp.Or(source.UserMapping, "off")))
+	}
+	if v.hasOwnMount() { // the staging area is in the volume's directory
+		if _, err := s.engine.create(ctx, v, source.Labels); err != nil {
+			return err
+		}
+	}
+	_, reserve, err := v.space()
+	if err != nil {
+		return err
+	}
+	data, err := s.staging.create(v.stagingArea(name), name, attempt)
+	if err != nil {
+		return err
+	}
+	if err := archive.Extract(ctx, stream, data.dir, reserve); err != nil {
+		return err
+	}
+	data.labels, data.complete = source.Labels, true
+	return nil
+}
+
+// install makes staged data the contents of a volume.
+func (s *Server) install(ctx context.Context, name, attempt string) error {
+	end, err := s.staging.begin(ctx, name, operation{attempt: attempt}, func(string) bool { return false })
+	if err != nil {
+		return err
+	}
+	defer end()
+	data := s.staging.get(name)
+	if data == nil || !data.complete || data.attempt != attempt {
+		return errdefs.ErrConflict.WithMessage("the copied data is gone; its skep daemon may have restarted")
+	}
+	v, err := s.findUnused(ctx, name)
+	if err != nil {
+		return err
+	}
+	v, err = s.engine.create(ctx, v, data.labels)
+	if err != nil {
+		return err
+	}
+	tree := filepath.Join(data.dir, archive.TreeName)
+	// From here on, the directory may have the volume's former contents, which must never be installed.
+	defer s.staging.garbage.Notify()
+	defer s.staging.drop(name)
+	if err := exchange(tree, v.dataDir()); err != nil {
+		return err
+	}
+	// A container that has started meanwhile may have mounted the former contents.
+	if err := s.engine.checkUnused(context.WithoutCancel(ctx), name); err != nil {
+		return errors.Join(err, exchange(tree, v.dataDir()))
+	}
+	// The engine syncs its database, but not the directories of a new volume.
+	return syncDirs(v.dataDir(), filepath.Dir(v.dataDir()), v.volumes, data.dir)
+}
+
+func exchange(a, b string) error {
+	err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
+	if err != nil {
+		return fmt.Errorf("its file system cannot exchange %s with %s: %w", a, b, err)
+	}
+	return nil
+}
+
+func syncDirs(paths ...string) error {
+	for _, path := range paths {
+		dir, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// discard removes the staged data of an attempt, or of any attempt if that is empty.
+func (s *Server) discard(ctx context.Context, name, attempt string) error {
+	if s.unreadable != "" {
+		return nil
+	}
+	matches := func(other string) bool { return attempt == "" || other == attempt }
+	end, err := s.staging.begin(ctx, name, operation{}, matches)
+	if err != nil {
+		return err
+	}
+	if data := s.staging.get(name); data != nil && matches(data.attempt) {
+		s.staging.drop(name)
+	}
+	end()
+	in, err := s.engine.storage(ctx)
+	if err == nil {
+		err = s.staging.sweep(in)
+	}
+	if err != nil {
+		s.staging.garbage.Notify()
+	}
+	return err
+}

@@ -1,0 +1,202 @@
+package volumecopy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/capability"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+)
+
+// leaderTimeout is how long a node waits for the leader during a copy. It is longer than stallTimeout, so that the
+// leader notices a stall first: only it can tell which node is at fault.
+const leaderTimeout = stallTimeout + time.Minute
+
+// Server measures, exports and receives the volumes of this machine's engine. Its caller checks access.
+type Server struct {
+	engine localEngine
+	// unreadable says why this process cannot work on the directories of volumes. It is empty if it can.
+	unreadable string
+	writable   bool
+	staging    *staging
+	log        *slog.Logger
+}
+
+// NewServer returns a Server for the engine at address. writable says whether managers may change the engine.
+func NewServer(address string, dial engine.DialFunc, writable bool, log *slog.Logger) (*Server, error) {
+	var unused struct{ engine.Observer } // only a running engine calls its observer
+	e, err := engine.New(engine.Config{Address: address, Dial: dial, Observer: unused})
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{engine: localEngine{e}, writable: writable, staging: newStaging(), log: log}
+	if missing := missingCapabilities(); len(missing) > 0 {
+		s.unreadable = "its skep daemon lacks the capabilities " + strings.Join(missing, ", ")
+	}
+	if e.Address().Network != "unix" {
+		s.unreadable = "its engine may be on another machine, because --engine is not a unix socket"
+	}
+	return s, nil
+}
+
+func missingCapabilities() (missing []string) {
+	needed := []struct {
+		name   string
+		number int
+	}{
+		{"CAP_CHOWN", unix.CAP_CHOWN}, {"CAP_DAC_OVERRIDE", unix.CAP_DAC_OVERRIDE}, {"CAP_FOWNER", unix.CAP_FOWNER},
+		{"CAP_FSETID", unix.CAP_FSETID}, {"CAP_MKNOD", unix.CAP_MKNOD}, {"CAP_SETFCAP", unix.CAP_SETFCAP},
+		{"CAP_SYS_ADMIN", unix.CAP_SYS_ADMIN}, // without it, the attributes trusted.* are invisible
+	}
+	for _, c := range needed {
+		if !capability.Have(c.number) {
+			missing = append(missing, c.name)
+		}
+	}
+	return missing
+}
+
+// CanCopy reports whether this node can be the source or the target of a copy.
+func (s *Server) CanCopy() bool { return s.writable && s.unreadable == "" }
+
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := s.serve(w, r); err != nil {
+		// An interrupted read cancels the context, but the manager may still be connected.
+		dockerapi.WriteError(w, r.WithContext(context.WithoutCancel(r.Context())), err)
+	}
+}
+
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
+	name, operation, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, Prefix), "/")
+	if !volumeName.MatchString(name) {
+		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("%.80q is not the name of a local volume", name))
+	}
+	attempt := r.URL.Query().Get("attempt")
+	switch r.Method + " " + operation {
+	case "GET " + opUsage:
+		return s.usage(w, r, name)
+	case "POST " + opExport:
+		return s.export(w, r, name)
+	case "POST " + opStage:
+		return s.stage(w, r, name, attempt)
+	case "POST " + opInstall:
+		return s.install(r.Context(), name, attempt)
+	case "POST " + opDiscard:
+		return s.discard(r.Context(), name, attempt)
+	}
+	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("volumes have no operation %s %.80q", r.Method, operation))
+}
+
+// find returns a volume, which need not exist.
+func (s *Server) find(ctx context.Context, name string) (*volume, error) {
+	if s.unreadable != "" {
+		return nil, immovableError(s.unreadable)
+	}
+	return s.engine.volume(ctx, name)
+}
+
+// findUnused is like find, but fails if a running container uses the volume.
+func (s *Server) findUnused(ctx context.Context, name string) (*volume, error) {
+	v, err := s.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return v, s.engine.checkUnused(ctx, name)
+}
+
+func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) error {
+	v, err := s.find(r.Context(), name)
+	if why, ok := errors.AsType[immovableError](err); ok {
+		return dockerapi.WriteJSON(w, http.StatusOK, Usage{Immovable: string(why)})
+	}
+	if err != nil {
+		return err
+	}
+	usage := Usage{Exists: v.exists, Measured: true}
+	if !s.writable {
+		usage.Immovable = "its skep daemon does not have --engine-api full"
+	}
+	free, reserve, err := v.space()
+	if err != nil {
+		return err
+	}
+	usage.Free = max(free-reserve, 0)
+	if v.exists {
+		limit, _ := strconv.ParseInt(r.URL.Query().Get("limit"), 10, 64) // none by default
+		first := dockerapi.Bool(r, "first")
+		enough := func(size archive.Size) bool { return first || limit > 0 && size.Bytes > limit }
+		size, err := archive.Measure(r.Context(), v.dataDir(), enough)
+		if err != nil {
+			return err
+		}
+		usage.Bytes, usage.Files, usage.LastChange = size.Bytes, size.Files, size.LastChange
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, usage)
+}
+
+func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) error {
+	ctx := r.Context()
+	v, err := s.findUnused(ctx, name)
+	if err != nil {
+		return err
+	}
+	if !v.exists {
+		return errdefs.ErrConflict.WithMessage("the volume does not exist")
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Trailer", errorTrailer)
+	conn := http.NewResponseController(w)
+	out := writerFunc(func(p []byte) (int, error) {
+		_ = conn.SetWriteDeadline(time.Now().Add(leaderTimeout)) // all connections of managers support it
+		n, err := w.Write(p)
+		if err != nil {
+			return n, err
+		}
+		return n, conn.Flush()
+	})
+	err = json.NewEncoder(out).Encode(header{Labels: v.labels, UserMapping: v.userMapping})
+	if err == nil {
+		err = archive.Write(ctx, out, v.dataDir(), func() error { return s.engine.checkUnused(ctx, name) })
+	}
+	if err != nil {
+		s.log.Warn("export of a volume failed", "volume", name, "err", err)
+		w.Header().Set(errorTrailer, err.Error())
+	}
+	return nil
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// requestBody is the body of a request. Reads fail after leaderTimeout without data, or when ctx is done.
+type requestBody struct {
+	ctx  context.Context
+	body io.Reader
+	conn *http.ResponseController
+}
+
+func (b *requestBody) Read(p []byte) (int, error) {
+	_ = b.conn.SetReadDeadline(time.Now().Add(leaderTimeout)) // all connections of managers support it
+	if err := b.ctx.Err(); err != nil {
+		b.interrupt()
+		return 0, err
+	}
+	return b.body.Read(p)
+}
+
+// interrupt ends a blocked Read.
+func (b *requestBody) interrupt() { _ = b.conn.SetReadDeadline(time.Unix(1, 0)) }

@@ -1,0 +1,338 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/network/pathprobe"
+	"github.com/skep/skep/internal/swarm/node"
+)
+
+const (
+	oldBackup = 7 * 24 * time.Hour
+	// rootNotice is how long before its end the CA's certificate is a fault.
+	rootNotice = 30 * 24 * time.Hour
+	// repeatedFailures is the number of recent failures from which a task that starts is expected to fail, too.
+	repeatedFailures = 3
+)
+
+// diagnosis is a Report in the making.
+type diagnosis struct {
+	Facts
+	report Report
+	byID   map[string]*Member
+	// hostsUp has the machines of the nodes that are not down.
+	hostsUp map[host]bool
+	// byManagers has the problems of nodes that managers have posted.
+	byManagers map[topic]bool
+}
+
+type host struct{ name, address string }
+
+// topic is a kind of problem on the node with a hostname.
+type topic struct {
+	check finding.Check
+	node  string
+}
+
+// Diagnose returns the report for facts.
+func Diagnose(facts Facts) Report {
+	d := &diagnosis{Facts: facts, byID: make(map[string]*Member, len(facts.Nodes)), hostsUp: map[host]bool{}}
+	d.report = Report{
+		Findings: []finding.Finding{}, Notes: []finding.Finding{}, Unchecked: []finding.Finding{},
+		Swarm: facts.Swarm != nil,
+	}
+	for i, m := range facts.Nodes {
+		d.byID[m.ID] = &facts.Nodes[i]
+		if !m.Down {
+			d.hostsUp[host{m.Hostname, m.Address}] = true
+		}
+	}
+	if d.Swarm != nil {
+		d.checkQuorum()
+	}
+	d.addManagersFindings()
+	named := map[string]bool{}
+	for _, f := range d.report.Findings {
+		named[f.Node] = true
+	}
+	for _, m := range facts.Nodes {
+		before := len(d.report.Findings)
+		d.checkMember(m)
+		d.summarize(m, named[m.Hostname] || len(d.report.Findings) > before)
+	}
+	d.checkCoverage()
+	if d.Swarm == nil {
+		d.unchecked(finding.Quorum, "", "Other nodes, the quorum, clocks, services and backups were not examined.",
+			"Run skep doctor on a manager that is active.")
+		return d.report
+	}
+	d.checkVersions()
+	for _, s := range d.Swarm.Services {
+		d.checkService(s)
+	}
+	d.report.Findings = append(d.report.Findings, d.Swarm.Findings...)
+	d.report.Notes = append(d.report.Notes, d.Swarm.Notes...)
+	d.checkRoot()
+	d.checkSigning()
+	d.checkGrants()
+	d.checkBackup()
+	return d.report
+}
+
+func (d *diagnosis) fault(check finding.Check, node, cause, remedy string) {
+	d.report.Findings = append(d.report.Findings, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy})
+}
+
+func (d *diagnosis) note(check finding.Check, node, cause, remedy string) {
+	d.report.Notes = append(d.report.Notes, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy})
+}
+
+func (d *diagnosis) unchecked(check finding.Check, node, cause, remedy string) {
+	f := finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy}
+	d.report.Unchecked = append(d.report.Unchecked, f)
+}
+
+func (d *diagnosis) summarize(m Member, faulty bool) {
+	s := NodeSummary{ID: m.ID, Hostname: m.Hostname, Faulty: faulty}
+	if m.Manager {
+		s.Role = "manager"
+	} else if d.Swarm != nil || m.Facts.State == node.Active && m.Facts.Raft == nil {
+		s.Role = "worker"
+	}
+	if f := m.Facts; f != nil {
+		s.Examined, s.Skep, s.Engine, s.Paths = true, f.Version, f.Engine.Version, len(f.Survey.Paths)
+	}
+	d.report.Nodes = append(d.report.Nodes, s)
+}
+
+// checkQuorum believes only managers.
+func (d *diagnosis) checkQuorum() {
+	var managers []Member
+	var leader *RaftFacts
+	followed := false
+	for _, m := range d.Nodes {
+		if !m.Manager {
+			continue
+		}
+		managers = append(managers, m)
+		if raft := m.raft(); raft != nil && raft.Leader != "" {
+			followed = true
+			if raft.Leader == m.ID {
+				leader = raft
+			}
+		}
+	}
+	if !followed {
+		d.fault(finding.Quorum, "",
+			fmt.Sprintf("No manager that %s reaches has a leader: the swarm needs %d of its %d managers.",
+				d.Swarm.Examiner, len(managers)/2+1, len(managers)),
+			"Start or unlock the other managers, and let them reach each other. "+
+				"If they are lost for good, run skep recover.")
+		return
+	}
+	for _, m := range managers {
+		switch raft := m.raft(); {
+		case leader != nil && slices.Contains(leader.Unreachable, m.ID):
+			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The leader does not reach the manager %s.", m.Hostname),
+				"Start or unlock it, and let the managers reach each other. "+
+					"If it is lost for good, demote and remove it, and promote another node.")
+		case m.Facts != nil && raft == nil:
+			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The manager on %s does not run.", m.Hostname),
+				"Read docker info and the log of skep there.")
+		case raft != nil && raft.Leader == "":
+			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The manager %s hears of no leader.", m.Hostname),
+				"Let it reach the other managers, and them reach it.")
+		}
+	}
+	if len(managers) == 2 && !managers[0].Down && !managers[1].Down {
+		d.note(finding.Quorum, "", "With two managers, the swarm has no leader if either fails.",
+			"Promote a third node with docker node promote.")
+	}
+}
+
+// addManagersFindings adds the findings that managers have posted about other nodes. Several may have the same one.
+func (d *diagnosis) addManagersFindings() {
+	d.byManagers = map[topic]bool{}
+	added := map[finding.Finding]bool{}
+	for _, m := range d.Nodes {
+		if m.Facts == nil {
+			continue
+		}
+		for _, f := range m.Facts.Findings {
+			if m.isAboutOther(f) && !added[f] {
+				added[f], d.byManagers[topic{f.Check, f.Node}] = true, true
+				d.report.Findings = append(d.report.Findings, f)
+			}
+		}
+	}
+}
+
+// isAboutOther reports whether a finding of the member concerns another node. Only a manager's can.
+func (m Member) isAboutOther(f finding.Finding) bool { return m.Manager && f.Node != "" }
+
+// hasPosted reports whether the member has posted a finding about itself with one of the checks.
+func (m Member) hasPosted(checks ...finding.Check) bool {
+	return slices.ContainsFunc(m.Facts.Findings, func(f finding.Finding) bool {
+		return f.Node == "" && slices.Contains(checks, f.Check)
+	})
+}
+
+func (m Member) raft() *RaftFacts {
+	if m.Facts == nil {
+		return nil
+	}
+	return m.Facts.Raft
+}
+
+// checkCoverage says which paths between nodes were left out.
+func (d *diagnosis) checkCoverage() {
+	var sampled, skipped bool
+	probed := map[pathprobe.Kind]bool{}
+	for _, m := range d.Nodes {
+		if m.Facts == nil {
+			continue
+		}
+		survey := m.Facts.Survey
+		sampled, skipped = sampled || survey.Sampled, skipped || survey.Skipped > 0
+		for _, p := range survey.Paths {
+			probed[p.Kind] = true
+		}
+	}
+	if skipped {
+		d.unchecked(finding.Path, "",
+			"The tunnels to some nodes were not probed: they are down or lack skep's networks, "+
+				"or they or a manager run an earlier skep.",
+			"Start the nodes that are down, and run this release of skep on all.")
+	}
+	if sampled {
+		d.unchecked(finding.Path, "",
+			fmt.Sprintf("Each node has probed its tunnels to only %d others.", pathprobe.MaxPeers),
+			"If a fault is between two particular nodes, test it with containers on both.")
+	}
+	if probed[pathprobe.VXLAN] && !probed[pathprobe.WireGuard] {
+		d.unchecked(finding.Path, "", "The port of WireGuard was not probed: no encrypted network connects two nodes.",
+			"Run skep doctor again once you use one.")
+	}
+}
+
+func (d *diagnosis) checkVersions() {
+	nodes := map[string][]string{}
+	for _, m := range d.Nodes {
+		if m.Facts != nil {
+			nodes[m.Facts.Version] = append(nodes[m.Facts.Version], m.Hostname)
+		} else if m.Outcome == Outdated {
+			nodes["an earlier one"] = append(nodes["an earlier one"], m.Hostname)
+		}
+	}
+	if len(nodes) < 2 {
+		return
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(nodes)) {
+		names := nodes[version]
+		if len(names) > 3 {
+			names = []string{fmt.Sprintf("%d nodes", len(names))}
+		}
+		parts = append(parts, version+" on "+strings.Join(names, ", "))
+	}
+	d.note(finding.Version, "", "The nodes run different versions of skep: "+strings.Join(parts, "; ")+".",
+		"Finish the upgrade: some features need the same release on all nodes.")
+}
+
+func (d *diagnosis) checkService(s Service) {
+	tasks := "docker service ps --no-trunc " + s.Name
+	if s.Paused {
+		d.note(finding.Replicas, "", fmt.Sprintf("The update of service %s is paused.", s.Name),
+			"See why with "+tasks+", and then update the service again or roll it back.")
+	}
+	if s.Running >= s.Desired {
+		if !s.Paused && total(s.Pending) > s.Starting {
+			d.note(finding.Replicas, "",
+				fmt.Sprintf("Service %s runs, but its new tasks do not start.", s.Name)+reasons(" Waiting", s.Pending),
+				"Run "+tasks+": the column ERROR has the details.")
+		}
+		return
+	}
+	runs := fmt.Sprintf("Service %s runs %d of %d tasks.", s.Name, s.Running, s.Desired)
+	if s.Running+s.Starting >= s.Desired && (s.Job || total(s.Failed) < repeatedFailures) {
+		d.note(finding.Replicas, "", runs+" The others are starting.", "Run skep doctor again in a minute.")
+		return
+	}
+	remedy := "Run " + tasks + ": the column ERROR has the details."
+	if s.OutOfRestarts > 0 {
+		runs += fmt.Sprintf(" Exited with 0 and not restarted: %d.", s.OutOfRestarts)
+		remedy = fmt.Sprintf("See why with docker service logs %s. If its restart attempts are used up, "+
+			"start it again with docker service update --force %[1]s.", s.Name)
+	}
+	if s.Pending["volume"] > 0 {
+		remedy += " A replica waits for the node with its data, or for you to choose a copy: see skep volume ls."
+	}
+	d.fault(finding.Replicas, "", runs+reasons(" Waiting", s.Pending)+reasons(" Recently failed", s.Failed), remedy)
+}
+
+func total(counts map[string]int) (n int) {
+	for _, count := range counts {
+		n += count
+	}
+	return n
+}
+
+func reasons(title string, counts map[string]int) string {
+	if len(counts) == 0 {
+		return ""
+	}
+	var parts []string
+	for _, reason := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%d (%s)", counts[reason], cmp.Or(reason, "other")))
+	}
+	return title + ": " + strings.Join(parts, ", ") + "."
+}
+
+func (d *diagnosis) checkRoot() {
+	if end := d.Swarm.RootExpires; !end.IsZero() && end.Sub(d.Now) < rootNotice {
+		d.fault(finding.Certificate, "", "The certificate of the swarm's CA is valid only until "+date(end)+".",
+			"Replace it with docker swarm ca --rotate.")
+	}
+}
+
+func (d *diagnosis) checkSigning() {
+	const most = 5
+	names := d.Swarm.Unsigned
+	if len(names) == 0 {
+		return
+	}
+	cause := fmt.Sprintf("The managers do not sign the certificates of %d of the nodes, such as %s.",
+		len(names), strings.Join(names[:min(most, len(names))], ", "))
+	remedy := "The leader's log has the reason."
+	if len(d.Swarm.ExternalCAs) > 0 {
+		remedy = "Check the external CA at " + strings.Join(d.Swarm.ExternalCAs, " or ") + ". " + remedy
+	}
+	d.fault(finding.Certificate, "", cause, remedy)
+}
+
+func (d *diagnosis) checkGrants() {
+	for _, o := range d.Swarm.Overlaps {
+		cause := fmt.Sprintf("The stack %s overlaps the stack %s of the user %s: "+
+			"both can name the same volumes and other objects.", o.Stack, o.Granted, o.User)
+		d.fault(finding.Access, "", cause, "Rename one of the stacks, and check skep volume ls for volumes that both use.")
+	}
+}
+
+func (d *diagnosis) checkBackup() {
+	const remedy = "Run skep backup on a manager, or enable skep-backup.timer there."
+	switch last := d.Swarm.LastBackup; {
+	case last.IsZero():
+		d.note(finding.Backup, "", "No backup of the swarm is recorded.", remedy)
+	case d.Now.Sub(last) > oldBackup:
+		days := int(d.Now.Sub(last).Hours() / 24)
+		d.note(finding.Backup, "", fmt.Sprintf("The last backup is %d days old.", days), remedy)
+	}
+}
+
+func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

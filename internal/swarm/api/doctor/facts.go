@@ -1,0 +1,143 @@
+// Package doctor examines a node, and from a manager the whole swarm.
+//
+// A [Doctor] gathers facts and changes nothing. [Diagnose] turns the facts into a [Report], as a pure function.
+package doctor
+
+import (
+	"time"
+
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/network/pathprobe"
+	"github.com/skep/skep/internal/swarm/node"
+)
+
+// Report is the result of an examination. It is the output of `skep doctor --json`.
+type Report struct {
+	// Findings are faults, and Notes advice. Unchecked says what could not be examined, and why.
+	Findings, Notes, Unchecked []finding.Finding
+	// Swarm is set if the report is about the whole swarm, and not only about one node.
+	Swarm bool
+	Nodes []NodeSummary
+}
+
+// NodeSummary describes a node in a Report.
+type NodeSummary struct {
+	ID, Hostname string
+	Role         string // manager or worker; empty if unknown
+	// Examined is set if the node has answered. Only then are its versions known.
+	Examined     bool
+	Skep, Engine string
+	Paths        int // how many it has probed
+	// Faulty is set if a finding is about this node. Its hostname does not tell, since a former node may have it, too.
+	Faulty bool
+}
+
+// Facts is the input of Diagnose.
+type Facts struct {
+	Now time.Time
+	// Nodes has all nodes, or only the examining one if Swarm is nil.
+	Nodes []Member
+	Swarm *SwarmFacts
+}
+
+// SwarmFacts is what a manager's store has besides the nodes.
+type SwarmFacts struct {
+	Examiner    string // hostname
+	Services    []Service
+	LastBackup  time.Time // zero for none
+	RootExpires time.Time // of the CA's certificate; zero if unknown
+	// Unsigned has the names of the nodes that have waited for a certificate for longer than signTime.
+	Unsigned    []string
+	ExternalCAs []string // URLs
+	Overlaps    []Overlap
+	// Findings and Notes go into the report as they are.
+	Findings, Notes []finding.Finding
+}
+
+// Overlap is a deployed stack that shares names with a stack that is granted to a user.
+type Overlap struct{ Stack, Granted, User string }
+
+// Service is the state of a service's replicas.
+type Service struct {
+	Name             string
+	Desired, Running int
+	// Starting counts the new tasks that meet no obstacle.
+	Starting int
+	// OutOfRestarts counts the tasks that have exited with 0, and have no restart attempts left.
+	OutOfRestarts int
+	// Pending and Failed count tasks by their reasons, as the metrics do.
+	Pending, Failed map[string]int
+	Job, Paused     bool // Paused is about its update
+}
+
+// Member is a node as the store has it, and its answer.
+type Member struct {
+	ID, Hostname, Address string
+	Manager               bool
+	Down, Drained         bool
+	DiskNearlyFull        bool
+	PortConflicts         []extension.PortConflict
+
+	// Facts is nil unless Outcome is Answered.
+	Facts   *NodeFacts
+	Outcome Outcome
+	// Asked and Received are the times of the request and of its answer, by the examiner's clock.
+	Asked, Received time.Time
+}
+
+// Outcome is the result of asking a node for its facts.
+type Outcome int
+
+// The outcomes.
+const (
+	Answered Outcome = iota
+	Silent           // no answer in time
+	Garbled          // an invalid answer
+	Stock            // an engine without skep
+	Closed           // --engine-api none
+	Outdated         // a skep without this command
+)
+
+// NodeFacts is what a node reports about itself. Managers read it as JSON from other releases.
+type NodeFacts struct {
+	ID, Hostname, Version string
+	State                 node.State
+	Error                 string `json:",omitempty"`
+	// Began and Ended are the times of the examination, by the node's clock.
+	Began, Ended                   time.Time
+	CertificateFrom, CertificateTo time.Time  `json:",omitzero"`
+	Raft                           *RaftFacts `json:",omitempty"` // nil if no manager runs
+	Engine                         EngineFacts
+	Disks                          []Disk // that of the state directory first
+	Survey                         pathprobe.Survey
+	// Findings are those that the node's components have posted.
+	Findings []finding.Finding
+	// Notes are about errors that the node has logged recently. Earlier releases send none.
+	Notes []finding.Finding `json:",omitempty"`
+}
+
+// RaftFacts is a manager's view of the others. It has node IDs.
+type RaftFacts struct {
+	Leader      string // empty for none
+	Unreachable []string
+}
+
+// EngineFacts describes a node's engine.
+type EngineFacts struct {
+	// Error says why the engine does not answer.
+	Error string `json:",omitempty"`
+	// Version is empty if the engine has not described itself in time.
+	Version string
+	// InSwarm is set if the engine's own swarm mode is on, and SameSwarm if that has the managers of this node.
+	InSwarm, SameSwarm bool `json:",omitempty"`
+}
+
+// Disk is the file system of a directory.
+type Disk struct {
+	Dir string
+	// Used and InodesUsed are percentages, and Free is in bytes.
+	Used, InodesUsed float64
+	Free             uint64
+	Error            string `json:",omitempty"`
+}

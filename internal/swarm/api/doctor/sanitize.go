@@ -1,0 +1,60 @@
+package doctor
+
+import (
+	"strings"
+	"unicode"
+
+	"github.com/skep/skep/internal/swarm/model/finding"
+)
+
+// The limits of a node's facts.
+const (
+	maxItems = 64   // of each list
+	maxText  = 1024 // bytes
+)
+
+// limitLists cuts each list to maxItems.
+func (f *NodeFacts) limitLists() {
+	f.Disks = f.Disks[:min(len(f.Disks), maxItems)]
+	f.Survey.Paths = f.Survey.Paths[:min(len(f.Survey.Paths), maxItems)]
+	f.Notes = f.Notes[:min(len(f.Notes), maxItems)]
+	if len(f.Findings) > maxItems {
+		f.Findings = append(f.Findings[:maxItems-1], finding.Finding{
+			Check: finding.Node, Cause: "The node has more findings than are shown.", Remedy: "Run skep doctor there.",
+		})
+	}
+}
+
+// cleanTexts cuts each text to maxText, and makes it safe for a terminal.
+func (f *NodeFacts) cleanTexts() {
+	texts := []*string{&f.Version, &f.Error, &f.Engine.Error, &f.Engine.Version, &f.Survey.Error}
+	for i := range f.Disks {
+		texts = append(texts, &f.Disks[i].Dir, &f.Disks[i].Error)
+	}
+	for i := range f.Survey.Paths {
+		texts = append(texts, &f.Survey.Paths[i].Peer, &f.Survey.Paths[i].Address)
+	}
+	cleanFindings(f.Findings)
+	cleanFindings(f.Notes)
+	for _, text := range texts {
+		*text = printable(*text)
+	}
+}
+
+func cleanFindings(all []finding.Finding) {
+	for i := range all {
+		f := &all[i]
+		for _, text := range []*string{(*string)(&f.Check), &f.Node, &f.Peer, &f.Cause, &f.Remedy} {
+			*text = printable(*text)
+		}
+	}
+}
+
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, strings.ToValidUTF8(text[:min(len(text), maxText)], ""))
+}

@@ -1,0 +1,50 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/servicename"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// ambiguousNames returns a note for each DNS name that may lead a router to another stack than its user expects.
+func ambiguousNames(v *store.View) (notes []finding.Finding) {
+	for _, a := range servicename.Ambiguities(slices.Collect(v.Services.All())) {
+		network := v.Networks.Get(a.Network).GetSpec().GetAnnotations().GetName()
+		notes = append(notes, finding.Finding{
+			Check: finding.Network,
+			Cause: printable(fmt.Sprintf("In the network %s, the services %s have the name %s. "+
+				"Each of their stacks reaches its own, and other stacks reach %s.",
+				network, strings.Join(a.Services, ", "), a.Text, a.Services[0])),
+			Remedy: "In routers and other stacks, use the full names of these services.",
+		})
+	}
+	return notes
+}
+
+// mistakenLabels returns a note for each label of skep that does not have the effect that its user expects.
+func mistakenLabels(v *store.View) (notes []finding.Finding) {
+	add := func(object string, warnings []string) {
+		for _, w := range warnings {
+			notes = append(notes, finding.Finding{
+				Check: finding.Label, Cause: printable(object + ": " + w + "."), Remedy: "Correct or remove the label.",
+			})
+		}
+	}
+	add("The swarm", skeplabel.Warnings(skeplabel.OnSwarm, v.Cluster().GetSpec().GetAnnotations().GetLabels()))
+	for n := range v.Nodes.All() {
+		name := memberOf(n).Hostname
+		add("Node "+name, skeplabel.Warnings(skeplabel.OnNode, n.GetSpec().GetAnnotations().GetLabels()))
+		add("The engine of "+name, skeplabel.Warnings(skeplabel.OnEngine, n.GetDescription().GetEngine().GetLabels()))
+	}
+	for s := range v.Services.All() {
+		add("Service "+s.GetSpec().GetAnnotations().GetName(), skeplabel.ServiceWarnings(s.GetSpec()))
+	}
+	slices.SortFunc(notes, func(a, b finding.Finding) int { return cmp.Compare(a.Cause, b.Cause) })
+	return notes[:min(len(notes), maxItems)]
+}

@@ -1,0 +1,95 @@
+package engineproxy
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
+)
+
+// Access is the level of access that managers have to this node's engine.
+type Access string
+
+// Levels of access.
+const (
+	Full Access = "full"
+	Read Access = "read" // read-only: no changes, and no processes
+	None Access = "none"
+)
+
+// ManagerHandler returns a handler that gives the swarm's managers access to this node's engine.
+// The remote address of a request is the manager's node ID.
+func (p *Proxy) ManagerHandler(access Access) http.Handler {
+	audited := dockerapi.Audit{Log: p.auditLog, Via: audit.ViaManagers}
+	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := p.serveManager(w, r, access); err != nil {
+			dockerapi.WriteError(w, r, err)
+		}
+	})
+	return mendAsPost(audited.Wrap(p.cutExecs.Wrap(serve)))
+}
+
+func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {
+	_, asked, _ := apiversion.CutPath(r.URL.Path)
+	allowed := access.permits(r, asked)
+	if p.logger.Enabled(r.Context(), slog.LevelDebug) {
+		p.logger.Debug("engine request from a manager",
+			"manager", r.RemoteAddr, "method", r.Method, "path", asked, "allowed", allowed)
+	}
+	switch {
+	case !allowed:
+		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
+			"this node lets managers have %s access to its engine, and %s %s is not part of that: "+
+				"see --engine-api of its skep daemon", access, r.Method, asked))
+	case asked == doctorPath:
+		r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
+		return p.doctor(w, r)
+	case asked == factsPath && r.Method == http.MethodGet:
+		return serveExamination(p.examiner.Facts)(w, r)
+	case strings.HasPrefix(r.URL.Path, volumecopy.Prefix) && p.volumes != nil:
+		p.volumes.ServeHTTP(w, r)
+		return nil
+	}
+	return p.forwardToEngine(w, r)
+}
+
+// permits reports whether managers may send a request to this node's engine; asked is its path without the API
+// version. Each node decides this for itself. Managers never need an engine's plugins or its own swarm mode.
+func (a Access) permits(r *http.Request, asked string) bool {
+	switch {
+	case asked != path.Clean(asked): // the engine could resolve it to a different path
+		return false
+	case swarmapi.Owns(asked), asked == "/session", asked == "/grpc", strings.HasPrefix(asked, "/plugins"):
+		return false
+	case a == Read:
+		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+		return reads && readablePaths.MatchString(asked) && !mayBecomeStream(r)
+	}
+	return a == Full
+}
+
+// readablePaths matches the paths at which a GET is known to change nothing. The method alone does not show that:
+// a GET can attach to a container, and newer engines may add others.
+var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
+	`/(_ping|version|info|events|system/df)`,
+	`/containers/json`,
+	`/containers/.+/(json|logs|stats|top|changes|export|archive|checkpoints)`,
+	`/exec/[^/]+/json`,
+	`/images/(json|get|search)`,
+	`/images/.+/(json|get|history)`,
+	`/distribution/.+/json`,
+	`/(networks|volumes)(/.+)?`,
+	doctorPath,
+	factsPath,
+	volumecopy.Prefix + `[^/]+/usage`,
+}, "|") + `)$`)

@@ -1,0 +1,69 @@
+package serviceimage
+
+import (
+	"context"
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
+)
+
+// CheckPath is the route that returns a [Check]. Its parameters are name, and service once for each service to
+// compare.
+const CheckPath = "/skep/service-image"
+
+// Check says which image a name would mean in an update. Fields are only added.
+type Check struct {
+	// Found is false if neither the registry nor the swarm has the image.
+	Found bool
+	// Digest is the registry's. It is empty for an image that was built or loaded in the swarm.
+	Digest string `json:",omitempty"`
+	// Error says why the registry has not answered.
+	Error string `json:",omitempty"`
+	// Outdated has the IDs of the services that run another image.
+	Outdated []string `json:",omitempty"`
+}
+
+// Check resolves a name without storing anything, and compares the result with the images of services. Without
+// a login, that of the service that was changed last is used.
+func (r *Resolver) Check(ctx context.Context, name, login string, services []*swarmv1.Service) Check {
+	newestFirst := func(a, b *swarmv1.Service) int {
+		return b.GetMeta().GetUpdatedAt().AsTime().Compare(a.GetMeta().GetUpdatedAt().AsTime())
+	}
+	for _, s := range slices.SortedStableFunc(slices.Values(services), newestFirst) {
+		// A stored login must not go to another registry.
+		if login == "" && SameTag(s.GetSpec().GetTask().GetContainer().GetImage(), name) {
+			login = loginOf(s.GetSpec())
+		}
+	}
+	container := &swarmv1.ContainerSpec{Image: name, PullOptions: &swarmv1.ContainerSpec_PullOptions{RegistryAuth: login}}
+	spec := &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Name: "SERVICE"},
+		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
+	}
+	held := r.inSwarm(ctx, spec)
+	found, err := r.lookUpWith(ctx, Request{Spec: spec}, held)
+	check := Check{Found: found != nil}
+	if err != nil {
+		check.Error = err.Error()
+		return check
+	}
+	if !held.Local {
+		check.Digest = found.GetDigest()
+	}
+	for _, s := range services {
+		if has := imageOf(s.GetSpec()); has != nil && !extension.SameImage(has, found) {
+			check.Outdated = append(check.Outdated, s.GetId())
+		}
+	}
+	return check
+}
+
+// imageOf returns the image of a stored spec, or nil if its name was never resolved.
+func imageOf(spec *swarmv1.ServiceSpec) *swarmv1.ResolvedImage {
+	container := spec.GetTask().GetContainer()
+	if _, digest := splitImage(container.GetImage()); digest != "" {
+		return &swarmv1.ResolvedImage{Digest: digest}
+	}
+	return extension.ResolvedImage(container)
+}

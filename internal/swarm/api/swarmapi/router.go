@@ -1,0 +1,201 @@
+package swarmapi
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// controlTimeout limits how long a request waits for the manager. Without a quorum, the
+// manager would never respond.
+const controlTimeout = 20 * time.Second
+
+// Router has the swarm mode routes of a node, whether or not it is in a swarm.
+type Router struct {
+	node   Node
+	images *serviceimage.Resolver
+}
+
+// New returns a router for a node. Without a resolver, each node resolves the images of
+// services on its own.
+func New(node Node, images *serviceimage.Resolver) *Router { return &Router{node, images} }
+
+// Owns reports whether a path, without its API version, belongs to swarm mode. Such
+// requests are never sent to an engine, even if no route matches.
+func Owns(path string) bool {
+	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	switch first {
+	case "swarm", "nodes", "secrets", "configs", "services", "tasks":
+		return true
+	}
+	if strings.HasPrefix(path+"/", users.Path+"/") {
+		return true
+	}
+	return path == WatchPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")
+}
+
+// Routes implements dockerapi.Router.
+func (s *Router) Routes() []dockerapi.Route {
+	const get, post, remove = http.MethodGet, http.MethodPost, http.MethodDelete
+	secrets, configs := since(apiversion.Version{Major: 1, Minor: 25}), since(apiversion.Version{Major: 1, Minor: 30})
+	return []dockerapi.Route{
+		{Method: post, Path: "/swarm/init", Handler: s.initSwarm},
+		{Method: post, Path: "/swarm/join", Handler: s.joinSwarm},
+		{Method: post, Path: "/swarm/leave", Handler: s.leaveSwarm},
+		{Method: get, Path: "/swarm", Handler: s.withManager(inspectSwarm)},
+		{Method: post, Path: "/swarm/update", Handler: s.withManager(updateSwarm)},
+		{Method: get, Path: "/swarm/unlockkey", Handler: s.unlockKey},
+		{Method: post, Path: "/swarm/unlock", Handler: s.unlock},
+		{Method: post, Path: "/swarm/listen", Handler: s.listen},
+		{Method: post, Path: "/swarm/reconnect", Handler: s.reconnect},
+
+		{Method: get, Path: "/nodes", Handler: s.withManager(listNodes)},
+		{Method: get, Path: "/nodes/{id}", Handler: s.withManager(inspect(findNode, convert.Node))},
+		{Method: post, Path: "/nodes/{id}/update", Handler: s.withManager(updateNode)},
+		{Method: remove, Path: "/nodes/{id}", Handler: s.withManager(removeNode)},
+
+		{Method: get, Path: "/secrets", Handler: secrets(s.withManager(listSecrets))},
+		{Method: post, Path: "/secrets/create", Handler: secrets(s.withManager(createSecret))},
+		{Method: get, Path: "/secrets/{id}", Handler: secrets(s.withManager(inspect(findSecret, convert.Secret)))},
+		{Method: post, Path: "/secrets/{id}/update", Handler: secrets(s.withManager(updateSecret))},
+		{Method: post, Path: "/secrets/{id}/compare", Handler: s.withManager(s.compareSecret)},
+		{Method: remove, Path: "/secrets/{id}", Handler: secrets(s.withManager(removeSecret))},
+
+		{Method: get, Path: "/configs", Handler: configs(s.withManager(listConfigs))},
+		{Method: post, Path: "/configs/create", Handler: configs(s.withManager(createConfig))},
+		{Method: get, Path: "/configs/{id}", Handler: configs(s.withManager(inspect(findConfig, convert.Config)))},
+		{Method: post, Path: "/configs/{id}/update", Handler: configs(s.withManager(updateConfig))},
+		{Method: remove, Path: "/configs/{id}", Handler: configs(s.withManager(removeConfig))},
+
+		{Method: get, Path: "/services", Handler: s.withManager(listServices)},
+		{Method: post, Path: "/services/create", Handler: s.withManager(createService)},
+		{Method: get, Path: "/services/{id}", Handler: s.withManager(inspectService)},
+		{Method: post, Path: "/services/{id}/update", Handler: s.withManager(updateService)},
+		{Method: get, Path: "/services/{id}/logs", Handler: s.logs(serviceOutput)},
+		{Method: remove, Path: "/services/{id}", Handler: s.withManager(removeService)},
+		{Method: get, Path: "/tasks", Handler: s.withManager(listTasks)},
+		{Method: get, Path: "/tasks/{id}", Handler: s.withManager(inspect(findShownTask, convert.Task))},
+		{Method: get, Path: "/tasks/{id}/logs", Handler: s.logs(taskOutput)},
+
+		{Method: get, Path: WatchPath, Handler: s.watch},
+		{Method: get, Path: serviceimage.CheckPath, Handler: s.withManager(checkImage)},
+
+		{Method: get, Path: volumestatus.Path, Handler: s.withVolumes(listVolumes)},
+		{Method: get, Path: volumestatus.Path + "/{name}", Handler: s.withVolumes(inspectVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name}/move", Handler: s.withVolumes(moveVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
+		{Method: post, Path: volumestatus.Path + "/{name}/use", Handler: s.withVolumes(useVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name}/give-up", Handler: s.withVolumes(giveUpVolume)},
+
+		{Method: get, Path: users.Path, Handler: s.forAdmins(listUsers)},
+		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},
+		{Method: post, Path: users.Path + "/{id}/certificate", Handler: s.forAdmins(s.issueCertificate)},
+		{Method: remove, Path: users.Path + "/{id}", Handler: s.forAdmins(removeUser)},
+	}
+}
+
+// since returns a wrapper that rejects requests with an API version older than min, which
+// did not have the route.
+func since(min apiversion.Version) func(dockerapi.Handler) dockerapi.Handler {
+	return func(h dockerapi.Handler) dockerapi.Handler {
+		return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+			if dockerapi.VersionOf(r).Less(min) {
+				return dockerapi.Invalid("%s %s requires minimum API version %s", r.Method, r.URL.Path, min)
+			}
+			return h(w, r, vars)
+		}
+	}
+}
+
+// call is the context of one request to this node's manager.
+type call struct {
+	ctx     context.Context // has a timeout of controlTimeout
+	control swarmv1.ControlClient
+	ref     string // the object's ID or name in the path; may be empty
+	images  *serviceimage.Resolver
+	node    Node
+}
+
+// withManager returns a handler for requests that need a manager.
+func (s *Router) withManager(h managerHandler) dockerapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+		ctx, cancel := context.WithTimeout(r.Context(), controlTimeout)
+		defer cancel()
+		control, err := s.node.Control(ctx)
+		if err != nil {
+			return err
+		}
+		return dockerError(h(call{ctx, control, vars["id"], s.images, s.node}, w, r))
+	}
+}
+
+// dockerError replaces the gRPC code Aborted by Unknown, as engines do: programs retry when
+// they find "code = Unknown desc = update out of sequence".
+func dockerError(err error) error {
+	if refused, ok := status.FromError(err); ok && refused.Code() == codes.Aborted {
+		return status.Error(codes.Unknown, refused.Message())
+	}
+	return err
+}
+
+// readBody decodes the request body into a value. An empty body leaves it unchanged.
+func readBody(r *http.Request, into any) error {
+	body, err := dockerapi.ReadJSON(r)
+	if err != nil || body == nil {
+		return err
+	}
+	if err := json.Unmarshal(body, into); err != nil {
+		return dockerapi.Invalid("invalid JSON: %v", err)
+	}
+	return nil
+}
+
+// versionOf returns the object version on which an update is based. The manager rejects
+// the update if the object has changed since.
+func versionOf(r *http.Request, kind string) (*swarmv1.Version, error) {
+	given := r.URL.Query().Get("version")
+	index, err := strconv.ParseUint(given, 10, 64)
+	if err != nil {
+		return nil, dockerapi.Invalid("invalid %s version '%s': %v", kind, given, err)
+	}
+	return &swarmv1.Version{Index: index}, nil
+}
+
+// filtersOf parses the filters of a list and rejects those that are not allowed.
+func filtersOf(r *http.Request, allowed ...string) (apifilter.Args, error) {
+	filters, err := apifilter.Parse(r.URL.Query().Get("filters"))
+	if err != nil {
+		return filters, err
+	}
+	return filters, filters.Validate(allowed...)
+}
+
+// labelFilter returns the values of a label filter. A value without "=" matches any value of
+// the label.
+func labelFilter(filters apifilter.Args, key string) map[string]string {
+	given := filters.Get(key)
+	if len(given) == 0 {
+		return nil
+	}
+	out := make(map[string]string, len(given))
+	for _, pair := range given {
+		k, v, _ := strings.Cut(pair, "=")
+		out[k] = v
+	}
+	return out
+}

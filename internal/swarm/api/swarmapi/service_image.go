@@ -1,0 +1,69 @@
+package swarmapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/extension"
+)
+
+// resolveImage stores in a spec which image it means. old is the spec that the client has started from; it and
+// serviceID are empty for a new service. A slow registry may take longer than controlTimeout, so the caller
+// must go on with a renewed call.
+func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serviceID string) (warnings []string) {
+	if c.images == nil {
+		return nil
+	}
+	// Clients look up the digest themselves since this version.
+	wantsDigest := dockerapi.VersionOf(r).Less(apiversion.Version{Major: 1, Minor: 30})
+	asked := dockerapi.LookedUpImage(r)
+	lookedUp := !strings.Contains(asked, "@") && serviceimage.SameTag(asked, spec.GetTask().GetContainer().GetImage())
+	return c.images.Resolve(r.Context(), serviceimage.Request{
+		Spec: spec, Old: old, ServiceID: serviceID, LookedUp: lookedUp, WantsDigest: wantsDigest,
+		KeepsImage:      r.URL.Query().Get(serviceimage.KeepParameter) == "1",
+		HasRunningTasks: func() bool { return c.mayHaveRunningTasks(r, serviceID) },
+	})
+}
+
+// oldLeaderWarnings returns a warning if the leader does not notice that a stored update has changed the image.
+func (c call) oldLeaderWarnings(old, spec *swarmv1.ServiceSpec) []string {
+	if !serviceimage.ChangesOnlyImage(old, spec) {
+		return nil
+	}
+	managers, err := c.managers()
+	if err != nil {
+		return []string{fmt.Sprintf("the service is stored, but the leader's release was not checked: %v", err)}
+	}
+	for _, n := range managers {
+		if n.GetManagerStatus().GetLeader() && extension.CapabilitiesOf(n.GetDescription()).IsOld() {
+			return []string{fmt.Sprintf("the leader, %s, is older than skep 0.2.0, so the tasks keep their image "+
+				"until a newer manager leads; to replace them now, run: docker service update --force %s",
+				n.GetDescription().GetHostname(), spec.GetAnnotations().GetName())}
+		}
+	}
+	return nil
+}
+
+// renewed returns the call with a new timeout.
+func (c call) renewed(r *http.Request) (_ call, cancel context.CancelFunc) {
+	c.ctx, cancel = context.WithTimeout(r.Context(), controlTimeout)
+	return c, cancel
+}
+
+// mayHaveRunningTasks returns false if the managers say that no task of a service's current version is running.
+func (c call) mayHaveRunningTasks(r *http.Request, serviceID string) bool {
+	c, cancel := c.renewed(r)
+	defer cancel()
+	filters := &swarmv1.ListTasksRequest_Filters{ServiceIds: []string{serviceID}, UpToDate: true}
+	found, err := c.control.ListTasks(c.ctx, &swarmv1.ListTasksRequest{Filters: filters})
+	return err != nil || slices.ContainsFunc(found.GetTasks(), func(t *swarmv1.Task) bool {
+		return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING
+	})
+}

@@ -1,0 +1,55 @@
+package swarmapi_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/dockerapi/routertest"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+func TestVolumes_reachTheLeaderAndKeepTheKindsOfErrors(t *testing.T) {
+	d := openWithSwarm(t)
+	d.Want("GET", "/skep/volumes", nil, 200, `[]`)
+	d.Want("POST", "/skep/volumes/db/use?node="+swarmtest.NodeID, nil, 200, `{"Verified":false}`)
+	d.Want("POST", "/skep/volumes/db/move?node="+swarmtest.NodeID, nil, 200, `{"ID":""}`)
+	d.Want("POST", "/skep/volumes/db/cancel-move", nil, 409, message("volume db is not being moved"))
+	d.Want("POST", "/skep/volumes/db/move", nil, 400, message("the hostname or ID of a node is required"))
+	d.Want("GET", "/skep/volumes/x", nil, 404, message("the swarm has no local volume x; see skep volume ls"))
+	ask[any](d, "POST", "/skep/volumes/db/give-up", "", 204)
+	if v := ask[volumestatus.Volume](d, "GET", "/skep/volumes/db", "", 200); v.State != "given-up" || len(v.Copies) != 1 {
+		t.Errorf("got %+v", v)
+	}
+}
+
+// olderLeader is a node under a leader without the Volumes service.
+type olderLeader struct {
+	swarmapi.Node
+	grpc.ClientConnInterface
+}
+
+func (o olderLeader) Volumes(context.Context) (skepv1.VolumesClient, error) {
+	return skepv1.NewVolumesClient(o), nil
+}
+
+func (olderLeader) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	return status.Error(codes.Unimplemented, "unknown service skep.v1.Volumes")
+}
+
+func TestVolumes_nameTheVersionThatTheLeaderNeeds(t *testing.T) {
+	options := dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}
+	code, text := routertest.Open(t, options, swarmapi.New(olderLeader{}, nil)).Call("GET", "/skep/volumes", nil)
+	if code != 501 || !strings.Contains(text, "all managers need skep 0.2.0") {
+		t.Errorf("got %d %s", code, text)
+	}
+}

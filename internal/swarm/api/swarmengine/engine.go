@@ -1,0 +1,273 @@
+// Package swarmengine serves the engines of a swarm's nodes as one Docker API. It feeds the nodes to
+// package multiengine, and reports the containers of users back to the node's manager.
+package swarmengine
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/multiengine/router"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/api/engineproxy"
+	"github.com/skep/skep/internal/swarm/api/swarmstate"
+	"github.com/skep/skep/internal/swarm/manager/autoscaler"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/node"
+)
+
+const (
+	// readyTimeout is how long the first requests to a new manager wait until its engines have
+	// been contacted.
+	readyTimeout      = 5 * time.Second
+	readyPollInterval = 10 * time.Millisecond
+)
+
+// Engine aggregates the engines of all nodes into one Docker API while this node is a manager.
+type Engine struct {
+	http.Handler
+	cfg          Config
+	node         *node.Node
+	state        *swarmstate.State
+	cluster      *multiengine.Cluster
+	engines      directory
+	reservations reservations
+	volumes      *volumes
+
+	mu    sync.Mutex
+	ready chan struct{} // closed once all engines have been contacted; guarded by mu
+}
+
+var _ engineproxy.SwarmEngine = (*Engine)(nil)
+
+// Config configures an Engine.
+type Config struct {
+	Local         engine.Address  // this machine's engine
+	IncludesLocal bool            // managers may send requests to it
+	Dial          engine.DialFunc // for engines with a network address
+	// DialOwn connects to the API that this node offers to managers. Its own manager has no tunnel to it.
+	DialOwn func(context.Context) (net.Conn, error)
+	// CheckStart returns an error if users must not start or restart a container of the local engine.
+	CheckStart func(ctx context.Context, container string, restart bool) error
+	// ProvideNetwork creates a network of the swarm on the local engine, until release is called.
+	ProvideNetwork func(ctx context.Context, network string) (release func(), err error)
+	Strategy       string
+	NodeNames      bool // see multiengine.Config
+	RunHere        bool // see multiengine.Config
+	Options        dockerapi.Options
+	Logger         *slog.Logger
+}
+
+// New returns the Engine of a node. It has no engines before Run.
+func New(n *node.Node, cfg Config) (*Engine, error) {
+	// No overcommit, as for the tasks of services.
+	policy, err := placement.NewPolicy(cfg.Strategy, nil, 0)
+	if err != nil {
+		return nil, err
+	}
+	e := &Engine{cfg: cfg, node: n, state: swarmstate.New(n), ready: make(chan struct{})}
+	inventories := newInventories(func(address string) *engine.Engine { return e.cluster.EngineAt(address) })
+	e.cluster, err = multiengine.New(multiengine.Config{
+		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,
+		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork, OwnNode: func() string { return n.Local().NodeID },
+		CheckTaskStart: e.checkTaskStart,
+		OnRequest:      dockerapi.EngineRequests(cfg.Options.Audit.Log), OnChange: inventories.markChanged,
+		RunHere: cfg.RunHere,
+		// Only the leader reschedules containers of failed nodes.
+		Term: func(ctx context.Context) (context.Context, bool) { return ctx, e.node.Leads() },
+	})
+	if err != nil {
+		return nil, err
+	}
+	e.volumes = &volumes{inventories: inventories, directory: &e.engines, dial: e.dialDaemon}
+	options := cfg.Options
+	options.APIVersion = e.cluster.APIVersion
+	// Requests are translated to the API version of each engine, so clients may use newer
+	// versions.
+	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}
+	e.Handler = dockerapi.Routes(options, router.All(e.cluster)...)
+	return e, nil
+}
+
+// dial connects to an engine: directly, or through the tunnel of its node.
+func (e *Engine) dial(ctx context.Context, network, target string) (net.Conn, error) {
+	switch {
+	case network != engine.NodeNetwork:
+		return e.cfg.Dial(ctx, network, target)
+	case target == e.node.Local().NodeID:
+		return e.cfg.Dial(ctx, e.cfg.Local.Network, e.cfg.Local.Target)
+	}
+	return e.node.DialEngine(ctx, target)
+}
+
+// dialDaemon connects to the API that a node offers to managers.
+func (e *Engine) dialDaemon(ctx context.Context, nodeID string) (net.Conn, error) {
+	if nodeID == e.node.Local().NodeID {
+		return e.cfg.DialOwn(ctx)
+	}
+	return e.node.DialEngine(ctx, nodeID)
+}
+
+// isLocal reports whether an engine is that of this node. Requests to it pass no other skep daemon.
+func (e *Engine) isLocal(on *engine.Engine) bool {
+	return on.Address() == engine.Address{Network: engine.NodeNetwork, Target: e.node.Local().NodeID}
+}
+
+func (e *Engine) checkTaskStart(ctx context.Context, c *state.Container, restart bool) error {
+	if !e.isLocal(c.Engine) {
+		return nil // the node's own skep daemon checks the request
+	}
+	return e.cfg.CheckStart(ctx, c.ID, restart)
+}
+
+func (e *Engine) ensureNetwork(ctx context.Context, on *engine.Engine, network string) (func(), error) {
+	if !e.isLocal(on) {
+		return func() {}, nil // the node's own skep daemon creates the network
+	}
+	return e.cfg.ProvideNetwork(ctx, network)
+}
+
+// Run follows the nodes of the swarm until ctx is done.
+func (e *Engine) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	lists := make(chan []string)
+	wg.Go(func() { e.cluster.Run(ctx, lists) })
+	wg.Go(func() { e.reservations.run(ctx, e.cluster, &e.engines) })
+	wg.Go(func() { e.volumes.run(ctx) })
+	for ctx.Err() == nil {
+		changed := e.node.Changed()
+		managing, over := context.WithCancel(ctx)
+		var settling sync.WaitGroup
+		first := true
+		e.node.Machines(ctx, func(all []node.Machine) {
+			e.updateNodes(ctx, all, lists)
+			if first {
+				first = false
+				settling.Go(func() { e.waitUntilReady(managing) })
+				settling.Go(func() { e.state.FollowRecords(managing, e.cluster.Rescheduler.Trigger) })
+			}
+		})
+		over()
+		settling.Wait()
+		if !first {
+			e.updateNodes(ctx, nil, lists) // this node is not a manager any more
+			e.resetReady()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (e *Engine) updateNodes(ctx context.Context, all []node.Machine, lists chan<- []string) {
+	own := e.node.Local().NodeID
+	if i := slices.IndexFunc(all, func(m node.Machine) bool { return m.ID == own }); i >= 0 {
+		all[i].Multiplexes = false // its engine is dialed directly
+	}
+	addresses, others, changed := e.engines.update(all)
+	if others || len(changed) > 0 {
+		e.volumes.setNodes(e.engines.nodeIDs())
+	}
+	if others {
+		select {
+		case lists <- addresses:
+		case <-ctx.Done():
+		}
+	}
+	for _, address := range changed {
+		e.cluster.NodeAttributesChanged(address)
+	}
+}
+
+// waitUntilReady opens the API to users once every engine has answered or failed to, or after
+// readyTimeout.
+func (e *Engine) waitUntilReady(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	for !e.allContacted() && ctx.Err() == nil {
+		_ = backoff.Sleep(ctx, readyPollInterval) // the loop checks ctx
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	close(e.ready)
+}
+
+// allContacted reports whether each engine has been contacted. The local engine must be one of
+// them, even if a new swarm does not list this node yet.
+func (e *Engine) allContacted() bool {
+	_, listed := e.engines.addressOfNode(e.node.Local().NodeID)
+	return (listed || !e.cfg.IncludesLocal) && e.cluster.Probed(slices.Collect(maps.Keys(e.engines.nodeIDs())))
+}
+
+func (e *Engine) resetReady() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ready = make(chan struct{})
+}
+
+// Ready implements engineproxy.SwarmEngine.
+func (e *Engine) Ready(ctx context.Context) {
+	e.mu.Lock()
+	ready := e.ready
+	e.mu.Unlock()
+	select {
+	case <-ready:
+		return
+	default:
+	}
+	late := time.NewTimer(readyTimeout)
+	defer late.Stop()
+	select {
+	case <-ready:
+	case <-late.C:
+	case <-ctx.Done():
+	}
+}
+
+// APIVersion implements engineproxy.SwarmEngine.
+func (e *Engine) APIVersion() apiversion.Version { return e.cluster.APIVersion() }
+
+// DialNode connects to the engine API of the node with this name or ID; see engineproxy.Doctor.
+func (e *Engine) DialNode(ctx context.Context, name string) (net.Conn, error) {
+	id, ok := e.engines.nodeIDByName(name)
+	if !ok {
+		return nil, errdefs.ErrNotFound.WithMessage("no node of the swarm has the name or ID " + name)
+	}
+	if id == e.node.Local().NodeID {
+		return nil, nil
+	}
+	return e.node.DialEngine(ctx, id)
+}
+
+// Cluster returns the engines of all nodes. It has none unless this node is a manager.
+func (e *Engine) Cluster() *multiengine.Cluster { return e.cluster }
+
+// Reservations implements node.Engines.
+func (e *Engine) Reservations() scheduler.Others { return &e.reservations }
+
+// Volumes implements node.Engines.
+func (e *Engine) Volumes() localvolume.Engines { return e.volumes }
+
+// Usage implements node.Engines.
+func (e *Engine) Usage(ctx context.Context, t *swarmv1.Task) (autoscaler.Usage, error) {
+	address, _ := e.engines.addressOfNode(t.GetNodeId())
+	cpu, memory, err := e.cluster.Containers.Usage(ctx, address, swarmv1.TaskName(t))
+	return autoscaler.Usage{CPU: cpu, Memory: memory}, err
+}

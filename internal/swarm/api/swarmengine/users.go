@@ -1,0 +1,47 @@
+package swarmengine
+
+import (
+	"context"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/access/scope"
+	"github.com/skep/skep/internal/swarm/api/userapi"
+)
+
+var _ userapi.Engines = (*Engine)(nil)
+
+// ContainerTask implements userapi.Engines. The labels of a container only suggest its task: the task must be
+// assigned to the container's node, and must not have another container.
+func (e *Engine) ContainerTask(ctx context.Context, ref string) (id string, task *swarmv1.Task, err error) {
+	e.Ready(ctx)
+	e.cluster.CatchUpOn(ctx, ref)
+	found, err := e.cluster.Container(ref)
+	if err != nil {
+		return "", nil, err
+	}
+	task = e.state.Task(found.Labels.Get("com.docker.swarm.task.id"))
+	reported := task.GetStatus().GetContainer().GetContainerId()
+	if task.GetNodeId() != state.NodeInfoOf(found.Engine).ID || reported != "" && reported != found.ID {
+		return found.ID, nil, nil
+	}
+	return found.ID, task, nil
+}
+
+// ServiceLabels implements userapi.Engines.
+func (e *Engine) ServiceLabels(id string) (map[string]string, bool) {
+	service := e.state.Service(id)
+	return service.GetSpec().GetAnnotations().GetLabels(), service != nil
+}
+
+// EngineVolumes implements userapi.Engines.
+func (e *Engine) EngineVolumes(ctx context.Context) []scope.Volume {
+	e.Ready(ctx)
+	var all []scope.Volume
+	for _, on := range e.cluster.Engines() {
+		for _, v := range on.Volumes() {
+			all = append(all, scope.Volume{Name: v.Name, Driver: v.Driver, Options: state.VolumeOptions(v), Labels: v.Labels})
+		}
+	}
+	return all
+}

@@ -1,0 +1,227 @@
+package swarmengine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+const (
+	// refreshTimeout is how long Refresh waits for nodes.
+	refreshTimeout = 5 * time.Second
+	// measureTimeout is how long an engine may take to measure its volumes.
+	measureTimeout = 10 * time.Minute
+)
+
+// volumes implements localvolume.Engines.
+type volumes struct {
+	*inventories
+	directory *directory
+	// dial connects to the API that a node with skep offers to managers.
+	dial func(ctx context.Context, node string) (net.Conn, error)
+}
+
+// engineOf returns the engine of a node, or an error if it does not answer.
+func (v *volumes) engineOf(node string) (*engine.Engine, error) {
+	address, _ := v.directory.addressOfNode(node)
+	e := v.engineAt(address)
+	if e == nil || !e.Answers() {
+		return nil, errdefs.ErrUnavailable.WithMessage("the engine of node " + v.nameOf(node) + " is not reachable")
+	}
+	return e, nil
+}
+
+func (v *volumes) nameOf(node string) string {
+	address, _ := v.directory.addressOfNode(node)
+	if found := v.directory.attributes(address); found != nil {
+		return found.Name
+	}
+	return node
+}
+
+// Refresh implements localvolume.Engines.
+func (v *volumes) Refresh(ctx context.Context, nodes []string) map[string]localvolume.Inventory {
+	var engines []*engine.Engine
+	var asked []string
+	for _, node := range nodes {
+		e, err := v.engineOf(node)
+		if err == nil {
+			engines, asked = append(engines, e), append(asked, node)
+		}
+	}
+	replies := fanout.Ask(ctx, engines, refreshTimeout, func(ctx context.Context, e *engine.Engine) (struct{}, error) {
+		return struct{}{}, e.RefreshVolumeUse(ctx)
+	})
+	all := v.Inventories()
+	fresh := make(map[string]localvolume.Inventory, len(asked))
+	for i, node := range asked {
+		if replies[i].Err == nil && all[node].Answers {
+			fresh[node] = all[node]
+		}
+	}
+	return fresh
+}
+
+// RemovedAt implements localvolume.Engines.
+func (v *volumes) RemovedAt(node, volume string) time.Time {
+	e, err := v.engineOf(node)
+	if err != nil {
+		return time.Time{}
+	}
+	return e.VolumeRemovedAt(volume)
+}
+
+// serverOf returns the connection to the volumes of a node.
+func (v *volumes) serverOf(node string) volumecopy.Node {
+	return volumecopy.Node{Name: v.nameOf(node), Dial: func(ctx context.Context) (net.Conn, error) {
+		address, _ := v.directory.addressOfNode(node)
+		if address != (engine.Address{Network: engine.NodeNetwork, Target: node}).String() {
+			return nil, volumecopy.ErrUnsupported
+		}
+		return v.dial(ctx, node)
+	}}
+}
+
+// whileAnswering calls do with a context that ends when the engine of the source or the target stops answering.
+// That notices a power cut much sooner than a timeout. Either node may be empty.
+func (v *volumes) whileAnswering(ctx context.Context, source, target string, do func(context.Context) error) error {
+	check := func() error {
+		if _, err := v.engineOf(source); source != "" && err != nil {
+			return err
+		}
+		if _, err := v.engineOf(target); target != "" && err != nil {
+			return &localvolume.TargetError{Err: err}
+		}
+		return nil
+	}
+	changed := v.Changed()
+	if err := check(); err != nil {
+		return err
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watching.Go(func() {
+		for {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+			changed = v.Changed()
+			if err := check(); err != nil {
+				cancel(err)
+			}
+		}
+	})
+	if err := do(ctx); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+// IsEmpty implements localvolume.Engines.
+func (v *volumes) IsEmpty(ctx context.Context, node, volume string) (bool, error) {
+	usage, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
+		return v.serverOf(node).Peek(ctx, volume)
+	})
+	if err != nil {
+		return false, err
+	}
+	return !usage.Exists || usage.Files == 0 && usage.Bytes == 0, nil
+}
+
+// Usage implements localvolume.Engines.
+func (v *volumes) Usage(ctx context.Context, node, volume string, limit int64) (localvolume.Usage, error) {
+	u, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
+		return v.serverOf(node).Usage(ctx, volume, limit)
+	})
+	usage := localvolume.Usage{
+		Exists: u.Exists, Bytes: max(u.Bytes, 0), Files: u.Files, LastChange: u.LastChange, Free: u.Free,
+	}
+	if u.Immovable != "" {
+		usage.Immovable = fmt.Sprintf("node %s cannot copy volume %s: %s", v.nameOf(node), volume, u.Immovable)
+	}
+	return usage, err
+}
+
+// measure returns the result of ask, or the size that the engine reports if the node cannot read the volume. Bytes
+// is negative if the size is unknown.
+func (v *volumes) measure(
+	ctx context.Context, node, volume string, ask func(context.Context) (volumecopy.Usage, error),
+) (usage volumecopy.Usage, err error) {
+	err = v.whileAnswering(ctx, node, "", func(ctx context.Context) (err error) {
+		usage, err = ask(ctx)
+		if errors.Is(err, volumecopy.ErrUnsupported) {
+			usage, err = volumecopy.Usage{Immovable: volumecopy.ErrUnsupported.Error()}, nil
+		}
+		if err == nil && !usage.Measured {
+			usage.Exists, usage.Bytes, err = v.reportedSize(ctx, node, volume)
+		}
+		return err
+	})
+	return usage, err
+}
+
+// reportedSize returns the size of a volume's files as its engine reports it, or -1 if it reports none.
+func (v *volumes) reportedSize(ctx context.Context, node, volume string) (exists bool, size int64, err error) {
+	e, err := v.engineOf(node)
+	if err != nil {
+		return false, 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	err = e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/volumes/" + volume}, nil, nil)
+	if errdefs.IsNotFound(err) {
+		return false, 0, nil
+	}
+	var sizes map[string]int64
+	if err == nil {
+		sizes, err = e.VolumeSizes(ctx)
+	}
+	if err != nil {
+		return false, 0, fmt.Errorf("cannot measure volume %s on node %s: %w", volume, v.nameOf(node), err)
+	}
+	if size, listed := sizes[volume]; listed {
+		return true, size, nil
+	}
+	return true, -1, nil
+}
+
+// Copy implements localvolume.Engines.
+func (v *volumes) Copy(ctx context.Context, volume, from, to, attempt string, progress func(copied int64)) error {
+	return v.whileAnswering(ctx, from, to, func(ctx context.Context) error {
+		return volumecopy.Copy(ctx, volume, v.serverOf(from), v.serverOf(to), attempt, progress)
+	})
+}
+
+// Install implements localvolume.Engines.
+func (v *volumes) Install(ctx context.Context, node, volume, attempt string) error {
+	return v.whileAnswering(ctx, "", node, func(ctx context.Context) error {
+		if err := v.serverOf(node).Install(ctx, volume, attempt); err != nil {
+			return err
+		}
+		v.Refresh(ctx, []string{node}) // so that the inventory has the volume before its record names the node
+		return nil
+	})
+}
+
+// Discard implements localvolume.Engines.
+func (v *volumes) Discard(ctx context.Context, node, volume, attempt string) error {
+	return v.whileAnswering(ctx, "", node, func(ctx context.Context) error {
+		return v.serverOf(node).Discard(ctx, volume, attempt)
+	})
+}

@@ -1,0 +1,149 @@
+// Package swarmstate gives the Docker API of all nodes what the managers have accepted and stored:
+// roles, tasks, networks, and records of users' requests. It never reads from an engine.
+package swarmstate
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/runoptions"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Manager is the manager of this node.
+type Manager interface {
+	// Store returns the manager's replica, or nil if this node is not a manager.
+	Store() *store.Store
+	// Control returns a client that forwards calls to the leader.
+	Control(context.Context) (swarmv1.ControlClient, error)
+	// Volumes is like Control, for the Volumes service.
+	Volumes(context.Context) (skepv1.VolumesClient, error)
+}
+
+// State implements state.Swarm. On a node that is not a manager, it is empty.
+type State struct {
+	manager Manager
+	empty   *store.View
+}
+
+var _ state.Swarm = (*State)(nil)
+
+// New returns the state of a manager.
+func New(manager Manager) *State { return &State{manager: manager, empty: store.New().View()} }
+
+func (s *State) view() *store.View {
+	if replica := s.manager.Store(); replica != nil {
+		return replica.View()
+	}
+	return s.empty
+}
+
+// HasNode implements state.Swarm.
+func (s *State) HasNode(nodeID string) bool { return s.view().Nodes.Get(nodeID) != nil }
+
+// IsManager implements state.Swarm.
+func (s *State) IsManager(nodeID string) bool { return swarmv1.IsManager(s.view().Nodes.Get(nodeID)) }
+
+// TaskGPUs implements state.Swarm.
+func (s *State) TaskGPUs(nodeID string) map[string]string {
+	users := map[string]string{}
+	for t := range s.view().Tasks.ByNode(nodeID) {
+		for _, r := range t.GetAssignedGenericResources() {
+			if gpu := r.GetNamedResourceSpec(); runoptions.IsGPU(gpu.GetKind()) && tasks.Occupies(t) {
+				users[gpu.GetValue()] = swarmv1.TaskName(t)
+			}
+		}
+	}
+	return users
+}
+
+// Network implements state.Swarm.
+func (s *State) Network(ref string) (id, name string) {
+	n := s.view().Networks.Find(ref)
+	id, name = n.GetId(), n.GetSpec().GetAnnotations().GetName()
+	if ref != id && ref != name {
+		return "", "" // engines, unlike the store, distinguish upper and lower case
+	}
+	return id, name
+}
+
+// NetworkByPrefix implements state.Swarm.
+func (s *State) NetworkByPrefix(prefix string) string {
+	found := slices.Collect(s.view().Networks.Prefix(prefix))
+	if len(found) != 1 || prefix == "" {
+		return ""
+	}
+	return found[0].GetSpec().GetAnnotations().GetName()
+}
+
+// NetworkConfig implements state.Swarm.
+func (s *State) NetworkConfig(ref string) string {
+	id, _ := s.Network(ref)
+	return s.view().Networks.Get(id).GetSpec().GetNetwork()
+}
+
+// Tasks implements state.Swarm. Of a slot, it returns only the task that runs and is meant to, if
+// there is one; otherwise all, the newest first.
+func (s *State) Tasks(ref string) (found []state.Task) {
+	tasks := slices.DeleteFunc(tasksNamed(s.view(), ref), func(t *swarmv1.Task) bool { return t.GetSpec().GetContainer() == nil })
+	slices.SortFunc(tasks, func(a, b *swarmv1.Task) int {
+		newer := b.GetMeta().GetCreatedAt().AsTime().Compare(a.GetMeta().GetCreatedAt().AsTime())
+		return cmp.Or(newer, cmp.Compare(a.GetId(), b.GetId()))
+	})
+	if i := slices.IndexFunc(tasks, isCurrent); i >= 0 {
+		tasks = tasks[i : i+1]
+	}
+	for _, t := range tasks {
+		container := t.GetStatus().GetContainer().GetContainerId()
+		found = append(found, state.Task{ID: t.GetId(), NodeID: t.GetNodeId(), ContainerID: container})
+	}
+	return found
+}
+
+func isCurrent(t *swarmv1.Task) bool {
+	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && t.GetDesiredState() <= swarmv1.TaskState_COMPLETE
+}
+
+// tasksNamed returns the tasks that ref names: by ID, in full or short, as SERVICE.PLACE.ID, or as
+// SERVICE.PLACE. The place is a slot or, in a global service, a node's ID.
+func tasksNamed(v *store.View, ref string) []*swarmv1.Task {
+	last := ref[strings.LastIndexByte(ref, '.')+1:]
+	if t := v.Tasks.Get(last); t != nil && (ref == last || ref == swarmv1.TaskName(t)) {
+		return []*swarmv1.Task{t}
+	}
+	name, place, dotted := strings.Cut(ref, ".")
+	if !dotted {
+		if len(ref) != state.ShortIDLen {
+			return nil
+		}
+		return slices.Collect(v.Tasks.Prefix(ref))
+	}
+	service := v.Services.ByName(name)
+	if service.GetSpec().GetAnnotations().GetName() != name || service == nil || place == "" {
+		return nil
+	}
+	candidates := v.Tasks.ByNode(place)
+	if slot, err := strconv.ParseUint(place, 10, 64); err == nil {
+		candidates = v.Tasks.BySlot(service.GetId(), slot)
+	}
+	return slices.DeleteFunc(slices.Collect(candidates), func(t *swarmv1.Task) bool {
+		return t.GetServiceId() != service.GetId() || swarmv1.TaskPlace(t) != place
+	})
+}
+
+// Task returns the task with this ID, or nil.
+func (s *State) Task(id string) *swarmv1.Task { return s.view().Tasks.Get(id) }
+
+// Service returns the service with this ID, or nil.
+func (s *State) Service(id string) *swarmv1.Service { return s.view().Services.Get(id) }
+
+// Services returns all services.
+func (s *State) Services() iter.Seq[*swarmv1.Service] { return s.view().Services.All() }

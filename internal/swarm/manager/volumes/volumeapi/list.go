@@ -1,0 +1,164 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// List implements skepv1.VolumesServer.
+func (s *Server) List(ctx context.Context, req *skepv1.ListVolumesRequest) (*skepv1.ListVolumesResponse, error) {
+	view := s.store.View()
+	c := &catalog{view: view, users: volumes.Users(view)}
+	if s.engines != nil {
+		c.inventories = s.engines.Inventories()
+	}
+	var list []*volumestatus.Volume
+	if name := req.GetVolume(); name == "" {
+		list = c.all()
+	} else {
+		v := c.one(name)
+		if v == nil {
+			return nil, status.Errorf(codes.NotFound, "the swarm has no local volume %s; see skep volume ls", name)
+		}
+		list = append(list, v)
+	}
+	if req.GetSizes() {
+		s.measure(ctx, list, c.inventories)
+	}
+	resp := new(skepv1.ListVolumesResponse)
+	for _, v := range list {
+		encoded, err := json.Marshal(v)
+		if err != nil {
+			return nil, toStatus(err)
+		}
+		resp.Volumes = append(resp.Volumes, encoded)
+	}
+	return resp, nil
+}
+
+// catalog describes volumes from one view of the store and the inventories of the engines.
+type catalog struct {
+	view        *store.View
+	users       map[string][]*volumes.User
+	inventories map[string]localvolume.Inventory
+}
+
+// anonymousName matches the names that engines generate. Older engines have no label for such volumes.
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// all returns the named volumes that have or had data on a node, sorted by name.
+func (c *catalog) all() []*volumestatus.Volume {
+	holders := map[string][]string{} // node IDs by volume
+	for r := range volumes.All(c.view) {
+		if r.State != localvolume.New && r.State != localvolume.Shared {
+			holders[r.Name] = nil
+		}
+	}
+	for nodeID, inventory := range c.inventories {
+		for name, v := range inventory.Volumes {
+			if v.KeepsData && !anonymousName.MatchString(name) {
+				holders[name] = append(holders[name], nodeID)
+			}
+		}
+	}
+	var list []*volumestatus.Volume
+	for _, name := range slices.Sorted(maps.Keys(holders)) {
+		list = append(list, c.describe(name, holders[name]))
+	}
+	return list
+}
+
+// one returns a volume, or nil if it has neither a record nor data on a node.
+func (c *catalog) one(name string) *volumestatus.Volume {
+	var holders []string
+	for nodeID, inventory := range c.inventories {
+		if inventory.Volumes[name].KeepsData {
+			holders = append(holders, nodeID)
+		}
+	}
+	if len(holders) == 0 && volumes.Get(c.view, name) == nil {
+		return nil
+	}
+	return c.describe(name, holders)
+}
+
+// describe returns a volume. holders are the IDs of the nodes that have it in their inventories.
+func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
+	r := cmp.Or(volumes.Get(c.view, name), &localvolume.Record{State: volumestatus.Untracked})
+	v := &volumestatus.Volume{Name: name, State: r.State}
+	for _, u := range c.users[name] {
+		v.Services = append(v.Services, u.Name())
+	}
+	services := c.servicesByNode(name)
+	copyOn := func(n localvolume.Node) *volumestatus.Copy {
+		known := c.inventories[n.ID].Volumes[name]
+		containers := slices.Concat(known.Writers, known.Readers)
+		return &volumestatus.Copy{Node: c.node(n), Services: services[n.ID], Containers: containers}
+	}
+	if r.Node.ID != "" {
+		v.Current = copyOn(r.Node)
+	}
+	for i, recorded := range r.Copies {
+		if r.CopyOn(recorded.Node.ID) != &r.Copies[i] {
+			continue // a separate copy has an entry for each of its services
+		}
+		other := copyOn(recorded.Node)
+		other.Origin, other.Since, other.Rival = recorded.Origin, recorded.Since, recorded.Rival
+		v.Copies = append(v.Copies, other)
+	}
+	for _, id := range holders {
+		if id != r.Node.ID && r.CopyOn(id) == nil {
+			v.Unrecorded = append(v.Unrecorded, copyOn(localvolume.Node{ID: id}))
+		}
+	}
+	slices.SortFunc(v.Unrecorded, func(a, b *volumestatus.Copy) int {
+		return cmp.Or(cmp.Compare(a.Node.Hostname, b.Node.Hostname), cmp.Compare(a.Node.ID, b.Node.ID))
+	})
+	if m := r.Move; m != nil {
+		v.Move = &volumestatus.Move{
+			ID: m.ID, To: c.node(m.To), Phase: m.Phase, Automatic: m.Automatic, Copied: m.Copied, Size: m.Size,
+		}
+	}
+	if m := r.LastMove; m != nil {
+		v.LastMove = &volumestatus.MoveResult{
+			ID: m.ID, From: c.node(m.From), To: c.node(m.To), At: m.At, Error: m.Error, Automatic: m.Automatic,
+		}
+	}
+	return v
+}
+
+// servicesByNode returns the names of the services with tasks that mount a volume now, by node ID.
+func (c *catalog) servicesByNode(volume string) map[string][]string {
+	byNode := map[string][]string{}
+	for _, u := range c.users[volume] {
+		for _, t := range u.Tasks {
+			if id := t.GetNodeId(); tasks.Occupies(t) && !slices.Contains(byNode[id], u.Name()) {
+				byNode[id] = append(byNode[id], u.Name())
+			}
+		}
+	}
+	return byNode
+}
+
+// node returns the present hostname and state of a recorded node.
+func (c *catalog) node(recorded localvolume.Node) volumestatus.Node {
+	n := c.view.Nodes.Get(recorded.ID)
+	return volumestatus.Node{
+		ID: recorded.ID, Hostname: cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname),
+		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: volumes.HasRejoined(c.view, n),
+	}
+}

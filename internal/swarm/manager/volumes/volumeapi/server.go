@@ -1,0 +1,211 @@
+// Package volumeapi serves the commands of users for local volumes on the leader: the gRPC service
+// skep.v1.Volumes. It changes records only; package volumecontroller carries moves out.
+package volumeapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/nodeset"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Server implements skepv1.VolumesServer.
+type Server struct {
+	skepv1.UnimplementedVolumesServer
+	store   *store.Store
+	engines localvolume.Engines
+	others  Others
+}
+
+// Others reports the resources of containers that are not tasks, by node ID. The scheduler has the same source.
+type Others interface {
+	Held() (byNode map[string]*nodeset.Allocation, changed <-chan struct{})
+}
+
+// New returns a server. If engines is nil, it knows only the records. others may be nil, too.
+func New(s *store.Store, engines localvolume.Engines, others Others) *Server {
+	return &Server{store: s, engines: engines, others: others}
+}
+
+// Move implements skepv1.VolumesServer. If the volume is on its way to the node, it returns that move, so
+// that a client can repeat its request.
+func (s *Server) Move(ctx context.Context, req *skepv1.MoveVolumeRequest) (*skepv1.MoveVolumeResponse, error) {
+	resp := new(skepv1.MoveVolumeResponse)
+	var reserved map[string]*nodeset.Allocation
+	if s.others != nil {
+		reserved, _ = s.others.Held()
+	}
+	err := s.store.Update(ctx, func(tx *store.Tx) error {
+		target, err := findNode(tx.View, req.GetNode())
+		if err != nil {
+			return err
+		}
+		want := volumes.MoveRequest{
+			Volume: req.GetVolume(), To: target.GetId(), Replace: req.GetReplace(), Reserved: reserved[target.GetId()],
+		}
+		switch r := volumes.Get(tx.View, want.Volume); {
+		case isSettledOn(r, want.To):
+			return nil
+		case r != nil && fulfills(r.Move, want):
+			resp.MoveId = r.Move.ID
+			for _, moving := range volumes.Moving(tx.View, r.Move.ID) {
+				resp.Volumes = append(resp.Volumes, moving.Name)
+			}
+			return nil
+		}
+		resp.MoveId, resp.Volumes, err = volumes.StartMove(tx, want)
+		return err
+	})
+	return resp, toStatus(err)
+}
+
+// isSettledOn reports whether a node has the current copy, and no move is in progress. r may be nil.
+func isSettledOn(r *localvolume.Record, nodeID string) bool {
+	if r == nil || r.Move != nil {
+		return false
+	}
+	return r.State == localvolume.Placed && r.Node.ID == nodeID
+}
+
+// fulfills reports whether a move, which may be nil, does what a request asks for.
+func fulfills(m *localvolume.Move, want volumes.MoveRequest) bool {
+	if m == nil || m.To.ID != want.To {
+		return false
+	}
+	return m.Replace || !want.Replace
+}
+
+// CancelMove implements skepv1.VolumesServer.
+func (s *Server) CancelMove(ctx context.Context, req *skepv1.CancelMoveRequest) (*skepv1.CancelMoveResponse, error) {
+	err := s.store.Update(ctx, func(tx *store.Tx) error { return volumes.CancelMove(tx, req.GetVolume(), time.Now()) })
+	return &skepv1.CancelMoveResponse{}, toStatus(err)
+}
+
+// validName matches the names that engines accept for local volumes.
+var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
+
+// Use implements skepv1.VolumesServer.
+func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1.UseVolumeResponse, error) {
+	if !validName.MatchString(req.GetVolume()) {
+		return nil, status.Errorf(codes.InvalidArgument, "%.80q is not the name of a volume", req.GetVolume())
+	}
+	n, err := findNode(s.store.View(), req.GetNode())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	verified, err := s.verify(ctx, n, req.GetVolume())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	err = s.store.Update(ctx, func(tx *store.Tx) error {
+		return volumes.Use(tx, req.GetVolume(), n.GetId(), time.Now())
+	})
+	return &skepv1.UseVolumeResponse{Verified: verified}, toStatus(err)
+}
+
+// verify returns an error if a node does not have the data of a volume. It returns false if the node cannot
+// be asked.
+func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (verified bool, err error) {
+	if s.engines == nil || tasks.NodeDown(n) {
+		return false, nil
+	}
+	inventory, answered := s.engines.Refresh(ctx, []string{n.GetId()})[n.GetId()]
+	found, exists := inventory.Volumes[volume]
+	switch name := localvolume.NodeOf(n); {
+	case !answered:
+		return false, nil
+	case !exists:
+		return false, errorf(errdefs.ErrNotFound, "node %s has no volume %s; see skep volume ls", name, volume)
+	case !found.KeepsData:
+		return false, errorf(errdefs.ErrConflict,
+			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs or of another driver",
+			volume, name)
+	}
+	return true, nil
+}
+
+// GiveUp implements skepv1.VolumesServer.
+func (s *Server) GiveUp(ctx context.Context, req *skepv1.GiveUpVolumeRequest) (*skepv1.GiveUpVolumeResponse, error) {
+	err := s.store.Update(ctx, func(tx *store.Tx) error { return volumes.GiveUp(tx, req.GetVolume(), time.Now()) })
+	return &skepv1.GiveUpVolumeResponse{}, toStatus(err)
+}
+
+// Removed implements skepv1.VolumesServer.
+func (s *Server) Removed(ctx context.Context, req *skepv1.VolumeRemovedRequest) (*skepv1.VolumeRemovedResponse, error) {
+	resp := new(skepv1.VolumeRemovedResponse)
+	err := s.store.Update(ctx, func(tx *store.Tx) (err error) {
+		resp.Ended, err = volumes.Removed(tx, req.GetVolume(), req.GetNodeIds(), req.GetEverywhere())
+		return err
+	})
+	return resp, toStatus(err)
+}
+
+// findNode returns the node with an ID or hostname. IDs come first, because workers choose their hostnames.
+// Of several nodes with one hostname, it returns the only one that is not down.
+func findNode(v *store.View, ref string) (*swarmv1.Node, error) {
+	if ref == "" {
+		return nil, errorf(errdefs.ErrInvalidArgument, "the hostname or ID of a node is required")
+	}
+	if n := v.Nodes.Get(ref); n != nil {
+		return n, nil
+	}
+	named := slices.Collect(v.Nodes.ByHostname(ref))
+	up := slices.DeleteFunc(slices.Clone(named), tasks.NodeDown)
+	switch {
+	case len(named) == 0:
+		return nil, errorf(errdefs.ErrNotFound, "no node has the hostname or ID %s; see docker node ls", ref)
+	case len(named) == 1:
+		return named[0], nil
+	case len(up) == 1:
+		return up[0], nil
+	}
+	const mostShown = 5
+	var ids []string
+	for _, n := range named[:min(len(named), mostShown)] {
+		ids = append(ids, n.GetId())
+	}
+	return nil, errorf(errdefs.ErrInvalidArgument, "%d nodes have the hostname %s; give the ID of one, such as %s",
+		len(named), ref, strings.Join(ids, " or "))
+}
+
+func errorf(kind interface{ WithMessage(string) error }, format string, args ...any) error {
+	return kind.WithMessage(fmt.Sprintf(format, args...))
+}
+
+// toStatus converts an error, which may be nil, into a gRPC status of the same kind.
+func toStatus(err error) error {
+	code := codes.Internal
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, store.ErrNotLeader):
+		return status.Error(codes.Unavailable, "the swarm's leader has just changed; try again")
+	case errors.Is(err, store.ErrLeadershipLost), errors.Is(err, context.DeadlineExceeded):
+		return status.Error(codes.DeadlineExceeded,
+			"too few managers have confirmed the change, so it may have been made or not; see skep volume ls")
+	case errors.Is(err, context.Canceled):
+		code = codes.Canceled
+	case errdefs.IsInvalidArgument(err):
+		code = codes.InvalidArgument
+	case errdefs.IsNotFound(err):
+		code = codes.NotFound
+	case errdefs.IsConflict(err):
+		code = codes.Aborted
+	}
+	return status.Error(code, err.Error())
+}

@@ -1,0 +1,137 @@
+package volumecontroller_test
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// disk is the engine of one node.
+type disk struct {
+	engine  string
+	silent  bool
+	stalls  bool // Install blocks until its caller gives up
+	free    int64
+	volumes map[string]string // content by name; its length is the volume's size
+	shared  map[string]bool
+	writers []string
+	removed time.Time         // when a client last removed a volume
+	staged  map[string]string // by volume and attempt
+}
+
+// engines implements localvolume.Engines in memory. A copy takes copyTime.
+type engines struct {
+	mu      sync.Mutex
+	disks   map[string]*disk
+	changed wake.Broadcast
+}
+
+const copyTime = 5 * time.Second
+
+var errSilent = errors.New("the engine does not answer")
+
+func (e *engines) add(node string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.disks[node] = &disk{
+		engine: "engine of " + node, free: 1 << 40,
+		volumes: map[string]string{}, shared: map[string]bool{}, staged: map[string]string{},
+	}
+}
+
+func (e *engines) change(node string, f func(*disk)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	f(e.disks[node])
+	e.changed.Notify()
+}
+
+// on calls f with the disk of a node that answers.
+func (e *engines) on(node string, f func(*disk)) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.disks[node].silent {
+		return errSilent
+	}
+	f(e.disks[node])
+	return nil
+}
+
+func (e *engines) Inventories() map[string]localvolume.Inventory {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	all := map[string]localvolume.Inventory{}
+	for node, d := range e.disks {
+		volumes := map[string]localvolume.EngineVolume{}
+		for name := range d.volumes {
+			volumes[name] = localvolume.EngineVolume{KeepsData: !d.shared[name], Writers: d.writers}
+		}
+		all[node] = localvolume.Inventory{Answers: !d.silent, Engine: d.engine, Volumes: volumes}
+	}
+	return all
+}
+
+func (e *engines) Changed() <-chan struct{} { return e.changed.Next() }
+
+func (e *engines) Refresh(_ context.Context, nodes []string) map[string]localvolume.Inventory {
+	all := e.Inventories()
+	maps.DeleteFunc(all, func(node string, i localvolume.Inventory) bool { return !i.Answers || !slices.Contains(nodes, node) })
+	return all
+}
+
+func (e *engines) RemovedAt(node, _ string) (at time.Time) {
+	_ = e.on(node, func(d *disk) { at = d.removed }) // zero if the node is silent
+	return at
+}
+
+func (e *engines) IsEmpty(_ context.Context, node, volume string) (empty bool, err error) {
+	err = e.on(node, func(d *disk) { empty = d.volumes[volume] == "" })
+	return empty, err
+}
+
+func (e *engines) Usage(_ context.Context, node, volume string, _ int64) (u localvolume.Usage, err error) {
+	err = e.on(node, func(d *disk) {
+		content, exists := d.volumes[volume]
+		u = localvolume.Usage{Exists: exists, Bytes: int64(len(content)), Free: d.free}
+		u.LastChange = 1 + int64(crc32.ChecksumIEEE([]byte(content)))
+	})
+	return u, err
+}
+
+func (e *engines) Copy(ctx context.Context, volume, from, to, attempt string, progress func(int64)) error {
+	var content string
+	if err := e.on(from, func(d *disk) { content = d.volumes[volume] }); err != nil {
+		return err
+	}
+	progress(1)
+	if err := e.on(to, func(d *disk) { d.staged[volume+attempt] = content }); err != nil {
+		return &localvolume.TargetError{Err: err}
+	}
+	return backoff.Sleep(ctx, copyTime)
+}
+
+func (e *engines) Install(ctx context.Context, node, volume, attempt string) error {
+	var stalls bool
+	_ = e.on(node, func(d *disk) { stalls = d.stalls }) // a silent node fails below
+	if stalls {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	defer e.changed.Notify()
+	return e.on(node, func(d *disk) {
+		d.volumes[volume] = d.staged[volume+attempt]
+		delete(d.staged, volume+attempt)
+	})
+}
+
+func (e *engines) Discard(_ context.Context, node, volume, attempt string) error {
+	return e.on(node, func(d *disk) { delete(d.staged, volume+attempt) })
+}

@@ -1,0 +1,204 @@
+package localvolume
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/template"
+)
+
+// Mount is a named local volume that a task mounts.
+type Mount struct {
+	// Name is the volume's name, with templates expanded.
+	Name   string
+	Writes bool
+	// Exclusive is set if no other replica of the service mounts the volume: the service has one replica,
+	// or the name depends on the slot.
+	Exclusive bool
+	// PerSlot is set if the name depends on the slot.
+	PerSlot bool
+}
+
+// SoleWriter reports whether the task is the only replica of its service that writes to the volume.
+func (m Mount) SoleWriter() bool { return m.Writes && m.Exclusive }
+
+// MountsOf returns the local volumes of a task of service s, which is nil if it was removed.
+func MountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
+	return mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot(), keepsData)
+}
+
+// OtherMountsOf is like MountsOf for the named volumes that a task asks for with another driver, or as a
+// network mount. A local volume of the same name may exist nevertheless.
+func OtherMountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
+	isOther := func(m *swarmv1.Mount) bool { return isNamedVolume(m) && !keepsData(m) }
+	return mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot(), isOther)
+}
+
+// MountsOfSlot returns the local volumes that a new task in a slot of s would have.
+func MountsOfSlot(s *swarmv1.Service, slot uint64) []Mount {
+	return mounts(s, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations(), slot, keepsData)
+}
+
+// mounts leaves out volumes with a name that depends on the node or the task, because no later task on
+// another node could expect their data.
+func mounts(
+	s *swarmv1.Service, spec *swarmv1.TaskSpec, service *swarmv1.Annotations, slot uint64,
+	include func(*swarmv1.Mount) bool,
+) []Mount {
+	var all []Mount
+	index := map[string]int{} // in all, by name
+	names := expander{serviceID: s.GetId(), service: service, slot: slot, newBudget: template.NameBudget}
+	for _, m := range spec.GetContainer().GetMounts() {
+		if !include(m) {
+			continue
+		}
+		name, varies := names.expand(m.GetSource())
+		if name == "" || varies.byTask || (varies.bySlot && isGlobal(s)) {
+			continue
+		}
+		i, found := index[name]
+		if !found {
+			i, index[name] = len(all), len(all)
+			all = append(all, Mount{Name: name, Exclusive: varies.bySlot || HasOneReplica(s), PerSlot: varies.bySlot})
+		}
+		all[i].Writes = all[i].Writes || !m.GetReadonly()
+	}
+	return all
+}
+
+// MayHaveMounts reports whether MountsOf can return anything for a spec. It is much faster.
+func MayHaveMounts(spec *swarmv1.TaskSpec) bool {
+	return slices.ContainsFunc(spec.GetContainer().GetMounts(), keepsData)
+}
+
+// HasNamedVolume reports whether a spec mounts a named volume of any kind.
+func HasNamedVolume(spec *swarmv1.TaskSpec) bool {
+	return slices.ContainsFunc(spec.GetContainer().GetMounts(), isNamedVolume)
+}
+
+func isNamedVolume(m *swarmv1.Mount) bool {
+	return m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != ""
+}
+
+func keepsData(m *swarmv1.Mount) bool {
+	driver := m.GetVolumeOptions().GetDriverConfig()
+	return isNamedVolume(m) && KeepsData(driver.GetName(), driver.GetOptions())
+}
+
+// KeepsData reports whether a volume has data that exists on one node only and outlives its containers.
+func KeepsData(driver string, options map[string]string) bool {
+	return placement.KeepsData(driver, options) && options["type"] != "tmpfs"
+}
+
+// HasOneReplica reports whether a service or job never has more than one slot.
+func HasOneReplica(s *swarmv1.Service) bool {
+	spec := s.GetSpec()
+	if policy := skeplabel.AutoscaleOf(spec); policy != nil {
+		return policy.Max <= 1
+	}
+	if job := spec.GetReplicatedJob(); job != nil {
+		return job.GetTotalCompletions() <= 1
+	}
+	return spec.GetReplicated() != nil && spec.GetReplicated().GetReplicas() <= 1
+}
+
+func isGlobal(s *swarmv1.Service) bool {
+	return s.GetSpec().GetGlobal() != nil || s.GetSpec().GetGlobalJob() != nil
+}
+
+// FirstSlot returns the number of a service's first slot.
+func FirstSlot(s *swarmv1.Service) uint64 {
+	if s.GetSpec().GetReplicatedJob() != nil {
+		return 0
+	}
+	return 1
+}
+
+// OwnVolume returns a volume that the first replica of s writes to alone, or "" if there is none.
+func OwnVolume(s *swarmv1.Service) string {
+	for _, m := range MountsOfSlot(s, FirstSlot(s)) {
+		if m.SoleWriter() {
+			return m.Name
+		}
+	}
+	return ""
+}
+
+// UnsharedVolume returns a volume that two tasks of one slot must never write to at the same time, or "". That is an
+// OwnVolume, or a node's copy of the volume of a global service.
+func UnsharedVolume(s *swarmv1.Service) string {
+	if !isGlobal(s) {
+		return OwnVolume(s)
+	}
+	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
+		isPerTask := strings.Contains(m.GetSource(), ".Task.ID") || strings.Contains(m.GetSource(), ".Task.Name")
+		if keepsData(m) && !m.GetReadonly() && !isPerTask {
+			return m.GetSource()
+		}
+	}
+	return ""
+}
+
+// NewlyShared returns a volume that one replica of old wrote to alone and several replicas of s write to, or "".
+func NewlyShared(old, s *swarmv1.Service) string {
+	before := MountsOfSlot(old, FirstSlot(old))
+	for _, m := range MountsOfSlot(s, FirstSlot(s)) {
+		wasOwn := func(b Mount) bool { return b.Name == m.Name && b.SoleWriter() }
+		if m.Writes && !m.Exclusive && slices.ContainsFunc(before, wasOwn) {
+			return m.Name
+		}
+	}
+	return ""
+}
+
+// IsWritableBind reports whether a mount is a writable bind mount that may hold data: neither a socket nor one of
+// the system's runtime files. It goes by the name, because a manager cannot see the files of nodes.
+func IsWritableBind(m *swarmv1.Mount) bool {
+	if m.GetType() != swarmv1.Mount_BIND || m.GetReadonly() {
+		return false
+	}
+	source := path.Clean(m.GetSource())
+	isBelow := func(dir string) bool { return strings.HasPrefix(source+"/", dir) }
+	isSocket := path.Ext(source) == ".sock" || path.Ext(source) == ".socket"
+	return !isSocket && !slices.ContainsFunc([]string{"/dev/", "/proc/", "/sys/", "/run/", "/var/run/"}, isBelow)
+}
+
+// StartsFirst reports whether s asks for the order start-first in updates or rollbacks. That order does not
+// apply if s has an UnsharedVolume.
+func StartsFirst(s *swarmv1.Service) bool {
+	return s.GetSpec().GetUpdate().GetOrder() == swarmv1.UpdateConfig_START_FIRST ||
+		s.GetSpec().GetRollback().GetOrder() == swarmv1.UpdateConfig_START_FIRST
+}
+
+// SlotsHaveIdentity reports whether it matters which slots of s remain when it is scaled down: a replica
+// has a volume of its own, or its hostname, environment or mounts depend on the slot.
+func SlotsHaveIdentity(s *swarmv1.Service) bool {
+	c := s.GetSpec().GetTask().GetContainer()
+	texts := append([]string{c.GetHostname()}, c.GetEnv()...)
+	for _, m := range c.GetMounts() {
+		texts = append(texts, m.GetSource())
+	}
+	e := expander{serviceID: s.GetId(), service: s.GetSpec().GetAnnotations(), slot: 1, newBudget: template.SpecBudget}
+	return OwnVolume(s) != "" || slices.ContainsFunc(texts, func(text string) bool {
+		_, varies := e.expand(text)
+		return varies.bySlot
+	})
+}
+
+// Settings are the managers' settings for local volumes.
+type Settings struct {
+	// Policy applies to services without the label skep.volume-policy. Empty means VolumeWait.
+	Policy skeplabel.VolumePolicyValue
+	// MoveLimit is the most bytes that are moved without a user's command. Zero disables such moves.
+	MoveLimit int64
+}
+
+// Waits reports whether the sole writers of s wait for their data, instead of starting without it.
+func (c Settings) Waits(s *swarmv1.Service) bool {
+	return cmp.Or(skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()), c.Policy) != skeplabel.VolumeLeave
+}

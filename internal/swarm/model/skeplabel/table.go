@@ -1,0 +1,161 @@
+// Package skeplabel has the table of all labels with the prefix "skep.", and their parsers. Managers
+// check labels against the table, and `make docs` generates docs/labels.md from it. The package is PURE.
+//
+// To add a label, add its name, a row of the table, a parser, and a function that returns the typed value.
+// Such functions ignore invalid values, which Docker's managers or an earlier release may have stored.
+package skeplabel
+
+import (
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/runoptions"
+)
+
+// The names of the labels. The table describes them.
+const (
+	After        = "skep.after"
+	Autoscale    = "skep.autoscale"
+	ConfigFrom   = "skep.config-from"
+	Drain        = "skep.drain"
+	Engine       = "skep.engine"
+	EngineLeaves = "skep.engine-leaves"
+	Expose       = "skep.expose"
+	FormerOf     = "skep.former-of"
+	Ingress      = "skep.ingress"
+	Network      = "skep.network"
+	PlainEngine  = "skep.plain-engine"
+	Publish      = "skep.publish"
+	Rebalance    = "skep.rebalance"
+	Run          = "skep.run"
+	Schedule     = "skep.schedule"
+	Socket       = "skep.socket"
+	Strategy     = "skep.strategy"
+	Takeover     = "skep.takeover"
+	ImageNotice  = "skep.image-notice"
+	Task         = "skep.task"
+	VolumePolicy = "skep.volume-policy"
+)
+
+// Object is a kind of object that has labels. Its value is used in warnings and in the manual.
+type Object string
+
+// The kinds of objects.
+const (
+	OnService   Object = "a service (--label, or deploy.labels in a stack file)"
+	OnContainer Object = "a container (--container-label, or labels in a stack file)"
+	OnNode      Object = "a node (docker node update --label-add)"
+	OnEngine    Object = "an engine (labels in daemon.json)"
+	OnSwarm     Object = "the swarm"
+	OnNetwork   Object = "a network"
+	OnContent   Object = "a config or secret"
+)
+
+// Label is a row of the table. A name has one row for each kind of object on which it has a meaning.
+type Label struct {
+	Name string
+	On   Object
+	// Values and Effect are Markdown for docs/labels.md.
+	Values, Effect string
+
+	check checkFunc // nil for labels that only skep sets
+}
+
+// checkFunc returns an error if text is invalid. service is nil unless the label is on a service.
+type checkFunc func(text string, service *swarmv1.ServiceSpec) error
+
+// SetBySkep reports whether only skep sets the label.
+func (l Label) SetBySkep() bool { return l.check == nil }
+
+// All returns the rows of the table.
+func All() []Label { return slices.Clone(table) }
+
+// table is never changed. Names without a constant belong to internal/multiengine, which cannot import them.
+var table = []Label{
+	{Strategy, OnService, "`spread`, `binpack`",
+		"[how nodes are chosen](services.md#where-tasks-run), instead of the swarm's strategy",
+		checkBy(parseStrategy, nil)},
+	{Ingress, OnService, "`local`, `cluster`, `proxy`",
+		"[which tasks get the connections](networks.md#published-ports) to a published port",
+		checkBy(parseIngress, nil)},
+	{Publish, OnService, "entries such as `127.0.0.1:8099,10.0.0.5:53/udp`",
+		"[the only addresses](networks.md#ports-on-one-address) on which these published ports are reachable",
+		checkBy(ParsePublish, checkPublish)},
+	{Expose, OnService, "ports such as `80,53/udp,7000-7005`",
+		"new containers expose them, so they show [when a task is ready](services.md#when-a-task-is-ready)",
+		checkBy(parseExpose, nil)},
+	{Run, OnService, "options of `docker run`",
+		"[devices, GPUs, namespaces and more](service-labels.md#options-of-docker-run) for its containers",
+		checkBy(runoptions.Parse, checkRun)},
+	{Schedule, OnService, "a cron line",
+		"[when a job runs](service-labels.md#jobs-by-the-clock)",
+		checkBy(parseSchedule, checkSchedule)},
+	{After, OnService, "services, such as `db,cache`",
+		"[for which services](service-labels.md#start-order) its tasks wait",
+		checkBy(parseAfter, nil)},
+	{Autoscale, OnService, "a range and a target, such as `2-10 cpu=70%`",
+		"[how many replicas](service-labels.md#replicas-that-follow-the-load) it has",
+		checkBy(parseAutoscale, checkAutoscale)},
+	{Rebalance, OnService, "1 to 1000; `true` is 1, `false` is none",
+		"how many of its tasks at a time [move to a new node](service-labels.md#moving-to-new-nodes)",
+		checkBy(parseRebalance, checkRebalance)},
+	{Drain, OnService, "seconds, or a duration such as `1m30s`; 2 s by default, 20 s behind Traefik; at most an hour",
+		"[how long a task keeps running](networks.md#updates-without-a-lost-request) without new connections",
+		checkBy(parseDrain, nil)},
+	{VolumePolicy, OnService, "`wait`, `leave`",
+		"whether a replica [waits for its volume's node](volumes.md#starting-without-the-data), or leaves the data there",
+		checkBy(ParseVolumePolicy, nil)},
+	{Socket, OnContainer, "`read`, `cluster`, `engine`",
+		"a mount of `docker.sock` [leads to](services.md#programs-that-ask-the-swarm) a socket that only reads, to " +
+			"the containers of all nodes, or to the plain engine. Only for the tasks of services: " +
+			"`docker run` ignores it, and refuses `read`",
+		checkBy(parseSocket, nil)},
+	{Engine, OnNode, "`tcp://HOST:PORT`",
+		"where managers reach the engine of [a node without skep](one-api.md#docker-engines-without-skep)",
+		checkBy(ParseEngine, nil)},
+	{PlainEngine, OnNode, "`true`, `false`",
+		"the node is meant to be [an engine without skep](swarm.md#docker-engines-without-skep), and gets no warning",
+		checkBy(oneOf("true", "false"), nil)},
+	{Takeover, OnNode, "`manager`; skep sets `ready` and `returns`",
+		"the engine becomes a manager if the swarm [returns to Docker](moving-from-docker.md#back-to-docker)",
+		checkBy(oneOf(TakeoverManager, TakeoverReady, TakeoverReturns), nil)},
+	{Takeover, OnSwarm, "`open`, `closed`, `tasks`",
+		"the phase of a [takeover](moving-from-docker.md); `skep takeover` sets it",
+		checkBy(oneOf(TakeoverOpen, TakeoverClosed, TakeoverTasks), nil)},
+	{"skep.builder", OnEngine, "`true`, `false`",
+		"[buildx](using.md#building) prefers this engine",
+		checkBy(oneOf("true", "false"), nil)},
+
+	{Task, OnContainer, "a task's ID", "marks the containers of tasks that skep has created", nil},
+	{ImageNotice, OnContainer, "a sentence", "why a task [has another image](images.md#when-the-registry-fails) than expected", nil},
+	{"skep.generation", OnContainer, "a number", "how often the container has moved to another engine", nil},
+	{"skep.image", OnContainer, "a name and two IDs",
+		"the image that was asked for, if the engine knows it by another name", nil},
+	{Network, OnNetwork, "the ID of a network of the swarm", "marks the engine's network that implements it", nil},
+	{ConfigFrom, OnNetwork, "the ID of a config-only network",
+		"the [source of its settings](networks.md#networks-of-the-machines) on this node", nil},
+	{FormerOf, OnContent, "the ID of a config or secret",
+		"marks its [former content](services.md#secrets-and-configs)", nil},
+	{EngineLeaves, OnNode, "the node ID of its engine",
+		"that engine [leaves the swarm](moving-from-docker.md#tasks), because its tasks have moved", nil},
+}
+
+// checkBy returns a check that parses a value. fits, unless nil, then compares it with the service's spec.
+func checkBy[T any](parse func(string) (T, error), fits func(T, *swarmv1.ServiceSpec) error) checkFunc {
+	return func(text string, service *swarmv1.ServiceSpec) error {
+		value, err := parse(text)
+		if err != nil || fits == nil {
+			return err
+		}
+		return fits(value, service)
+	}
+}
+
+// valueOf returns the parsed value of a label, or the zero value if the label is missing or invalid.
+func valueOf[T any](a *swarmv1.Annotations, name string, parse func(string) (T, error)) T {
+	var value T
+	if text, ok := a.GetLabels()[name]; ok {
+		value, _ = parse(text) // parsers return the zero value with an error
+	}
+	return value
+}

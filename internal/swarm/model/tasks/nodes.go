@@ -1,0 +1,56 @@
+package tasks
+
+import (
+	"cmp"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/extension"
+)
+
+// NodeDown reports whether a node is down, or nil because it was removed.
+func NodeDown(n *swarmv1.Node) bool {
+	return n == nil || n.GetStatus().GetState() == swarmv1.NodeStatus_DOWN
+}
+
+// SameHost reports whether two nodes, which may be nil, have the same hostname and address.
+func SameHost(a, b *swarmv1.Node) bool {
+	address := a.GetStatus().GetAddr()
+	return address != "" && address == b.GetStatus().GetAddr() &&
+		a.GetDescription().GetHostname() == b.GetDescription().GetHostname()
+}
+
+// NodeKeepsTasks reports whether replicated tasks may stay on a node: it is neither down nor drained.
+func NodeKeepsTasks(n *swarmv1.Node) bool {
+	return !NodeDown(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
+}
+
+// NodeSuits reports whether a node keeps tasks, and meets the constraints of a service.
+func NodeSuits(n *swarmv1.Node, s *swarmv1.Service) bool {
+	constraints, err := constraint.OfTask(s.GetSpec().GetTask())
+	return err == nil && NodeKeepsTasks(n) && constraints.Match(n)
+}
+
+// NetworkDriver returns the driver that a node must have for a network.
+func NetworkDriver(n *swarmv1.Network) string {
+	switch extension.CarrierOf(n) {
+	case extension.CarrierSkep:
+		return "skep"
+	case extension.CarrierEngines:
+		return "overlay"
+	}
+	return cmp.Or(n.GetDriverState().GetName(), n.GetSpec().GetDriverConfig().GetName())
+}
+
+// NetworkDrivers returns the driver of each network of a task of service s.
+func NetworkDrivers(t *swarmv1.Task, s *swarmv1.Service, find func(idOrName string) *swarmv1.Network) []string {
+	networks := t.GetSpec().GetNetworks()
+	if len(networks) == 0 {
+		networks = s.GetSpec().GetNetworks()
+	}
+	var drivers []string
+	for _, a := range networks {
+		drivers = append(drivers, NetworkDriver(find(a.GetTarget())))
+	}
+	return drivers
+}

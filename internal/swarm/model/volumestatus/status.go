@@ -1,0 +1,96 @@
+// Package volumestatus has the JSON types of the routes below /skep/volumes, for their server and their
+// clients. Fields are only added.
+package volumestatus
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// Path is the route that lists volumes. The routes of one volume are below it.
+const Path = "/skep/volumes"
+
+// Volume is a named local volume, with its copies on all nodes.
+type Volume struct {
+	Name  string
+	State localvolume.State
+	// Current has the current data in the state Placed, and had it in the state Missing.
+	Current *Copy `json:",omitempty"`
+	// Copies are the other copies that the swarm has recorded.
+	Copies []*Copy `json:",omitempty"`
+	// Unrecorded are the volumes of this name on all other nodes.
+	Unrecorded []*Copy `json:",omitempty"`
+	// Services are the names of all services and jobs that mount the volume.
+	Services []string `json:",omitempty"`
+	// Move is the move in progress, and LastMove the result of the one before.
+	Move     *Move       `json:",omitempty"`
+	LastMove *MoveResult `json:",omitempty"`
+}
+
+// Untracked is the state of a volume without a record, such as one of a global service or of docker run.
+const Untracked localvolume.State = "untracked"
+
+// Copy is a volume on one node.
+type Copy struct {
+	Node Node
+	// Origin and Since say why and since when one of Volume.Copies is not current.
+	Origin localvolume.CopyOrigin `json:",omitempty"`
+	Since  time.Time              `json:",omitzero"`
+	// Rival is set if the copy may have newer data than the current one; see localvolume.Copy.
+	Rival bool `json:",omitempty"`
+	// Size is the disk space in bytes. It is nil if it was not asked for, or the node did not answer in time.
+	Size *int64 `json:",omitempty"`
+	// Services have tasks on the node that mount the volume.
+	Services []string `json:",omitempty"`
+	// Containers run on the node, mount the volume, and are not tasks.
+	Containers []string `json:",omitempty"`
+}
+
+// Node is a present or former node of the swarm.
+type Node struct {
+	ID       string
+	Hostname string
+	Down     bool `json:",omitempty"`
+	Removed  bool `json:",omitempty"`
+	// Rejoined is set if the node is down, and a node that is up has its hostname.
+	Rejoined bool `json:",omitempty"`
+}
+
+func (n Node) String() string { return cmp.Or(n.Hostname, n.ID) }
+
+// Move is a move in progress, from the node of Volume.Current.
+type Move struct {
+	ID    string
+	To    Node
+	Phase localvolume.MovePhase
+	// Automatic is set if a drain or a constraint has caused the move.
+	Automatic bool `json:",omitempty"`
+	// Copied and Size are the progress of all volumes of the move, in bytes. Size is an estimate.
+	Copied, Size int64
+}
+
+// MoveResult is how a move has ended.
+type MoveResult struct {
+	ID       string
+	From, To Node
+	At       time.Time
+	// Error says why the move was undone. It is empty if the move has succeeded.
+	Error     string `json:",omitempty"`
+	Automatic bool   `json:",omitempty"`
+}
+
+// MoveResponse is the response to a request for a move.
+type MoveResponse struct {
+	// ID identifies the move. It is empty if the volume is on the node already.
+	ID string
+	// Volumes are the names of all volumes that take part.
+	Volumes []string `json:",omitempty"`
+}
+
+// UseResponse is the response to a request to use the copy on a node.
+type UseResponse struct {
+	// Verified is false if the node could not be asked whether it has the volume.
+	Verified bool
+}
