@@ -7,17 +7,20 @@ root=$PWD
 
 base=83225619e877e1c5d5b178ed80877be001871fa0 # Sort internal/ into eleven folders that show the two products
 
-fail() {
-	echo "skep: cannot tell which lines to lint: $*" >&2
-	exit 1
+# without_history reports that the checkout does not show which lines are new. make ci fails then.
+without_history() {
+	echo "skep: $*" >&2
+	[ "${SKEP_TEST_STRICT:-}" != 1 ] || exit 1
 }
-# Without these checks, golangci-lint would only warn, and then lint all lines.
-[ -e .git ] || fail "$root is not a git checkout; run this in a clone"
-git merge-base --is-ancestor "$base" HEAD 2>/dev/null || {
-	shallow=$(git rev-parse --is-shallow-repository)
-	[ "$shallow" = false ] || fail "this shallow clone lacks commit $base; run git fetch --unshallow"
-	fail "commit $base is not an ancestor of HEAD; rebase, or correct it in scripts/lint.sh"
-}
+if [ ! -e .git ] || ! git rev-parse --quiet --verify HEAD >/dev/null; then
+	without_history "golangci-lint is skipped: it checks new lines, and this source tree has no commits"
+	exit 0
+fi
+if ! git merge-base --is-ancestor "$base" HEAD 2>/dev/null; then
+	without_history "this clone lacks commit $base, so golangci-lint checks only lines that are newer than" \
+		"its oldest commit; to check all new lines, run git fetch --unshallow"
+	base=$(git rev-list --first-parent --max-parents=0 HEAD)
+fi
 
 # Files that were only moved have no new lines.
 changed=$(
@@ -27,11 +30,11 @@ changed=$(
 [ -n "$changed" ] || exit 0
 
 # The linter has a module of its own, so that its dependencies do not affect those of skep.
-linter=$(${GO:-go} -C scripts/lint tool -n golangci-lint)
+linter=$(go -C scripts/lint tool -n golangci-lint)
 status=0
 for module in . packaging test/clients; do
 	# The packages of this module that have changed files and are built on this system.
-	packages=$(cd "$module" && ${GO:-go} list -find -f '{{.Dir}}' ./...)
+	packages=$(cd "$module" && go list -find -f '{{.Dir}}' ./...)
 	packages=$(echo "$changed" | sed "s|^|$root/|; s|/[^/]*\$||" | sort -u | grep -Fx "$packages") || continue
 	(cd "$module" && echo "$packages" | tr '\n' '\0' |
 		xargs -0 "$linter" run --config "$root/.golangci.yml" --new-from-rev "$base" --show-stats=false) || status=1

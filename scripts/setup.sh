@@ -1,18 +1,19 @@
 #!/bin/sh
-# Installs what skep's demo needs and this machine lacks: a Docker Engine and
-# its command line, from the distribution. With the argument "tests" also etcd,
-# ZooKeeper, PostgreSQL and a registry, which the tests start by themselves, systemd's tools,
-# promtool, Chromium (350 MB), and the headers for what engine.sh builds. An engine
-# that is there is neither touched nor restarted.
+# Installs from the distribution what this machine lacks. An engine that is there is neither touched
+# nor restarted, and the servers that tests start by themselves do not run as services.
 #
-# With the argument "conda" it installs only the programs that test/clients takes from conda-forge,
-# if this machine has micromamba. Their tests are skipped without them.
+#   scripts/setup.sh            Docker Engine and its command line, for the demo
+#   scripts/setup.sh journeys   also nftables, PostgreSQL and a registry, for make test
+#   scripts/setup.sh tests      also etcd, ZooKeeper, ufw, systemd's tools, promtool, Chromium (350 MB),
+#                               and the headers for what engine.sh builds
+#   scripts/setup.sh clients    Docker Engine and Ansible
+#   scripts/setup.sh conda      only programs of conda-forge, if this machine has micromamba
 set -eu
 
 if [ "${1:-}" = conda ]; then
 	dir=${SKEP_CONDA:-/var/cache/skep/conda}
 	missing=""
-	for package in traefik=3 opentofu=1 terraform-provider-docker=4 consul=1; do
+	for package in traefik=3 opentofu=1 terraform-provider-docker=4 consul=1 actionlint=1; do
 		ls "$dir/conda-meta/${package%=*}-${package#*=}".* >/dev/null 2>&1 || missing="$missing $package"
 	done
 	[ -n "$missing" ] || exit 0
@@ -31,13 +32,15 @@ need="" wish=""
 PATH=$PATH:/usr/sbin:/sbin
 { command -v dockerd && command -v docker; } >/dev/null || need=" docker.io"
 command -v iptables >/dev/null || need="$need iptables"
-if [ "${1:-}" = tests ]; then
+if [ "${1:-}" = journeys ] || [ "${1:-}" = tests ]; then
 	command -v nft >/dev/null || need="$need nftables"
+	ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || need="$need postgresql"
+	command -v docker-registry >/dev/null || need="$need docker-registry"
+fi
+if [ "${1:-}" = tests ]; then
 	command -v ufw >/dev/null || need="$need ufw" # it is off after its installation
 	command -v etcd >/dev/null || need="$need etcd-server"
 	[ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
-	ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || need="$need postgresql"
-	command -v docker-registry >/dev/null || need="$need docker-registry"
 	command -v systemd-socket-activate >/dev/null || need="$need systemd"
 	command -v chromium >/dev/null || need="$need chromium"
 	command -v promtool >/dev/null || need="$need prometheus"

@@ -180,7 +180,7 @@ func TestClients(t *testing.T) {
 					continue
 				}
 				t.Run(c.name, func(t *testing.T) {
-					if why := missing[c.name]; why != "" && os.Getenv("CI") == "true" {
+					if why := missing[c.name]; why != "" && os.Getenv("SKEP_TEST_STRICT") == "1" {
 						t.Fatal(why)
 					} else if why != "" {
 						t.Skip(why)

@@ -104,7 +104,7 @@ func newLab(t *testing.T) *lab {
 		l.ok(t, "", `go -C ../.. build -o "$BIN/skep" ./cmd/skep`)
 	}
 	if out, err := exec.Command(l.skep, "lab", "check").CombinedOutput(); err != nil {
-		if os.Getenv("CI") == "true" {
+		if os.Getenv("SKEP_TEST_STRICT") == "1" {
 			t.Fatalf("no real engines here: %s", out)
 		}
 		t.Skipf("no real engines here: %s", out)

@@ -27,8 +27,8 @@ import (
 // waitTimeout is how long a test waits for something that must happen. It detects hangs and does not measure speed.
 const waitTimeout = 5 * time.Minute
 
-// TestDeploy runs several stacks on one swarm of skep.
-func TestDeploy(t *testing.T) {
+// TestJourney_deploy runs several stacks on one swarm of skep.
+func TestJourney_deploy(t *testing.T) {
 	s := newEngines(t, 3)
 	s.startSkep(t)
 	run := func(name string, test func(*testing.T, *swarm)) {
@@ -61,7 +61,7 @@ func newEngines(t *testing.T, count int) *swarm {
 	if len(clis) == 0 {
 		t.Fatal("there is no docker command line in PATH")
 	}
-	if _, err := exec.LookPath(registry.Program); err != nil && os.Getenv("CI") != "true" {
+	if _, err := exec.LookPath(registry.Program); err != nil && os.Getenv("SKEP_TEST_STRICT") != "1" {
 		t.Skipf("%v; make setup-tests installs it", err)
 	}
 	s := &swarm{exe: labtest.Binary(t), cli: clis[0]}

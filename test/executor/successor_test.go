@@ -19,7 +19,6 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/model/extension"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // importRelease gives the engine an image with users, links, scripts and a program for another processor.
@@ -59,7 +58,6 @@ func importRelease(t *testing.T, s *testEngine, name string) {
 
 // Each case is also started, so that the engine confirms the verdict.
 func TestPrepare_refusesOnlySuccessorsThatCannotStart(t *testing.T) {
-	longtest.Only(t)
 	s := newTestEngine(t)
 	e, _ := s.executor(t)
 	importRelease(t, s, "release:1")

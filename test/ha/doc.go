@@ -6,5 +6,5 @@
 // Managers and engines are in the lab's LAN, the stores on the host. They are only connected
 // through relays, one for each manager, so that a single manager can lose the store.
 //
-// If engines cannot run or a store is not installed, the tests are skipped; with CI=true they fail.
+// If engines cannot run or a store is not installed, the tests are skipped; with SKEP_TEST_STRICT=1 they fail.
 package ha

@@ -27,7 +27,6 @@ func TestManagers(t *testing.T) {
 		c.storeFails(t)
 	})
 	t.Run("zookeeper", func(t *testing.T) {
-		longtest.Only(t) // the usual run has TestZookeeper_conformance
 		t.Parallel()
 		c := s.newCluster(t, startZooKeeper(t), 2)
 		t.Run("kill -9 of the primary", c.killPrimary)

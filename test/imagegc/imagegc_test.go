@@ -16,7 +16,6 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 const (
@@ -26,7 +25,6 @@ const (
 )
 
 func TestImageGC_freesTheDiskOfAWorker(t *testing.T) {
-	longtest.Only(t)
 	t.Run("overlay2", func(t *testing.T) { testImageGC(t, "--storage-driver=overlay2") })
 	t.Run("containerd", func(t *testing.T) {
 		help, err := exec.CommandContext(t.Context(), cmp.Or(os.Getenv("DOCKERD"), "dockerd"), "--help").Output()

@@ -62,7 +62,7 @@ type engine struct {
 func newCluster(t *testing.T, manager, worker engine) *cluster {
 	t.Helper()
 	labtest.Skip(t)
-	if _, err := exec.LookPath(registry.Program); err != nil && os.Getenv("CI") != "true" {
+	if _, err := exec.LookPath(registry.Program); err != nil && os.Getenv("SKEP_TEST_STRICT") != "1" {
 		t.Skipf("%v; make setup-tests installs it", err)
 	}
 	clis := labtest.CLIs()

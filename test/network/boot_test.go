@@ -79,7 +79,6 @@ func (n *node) awaitName(t *testing.T, container, name, prefix string) {
 }
 
 func TestFixedAddress_ofATaskThatHasEndedWorks(t *testing.T) {
-	longtest.Only(t)
 	n := newCluster(t, 1, 1).nodes[0]
 	n.docker("network", "create", "-d", "overlay", "--attachable", "net").ok(t)
 	n.docker(serviceLine("web", false, []string{"serve"}, "--network", "net")...).ok(t)
@@ -125,7 +124,6 @@ func TestBoot_restartsContainersIfSkepIsMinutesLate(t *testing.T) {
 }
 
 func TestLostState_adoptsContainersAndVolumesAndRemovesTasks(t *testing.T) {
-	longtest.Only(t)
 	s := newCluster(t, 2, 1)
 	mgr, n := s.nodes[0], s.nodes[1]
 	create := []string{"network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net"}
@@ -167,7 +165,6 @@ func TestLostState_adoptsContainersAndVolumesAndRemovesTasks(t *testing.T) {
 }
 
 func TestMovedContainer_keepsItsAddressAndIsNotRestarted(t *testing.T) {
-	longtest.Only(t)
 	s := newCluster(t, 2, 1)
 	mgr, n := s.nodes[0], s.nodes[1]
 	mgr.docker("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net").ok(t)

@@ -44,7 +44,6 @@ func TestSubnets_avoidThoseOfEveryMachine(t *testing.T) {
 }
 
 func TestPurge_removesTablesRulesInterfacesAndRoutes(t *testing.T) {
-	longtest.Only(t)
 	s := newMachines(t, 1)
 	n := s.nodes[0]
 	// The sockets are those of the tunnels, which must not outlive the table that guards them.
@@ -74,7 +73,6 @@ func TestPurge_removesTablesRulesInterfacesAndRoutes(t *testing.T) {
 }
 
 func TestAddress_ofAWorkerChangesAndItsTunnelsFollow(t *testing.T) {
-	longtest.Only(t)
 	s := newCluster(t, 2, 1)
 	mgr, worker := s.nodes[0], s.nodes[1]
 	mgr.docker("network", "create", "-d", "overlay", "--attachable", "--opt", "encrypted", "private").ok(t)

@@ -12,11 +12,9 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T) {
-	longtest.Only(t)
 	s := newCluster(t, 1, 1)
 	n, exe := s.nodes[0], labtest.Binary(t)
 	state, key, dir := filepath.Join(s.dir, n.name), filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backups")
@@ -69,7 +67,6 @@ func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T
 }
 
 func TestRestore_onAnotherMachineRegainsWorkersAndTheirNewerContainers(t *testing.T) {
-	longtest.Only(t)
 	s, exe := newMachines(t, 3), labtest.Binary(t)
 	old, worker, spare := s.nodes[0], s.nodes[1], s.nodes[2]
 	s.nodes = s.nodes[:2]

@@ -25,7 +25,7 @@ exec $as_postgres BIN/postgres -D /data/postgres -h 0.0.0.0 -k "" -c shared_buff
 `
 
 // PostgresDir returns the directory with the programs of Debian's PostgreSQL. Without one, the test is
-// skipped; with CI=true it fails.
+// skipped; with SKEP_TEST_STRICT=1 it fails.
 func PostgresDir(tb testing.TB) string {
 	tb.Helper()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // fails only for an invalid pattern
@@ -33,7 +33,7 @@ func PostgresDir(tb testing.TB) string {
 		return filepath.Dir(found[len(found)-1])
 	}
 	const missing = "PostgreSQL is not installed; make setup-tests installs it"
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("SKEP_TEST_STRICT") == "1" {
 		tb.Fatal(missing)
 	}
 	tb.Skip(missing)

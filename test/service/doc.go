@@ -4,7 +4,7 @@
 // connections.
 //
 // Everything listens on loopback or in temporary directories. Tests whose tools are missing (the
-// docker CLI, systemd's tools) are skipped; with CI=true they fail.
+// docker CLI, systemd's tools) are skipped; with SKEP_TEST_STRICT=1 they fail.
 //
 // SKEP_BIN is the path of the skep to test; by default it is built.
 package service

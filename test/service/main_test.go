@@ -69,7 +69,7 @@ func tool(t *testing.T, name string) string {
 	if err == nil {
 		return path
 	}
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("SKEP_TEST_STRICT") == "1" {
 		t.Fatalf("%s is not installed: %v", name, err)
 	}
 	t.Skipf("%s is not installed: %v", name, err)

@@ -16,7 +16,6 @@ import (
 	"github.com/skep/skep/internal/standalone/kvstore"
 	"github.com/skep/skep/internal/standalone/kvstore/stores"
 	"github.com/skep/skep/internal/standalone/kvstore/storetest"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 func TestEtcd_clusterSurvivesOneFailureAndReportsTwo(t *testing.T) {
@@ -33,7 +32,6 @@ func TestEtcd_clusterSurvivesOneFailureAndReportsTwo(t *testing.T) {
 }
 
 func TestZookeeper_ensembleSurvivesOneFailureAndReportsTwo(t *testing.T) {
-	longtest.Only(t) // it starts three JVMs
 	t.Parallel()
 	testCluster(t, storetest.StartZooKeepers(t, 3), "zk", func(ctx context.Context, m *storetest.Server) bool {
 		return storetest.Exchange(ctx, m.Address, "srvr", "Mode: leader") == nil

@@ -13,7 +13,6 @@ import (
 	"github.com/skep/skep/internal/standalone/kvstore"
 	"github.com/skep/skep/internal/standalone/kvstore/storetest"
 	"github.com/skep/skep/internal/standalone/kvstore/zk"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 func TestEtcd_discovery(t *testing.T) {
@@ -22,7 +21,6 @@ func TestEtcd_discovery(t *testing.T) {
 }
 
 func TestZookeeper_discovery(t *testing.T) {
-	longtest.Only(t) // it starts a JVM several times; the usual run has etcd
 	t.Parallel()
 	testDiscovery(t, storetest.StartZooKeeper(t), "zk://")
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/skep/skep/internal/standalone/discovery"
 	"github.com/skep/skep/internal/standalone/kvstore/storetest"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // asSkep makes this test executable run as skep.
@@ -27,7 +26,6 @@ func TestEtcd_joinSurvivesFailures(t *testing.T) {
 }
 
 func TestZookeeper_joinSurvivesFailures(t *testing.T) {
-	longtest.Only(t) // it starts a JVM several times; the usual run has etcd
 	t.Parallel()
 	testJoin(t, storetest.StartZooKeeper(t), "zk://")
 }

@@ -32,7 +32,6 @@ func TestEtcd_keepsHundredsOfEnginesDespiteFailures(t *testing.T) {
 }
 
 func TestZookeeper_keepsHundredsOfEnginesDespiteFailures(t *testing.T) {
-	longtest.Only(t)
 	testLoad(t, storetest.StartZooKeeper(t), "zk://")
 }
 

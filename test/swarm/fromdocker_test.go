@@ -11,13 +11,11 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // TestRestoreFromDocker kills the only manager of a swarm of stock engines and continues the swarm with
 // skep, from what the manager had on its disk. The containers on the other machines must not notice.
 func TestRestoreFromDocker(t *testing.T) {
-	longtest.Only(t)
 	s := newCluster(t, 3, image)
 	old, workers := s.newStockNode(1), []*node{s.newStockNode(2), s.newStockNode(3)}
 	old.docker("swarm", "init", "--advertise-addr", old.addr).ok(t)

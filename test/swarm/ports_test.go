@@ -14,8 +14,8 @@ import (
 	"github.com/skep/skep/test/programs"
 )
 
-// TestPorts requests published ports from a machine outside the swarm.
-func TestPorts(t *testing.T) {
+// TestJourney_publishedPorts requests published ports from a machine outside the swarm.
+func TestJourney_publishedPorts(t *testing.T) {
 	s := newCluster(t, 2, image)
 	visitor := newExternalClient(t, s)
 	nodes := []*node{s.newNode(t, 1), s.newNode(t, 2)}
@@ -149,6 +149,9 @@ func (v externalClient) waitForAll(t *testing.T, nodes []*node, port string, tas
 	t.Helper()
 	answers := map[string]bool{}
 	eventually(t, func() error {
+		if len(answers) > tasks {
+			clear(answers) // some of these tasks have been replaced since they answered
+		}
 		for _, n := range nodes {
 			answer, err := v.get(n, port)
 			if err != nil {

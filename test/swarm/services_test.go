@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/client"
+
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/testing/longtest"
 )
@@ -22,9 +24,9 @@ const (
 	another = "tiny:2"
 )
 
-// TestServices tests services with the stock command lines, on skep's own
+// TestJourney_services tests services with the stock command lines, on skep's own
 // agents. Commands are sent to a manager that is not the leader.
-func TestServices(t *testing.T) {
+func TestJourney_services(t *testing.T) {
 	s := newCluster(t, 2, image, another)
 	leader, mgr := s.newNode(t, 1), s.newNode(t, 2)
 	leader.docker("run", "-d", image, "tiny", "sleep").ok(t)
@@ -421,4 +423,21 @@ func (w serviceTest) unschedulable(t *testing.T, cli labtest.CLI) {
 	w.docker(cli, "node", "update", "--label-add", "planet=moon", last.name).ok(t)
 	w.waitForTasks(t, "moon", 1)
 	w.docker(cli, "node", "update", "--label-rm", "planet", last.name).ok(t)
+}
+
+// initialize creates a swarm. The machine's existing containers must be visible
+// at once, also to programs that are faster than a command line.
+func (n *node) initialize(t *testing.T) {
+	t.Helper()
+	api, err := client.New(client.WithHost(n.host))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	if _, err := api.SwarmInit(t.Context(), client.SwarmInitOptions{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: n.addr}); err != nil {
+		t.Fatal(err)
+	}
+	if all, err := api.ContainerList(t.Context(), client.ContainerListOptions{}); err != nil || len(all.Items) != 1 {
+		t.Errorf("containers after init: %v, %v, want the one from before", all.Items, err)
+	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -22,17 +21,15 @@ const enginesVar = "SKEP_TEST_ENGINES"
 
 // TestVersions runs a swarm with a different version of Docker Engine on each
 // node. Then it upgrades the engine of the oldest version while its tasks run,
-// and, in the long run, another one after it was drained.
+// and another one after it was drained.
 func TestVersions(t *testing.T) {
 	versions := strings.Fields(cmp.Or(os.Getenv(enginesVar), "20.10 newest"))
 	var engines []string
 	for _, version := range versions {
 		engines = append(engines, labtest.Engine(t, version))
 	}
-	newest, old := engines[len(engines)-1], 1
-	if longtest.Enabled() {
-		old = 2
-	}
+	const old = 2 // machines with the oldest version
+	newest := engines[len(engines)-1]
 	s := newClusterWith(t, old, lab.Config{Dockerd: engines[0]}, image)
 	for i, engine := range engines[1:] {
 		s.withEngine(t, engine, func(l *lab.Lab) error { return l.Up(t.Context(), old+i+1) })
@@ -100,19 +97,17 @@ func TestVersions(t *testing.T) {
 	upgrade(nodes[0])
 	works("after an upgrade under running tasks")
 
-	if longtest.Enabled() {
-		drained := nodes[1]
-		mgr.docker("node", "update", "--availability", "drain", drained.name).ok(t)
-		eventually(t, func() error {
-			if left := drained.engine("ps", "-q", "--filter", "label=com.docker.swarm.service.name=web"); left.out != "" || left.code != 0 {
-				return fmt.Errorf("the drained node has containers: %s", left)
-			}
-			return nil
-		})
-		upgrade(drained)
-		mgr.docker("node", "update", "--availability", "active", drained.name).ok(t)
-		works("after the upgrade of a drained node")
-	}
+	drained := nodes[1]
+	mgr.docker("node", "update", "--availability", "drain", drained.name).ok(t)
+	eventually(t, func() error {
+		if left := drained.engine("ps", "-q", "--filter", "label=com.docker.swarm.service.name=web"); left.out != "" || left.code != 0 {
+			return fmt.Errorf("the drained node has containers: %s", left)
+		}
+		return nil
+	})
+	upgrade(drained)
+	mgr.docker("node", "update", "--availability", "active", drained.name).ok(t)
+	works("after the upgrade of a drained node")
 	for _, n := range nodes[:old] {
 		n.engine("run", "--rm", "-v", "goods:/goods", image, "tiny", "cat", "/goods/kept").wantOutput(t, n.name)
 	}

@@ -211,6 +211,9 @@ func (g tasksGate) ServiceUpdate(ctx context.Context, id string, o client.Servic
 // Tasks move from engines to skep's nodes one by one. Old and new tasks find each other by name all the
 // time, also when the engines have left the swarm.
 func TestTasksMoveFromEngines(t *testing.T) {
+	if testing.Short() {
+		t.Skip("left out with -short; make test-tools runs it")
+	}
 	l := newTasksLab(t, 2)
 	before := l.deploy(t)
 	api, err := client.New(client.WithHost(l.host))

@@ -40,7 +40,7 @@ type browser struct {
 	problems []string // what the browser has complained about
 }
 
-// chromium returns the path of the browser. Without one, the test is skipped; with CI=true it fails,
+// chromium returns the path of the browser. Without one, the test is skipped; with SKEP_TEST_STRICT=1 it fails,
 // since scripts/setup.sh installs it.
 func chromium(t *testing.T) string {
 	t.Helper()
@@ -50,7 +50,7 @@ func chromium(t *testing.T) string {
 		}
 	}
 	const problem = "there is no Chromium in PATH: run scripts/setup.sh tests"
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("SKEP_TEST_STRICT") == "1" {
 		t.Fatal(problem)
 	}
 	t.Skip(problem)

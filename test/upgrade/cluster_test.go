@@ -16,7 +16,6 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/node/backup"
-	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -50,17 +49,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again. Of
-// releases before the newest, the usual run only opens the data.
+// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again.
 func TestUpgrade(t *testing.T) {
-	all := strings.Fields(cmp.Or(os.Getenv(releasedVar), releases))
-	for i, release := range all {
+	t.Parallel()
+	for _, release := range strings.Fields(cmp.Or(os.Getenv(releasedVar), releases)) {
 		t.Run("from "+release, func(t *testing.T) {
 			c := newCluster(t, release)
-			if i < len(all)-1 && !longtest.Enabled() {
-				t.Run("data", func(t *testing.T) { testData(t, c) })
-				return
-			}
 			t.Run("manage", func(t *testing.T) { testManage(t, c) })
 			t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
 		})

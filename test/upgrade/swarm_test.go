@@ -75,24 +75,6 @@ func testSwarm(t *testing.T, c *testCluster) {
 	t.Run("the released version restores a backup of the new one", func(t *testing.T) { s.restore(t, s.released, newBackup) })
 }
 
-// testData starts the new version on the directories of a released swarm, and from its backup.
-func testData(t *testing.T, c *testCluster) {
-	s := &swarm{testCluster: c}
-	s.start(t)
-	s.deploy(t, "old")
-	s.check(t)
-	file := s.backup(t, s.released)
-	for _, n := range s.leaderLast(t) {
-		replace(t, n.Process, s.new)
-		labtest.Eventually(t, waitTimeout, func() error { return labtest.Get(n.host, "/nodes", nil) })
-	}
-	s.check(t)
-	for _, n := range s.nodes {
-		n.Stop(t)
-	}
-	s.restore(t, s.new, file)
-}
-
 // runPlain runs a container that asks to be rescheduled. Its constraint keeps it in place when a
 // busy machine restarts a daemon slowly.
 func (s *swarm) runPlain(t *testing.T, name string) {

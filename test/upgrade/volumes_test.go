@@ -14,13 +14,12 @@ import (
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // TestUpgrade_keepsReplicasWithTheirData upgrades a swarm with volumes that have no records. Afterwards their
 // replicas must wait for a node that is cut off, and find their data after a scale to zero.
 func TestUpgrade_keepsReplicasWithTheirData(t *testing.T) {
-	longtest.Only(t)
+	t.Parallel()
 	for _, release := range strings.Fields(cmp.Or(os.Getenv(releasedVar), releases)) {
 		t.Run("from "+release, func(t *testing.T) { testVolumes(t, &swarm{testCluster: newCluster(t, release)}) })
 	}

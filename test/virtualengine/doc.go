@@ -12,7 +12,7 @@
 //
 // Environment variables:
 //
-//	CI=true                   fail instead of skipping where engines cannot run
+//	SKEP_TEST_STRICT=1        fail instead of skipping where engines cannot run
 //	SKEP_BIN                  the skep to test; by default it is built
 //	SKEP_TEST_RACE=1          build skep with the race detector
 //	SKEP_TEST_DOCKER_CLIS     additional docker CLIs to test with, separated by colons

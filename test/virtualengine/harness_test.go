@@ -74,8 +74,8 @@ func TestMain(m *testing.M) {
 	if unsupported = supported(); unsupported == nil {
 		os.Exit(supervise())
 	}
-	if os.Getenv("CI") == "true" {
-		fmt.Fprintln(os.Stderr, "CI=true, but real engines cannot run here:", unsupported)
+	if os.Getenv("SKEP_TEST_STRICT") == "1" {
+		fmt.Fprintln(os.Stderr, "SKEP_TEST_STRICT=1, but real engines cannot run here:", unsupported)
 		os.Exit(1)
 	}
 	os.Exit(m.Run()) // every test is skipped with the reason

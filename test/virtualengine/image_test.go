@@ -199,7 +199,7 @@ func TestImage_tagAndRemove(t *testing.T) {
 	})
 }
 
-func TestImage_saveLoadImport(t *testing.T) {
+func TestJourney_saveLoadAndImportImages(t *testing.T) {
 	u := newUser(t)
 	dir := u.t.TempDir()
 	u.docker("build", "-q", "-t", "here:1", "--build-arg", "constraint:node==n2", u.buildContext("FROM tiny:1\nRUN [\"tiny\",\"write\",\"/here\",\"only\"]\n")).ok()

@@ -16,7 +16,7 @@ func (u *user) containerStatus(name string) string {
 	return u.output("ps", "-a", "--filter", "name=^/"+name+"$", "--format", "{{.Status}}")
 }
 
-func TestLifecycle(t *testing.T) {
+func TestJourney_containerLifecycle(t *testing.T) {
 	u := newUser(t)
 	id := u.output("create", "--name", "life", "--network", "none", tiny, "tiny", "sleep")
 	step := func(sentence, wantStatus string, do func(u *user)) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestNetwork(t *testing.T) {
+func TestJourney_networks(t *testing.T) {
 	u := newUser(t)
 	list := func(u *user, args ...string) []string {
 		u.t.Helper()

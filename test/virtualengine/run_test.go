@@ -180,7 +180,7 @@ func TestRun_inTheBackground(t *testing.T) {
 	})
 }
 
-func TestRun_options(t *testing.T) {
+func TestJourney_runWithOptions(t *testing.T) {
 	u := newUser(t)
 	for _, tc := range []struct {
 		sentence string
@@ -233,7 +233,7 @@ func TestRun_options(t *testing.T) {
 	})
 }
 
-func TestRun_ports(t *testing.T) {
+func TestJourney_runWithPorts(t *testing.T) {
 	u := newUser(t)
 	u.run("--name", "web", "-p", "8080:80", "-p", "127.0.0.1:8081:81", "-p", "82", "-p", "5353:53/udp", tiny, "tiny", "serve")
 	addr := u.inspect("{{.Node.IP}}", "web")

@@ -151,6 +151,23 @@ func (s *swarm) reconnect(t *testing.T, n *node) {
 	t.Helper()
 	must(t, s.lab.Reconnect(t.Context(), n.Name))
 	s.waitForNode(t, n, "ready")
+	s.waitForEngine(t, n)
+}
+
+// waitForEngine waits until the manager reaches the engine of a node, which may be seconds after the node is ready.
+func (s *swarm) waitForEngine(t *testing.T, n *node) {
+	t.Helper()
+	eventually(t, func() error {
+		var info struct{ Warnings []string }
+		err := labtest.Get(s.manager.api, "/info", &info)
+		for _, warning := range info.Warnings {
+			_, silent, _ := strings.Cut(warning, "The engines of these nodes do not answer:")
+			if strings.Contains(silent, n.Name) {
+				return fmt.Errorf("docker info warns: %s", warning)
+			}
+		}
+		return err
+	})
 }
 
 func (s *swarm) waitForNode(t *testing.T, n *node, state string) {

@@ -9,13 +9,10 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // TestPolicies tries the limits of moves, and the ways to start without the data.
 func TestPolicies(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	s := newSwarm(t, "worker", "--volume-move-limit", "1MiB")
 	step(t, "empty volumes on all nodes do not block", s.testEmptyCopies)

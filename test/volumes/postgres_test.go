@@ -14,8 +14,8 @@ import (
 
 const postgresImage = "postgres:debian"
 
-// TestVolumes runs two stories on one swarm. Only the database may use n2, which has all the failures.
-func TestVolumes(t *testing.T) {
+// TestJourney_database runs two stories on one swarm. Only the database may use n2, which has all the failures.
+func TestJourney_database(t *testing.T) {
 	s := newSwarm(t, "worker")
 	t.Run("PostgreSQL keeps its rows", func(t *testing.T) {
 		t.Parallel()

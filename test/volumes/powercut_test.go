@@ -18,7 +18,6 @@ import (
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // powerCut is a move that is interrupted. Its nodes are indexes of the managers, of which 0 is the leader.
@@ -32,7 +31,6 @@ type powerCut struct {
 
 // TestMove_survivesPowerCuts interrupts moves between three managers. Each must finish or be undone by itself.
 func TestMove_survivesPowerCuts(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	s := newSwarm(t, "manager")
 	const copying, stopping = localvolume.Copying, localvolume.Stopping

@@ -16,14 +16,14 @@ import (
 	"github.com/skep/skep/internal/lab"
 )
 
-// Skip skips the test if engines cannot run. With CI=true, the test fails instead.
+// Skip skips the test if engines cannot run. With SKEP_TEST_STRICT=1, the test fails instead.
 func Skip(tb testing.TB) {
 	tb.Helper()
 	err := lab.Supported()
 	if err == nil {
 		return
 	}
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("SKEP_TEST_STRICT") == "1" {
 		tb.Fatalf("no real engines here: %v", err)
 	}
 	tb.Skipf("no real engines here: %v", err)
@@ -45,7 +45,7 @@ func Binary(tb testing.TB) string {
 }
 
 // Engine returns the path of dockerd in a version of scripts/engine.sh: 20.10, 26, 28, 29, newest or
-// system. It downloads the engine if necessary. If that fails, the test is skipped; with CI=true it
+// system. It downloads the engine if necessary. If that fails, the test is skipped; with SKEP_TEST_STRICT=1 it
 // fails.
 func Engine(tb testing.TB, version string) string {
 	tb.Helper()
@@ -53,7 +53,7 @@ func Engine(tb testing.TB, version string) string {
 }
 
 // Released returns the path of a released skep, named by its commit or tag. If this clone does not have that,
-// the test is skipped; with CI=true it fails.
+// the test is skipped; with SKEP_TEST_STRICT=1 it fails.
 func Released(tb testing.TB, release string) string {
 	tb.Helper()
 	return provide(tb, "released.sh", "skep", release)
@@ -70,7 +70,7 @@ func provide(tb testing.TB, name, program, version string) string {
 	script := exec.Command(filepath.Join(filepath.Dir(string(module)), "scripts", name), version)
 	script.Stderr = &complaint
 	path, err := script.Output()
-	if err != nil && os.Getenv("CI") != "true" {
+	if err != nil && os.Getenv("SKEP_TEST_STRICT") != "1" {
 		tb.Skipf("no %s %s here: %v\n%s", program, version, err, complaint.String())
 	}
 	if err != nil {

@@ -64,7 +64,7 @@ type Fault struct {
 }
 
 // New mounts an empty disk. The seed determines what survives power cuts. Without FUSE the test is
-// skipped, or fails with CI=true.
+// skipped, or fails with SKEP_TEST_STRICT=1.
 func New(t testing.TB, seed uint64) *Disk {
 	t.Helper()
 	d := &Disk{Path: t.TempDir(), random: rand.New(rand.NewPCG(seed, 1))}

@@ -39,7 +39,7 @@ func (d *Disk) mount(t testing.TB) {
 		EntryTimeout: &never, AttrTimeout: &never, NegativeTimeout: &never,
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisableReadDirPlus: true, FsName: "faultfs", Name: "faultfs"},
 	})
-	if err != nil && os.Getenv("CI") != "true" {
+	if err != nil && os.Getenv("SKEP_TEST_STRICT") != "1" {
 		t.Skipf("crash tests need FUSE (root and /dev/fuse): %v", err)
 	} else if err != nil {
 		t.Fatalf("crash tests need FUSE (root and /dev/fuse): %v", err)

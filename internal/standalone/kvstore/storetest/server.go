@@ -220,7 +220,7 @@ func program(t *testing.T, name string) string {
 func missing(t *testing.T, name string, err error) {
 	t.Helper()
 	skip := t.Skipf
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("SKEP_TEST_STRICT") == "1" {
 		skip = t.Fatalf
 	}
 	skip("%s is not installed: %v (make setup-tests installs it)", name, err)

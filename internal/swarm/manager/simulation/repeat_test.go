@@ -18,9 +18,6 @@ func TestSwarm_livesTheSameLifeForTheSameSeed(t *testing.T) {
 	if !repeatable.Enabled() {
 		t.Skip("needs the overlay of internal/testing/repeatable; make test-simulation runs it")
 	}
-	if *replay != 0 {
-		t.Skip("-seed asks for one life")
-	}
 	for seed := range longtest.Seeds(t, *repeats, 200) {
 		l := life{seed: seed, volumes: seed%3 != 0, combined: true}
 		first := transcriptOf(t, l)

@@ -51,6 +51,9 @@ func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 		}
 		return
 	}
+	if testing.Short() {
+		t.Skip("left out with -short; make test-simulation runs it")
+	}
 	lives := slices.Concat(
 		savedLives(t, "seeds-without-volumes", life{}), savedLives(t, "seeds", life{volumes: true}),
 		savedLives(t, "seeds-combined", life{combined: true}),
