@@ -104,3 +104,13 @@ func (r Refusal) MatchesMessage(text string) bool {
 	}
 	return text == r.Error()
 }
+
+// MayBeOutdated reports whether the most frequent reason may apply to no node after a number of changes of nodes.
+// That reason has at least an equal share of the nodes, so fewer changes cannot make it untrue.
+func (r Refusal) MayBeOutdated(changes int) bool {
+	nodes := 0
+	for _, count := range r.counts {
+		nodes += count
+	}
+	return changes > 0 && changes*int(reasons-unavailable) >= nodes
+}
