@@ -207,9 +207,6 @@ func (s *Set) Changed() []string {
 	return ids
 }
 
-// Len returns the number of nodes.
-func (s *Set) Len() int { return s.nodeCount }
-
 const (
 	// After failureLimit failures of one service version within FailureWindow, a node becomes the
 	// last choice for that version.

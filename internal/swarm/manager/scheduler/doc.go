@@ -16,10 +16,13 @@
 //
 // A task with local volumes goes to the node with their data (package volumes).
 //
-// The scheduler has three more duties:
+// A round (plan.go) has these steps:
 //
-//   - It evicts tasks from nodes that no longer meet the service's constraints, or that are
-//     overcommitted. It sets these tasks to REJECTED, and the orchestrator replaces them.
-//   - It moves tasks of services with the label skep.rebalance to new nodes, and readers back to their volumes.
-//   - It starts the move of a volume if a drain or a constraint keeps its replica from the data.
+//  1. Evict tasks from nodes that no longer meet the service's constraints, or that are overcommitted (evict.go).
+//     These tasks become REJECTED, and the orchestrator replaces them.
+//  2. Place the tasks with a preassigned node or with local volumes (place.go, volume.go).
+//  3. Move a volume if a drain or a constraint keeps its replica from the data (volume_move.go).
+//  4. Place the other tasks (place.go).
+//  5. If no task has changed, move tasks of services with the label skep.rebalance to new nodes (rebalance.go),
+//     and readers back to their volumes (readers.go).
 package scheduler

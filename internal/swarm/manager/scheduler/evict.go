@@ -6,67 +6,61 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
-	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// evict checks the tasks of each changed node, and adds a REJECTED status to r for those that must leave.
-func (cs *clusterState) evict(r *round, view *store.View) {
+// planEvictions checks the tasks of each changed node, and adds a REJECTED status to r for those that must leave.
+func (cs *clusterState) planEvictions(r *round) {
 	rejected := r.status(swarmv1.TaskState_REJECTED, extension.MessageEvicted, extension.MessageEvicted)
 	constraints := constraintCache{}
 	for id, before := range cs.changedNodes {
-		n := view.Nodes.Get(id)
+		n := r.view.Nodes.Get(id)
 		if n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE {
 			continue // the orchestrator moves tasks from drained nodes; tasks on paused nodes stay
 		}
-		violatesConstraints := func(t *swarmv1.Task) bool {
-			if skeplabel.HasPublish(t.GetServiceAnnotations()) && ignoresPublish(n) {
-				return true
-			}
-			if skeplabel.WantsReadSocket(t.GetSpec()) && ignoresReadSocket(n) {
-				return true
-			}
-			s := view.Services.Get(t.GetServiceId())
-			current := constraints.of(s.GetSpec().GetTask())
-			if current.Match(n) {
-				return false
-			}
-			if t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex() {
-				return true
-			}
-			// The task has an outdated spec. Evict it only if the node's change caused the mismatch. If a
-			// service update caused it, the rolling update will replace the task.
-			if before != nil {
-				return current.Match(before)
-			}
-			// A new leader does not know the node's previous version. But the node met the task's own
-			// constraints at assignment, so if it fails them now, the node has changed.
-			return !constraints.of(t.GetSpec()).Match(n)
+		disallowed := func(t *swarmv1.Task) bool {
+			return ignoresLabels(n, t) || constraints.violated(r.view.Services.Get(t.GetServiceId()), t, before, n)
 		}
-		for _, t := range tasksToEvict(n, slices.Collect(view.Tasks.ByNode(id)), violatesConstraints) {
+		for _, t := range tasksToEvict(n, slices.Collect(r.view.Tasks.ByNode(id)), disallowed) {
 			r.updates = append(r.updates, statusUpdate{task: t, status: rejected, placement: nodeset.Placement{Node: n}})
 		}
 	}
 	clear(cs.changedNodes)
 }
 
-// ignoresPublish reports whether a node is known to open the ports of its tasks on all addresses, as after a downgrade.
-func ignoresPublish(n *swarmv1.Node) bool {
+// ignoresLabels reports whether a node is known to ignore a label that restricts t, as after a downgrade. The node
+// would open the task's ports on all addresses, or give it the full socket.
+func ignoresLabels(n *swarmv1.Node, t *swarmv1.Task) bool {
 	d := n.GetDescription()
-	return len(d.GetEngine().GetPlugins()) > 0 && !extension.CapabilitiesOf(d).Publish
-}
-
-// ignoresReadSocket reports whether a node is known to give tasks with skep.socket=read the full socket.
-func ignoresReadSocket(n *swarmv1.Node) bool {
-	d := n.GetDescription()
-	return len(d.GetEngine().GetPlugins()) > 0 && !extension.CapabilitiesOf(d).ReadSocket
+	opensPorts := skeplabel.HasPublish(t.GetServiceAnnotations()) && !extension.CapabilitiesOf(d).Publish
+	givesSocket := skeplabel.WantsReadSocket(t.GetSpec()) && !extension.CapabilitiesOf(d).ReadSocket
+	return len(d.GetEngine().GetPlugins()) > 0 && (opensPorts || givesSocket)
 }
 
 // constraintCache caches parsed constraints by spec, because many tasks share one spec.
 type constraintCache map[*swarmv1.TaskSpec]constraint.Set
+
+// violated reports whether t must leave its node for the constraints of s, after the node has changed from before
+// to n. before is nil if it is unknown.
+func (c constraintCache) violated(s *swarmv1.Service, t *swarmv1.Task, before, n *swarmv1.Node) bool {
+	current := c.of(s.GetSpec().GetTask())
+	switch {
+	case current.Match(n):
+		return false
+	case t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex():
+		return true
+	case before != nil:
+		// The task has an outdated spec. Evict it only if the node's change caused the mismatch. If a
+		// service update caused it, the rolling update will replace the task.
+		return current.Match(before)
+	}
+	// A new leader does not know the node's previous version. But the node met the task's own
+	// constraints at assignment, so if it fails them now, the node has changed.
+	return !c.of(t.GetSpec()).Match(n)
+}
 
 func (c constraintCache) of(spec *swarmv1.TaskSpec) constraint.Set {
 	set, known := c[spec]

@@ -10,29 +10,32 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// readerMove returns a move that brings one replica of s back to the volume that it reads, or nil. Such a
+// returnReader adds a move to r that brings one replica of s back to the volume that it reads. Such a
 // replica starts elsewhere while that node is away, and would read an empty or an older copy for ever.
 //
-// changing is set if a replica is starting, so that the service must be checked again.
-func (cs *clusterState) readerMove(view *store.View, s *swarmv1.Service) (_ *move, changing bool) {
+// It reports whether the service must be checked again, because a replica moves or is starting.
+func (cs *clusterState) returnReader(r *round, s *swarmv1.Service) (again bool) {
 	if s.GetSpec().GetReplicated() == nil || !localvolume.MayHaveMounts(s.GetSpec().GetTask()) {
-		return nil, false
+		return false
 	}
 	var found *move
-	for t := range view.Tasks.ByService(s.GetId()) {
+	for t := range r.view.Tasks.ByService(s.GetId()) {
 		mounts := localvolume.MountsOf(s, t)
 		writes := slices.ContainsFunc(mounts, func(m localvolume.Mount) bool { return m.Writes })
 		if writes || !tasks.Wanted(t) || !tasks.Occupies(t) {
 			continue
 		}
 		if !tasks.Running(t) {
-			return nil, true
+			return true
 		}
 		if found == nil && tasks.UpToDate(s, t) {
-			found = cs.moveToData(view, s, t)
+			found = cs.moveToData(r.view, s, t)
 		}
 	}
-	return found, false
+	if found != nil {
+		r.moves = append(r.moves, *found)
+	}
+	return found != nil
 }
 
 // moveToData returns a move of a running reader to the current copy of its volume, or nil if it is there or
@@ -49,7 +52,7 @@ func (cs *clusterState) moveToData(view *store.View, s *swarmv1.Service, t *swar
 			return nil
 		}
 	}
-	if !cs.nodes.Fits(cs.groupOfNewTasks(view, s).requirements, home) {
+	if !cs.nodes.Fits(cs.currentRequirements(view, s), home) {
 		return nil
 	}
 	return &move{t, home}

@@ -43,49 +43,75 @@ func hasFullDisk(n *swarmv1.Node) bool {
 	return extension.DiskOf(n.GetDescription()) != extension.DiskOK
 }
 
-// rebalance chooses tasks to move once cs.rebalanceAt has passed. Rebalancing is planned when the scheduler
+// planTaskMoves chooses tasks to move once cs.rebalanceAt has passed. Rebalancing is planned when the scheduler
 // starts, a node becomes available or has room on its disk again, a volume gets another node, or a service with the
 // label changes. It is repeated every movePause while a service has moves or is changing.
-func (cs *clusterState) rebalance(r *round, view *store.View, now time.Time) {
-	if cs.rebalanceAt.IsZero() {
-		return
-	}
-	if now.Before(cs.rebalanceAt) {
+func (cs *clusterState) planTaskMoves(r *round) {
+	if cs.rebalanceAt.IsZero() || r.now.Before(cs.rebalanceAt) {
 		r.recheckAt(cs.rebalanceAt)
 		return
 	}
-	busy := false
-	for s := range view.Services.All() {
+	cs.rebalanceAt = time.Time{}
+	for s := range r.view.Services.All() {
 		if swarmv1.UpdatePaused(s) {
 			continue
 		}
-		if n := skeplabel.RebalanceOf(s.GetSpec()); n > 0 {
-			moves, changing := cs.movesOf(view, s, n, now)
-			r.moves = append(r.moves, moves...)
-			busy = busy || changing || len(moves) > 0
+		spreadAgain := cs.spreadReplicas(r, s)
+		returnAgain := cs.returnReader(r, s)
+		if spreadAgain || returnAgain {
+			cs.rebalanceAt = r.now.Add(movePause)
 		}
-		back, changing := cs.readerMove(view, s)
-		if back != nil {
-			r.moves = append(r.moves, *back)
-		}
-		busy = busy || changing || back != nil
 	}
-	cs.rebalanceAt = time.Time{}
-	if busy {
-		cs.rebalanceAt = now.Add(movePause)
-		r.recheckAt(cs.rebalanceAt)
-	}
+	r.recheckAt(cs.rebalanceAt)
 }
 
-// movesOf returns at most limit moves for a service, the newest tasks first. While the service is being
-// updated or has a starting or stopping task, it returns no moves and sets changing. It also sets changing while
-// it avoids a node, so that it is called again.
-func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int, now time.Time) (moves []move, changing bool) {
+// spreadReplicas adds the moves to r that spread a service with the label skep.rebalance more evenly. It reports
+// whether the service must be checked again: it has moves, is changing, or avoids a node.
+func (cs *clusterState) spreadReplicas(r *round, s *swarmv1.Service) (again bool) {
+	limit := skeplabel.RebalanceOf(s.GetSpec())
+	if limit <= 0 {
+		return false
+	}
+	movable, changing := movableTasks(r.view, s, r.now)
+	if len(movable) == 0 {
+		return changing
+	}
+	targets, avoids := cs.targetsAfterFailures(r.view, s, r.now)
+	if avoids && len(targets) == 0 {
+		return true
+	}
+	requirements := cs.currentRequirements(r.view, s)
+	first := len(r.moves)
+	var placed []nodeset.Placement
+	for _, t := range movable {
+		if len(placed) == limit {
+			break
+		}
+		cs.nodes.Release(t.GetNodeId(), nodeset.AllocationOf(t))
+		better := cs.nodes.Place(requirements, 1, r.now, targets...)
+		if len(better) == 1 && cs.nodes.IsMoreEven(requirements, t.GetNodeId(), better[0].Node.GetId()) {
+			r.moves = append(r.moves, move{t, better[0].Node.GetId()})
+			placed = append(placed, better...)
+			continue
+		}
+		cs.nodes.Undo(requirements, better...)
+		cs.nodes.Allocate(t.GetNodeId(), nodeset.AllocationOf(t))
+	}
+	// Undo the trial placements. The resources are allocated when the store's events for the new tasks arrive.
+	cs.nodes.Undo(requirements, placed...)
+	for _, m := range r.moves[first:] {
+		cs.nodes.Allocate(m.from.GetNodeId(), nodeset.AllocationOf(m.from))
+	}
+	return avoids || len(placed) > 0
+}
+
+// movableTasks returns the running tasks of a service without data, the newest first. While the service is being
+// updated or has a starting or stopping task, it returns none and sets changing.
+func movableTasks(view *store.View, s *swarmv1.Service, now time.Time) (running []*swarmv1.Task, changing bool) {
 	switch s.GetUpdateStatus().GetState() {
 	case swarmv1.UpdateStatus_UPDATING, swarmv1.UpdateStatus_ROLLBACK_STARTED:
 		return nil, true
 	}
-	var running []*swarmv1.Task
 	for t := range view.Tasks.ByService(s.GetId()) {
 		switch {
 		case !tasks.Wanted(t) && (!tasks.Occupies(t) || tasks.NodeDown(view.Nodes.Get(t.GetNodeId()))):
@@ -101,40 +127,7 @@ func (cs *clusterState) movesOf(view *store.View, s *swarmv1.Service, limit int,
 		return nil, true // the old task of a move still runs, or the service is being scaled
 	}
 	slices.SortFunc(running, newer)
-	type claim struct {
-		node string
-		nodeset.Allocation
-	}
-	var released []claim
-	var placed []nodeset.Placement
-	g := cs.groupOfNewTasks(view, s)
-	targets, avoids := cs.targetsAfterFailures(view, s, now)
-	if avoids && len(targets) == 0 {
-		return nil, true
-	}
-	for _, t := range running {
-		if len(moves) == limit {
-			break
-		}
-		before := claim{t.GetNodeId(), nodeset.AllocationOf(t)}
-		cs.nodes.Release(before.node, before.Allocation)
-		better := cs.nodes.Place(g.requirements, 1, now, targets...)
-		if len(better) == 1 && cs.nodes.IsMoreEven(g.requirements, before.node, better[0].Node.GetId()) {
-			moves = append(moves, move{t, better[0].Node.GetId()})
-			released, placed = append(released, before), append(placed, better...)
-			continue
-		}
-		if len(better) == 1 {
-			cs.nodes.Undo(g.requirements, better...)
-		}
-		cs.nodes.Allocate(before.node, before.Allocation)
-	}
-	// Undo the trial placements. The resources are allocated when the store's events for the new tasks arrive.
-	cs.nodes.Undo(g.requirements, placed...)
-	for _, c := range released {
-		cs.nodes.Allocate(c.node, c.Allocation)
-	}
-	return moves, avoids
+	return running, false
 }
 
 // recordFailedMove records a task that has ended by itself, if it was moved recently.
@@ -142,9 +135,6 @@ func (cs *clusterState) recordFailedMove(t *swarmv1.Task, now time.Time) {
 	_, rebalances := t.GetServiceAnnotations().GetLabels()[skeplabel.Rebalance]
 	if !rebalances || extension.NotesOf(t).Replaces == "" || mayRetry(t, now) {
 		return
-	}
-	if cs.failedMoves == nil {
-		cs.failedMoves = map[string]map[string]*swarmv1.Task{}
 	}
 	if cs.failedMoves[t.GetServiceId()] == nil {
 		cs.failedMoves[t.GetServiceId()] = map[string]*swarmv1.Task{}
@@ -181,13 +171,11 @@ func neverListens(t *swarmv1.Task, now time.Time) bool {
 	return tasks.Running(t) && tasks.Wanted(t) && now.Sub(since) > extension.MinAnswerTime
 }
 
-// groupOfNewTasks returns the requirements of a task with the service's current spec. A running task may have
+// currentRequirements returns the requirements of a task with the service's current spec. A running task may have
 // other constraints and labels, because changing those replaces no task that may stay.
-func (cs *clusterState) groupOfNewTasks(view *store.View, s *swarmv1.Service) *group {
-	t := tasks.Template(nil, s, time.Time{})
-	g := &group{key: groupKey{specKey: specKeyOf(t)}, tasks: []*swarmv1.Task{t}}
-	cs.setRequirements(view, g)
-	return g
+func (cs *clusterState) currentRequirements(view *store.View, s *swarmv1.Service) *nodeset.Group {
+	requirements, _ := cs.requirementsOf(view, tasks.Template(nil, s, time.Time{}))
+	return requirements
 }
 
 // mayNeedMoves reports whether a change of a service can make its tasks move.

@@ -127,11 +127,10 @@ func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
 func (cs *clusterState) wait(ctx context.Context, watch *store.Watch, deadline time.Time, othersChanged <-chan struct{}) error {
 	waiting, stop := untilChange(ctx, othersChanged)
 	defer stop()
-	cancel := context.CancelFunc(func() {})
 	if !deadline.IsZero() {
-		waiting, cancel = context.WithDeadline(waiting, deadline)
+		waiting, stop = context.WithDeadline(waiting, deadline)
+		defer stop()
 	}
-	defer cancel()
 	commit, err := watch.Next(waiting)
 	if err != nil && ctx.Err() == nil && waiting.Err() != nil {
 		return nil // the deadline passed, or othersChanged was closed

@@ -27,7 +27,7 @@ type clusterState struct {
 	positions  map[string]position // by task ID
 	// requirements caches the placement requirements of each service version.
 	requirements map[specKey]*nodeset.Group
-	// changedNodes contains the nodes that evict must check, by ID. The value is the node before the
+	// changedNodes contains the nodes that planEvictions must check, by ID. The value is the node before the
 	// change, or nil if this leader has not seen that version.
 	changedNodes map[string]*swarmv1.Node
 	// successions has the tasks that are about to replace another one, by the ID of that one.
@@ -36,6 +36,8 @@ type clusterState struct {
 	changedSuccessions map[string]bool
 	// networkChanged is set if an address or a published port may have been freed since the last round.
 	networkChanged bool
+	// driverChanged is set if a network has got another driver since the last round.
+	driverChanged bool
 	// nonTaskClaims is the latest result of [Others.Held].
 	nonTaskClaims map[string]*nodeset.Allocation
 	// volumesChanged is set if the site of a task with local volumes may have changed since the last round.
@@ -75,27 +77,38 @@ type position struct {
 
 // group is a queue of interchangeable tasks that wait for a node.
 type group struct {
-	key          groupKey
+	key     groupKey
+	tasks   []*swarmv1.Task // in order of arrival; dequeued tasks leave a nil entry
+	waiting int             // number of non-nil entries in tasks
+	answers
+
+	networkError string // the error of the last Network.Attach; empty if it succeeded
+	retry        backoff.Backoff
+	retryAt      time.Time // when to retry after networkError
+
+	reason   string // why the tasks wait, as shown to users
+	reported int    // tasks[:reported] already have reason in their status
+}
+
+// answers caches what earlier rounds have computed for a group. With the zero value, a round computes everything.
+type answers struct {
 	requirements *nodeset.Group
-	tasks        []*swarmv1.Task // in order of arrival; dequeued tasks leave a nil entry
-	waiting      int             // number of non-nil entries in tasks
+	needsNetwork bool // the tasks need addresses or published ports
 
 	// noNodeFits is set if the last attempt ran out of nodes. The next one then checks only changed nodes.
 	noNodeFits  bool
 	refusal     nodeset.Refusal // why the nodes did not fit
 	nodeChanges int             // number of node changes since refusal was computed
 
-	needsNetwork bool   // the tasks need addresses or published ports
-	networkError string // the error of the last Network.Attach; empty if it succeeded
-	retry        backoff.Backoff
-	retryAt      time.Time // when to retry after networkError
-
-	site        *volumes.Site // only with key.task; nil until it is computed
+	site        *volumes.Site // only if the group has volumes
 	moveRetryAt time.Time     // when to try again to move the task's volumes; zero for never
-
-	reason   string // why the tasks wait, as shown to users
-	reported int    // tasks[:reported] already have reason in their status
 }
+
+// resetAnswers discards all cached answers. It is called when their inputs have changed, and when a round skips g,
+// which then misses the changed nodes. It must not be called between placing tasks of g and writing them.
+func (g *group) resetAnswers() { g.answers = answers{} }
+
+func (g *group) hasVolumes() bool { return g.key.task != "" }
 
 func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time) *clusterState {
 	cs := &clusterState{
@@ -104,6 +117,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 		requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
 		successions: map[string]*succession{}, changedSuccessions: map[string]bool{},
 		rebalanceAt: now.Add(settleTime), pausedEngines: map[string]bool{},
+		failedMoves: map[string]map[string]*swarmv1.Task{},
 	}
 	for n := range view.Nodes.All() {
 		cs.updateNode(n)
@@ -175,7 +189,7 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 		case *swarmv1.Network:
 			cs.networkChanged = true
 			if old, _ := e.Old.(*swarmv1.Network); old != nil && tasks.NetworkDriver(old) != tasks.NetworkDriver(o) {
-				cs.resetRequirements()
+				cs.driverChanged = true
 			}
 		}
 	}
@@ -186,14 +200,6 @@ func (cs *clusterState) updateNode(n *swarmv1.Node) {
 	delete(cs.pausedEngines, n.GetId())
 	if n.GetSpec().GetAvailability() == swarmv1.NodeSpec_PAUSE && extension.Stock(n) {
 		cs.pausedEngines[n.GetId()] = true
-	}
-}
-
-// resetRequirements drops all cached requirements, so that the next round recomputes them.
-func (cs *clusterState) resetRequirements() {
-	clear(cs.requirements)
-	for _, g := range cs.groupOrder {
-		g.requirements, g.noNodeFits = nil, false
 	}
 }
 

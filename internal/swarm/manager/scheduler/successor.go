@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
@@ -118,28 +117,34 @@ func (cs *clusterState) reduce(s *succession, to nodeset.Allocation) {
 // competes takes time in proportion to the nodes of its service.
 const maxSuccessorUpdates = 200
 
-// scheduleSuccessor is scheduleGroup for a group that may have the resources of its predecessor.
-func (cs *clusterState) scheduleSuccessor(r *round, view *store.View, g *group, changed *changedSet, now time.Time) {
+// placeSuccessor is placeGroup for a group that may have the resources of its predecessor.
+func (cs *clusterState) placeSuccessor(r *round, g *group) {
 	if r.successorUpdates >= maxSuccessorUpdates && !g.noNodeFits {
-		g.site = nil // this round skips the changes
+		g.resetAnswers()
 		return
 	}
 	first := len(r.updates)
-	defer func() { r.successorUpdates += len(r.updates) - first }()
-	id := predecessorOf(g.tasks[0])
-	s := cs.successions[id]
-	if s == nil || s.node == "" || s.next.GetId() != g.key.successor {
-		cs.scheduleGroup(r, view, g, changed, now)
-		return
-	}
-	cs.nodes.Without(s.node, s.reduced, func() { cs.scheduleGroup(r, view, g, changed, now) })
+	s := cs.withoutPredecessor(g, func() { cs.placeGroup(r, g) })
 	for _, u := range r.updates[first:] {
-		if u.assigns() && u.placement.Node.GetId() == s.node {
+		r.successorUpdates++
+		if s != nil && u.assigns() && u.placement.Node.GetId() == s.node {
 			// The following tasks of this round must not count both.
 			reserved := nodeset.AllocationOf(u.task)
 			reserved.Generic = u.placement.Generic
 			cs.reduce(s, s.full.Beyond(reserved))
-			cs.changedSuccessions[id] = true
+			cs.changedSuccessions[predecessorOf(u.task)] = true
 		}
 	}
+}
+
+// withoutPredecessor calls f while the resources that the task of g may take from its predecessor are free. It
+// returns their succession, or nil if there are no such resources.
+func (cs *clusterState) withoutPredecessor(g *group, f func()) *succession {
+	s := cs.successions[predecessorOf(g.first())]
+	if s == nil || s.node == "" || s.next.GetId() != g.key.successor {
+		f()
+		return nil
+	}
+	cs.nodes.Without(s.node, s.reduced, f)
+	return s
 }

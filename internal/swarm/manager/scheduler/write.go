@@ -17,15 +17,11 @@ import (
 func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error {
 	batches := s.store.Pipeline()
 	for rest := r.updates; len(rest) > 0; {
-		n := 0
-		err := batches.Update(ctx, func(tx *store.Tx) error {
-			n = s.fillBatch(tx, rest)
-			return nil
-		})
+		n, err := s.writeBatch(ctx, batches, rest)
 		if errors.Is(err, store.ErrTooLarge) {
-			err = s.split(ctx, rest[:n])
-		}
-		if err != nil {
+			s.log.Error("task does not fit into a transaction and cannot be assigned", "task", rest[0].task.GetId())
+			cs.dequeue(rest[0].task.GetId())
+		} else if err != nil {
 			return err
 		}
 		rest = rest[n:]
@@ -33,66 +29,36 @@ func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error
 	if err := batches.Wait(ctx); err != nil {
 		return err
 	}
-	for i := range r.updates {
-		u := &r.updates[i]
+	for _, u := range r.updates {
 		if u.assigns() {
 			cs.nodes.Undo(u.group.requirements, u.placement)
 		}
-		if u.tooLarge {
-			cs.dequeue(u.task.GetId())
-		}
 	}
 	return nil
 }
 
-// split retries a batch that was too large for one transaction, by halving it recursively.
-func (s *Scheduler) split(ctx context.Context, updates []statusUpdate) error {
-	if len(updates) == 1 {
-		updates[0].tooLarge = true
-		s.log.Error("task does not fit into a transaction and cannot be assigned", "task", updates[0].task.GetId())
+// writeBatch writes the first n updates in one transaction, and halves a batch that turns out too large. It returns
+// 1 and store.ErrTooLarge if the first update alone is too large.
+func (s *Scheduler) writeBatch(ctx context.Context, p *store.Pipeline, updates []statusUpdate) (n int, err error) {
+	err = p.Update(ctx, func(tx *store.Tx) error {
+		for n = 0; n < len(updates) && tx.Size() < store.BatchSize; n++ {
+			s.applyUpdate(tx, &updates[n])
+		}
 		return nil
+	})
+	if errors.Is(err, store.ErrTooLarge) && n > 1 {
+		return s.writeBatch(ctx, p, updates[:n/2])
 	}
-	for _, half := range [][]statusUpdate{updates[:len(updates)/2], updates[len(updates)/2:]} {
-		err := s.store.UpdateBatch(ctx, func(tx *store.Tx) error {
-			for i := range half {
-				s.applyUpdate(tx, &half[i])
-			}
-			return nil
-		})
-		if errors.Is(err, store.ErrTooLarge) {
-			err = s.split(ctx, half)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return n, err
 }
 
 func (u *statusUpdate) assigns() bool { return u.status.GetState() == swarmv1.TaskState_ASSIGNED }
-
-// fillBatch applies updates to tx until tx is full. It returns the number of updates consumed.
-func (s *Scheduler) fillBatch(tx *store.Tx, updates []statusUpdate) int {
-	for i := range updates {
-		if tx.Size() >= store.BatchSize {
-			return i
-		}
-		s.applyUpdate(tx, &updates[i])
-	}
-	return len(updates)
-}
 
 // applyUpdate writes one update to tx. It skips the update if a change of the task or the node has
 // made it obsolete. The watch delivers that change, and a later round decides again.
 func (s *Scheduler) applyUpdate(tx *store.Tx, u *statusUpdate) {
 	t := tx.Tasks.Get(u.task.GetId())
-	switch {
-	case u.group == nil: // an eviction
-		planned := u.placement.Node
-		if !tasks.Occupies(t) || !tasks.Wanted(t) || !nodeset.Same(tx.Nodes.Get(planned.GetId()), planned) {
-			return
-		}
-	case !needsNode(t):
+	if !u.appliesTo(tx, t) {
 		return
 	}
 	t = store.Copy(t)
@@ -106,6 +72,15 @@ func (s *Scheduler) applyUpdate(tx *store.Tx, u *statusUpdate) {
 	}
 }
 
+// appliesTo reports whether u is still valid for t, the current version of its task.
+func (u *statusUpdate) appliesTo(tx *store.Tx, t *swarmv1.Task) bool {
+	if u.status.GetState() != swarmv1.TaskState_REJECTED {
+		return needsNode(t)
+	}
+	evictedFrom := u.placement.Node
+	return tasks.Occupies(t) && tasks.Wanted(t) && nodeset.Same(tx.Nodes.Get(evictedFrom.GetId()), evictedFrom)
+}
+
 // assign sets the node, generic resources and addresses of t, and claims its new volumes. It returns false if
 // the node or a volume has changed since the plan, or if t cannot get its addresses and ports.
 func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool {
@@ -113,8 +88,7 @@ func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool 
 	if !nodeset.Same(tx.Nodes.Get(nodeID), u.placement.Node) {
 		return false
 	}
-	hasVolumes := g.key.task != ""
-	if hasVolumes {
+	if g.hasVolumes() {
 		site := volumes.SiteOf(tx.View, s.volumes, t)
 		if !site.Allows(nodeID) || site.Node != g.site.Node {
 			return false
@@ -124,7 +98,7 @@ func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool 
 	if !s.attach(tx, t, g) {
 		return false
 	}
-	return !hasVolumes || volumes.Claim(tx, s.volumes, t) == nil // it fails only if all of tx does
+	return !g.hasVolumes() || volumes.Claim(tx, s.volumes, t) == nil // it fails only if all of tx does
 }
 
 // attach allocates the addresses and ports of t, and reports whether that has succeeded.
@@ -136,7 +110,7 @@ func (s *Scheduler) attach(tx *store.Tx, t *swarmv1.Task, g *group) bool {
 		return false // Attach just failed for another task of the group
 	}
 	if err := s.network.Attach(tx, t); err != nil {
-		g.networkError, g.noNodeFits = err.Error(), false
+		g.networkError = err.Error()
 		g.retryAt = time.Now().Add(g.retry.Next())
 		return false
 	}
