@@ -15,15 +15,14 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/taskfiles"
 )
 
-// writeFiles creates the files of a task whose container will have the configuration host, and returns their
-// mounts.
+// writeFiles creates the files of a task, with the owners that its container will see, and returns their mounts.
 func (e *Executor) writeFiles(
-	ctx context.Context, t *swarmv1.Task, given []executor.File, host *container.HostConfig,
+	ctx context.Context, t *swarmv1.Task, given []executor.File, userns container.UsernsMode,
 ) ([]mount.Mount, error) {
 	if len(given) == 0 {
 		return nil, nil
 	}
-	ids, err := e.ownersOf(ctx, host)
+	ids, err := e.ownersOf(ctx, userns)
 	if err != nil {
 		return nil, err
 	}
@@ -31,8 +30,8 @@ func (e *Executor) writeFiles(
 }
 
 // ownersOf returns the mapping that the engine gives to a container.
-func (e *Executor) ownersOf(ctx context.Context, host *container.HostConfig) (taskfiles.Owners, error) {
-	if host.UsernsMode.IsHost() {
+func (e *Executor) ownersOf(ctx context.Context, userns container.UsernsMode) (taskfiles.Owners, error) {
+	if userns.IsHost() {
 		return taskfiles.Owners{}, nil
 	}
 	info, err := e.settings(ctx)

@@ -3,6 +3,7 @@ package docker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,6 +30,8 @@ type taskImage struct {
 	notice string // see ImageNotice
 	// foreign is the image's architecture if that is not the engine's.
 	foreign string
+	// assumed is set if the node may lack the image. Creating the container shows that without another request.
+	assumed bool
 }
 
 // ImageNotice implements [executor.Executor].
@@ -40,126 +43,95 @@ func (e *Executor) ImageNotice(ctx context.Context, t *swarmv1.Task) (string, er
 	return c.Config.Labels[skeplabel.ImageNotice], nil
 }
 
-// createWithImage gets a task's image to this node, and creates the container.
-func (e *Executor) createWithImage(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
-	create := func(image taskImage) error {
-		options.Config.Image = image.ref
-		delete(options.Config.Labels, skeplabel.ImageNotice)
-		if image.notice != "" {
-			options.Config.Labels[skeplabel.ImageNotice] = image.notice
-		}
-		return e.createContainer(ctx, t, options)
-	}
-	resolved, err := e.exactImage(ctx, t.GetSpec().GetContainer())
-	if err != nil {
-		return err
-	}
-	if resolved != nil {
-		return e.createResolved(ctx, t, resolved, create)
-	}
-	return e.createByName(ctx, t, func(byName taskImage) error {
-		resolved, err := e.awaitedImage(ctx, t, byName.notice == "" && !e.preferLocal)
-		switch {
-		case err != nil:
-			return err
-		case resolved != nil:
-			return e.createResolved(ctx, t, resolved, create)
-		}
-		return create(byName)
-	})
-}
-
-// awaitedImage asks the managers for an image that they could not resolve when the service was stored. It
-// returns nil if the name stays unresolved.
-func (e *Executor) awaitedImage(ctx context.Context, t *swarmv1.Task, pulled bool) (*swarmv1.ResolvedImage, error) {
+// resolveImage returns the image for a task's container. If the managers have resolved none, the spec has a digest,
+// an ID, or a tag, which means what the registry has now.
+func (e *Executor) resolveImage(ctx context.Context, t *swarmv1.Task) (taskImage, error) {
 	spec := t.GetSpec().GetContainer()
-	if e.resolve == nil || !extension.AwaitsImage(spec) {
-		return nil, nil
+	if want := extension.ResolvedImage(spec); want != nil {
+		image, err := e.getResolved(ctx, t, want)
+		if failure := want.GetRegistryError(); failure != "" && image.notice == "" {
+			image.notice = extension.LocalImageNotice(failure)
+		}
+		return image, err
 	}
-	image, err := e.resolve(ctx, t, pulled)
-	switch {
-	case status.Code(err) == codes.Unimplemented: // the leader has an older release
-		return nil, nil
-	case err != nil:
-		return nil, errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("ask the managers about %s: %v", spec.GetImage(), err))
-	case image.GetDigest() == "" && len(image.GetIds()) == 0:
-		return nil, nil
-	}
-	return &swarmv1.ResolvedImage{Name: spec.GetImage(), Digest: image.GetDigest(), Ids: image.GetIds()}, nil
-}
-
-// createResolved creates a task's container with exactly the resolved image.
-func (e *Executor) createResolved(
-	ctx context.Context, t *swarmv1.Task, resolved *swarmv1.ResolvedImage, create func(taskImage) error,
-) error {
-	image, err := e.getResolved(ctx, t, resolved)
-	if err != nil {
-		return err
-	}
-	if why := resolved.GetRegistryError(); why != "" && image.notice == "" {
-		image.notice = extension.LocalImageNotice(why)
-	}
-	if err := create(image); err != nil || image.id == "" {
-		return err
-	}
-	// A build or a pull may have taken the tag meanwhile.
-	c, err := e.findAndKeep(ctx, t)
-	if err != nil || c == nil || c.Image == image.id || c.State.Status != container.StateCreated {
-		return err
-	}
-	if err := e.remove(ctx, t.GetId(), c.ID); err != nil {
-		return err
-	}
-	return create(taskImage{ref: image.id, notice: image.notice})
-}
-
-// exactImage returns the image that the managers have resolved, or nil if the engine can be given the name in the
-// spec. It cannot if a digest is that of an index, and the engine has the variant of another platform.
-func (e *Executor) exactImage(ctx context.Context, spec *swarmv1.ContainerSpec) (*swarmv1.ResolvedImage, error) {
-	name, digest, pinned := strings.Cut(spec.GetImage(), "@")
-	if resolved := extension.ResolvedImage(spec); resolved != nil || !pinned {
-		return resolved, nil
-	}
-	local, err := e.inspectImage(ctx, spec.GetImage())
-	if err != nil || local == nil || e.foreignArchitecture(ctx, local) == "" {
-		return nil, err
-	}
-	return &swarmv1.ResolvedImage{Name: name, Digest: digest}, nil
-}
-
-// createByName creates the container of a task for which the managers have resolved no name. Its spec has a
-// digest or an ID, or else a tag, which means what the registry has now.
-func (e *Executor) createByName(ctx context.Context, t *swarmv1.Task, create func(taskImage) error) error {
-	began := time.Now()
-	image := taskImage{ref: t.GetSpec().GetContainer().GetImage()}
+	image := taskImage{ref: spec.GetImage(), assumed: true}
 	name, err := registryName(image.ref)
 	if err != nil {
-		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("image %q: %v", image.ref, err))
+		return taskImage{}, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("image %q: %v", image.ref, err))
 	}
-	isTag := name != nil && !hasDigest(name)
-	if isTag && !e.preferLocal {
+	if tag, digest, pinned := strings.Cut(image.ref, "@"); pinned {
+		local, err := e.inspectImage(ctx, image.ref)
+		if err != nil {
+			return taskImage{}, err
+		}
+		if local != nil && e.foreignArchitecture(ctx, local) != "" {
+			// The digest may be that of an index, which also has a variant for this node.
+			return e.getResolved(ctx, t, &swarmv1.ResolvedImage{Name: tag, Digest: digest})
+		}
+	}
+	if isTag(name) && !e.preferLocal {
 		if err := e.pulls.refresh(ctx, t, name); err != nil {
 			image.notice = extension.LocalImageNotice(withRemedy(err, t).Error())
 		}
 	}
-	if err = create(image); !errdefs.IsNotFound(err) {
-		return err
-	}
-	// The image does not exist on this node. An ID cannot be pulled.
-	pullErr := err
-	if name != nil {
-		pullErr = e.pulls.getOrStart(t, name, began).wait(ctx)
+	return e.preferAwaited(ctx, t, image)
+}
+
+// getMissing pulls or copies an assumed image, for which the engine has returned the error missing. It reuses
+// a pull that has ended after since.
+func (e *Executor) getMissing(ctx context.Context, t *swarmv1.Task, since time.Time, missing error) (taskImage, error) {
+	ref := t.GetSpec().GetContainer().GetImage()
+	name, _ := registryName(ref) // resolveImage has checked it
+	pullErr := missing
+	if name != nil { // an ID cannot be pulled
+		pullErr = e.pulls.getOrStart(t, name, since).wait(ctx)
 	}
 	if pullErr == nil {
-		return create(taskImage{ref: image.ref})
+		return e.preferAwaited(ctx, t, taskImage{ref: ref})
 	}
-	if image, err = e.copyAfterPull(ctx, t, pullErr); err != nil {
-		return err
+	image, err := e.copyAfterPull(ctx, t, pullErr)
+	if err != nil {
+		return taskImage{}, err
 	}
-	if isTag {
+	if isTag(name) {
 		image.notice = extension.LocalImageNotice(withRemedy(pullErr, t).Error())
 	}
-	return create(image)
+	return e.preferAwaited(ctx, t, image)
+}
+
+// preferAwaited asks the managers for an image that they could not resolve when the service was stored, and gets
+// that image. It returns byName if the name stays unresolved.
+func (e *Executor) preferAwaited(ctx context.Context, t *swarmv1.Task, byName taskImage) (taskImage, error) {
+	spec := t.GetSpec().GetContainer()
+	if e.resolve == nil || !extension.AwaitsImage(spec) {
+		return byName, nil
+	}
+	pulled := byName.notice == "" && !e.preferLocal
+	found, err := e.resolve(ctx, t, pulled)
+	switch {
+	case err != nil && status.Code(err) != codes.Unimplemented: // a leader of an older release resolves nothing
+		return taskImage{}, errdefs.ErrUnavailable.WithMessage(
+			fmt.Sprintf("ask the managers about %s: %v", spec.GetImage(), err))
+	case found.GetDigest() == "" && len(found.GetIds()) == 0:
+		return byName, nil
+	}
+	want := &swarmv1.ResolvedImage{Name: spec.GetImage(), Digest: found.GetDigest(), Ids: found.GetIds()}
+	return e.getResolved(ctx, t, want)
+}
+
+var errRetagged = errors.New("the tag of the image was moved while the container was created")
+
+// removeIfRetagged removes the task's new container and returns errRetagged if a build or a pull has taken the tag
+// of its image meanwhile.
+func (e *Executor) removeIfRetagged(ctx context.Context, t *swarmv1.Task, image taskImage) error {
+	if image.id == "" {
+		return nil
+	}
+	c, err := e.findAndKeep(ctx, t)
+	if err != nil || c == nil || c.Image == image.id || c.State.Status != container.StateCreated {
+		return err
+	}
+	return cmp.Or(e.remove(ctx, t.GetId(), c.ID), errRetagged)
 }
 
 // getResolved gets exactly the resolved image to this node: from its registry, or else from another node.

@@ -129,6 +129,24 @@ func TestPrepare_noticesABuildThatTakesTheNameMeanwhile(t *testing.T) {
 	}
 }
 
+func TestPrepare_copiesAnUnresolvedImageThatNoRegistryHas(t *testing.T) {
+	for ref, wantNotice := range map[string]bool{"app:1": true, release("1").Digests[0]: false, build("1").ID: false} {
+		engine := newFake(t)
+		e := run(t, engine, func(cfg *docker.Config) {
+			cfg.Bring = func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error) {
+				return &skepv1.BringResponse{ImageId: engine.AddImage(build("1"))}, nil
+			}
+		})
+		if err := e.Prepare(t.Context(), task("t1", &swarmv1.ContainerSpec{Image: ref}), nil); err != nil {
+			t.Fatalf("%s: %v", ref, err)
+		}
+		image, notice := onlyContainer(t, engine).ImageID, noticeOf(t, e, "t1")
+		if image != build("1").ID || (notice != "") != wantNotice {
+			t.Errorf("%s: the container has the image %s and the notice %q", ref, image, notice)
+		}
+	}
+}
+
 func TestPrepare_refusesAnotherImageOfTheSameName(t *testing.T) {
 	engine := newFake(t)
 	engine.AddImage(build("2", "app:1"))

@@ -87,23 +87,13 @@ func predefined(nw *swarmv1.Network) bool {
 
 // ownNetworks returns the task's networks that must be created in the engine.
 func ownNetworks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
-	var all []*swarmv1.NetworkAttachment
-	for _, attachment := range containerspec.Networks(t) {
-		if !predefined(attachment.GetNetwork()) {
-			all = append(all, attachment)
-		}
-	}
-	return all
-}
-
-type endpoint struct {
-	network  string
-	settings *network.EndpointSettings
+	isPredefined := func(a *swarmv1.NetworkAttachment) bool { return predefined(a.GetNetwork()) }
+	return slices.DeleteFunc(containerspec.Networks(t), isPredefined)
 }
 
 // endpoints returns the endpoint settings of a task in its own networks, in order.
-func endpoints(t *swarmv1.Task) ([]endpoint, error) {
-	var all []endpoint
+func endpoints(t *swarmv1.Task) ([]containerspec.Endpoint, error) {
+	var all []containerspec.Endpoint
 	for _, attachment := range ownNetworks(t) {
 		name := attachment.GetNetwork().GetSpec().GetAnnotations().GetName()
 		settings := &network.EndpointSettings{DriverOpts: attachment.GetDriverAttachmentOpts()}
@@ -124,7 +114,7 @@ func endpoints(t *swarmv1.Task) ([]endpoint, error) {
 				settings.IPAMConfig.IPv6Address = prefix.Addr()
 			}
 		}
-		all = append(all, endpoint{name, settings})
+		all = append(all, containerspec.Endpoint{Network: name, Settings: settings})
 	}
 	return all, nil
 }
@@ -144,16 +134,17 @@ func aliases(t *swarmv1.Task, attachment *swarmv1.NetworkAttachment) []string {
 }
 
 // acquire creates the networks of a task that do not exist yet, and returns the task's
-// endpoints in them. The networks are kept until release is called, and then as long as a
+// endpoints in them. The networks are kept until the returned function is called, and then as long as a
 // container uses them.
-func (n *networks) acquire(ctx context.Context, t *swarmv1.Task) (eps []endpoint, release func(), err error) {
+func (n *networks) acquire(ctx context.Context, t *swarmv1.Task) ([]containerspec.Endpoint, func(), error) {
 	needed := ownNetworks(t)
-	if eps, err = endpoints(t); err != nil || len(needed) == 0 {
+	eps, err := endpoints(t)
+	if err != nil || len(needed) == 0 {
 		return nil, func() {}, err
 	}
 	names, release, err := n.ensure(ctx, needed)
 	for i, name := range names {
-		eps[i].network = name
+		eps[i].Network = name
 	}
 	return eps, release, err
 }

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -37,11 +38,13 @@ type removedError struct{ error }
 
 func (e *removedError) Unwrap() error { return e.error }
 
-// explain returns err, which may be nil, as a removedError if a network of the task was removed after a time. It
-// asks the engine only after an error. The text of that error depends on the moment and on the engine's version.
+func isNetworkRemoved(err error) bool { return errors.As(err, new(*removedError)) }
+
+// explain returns err as a removedError if a network of the task was removed after a time. It asks the engine,
+// because the text of err depends on the moment and on the engine's version.
 func (n *networks) explain(ctx context.Context, t *swarmv1.Task, since time.Time, err error) error {
 	needed := ownNetworks(t)
-	if err == nil || errdefs.IsUnavailable(err) || len(needed) == 0 {
+	if errdefs.IsUnavailable(err) || len(needed) == 0 {
 		return err
 	}
 	filters := client.Filters{}.Add("label", skeplabel.Network)

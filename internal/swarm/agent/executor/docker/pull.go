@@ -175,10 +175,10 @@ func registryName(image string) (reference.Named, error) {
 	return name, nil
 }
 
-// hasDigest reports whether a name includes a digest, and so always refers to the same image.
-func hasDigest(name reference.Named) bool {
-	_, ok := name.(reference.Digested)
-	return ok
+// isTag reports whether a result of registryName is neither an ID nor has a digest, so that its image may change.
+func isTag(name reference.Named) bool {
+	_, hasDigest := name.(reference.Digested)
+	return name != nil && !hasDigest
 }
 
 // getOrStart returns a task's pull if it is running or ended after the given time. Otherwise it

@@ -11,7 +11,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -36,120 +35,6 @@ func (e *Executor) Configure(ctx context.Context, n *swarmv1.Node) error {
 		c.SetPort(n.GetVXLANUDPPort())
 	}
 	return e.leaveEngineSwarm(ctx, n.GetSpec().GetAnnotations().GetLabels()[skeplabel.EngineLeaves])
-}
-
-// Prepare creates the task's container and everything that it needs. If the task replaces a running one, it
-// also checks that the container can start.
-func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executor.File) error {
-	if t.GetSpec().GetAttachment() != nil {
-		return nil // a user runs the container
-	}
-	if err := e.awaitLeftovers(ctx); err != nil {
-		return err
-	}
-	options, err := containerspec.CreateOptions(t)
-	if err != nil {
-		return err
-	}
-	mounted, err := e.writeFiles(ctx, t, given, options.HostConfig)
-	if err != nil {
-		return err
-	}
-	options.HostConfig.Mounts = append(options.HostConfig.Mounts, mounted...)
-	socket, err := e.socketFor(t)
-	if err != nil {
-		return err
-	}
-	serveSwarm(options.HostConfig.Mounts, socket, options.Config.Labels)
-	if err := e.createWithImage(ctx, t, options); err != nil {
-		return err
-	}
-	if err := e.labelFiles(ctx, t, mounted); err != nil {
-		return err
-	}
-	return e.checkSuccessor(ctx, t)
-}
-
-// createContainer creates the task's container with the local image, and connects it to its
-// networks. It completes what an earlier call has created.
-func (e *Executor) createContainer(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
-	for retries := 0; ; retries++ {
-		err := e.tryCreate(ctx, t, options)
-		if removed := (*removedError)(nil); !errors.As(err, &removed) || retries == pruneRetries {
-			return err
-		}
-	}
-}
-
-func (e *Executor) tryCreate(ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions) error {
-	e.snapshots.drop(t.GetId())
-	host, err := e.resolveVolumes(ctx, t, *options.HostConfig)
-	if err != nil {
-		return err
-	}
-	options.HostConfig = host
-	eps, release, err := e.networks.acquire(ctx, t)
-	if err != nil {
-		return err
-	}
-	defer release()
-	acquired := time.Now()
-	return e.networks.explain(ctx, t, acquired, e.createIn(ctx, t, options, eps))
-}
-
-// createIn creates the task's container with endpoints in networks that exist.
-func (e *Executor) createIn(
-	ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions, eps []endpoint,
-) error {
-	if len(eps) > 0 {
-		options.HostConfig.NetworkMode = container.NetworkMode(eps[0].network)
-	}
-	joined := map[string]*network.EndpointSettings{}
-	if len(eps) > 0 {
-		// Engines before API 1.44 accept only one network here.
-		joined[eps[0].network] = eps[0].settings
-		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: joined}
-	}
-	id, existing, err := e.createOrFind(ctx, t, options)
-	if err != nil {
-		return err
-	}
-	if existing != nil {
-		joined = existing.NetworkSettings.Networks
-	}
-	for _, ep := range eps {
-		if joined[ep.network] != nil {
-			continue
-		}
-		_, err := e.engine.api().NetworkConnect(ctx, ep.network, client.NetworkConnectOptions{Container: id, EndpointConfig: ep.settings})
-		if err != nil {
-			return fmt.Errorf("network %s: %w", ep.network, engineError(ctx, err))
-		}
-	}
-	return e.joinEngines(ctx, t, id)
-}
-
-// createOrFind returns the ID of a task's container, and the container if an earlier call has created it. It replaces
-// one that has failed to start.
-func (e *Executor) createOrFind(
-	ctx context.Context, t *swarmv1.Task, options client.ContainerCreateOptions,
-) (id string, existing *container.InspectResponse, err error) {
-	made, err := e.engine.api().ContainerCreate(ctx, options)
-	if !errdefs.IsConflict(err) {
-		return made.ID, nil, engineError(ctx, err)
-	}
-	existing, lookErr := e.find(ctx, t)
-	switch {
-	case existing == nil: // another container has the name
-		return "", nil, cmp.Or(lookErr, engineError(ctx, err))
-	case !hasFailedToStart(existing):
-		return existing.ID, existing, nil
-	}
-	if err := e.remove(ctx, t.GetId(), existing.ID); err != nil {
-		return "", nil, err
-	}
-	made, err = e.engine.api().ContainerCreate(ctx, options)
-	return made.ID, nil, engineError(ctx, err)
 }
 
 // find returns a task's container, or nil if there is none. It also finds one that a user has renamed since the
@@ -255,8 +140,7 @@ func startFailure(ctx context.Context, err error) error {
 		return err
 	}
 	err = fmt.Errorf("starting container failed: %w", err)
-	var removed *removedError
-	if errors.As(err, &removed) || strings.Contains(err.Error(), "port is already allocated") {
+	if isNetworkRemoved(err) || strings.Contains(err.Error(), "port is already allocated") {
 		return &executor.SetupError{Err: err}
 	}
 	return err

@@ -20,14 +20,12 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
-// resolveVolumes returns the host configuration with the volumes that a task must get. It fails if the engine
+// resolveVolumes returns a copy of mounts with the volumes that a task must get. It fails if the engine
 // would give the task an empty volume in place of its data, or ignore its driver options.
-func (e *Executor) resolveVolumes(
-	ctx context.Context, t *swarmv1.Task, host container.HostConfig,
-) (*container.HostConfig, error) {
+func (e *Executor) resolveVolumes(ctx context.Context, t *swarmv1.Task, mounts []mount.Mount) ([]mount.Mount, error) {
 	required := strings.Split(extension.NotesOf(t).ExistingVolumes, ",")
-	host.Mounts = slices.Clone(host.Mounts)
-	for i, m := range host.Mounts {
+	mounts = slices.Clone(mounts)
+	for i, m := range mounts {
 		if m.Type != mount.TypeVolume || m.Source == "" {
 			continue
 		}
@@ -44,9 +42,9 @@ func (e *Executor) resolveVolumes(
 			e.log.Info("a volume exists with other driver options; the task mounts a substitute",
 				"task", t.GetId(), "volume", m.Source, "substitute", name)
 		}
-		host.Mounts[i].Source = name
+		mounts[i].Source = name
 	}
-	return &host, nil
+	return mounts, nil
 }
 
 func (e *Executor) requireVolume(ctx context.Context, name string) error {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -30,43 +32,74 @@ const (
 	LabelServiceName = "com.docker.swarm.service.name"
 )
 
-// CreateOptions returns the engine's options for creating a task's container, without the swarm's
-// networks, secrets and configs.
-func CreateOptions(t *swarmv1.Task) (client.ContainerCreateOptions, error) {
-	var none client.ContainerCreateOptions
+// Spec has the options of a container that follow from its task alone. It must not be modified.
+type Spec struct {
+	Config container.Config
+	Host   container.HostConfig
+}
+
+// Endpoint is a container's connection to a network of the engine.
+type Endpoint struct {
+	Network  string
+	Settings *network.EndpointSettings
+}
+
+// Of returns the spec of a task's container, or why this node cannot run the task.
+func Of(t *swarmv1.Task) (*Spec, error) {
 	spec := t.GetSpec().GetContainer()
 	if spec == nil {
-		return none, errdefs.ErrInvalidArgument.WithMessage("this node runs only containers, and the task has none")
+		return nil, errdefs.ErrInvalidArgument.WithMessage("this node runs only containers, and the task has none")
 	}
 	host, err := hostConfig(t, spec)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	if run := skeplabel.RunOf(t.GetServiceAnnotations()); run != nil {
 		if err := run.Apply(host, t.GetAssignedGenericResources()); err != nil {
-			return none, errdefs.ErrInvalidArgument.WithMessage(err.Error())
+			return nil, errdefs.ErrInvalidArgument.WithMessage(err.Error())
 		}
 	}
 	ports := hostPorts(t)
-	host.NetworkMode = container.NetworkMode(networkMode(t))
+	if networks := Networks(t); len(networks) > 0 {
+		host.NetworkMode = container.NetworkMode(networks[0].GetNetwork().GetSpec().GetAnnotations().GetName())
+	}
 	bound, err := skeplabel.PublishOf(t.GetServiceAnnotations())
 	if err != nil {
-		return none, errdefs.ErrInvalidArgument.WithMessage(err.Error())
+		return nil, errdefs.ErrInvalidArgument.WithMessage(err.Error())
 	}
 	if bound != nil && host.NetworkMode == "host" {
-		return none, errdefs.ErrInvalidArgument.WithMessage("label " + skeplabel.Publish +
+		return nil, errdefs.ErrInvalidArgument.WithMessage("label " + skeplabel.Publish +
 			" cannot bind the ports of a task on the host network")
 	}
 	host.PortBindings = portBindings(ports, bound)
-	config := &container.Config{
-		Image: spec.GetImage(), Hostname: spec.GetHostname(), User: spec.GetUser(), WorkingDir: spec.GetDir(),
+	config := container.Config{
+		Hostname: spec.GetHostname(), User: spec.GetUser(), WorkingDir: spec.GetDir(),
 		Entrypoint: spec.GetCommand(), Cmd: spec.GetArgs(),
 		Env:    slices.Concat(spec.GetEnv(), resourceEnv(t.GetAssignedGenericResources())),
 		Labels: Labels(t), Tty: spec.GetTty(), OpenStdin: spec.GetOpenStdin(),
 		StopSignal: spec.GetStopSignal(), Healthcheck: healthcheck(spec.GetHealthcheck()),
 		ExposedPorts: exposed(ports, skeplabel.ExposeOf(t.GetServiceAnnotations())),
 	}
-	return client.ContainerCreateOptions{Name: swarmv1.TaskName(t), Config: config, HostConfig: host}, nil
+	return &Spec{Config: config, Host: *host}, nil
+}
+
+// Request returns the complete request that creates the container, with the image, mounts and endpoints that the
+// node has resolved. It has only the first endpoint, because engines before API 1.44 accept no more.
+func (s *Spec) Request(image, notice string, mounts []mount.Mount, endpoints []Endpoint) client.ContainerCreateOptions {
+	config, host := s.Config, s.Host
+	config.Image, host.Mounts = image, mounts
+	config.Labels = maps.Clone(config.Labels)
+	delete(config.Labels, skeplabel.ImageNotice)
+	if notice != "" {
+		config.Labels[skeplabel.ImageNotice] = notice
+	}
+	request := client.ContainerCreateOptions{Name: config.Labels[LabelTaskName], Config: &config, HostConfig: &host}
+	if len(endpoints) > 0 {
+		host.NetworkMode = container.NetworkMode(endpoints[0].Network)
+		first := map[string]*network.EndpointSettings{endpoints[0].Network: endpoints[0].Settings}
+		request.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: first}
+	}
+	return request
 }
 
 // Networks returns the networks that a task's container joins. This excludes the swarm's
@@ -76,16 +109,6 @@ func Networks(t *swarmv1.Task) []*swarmv1.NetworkAttachment {
 	return slices.DeleteFunc(slices.Clone(t.GetNetworks()), func(a *swarmv1.NetworkAttachment) bool {
 		return a.GetNetwork().GetSpec().GetIngress()
 	})
-}
-
-// networkMode returns the network with which a container is created; "" means the engine's
-// default.
-func networkMode(t *swarmv1.Task) string {
-	networks := Networks(t)
-	if len(networks) == 0 {
-		return ""
-	}
-	return networks[0].GetNetwork().GetSpec().GetAnnotations().GetName()
 }
 
 // Labels returns the container's labels. Labels of the task override those of the container spec,
