@@ -147,7 +147,6 @@ func TestPlacement_affinities(t *testing.T) {
 }
 
 func TestPlacement_badExpressions(t *testing.T) {
-	longtest.Only(t) // engines have no part in this
 	u := newUser(t)
 	for _, expression := range []string{
 		"constraint:node==/", "constraint:node==/(/", "constraint:node", "constraint:node=n1", "constraint:", "constraint:==x", "constraint:a b==c",
@@ -165,8 +164,8 @@ func TestPlacement_badExpressions(t *testing.T) {
 		u.docker("create", "-e", "reschedule:off", "-e", "reschedule:on-node-failure", tiny).wantStatus(1).wantStderr("too many reschedule policies")
 		u.docker("create", "-e", "reschedule:on-node-failure", tiny).ok()
 	})
-	u.sub("a label that is not a list is ignored", func(u *user) {
-		u.docker("create", "--label", "com.docker.swarm.constraints=rack==z", tiny).ok()
+	u.sub("a label that is not a list is refused", func(u *user) {
+		u.docker("create", "--label", "com.docker.swarm.constraints=rack==z", tiny).wantStatus(1).wantStderr("must be a JSON list")
 	})
 	u.sub("the manager continues to schedule", func(u *user) {
 		for range 3 {
