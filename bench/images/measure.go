@@ -1,7 +1,8 @@
-package main
+package images
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -10,7 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/bench/figures"
+	"github.com/skep/skep/bench/labswarm"
 )
 
 // row is one of the measured ways, with a value of each kind for each run.
@@ -18,8 +20,9 @@ type row struct {
 	name        string
 	start, stop func(context.Context) error // only start is measured; stop may be nil
 
-	elapsed, skep, engines []float64 // seconds
-	sends                  []float64
+	elapsed       []time.Duration
+	skep, engines []float64 // seconds
+	sends         []float64
 }
 
 // counters only grow.
@@ -38,7 +41,7 @@ func (b *bench) measure(ctx context.Context, r *row) error {
 	if err := r.start(ctx); err != nil {
 		return err
 	}
-	r.elapsed = append(r.elapsed, time.Since(began).Seconds())
+	r.elapsed = append(r.elapsed, time.Since(began))
 	after, err := b.readCounters(ctx)
 	if err != nil {
 		return err
@@ -53,16 +56,14 @@ func (b *bench) measure(ctx context.Context, r *row) error {
 }
 
 func (b *bench) readCounters(ctx context.Context) (c counters, _ error) {
-	for i, m := range b.swarm.Lab.Machines() {
-		skep, err := processorTime(b.swarm.Hosts[i])
-		if err != nil {
+	for _, n := range b.swarm.Nodes {
+		skep, skepErr := labswarm.Usage(n.API)
+		engine, engineErr := labswarm.Usage(n.Engine)
+		if err := errors.Join(skepErr, engineErr); err != nil {
 			return c, err
 		}
-		engine, err := processorTime(m.Host())
-		if err != nil {
-			return c, err
-		}
-		c.skep, c.engines = c.skep+skep, c.engines+engine
+		c.skep += (skep.Processor + skep.Children).Seconds()
+		c.engines += (engine.Processor + engine.Children).Seconds()
 	}
 	const counter = "/sys/class/net/eth0/statistics/tx_bytes"
 	out, err := b.swarm.Lab.Command(ctx, b.holder.Name, "cat", counter).Output()
@@ -73,37 +74,12 @@ func (b *bench) readCounters(ctx context.Context) (c counters, _ error) {
 	return c, err
 }
 
-// processorTime returns the seconds that the server at a DOCKER_HOST has used, with its children that have ended.
-func processorTime(host string) (seconds float64, _ error) {
-	pid, err := labtest.ServerOf(strings.TrimPrefix(host, "unix://"))
-	if err != nil {
-		return 0, err
-	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	_, afterName, _ := strings.Cut(string(stat), ") ")
-	const utime, cstime, ticksPerSecond = 11, 14, 100
-	for _, field := range strings.Fields(afterName)[utime : cstime+1] {
-		ticks, err := strconv.ParseFloat(field, 64)
-		if err != nil {
-			return 0, err
-		}
-		seconds += ticks / ticksPerSecond
-	}
-	return seconds, nil
-}
-
 func (b *bench) print(rows []*row) {
-	fmt.Printf("| %d MB to %d nodes | time | ratio | processor: skep | engines | sends by the holder |\n",
-		b.megabytes, b.nodes)
-	fmt.Println("|---|---|---|---|---|---|")
+	table := figures.NewTable(os.Stdout, fmt.Sprintf("%d MB to %d nodes", b.megabytes, b.nodes),
+		"time", "ratio", "processor: skep", "engines", "sends by the holder")
 	for _, r := range rows {
-		fmt.Printf("| %s | %.1f s (%.1f–%.1f) | %.2f | %.1f s | %.1f s | %.1f |\n",
-			r.name, median(r.elapsed), slices.Min(r.elapsed), slices.Max(r.elapsed),
-			median(r.elapsed)/median(rows[0].elapsed), median(r.skep), median(r.engines), slices.Max(r.sends))
+		ratio := figures.Median(r.elapsed).Seconds() / figures.Median(rows[0].elapsed).Seconds()
+		table.Rowf("%s | %s | %.2f | %.1f s | %.1f s | %.1f", r.name, figures.Seconds(r.elapsed, 1), ratio,
+			figures.Median(r.skep), figures.Median(r.engines), slices.Max(r.sends))
 	}
 }
-
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }

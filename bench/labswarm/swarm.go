@@ -6,186 +6,181 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
-	"syscall"
+	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/bench/process"
+	"github.com/skep/skep/bench/scenario"
 	"github.com/skep/skep/internal/lab"
-	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/test/registry"
 )
 
-// Swarm is a lab with one manager, workers and a registry, to which its clients are logged in.
+// Swarm is a lab with a node on each machine.
 type Swarm struct {
 	Lab      *lab.Lab
-	Registry *registry.Registry // nil with Config.WithoutRegistry
-	// Hosts are the addresses of the nodes, as in DOCKER_HOST; the manager's first.
-	Hosts []string
+	Registry *registry.Registry // nil without Config.Registry
+	Nodes    []*Node            // the managers first
 
+	env     *scenario.Env
 	cfg     Config
-	daemons []*exec.Cmd
+	dir     string
+	daemons []*process.Process
+}
+
+// Node is a machine of a Swarm.
+type Node struct {
+	lab.Machine
+	Engine   *client.Client
+	API      *client.Client // of skep daemon, or Engine in Docker's swarm mode; set by Form
+	StateDir string         // removed by StopDaemons
 }
 
 // Config configures a Swarm.
 type Config struct {
-	Name    string // of the lab
-	Exe     string // the absolute path of skep
-	Dir     string // an empty directory, which the caller removes
-	Workers int
-	Dockerd string // "" for $DOCKERD
-	// Images are files for docker load, which all engines get.
-	Images []string
-	// WithoutRegistry starts no registry.
-	WithoutRegistry bool
-	// WithoutSkep lets the engines form the swarm.
-	WithoutSkep bool
-	// DaemonFlags and InitFlags are added to skep daemon and docker swarm init.
-	DaemonFlags, InitFlags []string
+	Managers, Workers int
+	// SwarmMode lets the engines form the swarm, without skep.
+	SwarmMode bool
+	// Availability is that of the first manager; "" is active.
+	Availability swarm.NodeAvailability
+	// Hello gives all engines Image and NextImage.
+	Hello bool
+	// Registry starts a registry, to which the clients are logged in.
+	Registry bool
+	// Dockerd is the engine; "" is $DOCKERD.
+	Dockerd string
+	// DaemonFlags are added to skep daemon, and DaemonEnv to the environment of all daemons.
+	DaemonFlags, DaemonEnv []string
 }
 
-// Start starts a swarm. The caller must call Remove, also after an error.
-func Start(ctx context.Context, cfg Config) (*Swarm, error) {
-	s := &Swarm{cfg: cfg}
-	if err := s.startLab(ctx); err != nil {
-		return s, err
-	}
-	for _, m := range s.Lab.Machines() {
-		if err := s.startNode(ctx, m); err != nil {
-			return s, err
+// Run starts a swarm, calls use, and removes the swarm.
+func Run(ctx context.Context, env *scenario.Env, cfg Config, use func(context.Context, *Swarm) error) error {
+	return RunMachines(ctx, env, cfg, func(ctx context.Context, s *Swarm) error {
+		if err := s.Form(ctx, cfg.SwarmMode); err != nil {
+			return err
 		}
-	}
-	if err := s.join(ctx); err != nil || cfg.WithoutRegistry {
-		return s, err
-	}
-	_, err := s.Docker(ctx, "login", "--username", registry.User, "--password", s.Registry.Password(), registry.Host)
-	return s, err
+		return use(ctx, s)
+	})
 }
 
-func (s *Swarm) startLab(ctx context.Context) (err error) {
+// RunMachines is like Run, but leaves it to use to call Form.
+func RunMachines(ctx context.Context, env *scenario.Env, cfg Config, use func(context.Context, *Swarm) error) (err error) {
+	s := &Swarm{env: env, cfg: cfg, dir: filepath.Join(env.Dir, "swarm")}
+	if err := os.Mkdir(s.dir, 0o700); err != nil {
+		return err
+	}
 	s.Lab, err = lab.New(lab.Config{
-		Name: s.cfg.Name, Dir: filepath.Join(s.cfg.Dir, "lab"), Exe: s.cfg.Exe,
-		Dockerd: s.cfg.Dockerd, DockerdFlags: []string{registry.EngineFlag}, Images: s.cfg.Images,
+		Name: fmt.Sprint("skb", os.Getpid()%10000), Dir: filepath.Join(s.dir, "lab"), Exe: env.Skep,
+		Dockerd: cfg.Dockerd, DockerdFlags: []string{registry.EngineFlag},
 	})
 	if err != nil {
 		return err
 	}
-	if err := s.Lab.Up(ctx, 1+s.cfg.Workers); err != nil || s.cfg.WithoutRegistry {
+	defer func() { err = errors.Join(err, s.remove()) }()
+	if err := s.startMachines(ctx); err != nil {
 		return err
 	}
-	s.Registry, err = registry.Start(ctx, s.Lab, "bench")
+	return use(ctx, s)
+}
+
+func (s *Swarm) startMachines(ctx context.Context) (err error) {
+	if err := s.Lab.Up(ctx, s.cfg.Managers+s.cfg.Workers); err != nil {
+		return err
+	}
+	for _, m := range s.Lab.Machines() {
+		engine, err := client.New(client.WithHost(m.Host()))
+		if err != nil {
+			return err
+		}
+		s.Nodes = append(s.Nodes, &Node{Machine: m, Engine: engine, StateDir: filepath.Join(s.dir, m.Name)})
+	}
+	if s.cfg.Registry {
+		s.Registry, err = registry.Start(ctx, s.Lab, "bench")
+	}
+	if err != nil || !s.cfg.Hello {
+		return err
+	}
+	return s.LoadProgram(ctx, HelloPackage, Program, Image, NextImage)
+}
+
+// Form makes a swarm of the machines, with skep or Docker's swarm mode, and waits until all nodes are ready.
+func (s *Swarm) Form(ctx context.Context, swarmMode bool) error {
+	for i, n := range s.Nodes {
+		if swarmMode {
+			n.API = n.Engine
+		} else if err := s.startSkep(ctx, n); err != nil {
+			return fmt.Errorf("start skep on %s: %w", n.Name, err)
+		}
+		if err := s.join(ctx, n, i < s.cfg.Managers); err != nil {
+			return fmt.Errorf("add %s to the swarm: %w", n.Name, err)
+		}
+	}
+	if err := scenario.Retry(ctx, s.checkReady); err != nil || s.Registry == nil {
+		return err
+	}
+	_, err := s.Docker(ctx, "login", "--username", registry.User, "--password", s.Registry.Password(), registry.Host)
 	return err
 }
 
-func (s *Swarm) startNode(ctx context.Context, m lab.Machine) error {
-	if s.cfg.WithoutSkep {
-		s.Hosts = append(s.Hosts, m.Host())
-		return nil
-	}
-	state := filepath.Join(s.cfg.Dir, m.Name)
-	host := "unix://" + state + ".sock"
-	args := append([]string{"daemon", "-H", host, "--state-dir", state}, s.cfg.DaemonFlags...)
-	if err := s.StartDaemon(m.Name, s.cfg.Exe, args...); err != nil {
-		return err
-	}
-	s.Hosts = append(s.Hosts, host)
-	return Retry(ctx, func() error { return labtest.Get(host, "/_ping", nil) })
-}
-
-// StartDaemon starts a program on a machine. It runs until Remove: a context would end it before the lab.
-func (s *Swarm) StartDaemon(machine, program string, args ...string) error {
-	daemon := s.Lab.Command(context.Background(), machine, program, args...)
-	if err := daemon.Start(); err != nil {
-		return err
-	}
-	s.daemons = append(s.daemons, daemon)
-	return nil
-}
-
-func (s *Swarm) join(ctx context.Context) error {
-	manager := s.Lab.Machines()[0].Addr.String()
-	args := append([]string{"swarm", "init", "--advertise-addr", manager}, s.cfg.InitFlags...)
-	if _, err := s.Docker(ctx, args...); err != nil {
-		return err
-	}
-	token, err := s.Docker(ctx, "swarm", "join-token", "--quiet", "worker")
+func (s *Swarm) startSkep(ctx context.Context, n *Node) error {
+	host := "unix://" + n.StateDir + ".sock"
+	args := append([]string{"daemon", "-H", host, "--state-dir", n.StateDir}, s.cfg.DaemonFlags...)
+	daemon, err := s.StartDaemon(n.Name, s.env.Skep, args...)
 	if err != nil {
 		return err
 	}
-	for _, host := range s.Hosts[1:] {
-		if _, err := s.Docker(ctx, "-H", host, "swarm", "join", "--token", token, manager+":2377"); err != nil {
-			return err
-		}
+	if n.API, err = client.New(client.WithHost(host)); err != nil {
+		return err
 	}
-	return nil
+	return daemon.Await(ctx, func(ctx context.Context) error {
+		_, err := n.API.Ping(ctx, client.PingOptions{})
+		return err
+	})
 }
 
-// Remove stops all that Start has started.
-func (s *Swarm) Remove() (err error) {
-	for _, daemon := range s.daemons {
-		err = errors.Join(err, daemon.Process.Signal(syscall.SIGTERM))
-		_ = daemon.Wait() // it was terminated
+// join adds a node to the swarm. The first node creates the swarm.
+func (s *Swarm) join(ctx context.Context, n *Node, asManager bool) error {
+	const listen = "0.0.0.0:2377"
+	first := s.Nodes[0]
+	if n == first {
+		_, err := n.API.SwarmInit(ctx, client.SwarmInitOptions{
+			ListenAddr: listen, AdvertiseAddr: n.Addr.String(), Availability: s.cfg.Availability,
+		})
+		return err
 	}
+	inspected, err := first.API.SwarmInspect(ctx, client.SwarmInspectOptions{})
+	if err != nil {
+		return err
+	}
+	token := inspected.Swarm.JoinTokens.Worker
+	if asManager {
+		token = inspected.Swarm.JoinTokens.Manager
+	}
+	_, err = n.API.SwarmJoin(ctx, client.SwarmJoinOptions{
+		ListenAddr: listen, AdvertiseAddr: n.Addr.String(), RemoteAddrs: []string{first.At(2377).String()}, JoinToken: token,
+	})
+	return err
+}
+
+func (s *Swarm) checkReady(ctx context.Context) error {
+	list, err := s.Manager().NodeList(ctx, client.NodeListOptions{})
+	ready := slices.DeleteFunc(list.Items, func(n swarm.Node) bool { return n.Status.State != swarm.NodeStateReady })
+	if err == nil && len(ready) < len(s.Nodes) {
+		return fmt.Errorf("%d of %d nodes are ready", len(ready), len(s.Nodes))
+	}
+	return err
+}
+
+// remove removes the lab. That also ends the connections of the nodes' clients.
+func (s *Swarm) remove() error {
+	err := s.StopDaemons()
 	if s.Registry != nil {
 		err = errors.Join(err, s.Registry.Close())
 	}
-	if s.Lab == nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	return errors.Join(err, s.Lab.Down(ctx))
-}
-
-// Docker runs a docker command on the manager, and returns all that it prints.
-func (s *Swarm) Docker(ctx context.Context, args ...string) (string, error) {
-	return s.Output(exec.CommandContext(ctx, "docker", args...))
-}
-
-// Output runs a client of the manager, and returns all that it prints.
-func (s *Swarm) Output(cmd *exec.Cmd) (string, error) {
-	cmd.Env = append(cmd.Environ(), "DOCKER_CONFIG="+s.cfg.Dir, "DOCKER_HOST="+s.Hosts[0])
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w\n%s", cmd, err, out)
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
-// Hello builds the program of the demo in dir, and returns its content.
-func Hello(ctx context.Context, dir string) ([]byte, error) {
-	exe := filepath.Join(dir, "hello")
-	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", exe, "./demo/hello")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("%s: %w\n%s", build, err, out)
-	}
-	return os.ReadFile(exe)
-}
-
-// HelloLayer returns a layer that has the result of Hello as /hello.
-func HelloLayer(ctx context.Context, dir string) (registry.Layer, error) {
-	content, err := Hello(ctx, dir)
-	if err != nil {
-		return registry.Layer{}, err
-	}
-	return registry.NewLayer("hello", content)
-}
-
-// Retry calls try until it succeeds, for up to five minutes.
-func Retry(ctx context.Context, try func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
-	defer cancel()
-	for {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return err
-		}
-	}
+	return errors.Join(err, s.Lab.Down(ctx), os.RemoveAll(s.dir))
 }

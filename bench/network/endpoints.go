@@ -1,17 +1,19 @@
-package main
+package network
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
-	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/process"
+	"github.com/skep/skep/bench/scenario"
 )
 
 const (
@@ -30,18 +32,22 @@ const (
 
 // endpoints are the machines, namespaces and addresses between which all paths are measured.
 type endpoints struct {
-	*testSwarm
-	from, to *swarmNode // with a task of caller and callee, respectively
-	without  *swarmNode // without a task
+	*labswarm.Swarm
+	self     string         // the path of this program
+	from, to *labswarm.Node // with a task of caller and callee, respectively
+	without  *labswarm.Node // without a task
 	boxes    map[string]string
 	virtual  map[string]netip.Addr // virtual IPs of callee by network
 	address  netip.Addr            // of callee's task in the open network
 }
 
-func (t *testSwarm) newEndpoints(ctx context.Context) (*endpoints, error) {
-	s := &endpoints{testSwarm: t, from: t.machines[0], to: t.machines[1], without: t.machines[2], boxes: map[string]string{}, virtual: map[string]netip.Addr{}}
+func newEndpoints(ctx context.Context, t *labswarm.Swarm, self string) (*endpoints, error) {
+	s := &endpoints{
+		Swarm: t, self: self, from: t.Nodes[0], to: t.Nodes[1], without: t.Nodes[2],
+		boxes: map[string]string{}, virtual: map[string]netip.Addr{},
+	}
 	for name, options := range map[string]map[string]string{open: nil, sealed: {"encrypted": ""}} {
-		if _, err := t.manager().api.NetworkCreate(ctx, name, client.NetworkCreateOptions{Driver: "overlay", Options: options}); err != nil {
+		if _, err := t.Manager().NetworkCreate(ctx, name, client.NetworkCreateOptions{Driver: "overlay", Options: options}); err != nil {
 			return s, fmt.Errorf("create network %s: %w", name, err)
 		}
 	}
@@ -55,7 +61,7 @@ func (t *testSwarm) newEndpoints(ctx context.Context) (*endpoints, error) {
 		return s, err
 	}
 	for _, namespace := range []string{"", s.boxes[callee], s.boxes[alone], "/run/netns/bare", "/run/netns/box"} {
-		if err := s.serve(ctx, namespace); err != nil {
+		if err := s.StartServer(ctx, s.to, s.argsIn(namespace, "network-serve", fmt.Sprint(":", listening))...); err != nil {
 			return s, fmt.Errorf("serve in namespace %q: %w", namespace, err)
 		}
 	}
@@ -63,12 +69,12 @@ func (t *testSwarm) newEndpoints(ctx context.Context) (*endpoints, error) {
 }
 
 // launch creates a service with one task on a machine, in both networks.
-func (s *endpoints) launch(ctx context.Context, name string, on *swarmNode, ports ...swarm.PortConfig) error {
-	api := s.manager().api
+func (s *endpoints) launch(ctx context.Context, name string, on *labswarm.Node, ports ...swarm.PortConfig) error {
+	api := s.Manager()
 	made, err := api.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: swarm.ServiceSpec{
 		Annotations: swarm.Annotations{Name: name},
 		TaskTemplate: swarm.TaskSpec{
-			ContainerSpec: &swarm.ContainerSpec{Image: image, Command: []string{program}},
+			ContainerSpec: &swarm.ContainerSpec{Image: labswarm.Image, Command: []string{labswarm.Program}},
 			Placement:     &swarm.Placement{Constraints: []string{"node.hostname==" + on.Name}},
 			Networks:      []swarm.NetworkAttachmentConfig{{Target: open}, {Target: sealed}},
 		},
@@ -78,7 +84,7 @@ func (s *endpoints) launch(ctx context.Context, name string, on *swarmNode, port
 		return fmt.Errorf("create service %s: %w", name, err)
 	}
 	var task swarm.Task
-	if err := until(ctx, name+" runs", func(ctx context.Context) error {
+	if err := scenario.Retry(ctx, func(ctx context.Context) error {
 		list, err := api.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", name)})
 		if err != nil {
 			return err
@@ -88,11 +94,11 @@ func (s *endpoints) launch(ctx context.Context, name string, on *swarmNode, port
 				return nil
 			}
 		}
-		return fmt.Errorf("%s: %s", task.Status.State, task.Status.Err)
+		return fmt.Errorf("the task of %s is %s: %s", name, task.Status.State, task.Status.Err)
 	}); err != nil {
 		return err
 	}
-	if s.boxes[name], err = sandbox(ctx, on.engine, task.Status.ContainerStatus.ContainerID); err != nil || name != callee {
+	if s.boxes[name], err = sandbox(ctx, on.Engine, task.Status.ContainerStatus.ContainerID); err != nil || name != callee {
 		return err
 	}
 	is, err := api.ServiceInspect(ctx, made.ID, client.ServiceInspectOptions{})
@@ -128,18 +134,15 @@ func sandbox(ctx context.Context, engine *client.Client, id string) (string, err
 // publishWithDocker publishes a port with Docker's own means.
 func (s *endpoints) publishWithDocker(ctx context.Context) error {
 	port, _ := network.PortFrom(listening, network.TCP)
-	c, err := s.to.engine.ContainerCreate(ctx, client.ContainerCreateOptions{
+	err := labswarm.StartContainer(ctx, s.to.Engine, client.ContainerCreateOptions{
 		Name:       alone,
-		Config:     &container.Config{Image: image, Entrypoint: []string{program}, ExposedPorts: network.PortSet{port: {}}},
+		Config:     &container.Config{Image: labswarm.Image, Entrypoint: []string{labswarm.Program}, ExposedPorts: network.PortSet{port: {}}},
 		HostConfig: &container.HostConfig{PortBindings: network.PortMap{port: {{HostPort: fmt.Sprint(byDocker)}}}},
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := s.to.engine.ContainerStart(ctx, c.ID, client.ContainerStartOptions{}); err != nil {
-		return err
-	}
-	s.boxes[alone], err = sandbox(ctx, s.to.engine, c.ID)
+	s.boxes[alone], err = sandbox(ctx, s.to.Engine, alone)
 	return err
 }
 
@@ -169,34 +172,16 @@ for x in "box %[1]d" "spare 1%[1]d"; do set -- $x
 done
 `
 
-func (s *endpoints) createPlainLinks(ctx context.Context, m, other *swarmNode, number, others int) error {
+func (s *endpoints) createPlainLinks(ctx context.Context, m, other *labswarm.Node, number, others int) error {
 	script := fmt.Sprintf(plainLinksScript, number, others, m.Addr, other.Addr)
-	if out, err := s.lab.Command(ctx, m.Name, "sh", "-c", script).CombinedOutput(); err != nil {
-		return fmt.Errorf("make plain links on %s: %w\n%s", m.Name, err, out)
-	}
-	return nil
+	_, err := process.Run(s.Lab.Command(ctx, m.Name, "sh", "-c", script))
+	return err
 }
 
-// commandIn returns the command line that runs this program in a namespace of a machine, or in the
-// machine's own.
-func (s *endpoints) commandIn(namespace string, args ...string) []string {
+// argsIn returns the arguments that run a helper in a namespace of a machine, or in the machine's own.
+func (s *endpoints) argsIn(namespace string, args ...string) []string {
 	if namespace == "" {
-		return append([]string{s.self}, args...)
+		return args
 	}
-	return append([]string{s.self, "enter", namespace, s.self}, args...)
-}
-
-// serve starts the load server on the second machine.
-func (s *endpoints) serve(ctx context.Context, namespace string) error {
-	line := s.commandIn(namespace, "serve", fmt.Sprint(":", listening))
-	log, err := s.start(s.to.Name, line[0], line[1:]...)
-	if err != nil {
-		return err
-	}
-	return until(ctx, "it serves", func(context.Context) error {
-		if said, err := os.ReadFile(log); err != nil || !strings.HasPrefix(string(said), "serving") {
-			return fmt.Errorf("unexpected output: %q: %w", said, err)
-		}
-		return nil
-	})
+	return append([]string{"network-enter", namespace, s.self}, args...)
 }

@@ -1,4 +1,4 @@
-package main
+package network
 
 import (
 	"encoding/binary"
@@ -8,6 +8,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"github.com/skep/skep/bench/figures"
 )
 
 // The first byte of a connection selects the server's behaviour.
@@ -25,8 +27,8 @@ const (
 	maxConnects = 3000
 )
 
-// serve runs the server until the process is killed.
-func serve(args []string) error {
+// Serve is a helper that runs the server until the process is killed.
+func Serve(args []string) error {
 	l, err := net.Listen("tcp", args[0])
 	if err != nil {
 		return err
@@ -68,8 +70,8 @@ type sample struct {
 	Connects float64       // per second, each with a round trip of one byte
 }
 
-// load measures the path to an address and prints a sample.
-func load(args []string) error {
+// Load is a helper that measures the path to an address and prints a sample.
+func Load(args []string) error {
 	long, err := time.ParseDuration(args[1])
 	if err != nil {
 		return err
@@ -112,7 +114,7 @@ func (s *sample) ping(address string, long time.Duration) error {
 			took = append(took, time.Since(began))
 		}
 	}
-	s.P50, s.P99 = median(took), quantile(took, 0.99)
+	s.P50, s.P99 = figures.Median(took), figures.Quantile(took, 0.99)
 	return nil
 }
 

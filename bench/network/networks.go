@@ -1,16 +1,17 @@
-package main
+package network
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
 
-	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/process"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 const (
@@ -20,126 +21,76 @@ const (
 	atATime    = 2 // containers started concurrently per engine, which is fastest
 )
 
-// idleUsage is what a daemon needs while nothing changes.
-type idleUsage struct {
-	memory    int64
-	processor time.Duration
+// inNetworks measures what a node needs to be in many networks, with a container in each.
+func (b *bench) inNetworks(ctx context.Context) error {
+	return labswarm.Run(ctx, b.Env, labswarm.Config{Managers: 1, Workers: 1, Hello: true}, b.measureNetworks)
 }
 
-// inNetworks measures what a node needs to be in many networks, with a container in each.
-func (b *bench) inNetworks(ctx context.Context) (r report, err error) {
-	r = report{
-		title: fmt.Sprintf("A node in %d networks, with a container in each", b.networks),
-		head:  []string{"skep daemon of", "memory, idle", "with the networks", "more", fmt.Sprintf("processor time in %s, idle", idleFor), "with the networks"},
-	}
-	t, err := b.newTestSwarm(ctx, 2)
-	defer func() { err = errors.Join(err, t.close()) }()
+func (b *bench) measureNetworks(ctx context.Context, s *labswarm.Swarm) error {
+	before, err := idleUsages(ctx, s)
 	if err != nil {
-		return r, err
-	}
-	before, err := t.idleUsages(ctx)
-	if err != nil {
-		return r, err
+		return err
 	}
 	began := time.Now()
-	if err := t.createNetworks(ctx); err != nil {
-		return r, err
+	if err := b.createNetworks(ctx, s); err != nil {
+		return err
 	}
 	note("%d networks with a container each after %s", b.networks, time.Since(began).Round(time.Second))
-	after, err := t.idleUsages(ctx)
+	after, err := idleUsages(ctx, s)
 	if err != nil {
-		return r, err
+		return err
 	}
+	r := newTable(fmt.Sprintf("A node in %d networks, with a container in each", b.networks), "skep daemon of",
+		"memory, idle", "with the networks", "more", fmt.Sprintf("processor time in %s, idle", idleFor), "with the networks")
 	for i, who := range []string{"the manager, which has none of the containers", "the node with the containers"} {
-		r.row(who, megabytes(before[i].memory), megabytes(after[i].memory), megabytes(after[i].memory-before[i].memory),
-			millis(before[i].processor), millis(after[i].processor))
+		r.Row(who, megabytes(before[i].Memory), megabytes(after[i].Memory), megabytes(after[i].Memory-before[i].Memory),
+			millis(before[i].Processor), millis(after[i].Processor))
 	}
-	more, busy := after[1].memory-before[1].memory, after[1].processor-before[1].processor
-	r.note("Goals for the node: at most %s more, %s; no processor time more: %.2f %% of one processor.",
+	more, busy := after[1].Memory-before[1].Memory, after[1].Processor-before[1].Processor
+	remark("Goals for the node: at most %s more, %s; no processor time more: %.2f %% of one processor.",
 		megabytes(memoryGoal), goalText(more <= memoryGoal), 100*busy.Seconds()/idleFor.Seconds())
-	return r, nil
+	return nil
 }
 
-// idleUsages measures all daemons while nothing changes.
-func (t *testSwarm) idleUsages(ctx context.Context) ([]idleUsage, error) {
-	if err := pause(ctx, settleTime); err != nil {
-		return nil, err
-	}
-	all, pids := make([]idleUsage, len(t.machines)), make([]int, len(t.machines))
-	for i, m := range t.machines {
-		var err error
-		if pids[i], err = labtest.ServerOf(m.socket); err != nil {
+// idleUsages returns the memory of each daemon, and its processor time during idleFor.
+func idleUsages(ctx context.Context, s *labswarm.Swarm) ([]process.Usage, error) {
+	all := make([]process.Usage, len(s.Nodes))
+	for _, pause := range []time.Duration{settleTime, idleFor} {
+		if err := backoff.Sleep(ctx, pause); err != nil {
 			return nil, err
 		}
-		if all[i].processor, err = processorTime(pids[i]); err != nil {
-			return nil, err
-		}
-	}
-	if err := pause(ctx, idleFor); err != nil {
-		return nil, err
-	}
-	for i, pid := range pids {
-		used, err := processorTime(pid)
-		if err != nil {
-			return nil, err
-		}
-		all[i].processor = used - all[i].processor
-		if all[i].memory, err = resident(pid); err != nil {
-			return nil, err
+		for i, n := range s.Nodes {
+			usage, err := labswarm.Usage(n.API)
+			if err != nil {
+				return nil, err
+			}
+			usage.Processor -= all[i].Processor
+			all[i] = usage
 		}
 	}
 	return all, nil
 }
 
-func pause(ctx context.Context, long time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(long):
-		return nil
-	}
-}
-
 // createNetworks creates the networks, and a container on the second machine in each.
-func (t *testSwarm) createNetworks(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var lanes sync.WaitGroup
-	for lane := range atATime {
-		lanes.Go(func() {
-			for i := lane; i < t.networks && ctx.Err() == nil; i += atATime {
-				if err := t.connectContainer(ctx, i); err != nil {
-					cancel(fmt.Errorf("network %d: %w", i, err))
-				}
-			}
-		})
+func (b *bench) createNetworks(ctx context.Context, s *labswarm.Swarm) error {
+	creating, ctx := errgroup.WithContext(ctx)
+	creating.SetLimit(atATime)
+	for i := range b.networks {
+		creating.Go(func() error { return createNetwork(ctx, s, fmt.Sprint("many", i)) })
 	}
-	lanes.Wait()
-	return context.Cause(ctx)
+	return creating.Wait()
 }
 
-func (t *testSwarm) connectContainer(ctx context.Context, i int) error {
-	name := fmt.Sprint("many", i)
-	api := t.manager().api
-	if _, err := api.NetworkCreate(ctx, name, client.NetworkCreateOptions{Driver: "overlay", Attachable: true}); err != nil {
-		return fmt.Errorf("create the network: %w", err)
+func createNetwork(ctx context.Context, s *labswarm.Swarm, name string) error {
+	_, err := s.Manager().NetworkCreate(ctx, name, client.NetworkCreateOptions{Driver: "overlay", Attachable: true})
+	if err != nil {
+		return fmt.Errorf("create network %s: %w", name, err)
 	}
-	return t.startContainer(ctx, name)
-}
-
-// startContainer starts a container on the second machine in a network.
-func (t *testSwarm) startContainer(ctx context.Context, name string) error {
-	api := t.manager().api
-	c, err := api.ContainerCreate(ctx, client.ContainerCreateOptions{
-		Name:       name,
-		Config:     &container.Config{Image: image, Entrypoint: []string{program}, Env: []string{"constraint:node==" + t.machines[1].Name}},
+	return labswarm.StartContainer(ctx, s.Manager(), client.ContainerCreateOptions{
+		Name: name,
+		Config: &container.Config{
+			Image: labswarm.Image, Entrypoint: []string{labswarm.Program}, Env: []string{"constraint:node==" + s.Nodes[1].Name},
+		},
 		HostConfig: &container.HostConfig{NetworkMode: container.NetworkMode(name)},
 	})
-	if err != nil {
-		return fmt.Errorf("create the container: %w", err)
-	}
-	if _, err := api.ContainerStart(ctx, c.ID, client.ContainerStartOptions{}); err != nil {
-		return fmt.Errorf("start the container: %w", err)
-	}
-	return nil
 }

@@ -1,13 +1,9 @@
-package main
+package network
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"os"
@@ -22,18 +18,20 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/skep/skep/bench/httpcall"
+	"github.com/skep/skep/bench/scenario"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 )
 
-// runNode runs only the network part of a node, with one container. Its arguments are a
+// RunNode is a helper that runs only the network part of a node, with one container. Its arguments are a
 // directory and the manager's socket. It has its own network and mount namespaces, so that
 // everything is removed when it ends.
 //
 // It prints "ready", and connects to the manager when it reads a line. For each further line it
 // prints the number of services that the kernel balances for its container.
-func runNode(args []string) error {
+func RunNode(args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	dir, manager := args[0], args[1]
@@ -83,7 +81,7 @@ func runNode(args []string) error {
 		if err != nil {
 			return err
 		}
-		fmt.Println(len(known))
+		fmt.Println("services:", len(known))
 	}
 }
 
@@ -97,30 +95,12 @@ func announceReady() error {
 // attachContainer sends the driver requests with which an engine attaches a starting container
 // to the network.
 func attachContainer(ctx context.Context, socket string, box netns.NsHandle) error {
-	engine := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-	}}}
-	defer engine.CloseIdleConnections()
-	call := func(ctx context.Context, path string, request any) error {
-		text, err := json.Marshal(request)
-		if err != nil {
-			return err
-		}
-		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://plugin/"+path, bytes.NewReader(text))
-		if err != nil {
-			return err
-		}
-		answer, err := engine.Do(r)
-		if err != nil {
-			return err
-		}
-		defer answer.Body.Close()
-		if said, _ := io.ReadAll(answer.Body); answer.StatusCode != http.StatusOK {
-			return fmt.Errorf("%s: %s", path, said)
-		}
-		return nil
+	engine := httpcall.At("unix", socket)
+	defer engine.Transport.CloseIdleConnections()
+	activate := func(ctx context.Context) error {
+		return engine.JSON(ctx, http.MethodPost, "/Plugin.Activate", struct{}{}, nil)
 	}
-	if err := until(ctx, "the driver answers", func(ctx context.Context) error { return call(ctx, "Plugin.Activate", struct{}{}) }); err != nil {
+	if err := scenario.Retry(ctx, activate); err != nil {
 		return err
 	}
 	const in, place = "network", "endpoint"
@@ -137,7 +117,7 @@ func attachContainer(ctx context.Context, socket string, box netns.NsHandle) err
 		}},
 		{"NetworkDriver.Join", plugin.JoinRequest{NetworkID: in, EndpointID: place, SandboxKey: fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), int(box))}},
 	} {
-		if err := call(ctx, step.path, step.request); err != nil {
+		if err := engine.JSON(ctx, http.MethodPost, "/"+step.path, step.request, nil); err != nil {
 			return err
 		}
 	}

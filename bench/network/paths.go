@@ -1,15 +1,16 @@
-package main
+package network
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/skep/skep/bench/figures"
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/process"
 	"github.com/skep/skep/internal/lab"
 )
 
@@ -53,23 +54,22 @@ func (s *endpoints) allPaths() []*path {
 	}
 }
 
-func (b *bench) paths(ctx context.Context) (r report, err error) {
-	t, err := b.newTestSwarm(ctx, 3)
-	defer func() { err = errors.Join(err, t.close()) }()
+func (b *bench) paths(ctx context.Context) error {
+	return labswarm.Run(ctx, b.Env, labswarm.Config{Managers: 1, Workers: 2, Hello: true}, b.measurePaths)
+}
+
+func (b *bench) measurePaths(ctx context.Context, t *labswarm.Swarm) error {
+	s, err := newEndpoints(ctx, t, b.Self)
 	if err != nil {
-		return r, err
-	}
-	s, err := t.newEndpoints(ctx)
-	if err != nil {
-		return r, err
+		return err
 	}
 	all := slices.DeleteFunc(s.allPaths(), func(p *path) bool { return !strings.Contains(p.name, b.pathFilter) })
 	if len(all) == 0 {
-		return r, fmt.Errorf("no path has %q in its name", b.pathFilter)
+		return fmt.Errorf("no path has %q in its name", b.pathFilter)
 	}
 	for _, p := range all { // the first packets trigger ARP and connection tracking
 		if _, err := s.measure(ctx, p, b.time/10); err != nil {
-			return r, err
+			return err
 		}
 	}
 	for round := range b.rounds {
@@ -80,29 +80,25 @@ func (b *bench) paths(ctx context.Context) (r report, err error) {
 		for _, p := range order {
 			is, err := s.measure(ctx, p, b.time)
 			if err != nil {
-				return r, err
+				return err
 			}
 			p.seen = append(p.seen, is)
 			note("round %d of %d: %s: %.2f Gbit/s, p50 %s, p99 %s, %.0f connections/s", round+1, b.rounds, p.name, is.Bits/1e9, is.P50, is.P99, is.Connects)
 		}
 	}
-	return compare(all), nil
+	compare(all)
+	return nil
 }
 
 // measure runs the client for a path.
 func (s *endpoints) measure(ctx context.Context, p *path, long time.Duration) (is sample, err error) {
-	line := s.commandIn(p.inside, "load", p.to, long.String())
-	cmd := s.lab.Command(ctx, p.machine, line[0], line[1:]...)
-	var complaint bytes.Buffer
-	cmd.Stderr = &complaint
-	out, err := cmd.Output()
-	if err == nil {
-		err = json.Unmarshal(out, &is)
-	}
+	args := s.argsIn(p.inside, "network-load", p.to, long.String())
+	out, err := process.Run(s.Lab.Command(ctx, p.machine, s.self, args...))
 	if err != nil {
-		return is, fmt.Errorf("%s: %w: %s", p.name, err, complaint.Bytes())
+		return is, fmt.Errorf("%s: %w", p.name, err)
 	}
-	return is, nil
+	err = json.Unmarshal([]byte(out), &is)
+	return is, err
 }
 
 // values returns one figure of all samples of a path.
@@ -119,22 +115,20 @@ func connects(s sample) float64  { return s.Connects }
 func p50(s sample) float64       { return float64(s.P50) }
 func p99(s sample) time.Duration { return s.P99 }
 
-func compare(all []*path) report {
-	r := report{
-		title: "Paths to a container",
-		head:  []string{"path", "Gbit/s, one stream: best, median", "there and back: p50, p99, µs", "connections a second"},
-	}
+func compare(all []*path) {
+	r := newTable("Paths to a container",
+		"path", "Gbit/s, one stream: best, median", "there and back: p50, p99, µs", "connections a second")
 	by := map[string]*path{}
 	for _, p := range all {
 		by[p.name] = p
 		speed := values(p, bits)
-		r.row(p.name, fmt.Sprintf("%.1f, %.1f", slices.Max(speed), median(speed)),
-			fmt.Sprintf("%s, %s", micros(time.Duration(median(values(p, p50)))), micros(median(values(p, p99)))),
-			fmt.Sprintf("%.0f", median(values(p, connects))))
+		r.Row(p.name, fmt.Sprintf("%.1f, %.1f", slices.Max(speed), figures.Median(speed)),
+			fmt.Sprintf("%s, %s", micros(time.Duration(figures.Median(values(p, p50)))), micros(figures.Median(values(p, p99)))),
+			fmt.Sprintf("%.0f", figures.Median(values(p, connects))))
 	}
-	r.note("Medians of %d rounds.", len(all[0].seen))
+	remark("Medians of %d rounds.", len(all[0].seen))
 	if !kernelEncrypts() {
-		r.note("This kernel has no WireGuard: skep itself encrypts, at a fraction of the speed.")
+		remark("This kernel has no WireGuard: skep itself encrypts, at a fraction of the speed.")
 	}
 	for _, with := range []string{bare, bridged, peer} {
 		if by[service] == nil || by[with] == nil {
@@ -145,9 +139,8 @@ func compare(all []*path) report {
 		if with == bare {
 			verdict = fmt.Sprintf("; goal: 1.1, %s", goalText(slower <= 1.1 && fewer <= 1.1))
 		}
-		r.note("A service's address against %q, round by round: latency × %.2f, time of a connection × %.2f%s.", with, slower, fewer, verdict)
+		remark("A service's address against %q, round by round: latency × %.2f, time of a connection × %.2f%s.", with, slower, fewer, verdict)
 	}
-	return r
 }
 
 // ratio returns the median of the ratios between two paths in the same round.
@@ -156,5 +149,5 @@ func ratio(a, b *path, figure func(sample) float64) float64 {
 	for i := range a.seen {
 		all = append(all, figure(a.seen[i])/figure(b.seen[i]))
 	}
-	return median(all)
+	return figures.Median(all)
 }

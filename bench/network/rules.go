@@ -1,11 +1,13 @@
-package main
+package network
 
 import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
+	"github.com/skep/skep/bench/figures"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 )
 
@@ -17,19 +19,17 @@ const (
 )
 
 // rules measures a single change in a container's table with many services.
-func (b *bench) rules(ctx context.Context) (report, error) {
-	r := report{
-		title: fmt.Sprintf("One change in a container's table of %d services with %d backends each", tableSize, backends),
-		head:  []string{fmt.Sprintf("%d changes", changes), "p50", "p99", "longest", "above 1 ms", "goal: 1 ms"},
-	}
+func (b *bench) rules(ctx context.Context) error {
+	r := newTable(fmt.Sprintf("One change in a container's table of %d services with %d backends each", tableSize, backends),
+		fmt.Sprintf("%d changes", changes), "p50", "p99", "longest", "above 1 ms", "goal: 1 ms")
 	ns, err := newNamespace()
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer ns.Close()
 	table, err := loadbalancer.OpenBalancer(ns)
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer table.Close()
 	all := make(map[netip.Addr]loadbalancer.Backends, tableSize)
@@ -38,9 +38,9 @@ func (b *bench) rules(ctx context.Context) (report, error) {
 	}
 	began := time.Now()
 	if err := table.Set(all); err != nil {
-		return r, err
+		return err
 	}
-	r.note("The whole table is set in %d ms.", time.Since(began).Milliseconds())
+	setTime := time.Since(began)
 	one := func(i int, is loadbalancer.Backends) error {
 		return table.Change(map[netip.Addr]loadbalancer.Backends{virtualIP(i): is}, nil)
 	}
@@ -69,21 +69,22 @@ func (b *bench) rules(ctx context.Context) (report, error) {
 		slow := 0
 		for i := range changes {
 			if ctx.Err() != nil {
-				return r, ctx.Err()
+				return ctx.Err()
 			}
 			began := time.Now()
 			if err := kind.do(i); err != nil {
-				return r, err
+				return err
 			}
 			took = append(took, time.Since(began))
 			if took[i] > changeGoal {
 				slow++
 			}
 		}
-		p99 := quantile(took, 0.99)
-		r.row(kind.name, millis(median(took)), millis(p99), millis(quantile(took, 1)), fmt.Sprint(slow), goalText(p99 <= changeGoal))
+		p99 := figures.Quantile(took, 0.99)
+		r.Row(kind.name, millis(figures.Median(took)), millis(p99), millis(slices.Max(took)), fmt.Sprint(slow), goalText(p99 <= changeGoal))
 	}
-	return r, nil
+	remark("The whole table is set in %d ms.", setTime.Milliseconds())
+	return nil
 }
 
 func virtualIP(i int) netip.Addr { return addressOf(1, i) }

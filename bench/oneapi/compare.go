@@ -1,4 +1,4 @@
-package main
+package oneapi
 
 import (
 	"archive/tar"
@@ -6,12 +6,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/skep/skep/bench/figures"
 )
 
 // figure is a duration, optionally with the number of transferred bytes.
@@ -32,7 +35,7 @@ const (
 
 // compare measures and prints all figures. The first of the ways is the engine's own socket.
 func (b *bench) compare(ctx context.Context, ways ...*client.Client) error {
-	figures := []*figure{
+	all := []*figure{
 		{name: "docker cp to the container", do: b.copyTo},
 		{name: "docker cp from the container", do: copyFrom},
 		{name: "docker exec, standard input", do: b.execInput},
@@ -40,12 +43,12 @@ func (b *bench) compare(ctx context.Context, ways ...*client.Client) error {
 		{name: fmt.Sprintf("first byte of docker logs, %d times", asked), do: firstBytes},
 		{name: fmt.Sprintf("%d docker exec at a time", b.parallel), do: b.manyExecs, last: true},
 	}
-	figures = slices.DeleteFunc(figures, func(f *figure) bool { return !strings.Contains(f.name, b.only) })
+	all = slices.DeleteFunc(all, func(f *figure) bool { return !strings.Contains(f.name, b.only) })
 	if _, err := b.copyTo(ctx, ways[0]); err != nil {
 		return fmt.Errorf("write the file that is copied from the container: %w", err)
 	}
 	for run := range b.runs + 1 {
-		for _, f := range figures {
+		for _, f := range all {
 			if f.last && run < b.runs {
 				continue
 			}
@@ -66,15 +69,16 @@ func (b *bench) compare(ctx context.Context, ways ...*client.Client) error {
 			}
 		}
 	}
-	fmt.Printf("medians of %d\n\n| | the engine's socket | through a bare TLS relay | through a manager |\n|---|---|---|---|\n", b.runs)
-	for _, f := range figures {
-		direct := median(f.took[ways[0]])
-		fmt.Printf("| %s | %s |", f.name, f.format(direct))
+	fmt.Printf("medians of %d\n\n", b.runs)
+	table := figures.NewTable(os.Stdout, "", "the engine's socket", "through a bare TLS relay", "through a manager")
+	for _, f := range all {
+		direct := figures.Median(f.took[ways[0]])
+		cells := []string{f.name, f.format(direct)}
 		for _, api := range ways[1:] {
-			took := median(f.took[api])
-			fmt.Printf(" %s (%.0f %% of the speed) |", f.format(took), 100*direct.Seconds()/took.Seconds())
+			took := figures.Median(f.took[api])
+			cells = append(cells, fmt.Sprintf("%s (%.0f %% of the speed)", f.format(took), 100*direct.Seconds()/took.Seconds()))
 		}
-		fmt.Println()
+		table.Row(cells...)
 	}
 	return nil
 }
@@ -87,11 +91,6 @@ func (f *figure) format(took time.Duration) string {
 		return fmt.Sprintf("%.1f ms", milliseconds(took/asked))
 	}
 	return fmt.Sprintf("%.1f s", took.Seconds())
-}
-
-func median(all []time.Duration) time.Duration {
-	slices.Sort(all)
-	return all[len(all)/2]
 }
 
 func rate(size int64, took time.Duration) float64 { return float64(size) / 1e6 / took.Seconds() }
@@ -182,20 +181,15 @@ func firstBytes(ctx context.Context, api *client.Client) (int64, error) {
 }
 
 func (b *bench) manyExecs(ctx context.Context, api *client.Client) (int64, error) {
-	var running sync.WaitGroup
-	failed := make(chan error, b.parallel)
+	var running errgroup.Group
 	for range b.parallel {
-		running.Go(func() {
+		running.Go(func() error {
 			said, err := execute(ctx, api, nil, "tiny", "echo", "here")
 			if err == nil && !strings.Contains(said, "here") {
 				err = fmt.Errorf("unexpected output of an exec: %q", said)
 			}
-			if err != nil {
-				failed <- err
-			}
+			return err
 		})
 	}
-	running.Wait()
-	close(failed)
-	return 0, <-failed
+	return 0, running.Wait()
 }

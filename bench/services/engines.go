@@ -1,13 +1,17 @@
-package main
+package services
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"errors"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/scenario"
 )
 
 // startsAtATime is how many containers each of the engines alone starts concurrently. That is fastest.
@@ -42,7 +46,7 @@ func (t *turn) measureEngines(ctx context.Context) error {
 func (b *bench) startContainers(ctx context.Context, want service) error {
 	return b.onEachEngine(ctx, func(ctx context.Context, engine *client.Client) error {
 		options := client.ContainerCreateOptions{
-			Config: &container.Config{Image: image, Entrypoint: []string{program}, Cmd: []string{"serve"}},
+			Config: &container.Config{Image: labswarm.Image, Entrypoint: []string{labswarm.Program}, Cmd: []string{"serve"}},
 		}
 		if want.published {
 			if _, err := engine.NetworkCreate(ctx, networkName, client.NetworkCreateOptions{Driver: "bridge"}); err != nil {
@@ -55,13 +59,7 @@ func (b *bench) startContainers(ctx context.Context, want service) error {
 		var starts errgroup.Group
 		starts.SetLimit(startsAtATime)
 		for range want.replicas / machines {
-			starts.Go(func() error {
-				c, err := engine.ContainerCreate(ctx, options)
-				if err == nil {
-					_, err = engine.ContainerStart(ctx, c.ID, client.ContainerStartOptions{})
-				}
-				return err
-			})
+			starts.Go(func() error { return labswarm.StartContainer(ctx, engine, options) })
 		}
 		return starts.Wait()
 	})
@@ -69,28 +67,19 @@ func (b *bench) startContainers(ctx context.Context, want service) error {
 
 // onEachEngine calls do for all engines concurrently.
 func (b *bench) onEachEngine(ctx context.Context, do func(context.Context, *client.Client) error) error {
-	var all errgroup.Group
-	for i, engine := range b.engines {
-		all.Go(func() error {
-			if err := do(ctx, engine); err != nil {
-				return fmt.Errorf("%s: %w", b.machines[i].Name, err)
-			}
-			return nil
-		})
-	}
-	return all.Wait()
+	return labswarm.OnEach(b.swarm.Nodes, func(n *labswarm.Node) error { return do(ctx, n.Engine) })
 }
 
 // resetEngines makes the engines leave their swarm, and removes their containers and networks.
 func (b *bench) resetEngines(ctx context.Context) error {
 	return b.onEachEngine(ctx, func(ctx context.Context, engine *client.Client) error {
 		_, _ = engine.SwarmLeave(ctx, client.SwarmLeaveOptions{Force: true}) // fails if it is in none
-		if err := until(ctx, func(ctx context.Context) (bool, error) {
+		if err := scenario.Retry(ctx, func(ctx context.Context) error {
 			list, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true})
 			for _, c := range list.Items {
 				_, _ = engine.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true}) // see the next list
 			}
-			return err == nil && len(list.Items) == 0, err
+			return cmp.Or(err, checkEmpty(list))
 		}); err != nil {
 			return err
 		}
@@ -99,9 +88,16 @@ func (b *bench) resetEngines(ctx context.Context) error {
 	})
 }
 
+func checkEmpty(list client.ContainerListResult) error {
+	if len(list.Items) > 0 {
+		return errors.New("the engine still has containers")
+	}
+	return nil
+}
+
 func awaitNoContainers(ctx context.Context, engine *client.Client) error {
-	return until(ctx, func(ctx context.Context) (bool, error) {
+	return scenario.Retry(ctx, func(ctx context.Context) error {
 		list, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true, Limit: 1})
-		return err == nil && len(list.Items) == 0, err
+		return cmp.Or(err, checkEmpty(list))
 	})
 }

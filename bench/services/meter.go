@@ -1,16 +1,14 @@
-package main
+package services
 
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/prometheus/procfs"
+
+	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
@@ -34,21 +32,15 @@ type sample struct {
 
 // meter measures from its start on.
 type meter struct {
-	lab    *lab.Lab
+	swarm  *labswarm.Swarm
 	began  time.Time
 	busy   time.Duration
-	before map[string]process
+	before map[int]labswarm.Process
 }
 
-// process is a process in a machine of the lab, of another kind than rest.
-type process struct {
-	kind kind
-	cpu  time.Duration
-}
-
-func startMeter(l *lab.Lab) (m meter, err error) {
-	m.lab = l
-	if m.before, err = processes(l); err != nil {
+func startMeter(s *labswarm.Swarm) (m meter, err error) {
+	m.swarm = s
+	if m.before, err = s.Processes(); err != nil {
 		return m, err
 	}
 	m.busy, err = busyTime()
@@ -78,42 +70,20 @@ func (m meter) read() (sample, error) {
 	if err != nil {
 		return s, err
 	}
-	now, err := processes(m.lab)
+	now, err := m.swarm.Processes()
 	s.cpu[rest] = busy - m.busy
-	for dir, p := range now {
-		used := p.cpu - m.before[dir].cpu
-		s.cpu[p.kind] += used
-		s.cpu[rest] -= used
-		s.memory[p.kind] += proportionalSize(dir)
-	}
-	return s, err
-}
-
-// processes returns the lab's processes by their directory in /proc.
-func processes(l *lab.Lab) (map[string]process, error) {
-	statuses, err := l.Status()
-	if err != nil {
-		return nil, err
-	}
-	inLab := map[string]bool{}
-	for _, s := range statuses {
-		if namespace, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", s.PID)); err == nil {
-			inLab[namespace] = true
-		}
-	}
-	dirs, err := filepath.Glob("/proc/[0-9]*")
-	all := map[string]process{}
-	for _, dir := range dirs { // a process that ends meanwhile has no files
-		if namespace, _ := os.Readlink(dir + "/ns/pid"); !inLab[namespace] {
+	for pid, p := range now {
+		args, _ := p.CmdLine() // empty if the process has ended
+		if len(args) == 0 || kindOf(args) == rest {
 			continue
 		}
-		command, _ := os.ReadFile(dir + "/cmdline")
-		stat, _ := os.ReadFile(dir + "/stat")
-		if k := kindOf(strings.Split(string(command), "\x00")); k != rest {
-			all[dir] = process{k, processTime(string(stat))}
-		}
+		k, used := kindOf(args), p.Processor-m.before[pid].Processor
+		s.cpu[k] += used
+		s.cpu[rest] -= used
+		memory, _ := p.ProcSMapsRollup() // zero if the process has ended
+		s.memory[k] += int64(memory.Pss)
 	}
-	return all, err
+	return s, err
 }
 
 func kindOf(args []string) kind {
@@ -128,35 +98,13 @@ func kindOf(args []string) kind {
 	return rest
 }
 
-// processTime returns the user and system time in /proc/PID/stat.
-func processTime(stat string) time.Duration {
-	const utime, stime = 11, 12 // counted after the name, which may have spaces
-	return sumTicks(strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]), utime, stime)
-}
-
 // busyTime returns how long the host's processors have worked.
 func busyTime() (time.Duration, error) {
-	const user, nice, system, irq, softirq = 1, 2, 3, 6, 7
-	stat, err := os.ReadFile("/proc/stat")
-	return sumTicks(strings.Fields(string(stat)), user, nice, system, irq, softirq), err
-}
-
-func sumTicks(fields []string, indexes ...int) (sum time.Duration) {
-	const tick = 10 * time.Millisecond
-	for _, i := range indexes {
-		if i < len(fields) {
-			ticks, _ := strconv.Atoi(fields[i])
-			sum += time.Duration(ticks) * tick
-		}
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0, err
 	}
-	return sum
-}
-
-// proportionalSize returns the PSS of a process in bytes, or 0 if it has ended.
-func proportionalSize(dir string) int64 {
-	rollup, _ := os.ReadFile(dir + "/smaps_rollup")
-	_, value, _ := strings.Cut(string(rollup), "\nPss:")
-	var kiB int64
-	_, _ = fmt.Sscan(value, &kiB)
-	return kiB << 10
+	stat, err := proc.Stat()
+	cpu := stat.CPUTotal
+	return time.Duration((cpu.User + cpu.Nice + cpu.System + cpu.IRQ + cpu.SoftIRQ) * float64(time.Second)), err
 }

@@ -1,12 +1,9 @@
-package main
+package services
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/netip"
 	"os"
@@ -14,14 +11,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/bench/httpcall"
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/scenario"
 )
 
 // nomadCluster is Nomad with its Docker driver. The managers' machines are both servers and clients.
 type nomadCluster struct {
-	machines []lab.Machine
-	web      *http.Client
-	images   []string // of the job, by its version
+	machines []*labswarm.Node
+	agents   []*httpcall.Client // of the machines
+	images   []string           // of the job, by its version
 }
 
 // nomadConfig is the configuration of an agent. It contacts nothing but the other machines: there are no
@@ -76,18 +75,19 @@ plugin "docker" {
 func (t *turn) startNomad(ctx context.Context) (*nomadCluster, error) {
 	t.results.note("Nomad runs without its collection of logs, which takes two more processes for each task.")
 	t.cgroups = unusedNomadCgroups()
-	for i, m := range t.machines {
-		file, data := filepath.Join(t.dir, m.Name+".hcl"), filepath.Join(t.stateDir(m), "data")
-		config := fmt.Sprintf(nomadConfig, m.Name, data, m.Addr, i < managers, managers, t.machines[0].Addr)
+	n := &nomadCluster{machines: t.swarm.Nodes}
+	for i, m := range t.swarm.Nodes {
+		file, data := filepath.Join(t.Dir, m.Name+".hcl"), filepath.Join(m.StateDir, "data")
+		config := fmt.Sprintf(nomadConfig, m.Name, data, m.Addr, i < managers, managers, t.swarm.Nodes[0].Addr)
 		if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 			return nil, err
 		}
-		if err := t.startDaemon(m, t.nomadExe, "agent", "-config", file); err != nil {
+		if _, err := t.swarm.StartDaemon(m.Name, t.nomadExe, "agent", "-config", file); err != nil {
 			return nil, err
 		}
+		n.agents = append(n.agents, t.swarm.HTTP("http", m.At(4646)))
 	}
-	n := &nomadCluster{machines: t.machines, web: t.httpClient()}
-	return n, until(ctx, func(ctx context.Context) (bool, error) {
+	return n, scenario.Retry(ctx, func(ctx context.Context) error {
 		var nodes []struct {
 			Status  string
 			Drivers map[string]struct{ Healthy bool }
@@ -99,7 +99,10 @@ func (t *turn) startNomad(ctx context.Context) (*nomadCluster, error) {
 				ready++
 			}
 		}
-		return ready == machines, err
+		if err == nil && ready != machines {
+			return fmt.Errorf("%d of %d nodes are ready", ready, machines)
+		}
+		return err
 	})
 }
 
@@ -145,7 +148,7 @@ func nomadJob(want service) any {
 			},
 			"Tasks": []object{{
 				"Name": serviceName, "Driver": "docker",
-				"Config":    object{"image": want.image, "entrypoint": []string{program}, "args": []string{"serve"}},
+				"Config":    object{"image": want.image, "entrypoint": []string{labswarm.Program}, "args": []string{"serve"}},
 				"Resources": object{"CPU": 100, "MemoryMB": 64},
 				"LogConfig": object{"Disabled": true, "MaxFiles": 1, "MaxFileSizeMB": 1},
 			}},
@@ -207,37 +210,5 @@ func (n *nomadCluster) leader(ctx context.Context) (string, error) {
 }
 
 func (n *nomadCluster) call(ctx context.Context, manager int, method, path string, in, out any) error {
-	return call(ctx, n.web, method, fmt.Sprintf("http://%s:4646/v1/%s", n.machines[manager].Addr, path), in, out)
-}
-
-// maxAnswer limits the body of a response.
-const maxAnswer = 64 << 20
-
-// call sends in as JSON, and decodes the response into out. Both may be nil.
-func call(ctx context.Context, web *http.Client, method, url string, in, out any) error {
-	var body bytes.Buffer
-	if in != nil {
-		if err := json.NewEncoder(&body).Encode(in); err != nil {
-			return err
-		}
-	}
-	request, err := http.NewRequestWithContext(ctx, method, url, &body)
-	if err != nil {
-		return err
-	}
-	response, err := web.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
-	switch {
-	case err != nil:
-		return err
-	case response.StatusCode != http.StatusOK:
-		return fmt.Errorf("%s %s: %s: %s", method, url, response.Status, answer)
-	case out == nil:
-		return nil
-	}
-	return json.Unmarshal(answer, out)
+	return n.agents[manager].JSON(ctx, method, "/v1/"+path, in, out)
 }

@@ -1,4 +1,4 @@
-package main
+package services
 
 import (
 	"errors"
@@ -12,6 +12,8 @@ import (
 	"gonum.org/v1/plot/plotter"
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
+
+	"github.com/skep/skep/bench/figures"
 )
 
 func (s system) color() color.Color {
@@ -32,18 +34,18 @@ func (r *results) draw(file string) error {
 	for _, what := range []row{create100, withNetwork, update, lostWorker, recovered} {
 		top := y
 		for _, of := range allSystems() {
-			took := r.sorted(cell{what, of}, seconds)
-			if len(took) == 0 {
+			took := figures.Median(r.times(what, of)).Seconds()
+			if took == 0 {
 				continue
 			}
-			bar, err := plotter.NewBarChart(plotter.Values{median(took)}, vg.Points(12))
+			bar, err := plotter.NewBarChart(plotter.Values{took}, vg.Points(12))
 			if err != nil {
 				return err
 			}
 			bar.Horizontal, bar.XMin, bar.Color, bar.LineStyle.Width = true, y, of.color(), 0
 			p.Add(bar)
-			ends.XYs = append(ends.XYs, plotter.XY{X: median(took), Y: y})
-			ends.Labels = append(ends.Labels, fmt.Sprintf("%.1f   %s", median(took), of.title()))
+			ends.XYs = append(ends.XYs, plotter.XY{X: took, Y: y})
+			ends.Labels = append(ends.Labels, fmt.Sprintf("%.1f   %s", took, of.title()))
 			y--
 		}
 		if y < top {

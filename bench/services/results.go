@@ -1,4 +1,4 @@
-package main
+package services
 
 import (
 	"errors"
@@ -7,6 +7,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/skep/skep/bench/figures"
 )
 
 // results has the samples of all runs. The zero value is empty.
@@ -58,19 +61,18 @@ func (r *results) measured() (rows []row, systems []system) {
 		slices.DeleteFunc(allSystems(), func(of system) bool { return !hasSystem[of] })
 }
 
-// sorted returns one value of each sample of a cell, in ascending order.
-func (r *results) sorted(c cell, value func(sample) float64) []float64 {
-	var values []float64
-	for _, s := range r.samples[c] {
-		values = append(values, value(s))
+// values returns one value of each sample.
+func values[T any](samples []sample, value func(sample) T) (all []T) {
+	for _, s := range samples {
+		all = append(all, value(s))
 	}
-	slices.Sort(values)
-	return values
+	return all
 }
 
-func seconds(s sample) float64 { return s.took.Seconds() }
-
-func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2 }
+// times returns how long each run of a cell took.
+func (r *results) times(what row, of system) []time.Duration {
+	return values(r.samples[cell{what, of}], func(s sample) time.Duration { return s.took })
+}
 
 // print writes the times, the notes and the use of resources as Markdown.
 func (r *results) print(w io.Writer) {
@@ -91,28 +93,24 @@ func (r *results) printTimes(w io.Writer) {
 	for _, of := range systems {
 		header = append(header, of.title())
 	}
-	printHeader(w, append(header, "skep ÷ engines")...)
+	table := figures.NewTable(w, append(header, "skep ÷ engines")...)
 	for _, what := range rows {
 		line := []string{what.title()}
 		for _, of := range systems {
-			text := ""
-			if took := r.sorted(cell{what, of}, seconds); len(took) > 0 {
-				text = fmt.Sprintf("%.1f s (%.1f–%.1f)", median(took), took[0], took[len(took)-1])
-			}
-			line = append(line, text)
+			line = append(line, figures.Seconds(r.times(what, of), 1))
 		}
 		ratio := ""
-		with, without := r.sorted(cell{what, skep}, seconds), r.sorted(cell{what, engines}, seconds)
+		with, without := r.times(what, skep), r.times(what, engines)
 		if len(with) > 0 && len(without) > 0 {
-			ratio = fmt.Sprintf("%.2f", median(with)/median(without))
+			ratio = fmt.Sprintf("%.2f", figures.Median(with).Seconds()/figures.Median(without).Seconds())
 		}
-		printLine(w, append(line, ratio)...)
+		table.Row(append(line, ratio)...)
 	}
 }
 
 // printResources leaves out the rows in which machines lose power, and with it their counters.
 func (r *results) printResources(w io.Writer) {
-	printHeader(w, "", "", "orchestrator", "dockerd", "containerd", "rest", "memory: orchestrator", "memory: dockerd")
+	table := figures.NewTable(w, "", "", "orchestrator", "dockerd", "containerd", "rest", "memory: orchestrator", "memory: dockerd")
 	for _, what := range []row{create100, withNetwork, update} {
 		for _, of := range allSystems() {
 			c := cell{what, of}
@@ -121,21 +119,14 @@ func (r *results) printResources(w io.Writer) {
 			}
 			line := []string{what.title(), of.title()}
 			for k := range kinds {
-				cpu := r.sorted(c, func(s sample) float64 { return s.cpu[k].Seconds() })
-				line = append(line, fmt.Sprintf("%.1f s", median(cpu)))
+				cpu := values(r.samples[c], func(s sample) float64 { return s.cpu[k].Seconds() })
+				line = append(line, fmt.Sprintf("%.1f s", figures.Median(cpu)))
 			}
 			for _, k := range []kind{orchestrator, dockerd} {
-				mib := r.sorted(c, func(s sample) float64 { return float64(s.memory[k]) / (1 << 20) })
-				line = append(line, fmt.Sprintf("%.0f MiB", median(mib)))
+				mib := values(r.samples[c], func(s sample) float64 { return float64(s.memory[k]) / (1 << 20) })
+				line = append(line, fmt.Sprintf("%.0f MiB", figures.Median(mib)))
 			}
-			printLine(w, line...)
+			table.Row(line...)
 		}
 	}
 }
-
-func printHeader(w io.Writer, titles ...string) {
-	printLine(w, titles...)
-	fmt.Fprintln(w, strings.Repeat("|---", len(titles))+"|")
-}
-
-func printLine(w io.Writer, cells ...string) { fmt.Fprintln(w, "| "+strings.Join(cells, " | ")+" |") }

@@ -1,4 +1,4 @@
-package main
+package services
 
 import (
 	"os"
@@ -40,11 +40,5 @@ func TestChoose_refusesUnknownNames(t *testing.T) {
 	}
 	if _, err := choose("skep,k8s", allSystems()); err == nil {
 		t.Error("an unknown system was accepted")
-	}
-}
-
-func TestProcessTime_readsPastANameWithSpaces(t *testing.T) {
-	if got := processTime("7 (a) b) S 1 7 7 0 -1 0 10 0 0 0 150 50 9 9 20"); got != 2*time.Second {
-		t.Errorf("got %v, want 2s", got)
 	}
 }

@@ -1,26 +1,17 @@
-package main
+package services
 
 import (
 	"context"
 	"errors"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
-
-	"github.com/skep/skep/internal/lab"
 )
 
 // turn measures the rows of one system once, in a new cluster.
 type turn struct {
 	*bench
 	system  system
-	cluster cluster // nil for the engines alone
-	daemons []*exec.Cmd
-	clients []io.Closer
+	cluster cluster  // nil for the engines alone
 	off     []string // machines without power
 	cgroups []string // to be removed at the end
 }
@@ -81,7 +72,7 @@ func (t *turn) run(ctx context.Context) (err error) {
 
 // measure runs do, and records what it took if the row is wanted.
 func (t *turn) measure(r row, do func() error) error {
-	m, err := startMeter(t.lab)
+	m, err := startMeter(t.swarm)
 	if err != nil {
 		return err
 	}
@@ -95,47 +86,15 @@ func (t *turn) measure(r row, do func() error) error {
 	return err
 }
 
-func (t *turn) stateDir(m lab.Machine) string { return filepath.Join(t.dir, m.Name) }
-
-// startDaemon starts a program in a machine. It runs until close.
-func (t *turn) startDaemon(m lab.Machine, exe string, args ...string) error {
-	log, err := os.Create(filepath.Join(t.dir, m.Name+".log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	// A context would end the processes in another order.
-	cmd := t.lab.Command(context.Background(), m.Name, exe, args...)
-	cmd.Env = append(os.Environ(), "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1") // like the lab's engines
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	t.daemons = append(t.daemons, cmd)
-	return nil
-}
-
 // close removes the cluster, boots machines that are off, and cleans up the engines.
 func (t *turn) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	for _, c := range t.clients {
-		_ = c.Close()
-	}
-	for _, cmd := range t.daemons {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-	}
-	for _, cmd := range t.daemons {
-		_ = cmd.Wait() // it may have ended with its machine
-	}
-	var errs []error
+	errs := []error{t.swarm.StopDaemons()}
 	if len(t.off) > 0 {
-		errs = append(errs, t.lab.Start(ctx, t.off...))
+		errs = append(errs, t.swarm.Lab.Start(ctx, t.off...))
 	}
 	errs = append(errs, t.resetEngines(ctx))
-	for _, m := range t.machines {
-		errs = append(errs, os.RemoveAll(t.stateDir(m)))
-	}
 	for _, dir := range t.cgroups {
 		errs = append(errs, removeCgroup(dir))
 	}

@@ -1,16 +1,16 @@
-package main
+package update
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"net/netip"
 	"time"
 
+	"github.com/skep/skep/bench/httpcall"
 	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/scenario"
 )
 
 const (
@@ -19,14 +19,20 @@ const (
 	requestTimeout = 250 * time.Millisecond
 )
 
+// endpoint is the published port of the service on one node.
+type endpoint struct {
+	*labswarm.Swarm
+	address netip.AddrPort
+}
+
 // watchUpdate updates the service and requests it until the new task responds. It returns the longest time between
 // two responses, and the time until that one.
-func (s *swarm) watchUpdate(ctx context.Context, image string, limit time.Duration) (gap, took time.Duration, _ error) {
+func (e endpoint) watchUpdate(ctx context.Context, image string, limit time.Duration) (gap, took time.Duration, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var old string
-	err := labswarm.Retry(ctx, func() (err error) {
-		old, err = s.request(ctx)
+	err := scenario.Retry(ctx, func(ctx context.Context) (err error) {
+		old, err = e.request(ctx)
 		return err
 	})
 	if err != nil {
@@ -35,14 +41,14 @@ func (s *swarm) watchUpdate(ctx context.Context, image string, limit time.Durati
 	began := time.Now()
 	updated := make(chan error, 1)
 	go func() {
-		_, err := s.Docker(ctx, "service", "update", "--quiet", "--with-registry-auth", "--image", image, "web")
+		_, err := e.Docker(ctx, "service", "update", "--quiet", "--with-registry-auth", "--image", image, "web")
 		if err != nil {
 			cancel()
 		}
 		updated <- err
 	}()
 	for last := began; ctx.Err() == nil; time.Sleep(requestInterval) {
-		greeting, err := s.request(ctx)
+		greeting, err := e.request(ctx)
 		if err != nil {
 			continue
 		}
@@ -55,21 +61,13 @@ func (s *swarm) watchUpdate(ctx context.Context, image string, limit time.Durati
 }
 
 // request returns the greeting of the service, which names the container.
-func (s *swarm) request(ctx context.Context) (string, error) {
+func (e endpoint) request(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	published := netip.AddrPortFrom(s.Lab.Machines()[s.entry].Addr, port)
-	dial := func(context.Context, string, string) (net.Conn, error) { return s.Lab.Dial(ctx, published) }
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: dial}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+published.String(), nil)
-	if err != nil {
-		return "", err
-	}
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	greeting, err := io.ReadAll(resp.Body)
+	// The attempt to connect must end with the request, so dial uses this context.
+	dial := func(context.Context) (net.Conn, error) { return e.Lab.Dial(ctx, e.address) }
+	web := httpcall.New("http://"+e.address.String(), dial)
+	web.Transport.DisableKeepAlives = true
+	greeting, err := web.Get(ctx, "/")
 	return string(greeting), err
 }

@@ -1,13 +1,12 @@
-package main
+package virtualengine
 
 import (
 	"context"
-	"fmt"
-	"net/http"
-	"os"
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/skep/skep/bench/httpcall"
 )
 
 // metricsSocket is the manager's socket for metrics and profiles, in the benchmark's directory.
@@ -22,15 +21,8 @@ func (b *bench) profile(ctx context.Context, part string) func() error {
 	seconds := max(1, int(b.duration/time.Second))
 	done := make(chan error, 1)
 	go func() { // ends with its single result, which the returned function reads
-		metrics := newClient("http://metrics", "unix", filepath.Join(b.dir, metricsSocket))
-		profile, err := metrics.do(ctx, http.MethodGet, "/debug/pprof/profile?seconds="+strconv.Itoa(seconds), "")
-		if err == nil {
-			err = os.WriteFile(filepath.Join(b.profiles, part+".pprof"), profile, 0o644)
-		}
-		if err != nil {
-			err = fmt.Errorf("profile of %s: %w", part, err)
-		}
-		done <- err
+		metrics := httpcall.At("unix", filepath.Join(b.Dir, metricsSocket))
+		done <- metrics.Save(ctx, "/debug/pprof/profile?seconds="+strconv.Itoa(seconds), filepath.Join(b.profiles, part+".pprof"))
 	}()
 	return func() error { return <-done }
 }

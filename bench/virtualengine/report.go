@@ -1,13 +1,12 @@
-package main
+package virtualengine
 
 import (
 	"fmt"
 	"io"
 	"math"
 	"os"
-	"runtime"
-	"strings"
-	"text/tabwriter"
+
+	"github.com/skep/skep/bench/figures"
 )
 
 // report is the result of a run.
@@ -34,18 +33,6 @@ type sample struct {
 	MiB    float64
 }
 
-func newReport(o options) *report {
-	return &report{Engines: o.engines, Containers: o.containers, Clients: o.clients, Processors: runtime.NumCPU(), LoadBefore: load()}
-}
-
-func load() string {
-	b, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return ""
-	}
-	return strings.Join(strings.Fields(string(b))[:3], " ")
-}
-
 func (r *report) addFigure(name string, value float64, unit string) {
 	r.Figures = append(r.Figures, figure{Name: name, Value: round(value), Unit: unit})
 	fmt.Fprintf(os.Stderr, "%s: %.2f %s\n", name, value, unit)
@@ -63,13 +50,10 @@ func (r *report) addMost(name string, value, goal float64, unit string) {
 
 func round(v float64) float64 { return math.Round(v*100) / 100 }
 
-func (r *report) finish() { r.LoadAfter = load() }
-
 func (r *report) print(w io.Writer) {
 	fmt.Fprintf(w, "%d engines, %d containers, %d clients; %d processors, load average %s before and %s after\n\n",
 		r.Engines, r.Containers, r.Clients, r.Processors, r.LoadBefore, r.LoadAfter)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "FIGURE\tMEASURED\tGOAL\t")
+	table := figures.NewTable(w, "figure", "measured", "goal", "")
 	for _, f := range r.Figures {
 		goal, verdict := "", ""
 		if f.Goal != nil {
@@ -78,9 +62,8 @@ func (r *report) print(w io.Writer) {
 				verdict = "MISSED"
 			}
 		}
-		fmt.Fprintf(t, "%s\t%.2f %s\t%s\t%s\n", f.Name, f.Value, f.Unit, goal, verdict)
+		table.Rowf("%s | %.2f %s | %s | %s", f.Name, f.Value, f.Unit, goal, verdict)
 	}
-	_ = t.Flush() // errors cannot be reported anywhere else
 	if len(r.Memory) > 0 {
 		fmt.Fprint(w, "\nmemory after create/remove cycles:")
 		for _, s := range r.Memory {

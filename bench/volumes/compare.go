@@ -1,4 +1,4 @@
-package main
+package volumes
 
 import (
 	"context"
@@ -6,12 +6,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
+	"syscall"
 	"time"
 
-	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/bench/figures"
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/process"
 )
 
 // The sizes of files, in bytes.
@@ -37,28 +40,19 @@ func (b *bench) compare(ctx context.Context) error {
 	for _, files := range []int{b.files / 4, b.files} {
 		all = append(all, &workload{name: fmt.Sprint(files, " files of 2 KiB"), files: files, size: smallFile})
 	}
-	fmt.Println("| | tar, directly | tar through a relay | `skep volume move` | move / relay " +
-		"| peak MiB: source, leader, target |\n|---|---|---|---|---|---|")
+	table := figures.NewTable(os.Stdout, "", "tar, directly", "tar through a relay", "`skep volume move`",
+		"move / relay", "peak MiB: source, leader, target")
 	for i, w := range all {
 		for run := range b.runs {
 			if err := b.measure(ctx, w, fmt.Sprintf("data%d-%d", i, run), run); err != nil {
 				return err
 			}
 		}
-		ratio := median(w.moved).Seconds() / median(w.relayed).Seconds()
-		fmt.Printf("| %s | %s | %s | %s | %.2f | %d, %d, %d |\n",
-			w.name, summary(w.direct), summary(w.relayed), summary(w.moved), ratio, w.peak[0], w.peak[1], w.peak[2])
+		ratio := figures.Median(w.moved).Seconds() / figures.Median(w.relayed).Seconds()
+		table.Rowf("%s | %s | %s | %s | %.2f | %d, %d, %d", w.name, figures.Seconds(w.direct, 1),
+			figures.Seconds(w.relayed, 1), figures.Seconds(w.moved, 1), ratio, w.peak[0], w.peak[1], w.peak[2])
 	}
 	return nil
-}
-
-func median(times []time.Duration) time.Duration {
-	return slices.Sorted(slices.Values(times))[len(times)/2]
-}
-
-func summary(times []time.Duration) string {
-	return fmt.Sprintf("%.1f s (%.1f–%.1f)",
-		median(times).Seconds(), slices.Min(times).Seconds(), slices.Max(times).Seconds())
 }
 
 // measure creates a volume, and copies it once on each path. The order of the paths changes with each run.
@@ -67,29 +61,28 @@ func (b *bench) measure(ctx context.Context, w *workload, volume string, run int
 	if err != nil {
 		return err
 	}
-	root, err := b.docker(ctx, target, "info", "--format", "{{.DockerRootDir}}")
+	engine, err := b.target.Engine.Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return err
 	}
-	copies := filepath.Join(root, "tar-"+volume)
+	copies := filepath.Join(engine.Info.DockerRootDir, "tar-"+volume)
+	host := b.leader.API.DaemonHost()
 	paths := []struct {
 		cmd   *exec.Cmd
 		times *[]time.Duration
 	}{
-		{b.swarm.Lab.Command(ctx, source, b.self, "send", b.address(target), dir, copies+"/direct"), &w.direct},
-		{b.swarm.Lab.Command(ctx, source, b.self, "send", b.address(leader), dir, copies+"/relayed"), &w.relayed},
-		{b.swarm.Lab.Command(ctx, leader, b.exe, "volume", "move", "-H", b.host(leader), volume, target), &w.moved},
+		{b.swarm.Lab.Command(ctx, b.source.Name, b.Self, "volumes-send", address(b.target), dir, copies+"/direct"), &w.direct},
+		{b.swarm.Lab.Command(ctx, b.source.Name, b.Self, "volumes-send", address(b.leader), dir, copies+"/relayed"), &w.relayed},
+		{b.swarm.Lab.Command(ctx, b.leader.Name, b.Skep, "volume", "move", "-H", host, volume, b.target.Name), &w.moved},
 	}
 	if _, err := b.takePeakMemory(); err != nil {
 		return err
 	}
 	for i := range paths {
 		path := paths[(i+run)%len(paths)]
-		if _, err := output(exec.CommandContext(ctx, "sync")); err != nil {
-			return err
-		}
+		syscall.Sync()
 		began := time.Now()
-		if _, err := output(path.cmd); err != nil {
+		if _, err := process.Run(path.cmd); err != nil {
 			return err
 		}
 		*path.times = append(*path.times, time.Since(began))
@@ -102,54 +95,50 @@ func (b *bench) measure(ctx context.Context, w *workload, volume string, run int
 	if err != nil || w.size == smallFile {
 		return err
 	}
-	for _, machine := range []string{source, target} {
-		if err := b.retryDocker(ctx, machine, "volume", "rm", volume); err != nil {
+	for _, n := range []*labswarm.Node{b.source, b.target} {
+		if err := b.swarm.RetryDocker(ctx, "-H", n.API.DaemonHost(), "volume", "rm", volume); err != nil {
 			return err
 		}
 	}
-	_, err = output(b.swarm.Lab.Command(ctx, target, "rm", "-r", copies))
+	_, err = process.Run(b.swarm.Lab.Command(ctx, b.target.Name, "rm", "-r", copies))
 	return err
 }
 
 // createVolume creates a volume on the source that the swarm has a record of, and returns its directory.
 func (b *bench) createVolume(ctx context.Context, w *workload, volume string) (dir string, err error) {
-	_, err = b.docker(ctx, leader, "service", "create", "--detach", "--no-resolve-image", "--name", volume,
-		"--constraint", "node.hostname=="+source, "--mount", "source="+volume+",target=/data",
-		image, "/hello")
+	_, err = b.swarm.Docker(ctx, "service", "create", "--detach", "--no-resolve-image", "--name", volume,
+		"--constraint", "node.hostname=="+b.source.Name, "--mount", "source="+volume+",target=/data",
+		labswarm.Image, labswarm.Program)
 	if err != nil {
 		return "", err
 	}
-	if err := b.retryDocker(ctx, leader, "top", volume+".1"); err != nil {
+	if err := b.swarm.RetryDocker(ctx, "top", volume+".1"); err != nil {
 		return "", err
 	}
-	dir, err = b.docker(ctx, source, "volume", "inspect", "--format", "{{.Mountpoint}}", volume)
+	dir, err = b.swarm.Docker(ctx, "-H", b.source.Host(), "volume", "inspect", "--format", "{{.Mountpoint}}", volume)
 	if err != nil {
 		return "", err
 	}
-	if _, err := b.docker(ctx, leader, "service", "rm", volume); err != nil {
+	if _, err := b.swarm.Docker(ctx, "service", "rm", volume); err != nil {
 		return "", err
 	}
-	_, err = output(b.swarm.Lab.Command(ctx, source, b.self, "fill", dir, strconv.Itoa(w.files), strconv.Itoa(w.size)))
+	_, err = process.Run(b.swarm.Lab.Command(ctx, b.source.Name, b.Self, "volumes-fill", dir,
+		strconv.Itoa(w.files), strconv.Itoa(w.size)))
 	return dir, err
 }
 
 // takePeakMemory returns the most resident MiB of the source, the leader and the target since the last call.
 func (b *bench) takePeakMemory() (peak [3]int, err error) {
-	for i, machine := range []string{source, leader, target} {
-		pid, err := labtest.ServerOf(strings.TrimPrefix(b.host(machine), "unix://"))
+	for i, n := range []*labswarm.Node{b.source, b.leader, b.target} {
+		pid, err := labswarm.PID(n.API)
 		if err != nil {
 			return peak, err
 		}
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		usage, err := process.UsageOf(pid)
 		if err != nil {
 			return peak, err
 		}
-		_, rest, _ := strings.Cut(string(status), "VmHWM:")
-		var kib int
-		if _, err := fmt.Sscan(rest, &kib); err != nil {
-			return peak, err
-		}
-		peak[i] = kib >> 10
+		peak[i] = int(usage.PeakMemory >> 20)
 		if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0); err != nil {
 			return peak, err
 		}

@@ -1,37 +1,5 @@
-// Skep-bench puts the load of thousands of nodes on the managers of a swarm, skep's or Docker
-// Engine's own, and measures them.
-//
-//	skep-bench load -H unix:///run/skep.sock -nodes 500 -tasks 20000
-//	sudo skep-bench compare -nodes 500 -tasks 20000 -runs 3
-//	sudo skep-bench growth -only skep
-//	skep-bench timing -H unix:///run/docker.sock -image hello:1
-//
-// The nodes are simulated: they join with a token and use the real protocol, but their tasks
-// only exist in memory. load uses existing managers. compare and growth start managers of both
-// kinds, one after the other, in a lab that they remove. timing measures on a real engine how
-// long simulated tasks should take; without its result, they start at once.
-//
-// Each service is in an overlay network, and every tenth publishes a port. With skep, the nodes follow their
-// networks, and each task has a container on a simulated engine, which all managers follow. Docker's managers
-// do neither. -bare leaves all of that out.
-//
-// After the nodes have joined, -steps selects what is measured:
-//
-//	latency create is repeated until a client has sent 1,000 requests, 40 a second, while tasks start
-//	create  services are created until all tasks run, while a client sends API requests
-//	rest    the managers are idle
-//	scale   a service gets twice as many tasks
-//	update  all tasks of a service are replaced, a tenth of them at a time
-//	rotate  docker swarm ca --rotate, until all nodes have new certificates
-//	remove  half of the services are removed
-//	lose    every twentieth node fails, until its tasks run elsewhere
-//	reset   all connections of nodes break at once, until a new global service runs everywhere
-//	kill    the leader of three managers is killed, until another one accepts a config
-//	list    docker ps -a at a skep manager that is not the leader
-//
-// Memory and processor time are those of dockerd or skep daemon, without containerd, or the idle
-// engine next to skep. Network traffic is that of the device between nodes and managers, with all
-// headers.
+// Skep-bench measures skep. Without arguments, it lists its scenarios. They are packages under bench/, and each
+// package's comment explains the figures.
 package main
 
 import (
@@ -39,41 +7,131 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
+
+	"github.com/skep/skep/bench/access"
+	"github.com/skep/skep/bench/deploy"
+	"github.com/skep/skep/bench/images"
+	"github.com/skep/skep/bench/managers"
+	"github.com/skep/skep/bench/network"
+	"github.com/skep/skep/bench/oneapi"
+	"github.com/skep/skep/bench/relay"
+	"github.com/skep/skep/bench/scenario"
+	"github.com/skep/skep/bench/services"
+	"github.com/skep/skep/bench/ui"
+	"github.com/skep/skep/bench/update"
+	"github.com/skep/skep/bench/virtualengine"
+	"github.com/skep/skep/bench/volumes"
 )
 
-const usageText = `Usage: skep-bench load|compare|growth|timing [flags]
+// command is a scenario on the command line.
+type command struct {
+	name    string
+	define  func(*flag.FlagSet, *scenario.Env) scenario.Func // only defines the flags
+	summary string
+}
 
-  load     measure managers that run
-  compare  measure skep beside Docker Engine's swarm mode
-  growth   measure both with more and more nodes and tasks
-  timing   ask a real engine how long tasks take to start
+func commands() []command {
+	return []command{
+		{"services", services.New, "services on real engines, beside Docker's swarm mode and Nomad"},
+		{"update", update.New, "the downtime in an update to an image that is slow to pull"},
+		{"deploy", deploy.New, "skep deploy of an unchanged stack, beside docker stack deploy"},
+		{"images", images.New, "copying an image to other nodes without a registry"},
+		{"volumes", volumes.New, "skep volume move, beside tar"},
+		{"network", network.New, "paths to a container, and what networks cost a node"},
+		{"oneapi", oneapi.New, "reaching a container through a manager"},
+		{"access", access.New, "the checks of roles in docker service ls"},
+		{"ui", ui.New, "what skep ui costs the nodes"},
+		{"compare", managers.NewCompare, "managers of simulated nodes, beside Docker's swarm mode"},
+		{"growth", managers.NewGrowth, "the same with more and more nodes and tasks"},
+		{"load", managers.NewLoad, "the same load on managers that already run"},
+		{"timing", managers.NewTiming, "how long a real engine takes to start containers, for simulated nodes"},
+		{"virtualengine", virtualengine.New, "skep manage in front of many simulated engines"},
+	}
+}
 
-skep-bench COMMAND -h tells the flags.
-`
+// helper is a part of a scenario that runs in a process of its own. Signals end it.
+type helper struct {
+	run     func(args []string) error
+	minArgs int
+}
+
+func helpers() map[string]helper {
+	return map[string]helper{
+		"ask":               {managers.Ask, 0},
+		"network-enter":     {network.Enter, 2},
+		"network-load":      {network.Load, 2},
+		"network-node":      {network.RunNode, 2},
+		"network-serve":     {network.Serve, 1},
+		"relay":             {relay.Run, 2},
+		"simulated-engines": {virtualengine.Simulate, 0},
+		"volumes-fill":      {volumes.Fill, 3},
+		"volumes-receive":   {volumes.Receive, 1},
+		"volumes-send":      {volumes.Send, 3},
+	}
+}
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	err := run(ctx, os.Args[1:])
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-	case err != nil:
+	err := run(os.Args[1:])
+	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "skep-bench:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, args []string) error {
-	commands := map[string]func(context.Context, []string) error{
-		"load": runLoad, "compare": runCompare, "growth": runGrowth, "timing": runTiming,
-		"ask": runAsk, // started by load
+func run(args []string) error {
+	if len(args) == 0 {
+		printUsage(os.Stderr)
+		return errors.New("a scenario is required")
 	}
-	if len(args) == 0 || commands[args[0]] == nil {
-		fmt.Fprint(os.Stderr, usageText)
-		return errors.New("a command is required")
+	name, args := args[0], args[1:]
+	if slices.Contains([]string{"help", "-h", "-help", "--help"}, name) {
+		printUsage(os.Stdout)
+		return nil
 	}
-	return commands[args[0]](ctx, args[1:])
+	if h, ok := helpers()[name]; ok && len(args) >= h.minArgs {
+		return h.run(args)
+	}
+	var env scenario.Env
+	measure, err := parse(name, args, &env, os.Stderr)
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return env.Run(ctx, measure)
+}
+
+// parse returns the scenario of a command line, and starts nothing. It prints the flags to help if args need that.
+func parse(name string, args []string, env *scenario.Env, help io.Writer) (scenario.Func, error) {
+	i := slices.IndexFunc(commands(), func(c command) bool { return c.name == name })
+	if i < 0 {
+		return nil, fmt.Errorf("there is no scenario %q; skep-bench help lists them", name)
+	}
+	flags := flag.NewFlagSet("skep-bench "+name, flag.ContinueOnError)
+	flags.SetOutput(help)
+	measure := commands()[i].define(flags, env)
+	if err := flags.Parse(args); err != nil {
+		return nil, err
+	}
+	if flags.NArg() > 0 {
+		return nil, fmt.Errorf("%s takes only flags, and %q is not one", name, flags.Arg(0))
+	}
+	return measure, nil
+}
+
+func printUsage(w io.Writer) {
+	fmt.Fprint(w, "Usage: skep-bench SCENARIO [flags]\n\n")
+	for _, c := range commands() {
+		fmt.Fprintf(w, "  %-14s %s\n", c.name, c.summary)
+	}
+	fmt.Fprint(w, `
+Run it in skep's source tree, after make build. All scenarios but the last three
+need root, for a lab that they remove at the end.
+skep-bench SCENARIO -h lists the flags.
+`)
 }

@@ -1,0 +1,128 @@
+// Package deploy measures how long skep deploy and docker stack deploy take for a stack that has not changed.
+//
+// It starts a lab with one manager of skep and a registry. Each command deploys the same file as a stack of its own,
+// and then the commands take turns. Each service has its own tag, which all commands look up in the registry. Only
+// skep deploy checks that the tasks run: docker stack deploy detaches. The table has the median, the shortest and
+// the longest time.
+//
+// The goal is less than a second for 50 services. The lab is removed at the end.
+package deploy
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/bench/figures"
+	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/scenario"
+	"github.com/skep/skep/test/registry"
+)
+
+// serviceFormat takes the number of a service, the registry and the number of replicas.
+const serviceFormat = `  service%[1]d:
+    image: %[2]s/hello:%[1]d
+    command: /hello
+    environment: {NUMBER: "%[1]d", MODE: production}
+    deploy:
+      replicas: %[3]d
+      resources: {limits: {memory: 64M}}
+`
+
+// New defines the flags of the scenario, and returns the scenario.
+func New(flags *flag.FlagSet, env *scenario.Env) scenario.Func {
+	b := &bench{Env: env}
+	scenario.CountVar(flags, &b.runs, "runs", 9, "number of measurements of each command")
+	scenario.CountVar(flags, &b.services, "services", 50, "number of services in the stack")
+	flags.UintVar(&b.replicas, "replicas", 1, "number of replicas of each service")
+	env.SkepFlag(flags)
+	cfg := labswarm.Config{Managers: 1, Registry: true}
+	return func(ctx context.Context) error { return labswarm.Run(ctx, env, cfg, b.run) }
+}
+
+type bench struct {
+	*scenario.Env
+	runs, services int
+	replicas       uint
+	swarm          *labswarm.Swarm
+}
+
+// row is one of the measured commands.
+type row struct {
+	name    string
+	command []string
+	prints  string // if the stack is unchanged
+	times   []time.Duration
+}
+
+func (b *bench) run(ctx context.Context, s *labswarm.Swarm) error {
+	b.swarm = s
+	file, err := b.writeStack(ctx)
+	if err != nil {
+		return err
+	}
+	const login, unchanged = "--with-registry-auth", "Nothing to change"
+	skep := []string{b.Skep, "deploy", login, "-f", file, "skep"}
+	docker := []string{"docker", "stack", "deploy", login, "--detach", "-c", file, "docker"}
+	for _, first := range [][]string{docker, skep} {
+		if _, err := b.swarm.Client(ctx, first[0], first[1:]...); err != nil {
+			return err
+		}
+	}
+	if err := s.AwaitTasks(ctx, 2*b.tasks()); err != nil {
+		return err
+	}
+	return b.measure(ctx, []*row{
+		{name: "skep deploy", command: skep, prints: unchanged},
+		{name: "skep deploy --dry-run", command: append(slices.Clip(skep), "--dry-run"), prints: unchanged},
+		{name: "docker stack deploy", command: docker, prints: "Updating service"},
+	})
+}
+
+func (b *bench) measure(ctx context.Context, rows []*row) error {
+	for range b.runs {
+		for _, r := range rows {
+			began := time.Now()
+			out, err := b.swarm.Client(ctx, r.command[0], r.command[1:]...)
+			if err != nil {
+				return err
+			}
+			r.times = append(r.times, time.Since(began))
+			if !strings.Contains(out, r.prints) {
+				return fmt.Errorf("%s did not print %q:\n%s", r.name, r.prints, out)
+			}
+		}
+	}
+	table := figures.NewTable(os.Stdout, "", fmt.Sprintf("%d unchanged services, %d tasks", b.services, b.tasks()))
+	for _, r := range rows {
+		table.Row("`"+r.name+"`", figures.Seconds(r.times, 2))
+	}
+	return nil
+}
+
+// writeStack pushes the images and returns the path of the Compose file.
+func (b *bench) writeStack(ctx context.Context) (string, error) {
+	layer, err := b.swarm.HelloLayer(ctx)
+	if err != nil {
+		return "", err
+	}
+	text := []byte("services:\n")
+	for i := range b.services {
+		err := b.swarm.Registry.Push(ctx, "hello", strconv.Itoa(i), registry.Image{Layers: []registry.Layer{layer}})
+		if err != nil {
+			return "", err
+		}
+		text = fmt.Appendf(text, serviceFormat, i, registry.Host, b.replicas)
+	}
+	file := filepath.Join(b.Dir, "compose.yaml")
+	return file, os.WriteFile(file, text, 0o600)
+}
+
+// tasks returns the number of tasks of one stack.
+func (b *bench) tasks() int { return b.services * int(b.replicas) }
