@@ -56,6 +56,7 @@ func newFleet() (*fleet, error) {
 type equipment struct {
 	timing     sim.Timing
 	networks   bool // they follow their networks
+	overlay    bool // they report Docker's overlay driver, which Docker's managers require for tasks in networks
 	engine     bool // managers follow their containers
 	containers int  // that each engine has besides those of tasks
 }
@@ -67,7 +68,7 @@ func (f *fleet) add(with equipment) (*worker, node.Components) {
 	options := []grpc.DialOption{grpc.WithContextDialer(w.cable.dial)}
 	components := node.Components{
 		Executor: timedEngine{w.engine, &f.starts},
-		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name), nil },
+		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name, with), nil },
 	}
 	if with.engine {
 		shown := newShownEngine(w.engine, name, with.containers)
@@ -112,12 +113,16 @@ func (f *fleet) join(ctx context.Context, number, atATime int, with equipment, t
 	return nil
 }
 
-func describe(name string) *swarmv1.NodeDescription {
-	return &swarmv1.NodeDescription{
+func describe(name string, with equipment) *swarmv1.NodeDescription {
+	d := &swarmv1.NodeDescription{
 		Hostname: name, Platform: &swarmv1.Platform{Os: "linux", Architecture: "x86_64"},
 		Resources: &swarmv1.Resources{NanoCpus: 2e9, MemoryBytes: 4 << 30},
 		Engine:    &swarmv1.EngineDescription{EngineVersion: "simulated", Labels: map[string]string{label: "yes"}},
 	}
+	if with.overlay {
+		d.Engine.Plugins = []*swarmv1.PluginDescription{{Type: "Network", Name: "overlay"}}
+	}
+	return d
 }
 
 // cutPower stops the first nodes without a word to the managers. It returns their IDs, and the number of

@@ -234,7 +234,7 @@ func (l *load) join(ctx context.Context) error {
 	}
 	// Docker's managers neither send networks to nodes nor follow their containers.
 	with := equipment{
-		timing: l.timing, containers: l.containers,
+		timing: l.timing, containers: l.containers, overlay: !l.isSkep && !l.bare,
 		networks: l.isSkep && !l.bare, engine: l.isSkep && (!l.bare || l.containers > 0),
 	}
 	before, err := l.processor()
