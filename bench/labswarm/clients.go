@@ -54,8 +54,8 @@ func (n *Node) At(port uint16) netip.AddrPort { return netip.AddrPortFrom(n.Addr
 func (s *Swarm) AwaitTasks(ctx context.Context, want int, services ...string) error {
 	return scenario.Retry(ctx, func(context.Context) error {
 		tasks, err := labtest.Tasks(s.Manager().DaemonHost(), services...)
-		waiting := slices.ContainsFunc(tasks, func(task labtest.Task) bool { return task.State != "running" })
-		if err == nil && (waiting || len(tasks) != want) {
+		running := slices.DeleteFunc(slices.Clone(tasks), func(task labtest.Task) bool { return task.State != "running" })
+		if err == nil && len(running) != want {
 			return fmt.Errorf("the tasks are %+v, and %d are to run", tasks, want)
 		}
 		return err

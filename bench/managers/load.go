@@ -237,24 +237,17 @@ func (l *load) join(ctx context.Context) error {
 		timing: l.timing, containers: l.containers, overlay: !l.isSkep && !l.bare,
 		networks: l.isSkep && !l.bare, engine: l.isSkep && (!l.bare || l.containers > 0),
 	}
-	before, err := l.processor()
+	took, used, err := l.meter(func() error {
+		if err := l.fleet.join(ctx, l.nodes, l.joiners, with, to); err != nil {
+			return err
+		}
+		return untilSparingly(ctx, l.ready)
+	})
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	if err := l.fleet.join(ctx, l.nodes, l.joiners, with, to); err != nil {
-		return err
-	}
-	if err := untilSparingly(ctx, func(ctx context.Context) error { return l.ready(ctx) }); err != nil {
-		return err
-	}
-	took := time.Since(began)
 	l.record(joined, float64(l.nodes)/took.Seconds(), "", true)
-	after, err := l.processor()
-	if err != nil {
-		return err
-	}
-	l.recordTime(joinedBy, after-before)
+	l.recordTime(joinedBy, used)
 	return l.recordMemory(withNodes)
 }
 
@@ -291,38 +284,42 @@ func (l *load) recordTime(what string, took time.Duration) {
 	l.record(what, took.Seconds(), "s", false)
 }
 
-// processor returns the total processor time of all managers.
-func (l *load) processor() (all time.Duration, err error) {
+// usage returns the total processor time of the running managers, and the memory of the manager that uses most.
+func (l *load) usage() (all process.Usage, _ error) {
 	for _, m := range l.managers {
 		if m.dead {
 			continue
 		}
 		u, err := process.UsageOf(m.pid)
 		if err != nil {
-			return 0, err
+			return all, err
 		}
-		all += u.Processor
+		all.Processor += u.Processor
+		all.Memory, all.PeakMemory = max(all.Memory, u.Memory), max(all.PeakMemory, u.PeakMemory)
 	}
 	return all, nil
 }
 
+// meter calls do, and returns its duration and the processor time that the managers have used meanwhile.
+func (l *load) meter(do func() error) (took, used time.Duration, _ error) {
+	before, beforeErr := l.usage()
+	began := time.Now()
+	err := do()
+	took = time.Since(began)
+	after, afterErr := l.usage()
+	return took, after.Processor - before.Processor, errors.Join(beforeErr, err, afterErr)
+}
+
 // recordMemory records the memory of the manager that uses most.
 func (l *load) recordMemory(when string) error {
-	var most, peak int64
-	for _, m := range l.managers {
-		if m.dead {
-			continue
-		}
-		u, err := process.UsageOf(m.pid)
-		if err != nil {
-			return err
-		}
-		most, peak = max(most, u.Memory), max(peak, u.PeakMemory)
+	u, err := l.usage()
+	if err != nil {
+		return err
 	}
 	if when == withTasks {
-		defer l.record("highest memory of a manager until then", float64(peak)/(1<<20), "MiB", false)
+		defer l.record("highest memory of a manager until then", process.MiB(u.PeakMemory), "MiB", false)
 	}
-	l.record("memory of a manager "+when, float64(most)/(1<<20), "MiB", false)
+	l.record("memory of a manager "+when, process.MiB(u.Memory), "MiB", false)
 	return nil
 }
 

@@ -123,15 +123,7 @@ func (l *load) createServices(ctx context.Context) error {
 // create measures createServices, and how long it takes until the rest of the swarm knows of the tasks.
 func (l *load) create(ctx context.Context) error {
 	runtime.GC() // now rather than during the measurement
-	before, err := l.processor()
-	if err != nil {
-		return err
-	}
-	sent, err := l.wire.bytes()
-	if err != nil {
-		return err
-	}
-	nodesBefore, err := process.UsageOf(os.Getpid())
+	before, err := l.readCounters()
 	if err != nil {
 		return err
 	}
@@ -156,23 +148,28 @@ func (l *load) create(ctx context.Context) error {
 	l.recordTime("service created → its first task has started: median", figures.Quantile(first, 0.5))
 	l.recordTime("service created → a task of it has started: p50", figures.Quantile(all, 0.5))
 	l.recordTime("service created → a task of it has started: p99", figures.Quantile(all, 0.99))
-	now, err := l.wire.bytes()
+	after, err := l.readCounters()
 	if err != nil {
 		return err
 	}
-	l.record("on the wire between managers and nodes, for each task", float64(now-sent)/float64(l.tasks)/1024, "KiB", false)
-	after, err := l.processor()
-	if err != nil {
-		return err
-	}
-	l.recordTime(createdBy, after-before)
-	nodesAfter, err := process.UsageOf(os.Getpid())
-	if err != nil {
-		return err
-	}
-	l.recordTime("processor time of the simulated nodes meanwhile", nodesAfter.Processor-nodesBefore.Processor)
+	l.record("on the wire between managers and nodes, for each task", float64(after.traffic-before.traffic)/float64(l.tasks)/1024, "KiB", false)
+	l.recordTime(createdBy, after.managers-before.managers)
+	l.recordTime("processor time of the simulated nodes meanwhile", after.nodes-before.nodes)
 	asked.report(l)
 	return l.recordMemory(withTasks)
+}
+
+// counters only grow.
+type counters struct {
+	managers, nodes time.Duration // processor time
+	traffic         int64         // bytes between them
+}
+
+func (l *load) readCounters() (counters, error) {
+	managers, managersErr := l.usage()
+	nodes, nodesErr := process.UsageOf(os.Getpid())
+	traffic, err := l.wire.bytes()
+	return counters{managers.Processor, nodes.Processor, traffic}, errors.Join(managersErr, nodesErr, err)
 }
 
 // awaitSpread waits until nodes know all tasks in their networks, and managers all containers.
@@ -243,19 +240,11 @@ func (l *load) allRun(ctx context.Context) error {
 
 // measureIdle measures the managers while nothing changes.
 func (l *load) measureIdle(ctx context.Context) error {
-	before, err := l.processor()
+	took, used, err := l.meter(func() error { return backoff.Sleep(ctx, l.rest) })
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	if err := backoff.Sleep(ctx, l.rest); err != nil {
-		return err
-	}
-	after, err := l.processor()
-	if err != nil {
-		return err
-	}
-	l.record(atRest, 100*float64(after-before)/float64(time.Since(began)), "% of one", false)
+	l.record(atRest, 100*used.Seconds()/took.Seconds(), "% of one", false)
 	return l.recordMemory("after the rest")
 }
 
@@ -296,23 +285,17 @@ func (l *load) update(ctx context.Context) error {
 		return err
 	}
 	replicas, atATime := *is.Service.Spec.Mode.Replicated.Replicas, is.Service.Spec.UpdateConfig.Parallelism
-	before, err := l.processor()
+	took, used, err := l.meter(func() error {
+		if err := l.change(ctx, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }); err != nil {
+			return err
+		}
+		return l.awaitStarts(ctx, int(replicas))
+	})
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	if err := l.change(ctx, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }); err != nil {
-		return err
-	}
-	if err := l.awaitStarts(ctx, int(replicas)); err != nil {
-		return err
-	}
-	l.recordTime(fmt.Sprintf("%d tasks replaced, %d at a time → all new ones have started", replicas, atATime), time.Since(began))
-	after, err := l.processor()
-	if err != nil {
-		return err
-	}
-	l.recordTime("processor time of managers until they have", after-before)
+	l.recordTime(fmt.Sprintf("%d tasks replaced, %d at a time → all new ones have started", replicas, atATime), took)
+	l.recordTime("processor time of managers until they have", used)
 	return nil
 }
 
@@ -349,20 +332,12 @@ func (l *load) remove(ctx context.Context) error {
 		return errors.New("half of the services are removed: have two at least")
 	}
 	gone := len(l.names[kept:]) * l.tasks / l.services
-	before, err := l.processor()
+	took, used, err := l.meter(func() error { return l.removeServices(ctx, kept) })
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	if err := l.removeServices(ctx, kept); err != nil {
-		return err
-	}
-	l.recordTime(fmt.Sprintf("services with %d tasks removed → none of them runs", gone), time.Since(began))
-	after, err := l.processor()
-	if err != nil {
-		return err
-	}
-	l.recordTime("processor time of managers until they are removed", after-before)
+	l.recordTime(fmt.Sprintf("services with %d tasks removed → none of them runs", gone), took)
+	l.recordTime("processor time of managers until they are removed", used)
 	return nil
 }
 

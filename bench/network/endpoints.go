@@ -13,7 +13,6 @@ import (
 
 	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/bench/process"
-	"github.com/skep/skep/bench/scenario"
 )
 
 const (
@@ -83,21 +82,15 @@ func (s *endpoints) launch(ctx context.Context, name string, on *labswarm.Node, 
 	if err != nil {
 		return fmt.Errorf("create service %s: %w", name, err)
 	}
-	var task swarm.Task
-	if err := scenario.Retry(ctx, func(ctx context.Context) error {
-		list, err := api.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", name)})
-		if err != nil {
-			return err
-		}
-		for _, task = range list.Items {
-			if task.Status.State == swarm.TaskStateRunning {
-				return nil
-			}
-		}
-		return fmt.Errorf("the task of %s is %s: %s", name, task.Status.State, task.Status.Err)
-	}); err != nil {
+	if err := s.AwaitTasks(ctx, 1, name); err != nil {
 		return err
 	}
+	filters := client.Filters{}.Add("service", name).Add("desired-state", "running")
+	list, err := api.TaskList(ctx, client.TaskListOptions{Filters: filters})
+	if err != nil {
+		return err
+	}
+	task := list.Items[0]
 	if s.boxes[name], err = sandbox(ctx, on.Engine, task.Status.ContainerStatus.ContainerID); err != nil || name != callee {
 		return err
 	}
