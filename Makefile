@@ -31,7 +31,10 @@ build: ## bin/skep
 	go build -o bin/build/skep ./cmd/skep
 	@cmp -s bin/build/skep bin/skep || install bin/build/skep bin/skep
 
-test: test-unit test-journeys ## the unit tests, and the main journeys on real engines; ENGINE=28 selects an engine
+# The journeys mostly wait, so the unit tests run meanwhile. What both need is compiled first.
+test: setup-journeys build ## the unit tests, and the main journeys on real engines; ENGINE=28 selects an engine
+	@go tool -n gotestsum >/dev/null
+	@$(MAKE) --keep-going --jobs=2 --old-file=setup-journeys --old-file=build test-journeys test-unit
 
 check: ## formatting, linters, go mod tidy, generated docs
 	@unformatted="$$(gofmt -l api bench cmd demo internal packaging test)"; \
