@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -197,7 +198,8 @@ func readMounted(source string) (files []mountedFile, err error) {
 			return fmt.Errorf("it has more than %d files or %d MiB: put them into the image", maxFiles, maxDirectorySize>>20)
 		}
 		f := mountedFile{mode: 0o444}
-		if info.Mode()&0o100 != 0 {
+		// Windows has no executable bit. As with docker build, all files from there are executable.
+		if info.Mode()&0o100 != 0 || runtime.GOOS == "windows" {
 			f.mode = 0o555
 		}
 		f.name = cmp.Or(filepath.ToSlash(strings.TrimPrefix(file, source)), ".")

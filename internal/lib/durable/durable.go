@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 )
 
 // WriteFile replaces the file at path with data, and returns when the change is on disk.
@@ -55,7 +56,11 @@ func Discard(file *os.File) {
 }
 
 // SyncDir writes the entries of dir to disk: the files that were created, renamed or removed in it.
+// It does nothing on Windows, which refuses to sync a directory that is open for reading.
 func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
 	file, err := os.Open(dir)
 	if err != nil {
 		return err
