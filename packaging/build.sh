@@ -1,7 +1,11 @@
 #!/bin/sh
-# Builds packages and container images of the last commit: packaging/build.sh DIRECTORY
+# Builds packages, container images and archives of this checkout for Linux, and an archive for each
+# further target, such as darwin/arm64:
+#
+#   packaging/build.sh DIRECTORY [SYSTEM/ARCH...]
 set -eu
 out=$(realpath -m "$1")
+shift
 cd "$(dirname "$0")/.."
 built=$(mktemp -d)
 trap 'rm -rf "$built"' EXIT
@@ -16,19 +20,35 @@ case " $(git tag --points-at HEAD | tr '\n' ' ')" in
 esac
 export VERSION
 
+# With the same settings in each go command, this machine's target is compiled only once.
+GOFLAGS="$(go env GOFLAGS) -trimpath"
+export GOFLAGS CGO_ENABLED=0
+
+# build SYSTEM ARCH writes the program into $built, and its archive into $out.
+build() {
+	echo "skep: building for $1/$2"
+	GOOS=$1 GOARCH=$2 go build -buildvcs=true -ldflags="-s -w" -o "$built/" ./cmd/skep
+	archive=$out/skep_${VERSION}_$1_$2
+	case $1 in
+	windows) zip -qjX "$archive.zip" "$built/skep.exe" LICENSE ;;
+	*) tar -czf "$archive.tar.gz" --owner=0 --group=0 LICENSE -C "$built" skep ;;
+	esac
+}
+
 go run ./cmd/skep-docs man "$built/man"
 gzip -9n "$built"/man/*
+go run ./cmd/skep completion bash >"$built/skep.bash"
+go run ./cmd/skep completion fish >"$built/skep.fish"
+go run ./cmd/skep completion zsh >"$built/_skep"
 for ARCH in ${ARCHS:-amd64 arm64}; do
 	export ARCH BUILT="$built"
-	CGO_ENABLED=0 GOOS=linux GOARCH=$ARCH go build -buildvcs=true -trimpath -ldflags="-s -w" -o "$built/skep" ./cmd/skep
-	if [ ! -e "$built/_skep" ]; then
-		go run ./cmd/skep completion bash >"$built/skep.bash"
-		go run ./cmd/skep completion fish >"$built/skep.fish"
-		go run ./cmd/skep completion zsh >"$built/_skep"
-	fi
+	build linux "$ARCH"
 	for format in deb rpm; do
 		go tool -modfile=packaging/go.mod nfpm package --config packaging/nfpm.yaml --packager $format --target "$out"
 	done
 	go -C packaging run ./image -arch "$ARCH" -tag "skep:$(echo "$VERSION" | tr '~' -)" -o "$out/skep-image-$ARCH.tar" "$built/skep"
+done
+for target; do
+	build "${target%/*}" "${target#*/}"
 done
 ls -l "$out"
