@@ -124,8 +124,13 @@ test-tools: setup-tests build ## skep ui in Chromium, and skep takeover
 test-chaos: setup-tests build ## five engines under faults that a seed draws; others with ARGS='-seed 7 -faults 300'
 	@$(GOTEST) -count=1 -timeout 10h ./test/chaos $(ARGS)
 
-check-release: ## the client compiles for macOS and Windows, and the workflow for GitHub is valid
-	GOOS=darwin go build ./internal/cli
+# Without the main package, nothing is linked.
+ACTIONLINT = $(or $(SKEP_CONDA),/var/cache/skep/conda)/bin/actionlint
+check-release: setup-clients ## the release script, the client's builds for macOS and Windows, the workflow for GitHub
+	@cd packaging && $(GOTEST) -count=1 .
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 go build ./internal/cli
+	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build ./internal/cli
+	@if [ -x "$(ACTIONLINT)" ]; then "$(ACTIONLINT)" .github/workflows/*; else echo "skipped: actionlint needs micromamba"; fi
 
 durations: ## of the packages and tests of the last run, slowest first
 	@go run ./test/durations bin/test-*.json
