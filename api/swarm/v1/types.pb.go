@@ -681,6 +681,61 @@ func (UpdateStatus_UpdateState) EnumDescriptor() ([]byte, []int) {
 	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{20, 0}
 }
 
+// Why an update is in progress.
+type UpdateStatus_Reason int32
+
+const (
+	UpdateStatus_UNSTATED UpdateStatus_Reason = 0
+	UpdateStatus_NEW_SPEC UpdateStatus_Reason = 1
+	// A config or secret has new content.
+	UpdateStatus_NEW_CONTENT UpdateStatus_Reason = 2
+	// Some nodes of a global service lack the version that the others run already.
+	UpdateStatus_REMAINING_NODES UpdateStatus_Reason = 3
+)
+
+// Enum value maps for UpdateStatus_Reason.
+var (
+	UpdateStatus_Reason_name = map[int32]string{
+		0: "UNSTATED",
+		1: "NEW_SPEC",
+		2: "NEW_CONTENT",
+		3: "REMAINING_NODES",
+	}
+	UpdateStatus_Reason_value = map[string]int32{
+		"UNSTATED":        0,
+		"NEW_SPEC":        1,
+		"NEW_CONTENT":     2,
+		"REMAINING_NODES": 3,
+	}
+)
+
+func (x UpdateStatus_Reason) Enum() *UpdateStatus_Reason {
+	p := new(UpdateStatus_Reason)
+	*p = x
+	return p
+}
+
+func (x UpdateStatus_Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (UpdateStatus_Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_swarm_v1_types_proto_enumTypes[12].Descriptor()
+}
+
+func (UpdateStatus_Reason) Type() protoreflect.EnumType {
+	return &file_api_swarm_v1_types_proto_enumTypes[12]
+}
+
+func (x UpdateStatus_Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use UpdateStatus_Reason.Descriptor instead.
+func (UpdateStatus_Reason) EnumDescriptor() ([]byte, []int) {
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{20, 1}
+}
+
 type IPAMConfig_AddressFamily int32
 
 const (
@@ -714,11 +769,11 @@ func (x IPAMConfig_AddressFamily) String() string {
 }
 
 func (IPAMConfig_AddressFamily) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[12].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[13].Descriptor()
 }
 
 func (IPAMConfig_AddressFamily) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[12]
+	return &file_api_swarm_v1_types_proto_enumTypes[13]
 }
 
 func (x IPAMConfig_AddressFamily) Number() protoreflect.EnumNumber {
@@ -763,11 +818,11 @@ func (x PortConfig_Protocol) String() string {
 }
 
 func (PortConfig_Protocol) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[13].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[14].Descriptor()
 }
 
 func (PortConfig_Protocol) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[13]
+	return &file_api_swarm_v1_types_proto_enumTypes[14]
 }
 
 func (x PortConfig_Protocol) Number() protoreflect.EnumNumber {
@@ -811,11 +866,11 @@ func (x PortConfig_PublishMode) String() string {
 }
 
 func (PortConfig_PublishMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[14].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[15].Descriptor()
 }
 
 func (PortConfig_PublishMode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[14]
+	return &file_api_swarm_v1_types_proto_enumTypes[15]
 }
 
 func (x PortConfig_PublishMode) Number() protoreflect.EnumNumber {
@@ -872,11 +927,11 @@ func (x IssuanceStatus_State) String() string {
 }
 
 func (IssuanceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[15].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[16].Descriptor()
 }
 
 func (IssuanceStatus_State) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[15]
+	return &file_api_swarm_v1_types_proto_enumTypes[16]
 }
 
 func (x IssuanceStatus_State) Number() protoreflect.EnumNumber {
@@ -915,11 +970,11 @@ func (x ExternalCA_CAProtocol) String() string {
 }
 
 func (ExternalCA_CAProtocol) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[16].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[17].Descriptor()
 }
 
 func (ExternalCA_CAProtocol) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[16]
+	return &file_api_swarm_v1_types_proto_enumTypes[17]
 }
 
 func (x ExternalCA_CAProtocol) Number() protoreflect.EnumNumber {
@@ -958,11 +1013,11 @@ func (x EncryptionKey_Algorithm) String() string {
 }
 
 func (EncryptionKey_Algorithm) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[17].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[18].Descriptor()
 }
 
 func (EncryptionKey_Algorithm) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[17]
+	return &file_api_swarm_v1_types_proto_enumTypes[18]
 }
 
 func (x EncryptionKey_Algorithm) Number() protoreflect.EnumNumber {
@@ -1007,11 +1062,11 @@ func (x MaybeEncryptedRecord_Algorithm) String() string {
 }
 
 func (MaybeEncryptedRecord_Algorithm) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[18].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[19].Descriptor()
 }
 
 func (MaybeEncryptedRecord_Algorithm) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[18]
+	return &file_api_swarm_v1_types_proto_enumTypes[19]
 }
 
 func (x MaybeEncryptedRecord_Algorithm) Number() protoreflect.EnumNumber {
@@ -1056,11 +1111,11 @@ func (x Privileges_SeccompOpts_SeccompMode) String() string {
 }
 
 func (Privileges_SeccompOpts_SeccompMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[19].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[20].Descriptor()
 }
 
 func (Privileges_SeccompOpts_SeccompMode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[19]
+	return &file_api_swarm_v1_types_proto_enumTypes[20]
 }
 
 func (x Privileges_SeccompOpts_SeccompMode) Number() protoreflect.EnumNumber {
@@ -1102,11 +1157,11 @@ func (x Privileges_AppArmorOpts_AppArmorMode) String() string {
 }
 
 func (Privileges_AppArmorOpts_AppArmorMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[20].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[21].Descriptor()
 }
 
 func (Privileges_AppArmorOpts_AppArmorMode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[20]
+	return &file_api_swarm_v1_types_proto_enumTypes[21]
 }
 
 func (x Privileges_AppArmorOpts_AppArmorMode) Number() protoreflect.EnumNumber {
@@ -1148,11 +1203,11 @@ func (x VolumeAccessMode_Scope) String() string {
 }
 
 func (VolumeAccessMode_Scope) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[21].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[22].Descriptor()
 }
 
 func (VolumeAccessMode_Scope) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[21]
+	return &file_api_swarm_v1_types_proto_enumTypes[22]
 }
 
 func (x VolumeAccessMode_Scope) Number() protoreflect.EnumNumber {
@@ -1200,11 +1255,11 @@ func (x VolumeAccessMode_Sharing) String() string {
 }
 
 func (VolumeAccessMode_Sharing) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[22].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[23].Descriptor()
 }
 
 func (VolumeAccessMode_Sharing) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[22]
+	return &file_api_swarm_v1_types_proto_enumTypes[23]
 }
 
 func (x VolumeAccessMode_Sharing) Number() protoreflect.EnumNumber {
@@ -1252,11 +1307,11 @@ func (x VolumePublishStatus_State) String() string {
 }
 
 func (VolumePublishStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[23].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[24].Descriptor()
 }
 
 func (VolumePublishStatus_State) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[23]
+	return &file_api_swarm_v1_types_proto_enumTypes[24]
 }
 
 func (x VolumePublishStatus_State) Number() protoreflect.EnumNumber {
@@ -1310,11 +1365,11 @@ func (x VolumeCapability_AccessMode_Mode) String() string {
 }
 
 func (VolumeCapability_AccessMode_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[24].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[25].Descriptor()
 }
 
 func (VolumeCapability_AccessMode_Mode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[24]
+	return &file_api_swarm_v1_types_proto_enumTypes[25]
 }
 
 func (x VolumeCapability_AccessMode_Mode) Number() protoreflect.EnumNumber {
@@ -2621,11 +2676,13 @@ func (x *UpdateConfig) GetOrder() UpdateConfig_UpdateOrder {
 }
 
 type UpdateStatus struct {
-	state         protoimpl.MessageState   `protogen:"open.v1"`
-	State         UpdateStatus_UpdateState `protobuf:"varint,1,opt,name=state,proto3,enum=docker.swarmkit.v1.UpdateStatus_UpdateState" json:"state,omitempty"`
-	StartedAt     *timestamppb.Timestamp   `protobuf:"bytes,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	CompletedAt   *timestamppb.Timestamp   `protobuf:"bytes,3,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`
-	Message       string                   `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	state       protoimpl.MessageState   `protogen:"open.v1"`
+	State       UpdateStatus_UpdateState `protobuf:"varint,1,opt,name=state,proto3,enum=docker.swarmkit.v1.UpdateStatus_UpdateState" json:"state,omitempty"`
+	StartedAt   *timestamppb.Timestamp   `protobuf:"bytes,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	CompletedAt *timestamppb.Timestamp   `protobuf:"bytes,3,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`
+	Message     string                   `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// Only skep has this field. Read it with extension.UpdateReason, which also knows the statuses of older releases.
+	Reason        UpdateStatus_Reason `protobuf:"varint,1000,opt,name=reason,proto3,enum=docker.swarmkit.v1.UpdateStatus_Reason" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2686,6 +2743,13 @@ func (x *UpdateStatus) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *UpdateStatus) GetReason() UpdateStatus_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return UpdateStatus_UNSTATED
 }
 
 type ContainerStatus struct {
@@ -6739,13 +6803,14 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\vUpdateOrder\x12\x0e\n" +
 	"\n" +
 	"STOP_FIRST\x10\x00\x12\x0f\n" +
-	"\vSTART_FIRST\x10\x01\"\xef\x02\n" +
+	"\vSTART_FIRST\x10\x01\"\xfd\x03\n" +
 	"\fUpdateStatus\x12B\n" +
 	"\x05state\x18\x01 \x01(\x0e2,.docker.swarmkit.v1.UpdateStatus.UpdateStateR\x05state\x129\n" +
 	"\n" +
 	"started_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12=\n" +
 	"\fcompleted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vcompletedAt\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\"\x86\x01\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12@\n" +
+	"\x06reason\x18\xe8\a \x01(\x0e2'.docker.swarmkit.v1.UpdateStatus.ReasonR\x06reason\"\x86\x01\n" +
 	"\vUpdateState\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\f\n" +
 	"\bUPDATING\x10\x01\x12\n" +
@@ -6754,7 +6819,12 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\tCOMPLETED\x10\x03\x12\x14\n" +
 	"\x10ROLLBACK_STARTED\x10\x04\x12\x13\n" +
 	"\x0fROLLBACK_PAUSED\x10\x05\x12\x16\n" +
-	"\x12ROLLBACK_COMPLETED\x10\x06\"c\n" +
+	"\x12ROLLBACK_COMPLETED\x10\x06\"J\n" +
+	"\x06Reason\x12\f\n" +
+	"\bUNSTATED\x10\x00\x12\f\n" +
+	"\bNEW_SPEC\x10\x01\x12\x0f\n" +
+	"\vNEW_CONTENT\x10\x02\x12\x13\n" +
+	"\x0fREMAINING_NODES\x10\x03\"c\n" +
 	"\x0fContainerStatus\x12!\n" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\x05R\x03pid\x12\x1b\n" +
@@ -7147,7 +7217,7 @@ func file_api_swarm_v1_types_proto_rawDescGZIP() []byte {
 	return file_api_swarm_v1_types_proto_rawDescData
 }
 
-var file_api_swarm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 25)
+var file_api_swarm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 26)
 var file_api_swarm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
 var file_api_swarm_v1_types_proto_goTypes = []any{
 	(ResourceType)(0),                            // 0: docker.swarmkit.v1.ResourceType
@@ -7162,233 +7232,235 @@ var file_api_swarm_v1_types_proto_goTypes = []any{
 	(UpdateConfig_FailureAction)(0),              // 9: docker.swarmkit.v1.UpdateConfig.FailureAction
 	(UpdateConfig_UpdateOrder)(0),                // 10: docker.swarmkit.v1.UpdateConfig.UpdateOrder
 	(UpdateStatus_UpdateState)(0),                // 11: docker.swarmkit.v1.UpdateStatus.UpdateState
-	(IPAMConfig_AddressFamily)(0),                // 12: docker.swarmkit.v1.IPAMConfig.AddressFamily
-	(PortConfig_Protocol)(0),                     // 13: docker.swarmkit.v1.PortConfig.Protocol
-	(PortConfig_PublishMode)(0),                  // 14: docker.swarmkit.v1.PortConfig.PublishMode
-	(IssuanceStatus_State)(0),                    // 15: docker.swarmkit.v1.IssuanceStatus.State
-	(ExternalCA_CAProtocol)(0),                   // 16: docker.swarmkit.v1.ExternalCA.CAProtocol
-	(EncryptionKey_Algorithm)(0),                 // 17: docker.swarmkit.v1.EncryptionKey.Algorithm
-	(MaybeEncryptedRecord_Algorithm)(0),          // 18: docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
-	(Privileges_SeccompOpts_SeccompMode)(0),      // 19: docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
-	(Privileges_AppArmorOpts_AppArmorMode)(0),    // 20: docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
-	(VolumeAccessMode_Scope)(0),                  // 21: docker.swarmkit.v1.VolumeAccessMode.Scope
-	(VolumeAccessMode_Sharing)(0),                // 22: docker.swarmkit.v1.VolumeAccessMode.Sharing
-	(VolumePublishStatus_State)(0),               // 23: docker.swarmkit.v1.VolumePublishStatus.State
-	(VolumeCapability_AccessMode_Mode)(0),        // 24: docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
-	(*Version)(nil),                              // 25: docker.swarmkit.v1.Version
-	(*IndexEntry)(nil),                           // 26: docker.swarmkit.v1.IndexEntry
-	(*Annotations)(nil),                          // 27: docker.swarmkit.v1.Annotations
-	(*NamedGenericResource)(nil),                 // 28: docker.swarmkit.v1.NamedGenericResource
-	(*DiscreteGenericResource)(nil),              // 29: docker.swarmkit.v1.DiscreteGenericResource
-	(*GenericResource)(nil),                      // 30: docker.swarmkit.v1.GenericResource
-	(*Resources)(nil),                            // 31: docker.swarmkit.v1.Resources
-	(*ResourceRequirements)(nil),                 // 32: docker.swarmkit.v1.ResourceRequirements
-	(*Platform)(nil),                             // 33: docker.swarmkit.v1.Platform
-	(*PluginDescription)(nil),                    // 34: docker.swarmkit.v1.PluginDescription
-	(*EngineDescription)(nil),                    // 35: docker.swarmkit.v1.EngineDescription
-	(*NodeDescription)(nil),                      // 36: docker.swarmkit.v1.NodeDescription
-	(*NodeTLSInfo)(nil),                          // 37: docker.swarmkit.v1.NodeTLSInfo
-	(*NodeCSIInfo)(nil),                          // 38: docker.swarmkit.v1.NodeCSIInfo
-	(*RaftMemberStatus)(nil),                     // 39: docker.swarmkit.v1.RaftMemberStatus
-	(*NodeStatus)(nil),                           // 40: docker.swarmkit.v1.NodeStatus
-	(*Image)(nil),                                // 41: docker.swarmkit.v1.Image
-	(*Mount)(nil),                                // 42: docker.swarmkit.v1.Mount
-	(*RestartPolicy)(nil),                        // 43: docker.swarmkit.v1.RestartPolicy
-	(*UpdateConfig)(nil),                         // 44: docker.swarmkit.v1.UpdateConfig
-	(*UpdateStatus)(nil),                         // 45: docker.swarmkit.v1.UpdateStatus
-	(*ContainerStatus)(nil),                      // 46: docker.swarmkit.v1.ContainerStatus
-	(*PortStatus)(nil),                           // 47: docker.swarmkit.v1.PortStatus
-	(*TaskStatus)(nil),                           // 48: docker.swarmkit.v1.TaskStatus
-	(*NetworkAttachmentConfig)(nil),              // 49: docker.swarmkit.v1.NetworkAttachmentConfig
-	(*IPAMConfig)(nil),                           // 50: docker.swarmkit.v1.IPAMConfig
-	(*PortConfig)(nil),                           // 51: docker.swarmkit.v1.PortConfig
-	(*Driver)(nil),                               // 52: docker.swarmkit.v1.Driver
-	(*IPAMOptions)(nil),                          // 53: docker.swarmkit.v1.IPAMOptions
-	(*Peer)(nil),                                 // 54: docker.swarmkit.v1.Peer
-	(*WeightedPeer)(nil),                         // 55: docker.swarmkit.v1.WeightedPeer
-	(*IssuanceStatus)(nil),                       // 56: docker.swarmkit.v1.IssuanceStatus
-	(*AcceptancePolicy)(nil),                     // 57: docker.swarmkit.v1.AcceptancePolicy
-	(*ExternalCA)(nil),                           // 58: docker.swarmkit.v1.ExternalCA
-	(*CAConfig)(nil),                             // 59: docker.swarmkit.v1.CAConfig
-	(*OrchestrationConfig)(nil),                  // 60: docker.swarmkit.v1.OrchestrationConfig
-	(*TaskDefaults)(nil),                         // 61: docker.swarmkit.v1.TaskDefaults
-	(*DispatcherConfig)(nil),                     // 62: docker.swarmkit.v1.DispatcherConfig
-	(*RaftConfig)(nil),                           // 63: docker.swarmkit.v1.RaftConfig
-	(*EncryptionConfig)(nil),                     // 64: docker.swarmkit.v1.EncryptionConfig
-	(*SpreadOver)(nil),                           // 65: docker.swarmkit.v1.SpreadOver
-	(*PlacementPreference)(nil),                  // 66: docker.swarmkit.v1.PlacementPreference
-	(*Placement)(nil),                            // 67: docker.swarmkit.v1.Placement
-	(*JoinTokens)(nil),                           // 68: docker.swarmkit.v1.JoinTokens
-	(*RootCA)(nil),                               // 69: docker.swarmkit.v1.RootCA
-	(*Certificate)(nil),                          // 70: docker.swarmkit.v1.Certificate
-	(*EncryptionKey)(nil),                        // 71: docker.swarmkit.v1.EncryptionKey
-	(*ManagerStatus)(nil),                        // 72: docker.swarmkit.v1.ManagerStatus
-	(*FileTarget)(nil),                           // 73: docker.swarmkit.v1.FileTarget
-	(*RuntimeTarget)(nil),                        // 74: docker.swarmkit.v1.RuntimeTarget
-	(*SecretReference)(nil),                      // 75: docker.swarmkit.v1.SecretReference
-	(*ConfigReference)(nil),                      // 76: docker.swarmkit.v1.ConfigReference
-	(*BlacklistedCertificate)(nil),               // 77: docker.swarmkit.v1.BlacklistedCertificate
-	(*HealthConfig)(nil),                         // 78: docker.swarmkit.v1.HealthConfig
-	(*MaybeEncryptedRecord)(nil),                 // 79: docker.swarmkit.v1.MaybeEncryptedRecord
-	(*RootRotation)(nil),                         // 80: docker.swarmkit.v1.RootRotation
-	(*Privileges)(nil),                           // 81: docker.swarmkit.v1.Privileges
-	(*JobStatus)(nil),                            // 82: docker.swarmkit.v1.JobStatus
-	(*VolumeAccessMode)(nil),                     // 83: docker.swarmkit.v1.VolumeAccessMode
-	(*VolumeSecret)(nil),                         // 84: docker.swarmkit.v1.VolumeSecret
-	(*VolumePublishStatus)(nil),                  // 85: docker.swarmkit.v1.VolumePublishStatus
-	(*VolumeInfo)(nil),                           // 86: docker.swarmkit.v1.VolumeInfo
-	(*CapacityRange)(nil),                        // 87: docker.swarmkit.v1.CapacityRange
-	(*VolumeAssignment)(nil),                     // 88: docker.swarmkit.v1.VolumeAssignment
-	(*VolumeAttachment)(nil),                     // 89: docker.swarmkit.v1.VolumeAttachment
-	(*TopologyRequirement)(nil),                  // 90: docker.swarmkit.v1.TopologyRequirement
-	(*Topology)(nil),                             // 91: docker.swarmkit.v1.Topology
-	(*VolumeCapability)(nil),                     // 92: docker.swarmkit.v1.VolumeCapability
-	nil,                                          // 93: docker.swarmkit.v1.Annotations.LabelsEntry
-	nil,                                          // 94: docker.swarmkit.v1.EngineDescription.LabelsEntry
-	(*Mount_BindOptions)(nil),                    // 95: docker.swarmkit.v1.Mount.BindOptions
-	(*Mount_VolumeOptions)(nil),                  // 96: docker.swarmkit.v1.Mount.VolumeOptions
-	(*Mount_TmpfsOptions)(nil),                   // 97: docker.swarmkit.v1.Mount.TmpfsOptions
-	nil,                                          // 98: docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
-	nil,                                          // 99: docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
-	nil,                                          // 100: docker.swarmkit.v1.IPAMConfig.ReservedEntry
-	nil,                                          // 101: docker.swarmkit.v1.Driver.OptionsEntry
-	(*AcceptancePolicy_RoleAdmissionPolicy)(nil), // 102: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
-	(*AcceptancePolicy_RoleAdmissionPolicy_Secret)(nil), // 103: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
-	nil,                                  // 104: docker.swarmkit.v1.ExternalCA.OptionsEntry
-	(*Privileges_CredentialSpec)(nil),    // 105: docker.swarmkit.v1.Privileges.CredentialSpec
-	(*Privileges_SELinuxContext)(nil),    // 106: docker.swarmkit.v1.Privileges.SELinuxContext
-	(*Privileges_SeccompOpts)(nil),       // 107: docker.swarmkit.v1.Privileges.SeccompOpts
-	(*Privileges_AppArmorOpts)(nil),      // 108: docker.swarmkit.v1.Privileges.AppArmorOpts
-	(*VolumeAccessMode_BlockVolume)(nil), // 109: docker.swarmkit.v1.VolumeAccessMode.BlockVolume
-	(*VolumeAccessMode_MountVolume)(nil), // 110: docker.swarmkit.v1.VolumeAccessMode.MountVolume
-	nil,                                  // 111: docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
-	nil,                                  // 112: docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
-	nil,                                  // 113: docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
-	nil,                                  // 114: docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
-	nil,                                  // 115: docker.swarmkit.v1.Topology.SegmentsEntry
-	(*VolumeCapability_BlockVolume)(nil), // 116: docker.swarmkit.v1.VolumeCapability.BlockVolume
-	(*VolumeCapability_MountVolume)(nil), // 117: docker.swarmkit.v1.VolumeCapability.MountVolume
-	(*VolumeCapability_AccessMode)(nil),  // 118: docker.swarmkit.v1.VolumeCapability.AccessMode
-	(*wrapperspb.Int64Value)(nil),        // 119: google.protobuf.Int64Value
-	(*durationpb.Duration)(nil),          // 120: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),        // 121: google.protobuf.Timestamp
+	(UpdateStatus_Reason)(0),                     // 12: docker.swarmkit.v1.UpdateStatus.Reason
+	(IPAMConfig_AddressFamily)(0),                // 13: docker.swarmkit.v1.IPAMConfig.AddressFamily
+	(PortConfig_Protocol)(0),                     // 14: docker.swarmkit.v1.PortConfig.Protocol
+	(PortConfig_PublishMode)(0),                  // 15: docker.swarmkit.v1.PortConfig.PublishMode
+	(IssuanceStatus_State)(0),                    // 16: docker.swarmkit.v1.IssuanceStatus.State
+	(ExternalCA_CAProtocol)(0),                   // 17: docker.swarmkit.v1.ExternalCA.CAProtocol
+	(EncryptionKey_Algorithm)(0),                 // 18: docker.swarmkit.v1.EncryptionKey.Algorithm
+	(MaybeEncryptedRecord_Algorithm)(0),          // 19: docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
+	(Privileges_SeccompOpts_SeccompMode)(0),      // 20: docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
+	(Privileges_AppArmorOpts_AppArmorMode)(0),    // 21: docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
+	(VolumeAccessMode_Scope)(0),                  // 22: docker.swarmkit.v1.VolumeAccessMode.Scope
+	(VolumeAccessMode_Sharing)(0),                // 23: docker.swarmkit.v1.VolumeAccessMode.Sharing
+	(VolumePublishStatus_State)(0),               // 24: docker.swarmkit.v1.VolumePublishStatus.State
+	(VolumeCapability_AccessMode_Mode)(0),        // 25: docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
+	(*Version)(nil),                              // 26: docker.swarmkit.v1.Version
+	(*IndexEntry)(nil),                           // 27: docker.swarmkit.v1.IndexEntry
+	(*Annotations)(nil),                          // 28: docker.swarmkit.v1.Annotations
+	(*NamedGenericResource)(nil),                 // 29: docker.swarmkit.v1.NamedGenericResource
+	(*DiscreteGenericResource)(nil),              // 30: docker.swarmkit.v1.DiscreteGenericResource
+	(*GenericResource)(nil),                      // 31: docker.swarmkit.v1.GenericResource
+	(*Resources)(nil),                            // 32: docker.swarmkit.v1.Resources
+	(*ResourceRequirements)(nil),                 // 33: docker.swarmkit.v1.ResourceRequirements
+	(*Platform)(nil),                             // 34: docker.swarmkit.v1.Platform
+	(*PluginDescription)(nil),                    // 35: docker.swarmkit.v1.PluginDescription
+	(*EngineDescription)(nil),                    // 36: docker.swarmkit.v1.EngineDescription
+	(*NodeDescription)(nil),                      // 37: docker.swarmkit.v1.NodeDescription
+	(*NodeTLSInfo)(nil),                          // 38: docker.swarmkit.v1.NodeTLSInfo
+	(*NodeCSIInfo)(nil),                          // 39: docker.swarmkit.v1.NodeCSIInfo
+	(*RaftMemberStatus)(nil),                     // 40: docker.swarmkit.v1.RaftMemberStatus
+	(*NodeStatus)(nil),                           // 41: docker.swarmkit.v1.NodeStatus
+	(*Image)(nil),                                // 42: docker.swarmkit.v1.Image
+	(*Mount)(nil),                                // 43: docker.swarmkit.v1.Mount
+	(*RestartPolicy)(nil),                        // 44: docker.swarmkit.v1.RestartPolicy
+	(*UpdateConfig)(nil),                         // 45: docker.swarmkit.v1.UpdateConfig
+	(*UpdateStatus)(nil),                         // 46: docker.swarmkit.v1.UpdateStatus
+	(*ContainerStatus)(nil),                      // 47: docker.swarmkit.v1.ContainerStatus
+	(*PortStatus)(nil),                           // 48: docker.swarmkit.v1.PortStatus
+	(*TaskStatus)(nil),                           // 49: docker.swarmkit.v1.TaskStatus
+	(*NetworkAttachmentConfig)(nil),              // 50: docker.swarmkit.v1.NetworkAttachmentConfig
+	(*IPAMConfig)(nil),                           // 51: docker.swarmkit.v1.IPAMConfig
+	(*PortConfig)(nil),                           // 52: docker.swarmkit.v1.PortConfig
+	(*Driver)(nil),                               // 53: docker.swarmkit.v1.Driver
+	(*IPAMOptions)(nil),                          // 54: docker.swarmkit.v1.IPAMOptions
+	(*Peer)(nil),                                 // 55: docker.swarmkit.v1.Peer
+	(*WeightedPeer)(nil),                         // 56: docker.swarmkit.v1.WeightedPeer
+	(*IssuanceStatus)(nil),                       // 57: docker.swarmkit.v1.IssuanceStatus
+	(*AcceptancePolicy)(nil),                     // 58: docker.swarmkit.v1.AcceptancePolicy
+	(*ExternalCA)(nil),                           // 59: docker.swarmkit.v1.ExternalCA
+	(*CAConfig)(nil),                             // 60: docker.swarmkit.v1.CAConfig
+	(*OrchestrationConfig)(nil),                  // 61: docker.swarmkit.v1.OrchestrationConfig
+	(*TaskDefaults)(nil),                         // 62: docker.swarmkit.v1.TaskDefaults
+	(*DispatcherConfig)(nil),                     // 63: docker.swarmkit.v1.DispatcherConfig
+	(*RaftConfig)(nil),                           // 64: docker.swarmkit.v1.RaftConfig
+	(*EncryptionConfig)(nil),                     // 65: docker.swarmkit.v1.EncryptionConfig
+	(*SpreadOver)(nil),                           // 66: docker.swarmkit.v1.SpreadOver
+	(*PlacementPreference)(nil),                  // 67: docker.swarmkit.v1.PlacementPreference
+	(*Placement)(nil),                            // 68: docker.swarmkit.v1.Placement
+	(*JoinTokens)(nil),                           // 69: docker.swarmkit.v1.JoinTokens
+	(*RootCA)(nil),                               // 70: docker.swarmkit.v1.RootCA
+	(*Certificate)(nil),                          // 71: docker.swarmkit.v1.Certificate
+	(*EncryptionKey)(nil),                        // 72: docker.swarmkit.v1.EncryptionKey
+	(*ManagerStatus)(nil),                        // 73: docker.swarmkit.v1.ManagerStatus
+	(*FileTarget)(nil),                           // 74: docker.swarmkit.v1.FileTarget
+	(*RuntimeTarget)(nil),                        // 75: docker.swarmkit.v1.RuntimeTarget
+	(*SecretReference)(nil),                      // 76: docker.swarmkit.v1.SecretReference
+	(*ConfigReference)(nil),                      // 77: docker.swarmkit.v1.ConfigReference
+	(*BlacklistedCertificate)(nil),               // 78: docker.swarmkit.v1.BlacklistedCertificate
+	(*HealthConfig)(nil),                         // 79: docker.swarmkit.v1.HealthConfig
+	(*MaybeEncryptedRecord)(nil),                 // 80: docker.swarmkit.v1.MaybeEncryptedRecord
+	(*RootRotation)(nil),                         // 81: docker.swarmkit.v1.RootRotation
+	(*Privileges)(nil),                           // 82: docker.swarmkit.v1.Privileges
+	(*JobStatus)(nil),                            // 83: docker.swarmkit.v1.JobStatus
+	(*VolumeAccessMode)(nil),                     // 84: docker.swarmkit.v1.VolumeAccessMode
+	(*VolumeSecret)(nil),                         // 85: docker.swarmkit.v1.VolumeSecret
+	(*VolumePublishStatus)(nil),                  // 86: docker.swarmkit.v1.VolumePublishStatus
+	(*VolumeInfo)(nil),                           // 87: docker.swarmkit.v1.VolumeInfo
+	(*CapacityRange)(nil),                        // 88: docker.swarmkit.v1.CapacityRange
+	(*VolumeAssignment)(nil),                     // 89: docker.swarmkit.v1.VolumeAssignment
+	(*VolumeAttachment)(nil),                     // 90: docker.swarmkit.v1.VolumeAttachment
+	(*TopologyRequirement)(nil),                  // 91: docker.swarmkit.v1.TopologyRequirement
+	(*Topology)(nil),                             // 92: docker.swarmkit.v1.Topology
+	(*VolumeCapability)(nil),                     // 93: docker.swarmkit.v1.VolumeCapability
+	nil,                                          // 94: docker.swarmkit.v1.Annotations.LabelsEntry
+	nil,                                          // 95: docker.swarmkit.v1.EngineDescription.LabelsEntry
+	(*Mount_BindOptions)(nil),                    // 96: docker.swarmkit.v1.Mount.BindOptions
+	(*Mount_VolumeOptions)(nil),                  // 97: docker.swarmkit.v1.Mount.VolumeOptions
+	(*Mount_TmpfsOptions)(nil),                   // 98: docker.swarmkit.v1.Mount.TmpfsOptions
+	nil,                                          // 99: docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
+	nil,                                          // 100: docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
+	nil,                                          // 101: docker.swarmkit.v1.IPAMConfig.ReservedEntry
+	nil,                                          // 102: docker.swarmkit.v1.Driver.OptionsEntry
+	(*AcceptancePolicy_RoleAdmissionPolicy)(nil), // 103: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
+	(*AcceptancePolicy_RoleAdmissionPolicy_Secret)(nil), // 104: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
+	nil,                                  // 105: docker.swarmkit.v1.ExternalCA.OptionsEntry
+	(*Privileges_CredentialSpec)(nil),    // 106: docker.swarmkit.v1.Privileges.CredentialSpec
+	(*Privileges_SELinuxContext)(nil),    // 107: docker.swarmkit.v1.Privileges.SELinuxContext
+	(*Privileges_SeccompOpts)(nil),       // 108: docker.swarmkit.v1.Privileges.SeccompOpts
+	(*Privileges_AppArmorOpts)(nil),      // 109: docker.swarmkit.v1.Privileges.AppArmorOpts
+	(*VolumeAccessMode_BlockVolume)(nil), // 110: docker.swarmkit.v1.VolumeAccessMode.BlockVolume
+	(*VolumeAccessMode_MountVolume)(nil), // 111: docker.swarmkit.v1.VolumeAccessMode.MountVolume
+	nil,                                  // 112: docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
+	nil,                                  // 113: docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
+	nil,                                  // 114: docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
+	nil,                                  // 115: docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
+	nil,                                  // 116: docker.swarmkit.v1.Topology.SegmentsEntry
+	(*VolumeCapability_BlockVolume)(nil), // 117: docker.swarmkit.v1.VolumeCapability.BlockVolume
+	(*VolumeCapability_MountVolume)(nil), // 118: docker.swarmkit.v1.VolumeCapability.MountVolume
+	(*VolumeCapability_AccessMode)(nil),  // 119: docker.swarmkit.v1.VolumeCapability.AccessMode
+	(*wrapperspb.Int64Value)(nil),        // 120: google.protobuf.Int64Value
+	(*durationpb.Duration)(nil),          // 121: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),        // 122: google.protobuf.Timestamp
 }
 var file_api_swarm_v1_types_proto_depIdxs = []int32{
-	93,  // 0: docker.swarmkit.v1.Annotations.labels:type_name -> docker.swarmkit.v1.Annotations.LabelsEntry
-	26,  // 1: docker.swarmkit.v1.Annotations.indices:type_name -> docker.swarmkit.v1.IndexEntry
-	28,  // 2: docker.swarmkit.v1.GenericResource.named_resource_spec:type_name -> docker.swarmkit.v1.NamedGenericResource
-	29,  // 3: docker.swarmkit.v1.GenericResource.discrete_resource_spec:type_name -> docker.swarmkit.v1.DiscreteGenericResource
-	30,  // 4: docker.swarmkit.v1.Resources.generic:type_name -> docker.swarmkit.v1.GenericResource
-	31,  // 5: docker.swarmkit.v1.ResourceRequirements.limits:type_name -> docker.swarmkit.v1.Resources
-	31,  // 6: docker.swarmkit.v1.ResourceRequirements.reservations:type_name -> docker.swarmkit.v1.Resources
-	119, // 7: docker.swarmkit.v1.ResourceRequirements.swap_bytes:type_name -> google.protobuf.Int64Value
-	119, // 8: docker.swarmkit.v1.ResourceRequirements.memory_swappiness:type_name -> google.protobuf.Int64Value
-	94,  // 9: docker.swarmkit.v1.EngineDescription.labels:type_name -> docker.swarmkit.v1.EngineDescription.LabelsEntry
-	34,  // 10: docker.swarmkit.v1.EngineDescription.plugins:type_name -> docker.swarmkit.v1.PluginDescription
-	33,  // 11: docker.swarmkit.v1.NodeDescription.platform:type_name -> docker.swarmkit.v1.Platform
-	31,  // 12: docker.swarmkit.v1.NodeDescription.resources:type_name -> docker.swarmkit.v1.Resources
-	35,  // 13: docker.swarmkit.v1.NodeDescription.engine:type_name -> docker.swarmkit.v1.EngineDescription
-	37,  // 14: docker.swarmkit.v1.NodeDescription.tls_info:type_name -> docker.swarmkit.v1.NodeTLSInfo
-	38,  // 15: docker.swarmkit.v1.NodeDescription.csi_info:type_name -> docker.swarmkit.v1.NodeCSIInfo
-	91,  // 16: docker.swarmkit.v1.NodeCSIInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
+	94,  // 0: docker.swarmkit.v1.Annotations.labels:type_name -> docker.swarmkit.v1.Annotations.LabelsEntry
+	27,  // 1: docker.swarmkit.v1.Annotations.indices:type_name -> docker.swarmkit.v1.IndexEntry
+	29,  // 2: docker.swarmkit.v1.GenericResource.named_resource_spec:type_name -> docker.swarmkit.v1.NamedGenericResource
+	30,  // 3: docker.swarmkit.v1.GenericResource.discrete_resource_spec:type_name -> docker.swarmkit.v1.DiscreteGenericResource
+	31,  // 4: docker.swarmkit.v1.Resources.generic:type_name -> docker.swarmkit.v1.GenericResource
+	32,  // 5: docker.swarmkit.v1.ResourceRequirements.limits:type_name -> docker.swarmkit.v1.Resources
+	32,  // 6: docker.swarmkit.v1.ResourceRequirements.reservations:type_name -> docker.swarmkit.v1.Resources
+	120, // 7: docker.swarmkit.v1.ResourceRequirements.swap_bytes:type_name -> google.protobuf.Int64Value
+	120, // 8: docker.swarmkit.v1.ResourceRequirements.memory_swappiness:type_name -> google.protobuf.Int64Value
+	95,  // 9: docker.swarmkit.v1.EngineDescription.labels:type_name -> docker.swarmkit.v1.EngineDescription.LabelsEntry
+	35,  // 10: docker.swarmkit.v1.EngineDescription.plugins:type_name -> docker.swarmkit.v1.PluginDescription
+	34,  // 11: docker.swarmkit.v1.NodeDescription.platform:type_name -> docker.swarmkit.v1.Platform
+	32,  // 12: docker.swarmkit.v1.NodeDescription.resources:type_name -> docker.swarmkit.v1.Resources
+	36,  // 13: docker.swarmkit.v1.NodeDescription.engine:type_name -> docker.swarmkit.v1.EngineDescription
+	38,  // 14: docker.swarmkit.v1.NodeDescription.tls_info:type_name -> docker.swarmkit.v1.NodeTLSInfo
+	39,  // 15: docker.swarmkit.v1.NodeDescription.csi_info:type_name -> docker.swarmkit.v1.NodeCSIInfo
+	92,  // 16: docker.swarmkit.v1.NodeCSIInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
 	3,   // 17: docker.swarmkit.v1.RaftMemberStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
 	4,   // 18: docker.swarmkit.v1.NodeStatus.state:type_name -> docker.swarmkit.v1.NodeStatus.State
 	5,   // 19: docker.swarmkit.v1.Mount.type:type_name -> docker.swarmkit.v1.Mount.Type
-	95,  // 20: docker.swarmkit.v1.Mount.bind_options:type_name -> docker.swarmkit.v1.Mount.BindOptions
-	96,  // 21: docker.swarmkit.v1.Mount.volume_options:type_name -> docker.swarmkit.v1.Mount.VolumeOptions
-	97,  // 22: docker.swarmkit.v1.Mount.tmpfs_options:type_name -> docker.swarmkit.v1.Mount.TmpfsOptions
+	96,  // 20: docker.swarmkit.v1.Mount.bind_options:type_name -> docker.swarmkit.v1.Mount.BindOptions
+	97,  // 21: docker.swarmkit.v1.Mount.volume_options:type_name -> docker.swarmkit.v1.Mount.VolumeOptions
+	98,  // 22: docker.swarmkit.v1.Mount.tmpfs_options:type_name -> docker.swarmkit.v1.Mount.TmpfsOptions
 	6,   // 23: docker.swarmkit.v1.Mount.consistency:type_name -> docker.swarmkit.v1.Mount.Consistency
 	8,   // 24: docker.swarmkit.v1.RestartPolicy.condition:type_name -> docker.swarmkit.v1.RestartPolicy.RestartCondition
-	120, // 25: docker.swarmkit.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	120, // 26: docker.swarmkit.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	120, // 27: docker.swarmkit.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	121, // 25: docker.swarmkit.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	121, // 26: docker.swarmkit.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	121, // 27: docker.swarmkit.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
 	9,   // 28: docker.swarmkit.v1.UpdateConfig.failure_action:type_name -> docker.swarmkit.v1.UpdateConfig.FailureAction
-	120, // 29: docker.swarmkit.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	121, // 29: docker.swarmkit.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
 	10,  // 30: docker.swarmkit.v1.UpdateConfig.order:type_name -> docker.swarmkit.v1.UpdateConfig.UpdateOrder
 	11,  // 31: docker.swarmkit.v1.UpdateStatus.state:type_name -> docker.swarmkit.v1.UpdateStatus.UpdateState
-	121, // 32: docker.swarmkit.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	121, // 33: docker.swarmkit.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	51,  // 34: docker.swarmkit.v1.PortStatus.ports:type_name -> docker.swarmkit.v1.PortConfig
-	121, // 35: docker.swarmkit.v1.TaskStatus.timestamp:type_name -> google.protobuf.Timestamp
-	1,   // 36: docker.swarmkit.v1.TaskStatus.state:type_name -> docker.swarmkit.v1.TaskState
-	46,  // 37: docker.swarmkit.v1.TaskStatus.container:type_name -> docker.swarmkit.v1.ContainerStatus
-	47,  // 38: docker.swarmkit.v1.TaskStatus.port_status:type_name -> docker.swarmkit.v1.PortStatus
-	121, // 39: docker.swarmkit.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	99,  // 40: docker.swarmkit.v1.NetworkAttachmentConfig.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
-	12,  // 41: docker.swarmkit.v1.IPAMConfig.family:type_name -> docker.swarmkit.v1.IPAMConfig.AddressFamily
-	100, // 42: docker.swarmkit.v1.IPAMConfig.reserved:type_name -> docker.swarmkit.v1.IPAMConfig.ReservedEntry
-	13,  // 43: docker.swarmkit.v1.PortConfig.protocol:type_name -> docker.swarmkit.v1.PortConfig.Protocol
-	14,  // 44: docker.swarmkit.v1.PortConfig.publish_mode:type_name -> docker.swarmkit.v1.PortConfig.PublishMode
-	101, // 45: docker.swarmkit.v1.Driver.options:type_name -> docker.swarmkit.v1.Driver.OptionsEntry
-	52,  // 46: docker.swarmkit.v1.IPAMOptions.driver:type_name -> docker.swarmkit.v1.Driver
-	50,  // 47: docker.swarmkit.v1.IPAMOptions.configs:type_name -> docker.swarmkit.v1.IPAMConfig
-	54,  // 48: docker.swarmkit.v1.WeightedPeer.peer:type_name -> docker.swarmkit.v1.Peer
-	15,  // 49: docker.swarmkit.v1.IssuanceStatus.state:type_name -> docker.swarmkit.v1.IssuanceStatus.State
-	102, // 50: docker.swarmkit.v1.AcceptancePolicy.policies:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
-	16,  // 51: docker.swarmkit.v1.ExternalCA.protocol:type_name -> docker.swarmkit.v1.ExternalCA.CAProtocol
-	104, // 52: docker.swarmkit.v1.ExternalCA.options:type_name -> docker.swarmkit.v1.ExternalCA.OptionsEntry
-	120, // 53: docker.swarmkit.v1.CAConfig.node_cert_expiry:type_name -> google.protobuf.Duration
-	58,  // 54: docker.swarmkit.v1.CAConfig.external_cas:type_name -> docker.swarmkit.v1.ExternalCA
-	52,  // 55: docker.swarmkit.v1.TaskDefaults.log_driver:type_name -> docker.swarmkit.v1.Driver
-	120, // 56: docker.swarmkit.v1.DispatcherConfig.heartbeat_period:type_name -> google.protobuf.Duration
-	65,  // 57: docker.swarmkit.v1.PlacementPreference.spread:type_name -> docker.swarmkit.v1.SpreadOver
-	66,  // 58: docker.swarmkit.v1.Placement.preferences:type_name -> docker.swarmkit.v1.PlacementPreference
-	33,  // 59: docker.swarmkit.v1.Placement.platforms:type_name -> docker.swarmkit.v1.Platform
-	68,  // 60: docker.swarmkit.v1.RootCA.join_tokens:type_name -> docker.swarmkit.v1.JoinTokens
-	80,  // 61: docker.swarmkit.v1.RootCA.root_rotation:type_name -> docker.swarmkit.v1.RootRotation
-	2,   // 62: docker.swarmkit.v1.Certificate.role:type_name -> docker.swarmkit.v1.NodeRole
-	56,  // 63: docker.swarmkit.v1.Certificate.status:type_name -> docker.swarmkit.v1.IssuanceStatus
-	17,  // 64: docker.swarmkit.v1.EncryptionKey.algorithm:type_name -> docker.swarmkit.v1.EncryptionKey.Algorithm
-	3,   // 65: docker.swarmkit.v1.ManagerStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
-	73,  // 66: docker.swarmkit.v1.SecretReference.file:type_name -> docker.swarmkit.v1.FileTarget
-	73,  // 67: docker.swarmkit.v1.ConfigReference.file:type_name -> docker.swarmkit.v1.FileTarget
-	74,  // 68: docker.swarmkit.v1.ConfigReference.runtime:type_name -> docker.swarmkit.v1.RuntimeTarget
-	121, // 69: docker.swarmkit.v1.BlacklistedCertificate.expiry:type_name -> google.protobuf.Timestamp
-	120, // 70: docker.swarmkit.v1.HealthConfig.interval:type_name -> google.protobuf.Duration
-	120, // 71: docker.swarmkit.v1.HealthConfig.timeout:type_name -> google.protobuf.Duration
-	120, // 72: docker.swarmkit.v1.HealthConfig.start_period:type_name -> google.protobuf.Duration
-	120, // 73: docker.swarmkit.v1.HealthConfig.start_interval:type_name -> google.protobuf.Duration
-	18,  // 74: docker.swarmkit.v1.MaybeEncryptedRecord.algorithm:type_name -> docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
-	105, // 75: docker.swarmkit.v1.Privileges.credential_spec:type_name -> docker.swarmkit.v1.Privileges.CredentialSpec
-	106, // 76: docker.swarmkit.v1.Privileges.selinux_context:type_name -> docker.swarmkit.v1.Privileges.SELinuxContext
-	107, // 77: docker.swarmkit.v1.Privileges.seccomp:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts
-	108, // 78: docker.swarmkit.v1.Privileges.apparmor:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts
-	25,  // 79: docker.swarmkit.v1.JobStatus.job_iteration:type_name -> docker.swarmkit.v1.Version
-	121, // 80: docker.swarmkit.v1.JobStatus.last_execution:type_name -> google.protobuf.Timestamp
-	121, // 81: docker.swarmkit.v1.JobStatus.schedule_changed_at:type_name -> google.protobuf.Timestamp
-	121, // 82: docker.swarmkit.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
-	21,  // 83: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
-	22,  // 84: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
-	109, // 85: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
-	110, // 86: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
-	23,  // 87: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
-	111, // 88: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
-	112, // 89: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
-	91,  // 90: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
-	52,  // 91: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
-	113, // 92: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
-	114, // 93: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
-	83,  // 94: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
-	84,  // 95: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
-	91,  // 96: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
-	91,  // 97: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
-	115, // 98: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
-	116, // 99: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
-	117, // 100: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
-	118, // 101: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
-	7,   // 102: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
-	98,  // 103: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
-	52,  // 104: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
-	2,   // 105: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
-	103, // 106: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
-	19,  // 107: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
-	20,  // 108: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
-	24,  // 109: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
-	110, // [110:110] is the sub-list for method output_type
-	110, // [110:110] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	122, // 32: docker.swarmkit.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	122, // 33: docker.swarmkit.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	12,  // 34: docker.swarmkit.v1.UpdateStatus.reason:type_name -> docker.swarmkit.v1.UpdateStatus.Reason
+	52,  // 35: docker.swarmkit.v1.PortStatus.ports:type_name -> docker.swarmkit.v1.PortConfig
+	122, // 36: docker.swarmkit.v1.TaskStatus.timestamp:type_name -> google.protobuf.Timestamp
+	1,   // 37: docker.swarmkit.v1.TaskStatus.state:type_name -> docker.swarmkit.v1.TaskState
+	47,  // 38: docker.swarmkit.v1.TaskStatus.container:type_name -> docker.swarmkit.v1.ContainerStatus
+	48,  // 39: docker.swarmkit.v1.TaskStatus.port_status:type_name -> docker.swarmkit.v1.PortStatus
+	122, // 40: docker.swarmkit.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	100, // 41: docker.swarmkit.v1.NetworkAttachmentConfig.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
+	13,  // 42: docker.swarmkit.v1.IPAMConfig.family:type_name -> docker.swarmkit.v1.IPAMConfig.AddressFamily
+	101, // 43: docker.swarmkit.v1.IPAMConfig.reserved:type_name -> docker.swarmkit.v1.IPAMConfig.ReservedEntry
+	14,  // 44: docker.swarmkit.v1.PortConfig.protocol:type_name -> docker.swarmkit.v1.PortConfig.Protocol
+	15,  // 45: docker.swarmkit.v1.PortConfig.publish_mode:type_name -> docker.swarmkit.v1.PortConfig.PublishMode
+	102, // 46: docker.swarmkit.v1.Driver.options:type_name -> docker.swarmkit.v1.Driver.OptionsEntry
+	53,  // 47: docker.swarmkit.v1.IPAMOptions.driver:type_name -> docker.swarmkit.v1.Driver
+	51,  // 48: docker.swarmkit.v1.IPAMOptions.configs:type_name -> docker.swarmkit.v1.IPAMConfig
+	55,  // 49: docker.swarmkit.v1.WeightedPeer.peer:type_name -> docker.swarmkit.v1.Peer
+	16,  // 50: docker.swarmkit.v1.IssuanceStatus.state:type_name -> docker.swarmkit.v1.IssuanceStatus.State
+	103, // 51: docker.swarmkit.v1.AcceptancePolicy.policies:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
+	17,  // 52: docker.swarmkit.v1.ExternalCA.protocol:type_name -> docker.swarmkit.v1.ExternalCA.CAProtocol
+	105, // 53: docker.swarmkit.v1.ExternalCA.options:type_name -> docker.swarmkit.v1.ExternalCA.OptionsEntry
+	121, // 54: docker.swarmkit.v1.CAConfig.node_cert_expiry:type_name -> google.protobuf.Duration
+	59,  // 55: docker.swarmkit.v1.CAConfig.external_cas:type_name -> docker.swarmkit.v1.ExternalCA
+	53,  // 56: docker.swarmkit.v1.TaskDefaults.log_driver:type_name -> docker.swarmkit.v1.Driver
+	121, // 57: docker.swarmkit.v1.DispatcherConfig.heartbeat_period:type_name -> google.protobuf.Duration
+	66,  // 58: docker.swarmkit.v1.PlacementPreference.spread:type_name -> docker.swarmkit.v1.SpreadOver
+	67,  // 59: docker.swarmkit.v1.Placement.preferences:type_name -> docker.swarmkit.v1.PlacementPreference
+	34,  // 60: docker.swarmkit.v1.Placement.platforms:type_name -> docker.swarmkit.v1.Platform
+	69,  // 61: docker.swarmkit.v1.RootCA.join_tokens:type_name -> docker.swarmkit.v1.JoinTokens
+	81,  // 62: docker.swarmkit.v1.RootCA.root_rotation:type_name -> docker.swarmkit.v1.RootRotation
+	2,   // 63: docker.swarmkit.v1.Certificate.role:type_name -> docker.swarmkit.v1.NodeRole
+	57,  // 64: docker.swarmkit.v1.Certificate.status:type_name -> docker.swarmkit.v1.IssuanceStatus
+	18,  // 65: docker.swarmkit.v1.EncryptionKey.algorithm:type_name -> docker.swarmkit.v1.EncryptionKey.Algorithm
+	3,   // 66: docker.swarmkit.v1.ManagerStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
+	74,  // 67: docker.swarmkit.v1.SecretReference.file:type_name -> docker.swarmkit.v1.FileTarget
+	74,  // 68: docker.swarmkit.v1.ConfigReference.file:type_name -> docker.swarmkit.v1.FileTarget
+	75,  // 69: docker.swarmkit.v1.ConfigReference.runtime:type_name -> docker.swarmkit.v1.RuntimeTarget
+	122, // 70: docker.swarmkit.v1.BlacklistedCertificate.expiry:type_name -> google.protobuf.Timestamp
+	121, // 71: docker.swarmkit.v1.HealthConfig.interval:type_name -> google.protobuf.Duration
+	121, // 72: docker.swarmkit.v1.HealthConfig.timeout:type_name -> google.protobuf.Duration
+	121, // 73: docker.swarmkit.v1.HealthConfig.start_period:type_name -> google.protobuf.Duration
+	121, // 74: docker.swarmkit.v1.HealthConfig.start_interval:type_name -> google.protobuf.Duration
+	19,  // 75: docker.swarmkit.v1.MaybeEncryptedRecord.algorithm:type_name -> docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
+	106, // 76: docker.swarmkit.v1.Privileges.credential_spec:type_name -> docker.swarmkit.v1.Privileges.CredentialSpec
+	107, // 77: docker.swarmkit.v1.Privileges.selinux_context:type_name -> docker.swarmkit.v1.Privileges.SELinuxContext
+	108, // 78: docker.swarmkit.v1.Privileges.seccomp:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts
+	109, // 79: docker.swarmkit.v1.Privileges.apparmor:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts
+	26,  // 80: docker.swarmkit.v1.JobStatus.job_iteration:type_name -> docker.swarmkit.v1.Version
+	122, // 81: docker.swarmkit.v1.JobStatus.last_execution:type_name -> google.protobuf.Timestamp
+	122, // 82: docker.swarmkit.v1.JobStatus.schedule_changed_at:type_name -> google.protobuf.Timestamp
+	122, // 83: docker.swarmkit.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	22,  // 84: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
+	23,  // 85: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
+	110, // 86: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
+	111, // 87: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
+	24,  // 88: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
+	112, // 89: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
+	113, // 90: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
+	92,  // 91: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
+	53,  // 92: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
+	114, // 93: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
+	115, // 94: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
+	84,  // 95: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
+	85,  // 96: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
+	92,  // 97: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
+	92,  // 98: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
+	116, // 99: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
+	117, // 100: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
+	118, // 101: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
+	119, // 102: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
+	7,   // 103: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
+	99,  // 104: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
+	53,  // 105: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
+	2,   // 106: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
+	104, // 107: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
+	20,  // 108: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
+	21,  // 109: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
+	25,  // 110: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
+	111, // [111:111] is the sub-list for method output_type
+	111, // [111:111] is the sub-list for method input_type
+	111, // [111:111] is the sub-list for extension type_name
+	111, // [111:111] is the sub-list for extension extendee
+	0,   // [0:111] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_types_proto_init() }
@@ -7431,7 +7503,7 @@ func file_api_swarm_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_swarm_v1_types_proto_rawDesc), len(file_api_swarm_v1_types_proto_rawDesc)),
-			NumEnums:      25,
+			NumEnums:      26,
 			NumMessages:   94,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -156,7 +156,10 @@ func (c content) updateUsers(tx *store.Tx, former content, dropPrevious []string
 			service.Spec = content{kind: c.kind, id: id}.redirect(service.GetSpec(), c)
 		}
 		forceUpdate(tx.View, service)
-		service.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_UPDATING, StartedAt: timestamppb.Now(), Message: extension.ContentMessage(c.noun(), c.name)}
+		service.UpdateStatus = &swarmv1.UpdateStatus{
+			State: swarmv1.UpdateStatus_UPDATING, StartedAt: timestamppb.Now(),
+			Reason: swarmv1.UpdateStatus_NEW_CONTENT, Message: extension.ContentMessage(c.noun(), c.name),
+		}
 		if err := tx.Update(service); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -22,7 +23,8 @@ const deployment = 30 * time.Second
 // remains if the service is still being updated to new content of a config, or if the old spec has failed
 // or could not start.
 func setPrevious(view *store.View, service, old *swarmv1.Service) {
-	if since, ok := extension.ContentUpdate(old); !ok || time.Since(since) >= deployment {
+	hasNewContent := extension.UpdateReason(old) == swarmv1.UpdateStatus_NEW_CONTENT
+	if !hasNewContent || time.Since(old.GetUpdateStatus().GetStartedAt().AsTime()) >= deployment {
 		setPreviousIfWorking(view, service, old)
 	}
 }
@@ -97,7 +99,7 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.Wanted(t), outdated[k]:
 		case !tasks.UpToDate(s, t):
 			outdated[k] = true
-		case tasks.OwesAnswer(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
+		case tasks.OwesReadiness(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
 			owes = true
 		case !tasks.Running(t), isBetweenCrashes(t):
 		case tasks.Serves(t):
@@ -127,7 +129,7 @@ func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
 		notes := extension.NotesOf(t)
 		isProven := tasks.Running(t) && time.Since(t.GetStatus().GetTimestamp().AsTime()) > provenUptime
 		isClosed := extension.ReadinessOf(t.GetStatus()) == extension.Awaited
-		if tasks.Answers(t) || (isProven && !isClosed) {
+		if tasks.Ready(t) || (isProven && !isClosed) {
 			return false
 		}
 		endedLate = endedLate || notes.EarlyEnds < notes.Restarts
@@ -146,22 +148,32 @@ func isBetweenCrashes(t *swarmv1.Task) bool {
 	return extension.NotesOf(t).EarlyEnds > 0 && time.Since(t.GetStatus().GetTimestamp().AsTime()) < time.Minute
 }
 
-// leavesUpdateAlone reports whether the service's update must go on as it is, despite a new spec.
+// leavesUpdateAlone reports whether the service's update must stay as it is, despite a new spec. requested is the number
+// of replicas that the user has asked for, which a scaling policy may have overridden in spec.
 //
-// One in progress does if the spec replaces no tasks: it would else forget its failures, and the version that it can
-// return to. One that has paused does if the spec only removes replicas: the failed ones go first, and the update would
-// else replace one that works.
-func leavesUpdateAlone(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
-	old, replicas := s.GetSpec(), spec.GetReplicated().GetReplicas()
-	if spec.GetReplicated() != nil && replicas == 0 {
-		return false
-	}
+// An update in progress stays if the spec replaces no tasks: it would else forget its failures, and the version that
+// it can return to. A paused update stays if the user only scales: it would else replace a replica that works.
+func leavesUpdateAlone(view *store.View, s *swarmv1.Service, spec *swarmv1.ServiceSpec, requested uint64) bool {
+	old := s.GetSpec()
+	removesAll := spec.GetReplicated() != nil && spec.GetReplicated().GetReplicas() == 0
 	if s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_UPDATING {
 		sameTasks := swarmv1.Shallow(old)
 		sameTasks.Task = spec.GetTask()
-		return tasks.SameSpec(sameTasks, old) && !tasks.ReplacesTasks(old, spec)
+		return !removesAll && tasks.SameSpec(sameTasks, old) && !tasks.ReplacesTasks(old, spec)
 	}
-	unscaled := swarmv1.Shallow(spec)
-	unscaled.Mode = old.GetMode()
-	return swarmv1.UpdatePaused(s) && replicas < old.GetReplicated().GetReplicas() && tasks.SameSpec(unscaled, old)
+	if !swarmv1.UpdatePaused(s) || (removesAll && hasReplacedAll(view, s)) {
+		return false // replicas that have all left the previous version must not come back with it
+	}
+	replicas := old.GetReplicated().GetReplicas()
+	return requested != replicas && tasks.SameSpec(skeplabel.WithReplicas(spec, replicas), old)
+}
+
+// hasReplacedAll reports whether no replica of a service has an outdated task.
+func hasReplacedAll(view *store.View, s *swarmv1.Service) bool {
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if tasks.Wanted(t) && !tasks.UpToDate(s, t) {
+			return false
+		}
+	}
+	return true
 }

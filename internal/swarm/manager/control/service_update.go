@@ -18,7 +18,7 @@ import (
 )
 
 // UpdateService replaces the spec by the given one or, for a rollback, by the previous one. It also
-// resumes a paused update, and runs a job again that has changed or failed.
+// resumes a paused update unless it only scales, and runs a job again that has changed or failed.
 func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRequest) (*swarmv1.UpdateServiceResponse, error) {
 	if req.GetRollback() == swarmv1.UpdateServiceRequest_NONE {
 		// Before the transaction, because transactions block each other.
@@ -130,12 +130,13 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	if err := resolveNetworks(view, spec); err != nil {
 		return err
 	}
+	requested := spec.GetReplicated().GetReplicas()
 	spec = skeplabel.KeepReplicas(spec, service.GetSpec())
 	keepResolvedImage(spec, service.GetSpec())
 	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
 	same := tasks.SameSpec(spec, old)
 	inProgress := state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_ROLLBACK_STARTED
-	keepsUpdate := leavesUpdateAlone(service, spec)
+	keepsUpdate := leavesUpdateAlone(view, service, spec, requested)
 	stillFails := !tasks.ReplacesTasks(old, spec) && hasFailedEverywhere(view, service)
 	if !same && !keepsUpdate {
 		setPrevious(view, service, service)

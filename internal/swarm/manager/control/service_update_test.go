@@ -98,13 +98,13 @@ func TestUpdateService_keepsThePreviousSpecWhileTheNewOneHasNotOpenedItsPorts(t 
 	}
 }
 
-func TestUpdateService_withOnlyFewerReplicasLeavesAnUpdatePaused(t *testing.T) {
+func TestUpdateService_thatOnlyScalesLeavesAnUpdatePaused(t *testing.T) {
 	for name, test := range map[string]struct {
 		spec        *swarmv1.ServiceSpec
 		staysPaused bool
 	}{
 		"fewer replicas":          {webSpec("web", scaledTo(2), image("typo")), true},
-		"more replicas":           {webSpec("web", scaledTo(4), image("typo")), false},
+		"more replicas":           {webSpec("web", scaledTo(4), image("typo")), true},
 		"no replicas":             {webSpec("web", scaledTo(0), image("typo")), false},
 		"fewer, and a correction": {webSpec("web", scaledTo(2), image("nginx")), false},
 	} {
@@ -303,5 +303,36 @@ func TestUpdateService_rollsAJobBackWithoutAnUpdate(t *testing.T) {
 	back := must[*swarmv1.Service](t)(s.rollBack(t, id))
 	if back.GetUpdateStatus() != nil || back.GetJobStatus().GetJobIteration().GetIndex() != 2 {
 		t.Errorf("got %v, %v", back.GetUpdateStatus(), back.GetJobStatus())
+	}
+}
+
+func TestUpdateService_toNoReplicasAndBackStaysPausedIfAReplicaHadThePreviousVersion(t *testing.T) {
+	s := newSwarm(t)
+	good, _ := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
+	s.add(t, tasks.New(nil, good, 1, "", time.Now()))
+	for _, replicas := range []uint64{0, 3} {
+		spec := webSpec("web", scaledTo(replicas), image("typo"))
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), spec))
+		if !swarmv1.UpdatePaused(updated) || !proto.Equal(updated.GetPreviousSpec(), good.GetSpec()) {
+			t.Fatalf("with %d replicas, got %v", replicas, updated)
+		}
+	}
+}
+
+func TestUpdateService_staysPausedIfTheAutoscalerOverridesTheReplicas(t *testing.T) {
+	autoscaled := func(s *swarmv1.ServiceSpec) {
+		s.Annotations.Labels = map[string]string{skeplabel.Autoscale: "2-10 cpu=70%"}
+		s.Task.Resources = &swarmv1.ResourceRequirements{Limits: &swarmv1.Resources{NanoCpus: 1e9}}
+	}
+	for replicas, want := range map[uint64]bool{0: true, 3: false, 5: true} {
+		s := newSwarm(t)
+		paused := store.Copy(s.service(t, webSpec("web", scaledTo(3), autoscaled)))
+		paused.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_PAUSED}
+		s.change(t, (*store.Tx).Update, []store.Object{paused})
+		spec := webSpec("web", scaledTo(replicas), autoscaled)
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, paused.GetId(), spec))
+		if got := swarmv1.UpdatePaused(updated); got != want {
+			t.Errorf("from 3 to %d replicas: paused is %t, want %t", replicas, got, want)
+		}
 	}
 }

@@ -181,7 +181,7 @@ func sameTask(stored, planned *swarmv1.Task) bool {
 	if stored == nil {
 		return false
 	}
-	sameStatus := stageOf(stored) == stageOf(planned) && tasks.Answers(stored) == tasks.Answers(planned)
+	sameStatus := stageOf(stored) == stageOf(planned) && tasks.Ready(stored) == tasks.Ready(planned)
 	sameNode := stored.GetNodeId() == planned.GetNodeId()
 	return sameStatus && sameNode && stored.GetDesiredState() == planned.GetDesiredState()
 }

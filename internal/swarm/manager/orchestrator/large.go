@@ -20,20 +20,11 @@ type incrementalPlanner struct {
 }
 
 // dirtySlots lists the slots of a service that need a new plan. It exists only for services with independent
-// slots or a window; see reconciler.Hints. With it, replacing a task costs the same in a service of any size.
+// slots; see reconciler.Hints. With it, replacing a task costs the same in a service of any size.
 type dirtySlots struct {
 	service  *swarmv1.Service // as it was at the last plan of all slots
 	allTasks int              // its number of tasks at that time
 	numbers  map[uint64]bool
-	isWindow bool // no slot may be added
-}
-
-// add adds a slot, and reports whether the service can still do without a plan of all slots.
-func (d *dirtySlots) add(slot uint64) bool {
-	if !d.isWindow {
-		d.numbers[slot] = true
-	}
-	return d.numbers[slot]
 }
 
 // plan returns the plan of a service. It plans only the dirty slots if possible, and otherwise all slots.
@@ -49,11 +40,9 @@ func (p *incrementalPlanner) plan(view *store.View, q *workqueue, id string, in 
 		dirty = &dirtySlots{service: in.Service, allTasks: max(len(in.Tasks), int(replicas(in.Service)))}
 	}
 	q.delayLarge(id, len(p.tasks), time.Now())
-	dirty.isWindow = plan.Hints.Window != nil
-	if dirty.isWindow || plan.Hints.Independent {
-		slots := slices.Concat(plan.Hints.Waiting, plan.Hints.Window)
-		dirty.numbers = make(map[uint64]bool, len(slots))
-		for _, slot := range slots {
+	if plan.Hints.Independent {
+		dirty.numbers = make(map[uint64]bool, len(plan.Hints.Waiting))
+		for _, slot := range plan.Hints.Waiting {
 			dirty.numbers[slot] = true
 		}
 		q.dirty[id] = dirty
@@ -83,9 +72,6 @@ func (p *incrementalPlanner) planSlots(view *store.View, in reconciler.Input, di
 	in.Omitted.Slots = replicas(in.Service) - uint64(len(dirty.numbers))
 	in.Omitted.Tasks = max(0, dirty.allTasks-len(in.Tasks))
 	plan := p.reconciler.Reconcile(in)
-	if dirty.isWindow {
-		return plan, plan.Hints.Window != nil
-	}
 	return plan, plan.Hints.Independent
 }
 

@@ -1,8 +1,6 @@
 package orchestrator
 
 import (
-	"cmp"
-	"slices"
 	"testing"
 	"time"
 
@@ -34,39 +32,6 @@ func TestPlan_readsOnlyTheSlotOfAFailedTask(t *testing.T) {
 	planner.planNow(o, q, "web", time.Now())
 	if len(planner.tasks) != 100 {
 		t.Errorf("read %d tasks of a changed service, want all 100", len(planner.tasks))
-	}
-}
-
-func TestPlan_readsOnlyTheWindowOfAnUpdate_untilATaskOutsideItFails(t *testing.T) {
-	s := storetest.New(t)
-	create(t, s, readyNode("a"), service("web", updating(100, &swarmv1.UpdateConfig{Parallelism: 2})))
-	o, q := New(Config{Store: s}), newWorkqueue(s.View(), time.Now())
-	reconcile := func() {
-		if err := o.reconcileServices(t.Context(), q, []string{"web"}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	reconcile()
-	old := wantedTasks(s.View(), "web")
-	for _, task := range old {
-		reportState(t, s, task.GetId(), "a", stateRunning)
-	}
-	updateSpec(t, s, "web", func(spec *swarmv1.ServiceSpec) { spec.Task.ForceUpdate++ })
-	reconcile() // begins the update
-	reconcile()
-	var planner incrementalPlanner
-	if planner.planNow(o, q, "web", time.Now()); len(planner.tasks) != 12 {
-		t.Errorf("read %d tasks, want 12: two for each slot in flight, and four more batches", len(planner.tasks))
-	}
-
-	_, watch := s.Watch()
-	last := slices.MaxFunc(old, func(a, b *swarmv1.Task) int { return cmp.Compare(a.GetSlot(), b.GetSlot()) })
-	reportState(t, s, last.GetId(), "a", stateFailed)
-	if err := o.collectChanges(t.Context(), watch, q, time.Time{}); err != nil {
-		t.Fatal(err)
-	}
-	if p := planner.planNow(o, q, "web", time.Now()); len(p.Changes) != 1 || p.Changes[0].Stop[0].Task.GetSlot() != 100 {
-		t.Errorf("got the changes %v, want one for the failed task", p.Changes)
 	}
 }
 

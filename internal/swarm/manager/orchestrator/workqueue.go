@@ -58,8 +58,8 @@ func (q *workqueue) enqueue(service string, at time.Time) {
 // enqueueSlot requests a plan for a task's slot. If the slots of its service depend on each other, all
 // of them are planned.
 func (q *workqueue) enqueueSlot(t *swarmv1.Task, at time.Time) {
-	if dirty := q.dirty[t.GetServiceId()]; dirty != nil && !dirty.add(t.GetSlot()) {
-		delete(q.dirty, t.GetServiceId())
+	if dirty := q.dirty[t.GetServiceId()]; dirty != nil {
+		dirty.numbers[t.GetSlot()] = true
 	}
 	q.setDue(t.GetServiceId(), at)
 }

@@ -71,7 +71,7 @@ func (e *engine) awaitPort(ctx context.Context, t *swarmv1.Task) (extension.Read
 // or a move only when another task of its slot has served. That one may have ended since.
 func (r *invariants) checkAnswers(view *store.View, t *swarmv1.Task) []string {
 	s := view.Services.Get(t.GetServiceId())
-	if s == nil || !tasks.Answers(t) || !r.mayStay(view, s, t) {
+	if s == nil || !tasks.Ready(t) || !r.mayStay(view, s, t) {
 		return nil
 	}
 	var silent *swarmv1.Task
@@ -118,14 +118,14 @@ func checkCompletion(view *store.View, old, s *swarmv1.Service) (broken []string
 	}
 	answered := map[slotKey]bool{} // a drain or a move may start another task beside the update's
 	for t := range view.Tasks.ByService(s.GetId()) {
-		if tasks.Answers(t) && tasks.UpToDate(s, t) {
+		if tasks.Ready(t) && tasks.UpToDate(s, t) {
 			answered[slotKeyOf(t)] = true
 		}
 	}
 	for t := range view.Tasks.ByService(s.GetId()) {
 		isNew := !t.GetMeta().GetCreatedAt().AsTime().Before(status.GetStartedAt().AsTime()) && tasks.UpToDate(s, t)
 		counts := isNew && !answered[slotKeyOf(t)] && tasks.Wanted(t) && tasks.NodeKeepsTasks(view.Nodes.Get(t.GetNodeId()))
-		if counts && tasks.OwesAnswer(t) && extension.NotesOf(t).Restarts == 0 {
+		if counts && tasks.OwesReadiness(t) && extension.NotesOf(t).Restarts == 0 {
 			broken = append(broken, fmt.Sprintf("the update has completed, although %s does not answer", taskName(t)))
 		}
 	}

@@ -83,7 +83,7 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 	if startorder.Reason(view, s) != "" {
 		return "" // it waits for a service that may have been removed, or cannot run
 	}
-	if extension.AwaitsMigration(s.GetUpdateStatus()) && behaviour(&swarmv1.Task{Spec: s.GetSpec().GetTask()}) == deaf {
+	if extension.MentionsMigration(s.GetUpdateStatus()) && behaviour(&swarmv1.Task{Spec: s.GetSpec().GetTask()}) == deaf {
 		return "" // that wait has no time limit
 	}
 	state := s.GetUpdateStatus().GetState()
@@ -146,6 +146,11 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 			}
 		}
 	}
+	mayLackReplicas := state == swarmv1.UpdateStatus_PAUSED && s.GetSpec().GetReplicated() != nil &&
+		(len(s.GetSpec().GetTask().GetContainer().GetMounts()) > 0 || s.GetPreviousSpec() == nil)
+	if mayLackReplicas { // neither version may be safe for those that were added
+		want = min(want, len(places))
+	}
 	if len(places) != want && !(fails && tasks.IsJob(s)) {
 		return fmt.Sprintf("it has %d places of %d", len(places), want)
 	}
@@ -166,7 +171,7 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 func hasAnsweringTwin(view *store.View, t *swarmv1.Task) bool {
 	for other := range view.Tasks.ByService(t.GetServiceId()) {
 		otherVersion := other.GetSpecVersion().GetIndex() != t.GetSpecVersion().GetIndex()
-		if slotKeyOf(other) == slotKeyOf(t) && otherVersion && tasks.Answers(other) {
+		if slotKeyOf(other) == slotKeyOf(t) && otherVersion && tasks.Ready(other) {
 			return true
 		}
 	}

@@ -153,7 +153,7 @@ func (r *invariants) checkService(old, s *swarmv1.Service) (broken []string) {
 	if newSpec {
 		r.updatedAt[s.GetId()] = time.Now()
 	}
-	_, hasNewContent := extension.ContentUpdate(s)
+	hasNewContent := extension.UpdateReason(s) == swarmv1.UpdateStatus_NEW_CONTENT
 	requested := old == nil || r.requested[versionOf(old)] || hasNewContent && newSpec
 	if !requested {
 		broken = r.checkUnrequested(old, s)

@@ -27,7 +27,6 @@ const (
 	prefixVolumeBusy = "waits until "
 	prefixExit       = "task: non-zero exit"
 	prefixFull       = "all addresses of network "
-	suffixContent    = " has changed"
 
 	phrasePublished     = "is published by service"
 	phraseNoConnections = "accepts no connections on its "
@@ -138,35 +137,6 @@ func ExitMessage(code int, detail string) string {
 func ExitCode(message string) (code int, ok bool) {
 	_, err := fmt.Sscanf(message, prefixExit+" (%d)", &code)
 	return code, err == nil
-}
-
-// ContentMessage returns the message of an update that replaces tasks because a config or secret has new
-// content.
-func ContentMessage(kind, name string) string { return kind + " " + name + suffixContent }
-
-// ContentUpdate returns when such an update of a service began, and false if none is in progress.
-func ContentUpdate(s *swarmv1.Service) (since time.Time, ok bool) {
-	u := s.GetUpdateStatus()
-	ok = u.GetState() == swarmv1.UpdateStatus_UPDATING && strings.HasSuffix(u.GetMessage(), suffixContent)
-	return u.GetStartedAt().AsTime(), ok
-}
-
-// MessageLateUpdate is the message of a global service's update to a version that other nodes run already.
-const MessageLateUpdate = "update in progress on the remaining nodes"
-
-// IsLateUpdate reports whether an update in progress has MessageLateUpdate.
-func IsLateUpdate(u *swarmv1.UpdateStatus) bool {
-	return strings.HasPrefix(u.GetMessage(), MessageLateUpdate)
-}
-
-const suffixMigration = "; waiting for a task that accepts no connections yet, because it may be migrating its data"
-
-// MigrationMessage adds to the message of an update that it waits for a task without a time limit.
-func MigrationMessage(message string) string { return message + suffixMigration }
-
-// AwaitsMigration reports whether the status of an update has a MigrationMessage.
-func AwaitsMigration(u *swarmv1.UpdateStatus) bool {
-	return strings.HasSuffix(u.GetMessage(), suffixMigration)
 }
 
 // SameText reports whether two statuses have the same message and the same error.

@@ -131,13 +131,14 @@ func Occupies(t *swarmv1.Task) bool {
 // have run.
 func Prepared(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1.TaskState_READY }
 
-// Answers reports whether a task is known to serve: its health check has passed, or it accepts connections.
-func Answers(t *swarmv1.Task) bool {
+// Ready reports whether a task runs, and has passed its health check or accepts connections. For SwarmKit's state
+// READY, see Prepared.
+func Ready(t *swarmv1.Task) bool {
 	return Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Ready
 }
 
-// OwesAnswer reports whether a task runs and accepts no connections, although the version before it did.
-func OwesAnswer(t *swarmv1.Task) bool {
+// OwesReadiness reports whether a task runs and accepts no connections, although the version before it did.
+func OwesReadiness(t *swarmv1.Task) bool {
 	isClosed := Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
 	return isClosed && extension.NotesOf(t).AnswerWithin > 0
 }
@@ -145,16 +146,16 @@ func OwesAnswer(t *swarmv1.Task) bool {
 // AnswerTime returns how long a new task may take to accept connections on its ports, because the old one
 // accepts them. It is zero if the new task need not.
 func AnswerTime(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
-	if !Answers(old) {
+	if !Ready(old) {
 		return 0
 	}
 	return answerTimeAfter(next, old, config)
 }
 
-// InheritedAnswerTime is like AnswerTime, for an old task that had to answer itself, and does not run or has yet to
-// answer.
+// InheritedAnswerTime is like AnswerTime, for an old task that had to get ready itself, and does not run or is not
+// ready yet.
 func InheritedAnswerTime(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
-	if extension.NotesOf(old).AnswerWithin == 0 || (Running(old) && !OwesAnswer(old)) {
+	if extension.NotesOf(old).AnswerWithin == 0 || (Running(old) && !OwesReadiness(old)) {
 		return 0
 	}
 	return answerTimeAfter(next, old, config)

@@ -5,11 +5,15 @@
 // services, nodes. Each slot should have one running task. Reconcile works in these steps:
 //
 //  1. Group the tasks by slot, add missing slots and remove surplus ones (scale.go).
-//  2. Determine the phase of each slot (slot.go).
-//  3. Pause or roll back a failing update (update.go), or begin a job's scheduled run (job.go).
-//  4. Apply the rule of each slot's phase (slot.go, with restart.go, successor.go, startfirst.go and ready.go).
-//  5. Replace outdated tasks, as many as the update's parallelism allows (update.go).
-//  6. Delete old tasks (history.go).
+//  2. Judge the tasks (verdict.go). Derive each slot's phase (slot.go), and how far the update has come there.
+//  3. Sum that up for the whole service (summary.go).
+//  4. Pause or roll back a failing update (status.go), or begin a job's scheduled run (job.go). That ends the plan.
+//  5. Apply the rule of each slot's phase (slot.go, with restart.go, successor.go and startfirst.go). A slot that
+//     keeps the previous version gets the rules of that version (previous.go).
+//  6. Begin or complete the update (status.go), and replace as many tasks as its parallelism allows (update.go).
+//  7. Delete old tasks (history.go).
+//
+// Questions have no effects: only the rules that act add to the plan, or request another plan.
 //
 // large.go only saves time and memory for large services. No rule depends on it.
 package reconciler

@@ -141,7 +141,7 @@ func testLateFailure(t *testing.T, clearsStatus bool) {
 	w.changeNode("b", up)
 	w.changeNode("c", up)
 	w.settle()
-	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, extension.MessageLateUpdate)
+	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, extension.MessageRemainingNodes)
 	w.report(w.tasks[len(w.tasks)-1], stateFailed)
 	w.pass(time.Hour)
 	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused")

@@ -31,7 +31,7 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 	if limit < 0 || excess <= 0 {
 		return
 	}
-	// The newest task is kept. While it is starting, its predecessor is kept too, for startTime and isInFlight.
+	// The newest task is kept. While it is starting, its predecessor is kept too, for startTime and progressOf.
 	keep := p.newest(slot)
 	if keep == slot.current && !tasks.Running(keep) {
 		keep = slot.tasks[len(slot.tasks)-2]
@@ -43,7 +43,7 @@ func (p *planner) pruneHistory(slot *taskSlot) {
 		case excess == 0:
 			return
 		case tasks.Wanted(t), !p.isFinished(t), t == keep, slices.Contains(failures, t):
-		case t == slot.updated && p.update.active, p.completesSlot(t):
+		case t == slot.updated && p.update.stage == inProgress, p.completesSlot(t):
 			// Later plans read from t whether the update or the job has succeeded in this slot.
 		default:
 			p.add(&Change{Delete: []*swarmv1.Task{t}})

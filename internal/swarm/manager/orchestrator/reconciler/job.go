@@ -19,10 +19,12 @@ const maxScheduleSkew = time.Hour
 // reconcileJob plans the slots of a job, unless it begins the job's next scheduled run.
 func (p *planner) reconcileJob(slots []taskSlot) (newRun bool) {
 	times := skeplabel.ScheduleOf(p.Service.GetSpec())
+	next := p.nextRun(times, slots)
+	p.requeueAt(next)
 	switch {
 	case times == nil:
 		p.continueRun(slots)
-	case p.isRunDue(times, slots):
+	case !next.IsZero() && !next.After(p.Now):
 		p.beginRun()
 		return true
 	case !tasks.BetweenRuns(p.Service):
@@ -60,7 +62,7 @@ func (p *planner) continueRun(slots []taskSlot) {
 		}
 	}
 	if p.needsMoreSlots && free > 0 {
-		p.requeueAt(p.Now)
+		p.requeueNow()
 	}
 }
 
@@ -75,22 +77,26 @@ func (p *planner) waitsWithOldSpec(slot *taskSlot) bool {
 	return isWaiting && !tasks.UpToDate(p.Service, t)
 }
 
-// isRunDue reports whether the next scheduled run of a job should begin now.
-func (p *planner) isRunDue(times *skeplabel.JobSchedule, slots []taskSlot) bool {
+// nextRun returns when the next run of a job should begin. It returns zero without a schedule, and while the current
+// run has to end first.
+func (p *planner) nextRun(times *skeplabel.JobSchedule, slots []taskSlot) time.Time {
+	if times == nil {
+		return time.Time{}
+	}
 	status := p.Service.GetJobStatus()
 	after := cmp.Or(status.GetLastExecution(), p.Service.GetMeta().GetCreatedAt()).AsTime()
 	after = later(after, status.GetScheduleChangedAt().AsTime())
 	if !times.Replace && status.GetLastExecution() != nil {
 		end, over := p.runEnd(slots)
 		if !over {
-			return false // the job is reconciled again when its tasks end
+			return time.Time{} // the job is reconciled again when its tasks end
 		}
 		after = later(after, end)
 	}
 	if after.After(p.Now.Add(maxScheduleSkew)) {
-		return true // stored by a leader with a wrong clock; waiting for it could take years
+		return p.Now // stored by a leader with a wrong clock; waiting for it could take years
 	}
-	return !p.mustWaitUntil(times.Next(after, p.Now))
+	return times.Next(after, p.Now)
 }
 
 // runEnd returns when the last task of the current run ended, and false if the run is not over.

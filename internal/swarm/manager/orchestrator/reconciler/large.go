@@ -20,14 +20,10 @@ type Hints struct {
 	Independent bool
 	// Waiting has the slots that may need a change at Plan.RequeueAt. It is set only with Independent.
 	Waiting []uint64
-	// Window has the slots that an update is replacing and those that it replaces next, if all other slots are at
-	// rest. Until the service or a task outside them changes, a plan then needs only these slots; see Omitted.
-	Window []uint64
 }
 
 // Omitted counts the slots and tasks of a replicated service that were left out of Input.Tasks. Every slot in
-// Input.Tasks must have a task that is not discarded. A plan of independent slots is valid only if Hints.Independent
-// is set, and a plan of a window only if it has a Hints.Window.
+// Input.Tasks must have a task that is not discarded. Such a plan is valid only if Hints.Independent is set.
 type Omitted struct {
 	Slots uint64
 	Tasks int
@@ -36,12 +32,9 @@ type Omitted struct {
 // hints derives the hints from the planned slots. A new rule that compares slots with each other must
 // clear Independent; checkHints in the tests finds a rule that does not.
 func (p *planner) hints(slots []taskSlot) Hints {
-	h := Hints{Updating: p.update.active || p.update.waiting > 0 || p.update.handingOver || p.HeldBack}
+	h := Hints{Updating: p.isUpdating() || p.HeldBack}
 	replicated := !p.job && !p.global
-	h.Independent = replicated && !h.Updating && !p.update.paused && !p.needsMoreSlots
-	if replicated && p.isRollingSteadily() {
-		h.Window = p.window(slots)
-	}
+	h.Independent = replicated && !h.Updating && p.update.stage != paused && !p.needsMoreSlots
 	if !h.Independent || p.plan.RequeueAt.IsZero() {
 		return h
 	}
@@ -57,52 +50,6 @@ func (p *planner) hints(slots []taskSlot) Hints {
 func (slot *taskSlot) mayWait() bool {
 	return slot.current.GetDesiredState() != swarmv1.TaskState_RUNNING ||
 		slices.ContainsFunc(slot.tasks, func(t *swarmv1.Task) bool { return t != slot.current && tasks.Wanted(t) })
-}
-
-// isRollingSteadily reports whether a stop-first update is in progress, and has slots left after this plan. The rules
-// of start-first read the tasks of all slots.
-func (p *planner) isRollingSteadily() bool {
-	u := &p.update
-	undisturbed := p.plan.Service == nil && !p.HeldBack && !p.needsMoreSlots && !u.keepsSurplus
-	return u.active && !u.startFirst && u.postponed > 0 && undisturbed
-}
-
-// batchesAhead is how many batches of outdated slots a window has. When they are used up, a plan of all slots makes
-// the next window.
-const batchesAhead = 4
-
-// window returns Hints.Window, or nil if a slot needs a rule that reads all others.
-func (p *planner) window(slots []taskSlot) (numbers []uint64) {
-	ahead := batchesAhead * p.batchSize(len(slots), 0)
-	for i := range slots {
-		slot := &slots[i]
-		overdue := tasks.OwesAnswer(slot.current) && !p.isAwaited(slot.current)
-		postponed := slot.needsUpdate() && !slot.hasNewTask()
-		switch {
-		case overdue, slot.phase == startingFirst, postponed && p.lagsBehind(slot):
-			return nil
-		case postponed && ahead > 0:
-			numbers = append(numbers, slot.number)
-			ahead--
-		case p.isAtRest(slot):
-		case postponed:
-			return nil // in the window, it could be replaced before slots with lower numbers
-		default:
-			numbers = append(numbers, slot.number)
-		}
-	}
-	return numbers
-}
-
-// isAtRest reports whether a slot has one running task, and does not affect the next steps of the update.
-func (p *planner) isAtRest(slot *taskSlot) bool {
-	t := cmp.Or(slot.current, slot.old)
-	if slot.change != nil || !tasks.Running(t) || t.GetDesiredState() != swarmv1.TaskState_RUNNING {
-		return false
-	}
-	alone := !slices.ContainsFunc(slot.tasks, func(other *swarmv1.Task) bool { return other != t && tasks.Occupies(other) })
-	hasFailed := slot.updated != nil && slot.updated != t
-	return alone && !hasFailed && !p.isInFlight(slot) && !p.isOnProbation(slot)
 }
 
 // buffers is memory that is reused from plan to plan. A plan needs about a hundred bytes for each task,

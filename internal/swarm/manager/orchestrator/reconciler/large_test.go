@@ -3,16 +3,12 @@ package reconciler
 import (
 	"fmt"
 	"slices"
-	"testing"
 	"time"
-
-	"pgregory.net/rapid"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 // checkHints checks that a caller that relies on the hints of a plan misses no change.
@@ -20,7 +16,6 @@ func (o *randomSwarm) checkHints(whole Plan) {
 	if whole.Hints.Independent {
 		o.checkSlotsAlone(whole)
 	}
-	o.checkWindow(whole)
 	if !whole.Hints.Updating && whole.Service == nil && len(whole.Changes) == 0 {
 		o.checkStartsNeedNoPlan()
 	}
@@ -51,135 +46,6 @@ func (o *randomSwarm) checkSlotsAlone(whole Plan) {
 		if len(want) == 0 && len(later) > 0 && !slices.Contains(whole.Hints.Waiting, slot) {
 			o.rt.Fatalf("slot %d does not wait, but later needs %q:\n%s", slot, later, o)
 		}
-	}
-}
-
-// lastWindow is the window that a caller would use, and what must stay the same for that.
-type lastWindow struct {
-	slots   []uint64
-	service *swarmv1.Service
-	nodes   []*swarmv1.Node
-	outside []*swarmv1.Task
-}
-
-// split returns the tasks in the window, and the others.
-func (w *lastWindow) split(all []*swarmv1.Task) (inside, outside []*swarmv1.Task) {
-	for _, t := range all {
-		if slices.Contains(w.slots, t.GetSlot()) {
-			inside = append(inside, t)
-		} else {
-			outside = append(outside, t)
-		}
-	}
-	return inside, outside
-}
-
-// checkWindow checks that a valid plan of the last window equals the whole plan, and keeps the next window.
-func (o *randomSwarm) checkWindow(whole Plan) {
-	next, last := whole.Hints.Window, &o.window
-	inside, outside := last.split(o.tasks)
-	unchanged := last.service == o.service && slices.Equal(last.nodes, o.nodes) && slices.Equal(last.outside, outside)
-	if last.slots != nil && unchanged {
-		in := o.input()
-		in.Tasks = inside
-		in.Omitted.Slots = o.service.GetSpec().GetReplicated().GetReplicas() - uint64(len(last.slots))
-		in.Omitted.Tasks = len(outside)
-		if part := o.reconciler.Reconcile(in); part.Hints.Window != nil {
-			got, want := describe(part.Changes), describe(whole.Changes)
-			if !slices.Equal(got, want) || whole.Service != nil || !part.RequeueAt.Equal(whole.RequeueAt) {
-				o.rt.Fatalf("window %v: got %q and %v, want %q and %v, with the status %v:\n%s",
-					last.slots, got, part.RequeueAt, want, whole.RequeueAt, whole.Service.GetUpdateStatus(), o)
-			}
-			next = part.Hints.Window
-			o.windowPlans++
-		}
-	}
-	*last = lastWindow{slots: next, service: o.service, nodes: slices.Clone(o.nodes)}
-	_, last.outside = last.split(o.tasks)
-}
-
-func TestWindow_givesTheSamePlansAsAllSlots(t *testing.T) {
-	windowPlans := 0
-	longtest.Check(t, func(rt *rapid.T) {
-		config := anyUpdate(rt)
-		config.Order, config.Parallelism = swarmv1.UpdateConfig_STOP_FIRST, min(max(config.GetParallelism(), 1), 2)
-		spec := updating(rapid.Uint64Range(6, 14).Draw(rt, "replicas"), config)
-		spec.Endpoint = &swarmv1.EndpointSpec{Ports: []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: 80}}}
-		o := &randomSwarm{swarm: newSwarm(t, spec, "a", "b", "c"), rt: rt}
-		o.work()
-		for _, task := range slices.Clone(o.tasks) {
-			o.says = anyMessage(rt)
-			o.report(task, stateRunning)
-		}
-		o.updateSpec(newImage)
-		for range 60 {
-			switch rapid.IntRange(0, 19).Draw(rt, "step") {
-			case 0:
-				o.now = o.now.Add(extension.MinAnswerTime)
-			case 1, 2, 3, 4:
-				o.randomEvent()
-			default:
-				o.says = anyMessage(rt)
-				if !slices.ContainsFunc(slices.Clone(o.tasks), o.advance) {
-					o.now = o.now.Add(time.Second)
-				}
-			}
-			o.applyFully()
-		}
-		windowPlans += o.windowPlans
-	})
-	if windowPlans == 0 {
-		t.Error("no plan was made of a window")
-	}
-}
-
-func TestWindow_keepsSlotsThatHaveFailed(t *testing.T) {
-	w := newSwarm(t, updating(10, &swarmv1.UpdateConfig{Parallelism: 1, MaxFailureRatio: 0.5, Delay: seconds(5)}), "a")
-	w.work()
-	w.updateSpec(newImage)
-	w.settle()
-	w.report(w.of(1), stateFailed)
-	for range 13 {
-		w.work()
-		w.pass(time.Second)
-	}
-	// Slot 2 is done, and slot 3 in its delay.
-	if got, want := w.reconcile().Hints.Window, []uint64{1, 3, 4, 5, 6, 7}; !slices.Equal(got, want) {
-		t.Errorf("the window is %v, want %v:\n%s", got, want, w)
-	}
-}
-
-func TestWindow_endsWhenTheOtherSlotsDecide(t *testing.T) {
-	w := slowRelease(t, 10, &swarmv1.UpdateConfig{})
-	in := w.input()
-	in.Tasks = slices.DeleteFunc(slices.Clone(in.Tasks), func(t *swarmv1.Task) bool { return t.GetSlot() > 2 })
-	in.Omitted.Slots = 8
-	for i, task := range in.Tasks {
-		if task.GetSlot() == 2 { // only omitted tasks answer
-			in.Tasks[i] = store.Copy(task)
-			in.Tasks[i].Status = &swarmv1.TaskStatus{State: stateRunning}
-		}
-	}
-	if w.reconciler.Reconcile(in).Hints.Window == nil {
-		t.Fatal("no window while the new task has time to answer")
-	}
-	in.Now = in.Now.Add(extension.MinAnswerTime)
-	in.Service = store.Copy(in.Service)
-	in.Service.Spec = swarmv1.Shallow(in.Service.GetSpec())
-	in.Service.Spec.Update = &swarmv1.UpdateConfig{Parallelism: 1, Delay: seconds(3600)}
-	if got := w.reconciler.Reconcile(in).Hints.Window; got != nil {
-		t.Errorf("the window is %v with an overdue task, want none", got)
-	}
-}
-
-func TestWindow_endsWithItsLastOutdatedSlot(t *testing.T) {
-	w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1, Delay: seconds(5)}), "a")
-	w.work()
-	w.updateSpec(newImage)
-	w.work()
-	w.now = w.now.Add(5 * time.Second)
-	if plan := w.reconcile(); len(plan.Changes) != 1 || plan.Hints.Window != nil {
-		t.Errorf("got %q and the window %v, want one change and none", describe(plan.Changes), plan.Hints.Window)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/testing/longtest"
 )
@@ -20,9 +21,6 @@ import (
 type randomSwarm struct {
 	*swarm
 	rt *rapid.T
-	// See checkWindow.
-	window      lastWindow
-	windowPlans int
 }
 
 func anySpec(rt *rapid.T) *swarmv1.ServiceSpec {
@@ -217,13 +215,13 @@ func anyMessage(rt *rapid.T) string {
 
 func (o *randomSwarm) randomEvent() {
 	o.says = anyMessage(o.rt)
-	switch rapid.SampledFrom([]string{"progress", "progress", "progress", "progress", "slow pull", "failure", "time", "time", "node", "spec", "leader"}).Draw(o.rt, "event") {
+	switch rapid.SampledFrom([]string{"progress", "progress", "progress", "progress", "slow pull", "failure", "time", "time", "room", "node", "spec", "leader"}).Draw(o.rt, "event") {
 	case "progress":
 		if t := o.anyTask(); t != nil {
 			o.advance(t)
 		}
 	case "slow pull":
-		if t := o.anyTask(); t.GetStatus().GetState() < stateAssigned && t != nil && o.advance(t) {
+		if t := o.anyTask(); t.GetStatus().GetState() < stateAssigned && t != nil && o.unschedulable == nil && o.advance(t) {
 			o.report(t, swarmv1.TaskState_PREPARING)
 		}
 	case "failure":
@@ -232,6 +230,8 @@ func (o *randomSwarm) randomEvent() {
 		}
 	case "time":
 		o.now = o.now.Add(time.Duration(rapid.IntRange(1, 40).Draw(o.rt, "tenths")) * time.Second / 10)
+	case "room":
+		o.unschedulable = slotsAbove(rapid.Uint64Range(0, 5).Draw(o.rt, "slots that fit"))
 	case "node":
 		id := rapid.SampledFrom(o.nodes).Draw(o.rt, "node").GetId()
 		o.changeNode(id, rapid.SampledFrom([]func(*swarmv1.Node){down, up, drain, pause, activate}).Draw(o.rt, "change"))
@@ -261,9 +261,10 @@ func TestReconcile_convergesAfterRandomEvents(t *testing.T) {
 			o.check()
 		}
 		// No failures from here on.
+		o.unschedulable = nil
 		o.says = extension.Ready.Message()
 		for _, t := range slices.Clone(o.tasks) {
-			if tasks.OwesAnswer(t) && extension.NotesOf(t).MustAnswer { // its agent would not let it run on like that
+			if tasks.OwesReadiness(t) && extension.NotesOf(t).MustAnswer { // its agent would not let it run on like that
 				o.report(t, stateRunning)
 			}
 		}
@@ -331,13 +332,15 @@ func (o *randomSwarm) checkEnd() {
 }
 
 // Without failures, an update never takes more slots out of service than its parallelism allows,
-// whatever the order in which tasks make progress and leaders change.
+// whatever the order in which tasks make progress and leaders change. Replicas that fit nowhere do not hold it up.
 func TestUpdate_neverExceedsItsParallelism(t *testing.T) {
 	longtest.Check(t, func(rt *rapid.T) {
 		n := rapid.IntRange(1, 8).Draw(rt, "replicas")
 		config := anyUpdate(rt)
 		config.Parallelism = max(config.GetParallelism(), 1)
-		o := &randomSwarm{swarm: newSwarm(t, updating(uint64(n), config), "a", "b", "c"), rt: rt}
+		surplus := rapid.Uint64Range(0, 3).Draw(rt, "replicas that fit nowhere")
+		o := &randomSwarm{swarm: newSwarm(t, updating(uint64(n)+surplus, config), "a", "b", "c"), rt: rt}
+		o.unschedulable = slotsAbove(uint64(n))
 		o.work()
 		o.updateSpec(newImage)
 		says := anyMessage(rt)
@@ -363,7 +366,7 @@ func TestUpdate_neverExceedsItsParallelism(t *testing.T) {
 			if missing > may {
 				rt.Fatalf("%d slots have no running task, want at most %d:\n%s", missing, may, o)
 			}
-			if t := o.anyTask(); tasks.OwesAnswer(t) {
+			if t := o.anyTask(); tasks.OwesReadiness(t) {
 				o.says = extension.Ready.Message()
 				o.report(t, stateRunning)
 				o.says = says
@@ -373,6 +376,32 @@ func TestUpdate_neverExceedsItsParallelism(t *testing.T) {
 		}
 		if got := o.service.GetUpdateStatus().GetState(); got != swarmv1.UpdateStatus_COMPLETED || o.countUpdated() != n {
 			rt.Fatalf("the update status is %v, and %d of %d tasks have the new spec:\n%s", got, o.countUpdated(), n, o)
+		}
+	})
+}
+
+// While a replica has the previous version, no slot gets the version of a paused update unless it had it before.
+func TestPaused_neverSpreadsByScaling(t *testing.T) {
+	longtest.Check(t, func(rt *rapid.T) {
+		config := anyUpdate(rt)
+		config.FailureAction, config.MaxFailureRatio = swarmv1.UpdateConfig_PAUSE, 0
+		config.Parallelism, config.Delay = max(config.GetParallelism(), 1), seconds(60)
+		o := &randomSwarm{swarm: newSwarm(t, updating(4, config), "a", "b", "c"), rt: rt}
+		o.work()
+		o.updateSpec(newImage)
+		o.work()
+		o.report(o.of(1), stateFailed)
+		for range 20 {
+			o.applyFully()
+			o.work()
+			o.pass(time.Duration(rapid.IntRange(0, 20).Draw(rt, "seconds")) * time.Second)
+			for _, t := range o.tasks {
+				if t.GetSlot() > config.GetParallelism() && tasks.UpToDate(o.service, t) {
+					rt.Fatalf("%s has the version that has failed:\n%s", t.GetId(), o)
+				}
+			}
+			o.service.Spec = skeplabel.WithReplicas(o.service.GetSpec(), rapid.Uint64Range(0, 8).Draw(rt, "replicas"))
+			o.applyPartially()
 		}
 	})
 }

@@ -26,12 +26,12 @@ func slowRelease(t *testing.T, replicas uint64, config *swarmv1.UpdateConfig) *s
 	return w
 }
 
-func (w *swarm) expectAnswering(want int) {
+func (w *swarm) expectReady(want int) {
 	w.t.Helper()
 	w.work()
 	got := 0
 	for _, t := range w.tasks {
-		if tasks.Answers(t) && tasks.Wanted(t) {
+		if tasks.Ready(t) && tasks.Wanted(t) {
 			got++
 		}
 	}
@@ -43,11 +43,11 @@ func (w *swarm) expectAnswering(want int) {
 func TestUpdate_stopsNoFurtherTaskBeforeTheNewOneAnswers(t *testing.T) {
 	w := slowRelease(t, 3, &swarmv1.UpdateConfig{})
 	w.pass(time.Minute)
-	w.expectAnswering(2)
+	w.expectReady(2)
 
 	w.says = extension.Ready.Message()
 	w.report(w.of(1), stateRunning)
-	w.expectAnswering(3)
+	w.expectReady(3)
 	w.pass(time.Minute)
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed")
 }
@@ -59,7 +59,7 @@ func TestUpdate_pausesIfTheNewTaskNeverAnswers(t *testing.T) {
 		w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
 		for range 3 { // each deployment resumes the update
 			w.pass(time.Second)
-			w.expectAnswering(2)
+			w.expectReady(2)
 			status := w.service.GetUpdateStatus()
 			if status.GetState() != swarmv1.UpdateStatus_PAUSED || !strings.Contains(status.GetMessage(), "no connections") {
 				t.Fatalf("the status is %v, want a pause with its reason", status)
@@ -86,14 +86,14 @@ func TestUpdate_thatSupersedesAnotherStopsNoFurtherTaskBeforeANewOneAnswers(t *t
 			w := slowRelease(t, 3, &swarmv1.UpdateConfig{})
 			first(w)
 			for range 3 {
-				w.expectAnswering(2)
+				w.expectReady(2)
 				w.updateSpec(func(s *swarmv1.ServiceSpec) { s.GetTask().ForceUpdate++ })
 				w.work()
 				w.pass(10 * time.Second)
 			}
-			w.expectAnswering(2)
+			w.expectReady(2)
 			w.pass(extension.MinAnswerTime)
-			w.expectAnswering(2)
+			w.expectReady(2)
 			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
 		})
 	}
@@ -154,7 +154,7 @@ func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
 			w.service = proto.CloneOf(w.service) // the managers keep the status of the update
 			w.service.GetSpec().GetReplicated().Replicas = 1
 			w.pass(time.Second)
-			w.expectAnswering(1)
+			w.expectReady(1)
 			switch outcome {
 			case "answers":
 				w.says = extension.Ready.Message()
@@ -169,7 +169,7 @@ func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
 			}
 			for range 3 {
 				w.pass(extension.MinAnswerTime)
-				w.expectAnswering(1)
+				w.expectReady(1)
 			}
 			w.expectUpdate(want, "update")
 			if left := slices.DeleteFunc(slices.Clone(w.tasks), tasks.Ended); len(left) != 1 {
@@ -329,9 +329,9 @@ func TestUpdate_stopsNoFurtherTaskIfTheNewOneLosesItsNodeBeforeItAnswers(t *test
 				t.Fatalf("both replicas are on one node:\n%s", w)
 			}
 			w.changeNode(w.of(1).GetNodeId(), change)
-			w.expectAnswering(1)
+			w.expectReady(1)
 			w.pass(extension.MinAnswerTime)
-			w.expectAnswering(1)
+			w.expectReady(1)
 			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
 		})
 	}
@@ -379,7 +379,7 @@ func TestStartFirst_keepsTheOldTaskIfTheOrderChangesWhileTheNewOneStarts(t *test
 	w := slowRelease(t, 1, &swarmv1.UpdateConfig{Order: swarmv1.UpdateConfig_START_FIRST})
 	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.Update.Order = swarmv1.UpdateConfig_STOP_FIRST })
 	w.pass(time.Minute)
-	w.expectAnswering(1)
+	w.expectReady(1)
 }
 
 func TestDrain_waitsForTheRoomOfAStoppingTaskWhileTheUpdateIsPaused(t *testing.T) {

@@ -24,7 +24,7 @@ type Input struct {
 	Runs map[string]Run
 	// Displaced reports whether a task must stop because of a volume, for example one that is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool
-	// RollbackObstacle says why a service can no longer have its previous spec, or returns "". It may be nil.
+	// RollbackObstacle says why a service can no longer have its previous spec, or returns "".
 	RollbackObstacle func(*swarmv1.Service) string
 	// HeldBack is set while the start order keeps the service's new version from starting, if its previous
 	// version has run.
@@ -35,13 +35,13 @@ type Input struct {
 
 // Run has what the status of a task no longer shows once it has ended.
 type Run struct {
-	Since      time.Time // when it began to run, or to answer
-	OwedAnswer bool
+	Since         time.Time // when it began to run, or got ready
+	OwedReadiness bool
 }
 
 // RunOf returns the run of a running task.
 func RunOf(t *swarmv1.Task) Run {
-	return Run{Since: t.GetStatus().GetTimestamp().AsTime(), OwedAnswer: tasks.OwesAnswer(t)}
+	return Run{Since: t.GetStatus().GetTimestamp().AsTime(), OwedReadiness: tasks.OwesReadiness(t)}
 }
 
 // Nodes is an immutable snapshot of the swarm's nodes.
@@ -119,6 +119,9 @@ type planner struct {
 	job, global bool
 	constraints constraint.Set
 	update      update
+	summary     summary
+	// handOvers counts the running tasks that this plan stops for their successors.
+	handOvers int
 	// needsMoreSlots is set if the service lacks more slots than one plan may add.
 	needsMoreSlots bool
 	// stopping maps a slot to how long its next task waits for an earlier task to stop. It covers discarded
@@ -133,18 +136,18 @@ type planner struct {
 	matchesSpec map[specKey]bool // caches isCurrent
 }
 
-func newPlanner(in Input, b *buffers, plan *Plan) *planner {
+func newPlanner(in Input, stage stage, b *buffers, plan *Plan) *planner {
 	p := &planner{Input: in, buffers: b, plan: plan}
 	p.job, p.global = tasks.IsJob(in.Service), tasks.IsGlobal(in.Service)
 	// Invalid constraints match no node, and the scheduler reports them.
 	p.constraints, _ = constraint.OfTask(in.Service.GetSpec().GetTask())
-	p.loadUpdate()
+	p.loadUpdate(stage)
 	return p
 }
 
 // Reconcile returns the changes that move a service toward its spec.
 func (r *Reconciler) Reconcile(in Input) Plan {
-	p := newPlanner(in, &r.buffers, &Plan{})
+	p := newPlanner(in, stageOf(in.Service), &r.buffers, &Plan{})
 	if in.Service == nil {
 		p.discardAll()
 		return *p.plan
@@ -157,8 +160,8 @@ func (r *Reconciler) Reconcile(in Input) Plan {
 		superseded = p.reconcileService(slots)
 	}
 	if superseded {
-		// The slots were grouped for the old spec or run. They are planned once the new one is stored.
-		return Plan{Service: p.plan.Service, RequeueAt: p.plan.RequeueAt, Hints: Hints{Updating: p.update.active}}
+		// The slots were grouped for the old spec, status or run. They are planned once the new one is stored.
+		return Plan{Service: p.plan.Service, RequeueAt: p.plan.RequeueAt, Hints: Hints{Updating: p.update.stage == inProgress}}
 	}
 	for i := range slots {
 		cmp.Or(slots[i].planner, p).pruneHistory(&slots[i])
@@ -168,31 +171,42 @@ func (r *Reconciler) Reconcile(in Input) Plan {
 	return *p.plan
 }
 
-// reconcileService plans the slots of a service that is not a job, unless it rolls the service back.
-func (p *planner) reconcileService(slots []taskSlot) (rolledBack bool) {
-	rolledBack = p.evaluateUpdate(slots)
-	if rolledBack {
+// reconcileService plans the slots of a service that is not a job, unless a new update status must be stored first.
+func (p *planner) reconcileService(slots []taskSlot) (superseded bool) {
+	status := p.Service.GetUpdateStatus()
+	if p.update.stage == inProgress && status.GetStartedAt() == nil { // Docker's managers store a user's rollback so
+		p.begin(status.GetState(), status.GetReason(), status.GetMessage())
+		p.requeueNow()
 		return true
-	}
-	for i := range slots {
-		if p.isInterrupted(&slots[i]) {
-			p.update.interrupted++
-		}
-		p.update.proven = p.update.proven || p.hasProvenTask(&slots[i])
-		if p.update.answering == nil && tasks.Answers(slots[i].old) {
-			p.update.answering = slots[i].old
-		}
 	}
 	previous := p.previousPlanner()
 	for i := range slots {
-		if p.keepsPreviousVersion(&slots[i], previous) {
-			previous.adopt(&slots[i])
-		}
-		cmp.Or(slots[i].planner, p).reconcileSlot(&slots[i])
+		slots[i].progress = p.progressOf(&slots[i], previous)
 	}
-	p.continueUpdate(slots)
-	if p.needsMoreSlots {
-		p.requeueAt(p.Now)
+	p.summary = p.summarize(slots)
+
+	if culprit := p.culprit(); culprit != nil {
+		p.failUpdate(culprit)
+		p.requeueNow()
+		return true
+	}
+	for i := range slots {
+		switch slot := &slots[i]; p.versionFor(slot) {
+		case currentVersion:
+			p.reconcileSlot(slot)
+		case previousVersion:
+			previous.adopt(slot)
+			previous.reconcileSlot(slot)
+		}
+	}
+	if p.isUpdating() {
+		p.continueUpdate(slots)
+	}
+	if p.HeldBack {
+		p.requeueAt(p.Now.Add(recheckHeldBack))
+	}
+	if p.needsMoreSlots && slots[len(slots)-1].hasNewTask() {
+		p.requeueNow()
 	}
 	return false
 }
@@ -223,21 +237,15 @@ func (p *planner) add(c *Change) {
 	}
 }
 
-// mustWaitUntil reports whether a time is in the future. If so, it requests another plan at that time.
-func (p *planner) mustWaitUntil(at time.Time) bool {
-	if !at.After(p.Now) {
-		return false
-	}
-	p.requeueAt(at)
-	return true
-}
-
-// requeueAt requests another plan at that time or earlier.
+// requeueAt requests another plan at that time or earlier. It ignores a time that is not in the future.
 func (p *planner) requeueAt(at time.Time) {
-	if p.plan.RequeueAt.IsZero() || at.Before(p.plan.RequeueAt) {
+	if at.After(p.Now) && (p.plan.RequeueAt.IsZero() || at.Before(p.plan.RequeueAt)) {
 		p.plan.RequeueAt = at
 	}
 }
+
+// requeueNow requests another plan as soon as this one is applied.
+func (p *planner) requeueNow() { p.plan.RequeueAt = p.Now }
 
 // maxClockSkew is how far a stored time may be in the future. A later time is assumed to be from a
 // leader with a wrong clock.

@@ -26,8 +26,9 @@ const (
 // replacement. A task that fails before its start, for example on a missing image, would then be replaced in a
 // tight loop, so restart also waits until the last task is one restart delay old.
 func (p *planner) restart(slot *taskSlot) {
-	last := slot.last
-	if p.needsRestartDelay(last) && p.mustWaitUntil(p.deadline(created(last), p.restartDelay(last))) {
+	due := p.deadline(created(slot.last), p.restartDelay(slot.last))
+	if p.needsRestartDelay(slot.last) && due.After(p.Now) {
+		p.requeueAt(due)
 		return
 	}
 	p.place(slot)

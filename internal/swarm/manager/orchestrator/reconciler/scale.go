@@ -135,10 +135,9 @@ func (p *planner) removeLeastUseful(slots []taskSlot, want int) []taskSlot {
 			interleave(order, label)
 		}
 	}
-	oldAnswers := slices.ContainsFunc(order[:want], func(r rankedSlot) bool { return tasks.Answers(r.slot.old) })
+	keepsReadyOld := slices.ContainsFunc(order[:want], func(r rankedSlot) bool { return tasks.Ready(r.slot.old) })
 	for _, r := range order[want:] {
-		if oldAnswers && p.isOnTrial(r.slot) {
-			p.update.keepsSurplus = true
+		if keepsReadyOld && p.decidesUpdate(r.slot) {
 			continue
 		}
 		for _, t := range r.slot.tasks {
@@ -149,14 +148,13 @@ func (p *planner) removeLeastUseful(slots []taskSlot, want int) []taskSlot {
 	return slices.DeleteFunc(slots, func(slot taskSlot) bool { return slot.tasks == nil })
 }
 
-// isOnTrial reports whether a slot is about to show whether the update's new version works. If it were removed now,
-// the update would try that version again on a replica that answers.
-func (p *planner) isOnTrial(slot *taskSlot) bool {
-	if !p.update.active || p.toleratesFailures() || tasks.Serves(slot.old) {
+// decidesUpdate reports whether a slot is about to show whether the update's new version works. If it were removed now,
+// the update would try that version again on a replica that is ready.
+func (p *planner) decidesUpdate(slot *taskSlot) bool {
+	if p.update.stage != inProgress || p.update.toleratesFailures() || tasks.Serves(slot.old) {
 		return false
 	}
-	hasFailed := tasks.EndedItself(slot.updated) && p.countsAsFailure(slot.updated)
-	return hasFailed || tasks.OwesAnswer(slot.current)
+	return slot.failed != nil || slot.verdict == gettingReady || slot.verdict == overdue
 }
 
 // rankedSlot is a candidate for removal.
@@ -169,7 +167,7 @@ type rankedSlot struct {
 
 // idleness ranks a slot by how little it does for its service: 0 if it has a task that serves.
 func (p *planner) idleness(slot *taskSlot) int {
-	hasFailedVersion := p.update.paused && slot.old == nil
+	hasFailedVersion := p.update.stage == paused && slot.old == nil
 	switch {
 	case (tasks.Serves(slot.current) || tasks.Serves(slot.old)) && !hasFailedVersion:
 		return 0

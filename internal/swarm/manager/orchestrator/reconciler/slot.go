@@ -15,14 +15,18 @@ type taskSlot struct {
 	number uint64
 	node   *swarmv1.Node   // global services only
 	tasks  []*swarmv1.Task // oldest first, without discarded tasks
-	phase  phase
 
 	current *swarmv1.Task // the active task with the service's current spec
 	old     *swarmv1.Task // the active task with an earlier spec
 	last    *swarmv1.Task // the newest inactive task, preferring those not yet marked for shutdown
-	updated *swarmv1.Task // the first task that the latest update created here
+	updated *swarmv1.Task // the first task that the latest update created here; nil while it is paused
+	failed  *swarmv1.Task // that first task, if it has failed an unfinished update
 
-	planner *planner // nil unless the slot keeps the previous version; see paused.go
+	verdict  verdict // on current
+	phase    phase
+	progress progress
+
+	planner *planner // nil unless the slot keeps the previous version; see previous.go
 	change  *Change  // nil if the plan leaves the slot as it is
 }
 
@@ -54,6 +58,9 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 	if slot.phase != unavailable && slot.phase != complete {
 		p.stopSurplus(slot)
 	}
+	if slot.hasOverlap() {
+		p.watchOverlap(slot)
+	}
 	switch slot.phase {
 	case empty:
 		p.place(slot)
@@ -74,11 +81,11 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 		switch {
 		case p.isRolledBackSuccessor(slot.old):
 			p.replace(slot)
-		case p.update.paused:
+		case p.update.stage == paused:
 			p.startIfDue(slot, slot.old)
 		}
 	case retrying:
-		if !p.update.paused && p.mayRestart(slot, slot.last) {
+		if p.update.stage != paused && p.mayRestart(slot, slot.last) {
 			p.restart(slot)
 		} else {
 			p.startIfDue(slot, slot.old)
@@ -93,8 +100,21 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 	}
 }
 
-// classify sets slot.current, old, last and updated, and derives slot.phase from them.
+// classify derives the fields of a slot from its tasks, except for its progress.
 func (p *planner) classify(slot *taskSlot) {
+	first := p.findUpdatedTask(slot)
+	if p.update.isUnfinished() && tasks.Ended(first) && p.judgeEnded(slot, first) == failed {
+		slot.failed = first
+	}
+	if p.update.stage != paused {
+		slot.updated = first
+	}
+	p.assignRoles(slot)
+}
+
+// assignRoles sets slot.current, old and last, and derives the verdict and the phase from them.
+func (p *planner) assignRoles(slot *taskSlot) {
+	slot.current, slot.old, slot.last = nil, nil, nil
 	for _, t := range slot.tasks {
 		switch {
 		case !tasks.Wanted(t):
@@ -112,7 +132,7 @@ func (p *planner) classify(slot *taskSlot) {
 			slot.old = p.furtherAlong(slot, slot.old, t)
 		}
 	}
-	slot.updated = p.findUpdatedTask(slot)
+	slot.verdict, _ = p.judge(slot, slot.current)
 	slot.phase = p.phaseOf(slot)
 }
 
@@ -157,7 +177,7 @@ func (p *planner) furtherAlong(slot *taskSlot, older, newer *swarmv1.Task) *swar
 	switch {
 	case older == nil, b > a:
 		return newer
-	case b < a, tasks.Running(newer) && !p.isReady(slot, newer):
+	case b < a, tasks.Running(newer) && !p.canTakeOver(slot, newer):
 		return older
 	}
 	return newer
@@ -184,7 +204,7 @@ func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 		return
 	}
 	notes := extension.NotesOf(t)
-	notes.UpdateFailed = p.update.newFailures[t]
+	notes.UpdateFailed = t == slot.failed
 	notes.Unstarted = extension.Predecessor(t) != ""
 	if slices.ContainsFunc(slot.tasks, func(next *swarmv1.Task) bool { return succeeds(next, t) }) {
 		notes.StoppedAt = p.Now.UTC()
@@ -196,21 +216,22 @@ func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 func (p *planner) place(slot *taskSlot) {
 	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
-	// The task must answer even if its own slot has none that does, because the update goes on to other slots.
-	notes.AnswerWithin = max(p.answerTime(slot, t), tasks.AnswerTime(t, p.update.answering, p.update.config))
+	// The task owes readiness even if only another slot has a ready task, because the update goes on to other slots.
+	notes.AnswerWithin = max(p.readyTimeout(slot, t), tasks.AnswerTime(t, p.summary.readyOld, p.update.config))
 	notes.NeedsRoom = p.update.startFirst && !p.global && tasks.Running(slot.old) && p.Nodes.BlocksZone(slot.old, t)
 	overlaps := p.update.startFirst && !notes.NeedsRoom
 	if overlaps {
 		slot.overlap(&notes)
 	}
-	// Not for MustAnswer: while no task answers, nothing is gained by failing this one.
-	notes.AnswerWithin = max(notes.AnswerWithin, p.inheritedAnswerTime(slot, t))
+	// Not for MustAnswer: while no task is ready, nothing is gained by failing this one.
+	notes.AnswerWithin = max(notes.AnswerWithin, p.inheritedReadyTimeout(slot, t))
 	if !overlaps && tasks.Running(slot.old) {
 		slot.succeed(t, notes)
 		return
 	}
 	extension.SetNotes(t, notes)
-	if p.mustWaitUntil(p.startTime(slot, nil)) {
+	if start := p.startTime(slot, nil); start.After(p.Now) {
+		p.requeueAt(start)
 		t.DesiredState = swarmv1.TaskState_READY
 	}
 	slot.edit().Place = t
@@ -228,10 +249,14 @@ func (p *planner) startIfDue(slot *taskSlot, t *swarmv1.Task) {
 	if p.global && tasks.NodeDown(slot.node) {
 		return // the node may return with the slot's earlier task still running
 	}
-	prepared := t.GetDesiredState() < swarmv1.TaskState_RUNNING
-	if prepared && !p.mustWaitUntil(p.startTime(slot, t)) {
-		slot.edit().Start = t
+	if t.GetDesiredState() >= swarmv1.TaskState_RUNNING {
+		return
 	}
+	if start := p.startTime(slot, t); start.After(p.Now) {
+		p.requeueAt(start)
+		return
+	}
+	slot.edit().Start = t
 }
 
 // edit returns the slot's change, which it creates on first use.

@@ -35,20 +35,40 @@ func (slot *taskSlot) overlap(notes *extension.TaskNotes) {
 	}
 }
 
+// hasOverlap reports whether a slot has several tasks that are not told to stop.
+func (slot *taskSlot) hasOverlap() bool {
+	first := slices.IndexFunc(slot.tasks, tasks.Wanted)
+	return slices.ContainsFunc(slot.tasks[first+1:], tasks.Wanted)
+}
+
+// watchOverlap requests a plan for the time at which one task of a slot may have to give way to another.
+func (p *planner) watchOverlap(slot *taskSlot) {
+	for _, t := range slot.tasks {
+		_, until := p.judge(slot, t)
+		p.requeueAt(until)
+		if p.update.startFirst && isPending(t) {
+			p.requeueAt(p.expectsRoomUntil(t, p.Tasks))
+		}
+	}
+}
+
 // startFirst starts the new task of a slot beside the old one. If the old one blocks it, or the order has become
 // stop-first, a successor takes its place.
 func (p *planner) startFirst(slot *taskSlot) {
-	if p.isOvertaken(slot, slot.current) {
+	if slot.verdict == overtaken {
 		p.retryIfOverdue(slot)
 		return
 	}
 	needsSuccessor := !slot.isStopping(slot.old) && (p.hasChangedOrder(slot) || p.blocksNewTask(slot))
 	if !needsSuccessor {
+		if slot.lacksRoom() {
+			p.requeueAt(p.Now.Add(recheckBlocked))
+		}
 		p.startIfDue(slot, slot.current)
 		return
 	}
 	p.stop(slot, slot.current)
-	if p.update.paused || !slot.acceptsTasks() {
+	if p.update.stage == paused || !slot.acceptsTasks() {
 		return
 	}
 	notes := extension.NotesOf(slot.current)
@@ -56,14 +76,14 @@ func (p *planner) startFirst(slot *taskSlot) {
 	slot.succeed(p.newTask(slot), notes)
 }
 
-// retryIfOverdue stops an overtaken task that has not answered in time. The next one fails unless it answers.
+// retryIfOverdue stops an overtaken task that has not got ready in time. Its agent does not know of that limit. The next
+// task owes readiness.
 func (p *planner) retryIfOverdue(slot *taskSlot) {
-	t := slot.current
-	if p.mustWaitUntil(p.deadline(stateSince(t), p.answerTime(slot, t))) {
+	if _, until := p.judge(slot, slot.current); until.After(p.Now) {
 		return
 	}
-	p.stop(slot, t)
-	if !p.update.paused {
+	p.stop(slot, slot.current)
+	if p.update.stage != paused {
 		p.place(slot)
 	}
 }
@@ -76,7 +96,7 @@ func (p *planner) keepsOldTask(slot *taskSlot) bool {
 	}
 	// A task that was told to start keeps the order that it had then.
 	keptOrder := tasks.Running(slot.old) && mayRunAlready(slot.current) && !p.mustStopFirst()
-	return (p.update.startFirst || keptOrder) && !p.isReady(slot, slot.current)
+	return (p.update.startFirst || keptOrder) && !p.canTakeOver(slot, slot.current)
 }
 
 // hasChangedOrder reports whether the order has become stop-first before the slot's new task could start.
@@ -95,33 +115,20 @@ const recheckBlocked = 3 * time.Second
 // blocksNewTask reports whether the new task can only be placed after the old one has stopped, because both need
 // the same host port, memory, GPU or the like.
 func (p *planner) blocksNewTask(slot *taskSlot) bool {
-	noAddress := needsAddressOf(slot.current, slot.old)
-	if !noAddress && !extension.Unschedulable(slot.current.GetStatus()) {
+	if !slot.lacksRoom() || p.mayGetRoom(slot.current) {
 		return false
 	}
-	if !p.mayGetRoom(slot.current) && (noAddress || p.Nodes.Blocks(slot.old, slot.current)) {
-		return true
-	}
-	p.requeueAt(p.Now.Add(recheckBlocked))
-	return false
+	return needsAddressOf(slot.current, slot.old) || p.Nodes.Blocks(slot.old, slot.current)
 }
 
-// placementTime is how long the scheduler may take to use the resources of a task that has ended.
-const placementTime = time.Second
+// lacksRoom reports whether the new task gets no node, or no address beside the old one.
+func (slot *taskSlot) lacksRoom() bool {
+	return extension.Unschedulable(slot.current.GetStatus()) || needsAddressOf(slot.current, slot.old)
+}
 
-// mayGetRoom reports whether a task that the update has replaced is still stopping, or has just ended. Its resources
-// may be all that next needs.
+// mayGetRoom reports whether next may yet get the resources of a task that the update has replaced, in any slot.
 func (p *planner) mayGetRoom(next *swarmv1.Task) bool {
-	unfinished := p.update.active || p.update.paused // a version that is held back counts as paused
-	return unfinished && slices.ContainsFunc(p.Tasks, func(t *swarmv1.Task) bool {
-		if tasks.Wanted(t) {
-			return false
-		}
-		if t.GetStatus().GetState() == swarmv1.TaskState_SHUTDOWN && stateSince(t).After(created(next)) {
-			return p.mustWaitUntil(p.deadline(stateSince(t), placementTime))
-		}
-		return tasks.Occupies(t) && p.isWorthWaitingFor(t) && p.mustWaitUntil(p.deadline(created(next), stopTimeout(t)))
-	})
+	return p.update.isUnfinished() && p.expectsRoomUntil(next, p.Tasks).After(p.Now)
 }
 
 // isRebalancing reports whether t is starting on another node to replace the slot's running task.
@@ -136,7 +143,7 @@ func (p *planner) isRebalancing(slot *taskSlot, t *swarmv1.Task) bool {
 
 // staysWhileDraining reports whether t keeps running on a drained node until its replacement is ready.
 // This applies to start-first services. A drained node must become empty, so t is stopped anyway if the
-// replacement fits on no node. If the replacement fails, t stays only if it answers and there is another attempt.
+// replacement fits on no node. If the replacement fails, t stays only if it is ready and there is another attempt.
 func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
 	if !p.mayOutlastDrain(t) {
 		return false
@@ -144,15 +151,15 @@ func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
 	oldestRunning := slot.tasks[slices.IndexFunc(slot.tasks, func(t *swarmv1.Task) bool {
 		return tasks.Wanted(t) && tasks.Running(t)
 	})]
-	if t != oldestRunning || p.isReady(slot, slot.old) {
+	if t != oldestRunning || p.canTakeOver(slot, slot.old) {
 		return false // another task of the slot serves meanwhile
 	}
 	if next := cmp.Or(slot.current, slot.old); next != nil {
-		fitsNowhere := isPending(next) && !extension.WaitsForOthers(next.GetStatus()) && !p.mayGetRoom(next)
-		return !fitsNowhere && !succeeds(next, t) && !p.isReady(slot, next)
+		isStuck := isPending(next) && !extension.WaitsForOthers(next.GetStatus()) && !p.mayGetRoom(next)
+		return !isStuck && !succeeds(next, t) && !p.canTakeOver(slot, next)
 	}
 	replacementFailed := tasks.EndedItself(slot.last)
-	return (!replacementFailed || tasks.Answers(t)) && p.mayRestart(slot, slot.last)
+	return (!replacementFailed || tasks.Ready(t)) && p.mayRestart(slot, slot.last)
 }
 
 // mayOutlastDrain reports whether t is a task of a start-first service that still runs on a drained node.

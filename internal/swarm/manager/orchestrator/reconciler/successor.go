@@ -32,7 +32,7 @@ func succeeds(next, old *swarmv1.Task) bool {
 
 // handOver stops the predecessor of slot.current as soon as slot.current could start in its place.
 func (p *planner) handOver(slot *taskSlot) {
-	if p.update.paused {
+	if p.update.stage == paused {
 		p.stop(slot, slot.current) // a paused update stops no further running task
 		return
 	}
@@ -41,17 +41,19 @@ func (p *planner) handOver(slot *taskSlot) {
 		p.place(slot)
 		return
 	}
-	p.update.handingOver = true
 	if !tasks.Prepared(slot.current) && !needsAddressOf(slot.current, slot.old) {
 		return
 	}
-	nodeDown := p.global && tasks.NodeDown(slot.node)
-	if nodeDown || p.mustWaitUntil(p.startTime(slot, slot.current)) {
+	if p.global && tasks.NodeDown(slot.node) {
+		return
+	}
+	if start := p.startTime(slot, slot.current); start.After(p.Now) {
+		p.requeueAt(start)
 		return
 	}
 	// continueUpdate limits only the first attempt in each slot. Later ones may all succeed at once.
-	if p.batchSize(1, p.update.interrupted) > 0 {
-		p.update.interrupted++
+	if p.update.allowsAnother(p.summary.interrupted + p.handOvers) {
+		p.handOvers++
 		p.stop(slot, slot.old)
 	}
 }
@@ -64,17 +66,18 @@ func needsAddressOf(next, old *swarmv1.Task) bool {
 	})
 }
 
-// isInterrupted reports whether the slot's predecessor is gone, and its successor does not serve yet.
-func (p *planner) isInterrupted(slot *taskSlot) bool {
-	starting := slot.phase == upToDate && (!tasks.Running(slot.current) || p.isAwaited(slot.current))
-	return starting && extension.NotesOf(slot.current).Succeeds != "" && slot.acceptsTasks()
+// isInterrupted reports whether the slot's predecessor is gone, and its successor has yet to run or to get ready.
+func (slot *taskSlot) isInterrupted() bool {
+	if slot.phase != upToDate || slot.progress == vacant || !slot.acceptsTasks() {
+		return false
+	}
+	return (!tasks.Running(slot.current) || slot.verdict == gettingReady) && extension.NotesOf(slot.current).Succeeds != ""
 }
 
 // isRolledBackSuccessor reports whether an outdated task was about to bring its slot the version that is being rolled
 // back. It is replaced whatever the parallelism, because its predecessor no longer serves.
 func (p *planner) isRolledBackSuccessor(t *swarmv1.Task) bool {
-	isPaused := p.Service.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_PAUSED
-	return (p.isRollingBack() || isPaused) && extension.Predecessor(t) != ""
+	return p.update.rollback && p.update.isUnfinished() && extension.Predecessor(t) != ""
 }
 
 // isAbandoned reports whether t never started and has an outdated spec, as after a rollback. The slot

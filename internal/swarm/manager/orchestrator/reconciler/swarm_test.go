@@ -49,6 +49,8 @@ type swarm struct {
 	blocked bool
 	// zoneBlocked is whether the next task fits only in another zone meanwhile.
 	zoneBlocked bool
+	// unschedulable reports whether a task fits on no node. It may be nil.
+	unschedulable func(*swarmv1.Task) bool
 	// heldBack is whether the start order keeps the new version from starting.
 	heldBack bool
 	// obstacle is why the service cannot have its previous spec.
@@ -234,6 +236,10 @@ func (w *swarm) work() {
 
 func (w *swarm) advance(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
+	if state < stateAssigned && w.unschedulable != nil && w.unschedulable(t) {
+		w.report(t, swarmv1.TaskState_PENDING).Status.Err = extension.NoSuitableNodeMessage("")
+		return state == stateNew
+	}
 	if state < stateAssigned && t.GetNodeId() == "" && t.GetDesiredState() <= stateComplete {
 		node := w.chooseNode()
 		if node == "" {

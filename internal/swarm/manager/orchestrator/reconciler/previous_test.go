@@ -216,7 +216,7 @@ func TestPaused_scalesWithThePreviousVersion(t *testing.T) {
 	w.report(w.of(1), stateFailed)
 	w.pass(10 * time.Second)
 	w.work() // the new version has just started again in slot 1
-	for _, replicas := range []uint64{4, 3} {
+	for _, replicas := range []uint64{4, 3, 0, 3} {
 		w.service.Spec = skeplabel.WithReplicas(w.service.GetSpec(), replicas) // as the autoscaler does
 		w.work()
 		w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
@@ -226,27 +226,51 @@ func TestPaused_scalesWithThePreviousVersion(t *testing.T) {
 				previous++
 			}
 		}
-		if previous != 3 {
-			t.Fatalf("%d of %d replicas have the previous version, want 3:\n%s", previous, replicas, w)
+		if want := int(min(replicas, 3)); previous != want {
+			t.Fatalf("%d of %d replicas have the previous version, want %d:\n%s", previous, replicas, want, w)
 		}
 	}
 }
 
-func TestPaused_scalesWithTheNewVersionOnceThatServes(t *testing.T) {
-	w := newSwarm(t, updating(2, &swarmv1.UpdateConfig{Parallelism: 1, Delay: seconds(60)}), "a", "b", "c")
-	w.work()
-	kept := w.of(2)
-	w.updateSpec(newImage)
-	w.work()
-	w.report(w.of(1), stateFailed)
-	w.pass(10 * time.Second)
-	w.work()
-	w.pass(minUptime)
-	w.service.Spec = skeplabel.WithReplicas(w.service.GetSpec(), 3)
-	w.work()
-	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
-	if w.of(3).GetSpec() != w.service.GetSpec().GetTask() || w.stopped(kept) {
-		t.Errorf("want the new version in the new slot only:\n%s", w)
+func TestPaused_choosesTheVersionOfAnAddedReplica(t *testing.T) {
+	const previous, current, none = "web:1", "web:1+", ""
+	shared := []*swarmv1.Mount{{Type: swarmv1.Mount_BIND, Source: "/data"}}
+	own := []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: "data-{{.Task.Slot}}"}}
+	for name, c := range map[string]struct {
+		replicas uint64
+		mounts   []*swarmv1.Mount
+		uptime   time.Duration // of the new version, since its crash
+		want     string
+	}{
+		"another replica has the previous version": {2, shared, time.Hour, previous},
+		"the only replica is between crashes":      {1, nil, 0, previous},
+		"the only replica has recovered":           {1, own, minUptime, current},
+		"the only replica may have migrated files": {1, shared, 0, none},
+		"each replica has its own volume":          {2, own, time.Hour, none},
+	} {
+		t.Run(name, func(t *testing.T) {
+			spec := updating(c.replicas, &swarmv1.UpdateConfig{Parallelism: 1, Delay: seconds(60)})
+			spec.GetTask().GetContainer().Mounts = c.mounts
+			w := newSwarm(t, spec, "a", "b", "c")
+			w.work()
+			w.updateSpec(newImage)
+			w.work()
+			w.report(w.of(1), stateFailed)
+			w.pass(10 * time.Second)
+			w.work()
+			w.pass(c.uptime)
+			before := len(w.tasks)
+			w.service.Spec = skeplabel.WithReplicas(w.service.GetSpec(), c.replicas+1)
+			w.work()
+			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+			got := none
+			for _, added := range w.tasks[before:] {
+				got += added.GetSpec().GetContainer().GetImage()
+			}
+			if got != c.want {
+				t.Errorf("the new tasks have the image %q, want %q:\n%s", got, c.want, w)
+			}
+		})
 	}
 }
 

@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -21,45 +20,65 @@ import (
 // ready without any event for this one.
 const recheckHeldBack = 3 * time.Second
 
+// version is the version of the service that the next task of a slot gets.
+type version uint8
+
+const (
+	currentVersion version = iota
+	previousVersion
+	noVersion // the slot stays empty until a user resumes, corrects or rolls back the update
+)
+
+// versionFor chooses the version of a slot. A replica that is added does not get a version that has failed, unless that
+// version has taken over all replicas and has recovered.
+func (p *planner) versionFor(slot *taskSlot) version {
+	isAdded := slot.phase == empty && !p.global
+	hasTakenOver := p.summary.hasNew && !p.summary.hasOld
+	switch {
+	case slot.progress == keptBack:
+		return previousVersion
+	case !isAdded, !p.hasFailedRelease(), hasTakenOver && p.summary.recovered:
+		return currentVersion
+	case p.Service.GetPreviousSpec() == nil:
+		return noVersion
+	case localvolume.OwnVolume(p.Service) != "", hasTakenOver && p.mayBeMigrating(p.summary.readyOld):
+		return noVersion // the previous version could get data that the new one has migrated
+	}
+	return previousVersion
+}
+
+// hasFailedRelease reports whether an update is paused. If a rollback is paused, the previous version is no better.
+func (p *planner) hasFailedRelease() bool { return p.update.stage == paused && !p.update.rollback }
+
 // previousPlanner returns a planner for the service's previous version, or nil unless an update is paused
 // or held back.
 func (p *planner) previousPlanner() *planner {
-	s := cmp.Or(p.plan.Service, p.Service) // this plan may pause it
-	paused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
-	if (!paused && !p.HeldBack) || s.GetPreviousSpec() == nil {
+	s := p.Service
+	if (!p.hasFailedRelease() && !p.HeldBack) || s.GetPreviousSpec() == nil {
 		return nil
-	}
-	if !paused {
-		p.requeueAt(p.Now.Add(recheckHeldBack))
 	}
 	in := p.Input
 	in.Service = swarmv1.Shallow(s)
 	in.Service.Spec, in.Service.SpecVersion = s.GetPreviousSpec(), s.GetPreviousSpecVersion()
 	in.Service.Endpoint = nil // it is that of the new version
-	previous := newPlanner(in, p.buffers, p.plan)
-	previous.update.paused, previous.update.active, previous.update.tracked = true, false, false
+	previous := newPlanner(in, paused, p.buffers, p.plan)
 	previous.stopping, previous.discardedAt = p.stopping, p.discardedAt
-	previous.update.newFailures = p.update.newFailures
 	return previous
 }
 
 // keepsPreviousVersion reports whether the slot still has a task of the previous version or an earlier one, or no
 // newer version has run since. A slot never returns from a newer version, which may have migrated its data.
 func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
-	if previous == nil {
-		return false
-	}
-	if !p.update.paused && tasks.Running(slot.old) {
+	isPaused := p.update.stage == paused
+	switch {
+	case !isPaused && tasks.Running(slot.old):
 		return false // the new version waits beside it
-	}
-	if slot.current != nil && (p.update.paused || tasks.WasAssigned(slot.current)) {
+	case slot.current != nil && (isPaused || tasks.WasAssigned(slot.current)):
 		return false
-	}
-	if len(slot.tasks) == 0 && p.global { // a new node; a version that is held back could not start there
-		return !p.update.paused && previous.constraints.Match(slot.node)
-	}
-	if len(slot.tasks) == 0 { // the autoscaler has added it
-		return !p.update.proven && localvolume.OwnVolume(p.Service) == ""
+	case len(slot.tasks) == 0 && p.global: // a version that is held back could not start on the new node
+		return !isPaused && previous.constraints.Match(slot.node)
+	case len(slot.tasks) == 0: // for a paused update, see versionFor
+		return !isPaused && localvolume.OwnVolume(p.Service) == ""
 	}
 	isOld := func(t *swarmv1.Task) bool {
 		earlier := t.GetSpecVersion().GetIndex() < previous.Service.GetSpecVersion().GetIndex()
@@ -81,9 +100,10 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 	return false
 }
 
-// hasProvenTask reports whether a slot of a paused update serves with the new version, and is not between crashes.
-func (p *planner) hasProvenTask(slot *taskSlot) bool {
-	return p.update.paused && tasks.Serves(slot.current) && p.Now.Sub(stateSince(slot.current)) >= minUptime
+// hasRecovered reports whether a slot of a paused update serves with the new version, and is not between crashes.
+func (p *planner) hasRecovered(slot *taskSlot) bool {
+	serves := p.update.stage == paused && tasks.Serves(slot.current)
+	return serves && p.Now.Sub(stateSince(slot.current)) >= max(minUptime, p.update.monitorPeriod())
 }
 
 // maxVainRestarts is how often a slot restarts a previous version that has never worked there. After that it gets
@@ -96,44 +116,12 @@ func hasAlwaysFailed(t *swarmv1.Task) bool {
 	return tasks.EndedItself(t) && notes.EarlyEnds >= maxVainRestarts && notes.EarlyEnds == notes.Restarts
 }
 
-// countOnProbation returns the number of slots that are on probation, and not in flight anyway.
-func (p *planner) countOnProbation(slots []taskSlot) (n uint64) {
-	for i := range slots {
-		if p.isOnProbation(&slots[i]) && !p.isInFlight(&slots[i]) {
-			n++
-		}
-	}
-	return n
-}
-
-// isOnProbation reports whether a slot has yet to show that it works: its task owes an answer, or it has failed with
-// the current spec before. An update that is resumed waits for that, or each attempt would cost one more replica.
-// The wait ends, because the next failure pauses the update.
-func (p *planner) isOnProbation(slot *taskSlot) bool {
-	begins := p.Service.GetUpdateStatus() == nil // only the next plan can pause it
-	if p.isAwaited(slot.current) || (begins && tasks.OwesAnswer(slot.current)) {
-		return true
-	}
-	if p.toleratesFailures() {
-		return false
-	}
-	if slot.phase == ended {
-		return slot.updated == nil && tasks.EndedItself(slot.last) && p.mayRestart(slot, slot.last)
-	}
-	decided := slot.updated != nil && slot.updated != slot.current
-	if decided || !tasks.Running(slot.current) || extension.NotesOf(slot.current).Restarts == 0 {
-		return false
-	}
-	return p.mustWaitUntil(p.monitorEnd(slot.current))
-}
-
 // adopt makes a slot one of this planner's version of the service.
 func (p *planner) adopt(slot *taskSlot) {
-	kept := slot.tasks
 	if held := slot.current; held != nil { // it has no node
 		p.stop(slot, held)
-		kept = slices.DeleteFunc(slices.Clone(kept), func(t *swarmv1.Task) bool { return t == held })
+		slot.tasks = slices.DeleteFunc(slices.Clone(slot.tasks), func(t *swarmv1.Task) bool { return t == held })
 	}
-	*slot = taskSlot{number: slot.number, node: slot.node, tasks: kept, planner: p, change: slot.change}
-	p.classify(slot)
+	slot.planner, slot.updated = p, nil
+	p.assignRoles(slot)
 }
