@@ -161,6 +161,25 @@ func TestNew_retriesWhatHasStalled(t *testing.T) {
 	w.want(file, "retry job shop_migrate: runs again", "retry service shop_web: its paused update is resumed")
 }
 
+func TestNew_restartsNothingToScaleAPausedService(t *testing.T) {
+	w := newWorld(t).deploy("services: {web: {image: a}}")
+	w.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+	if p := w.want("services: {web: {image: a, deploy: {replicas: 3}}}"); p.Services[0].Restart {
+		t.Errorf("the plan restarts the service: %s", p)
+	}
+}
+
+func TestNew_retriesWithTheReplicasOfTheAutoscaler(t *testing.T) {
+	const file = "services: {web: {image: a, deploy: {replicas: 2, resources: {limits: {cpus: '1'}}, " +
+		"labels: {skep.autoscale: 2-10 cpu=70%}}}}"
+	w := newWorld(t).deploy(file)
+	*w.Services[0].Spec.Mode.Replicated.Replicas = 5
+	w.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+	if got := *w.want(file, "is resumed").Services[0].Spec.Mode.Replicated.Replicas; got != 5 {
+		t.Errorf("the retry asks for %d replicas, want 5", got)
+	}
+}
+
 func TestNew_ordersServicesByTheirDependencies(t *testing.T) {
 	newWorld(t).want("services: {a: {image: a, depends_on: [c]}, b: {image: a}, c: {image: a, deploy: {labels: {skep.after: b}}}}",
 		"shop_b (a) create service shop_c (a), after shop_b create service shop_a (a), after shop_c")

@@ -200,8 +200,9 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 		s.Restart = false
 	case hasStalled(s.Old, own) && s.Action == Keep:
 		s.Action, s.Restart = Retry, true
-	case hasStalled(s.Old, own):
-		s.Restart = true
+		s.Spec.Mode = s.Old.Spec.Mode // another number than the autoscaler's would count as scaling
+	case hasStalled(s.Old, own): // scaling leaves an update paused
+		s.Restart = !tasks.SameSpec(old, skeplabel.WithReplicas(spec, old.GetReplicated().GetReplicas()))
 	}
 	return validate.ServiceUpdate(old, spec)
 }

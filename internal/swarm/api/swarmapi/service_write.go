@@ -174,7 +174,8 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	if swarmv1.UpdatePaused(answer.GetService()) {
 		warnings = append(warnings, "the update of the service stays paused; repeating this command resumes it, "+
-			"and replaces a replica that works: roll the service back, or correct it")
+			"and replaces a replica that works: roll the service back, or correct it. Until then, added replicas "+
+			"get the previous version, or do not start if the new one may have changed their data")
 	}
 	if asked, got := request.Spec.GetReplicated().GetReplicas(), answer.GetService().GetSpec().GetReplicated().GetReplicas(); asked != got && request.Rollback == swarmv1.UpdateServiceRequest_NONE {
 		warnings = append(warnings, fmt.Sprintf("the service keeps %d replicas: its label %s decides how many there are", got, skeplabel.Autoscale))
