@@ -26,7 +26,7 @@ type version uint8
 const (
 	currentVersion version = iota
 	previousVersion
-	noVersion // the slot stays empty until a user resumes, corrects or rolls back the update
+	noVersion // neither is safe, so the slot stays empty
 )
 
 // versionFor chooses the version of a slot. A replica that is added does not get a version that has failed, unless that

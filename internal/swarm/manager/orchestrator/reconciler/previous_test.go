@@ -267,6 +267,9 @@ func TestPaused_choosesTheVersionOfAnAddedReplica(t *testing.T) {
 			for _, added := range w.tasks[before:] {
 				got += added.GetSpec().GetContainer().GetImage()
 			}
+			if got == none && w.again.IsZero() {
+				t.Error("no plan is due that would notice a recovery")
+			}
 			if got != c.want {
 				t.Errorf("the new tasks have the image %q, want %q:\n%s", got, c.want, w)
 			}

@@ -197,6 +197,8 @@ func (p *planner) reconcileService(slots []taskSlot) (superseded bool) {
 		case previousVersion:
 			previous.adopt(slot)
 			previous.reconcileSlot(slot)
+		case noVersion:
+			p.requeueAt(p.Now.Add(minUptime)) // the new version may recover without any event
 		}
 	}
 	if p.isUpdating() {

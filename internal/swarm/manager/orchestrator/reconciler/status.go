@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -154,16 +153,17 @@ func (p *planner) outcome(slots []taskSlot) (remark string, worksNowhere bool) {
 			unplaced++
 		}
 	}
-	describe := func(n int, what string) string {
-		if n == 0 {
-			return ""
-		}
-		return fmt.Sprintf(", but %d of %d tasks %s; see docker service ps", n, len(slots), what)
+	const format = ", but %d of %d tasks %s; see docker service ps"
+	switch {
+	case left > 0:
+		remark = fmt.Sprintf(format, left, len(slots), "were not replaced")
+	case closed > 0:
+		remark = fmt.Sprintf(format, closed, len(slots), "accept no connections")
+	case crashed > 0:
+		remark = fmt.Sprintf(format, crashed, len(slots), "ended soon after their start")
+	case unplaced > 0:
+		remark = fmt.Sprintf(format, unplaced, len(slots), "fit on no node")
 	}
-	remark = cmp.Or(
-		describe(left, "were not replaced"), describe(closed, "accept no connections"),
-		describe(crashed, "ended soon after their start"), describe(unplaced, "fit on no node"),
-	)
 	return remark, remark != "" && left+closed+crashed+unplaced == len(slots)
 }
 

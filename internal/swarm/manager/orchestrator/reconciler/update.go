@@ -16,7 +16,7 @@ const (
 	contentDelay = 2 * time.Second
 )
 
-// update is the service's latest update or rollback, as it is stored. It does not change during a plan.
+// update is the service's latest update or rollback. It does not change during a plan.
 type update struct {
 	config     *swarmv1.UpdateConfig
 	stage      stage
