@@ -34,7 +34,8 @@ type Omitted struct {
 func (p *planner) hints(slots []taskSlot) Hints {
 	h := Hints{Updating: p.isUpdating() || p.HeldBack}
 	replicated := !p.job && !p.global
-	h.Independent = replicated && !h.Updating && p.update.stage != paused && !p.needsMoreSlots
+	readsOtherSlots := h.Updating || p.update.stage == paused || p.summary.hasOld
+	h.Independent = replicated && !readsOtherSlots && !p.needsMoreSlots
 	if !h.Independent || p.plan.RequeueAt.IsZero() {
 		return h
 	}

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -91,4 +92,16 @@ func describe(changes []*Change) (lines []string) {
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+// A task that restarts in another slot owes readiness because of the outdated one.
+func TestHints_slotsDependOnAnOutdatedTask(t *testing.T) {
+	w := newSwarm(t, startFirst(1), "a")
+	w.work()
+	w.updateSpec(newImage)
+	w.settle()
+	w.service.UpdateStatus = nil
+	if w.reconcile().Hints.Independent {
+		t.Errorf("the slots count as independent:\n%s", w)
+	}
 }

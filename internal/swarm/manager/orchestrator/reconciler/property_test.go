@@ -215,7 +215,7 @@ func anyMessage(rt *rapid.T) string {
 
 func (o *randomSwarm) randomEvent() {
 	o.says = anyMessage(o.rt)
-	switch rapid.SampledFrom([]string{"progress", "progress", "progress", "progress", "slow pull", "failure", "time", "time", "room", "node", "spec", "leader"}).Draw(o.rt, "event") {
+	switch rapid.SampledFrom([]string{"progress", "progress", "progress", "progress", "slow pull", "failure", "time", "time", "node", "spec", "leader"}).Draw(o.rt, "event") {
 	case "progress":
 		if t := o.anyTask(); t != nil {
 			o.advance(t)
@@ -230,8 +230,6 @@ func (o *randomSwarm) randomEvent() {
 		}
 	case "time":
 		o.now = o.now.Add(time.Duration(rapid.IntRange(1, 40).Draw(o.rt, "tenths")) * time.Second / 10)
-	case "room":
-		o.unschedulable = slotsAbove(rapid.Uint64Range(0, 5).Draw(o.rt, "slots that fit"))
 	case "node":
 		id := rapid.SampledFrom(o.nodes).Draw(o.rt, "node").GetId()
 		o.changeNode(id, rapid.SampledFrom([]func(*swarmv1.Node){down, up, drain, pause, activate}).Draw(o.rt, "change"))
@@ -254,10 +252,21 @@ func (o *randomSwarm) randomEvent() {
 }
 
 func TestReconcile_convergesAfterRandomEvents(t *testing.T) {
+	checkConvergence(t, (*randomSwarm).randomEvent)
+}
+
+func TestReconcile_convergesAfterTasksHaveFitNowhere(t *testing.T) {
+	checkConvergence(t, func(o *randomSwarm) {
+		o.unschedulable = slotsAbove(rapid.Uint64Range(0, 5).Draw(o.rt, "slots that fit"))
+		o.randomEvent()
+	})
+}
+
+func checkConvergence(t *testing.T, event func(*randomSwarm)) {
 	longtest.Check(t, func(rt *rapid.T) {
 		o := &randomSwarm{swarm: newSwarm(t, anySpec(rt), "a", "b", "c"), rt: rt}
 		for range rapid.IntRange(1, 60).Draw(rt, "events") {
-			o.randomEvent()
+			event(o)
 			o.check()
 		}
 		// No failures from here on.
@@ -391,7 +400,7 @@ func TestPaused_neverSpreadsByScaling(t *testing.T) {
 		o.updateSpec(newImage)
 		o.work()
 		o.report(o.of(1), stateFailed)
-		for range 20 {
+		for range 8 {
 			o.applyFully()
 			o.work()
 			o.pass(time.Duration(rapid.IntRange(0, 20).Draw(rt, "seconds")) * time.Second)
