@@ -38,6 +38,9 @@ services:
 
 // release deploys new versions of an application and of the job that it waits for.
 func (w serviceTest) release(t *testing.T, cli labtest.CLI) {
+	if strings.HasPrefix(cli.Version, "20.") {
+		t.Skip("docker stack deploy 20.10 has no jobs")
+	}
 	file := filepath.Join(t.TempDir(), "stack.yml")
 	deploy := func(text string) {
 		t.Helper()
