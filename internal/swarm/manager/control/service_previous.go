@@ -99,7 +99,7 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.Wanted(t), outdated[k]:
 		case !tasks.UpToDate(s, t):
 			outdated[k] = true
-		case tasks.OwesReadiness(t), extension.NotesOf(t).AnswerWithin > 0 && !tasks.Running(t):
+		case tasks.OwesReadiness(t), extension.NotesOf(t).ReadyWithin > 0 && !tasks.Running(t):
 			owes = true
 		case !tasks.Running(t), isBetweenCrashes(t):
 		case tasks.Serves(t):
@@ -134,7 +134,7 @@ func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
 		}
 		endedLate = endedLate || notes.EarlyEnds < notes.Restarts
 		failed = failed || notes.UpdateFailed || notes.Restarts > 0
-		owes = owes || notes.AnswerWithin > 0
+		owes = owes || notes.ReadyWithin > 0
 		runsClosed = runsClosed || isProven
 	}
 	if runsClosed {

@@ -37,7 +37,7 @@ func TestUpdateService_ofASingleReplicaKeepsThePreviousSpecIfTheNewOneHasNeverWo
 		notes extension.TaskNotes
 		want  string
 	}{
-		"never listened":    {swarmv1.TaskState_RUNNING, extension.TaskNotes{AnswerWithin: time.Minute}, "busybox"},
+		"never listened":    {swarmv1.TaskState_RUNNING, extension.TaskNotes{ReadyWithin: time.Minute}, "busybox"},
 		"has just crashed":  {swarmv1.TaskState_FAILED, extension.TaskNotes{UpdateFailed: true}, "busybox"},
 		"always crashed":    {swarmv1.TaskState_READY, extension.TaskNotes{Restarts: 3, EarlyEnds: 3}, "busybox"},
 		"has worked before": {swarmv1.TaskState_READY, extension.TaskNotes{Restarts: 3, EarlyEnds: 1}, "typo"},
@@ -95,11 +95,11 @@ func TestUpdateService_remembersAFailedVersionAfterItsStatusIsGone(t *testing.T)
 	}
 }
 
-func TestUpdateService_takesAnAddedReplicaWithClosedPortsForWorkingOnlyIfNoneMustAnswer(t *testing.T) {
+func TestUpdateService_takesAnAddedReplicaWithClosedPortsForWorkingOnlyIfNoneMustGetReady(t *testing.T) {
 	for answerWithin, want := range map[time.Duration]string{time.Minute: "busybox", 0: "typo"} {
 		s := newSwarm(t)
 		good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
-		for i, notes := range []extension.TaskNotes{{AnswerWithin: answerWithin}, {}} {
+		for i, notes := range []extension.TaskNotes{{ReadyWithin: answerWithin}, {}} {
 			task := tasks.Template(nil, bad, time.Now().Add(-time.Hour))
 			task.Slot, task.Status.State = uint64(i+1), swarmv1.TaskState_RUNNING
 			task.Status.Message = extension.Awaited.Message()

@@ -85,7 +85,7 @@ func TestUpdateService_keepsThePreviousSpecWhileTheNewOneHasNotOpenedItsPorts(t 
 			task.Slot, task.Status.State = uint64(slot+1), swarmv1.TaskState_RUNNING
 			if version == bad {
 				task.Status.Message = extension.Awaited.Message()
-				extension.SetNotes(task, extension.TaskNotes{AnswerWithin: extension.MinAnswerTime})
+				extension.SetNotes(task, extension.TaskNotes{ReadyWithin: extension.MinReadyTimeout})
 			}
 			tasks.SetID(task)
 			s.add(t, task)

@@ -168,7 +168,7 @@ func (cs *clusterState) targetsAfterFailures(
 // exposes the port of a web server.
 func neverListens(t *swarmv1.Task, now time.Time) bool {
 	since := cmp.Or(t.GetStatus().GetAppliedAt(), t.GetStatus().GetTimestamp()).AsTime()
-	return tasks.Running(t) && tasks.Wanted(t) && now.Sub(since) > extension.MinAnswerTime
+	return tasks.Running(t) && tasks.Wanted(t) && now.Sub(since) > extension.MinReadyTimeout
 }
 
 // currentRequirements returns the requirements of a task with the service's current spec. A running task may have
@@ -212,8 +212,8 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 			t := tasks.New(tx.Cluster(), service, from.GetSlot(), m.to, time.Now())
 			notes := extension.NotesOf(from) // the slot keeps its restart counts
 			notes.Replaces, notes.Succeeds, notes.NeedsRoom = from.GetId(), "", false
-			notes.AnswerWithin = tasks.AnswerTime(t, from, service.GetSpec().GetUpdate())
-			notes.MustAnswer = notes.AnswerWithin > 0
+			notes.ReadyWithin = tasks.ReadyTimeout(t, from, service.GetSpec().GetUpdate())
+			notes.MustGetReady = notes.ReadyWithin > 0
 			extension.SetNotes(t, notes)
 			size += t.SizeVT()
 			if err := tx.Create(t); err != nil {

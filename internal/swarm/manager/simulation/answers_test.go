@@ -46,8 +46,8 @@ func (e *engine) answersAt(t *swarmv1.Task) time.Time {
 // awaitPort waits for the port of a started container for as long as the real executor does.
 func (e *engine) awaitPort(ctx context.Context, t *swarmv1.Task) (extension.Readiness, error) {
 	notes, limit := extension.NotesOf(t), portTimeout
-	if notes.MustAnswer {
-		limit = max(notes.AnswerWithin, extension.MinAnswerTime)
+	if notes.MustGetReady {
+		limit = max(notes.ReadyWithin, extension.MinReadyTimeout)
 	}
 	opens := e.answersAt(t)
 	waiting, cancel := context.WithTimeout(ctx, min(limit, time.Until(opens)))
@@ -60,7 +60,7 @@ func (e *engine) awaitPort(ctx context.Context, t *swarmv1.Task) (extension.Read
 		return extension.Started, cmp.Or(err, executor.ErrFinished)
 	case !opens.After(time.Now()):
 		return extension.Ready, nil
-	case notes.MustAnswer:
+	case notes.MustGetReady:
 		e.End(t.GetId(), &executor.ExitError{Code: 143})
 		return extension.Started, extension.NoConnectionsError(limit)
 	}

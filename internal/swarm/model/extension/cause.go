@@ -35,7 +35,7 @@ const (
 	Exited // see ExitCode
 	OutOfMemory
 	Unhealthy
-	NoConnections // see TaskNotes.MustAnswer
+	NoConnections // see TaskNotes.MustGetReady
 	DiskFull
 	PortAllocated // by another container
 	AddressInUse  // by another program

@@ -31,7 +31,7 @@ func TestNotes_keepTheirIndexEntries(t *testing.T) {
 		{Key: "other", Val: "kept"}, {Key: "skep.restarts", Val: "1"},
 	}}
 	task := &swarmv1.Task{Annotations: shared}
-	notes := extension.TaskNotes{MustAnswer: true, Replaces: "old", UpdateFailed: true, Restarts: 3, EarlyEnds: 2}
+	notes := extension.TaskNotes{MustGetReady: true, Replaces: "old", UpdateFailed: true, Restarts: 3, EarlyEnds: 2}
 	extension.SetNotes(task, notes)
 	var got []string
 	for _, e := range task.GetAnnotations().GetIndices() {

@@ -102,12 +102,12 @@ func PortPublishedError(port, service string) error {
 	return fmt.Errorf("port %s %s %s", port, phrasePublished, service)
 }
 
-// NoConnectionsError returns the error of a task that did not meet TaskNotes.MustAnswer in time.
+// NoConnectionsError returns the error of a task that did not meet TaskNotes.MustGetReady in time.
 func NoConnectionsError(after time.Duration) error {
 	return errors.New("the task " + NoConnectionsMessage(after))
 }
 
-// NoConnectionsMessage says that a task has exceeded TaskNotes.AnswerWithin, and what users can do.
+// NoConnectionsMessage says that a task has exceeded TaskNotes.ReadyWithin, and what users can do.
 func NoConnectionsMessage(after time.Duration) string {
 	return fmt.Sprintf("%sports after %s, but the task before it did: raise --update-monitor if it needs longer, "+
 		"or add a health check to the service, or --no-healthcheck", phraseNoConnections, after)

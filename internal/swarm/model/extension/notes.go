@@ -7,16 +7,16 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// MinAnswerTime is the least TaskNotes.AnswerWithin. Released managers set only MustAnswer, and mean this time.
-const MinAnswerTime = 2 * time.Minute
+// MinReadyTimeout is the least TaskNotes.ReadyWithin. Released managers set only MustGetReady, and mean this time.
+const MinReadyTimeout = 2 * time.Minute
 
 // TaskNotes are facts that managers store with a task, for its agent and for the next leader.
 type TaskNotes struct {
-	// AnswerWithin is set if the task replaces a version that accepts connections. It is how long the task may take
+	// ReadyWithin is set if the task replaces a version that accepts connections. It is how long the task may take
 	// to accept them too.
-	AnswerWithin time.Duration
-	// MustAnswer is set if the replaced task runs on meanwhile. This task fails when AnswerWithin is over.
-	MustAnswer bool
+	ReadyWithin time.Duration
+	// MustGetReady is set if the replaced task runs on meanwhile. This task fails when ReadyWithin is over.
+	MustGetReady bool
 	// Replaces is the ID of a running task that stops when this one is ready: in a start-first update, a
 	// drain, or a move to another node.
 	Replaces string
@@ -45,8 +45,8 @@ type TaskNotes struct {
 }
 
 const (
-	indexMustAnswer   = "skep.answered"
-	indexAnswerWithin = "skep.patience"
+	indexMustGetReady = "skep.answered"
+	indexReadyWithin  = "skep.patience"
 	indexNeedsRoom    = "skep.room"
 	indexReplaces     = "skep.moves"
 	indexSucceeds     = "skep.succeeds"
@@ -80,10 +80,10 @@ func Predecessor(t *swarmv1.Task) string {
 // decode reads one entry, and reports whether it is a note. An invalid number counts as zero.
 func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 	switch e.GetKey() {
-	case indexMustAnswer:
-		n.MustAnswer = true
-	case indexAnswerWithin:
-		n.AnswerWithin, _ = time.ParseDuration(e.GetVal())
+	case indexMustGetReady:
+		n.MustGetReady = true
+	case indexReadyWithin:
+		n.ReadyWithin, _ = time.ParseDuration(e.GetVal())
 	case indexNeedsRoom:
 		n.NeedsRoom = true
 	case indexReplaces:
@@ -134,9 +134,9 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 		add(true, indexStoppedAt, n.StoppedAt.UTC().Format(time.RFC3339Nano))
 	}
 	add(n.Unstarted, indexUnstarted, "yes")
-	add(n.MustAnswer, indexMustAnswer, "yes")
-	if n.AnswerWithin > 0 {
-		add(true, indexAnswerWithin, n.AnswerWithin.String())
+	add(n.MustGetReady, indexMustGetReady, "yes")
+	if n.ReadyWithin > 0 {
+		add(true, indexReadyWithin, n.ReadyWithin.String())
 	}
 	add(n.NeedsRoom, indexNeedsRoom, "yes")
 	add(n.UpdateFailed, indexUpdateFailed, "failed")

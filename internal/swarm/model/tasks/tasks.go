@@ -140,32 +140,32 @@ func Ready(t *swarmv1.Task) bool {
 // OwesReadiness reports whether a task runs and accepts no connections, although the version before it did.
 func OwesReadiness(t *swarmv1.Task) bool {
 	isClosed := Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Awaited
-	return isClosed && extension.NotesOf(t).AnswerWithin > 0
+	return isClosed && extension.NotesOf(t).ReadyWithin > 0
 }
 
-// AnswerTime returns how long a new task may take to accept connections on its ports, because the old one
+// ReadyTimeout returns how long a new task may take to accept connections on its ports, because the old one
 // accepts them. It is zero if the new task need not.
-func AnswerTime(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
+func ReadyTimeout(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
 	if !Ready(old) {
 		return 0
 	}
-	return answerTimeAfter(next, old, config)
+	return readyTimeoutAfter(next, old, config)
 }
 
-// InheritedAnswerTime is like AnswerTime, for an old task that had to get ready itself, and does not run or is not
+// InheritedReadyTimeout is like ReadyTimeout, for an old task that had to get ready itself, and does not run or is not
 // ready yet.
-func InheritedAnswerTime(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
-	if extension.NotesOf(old).AnswerWithin == 0 || (Running(old) && !OwesReadiness(old)) {
+func InheritedReadyTimeout(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
+	if extension.NotesOf(old).ReadyWithin == 0 || (Running(old) && !OwesReadiness(old)) {
 		return 0
 	}
-	return answerTimeAfter(next, old, config)
+	return readyTimeoutAfter(next, old, config)
 }
 
-// answerTimeAfter is zero if the tasks have different health checks: a task is ready when its check passes, and needs
+// readyTimeoutAfter is zero if the tasks have different health checks: a task is ready when its check passes, and needs
 // no connections then.
-func answerTimeAfter(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
+func readyTimeoutAfter(next, old *swarmv1.Task, config *swarmv1.UpdateConfig) time.Duration {
 	if !proto.Equal(old.GetSpec().GetContainer().GetHealthcheck(), next.GetSpec().GetContainer().GetHealthcheck()) {
 		return 0
 	}
-	return max(extension.MinAnswerTime, config.GetMonitor().AsDuration())
+	return max(extension.MinReadyTimeout, config.GetMonitor().AsDuration())
 }

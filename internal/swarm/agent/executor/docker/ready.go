@@ -105,7 +105,7 @@ func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe)
 			e.ended.Store(c.ID, true)
 			return extension.Started, cmp.Or(e.exitResult(ctx, c.State, false), executor.ErrFinished)
 		}
-		if readiness == extension.Awaited && extension.NotesOf(t).MustAnswer {
+		if readiness == extension.Awaited && extension.NotesOf(t).MustGetReady {
 			return extension.Started, extension.NoConnectionsError(answerTime(t))
 		}
 	}
@@ -116,7 +116,7 @@ func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe)
 
 // answerTime returns how long a task may take to open its ports while the task that it replaces still serves.
 func answerTime(t *swarmv1.Task) time.Duration {
-	return max(extension.NotesOf(t).AnswerWithin, extension.MinAnswerTime)
+	return max(extension.NotesOf(t).ReadyWithin, extension.MinReadyTimeout)
 }
 
 // awaitListening waits until enough ports accept connections or the time limit is over. It
@@ -126,7 +126,7 @@ func (e *Executor) awaitListening(ctx context.Context, t *swarmv1.Task, c *conta
 	defer forget()
 	limit := exposedTimeout
 	switch {
-	case extension.NotesOf(t).MustAnswer:
+	case extension.NotesOf(t).MustGetReady:
 		limit = answerTime(t)
 	case s.published:
 		limit = publishedTimeout

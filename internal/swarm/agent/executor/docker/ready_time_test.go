@@ -134,7 +134,7 @@ func TestStart_failsIfOnlyThePreviousTaskAcceptedConnections(t *testing.T) {
 				cfg.Carrier = carrier{open: func(string) map[uint16]bool { return map[uint16]bool{80: time.Since(began) >= c.opens} }}
 			})
 			web := task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
-			extension.SetNotes(web, extension.TaskNotes{MustAnswer: true, AnswerWithin: c.within})
+			extension.SetNotes(web, extension.TaskNotes{MustGetReady: true, ReadyWithin: c.within})
 			if c.exposed {
 				engine.inspects(func(found *container.InspectResponse) {
 					found.Config.ExposedPorts = network.PortSet{network.MustParsePort("80/tcp"): {}}

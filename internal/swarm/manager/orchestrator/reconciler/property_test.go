@@ -273,7 +273,7 @@ func checkConvergence(t *testing.T, event func(*randomSwarm)) {
 		o.unschedulable = nil
 		o.says = extension.Ready.Message()
 		for _, t := range slices.Clone(o.tasks) {
-			if tasks.OwesReadiness(t) && extension.NotesOf(t).MustAnswer { // its agent would not let it run on like that
+			if tasks.OwesReadiness(t) && extension.NotesOf(t).MustGetReady { // its agent would not let it run on like that
 				o.report(t, stateRunning)
 			}
 		}

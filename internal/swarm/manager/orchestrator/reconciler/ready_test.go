@@ -92,7 +92,7 @@ func TestUpdate_thatSupersedesAnotherStopsNoFurtherTaskBeforeANewOneAnswers(t *t
 				w.pass(10 * time.Second)
 			}
 			w.expectReady(2)
-			w.pass(extension.MinAnswerTime)
+			w.pass(extension.MinReadyTimeout)
 			w.expectReady(2)
 			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
 		})
@@ -102,7 +102,7 @@ func TestUpdate_thatSupersedesAnotherStopsNoFurtherTaskBeforeANewOneAnswers(t *t
 // A change of the update status alone does not wake the orchestrator.
 func TestUpdate_asksForAnotherPlanWhenItResumesWithAnOverdueTask(t *testing.T) {
 	w := slowRelease(t, 3, &swarmv1.UpdateConfig{})
-	w.pass(extension.MinAnswerTime)
+	w.pass(extension.MinReadyTimeout)
 	w.service.UpdateStatus = nil
 	if plan := w.reconcile(); !plan.RequeueAt.Equal(w.now) {
 		t.Errorf("the next plan is due at %v, want %v", plan.RequeueAt, w.now)
@@ -112,7 +112,7 @@ func TestUpdate_asksForAnotherPlanWhenItResumesWithAnOverdueTask(t *testing.T) {
 func TestUpdate_thatToleratesFailuresCompletesWithoutAnAnswerAndSaysSo(t *testing.T) {
 	w := slowRelease(t, 2, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_CONTINUE})
 	for range 3 {
-		w.pass(extension.MinAnswerTime)
+		w.pass(extension.MinReadyTimeout)
 		w.work()
 	}
 	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 2 of 2 tasks accept no connections; see docker service ps")
@@ -135,7 +135,7 @@ func TestUpdate_countsAnAddedReplicaThatAcceptsNoConnections(t *testing.T) {
 		w.service = proto.CloneOf(w.service) // the managers keep the status of the update
 		w.service.GetSpec().GetReplicated().Replicas = 2
 		w.work()
-		w.pass(extension.MinAnswerTime)
+		w.pass(extension.MinReadyTimeout)
 		w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but "+want.remark)
 		if got := swarmv1.HasFailedVersion(w.service); got != want.failed {
 			t.Errorf("%s: the version has failed: %v, want %v", want.remark, got, want.failed)
@@ -162,13 +162,13 @@ func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
 			case "crashes":
 				w.report(w.of(1), stateFailed)
 			case "stays closed":
-				w.now = w.now.Add(extension.MinAnswerTime)
+				w.now = w.now.Add(extension.MinReadyTimeout)
 				if plan := w.reconcile(); !plan.RequeueAt.Equal(w.now) {
 					t.Errorf("after the pause, the next plan is due at %v, want %v", plan.RequeueAt, w.now)
 				}
 			}
 			for range 3 {
-				w.pass(extension.MinAnswerTime)
+				w.pass(extension.MinReadyTimeout)
 				w.expectReady(1)
 			}
 			w.expectUpdate(want, "update")
@@ -181,19 +181,19 @@ func TestUpdate_keepsASurplusSlotUntilItsTaskHasAnsweredOrFailed(t *testing.T) {
 
 func TestUpdate_thatIsResumedFailsAgainIfARestartedTaskDoesNotAnswer(t *testing.T) {
 	w := slowRelease(t, 1, &swarmv1.UpdateConfig{})
-	w.pass(extension.MinAnswerTime)
+	w.pass(extension.MinReadyTimeout)
 	w.report(w.of(1), stateFailed)
 	w.pass(time.Minute)
 	w.work()
 	w.service.UpdateStatus, w.service.FailedVersion = nil, cmp.Or(w.service.GetSpecVersion(), &swarmv1.Version{})
 	w.service.Meta = &swarmv1.Meta{UpdatedAt: timestamppb.New(w.now)}
-	w.pass(extension.MinAnswerTime)
+	w.pass(extension.MinReadyTimeout)
 	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused because task")
 }
 
 func TestUpdate_ofTheLastReplicaWaitsForItsAnswer(t *testing.T) {
 	w := slowRelease(t, 1, &swarmv1.UpdateConfig{})
-	w.pass(extension.MinAnswerTime - time.Second)
+	w.pass(extension.MinReadyTimeout - time.Second)
 	w.expectUpdate(swarmv1.UpdateStatus_UPDATING, "update in progress")
 	w.says = extension.Ready.Message()
 	w.report(w.of(1), stateRunning)
@@ -230,7 +230,7 @@ func TestUpdate_ofTheLastReplicaFailsWithoutAnAnswer(t *testing.T) {
 				w.changeNode(w.of(1).GetNodeId(), down)
 				w.work()
 			}
-			w.pass(extension.MinAnswerTime)
+			w.pass(extension.MinReadyTimeout)
 			status := w.service.GetUpdateStatus()
 			if status.GetState() != c.want || !strings.Contains(status.GetMessage(), c.says) {
 				t.Errorf("the status is %v, want %v with %q", status, c.want, c.says)
@@ -288,7 +288,7 @@ func TestUpdate_completesWhenALongMigrationHasEnded(t *testing.T) {
 func TestUpdate_ofTheLastReplicaFailsAgainWhileNoVersionAnswers(t *testing.T) {
 	force := func(s *swarmv1.ServiceSpec) { s.GetTask().ForceUpdate++ }
 	for name, then := range map[string]func(*swarm){
-		"resumed":    func(w *swarm) { w.pass(extension.MinAnswerTime); w.service.UpdateStatus = nil },
+		"resumed":    func(w *swarm) { w.pass(extension.MinReadyTimeout); w.service.UpdateStatus = nil },
 		"superseded": func(w *swarm) { w.updateSpec(force) },
 		"superseded after crashes": func(w *swarm) {
 			for range 3 {
@@ -303,7 +303,7 @@ func TestUpdate_ofTheLastReplicaFailsAgainWhileNoVersionAnswers(t *testing.T) {
 			w := slowRelease(t, 1, &swarmv1.UpdateConfig{})
 			then(w)
 			w.work()
-			w.pass(extension.MinAnswerTime)
+			w.pass(extension.MinReadyTimeout)
 			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "update paused because task")
 
 			w.updateSpec(func(s *swarmv1.ServiceSpec) {
@@ -330,7 +330,7 @@ func TestUpdate_stopsNoFurtherTaskIfTheNewOneLosesItsNodeBeforeItAnswers(t *test
 			}
 			w.changeNode(w.of(1).GetNodeId(), change)
 			w.expectReady(1)
-			w.pass(extension.MinAnswerTime)
+			w.pass(extension.MinReadyTimeout)
 			w.expectReady(1)
 			w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
 		})
@@ -340,7 +340,7 @@ func TestUpdate_stopsNoFurtherTaskIfTheNewOneLosesItsNodeBeforeItAnswers(t *test
 func TestRollback_completesBesideTasksThatHaveNeverAnswered(t *testing.T) {
 	w := slowRelease(t, 2, &swarmv1.UpdateConfig{FailureAction: swarmv1.UpdateConfig_CONTINUE})
 	for range 3 {
-		w.pass(extension.MinAnswerTime)
+		w.pass(extension.MinReadyTimeout)
 		w.work()
 	}
 	w.updateSpec(func(s *swarmv1.ServiceSpec) {
@@ -366,11 +366,11 @@ func TestStartFirst_keepsAnOldTaskThatBeginsToAnswerDuringTheUpdate(t *testing.T
 	w.settle()
 
 	first := w.of(1)
-	if w.pass(extension.MinAnswerTime - time.Second); w.stopped(old) || w.stopped(first) {
+	if w.pass(extension.MinReadyTimeout - time.Second); w.stopped(old) || w.stopped(first) {
 		t.Fatalf("want both tasks to run:\n%s", w)
 	}
 	w.pass(time.Second)
-	if w.stopped(old) || !w.stopped(first) || !extension.NotesOf(w.of(1)).MustAnswer {
+	if w.stopped(old) || !w.stopped(first) || !extension.NotesOf(w.of(1)).MustGetReady {
 		t.Errorf("want another attempt that has to answer, beside the old task:\n%s", w)
 	}
 }
@@ -411,7 +411,7 @@ func TestUpdate_goesOnWhileAToleratedFailureIsRetried(t *testing.T) {
 	second := w.of(2)
 	w.updateSpec(newImage)
 	w.settle()
-	w.now = w.now.Add(extension.MinAnswerTime)
+	w.now = w.now.Add(extension.MinReadyTimeout)
 	w.report(w.of(1), stateFailed)
 	if w.plan(); w.of(2) == second {
 		t.Errorf("the plan that retries the first slot does not update the second:\n%s", w)

@@ -217,14 +217,14 @@ func (p *planner) place(slot *taskSlot) {
 	t := p.newTask(slot)
 	notes := p.restartNotes(slot)
 	// The task owes readiness even if only another slot has a ready task, because the update goes on to other slots.
-	notes.AnswerWithin = max(p.readyTimeout(slot, t), tasks.AnswerTime(t, p.summary.readyOld, p.update.config))
+	notes.ReadyWithin = max(p.readyTimeout(slot, t), tasks.ReadyTimeout(t, p.summary.readyOld, p.update.config))
 	notes.NeedsRoom = p.update.startFirst && !p.global && tasks.Running(slot.old) && p.Nodes.BlocksZone(slot.old, t)
 	overlaps := p.update.startFirst && !notes.NeedsRoom
 	if overlaps {
 		slot.overlap(&notes)
 	}
-	// Not for MustAnswer: while no task is ready, nothing is gained by failing this one.
-	notes.AnswerWithin = max(notes.AnswerWithin, p.inheritedReadyTimeout(slot, t))
+	// Not for MustGetReady: while no task is ready, nothing is gained by failing this one.
+	notes.ReadyWithin = max(notes.ReadyWithin, p.inheritedReadyTimeout(slot, t))
 	if !overlaps && tasks.Running(slot.old) {
 		slot.succeed(t, notes)
 		return

@@ -27,7 +27,7 @@ func (p *planner) mustStopFirst() bool {
 
 // overlap notes that a new task starts beside the running task of its slot, if there is one.
 func (slot *taskSlot) overlap(notes *extension.TaskNotes) {
-	notes.MustAnswer = notes.AnswerWithin > 0
+	notes.MustGetReady = notes.ReadyWithin > 0
 	for _, t := range slot.tasks {
 		if tasks.Running(t) && !slot.isStopping(t) {
 			notes.Replaces = t.GetId()
@@ -72,7 +72,7 @@ func (p *planner) startFirst(slot *taskSlot) {
 		return
 	}
 	notes := extension.NotesOf(slot.current)
-	notes.Replaces, notes.MustAnswer, notes.NeedsRoom = "", false, p.update.startFirst
+	notes.Replaces, notes.MustGetReady, notes.NeedsRoom = "", false, p.update.startFirst
 	slot.succeed(p.newTask(slot), notes)
 }
 

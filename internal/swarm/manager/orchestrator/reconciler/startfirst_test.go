@@ -158,8 +158,8 @@ func TestCreateReplacement_recordsThatTheOldTaskAcceptsConnections(t *testing.T)
 			w.updateSpec(newImage)
 			w.settle()
 			want := c.want && order == swarmv1.UpdateConfig_START_FIRST
-			if got := extension.NotesOf(w.of(1)).MustAnswer; got != want || extension.NotesOf(w.tasks[0]).MustAnswer {
-				t.Errorf("update order %v, old task with message %q and ports %v: MustAnswer(new task) = %v, want %v", order, c.says, c.ports, got, want)
+			if got := extension.NotesOf(w.of(1)).MustGetReady; got != want || extension.NotesOf(w.tasks[0]).MustGetReady {
+				t.Errorf("update order %v, old task with message %q and ports %v: MustGetReady(new task) = %v, want %v", order, c.says, c.ports, got, want)
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func TestCreateReplacement_withoutTheHealthCheckNeedNotAcceptConnections(t *test
 	w.work()
 	w.updateSpec(func(s *swarmv1.ServiceSpec) { s.GetTask().GetContainer().Healthcheck = nil })
 	w.settle()
-	if extension.NotesOf(w.of(1)).MustAnswer {
+	if extension.NotesOf(w.of(1)).MustGetReady {
 		t.Error("the new task must accept connections, although the old one was only healthy")
 	}
 }
@@ -362,7 +362,7 @@ func TestUpdate_makesRoomOnlyIfNoStoppingTaskWill(t *testing.T) {
 		t.Fatalf("the scheduler gets no time to use the room:\n%s", w)
 	}
 	w.pass(placementTime)
-	if notes := extension.NotesOf(w.of(2)); notes.Succeeds == "" || notes.MustAnswer {
+	if notes := extension.NotesOf(w.of(2)); notes.Succeeds == "" || notes.MustGetReady {
 		t.Fatalf("the new task has the notes %+v, want those of a successor:\n%s", notes, w)
 	}
 	w.work()

@@ -39,7 +39,7 @@ func (p *planner) mayBeMigrating(readyOld *swarmv1.Task) bool {
 func (p *planner) failUpdate(culprit *swarmv1.Task) {
 	because := " due to failure or early termination of task " + culprit.GetId()
 	if culprit == p.summary.overdue {
-		because = " because task " + culprit.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(culprit).AnswerWithin)
+		because = " because task " + culprit.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(culprit).ReadyWithin)
 	}
 	pause := func(remark string) { p.setStatus(swarmv1.UpdateStatus_PAUSED, "update paused"+because+remark) }
 	switch {

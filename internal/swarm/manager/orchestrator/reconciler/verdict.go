@@ -56,7 +56,7 @@ func (p *planner) judgeRunning(slot *taskSlot, t *swarmv1.Task) (v verdict, unti
 	case tasks.Ready(t):
 		return ready, time.Time{}
 	case tasks.OwesReadiness(t):
-		until = p.deadline(stateSince(t), extension.NotesOf(t).AnswerWithin)
+		until = p.deadline(stateSince(t), extension.NotesOf(t).ReadyWithin)
 		if until.After(p.Now) {
 			return gettingReady, until
 		}
@@ -116,7 +116,7 @@ func (p *planner) hasOutlastedMonitor(t *swarmv1.Task) bool {
 // readyTimeout returns how long the next task of a slot may take to get ready, or zero if no task there is ready.
 func (p *planner) readyTimeout(slot *taskSlot, next *swarmv1.Task) (timeout time.Duration) {
 	for _, old := range slot.tasks {
-		timeout = max(timeout, tasks.AnswerTime(next, old, p.update.config))
+		timeout = max(timeout, tasks.ReadyTimeout(next, old, p.update.config))
 	}
 	return timeout
 }
@@ -130,7 +130,7 @@ func (p *planner) inheritedReadyTimeout(slot *taskSlot, next *swarmv1.Task) time
 	if !p.update.isUnfinished() && p.isCurrent(newest) {
 		return 0
 	}
-	return tasks.InheritedAnswerTime(next, newest, p.update.config)
+	return tasks.InheritedReadyTimeout(next, newest, p.update.config)
 }
 
 // placementTime is how long the scheduler may take to use the resources of a task that has ended.
