@@ -2,7 +2,6 @@ package engine
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,12 +9,11 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strconv"
 	"time"
 )
 
 // pinger sends health checks over its own persistent connection. A manager of a thousand engines
-// sends hundreds of them per second while idle; http.Transport would cost three times as much
+// sends hundreds of them per second while idle; http.Transport would cost more
 // CPU, mostly for waking the two goroutines of each connection. A pinger is not safe for
 // concurrent use, and all of its calls must use the same ctx.
 type pinger struct {
@@ -75,7 +73,7 @@ func (p *pinger) exchange(ctx context.Context, deadline time.Time) error {
 		p.close()
 		return err
 	}
-	// A deadline that stays wakes the process for nothing.
+	// Clear the deadline, so that its timer does not wake an idle process.
 	_ = p.conn.SetDeadline(time.Time{})
 	return err
 }
@@ -96,13 +94,9 @@ func (p *pinger) roundTrip() (reuse bool, err error) {
 	if _, err := io.WriteString(p.conn, pingRequest); err != nil {
 		return false, cutOff(err)
 	}
-	r := p.engine.cfg.Shared.readers.get(p.conn)
-	defer p.engine.cfg.Shared.readers.put(r)
+	r := bufio.NewReaderSize(p.conn, readBuffer)
 	if _, err := r.Peek(1); err != nil {
 		return false, cutOff(err)
-	}
-	if consumePlainPong(r) {
-		return true, nil
 	}
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
@@ -117,45 +111,6 @@ func (p *pinger) roundTrip() (reuse bool, err error) {
 		return false, fmt.Errorf("read answer to GET /_ping: %w", err)
 	}
 	return n < maxPing && !resp.Close && r.Buffered() == 0, nil
-}
-
-// consumePlainPong consumes the buffered response if it has the usual form: status 200 with a known
-// length, complete, without further data, on a connection that stays open. Otherwise it returns
-// false and consumes nothing. This avoids parsing, which is the largest remaining cost of a
-// ping.
-func consumePlainPong(r *bufio.Reader) bool {
-	answer, err := r.Peek(r.Buffered())
-	if err != nil || !bytes.HasPrefix(answer, []byte("HTTP/1.1 200 ")) {
-		return false
-	}
-	head, body, whole := bytes.Cut(answer, []byte("\r\n\r\n"))
-	_, fields, some := bytes.Cut(head, []byte("\r\n"))
-	if !whole || !some {
-		return false
-	}
-	// net/http also accepts lines that end with a single \n.
-	if ends := bytes.Count(head, []byte("\r\n")); bytes.Count(head, []byte("\r")) != ends || bytes.Count(head, []byte("\n")) != ends {
-		return false
-	}
-	length := -1
-	for line := range bytes.SplitSeq(fields, []byte("\r\n")) {
-		name, value, ok := bytes.Cut(line, []byte(": "))
-		switch {
-		case !ok || bytes.EqualFold(name, []byte("Connection")) || bytes.EqualFold(name, []byte("Transfer-Encoding")):
-			return false
-		case bytes.EqualFold(name, []byte("Content-Length")):
-			n, err := strconv.ParseUint(string(value), 10, 16)
-			if err != nil || length >= 0 {
-				return false
-			}
-			length = int(n)
-		}
-	}
-	if length != len(body) {
-		return false
-	}
-	_, err = r.Discard(len(answer))
-	return err == nil
 }
 
 type limitedBody struct {

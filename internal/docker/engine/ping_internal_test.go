@@ -2,10 +2,8 @@ package engine
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -92,7 +90,6 @@ func TestPing_returnsErrors(t *testing.T) {
 	}
 }
 
-// What is no plain answer is left to net/http, with nothing taken from it.
 func TestPing_acceptsAllFormsOfResponses(t *testing.T) {
 	for name, tc := range map[string]struct {
 		answer string
@@ -117,28 +114,6 @@ func TestPing_acceptsAllFormsOfResponses(t *testing.T) {
 			}
 		})
 	}
-}
-
-// Whatever consumePlainPong accepts, net/http accepts, too, and keeps the connection.
-func FuzzPlainPong(f *testing.F) {
-	for _, s := range []string{pong, "HTTP/1.1 200 OK\r\nContent-Length: +2\r\n\r\nOK", "HTTP/1.1 200 \r\nA : b\r\nContent-Length: 0\r\n\r\n", "HTTP/1.1 200 OK\r\n: \r\n\r\n", "HTTP/1.1 200 \n\r\nContent-Length: 0\r\n\r\n"} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, answer []byte) {
-		fast := bufio.NewReader(bytes.NewReader(answer))
-		_, _ = fast.Peek(1)
-		if !consumePlainPong(fast) {
-			return
-		}
-		slow := bufio.NewReader(bytes.NewReader(answer))
-		resp, err := http.ReadResponse(slow, nil)
-		if err != nil {
-			t.Skip("the response is valid for skep, but not for net/http")
-		}
-		if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != http.StatusOK || resp.Close || slow.Buffered() != 0 || fast.Buffered() != 0 {
-			t.Fatalf("%q: %v, %+v", answer, err, resp)
-		}
-	})
 }
 
 func TestPing_doesNotReadAnEndlessAnswer(t *testing.T) {

@@ -1,9 +1,7 @@
 package engine
 
 import (
-	"bufio"
 	"bytes"
-	"io"
 	"sync"
 
 	"github.com/skep/skep/internal/docker/labelset"
@@ -12,10 +10,9 @@ import (
 // Shared holds buffers and values that the engines of a cluster share to save memory. The zero
 // value is ready to use.
 type Shared struct {
-	hosts   hostTable
-	labels  labelset.Table
-	bodies  bufferPool
-	readers pingReaders
+	hosts  hostTable
+	labels labelset.Table
+	bodies bufferPool
 }
 
 // bufferPool is a pool of buffers for responses that are decoded and not kept.
@@ -38,23 +35,6 @@ func (b *bufferPool) put(buf *bytes.Buffer) {
 	}
 	buf.Reset()
 	b.pool.Put(buf)
-}
-
-// pingReaders is a pool of readers for pings. A reader is in use only while waiting for a
-// response.
-type pingReaders struct{ pool sync.Pool }
-
-func (r *pingReaders) get(from io.Reader) *bufio.Reader {
-	if b, ok := r.pool.Get().(*bufio.Reader); ok {
-		b.Reset(from)
-		return b
-	}
-	return bufio.NewReaderSize(from, 1<<10)
-}
-
-func (r *pingReaders) put(b *bufio.Reader) {
-	b.Reset(nil)
-	r.pool.Put(b)
 }
 
 // maxHosts is the maximum size of a hostTable. When it is reached, the table is cleared, so that
