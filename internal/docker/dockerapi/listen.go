@@ -39,7 +39,7 @@ func listenTCP(addr string, o ListenOptions) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen address %q: write it as tcp://host:port: %w", addr, err)
 	}
-	if o.TLS == nil && !o.Insecure && !loopback(name) {
+	if o.TLS == nil && !o.Insecure && !IsLoopback(name) {
 		return nil, refusePlaintext(addr)
 	}
 	l, err := net.Listen("tcp", addr)
@@ -59,7 +59,8 @@ func refusePlaintext(addr string) error {
 	return fmt.Errorf("refusing to listen on %s without TLS: anyone who can connect there would control every engine; use --tlsverify with certificates, a loopback address, a unix socket, or --insecure if you must", addr)
 }
 
-func loopback(host string) bool {
+// IsLoopback reports whether only this machine can reach a host, so that connections to it need no TLS.
+func IsLoopback(host string) bool {
 	if host == "localhost" {
 		return true
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/net/netutil"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
 )
 
 // Limits for a single connection.
@@ -108,7 +110,7 @@ func (h *Hub) listen(addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--listen %q: write host:port: %w", addr, err)
 	}
-	open := h.certs == nil && !loopback(host)
+	open := h.certs == nil && !dockerapi.IsLoopback(host)
 	if open && !h.cfg.Insecure {
 		return nil, fmt.Errorf("refusing to listen on %s without TLS: anyone on the way could read the tokens and change the clusters; give --tlscert and --tlskey, a loopback address, or --insecure to allow it", addr)
 	}
@@ -128,14 +130,6 @@ func (h *Hub) listen(addr string) (net.Listener, error) {
 		}), nil
 	}
 	return l, nil
-}
-
-func loopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
 }
 
 // URLs returns the URLs of the hub, in the order of Config.Listen.

@@ -3,10 +3,10 @@ package token
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"strings"
 
+	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/standalone/discovery"
 )
 
@@ -108,7 +108,7 @@ func baseURL(at tokenURL, opts map[string]string, getenv func(string) string) (*
 			u.Path = apiPath
 		}
 		// A hub on this machine usually has no certificate, unless a CA is configured.
-		if isLoopback(u.Hostname()) && opts[CAOption] == "" {
+		if dockerapi.IsLoopback(u.Hostname()) && opts[CAOption] == "" {
 			u.Scheme = "http"
 		}
 		return u, nil
@@ -132,16 +132,8 @@ func parseHub(from, text, insecure string) (*url.URL, error) {
 		u.Path = apiPath
 	}
 	u.RawPath = ""
-	if u.Scheme == "http" && !isLoopback(u.Hostname()) && insecure != "true" {
+	if u.Scheme == "http" && !dockerapi.IsLoopback(u.Hostname()) && insecure != "true" {
 		return nil, fmt.Errorf("%s: refusing %s: without TLS anyone on the way can read the token; use https://, or add --discovery-opt %s=true to allow it", from, text, InsecureOption)
 	}
 	return u, nil
-}
-
-func isLoopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
 }

@@ -32,47 +32,27 @@ func actionOf(what swarmv1.StoreActionKind, o Object) *swarmv1.StoreAction {
 
 // objectOf returns nil for a kind that this version doesn't know.
 func objectOf(a *swarmv1.StoreAction) Object {
-	switch t := a.GetTarget().(type) {
-	case *swarmv1.StoreAction_Node:
-		if t.Node != nil {
-			return t.Node
-		}
-	case *swarmv1.StoreAction_Service:
-		if t.Service != nil {
-			return t.Service
-		}
-	case *swarmv1.StoreAction_Task:
-		if t.Task != nil {
-			return t.Task
-		}
-	case *swarmv1.StoreAction_Network:
-		if t.Network != nil {
-			return t.Network
-		}
-	case *swarmv1.StoreAction_Cluster:
-		if t.Cluster != nil {
-			return t.Cluster
-		}
-	case *swarmv1.StoreAction_Secret:
-		if t.Secret != nil {
-			return t.Secret
-		}
-	case *swarmv1.StoreAction_Config:
-		if t.Config != nil {
-			return t.Config
-		}
-	case *swarmv1.StoreAction_Resource:
-		if t.Resource != nil {
-			return t.Resource
-		}
-	case *swarmv1.StoreAction_Extension:
-		if t.Extension != nil {
-			return t.Extension
-		}
-	case *swarmv1.StoreAction_Volume:
-		if t.Volume != nil {
-			return t.Volume
-		}
+	switch {
+	case a.GetNode() != nil:
+		return a.GetNode()
+	case a.GetService() != nil:
+		return a.GetService()
+	case a.GetTask() != nil:
+		return a.GetTask()
+	case a.GetNetwork() != nil:
+		return a.GetNetwork()
+	case a.GetCluster() != nil:
+		return a.GetCluster()
+	case a.GetSecret() != nil:
+		return a.GetSecret()
+	case a.GetConfig() != nil:
+		return a.GetConfig()
+	case a.GetResource() != nil:
+		return a.GetResource()
+	case a.GetExtension() != nil:
+		return a.GetExtension()
+	case a.GetVolume() != nil:
+		return a.GetVolume()
 	}
 	return nil
 }
