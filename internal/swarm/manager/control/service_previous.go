@@ -72,8 +72,9 @@ func describeRemovedNetwork(view *store.View, service *swarmv1.Service, id strin
 	return id
 }
 
-// hasFailedEverywhere reports whether an update has failed or waits for a task to get ready, and no task of the new
-// version works. One that runs between crashes does not. If no outdated task is left, the new version must never have
+// hasFailedEverywhere reports whether an update has failed or waits for a task to get a node or to get ready, and no
+// task of the new version works.
+// One that runs between crashes does not. If no outdated task is left, the new version must never have
 // worked: it may else have run for months since the failure.
 func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 	state := s.GetUpdateStatus().GetState()
@@ -100,6 +101,8 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 		case !tasks.UpToDate(s, t):
 			outdated[k] = true
 		case tasks.OwesReadiness(t), extension.NotesOf(t).ReadyWithin > 0 && !tasks.Running(t):
+			owes = true
+		case extension.Unschedulable(t.GetStatus()):
 			owes = true
 		case !tasks.Running(t), isBetweenCrashes(t):
 		case tasks.Serves(t):
@@ -161,8 +164,11 @@ func leavesUpdateAlone(view *store.View, s *swarmv1.Service, spec *swarmv1.Servi
 		sameTasks.Task = spec.GetTask()
 		return !removesAll && tasks.SameSpec(sameTasks, old) && !tasks.ReplacesTasks(old, spec)
 	}
-	if !swarmv1.UpdatePaused(s) || (removesAll && hasReplacedAll(view, s)) {
-		return false // replicas that have all left the previous version must not come back with it
+	if !swarmv1.UpdatePaused(s) {
+		return false
+	}
+	if removesAll && hasReplacedAll(view, s) && !hasFailedEverywhere(view, s) {
+		return false // the new version has recovered, so the replicas must not come back with the previous one
 	}
 	replicas := old.GetReplicated().GetReplicas()
 	return requested != replicas && tasks.SameSpec(skeplabel.WithReplicas(spec, replicas), old)

@@ -336,3 +336,30 @@ func TestUpdateService_staysPausedIfTheAutoscalerOverridesTheReplicas(t *testing
 		}
 	}
 }
+
+func TestUpdateService_toNoReplicasAndBackStaysPausedIfTheOnlyVersionHasNeverWorked(t *testing.T) {
+	s := newSwarm(t)
+	good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_PAUSED)
+	crashing := tasks.New(nil, bad, 1, "", time.Now())
+	extension.SetNotes(crashing, extension.TaskNotes{Restarts: 1, EarlyEnds: 1})
+	s.add(t, crashing)
+	for _, replicas := range []uint64{0, 3} {
+		spec := webSpec("web", scaledTo(replicas), image("typo"))
+		updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), spec))
+		if !swarmv1.UpdatePaused(updated) || !proto.Equal(updated.GetPreviousSpec(), good.GetSpec()) {
+			t.Fatalf("with %d replicas, got %v", replicas, updated)
+		}
+	}
+}
+
+func TestUpdateService_keepsThePreviousSpecWhileTheNewOneFitsNowhere(t *testing.T) {
+	s := newSwarm(t)
+	good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_UPDATING)
+	waiting := tasks.New(nil, bad, 1, "", time.Now())
+	waiting.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_PENDING, Err: extension.NoSuitableNodeMessage("")}
+	s.add(t, tasks.New(nil, good, 1, "", time.Now()), waiting)
+	updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", scaledTo(3), image("next"))))
+	if !proto.Equal(updated.GetPreviousSpec(), good.GetSpec()) {
+		t.Errorf("the previous spec is %v", updated.GetPreviousSpec())
+	}
+}

@@ -33,7 +33,7 @@ const (
 // version has taken over all replicas and has recovered.
 func (p *planner) versionFor(slot *taskSlot) version {
 	isAdded := slot.phase == empty && !p.global
-	hasTakenOver := p.summary.hasNew && !p.summary.hasOld
+	hasTakenOver := !p.summary.hasOld
 	switch {
 	case slot.progress == keptBack:
 		return previousVersion

@@ -321,3 +321,26 @@ func TestHeldBack_givesANewNodeThePreviousVersionOfAGlobalService(t *testing.T) 
 		t.Errorf("the new node gets %s, want %s", got, want)
 	}
 }
+
+func TestPaused_afterScalingToZeroStartsThePreviousVersionOnlyWithoutData(t *testing.T) {
+	for want, mounts := range map[string][]*swarmv1.Mount{"web:1": nil, "": {{Type: swarmv1.Mount_BIND, Source: "/data"}}} {
+		spec := replicated(1)
+		spec.GetTask().GetContainer().Mounts = mounts
+		w := newSwarm(t, spec, "a")
+		w.work()
+		w.updateSpec(newImage)
+		w.work()
+		w.report(w.of(1), stateFailed)
+		for _, replicas := range []uint64{1, 0, 1} {
+			w.service.Spec = skeplabel.WithReplicas(w.service.GetSpec(), replicas)
+			w.workForLong()
+		}
+		got := ""
+		for _, task := range w.tasks {
+			got += task.GetSpec().GetContainer().GetImage()
+		}
+		if got != want {
+			t.Errorf("with the mounts %v, the tasks have the image %q, want %q:\n%s", mounts, got, want, w)
+		}
+	}
+}

@@ -23,7 +23,6 @@ type summary struct {
 	readyOld *swarmv1.Task // an outdated task that is ready, or nil
 
 	hasOld      bool // a slot has an outdated task, or keeps the previous version
-	hasNew      bool // the last task that a slot has got is of the current version
 	handingOver bool // a running task has a successor
 	begins      bool // the service has no update status, and needs an update
 	recovered   bool // the update is paused, but a replica has been serving with the new version for a while
@@ -66,7 +65,6 @@ func (p *planner) summarize(slots []taskSlot) (s summary) {
 			s.interrupted++
 		}
 		s.hasOld = s.hasOld || slot.old != nil || slot.progress == keptBack
-		s.hasNew = s.hasNew || slot.phase == upToDate || slot.phase == ended
 		s.handingOver = s.handingOver || slot.phase == preparing
 		s.begins = s.begins || p.beginsUpdate(slot, s.readyOld)
 		s.recovered = s.recovered || p.hasRecovered(slot)
@@ -78,6 +76,8 @@ func (p *planner) progressOf(slot *taskSlot, previous *planner) progress {
 	switch {
 	case previous != nil && p.keepsPreviousVersion(slot, previous):
 		return keptBack
+	case p.awaitsProofUntil(slot).After(p.Now):
+		return inFlight
 	case p.isVacant(slot):
 		return vacant
 	case p.isBeingReplaced(slot), p.holdsTurnUntil(slot).After(p.Now):
@@ -104,6 +104,25 @@ func (p *planner) isVacant(slot *taskSlot) bool {
 		isPredecessor := t.GetId() == extension.NotesOf(slot.current).Succeeds
 		return isPredecessor && !tasks.EndedItself(t) && !p.mustMove(t)
 	})
+}
+
+// awaitsProofUntil returns until when a slot stays in flight if its task has crashed and the next one fits nowhere.
+// Another replica may have taken the room, so that replica must outlast the monitor period in its place. Otherwise each
+// attempt to resume the update would cost one more replica.
+func (p *planner) awaitsProofUntil(slot *taskSlot) (until time.Time) {
+	if slot.verdict != fitsNowhere || extension.NotesOf(slot.current).Restarts == 0 {
+		return time.Time{}
+	}
+	for _, t := range p.Tasks {
+		switch {
+		case !tasks.Wanted(t), !tasks.WasAssigned(t), tasks.Ended(t), !p.isCurrent(t):
+		case tasks.Running(t):
+			until = later(until, p.monitorEnd(t))
+		default:
+			until = later(until, p.Now.Add(defaultMonitorPeriod)) // its monitor period has yet to begin
+		}
+	}
+	return until
 }
 
 // isBeingReplaced reports whether a slot is about to get a new task, or that task has yet to take over. Further

@@ -136,6 +136,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 			_, until := p.judge(slot, slot.current)
 			p.requeueAt(until)
 			p.requeueAt(p.holdsTurnUntil(slot))
+			p.requeueAt(p.awaitsProofUntil(slot))
 		}
 	}
 	slices.SortStableFunc(queue, func(a, b *taskSlot) int { return costOfReplacing(a) - costOfReplacing(b) })

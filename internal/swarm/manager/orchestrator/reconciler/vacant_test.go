@@ -100,3 +100,28 @@ func TestUpdate_waitsForAReplicaThatWaitsForItsVolume(t *testing.T) {
 		t.Errorf("the update has gone on:\n%s", w)
 	}
 }
+
+func TestUpdate_thatIsResumedWaitsForTheTaskThatHasTakenTheRoomOfAFailedOne(t *testing.T) {
+	w := newSwarm(t, updating(3, &swarmv1.UpdateConfig{Parallelism: 1, Delay: seconds(60)}), "a", "b")
+	w.unschedulable = slotsAbove(2)
+	w.work()
+	healthy := w.of(2)
+	w.updateSpec(newImage)
+	w.work()
+	w.unschedulable = inFirstSlot
+	w.report(w.of(1), stateFailed)
+	w.work()
+	w.expectUpdate(swarmv1.UpdateStatus_PAUSED, "")
+
+	w.pass(10 * time.Second)
+	w.work()
+	w.service.UpdateStatus = nil
+	for _, state := range []swarmv1.TaskState{swarmv1.TaskState_STARTING, stateRunning} {
+		w.report(w.of(3), state)
+		if w.settle(); w.of(2) != healthy || w.again.IsZero() {
+			t.Fatalf("the update does not wait for the task that is %s:\n%s", state, w)
+		}
+	}
+	w.workForLong()
+	w.expectUpdate(swarmv1.UpdateStatus_COMPLETED, "update completed, but 1 of 3 tasks fit on no node")
+}
