@@ -90,8 +90,5 @@ func (s *Server) RemoveConfig(ctx context.Context, req *swarmv1.RemoveConfigRequ
 		}
 		return cmp.Or(tx.Delete(config), this.dropFormer(tx))
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveConfigResponse{}, nil
+	return &swarmv1.RemoveConfigResponse{}, err
 }

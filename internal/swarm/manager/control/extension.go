@@ -52,8 +52,5 @@ func (s *Server) RemoveExtension(ctx context.Context, req *swarmv1.RemoveExtensi
 		}
 		return tx.Delete(extension)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveExtensionResponse{}, nil
+	return &swarmv1.RemoveExtensionResponse{}, err
 }

@@ -142,10 +142,7 @@ func (s *Server) RemoveNetwork(ctx context.Context, req *swarmv1.RemoveNetworkRe
 		}
 		return tx.Delete(network)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveNetworkResponse{}, nil
+	return &swarmv1.RemoveNetworkResponse{}, err
 }
 
 func getNetwork(view *store.View, id, name string) (*swarmv1.Network, error) {

@@ -43,10 +43,7 @@ func (s *Server) RemoveNode(ctx context.Context, req *swarmv1.RemoveNodeRequest)
 		}
 		return tx.Delete(node)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveNodeResponse{}, nil
+	return &swarmv1.RemoveNodeResponse{}, err
 }
 
 // waitForDemotion waits until a manager that was just demoted has left the quorum. If its

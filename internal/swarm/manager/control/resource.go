@@ -94,8 +94,5 @@ func (s *Server) RemoveResource(ctx context.Context, req *swarmv1.RemoveResource
 		}
 		return tx.Delete(resource)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveResourceResponse{}, nil
+	return &swarmv1.RemoveResourceResponse{}, err
 }

@@ -94,10 +94,7 @@ func (s *Server) RemoveSecret(ctx context.Context, req *swarmv1.RemoveSecretRequ
 		}
 		return cmp.Or(tx.Delete(secret), this.dropFormer(tx))
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveSecretResponse{}, nil
+	return &swarmv1.RemoveSecretResponse{}, err
 }
 
 // withoutData returns the secret without its data, which only the tasks that use it may see.

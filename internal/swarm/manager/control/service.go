@@ -117,10 +117,7 @@ func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRe
 		}
 		return tx.Delete(service)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveServiceResponse{}, nil
+	return &swarmv1.RemoveServiceResponse{}, err
 }
 
 // allowRunOptions returns an error if the managers forbid an option of docker run that a spec adds.

@@ -112,8 +112,5 @@ func (s *Server) RemoveTask(ctx context.Context, req *swarmv1.RemoveTaskRequest)
 		task.DesiredState = swarmv1.TaskState_REMOVE
 		return tx.Update(task)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveTaskResponse{}, nil
+	return &swarmv1.RemoveTaskResponse{}, err
 }

@@ -105,8 +105,5 @@ func (s *Server) RemoveVolume(ctx context.Context, req *swarmv1.RemoveVolumeRequ
 		volume.PendingDelete = true
 		return tx.Update(volume)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &swarmv1.RemoveVolumeResponse{}, nil
+	return &swarmv1.RemoveVolumeResponse{}, err
 }
