@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -45,7 +46,11 @@ func TestPrepare_keepsFilesInMemoryAndBindsThem(t *testing.T) {
 	engine := newFake(t, "app:1")
 	e := run(t, engine, func(c *docker.Config) { c.Files, c.PreferLocal = dir, true })
 	given := task("t1", &swarmv1.ContainerSpec{Image: "app:1"})
-	files := []executor.File{{Path: "/run/secrets/word", Mode: 0o440, Data: []byte("word")}, {Path: "/etc/app", Mode: 0o444}}
+	uid, gid := strconv.Itoa(os.Geteuid()), strconv.Itoa(os.Getegid()) // other owners need root
+	files := []executor.File{
+		{Path: "/run/secrets/word", UID: uid, GID: gid, Mode: 0o440, Data: []byte("word")},
+		{Path: "/etc/app", UID: uid, GID: gid, Mode: 0o444},
+	}
 	for range 2 { // the second call finds the files
 		if err := e.Prepare(t.Context(), given, files); err != nil {
 			t.Fatal(err)
