@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/containerd/errdefs"
 
@@ -142,19 +143,24 @@ func TestReservedResources_countsEachOnce(t *testing.T) {
 }
 
 func TestReservationsChanged_ignoresTasks(t *testing.T) {
-	node := enginetest.StartMany(t, 1)[0]
-	c := enginetest.Cluster(t, multiengine.Config{Swarm: &clustertest.Swarm{}}, node)
-	for name, labels := range map[string]map[string]string{"task": taskLabels("web", "1", "a"), "own": nil} {
-		select {
-		case <-c.ReservationsChanged():
-		default:
+	synctest.Test(t, func(t *testing.T) {
+		node := enginetest.StartMany(t, 1)[0]
+		c := enginetest.Cluster(t, multiengine.Config{Swarm: &clustertest.Swarm{}}, node)
+		for name, labels := range map[string]map[string]string{"task": taskLabels("web", "1", "a"), "own": nil} {
+			// Connecting the engine signals changes too, as does the event of the previous container.
+			synctest.Wait()
+			select {
+			case <-c.ReservationsChanged():
+			default:
+			}
+			id := node.AddContainer(enginetest.Container{Name: name, Labels: labels, Running: true})
+			if err := c.Engines()[0].RefreshContainer(t.Context(), id); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if signaled := len(c.ReservationsChanged()) > 0; signaled != (labels == nil) {
+				t.Errorf("after the container %s, a change was signaled: %v", name, signaled)
+			}
 		}
-		id := node.AddContainer(enginetest.Container{Name: name, Labels: labels, Running: true})
-		if err := c.Engines()[0].RefreshContainer(t.Context(), id); err != nil {
-			t.Fatal(err)
-		}
-		if signaled := len(c.ReservationsChanged()) > 0; signaled != (labels == nil) {
-			t.Errorf("after the container %s, a change was signaled: %v", name, signaled)
-		}
-	}
+	})
 }
