@@ -2,6 +2,8 @@
 
 # Without the paths of this checkout in them, packages are compiled once for all checkouts.
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+# Releases are static, and so are the programs that tests put into images. They all share compiled packages.
+export CGO_ENABLED ?= 0
 # The skep that real engines are tested with.
 export SKEP_BIN ?= $(CURDIR)/bin/skep
 # The Docker Engine of the tests: system (the installed one), 20.10, 26, 28, 29, or newest (that Debian
@@ -11,6 +13,7 @@ OLDEST_ENGINE = 20.10
 FUZZTIME ?= 10s
 
 GOTEST = "$(CURDIR)/scripts/test.sh" $@
+PRODUCT = ./api/... ./cmd/skep ./internal/...
 UNIT = ./api/... ./bench/... ./cmd/... ./demo/... ./internal/...
 SIMULATION = ./internal/swarm/manager/simulation
 UNIT_WITHOUT_SIMULATION = $$(go list $(UNIT) | grep -v /simulation$$)
@@ -83,8 +86,8 @@ help: ## this list
 ## The parts of make test
 
 # Many tests wait, so there are more packages at a time than a small machine has processors.
-test-unit: setup-journeys build ## the unit tests, with fewer random cases; Go repeats only those that a change affects
-	@$(GOTEST) -short -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(UNIT)
+test-unit: setup-journeys build ## skep's unit tests, with fewer random cases; Go repeats only those that a change affects
+	@$(GOTEST) -short -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(PRODUCT)
 
 # A test is a journey if its name begins with this.
 JOURNEY = TestJourney_
@@ -96,8 +99,9 @@ test-journeys: setup-journeys build ## containers, services, ports, a Compose fi
 
 # With -race, Go 1.26 crashes now and then when two timers of a test in virtual time are due at once.
 # Without GORACE, the race detector would wait a second at the end of each package.
-RACE = GOTOOLCHAIN=$$(GOTOOLCHAIN=go1.27.4 go version >/dev/null 2>&1 && echo go1.27.4 || echo local) GORACE=atexit_sleep_ms=0
-test-race: setup-tests build ## the unit tests with all their cases, under the race detector of Go 1.27
+RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
+	  GOTOOLCHAIN=$$(GOTOOLCHAIN=go1.27.4 go version >/dev/null 2>&1 && echo go1.27.4 || echo local)
+test-race: setup-tests build ## all unit tests, of the benchmarks too, with all cases, under the race detector of Go 1.27
 	@$(RACE) $(GOTEST) -race -p 3 $$(go list $(UNIT) | grep -vE '/(simulation|testing/arch)$$')
 	@$(RACE) $(GOTEST)-simulation -race -short $(SIMULATION)
 
@@ -128,8 +132,8 @@ test-chaos: setup-tests build ## five engines under faults that a seed draws; ot
 ACTIONLINT = $(or $(SKEP_CONDA),/var/cache/skep/conda)/bin/actionlint
 check-release: setup-clients ## the release script, the client's builds for macOS and Windows, the workflow for GitHub
 	@cd packaging && $(GOTEST) -count=1 .
-	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 go build ./internal/cli
-	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build ./internal/cli
+	GOOS=darwin GOARCH=arm64 go build ./internal/cli
+	GOOS=windows GOARCH=amd64 go build ./internal/cli
 	@if [ -x "$(ACTIONLINT)" ]; then "$(ACTIONLINT)" .github/workflows/*; else echo "skipped: actionlint needs micromamba"; fi
 
 durations: ## of the packages and tests of the last run, slowest first
