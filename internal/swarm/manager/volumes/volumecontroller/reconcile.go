@@ -67,7 +67,7 @@ func (v *volume) updateCopies(ctx context.Context, r *localvolume.Record) {
 	copies := r.Copies
 	r.Copies = nil
 	for _, c := range copies {
-		if n := v.nodeWithCopy(c.Node); n != nil {
+		if n := v.nodeWithCopy(c); n != nil {
 			c.Node = localvolume.NodeOf(n)
 		} else if c.Origin == localvolume.Separate {
 			c.Origin, c.Service = localvolume.Abandoned, ""
@@ -92,17 +92,19 @@ func (v *volume) mayExist(ctx context.Context, c localvolume.Copy) bool {
 }
 
 // nodeWithCopy returns the node that has a copy now, or nil. A machine that was removed from the swarm
-// returns with a new ID, so its hostname counts then.
-func (v *volume) nodeWithCopy(known localvolume.Node) *swarmv1.Node {
-	if n := v.view.Nodes.Get(volumes.Successor(v.view, known.ID)); n != nil {
-		return n
-	}
-	for n := range v.view.Nodes.ByHostname(known.Hostname) {
-		if known.Hostname != "" {
+// returns with a new ID, so its hostname counts then. An older copy follows its machine even before that removal:
+// on the new node, it would otherwise look like unknown data, which may be current.
+func (v *volume) nodeWithCopy(c localvolume.Copy) *swarmv1.Node {
+	known := v.view.Nodes.Get(volumes.Successor(v.view, c.Node.ID))
+	isOlder := c.Origin == localvolume.Abandoned || c.Origin == localvolume.Moved
+	for n := range v.view.Nodes.ByHostname(c.Node.Hostname) {
+		hasRejoined := tasks.SameHost(known, n) && tasks.NodeDown(known) && !tasks.NodeDown(n)
+		replacesRemoved := known == nil && c.Node.Hostname != ""
+		if replacesRemoved || (isOlder && hasRejoined) {
 			return n
 		}
 	}
-	return nil
+	return known
 }
 
 // updateNode follows the node of the current copy, and gives the data up if that node was removed.
@@ -275,15 +277,16 @@ func (v *volume) checkMissing(ctx context.Context, r *localvolume.Record) {
 	}
 }
 
-// checkAmbiguous ends the state Ambiguous if users have removed all copies or nodes but one.
+// checkAmbiguous ends the state Ambiguous if users have removed all copies or nodes but one. A copy that was given
+// up becomes current only by a user's choice.
 func (v *volume) checkAmbiguous(r *localvolume.Record) {
 	left := slices.DeleteFunc(slices.Clone(r.Copies), func(c localvolume.Copy) bool {
 		return v.view.Nodes.Get(c.Node.ID) == nil
 	})
-	switch len(left) {
-	case 0:
+	switch {
+	case len(left) == 0:
 		r.Unplace()
-	case 1:
+	case len(left) == 1 && left[0].Origin != localvolume.Abandoned:
 		r.Place(left[0].Node, true)
 	}
 }

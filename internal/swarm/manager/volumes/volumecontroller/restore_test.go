@@ -168,3 +168,48 @@ func TestRecord_doesNotTrustTheHistoryOfASlotThatDockerHasScaledAway(t *testing.
 		s.wantWaiting("db", "n1", "n2", "skep volume use")
 	})
 }
+
+func TestRestore_doesNotReturnToAGivenUpCopyWhenTheOtherNodesAreRemoved(t *testing.T) {
+	// giveUpN2 leaves the current data on n1.
+	giveUpN2 := func(s *swarm) {
+		s.database("n2")
+		s.setUp("n2", false)
+		s.wantWaiting("db", "n2")
+		s.fill("n1", "data", "newer rows")
+		s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n1", time.Now()) })
+		s.wantRunning("db", "n1")
+	}
+	t.Run("its machine has joined again", func(t *testing.T) {
+		inSwarm(t, func(s *swarm) {
+			giveUpN2(s)
+			s.restore(func() {
+				s.setUp("n1", false)
+				s.join("again", "n2")
+				s.fill("again", "data", "rows")
+				for _, id := range []string{"n2", "again"} {
+					s.changeNode(id, func(n *swarmv1.Node) {
+						n.Status = &swarmv1.NodeStatus{State: n.GetStatus().GetState(), Addr: "10.0.0.2"}
+					})
+				}
+			})
+			s.pass(time.Minute)
+			s.removeNode("n2")
+			s.removeNode("n1")
+			s.wantRunning("db", "n3") // empty, as after any removal of the volume's node
+		})
+	})
+	t.Run("two other copies may have been current", func(t *testing.T) {
+		inSwarm(t, func(s *swarm) {
+			giveUpN2(s)
+			s.setUp("n2", true)
+			s.restore(func() {
+				s.fill("n3", "data", "newest rows")
+				s.setUp("n1", false)
+			})
+			s.wantWaiting("db", "skep volume use")
+			s.removeNode("n1")
+			s.removeNode("n3")
+			s.wantWaiting("db", "skep volume use")
+		})
+	})
+}
