@@ -46,9 +46,9 @@ check: ## formatting, linters, go mod tidy, generated docs
 	go tool staticcheck ./...
 	scripts/lint.sh
 	go mod tidy -diff
-	@go run ./cmd/skep-docs | diff docs/commands.md - || { echo "docs/commands.md is out of date: run make docs"; exit 1; }
-	@go run ./cmd/skep-docs labels | diff docs/labels.md - || { echo "docs/labels.md is out of date: run make docs"; exit 1; }
-	@go run ./cmd/skep-docs compose | diff docs/compose-keys.md - || { echo "docs/compose-keys.md is out of date: run make docs"; exit 1; }
+	@go run ./cmd/skep-docs | diff docs/reference/commands.md - || { echo "docs/reference/commands.md is out of date: run make docs"; exit 1; }
+	@go run ./cmd/skep-docs labels | diff docs/reference/labels.md - || { echo "docs/reference/labels.md is out of date: run make docs"; exit 1; }
+	@go run ./cmd/skep-docs compose | diff docs/reference/compose-keys.md - || { echo "docs/reference/compose-keys.md is out of date: run make docs"; exit 1; }
 
 # A test that lacks root, a program or a commit fails here, instead of being skipped. Each of the targets
 # that share a line with --jobs leaves a processor idle for most of its time.
@@ -69,9 +69,9 @@ bin/engines: FORCE
 	go build -o $@ ./demo/engines
 
 docs: ## writes the generated pages of docs/, and adds new features to the lists of internal/testing/arch
-	go run ./cmd/skep-docs >docs/commands.md
-	go run ./cmd/skep-docs labels >docs/labels.md
-	go run ./cmd/skep-docs compose >docs/compose-keys.md
+	go run ./cmd/skep-docs >docs/reference/commands.md
+	go run ./cmd/skep-docs labels >docs/reference/labels.md
+	go run ./cmd/skep-docs compose >docs/reference/compose-keys.md
 	go test ./internal/testing/arch -update
 
 generate: ## Go from the .proto files; needs Debian's protobuf-compiler

@@ -30,7 +30,7 @@ contents:
   - {src: "${BUILT}/man/*.gz", dst: /usr/share/man/man8/, expand: true}
   - {src: packaging/grafana/skep.json, dst: /usr/share/skep/grafana/skep.json}
   - {src: packaging/prometheus/alerts.yaml, dst: /usr/share/skep/prometheus/alerts.yaml}
-  - {src: "docs/*.md", dst: /usr/share/doc/skep/}
+  - {src: docs, dst: /usr/share/doc/skep, type: tree}
   - {src: LICENSE, dst: /usr/share/doc/skep/copyright}
 
 scripts:

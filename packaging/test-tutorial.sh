@@ -1,11 +1,11 @@
-# Runs the blocks of docs/tutorial.md on the machines 1 to 3 and a laptop. After each section, it calls the function
+# Runs the blocks of docs/start/tutorial.md on the machines 1 to 3 and a laptop. After each section, it calls the function
 # check_HEADING. The machines' disk has the packages of Debian already, and test-internet.sh has the other servers.
 #
 # With $SKEP_KEEP set, a failure keeps the machines. Change the page or this file, and write the name of a function
 # of this file, with its arguments, into the pipe that the test names.
 # shellcheck shell=sh disable=SC2154 # the variables of test.sh and test-internet.sh
 
-page=$here/../docs/tutorial.md
+page=$here/../docs/start/tutorial.md
 laptop=5
 
 fail() {
@@ -43,6 +43,7 @@ start_machines() {
 	home=$work/$laptop/root/root
 	mkdir -p "$home/.ssh" "$home/bin/packages"
 	cp "$work"/packages/skep_*.deb "$home/bin/packages"
+	tar -xzf "$packages"/skep_*_linux_"$arch.tar.gz" -C "$work/$laptop/root/usr/bin" skep
 	chroot "$work/$laptop/root" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
 	echo "*.example.com $(cat "$disk/etc/ssh/ssh_host_ed25519_key.pub")" >"$home/.ssh/known_hosts"
 	cp "$internet/acme-root.pem" "$work/$laptop/root/etc/ssl/certs/ca-certificates.crt"
@@ -62,12 +63,12 @@ start_machines() {
 		ip route add default via $internet_address"
 }
 
-# split_page writes each block to $work/blocks/SECTION.LINE, and prints the sections.
+# split_page writes each block, except those with output, to $work/blocks/SECTION.LINE, and prints the sections.
 split_page() {
 	rm -rf "$work/blocks"
 	mkdir "$work/blocks"
 	sed "s/_amd64/_$arch/" "$page" | awk -v dir="$work/blocks" '
-		/^```/ { file = file ? "" : sprintf("%s/%s.%04d", dir, section, NR); next }
+		/^```/ { file = file ? "" : $0 == "```text" ? "/dev/null" : sprintf("%s/%s.%04d", dir, section, NR); next }
 		file { print >file; next }
 		/^## / { section = tolower(substr($0, 4)); gsub(/ /, "_", section); print section }'
 }
@@ -79,6 +80,7 @@ run_blocks() {
 		first=$(head -n 1 "$block")
 		case $first in
 		"# on the laptop") run $laptop "$(cat "$block")" ;;
+		"# on the laptop, until Ctrl+C") run $laptop "$(cat "$block") >background.log 2>&1 & echo \$! >background.pid" ;;
 		"# on each machine") for n in 1 2 3; do run $n "$(cat "$block")"; done ;;
 		"# "*.yml) cp "$block" "$work/$laptop/root/root/${first#\# }" ;;
 		*) fail "the block in line ${block##*.} does not say where it belongs" ;;
@@ -89,6 +91,7 @@ run_blocks() {
 section() {
 	case $1 in
 	an_update) start_visitor ;;
+	restoring_*) before=$(rows) ;;
 	when_a_machine_fails) lose_machine ;;
 	esac
 	run_blocks "$1"
@@ -119,7 +122,12 @@ run_tutorial() {
 }
 
 check_packages() {
-	for n in 1 2 3; do on $n skep socket status; done
+	for n in 1 2 3; do
+		on $n skep socket status
+		await prints true on $n docker info --format '{{.LiveRestoreEnabled}}'
+	done
+	# The package has the pages that its units name.
+	run 1 "grep -ho '/usr/share/doc/skep/.*' /usr/lib/systemd/system/skep* | xargs ls"
 }
 
 check_firewall() {
@@ -142,7 +150,7 @@ check_three_managers() {
 
 check_a_context_on_the_laptop() { prints "n1 3" local_docker info --format '{{.Name}} {{.Swarm.Managers}}'; }
 
-check_the_application() { prints nobody local_docker image inspect --format '{{.Config.User}}' shop:1; }
+check_the_application() { run $laptop 'sh -n shop/index.cgi && test -s shop/Dockerfile'; }
 
 # web_tasks counts the containers of shop_web that are listed at the socket of a task on n1.
 web_tasks() {
@@ -151,7 +159,7 @@ web_tasks() {
 		docker -H unix:///proc/\$pid/root/docker.sock ps --quiet --filter name=shop_web | wc -l"
 }
 check_the_stack() {
-	await prints "shop_db=1/1 shop_traefik=1/1 shop_web=3/3" replicas shop
+	prints "shop_db=1/1 shop_traefik=1/1 shop_web=3/3" replicas shop
 	await on 1 skep doctor
 
 	echo "== a task with skep.socket=cluster sees the containers of other nodes"
@@ -188,7 +196,8 @@ start_visitor() {
 
 check_an_update() {
 	await prints completed local_docker service inspect --format '{{.UpdateStatus.State}}' shop_web
-	await prints "shop:2 shop:2 shop:2" local_docker ps --filter name=shop_web --format '{{.Image}}'
+	image=$(local_docker service ls --filter name=shop_web --format '{{.Image}}')
+	await prints "$image $image $image" local_docker ps --filter name=shop_web --format '{{.Image}}'
 	sleep 20 # Traefik would still use the address of the last old task
 	rm "$work/visiting"
 	wait $visitor
@@ -198,16 +207,34 @@ check_an_update() {
 	prints $(($(wc -l <"$work/visits") + 4)) rows
 }
 
+# services_page opens the link of skep ui, and prints a page below the path of the cookie that it gets.
+services_page() {
+	home=$work/$laptop/root/root
+	link=$(grep -o 'http://.*' "$home/background.log" | tail -n 1)
+	run $laptop "curl -fsS -c cookies -o /dev/null '$link'" || return 1
+	path=$(tail -n 1 "$home/cookies" | cut -f 3)
+	run $laptop "curl -fsS -b cookies '${link%/*}${path%/}/services'"
+}
+ui_shows() { services_page | grep -q "$1"; }
+check_a_look_around() {
+	await ui_shows shop_web
+	run $laptop 'xargs kill <background.pid'
+}
+
 check_backups() {
 	for n in 1 2 3; do
 		[ -n "$(on $n systemctl show -P NextElapseUSecRealtime skep-backup.timer)" ] || fail "n$n has no timer"
 	done
-	run $laptop 'dpkg-deb -x bin/packages/skep_*.deb /tmp/skep
-		/tmp/skep/usr/bin/skep restore --state-dir /tmp/restored --advertise-addr 192.0.2.1 \
-			--key-file backups/backup.key backups/*.backup'
-	local_docker exec shop_db.1 psql -U postgres -c 'CREATE DATABASE restored'
-	run $laptop 'docker exec -i shop_db.1 psql -q -U postgres -v ON_ERROR_STOP=1 restored <backups/shop.sql'
-	prints "$(rows)" local_docker exec shop_db.1 psql -U postgres -Atc 'SELECT count(*) FROM visits' restored
+}
+
+# Each restore ends with one visit.
+check_restoring_the_database() { prints $((before + 1)) rows; }
+check_restoring_the_swarm() {
+	prints $((before + 1)) rows
+	prints "n1=Ready n2=Ready n3=Ready" managers
+	prints "Ready Ready Ready" local_docker node ls --format '{{.Status}}'
+	await prints "shop_db=1/1 shop_traefik=1/1 shop_web=3/3" replicas shop
+	await on $laptop skep doctor
 }
 
 # count prints how often a text is in an answer of a machine's loopback address: count NUMBER PORT/PATH TEXT

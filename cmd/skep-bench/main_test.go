@@ -11,7 +11,7 @@ import (
 )
 
 func TestParse_acceptsAllCommandLinesOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/benchmarks.md")
+	page, err := os.ReadFile("../../docs/reference/benchmarks.md")
 	if err != nil {
 		t.Fatal(err)
 	}

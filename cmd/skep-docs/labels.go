@@ -12,12 +12,12 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// labelsPage is the template of docs/labels.md. It has the labels of Docker, the constraints and the options.
+// labelsPage is the template of docs/reference/labels.md. It has the labels of Docker, the constraints and the options.
 //
 //go:embed labels.md.tmpl
 var labelsPage string
 
-// writeLabels writes docs/labels.md. It fails if the page has no place for a row of the table.
+// writeLabels writes docs/reference/labels.md. It fails if the page has no place for a row of the table.
 func writeLabels(w io.Writer) error {
 	var setBySkep []skeplabel.Label
 	remaining := map[skeplabel.Object][]skeplabel.Label{}

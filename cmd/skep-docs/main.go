@@ -1,9 +1,9 @@
 // Command skep-docs writes the reference of skep's command line from the commands themselves, and that of
 // its labels from their table.
 //
-//	skep-docs          writes docs/commands.md to the standard output
-//	skep-docs labels   writes docs/labels.md to the standard output
-//	skep-docs compose  writes docs/compose-keys.md to the standard output
+//	skep-docs          writes docs/reference/commands.md to the standard output
+//	skep-docs labels   writes docs/reference/labels.md to the standard output
+//	skep-docs compose  writes docs/reference/compose-keys.md to the standard output
 //	skep-docs man DIR  writes manual pages into a directory
 package main
 
@@ -27,8 +27,9 @@ import (
 const intro = `# Commands
 
 Made from the commands by ` + "`make docs`" + `. A flag of the form ` + "`--flag VALUE`" + ` may also be written ` + "`-flag VALUE`, `-flag=VALUE` or `--flag=VALUE`" + `.
-Flags of ` + "`skep manage` and `skep daemon`" + ` can stand in a [configuration file](operating.md).
-`
+Flags of ` + "`skep manage` and `skep daemon`" + ` can stand in a [configuration file](configuration.md).
+
+For each command with the flag ` + "`--context`" + `: ` + cli.APIHelp + "\n"
 
 // variables are the environment variables that skep reads.
 var variables = []struct{ name, use string }{
@@ -45,10 +46,10 @@ var variables = []struct{ name, use string }{
 	{"SKEP_LAB_DISCOVERY", "the same as a URL for `skep manage`"},
 	{"DOCKERD", "the Docker Engine that `skep lab up` starts"},
 	{"SKEP_UI_PASSWORD", "the password of the page of `skep ui`"},
-	{"DOCKER_HOST", "the skep or engine that `skep deploy`, `skep ui`, `skep image` and `skep net` ask"},
+	{"DOCKER_HOST", "the skep or engine that client commands, such as `skep deploy` and `skep doctor`, connect to"},
 	{"DOCKER_CONTEXT", "the docker context that they use, without `DOCKER_HOST`"},
 	{"DOCKER_CONFIG", "the directory of docker's configuration, for them; `~/.docker` without it"},
-	{"DOCKER_TLS_VERIFY", "any value: `skep ui`, `skep image`, `skep net` and `skep takeover` use TLS"},
+	{"DOCKER_TLS_VERIFY", "any value: they use TLS"},
 	{"DOCKER_CERT_PATH", "the directory of their `ca.pem`, `cert.pem` and `key.pem`"},
 	{"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "`1`: services run the image that a node has, without asking the registry for a newer one (`skep daemon`)"},
 	{"COMPOSE_FILE", "the files of `skep deploy`, without `-f`"},
@@ -120,7 +121,7 @@ func commands(of *cobra.Command) []*cobra.Command {
 }
 
 func writeCommand(w io.Writer, command *cobra.Command) {
-	about := command.Long
+	about := strings.ReplaceAll(command.Long, "\n\n"+cli.APIHelp, "") // the introduction has that paragraph
 	if about == "" {
 		about = command.Short + "."
 	}

@@ -16,8 +16,8 @@ import (
 // apiFlags name the Docker API that a command connects to.
 type apiFlags struct{ host, context string }
 
-// apiHelp describes apiFlags in the help of a command.
-const apiHelp = `The command connects to the same Docker API as docker: that of --host, $DOCKER_HOST,
+// APIHelp describes apiFlags in the help of a command.
+const APIHelp = `The command connects to the same Docker API as docker: that of --host, $DOCKER_HOST,
 --context, $DOCKER_CONTEXT or docker context use. If none is set, it uses skep daemon on
 this machine.`
 

@@ -41,7 +41,7 @@ The command reads the files as docker compose does, shows what would change, and
 its input is a terminal. It ends when all services run, or with the cause of a failure.
 Without STACK, the stack has the name of the project.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep deploy
   skep deploy -f compose.yaml -f production.yaml --rollback shop
   skep deploy --dry-run --json`,

@@ -38,7 +38,7 @@ nothing.
 Each fault has a cause and a remedy. The exit status is 1 if there is a fault. Advice, and
 what could not be checked, are listed too, but do not change the status.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep doctor
   skep doctor --json`,
 		Args: cobra.NoArgs,

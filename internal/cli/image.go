@@ -31,7 +31,7 @@ func newImageCopyCommand() *cobra.Command {
 At least one node must have the image. Without --to, it is copied to every node that
 does not have it. This needs a swarm manager or skep manage.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep image copy shop:7
   skep image copy --to n4 --to n5 shop:7`,
 		Args: cobra.ExactArgs(1),

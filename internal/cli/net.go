@@ -37,7 +37,7 @@ The command compares the node's view of its networks with the managers' state an
 the kernel's configuration, and sends packets through its tunnels. The exit status is 1
 if there is a problem.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep net doctor
   skep net doctor --node n3
   skep net doctor --mend`,

@@ -33,7 +33,7 @@ workers. Nodes keep their identities and the swarm its state. It needs no leader
 can be repeated. The exit status is 1 if, after --timeout, no node answers at one of the
 addresses, or a node of the swarm is not back.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep reconnect 192.168.7.12 192.168.7.13 192.168.7.20`,
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, addrs []string) error {

@@ -25,8 +25,9 @@ this directory to run a swarm with the nodes, services, secrets and join tokens 
 the backup. The old managers must not run any more: they would form a second swarm
 with the same identity.
 
-Workers that know a manager at this manager's address reconnect automatically. All
-others have to leave the swarm and join it again.
+Workers that know a manager at this manager's address reconnect automatically. For
+the others, run skep reconnect with their addresses; engines without skep have to leave
+the swarm and join it again.
 
 With --from-docker, the state comes from the directory in which a Docker manager keeps
 its swarm, usually /var/lib/docker/swarm. This is for swarms that have lost the

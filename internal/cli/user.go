@@ -32,7 +32,7 @@ func newUserListCommand() *cobra.Command {
 		Use:     "ls [flags]",
 		Aliases: []string{"list"},
 		Short:   "List the users with their grants",
-		Long:    "List the users with their grants.\n\n" + apiHelp,
+		Long:    "List the users with their grants.\n\n" + APIHelp,
 		Example: "  skep user ls",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -98,7 +98,7 @@ func newUserRemoveCommand() *cobra.Command {
 All managers refuse the next request of a removed user, and end its open streams, such as
 docker logs -f and docker exec. The user's services keep running.
 
-` + apiHelp,
+` + APIHelp,
 		Example: "  skep user rm ci",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {

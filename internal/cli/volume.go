@@ -34,7 +34,7 @@ go back to an older copy. Tasks that write to the volume then start on NODE, whi
 hostname or an ID. No file is copied or deleted: the copy that was current stays as an
 older one. The command is refused while a task writes to that copy.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep volume use shop_db n2`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -74,7 +74,7 @@ starts with an empty one. No file is deleted: if the node returns, its copy is a
 one, and skep volume use makes it current again. The command is refused while a task
 writes to the volume.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep volume give-up shop_db`,
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -26,7 +26,7 @@ Each row is a named volume on one node. The swarm keeps track of the volumes of 
 with one replica, or with a volume for each slot; others are "untracked". A size is "?"
 if the node does not report it within 10 seconds.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep volume ls
   skep volume ls --no-size --json`,
 		Args: cobra.NoArgs,

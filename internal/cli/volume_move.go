@@ -36,7 +36,7 @@ an older copy until you remove it.
 The managers carry the move out, so it continues if this command is interrupted. Run the
 command again to follow it.
 
-` + apiHelp,
+` + APIHelp,
 		Example: `  skep volume move shop_db n2
   skep volume move --detach shop_db n2
   skep volume move --cancel shop_db`,

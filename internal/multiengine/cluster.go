@@ -87,7 +87,7 @@ type Config struct {
 	// that clients have given.
 	NodeNames bool
 	// StandaloneSwarm answers like standalone Docker Swarm where skep differs from it; see
-	// docs/migrating-from-swarm.md.
+	// docs/manage/from-standalone-swarm.md.
 	StandaloneSwarm bool
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 // differences has the fields in which a task's container may differ from Compose's, each with the words by which
-// docs/compose-keys.md states that.
+// docs/reference/compose-keys.md states that.
 var differences = map[string]string{
 	"Config.AttachStdout":          "none, as in `docker compose up -d`",
 	"Config.AttachStderr":          "none, as in `docker compose up -d`",
@@ -75,7 +75,7 @@ func TestDeploy_makesTheContainersOfCompose(t *testing.T) {
 			}
 		}
 	}
-	manual, err := os.ReadFile("../../docs/compose-keys.md")
+	manual, err := os.ReadFile("../../docs/reference/compose-keys.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +217,7 @@ func (c container) mounts(t *testing.T, root string) map[string]string {
 	return all
 }
 
-// asCopied describes the mounts that replace a file or directory of a project, according to docs/deploy.md.
+// asCopied describes the mounts that replace a file or directory of a project, according to docs/applications/deploy.md.
 func asCopied(t *testing.T, source, target string, writable bool) map[string]string {
 	t.Helper()
 	mounts := map[string]string{target: "tmpfs mode=755"} // unless it is a file

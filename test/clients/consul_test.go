@@ -15,7 +15,7 @@ const (
 	consulConfig = `disable_update_check = true
 		session_ttl_min = "1s"
 		acl { enabled = true, default_policy = "deny", tokens { master = "root" } }`
-	// consulRules are the permissions that docs/discovery.md asks for.
+	// consulRules are the permissions that docs/manage/discovery.md asks for.
 	consulRules = `key_prefix "shop/" { policy = "write" } session_prefix "" { policy = "write" }`
 	consulACL   = `on hub env CONSUL_HTTP_TOKEN=root "$CONDA/bin/consul" acl `
 	// listEngines runs skep list with the token in the shell variable of this name.

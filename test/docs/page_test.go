@@ -35,7 +35,7 @@ func (b block) script() string {
 	case "console":
 		var typed strings.Builder
 		for line := range strings.Lines(b.text) {
-			if command, ok := strings.CutPrefix(line, "$ "); ok {
+			if command, ok := strings.CutPrefix(strings.TrimLeft(line, " "), "$ "); ok {
 				typed.WriteString(command)
 			}
 		}
@@ -50,15 +50,19 @@ var (
 	notInAnchor   = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
-// readPages returns README.md and the pages in docs.
+// readPages returns the pages at the top of the source tree, in docs, and in its folders.
 func readPages(t *testing.T) []page {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("find the pages: %v, %d files", err, len(paths))
+	var paths []string
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+		found, err := filepath.Glob(filepath.Join(root, pattern))
+		if err != nil || len(found) == 0 {
+			t.Fatalf("find %s: %v, %d files", pattern, err, len(found))
+		}
+		paths = append(paths, found...)
 	}
 	var pages []page
-	for _, path := range append(paths, filepath.Join(root, "README.md")) {
+	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

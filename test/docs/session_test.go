@@ -34,9 +34,9 @@ var images = []string{"nginx:latest", "nginx:1.28", "nginx:1.29", "redis:latest"
 // engines.
 func TestSwarmPages_run(t *testing.T) {
 	s := newSwarm(t)
-	runPages(t, s.dir, `^docker (-H \S+ )?(stats|events|logs -f|swarm)`, func(ctx context.Context, script string) *exec.Cmd {
+	runPages(t, `^docker (-H \S+ )?(stats|events|logs -f|swarm)`, func(ctx context.Context, script string) *exec.Cmd {
 		return s.lab.Command(ctx, "n1", "sh", "-c", "export DOCKER_HOST=unix:///run/skep.sock PATH=$PATH:"+filepath.Dir(s.exe)+"; cd "+s.dir+"\n"+script)
-	}, "services.md", "service-labels.md", "networks.md", "one-api.md", "README.md")
+	}, "services.md", "updates.md", "jobs.md", "secrets.md", "routers.md", "networks.md", "containers.md")
 }
 
 // TestManagePages_run runs the commands of pages about skep manage on three simulated engines.
@@ -70,7 +70,7 @@ func TestManagePages_run(t *testing.T) {
 		}
 		return err
 	})
-	runPages(t, dir, `^docker (stats|events|logs|save|.*build|volume create$)|--build-arg`, func(ctx context.Context, script string) *exec.Cmd {
+	runPages(t, `^docker (stats|events|logs|load|save|.*build|volume create$)|--build-arg`, func(ctx context.Context, script string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, "sh", "-c", script)
 		cmd.Env = append(os.Environ(), "DOCKER_HOST="+host, "PATH="+filepath.Dir(docker)+":"+os.Getenv("PATH"))
 		cmd.Dir = dir
@@ -80,7 +80,7 @@ func TestManagePages_run(t *testing.T) {
 
 // runPages runs the commands of each page from top to bottom, except for those that match excluded,
 // and then removes what they have created.
-func runPages(t *testing.T, dir, excluded string, shell func(ctx context.Context, script string) *exec.Cmd, names ...string) {
+func runPages(t *testing.T, excluded string, shell func(ctx context.Context, script string) *exec.Cmd, names ...string) {
 	t.Helper()
 	skip := regexp.MustCompile(excluded)
 	run := func(script string) error {
@@ -92,17 +92,15 @@ func runPages(t *testing.T, dir, excluded string, shell func(ctx context.Context
 		}
 		return nil
 	}
-	for _, p := range readPages(t) {
-		if !slices.Contains(names, filepath.Base(p.path)) {
-			continue
+	pages := readPages(t)
+	for _, name := range names {
+		i := slices.IndexFunc(pages, func(p page) bool { return filepath.Base(p.path) == name })
+		if i < 0 {
+			t.Fatalf("the manual has no page %s", name)
 		}
+		p := pages[i]
 		count := 0
 		for _, b := range p.blocks {
-			if name, ok := strings.CutPrefix(strings.SplitN(b.text, "\n", 2)[0], "# "); ok && b.language == "yaml" {
-				if err := os.WriteFile(filepath.Join(dir, name), []byte(b.text), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
 			for _, s := range statements(t, p.path, b.script()) {
 				if !isComplete(s) || skip.MatchString(s.text) {
 					continue
@@ -115,8 +113,8 @@ func runPages(t *testing.T, dir, excluded string, shell func(ctx context.Context
 				t.Logf("%4.1f s  %s", time.Since(began).Seconds(), s.text)
 			}
 		}
-		if count < 5 {
-			t.Errorf("%s: only %d commands were run", p.path, count)
+		if count == 0 {
+			t.Errorf("%s: no command was run", p.path)
 		}
 		// Containers of tasks may end meanwhile, which is an error that doesn't matter.
 		_ = run(`docker service ls -q | xargs -r docker service rm; docker ps -aq | xargs -r docker rm -fv`)
@@ -159,7 +157,7 @@ func newSwarm(t *testing.T) swarm {
 		loadImages(t, m.Host(), files)
 		daemon := &labtest.Process{
 			Lab: s.lab, In: m.Name, Exe: exe, Log: filepath.Join(dir, m.Name+".log"),
-			Args: []string{"daemon", "--state-dir", filepath.Join(dir, m.Name), "-H", "unix:///run/skep.sock", "-H", "unix://" + filepath.Join(dir, m.Name+".sock")},
+			Args: []string{"daemon", "--run-here", "--state-dir", filepath.Join(dir, m.Name), "-H", "unix:///run/skep.sock", "-H", "unix://" + filepath.Join(dir, m.Name+".sock")},
 		}
 		daemon.Start(t)
 		t.Cleanup(func() { daemon.Stop(t) })

@@ -96,7 +96,7 @@ func (s *testCluster) hubShell(t *testing.T, line string) result {
 
 // enableUFW runs the commands of the manual on each machine.
 func (w ufwTest) enableUFW(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/networks.md")
+	manual, err := os.ReadFile("../../docs/operating/firewall.md")
 	if err != nil {
 		t.Fatal(err)
 	}

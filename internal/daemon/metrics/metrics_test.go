@@ -172,11 +172,11 @@ func BenchmarkRequest(b *testing.B) {
 
 // The documentation lists exactly the existing metrics.
 func TestMetrics_matchTheDocumentation(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operating.md")
+	page, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Metrics and profiles\n")
+	_, section, _ := strings.Cut(string(page), "\n## Metrics\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	named := map[string]bool{}
 	for _, row := range strings.Split(section, "\n") {

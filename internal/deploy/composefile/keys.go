@@ -1,6 +1,6 @@
 package composefile
 
-// Row says what some keys do, or why they are refused. `make docs` writes the rows to docs/compose-keys.md.
+// Row says what some keys do, or why they are refused. `make docs` writes the rows to docs/reference/compose-keys.md.
 type Row struct {
 	// Keys are paths, separated by spaces. "*" stands for a name.
 	Keys string
@@ -37,7 +37,7 @@ func TopKeys() []Row {
 			"secrets.*.template_driver secrets.*.external secrets.*.external.name configs configs.*.name " +
 			"configs.*.file configs.*.environment configs.*.content configs.*.labels configs.*.template_driver " +
 			"configs.*.external configs.*.external.name",
-			Text: "[secrets and configs](deploy.md#secrets-configs-and-mounted-files) of the swarm"},
+			Text: "[secrets and configs](../applications/deploy.md#secrets-configs-and-mounted-files) of the swarm"},
 
 		{"networks.*.ipam.config.aux_addresses", "a swarm reserves no addresses; narrow ip_range instead", true},
 		{"secrets.*.driver secrets.*.driver_opts", "skep has no secret drivers", true},
@@ -63,16 +63,18 @@ func effects() []Row {
 		{Keys: "environment hostname", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},
-		{Keys: "image pull_policy", Text: "[looked up at each deploy](deploy.md#images). With `missing`, a service keeps " +
+		{Keys: "image pull_policy",
+			Text: "[looked up at each deploy](../applications/deploy.md#images). With `missing`, a service keeps " +
 			"its image until it restarts for another change. Without `build`, policies other than that and `always` are refused"},
 		{Keys: "platform", Text: "tasks run on nodes of that platform"},
 		{Keys: "build build.context build.dockerfile build.dockerfile_inline build.args build.target build.labels " +
 			"build.tags build.network build.extra_hosts build.shm_size build.ulimits build.ulimits.*.soft " +
 			"build.ulimits.*.hard build.cache_from build.no_cache build.pull build.isolation build.platforms",
-			Text: "[built on the manager](deploy.md#builds), from a directory and for one platform"},
+			Text: "[built on the manager](../applications/deploy.md#builds), from a directory and for one platform"},
 		{Keys: "build.additional_contexts build.secrets build.secrets.source build.secrets.target build.ssh " +
 			"build.cache_to build.no_cache_filter", Text: "the same. They need Docker's plugin buildx"},
-		{Keys: "depends_on depends_on.*.condition depends_on.*.required", Text: "[the order](deploy.md#order-and-jobs)"},
+		{Keys: "depends_on depends_on.*.condition depends_on.*.required",
+			Text: "[the order](../applications/deploy.md#order-and-jobs)"},
 		{Keys: "depends_on.*.restart", Text: "none: the name of a service stays valid when its tasks are replaced"},
 		{Keys: "restart", Text: "the restart policy. The swarm replaces the container, and without the key it " +
 			"always does. `always` and `unless-stopped` are the same"},
@@ -80,7 +82,7 @@ func effects() []Row {
 			"with `per_replica`, and for a service with `volumes`"},
 		{Keys: "triggers triggers.schedule triggers.schedule.cron triggers.schedule.timezone " +
 			"triggers.schedule.missed_fires triggers.schedule.concurrency",
-			Text: "[`skep.schedule`](service-labels.md#jobs-by-the-clock), in UTC by default. A second schedule and " +
+			Text: "[`skep.schedule`](../applications/jobs.md#jobs-by-the-clock), in UTC by default. A second schedule and " +
 				"`concurrency: queue` are refused"},
 		{Keys: "triggers.manual", Text: "a job without a schedule runs with " +
 			"`docker service scale STACK_JOB=1`, and again with `docker service update --force`"},
@@ -90,7 +92,7 @@ func effects() []Row {
 			"deploy.restart_policy.delay deploy.restart_policy.max_attempts deploy.restart_policy.window",
 			Text: "as in `docker stack deploy`"},
 		{Keys: updateKeys("deploy.update_config") + " " + updateKeys("deploy.rollback_config"),
-			Text: "the same, with [another default order](deploy.md#waiting-and-failures)"},
+			Text: "the same, with [another default order](../applications/deploy.md#waiting-and-failures)"},
 		{Keys: "cpus mem_limit pids_limit deploy.resources deploy.resources.limits deploy.resources.limits.cpus " +
 			"deploy.resources.limits.memory deploy.resources.limits.pids", Text: "limits of each task"},
 		{Keys: "mem_reservation deploy.resources.reservations deploy.resources.reservations.cpus " +
@@ -102,31 +104,33 @@ func effects() []Row {
 		{Keys: "devices devices.source devices.target devices.permissions device_cgroup_rules privileged " +
 			"security_opt userns_mode cgroup cgroup_parent shm_size memswap_limit cpuset cpu_shares blkio_config " +
 			"blkio_config.weight runtime storage_opt uts ipc pid",
-			Text: "[`skep.run`](service-labels.md#options-of-docker-run). Namespaces of other containers are refused. " +
+			Text: "[`skep.run`](../applications/services.md#options-of-docker-run). Namespaces of other containers are refused. " +
 				"`no-new-privileges` needs no label"},
 		{Keys: deviceKeys("gpus") + " " + deviceKeys("deploy.resources.reservations.devices"),
-			Text: "[GPUs](service-labels.md#gpus) by number, and devices of the driver `cdi` by ID"},
+			Text: "[GPUs](../applications/services.md#gpus) by number, and devices of the driver `cdi` by ID"},
 		{Keys: "ports ports.target ports.published ports.protocol ports.mode ports.name",
 			Text: "published on all nodes, or with `mode: host` on those of the tasks; only then does the " +
 				"container list them. A range for one target is refused"},
-		{Keys: "ports.host_ip", Text: "[`skep.publish`](networks.md#ports-on-one-address). It needs a published port"},
+		{Keys: "ports.host_ip",
+			Text: "[`skep.publish`](../applications/networks.md#ports-on-one-address). It needs a published port"},
 		{Keys: "networks networks.*.aliases networks.*.driver_opts networks.*.use_service_name_alias", Text: asInCompose},
 		{Keys: "network_mode", Text: "`host` and `bridge`; others are refused"},
 		{Keys: "container_name links", Text: "further names on the networks. Containers have the names of their tasks"},
 		{Keys: "volumes volumes.type volumes.source volumes.target volumes.read_only volumes.consistency " +
 			"volumes.volume volumes.volume.nocopy volumes.volume.subpath volumes.volume.labels volumes.tmpfs " +
 			"volumes.tmpfs.size volumes.tmpfs.mode volumes.bind volumes.bind.propagation volumes.bind.recursive",
-			Text: "mounts of the types `volume`, `bind` and `tmpfs`. [Relative paths](deploy.md#secrets-configs-and-" +
+			Text: "mounts of the types `volume`, `bind` and `tmpfs`. [Relative paths](../applications/deploy.md#secrets-configs-and-" +
 				"mounted-files) may become configs"},
 		{Keys: "volumes.bind.create_host_path", Text: "the plan says that the path must exist. skep never creates it: " +
 			"on another node, an empty directory would replace the data"},
 		{Keys: "volumes.bind.selinux", Text: "refused, unless the mount becomes a config"},
 		{Keys: "tmpfs", Text: "with the options `size`, `mode`, `ro` and `exec`. Others that are no default are refused"},
-		{Keys: "use_api_socket", Text: "mounts [the socket](services.md#programs-that-ask-the-swarm), without logins"},
+		{Keys: "use_api_socket",
+			Text: "mounts [the socket](../applications/routers.md#which-socket-a-task-gets), without logins"},
 		{Keys: "secrets secrets.source secrets.target secrets.uid secrets.gid secrets.mode configs configs.source " +
 			"configs.target configs.uid configs.gid configs.mode", Text: "files in the container"},
 		{Keys: "expose", Text: "[`skep.expose`](labels.md#services-of-a-swarm), and updates " +
-			"[start the new task first](deploy.md#waiting-and-failures)"},
+			"[start the new task first](../applications/deploy.md#waiting-and-failures)"},
 		{Keys: "attach ports.app_protocol develop", Text: "none, as in `docker compose up -d`; also for the keys of `develop`"},
 	}
 }

@@ -20,7 +20,7 @@ import (
 // EnginesPath is the route that serves the result of [Reporter.EngineSummaries].
 const EnginesPath = "/skep/engines"
 
-// EngineSummary describes one engine. Its JSON form is part of the API; see docs/using.md.
+// EngineSummary describes one engine. Its JSON form is part of the API; see docs/reference/api.md.
 type EngineSummary struct {
 	Addr, Status, Error, ServerVersion string
 	UpdatedAt                          time.Time

@@ -23,6 +23,6 @@
 //
 // The syntax of constraints and affinities and the rules of the filters come from standalone
 // Docker Swarm. The package deviates from it only where Swarm has a bug;
-// docs/migrating-from-swarm.md lists the differences. docs/placement.md describes all of this
+// docs/manage/from-standalone-swarm.md lists the differences. docs/manage/placement.md describes all of this
 // for users.
 package placement

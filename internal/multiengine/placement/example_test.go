@@ -6,7 +6,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/placement"
 )
 
-// The error is the one that docs/placement.md explains.
+// The error is the one that docs/manage/placement.md explains.
 func Example() {
 	policy, err := placement.NewPolicy("spread", nil, 0.05)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// The row "the token for workers" of docs/security.md.
+// The row "the token for workers" of docs/operating/security.md.
 func TestWorkerToken_givesNothingOfOtherNodes(t *testing.T) {
 	s := newTwoWorkers(t)
 	w := s.join("127.0.0.2")
@@ -22,7 +22,7 @@ func TestWorkerToken_givesNothingOfOtherNodes(t *testing.T) {
 	s.wantNothingOfDB(w)
 }
 
-// The row "a worker's certificate" of docs/security.md.
+// The row "a worker's certificate" of docs/operating/security.md.
 func TestWorkerCertificate_givesNothingOfOtherNodes(t *testing.T) {
 	s := newTwoWorkers(t)
 	w := s.join("127.0.0.2")

@@ -119,7 +119,7 @@ func (v visibleNetworks) stack() (stack string) {
 	return stack
 }
 
-// compareCandidates orders the meanings of a name for a container of a stack. docs/networks.md lists this order.
+// compareCandidates orders the meanings of a name for a container of a stack. docs/design/networking.md lists this order.
 func compareCandidates(stack string, a, b candidate) int {
 	prefer := func(holds func(candidate) bool) int {
 		switch {

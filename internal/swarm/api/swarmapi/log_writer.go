@@ -20,7 +20,7 @@ const maxPartialLines = 1 << 20
 // timestampFormat is RFC 3339 with all nine decimals, so that lines are aligned.
 const timestampFormat = "2006-01-02T15:04:05.000000000Z07:00"
 
-// Stream numbers in a multiplexed response (docker-api.md, section 1).
+// Stream numbers in a multiplexed response.
 const (
 	frameStdout = 1
 	frameStderr = 2

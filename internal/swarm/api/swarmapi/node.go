@@ -10,7 +10,7 @@ import (
 )
 
 // Node is this machine's membership in a swarm. Its errors have the texts that clients
-// expect from engines (docker-api.md, section 1) and a kind of package errdefs.
+// expect from engines and a kind of package errdefs.
 // Operations that need a manager return an Unavailable error on other nodes.
 type Node interface {
 	// Local returns this node's own state, without any request to other nodes.

@@ -21,7 +21,7 @@ import (
 // intervals, which soon exceed this.
 const quietPeriod = 45 * time.Second
 
-// maxRetryDelay is the longest of these intervals, according to docs/volumes.md.
+// maxRetryDelay is the longest of these intervals, according to docs/design/volume-records.md.
 const maxRetryDelay = 16 * time.Minute
 
 // convergenceLimit returns how long the swarm may take to reach its desired state. That is longer if a move has failed

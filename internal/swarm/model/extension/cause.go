@@ -59,7 +59,7 @@ const (
 )
 
 // Reason is a group of causes. Reasons are label values of metrics, which alerts match;
-// docs/operating.md explains each.
+// docs/reference/metrics.md explains each.
 type Reason string
 
 const (

@@ -106,7 +106,7 @@ func TestReasons_areDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../../../docs/operating.md")
+	page, err := os.ReadFile("../../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestReasons_areDocumented(t *testing.T) {
 	}
 	for _, r := range reasons {
 		if !strings.Contains(string(page), "\n| `"+string(r[1])+"` |") {
-			t.Errorf("docs/operating.md does not explain the reason %s", r[1])
+			t.Errorf("docs/reference/metrics.md does not explain the reason %s", r[1])
 		}
 	}
 }

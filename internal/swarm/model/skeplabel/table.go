@@ -1,5 +1,5 @@
 // Package skeplabel has the table of all labels with the prefix "skep.", and their parsers. Managers
-// check labels against the table, and `make docs` generates docs/labels.md from it. The package is PURE.
+// check labels against the table, and `make docs` generates docs/reference/labels.md from it. The package is PURE.
 //
 // To add a label, add its name, a row of the table, a parser, and a function that returns the typed value.
 // Such functions ignore invalid values, which Docker's managers or an earlier release may have stored.
@@ -55,7 +55,7 @@ const (
 type Label struct {
 	Name string
 	On   Object
-	// Values and Effect are Markdown for docs/labels.md.
+	// Values and Effect are Markdown for docs/reference/labels.md.
 	Values, Effect string
 
 	check checkFunc // nil for labels that only skep sets
@@ -73,71 +73,71 @@ func All() []Label { return slices.Clone(table) }
 // table is never changed. Names without a constant belong to internal/multiengine, which cannot import them.
 var table = []Label{
 	{Strategy, OnService, "`spread`, `binpack`",
-		"[how nodes are chosen](services.md#where-tasks-run), instead of the swarm's strategy",
+		"[how nodes are chosen](../applications/services.md#where-tasks-run), instead of the swarm's strategy",
 		checkBy(parseStrategy, nil)},
 	{Ingress, OnService, "`local`, `cluster`, `proxy`",
-		"[which tasks get the connections](networks.md#published-ports) to a published port",
+		"[which tasks get the connections](../applications/networks.md#published-ports) to a published port",
 		checkBy(parseIngress, nil)},
 	{Publish, OnService, "entries such as `127.0.0.1:8099,10.0.0.5:53/udp`",
-		"[the only addresses](networks.md#ports-on-one-address) on which these published ports are reachable",
+		"[the only addresses](../applications/networks.md#ports-on-one-address) on which these published ports are reachable",
 		checkBy(ParsePublish, checkPublish)},
 	{Expose, OnService, "ports such as `80,53/udp,7000-7005`",
-		"new containers expose them, so they show [when a task is ready](services.md#when-a-task-is-ready)",
+		"new containers expose them, so they show [when a task is ready](../applications/updates.md#when-a-task-is-ready)",
 		checkBy(parseExpose, nil)},
 	{Run, OnService, "options of `docker run`",
-		"[devices, GPUs, namespaces and more](service-labels.md#options-of-docker-run) for its containers",
+		"[devices, GPUs, namespaces and more](../applications/services.md#options-of-docker-run) for its containers",
 		checkBy(runoptions.Parse, checkRun)},
 	{Schedule, OnService, "a cron line",
-		"[when a job runs](service-labels.md#jobs-by-the-clock)",
+		"[when a job runs](../applications/jobs.md#jobs-by-the-clock)",
 		checkBy(parseSchedule, checkSchedule)},
 	{After, OnService, "services, such as `db,cache`",
-		"[for which services](service-labels.md#start-order) its tasks wait",
+		"[for which services](../applications/jobs.md#start-order) its tasks wait",
 		checkBy(parseAfter, nil)},
 	{Autoscale, OnService, "a range and a target, such as `2-10 cpu=70%`",
-		"[how many replicas](service-labels.md#replicas-that-follow-the-load) it has",
+		"[how many replicas](../applications/services.md#replicas-that-follow-the-load) it has",
 		checkBy(parseAutoscale, checkAutoscale)},
 	{Rebalance, OnService, "1 to 1000; `true` is 1, `false` is none",
-		"how many of its tasks at a time [move to a new node](service-labels.md#moving-to-new-nodes)",
+		"how many of its tasks at a time [move to a new node](../applications/services.md#moving-to-new-nodes)",
 		checkBy(parseRebalance, checkRebalance)},
 	{Drain, OnService, "seconds, or a duration such as `1m30s`; 2 s by default, 20 s behind Traefik; at most an hour",
-		"[how long a task keeps running](networks.md#updates-without-a-lost-request) without new connections",
+		"[how long a task keeps running](../applications/updates.md#updates-without-a-lost-request) without new connections",
 		checkBy(parseDrain, nil)},
 	{VolumePolicy, OnService, "`wait`, `leave`",
-		"whether a replica [waits for its volume's node](volumes.md#starting-without-the-data), or leaves the data there",
+		"whether a replica [waits for its volume's node](../applications/volumes.md#starting-without-the-data), or leaves the data there",
 		checkBy(ParseVolumePolicy, nil)},
 	{Socket, OnContainer, "`read`, `cluster`, `engine`",
-		"a mount of `docker.sock` [leads to](services.md#programs-that-ask-the-swarm) a socket that only reads, to " +
+		"a mount of `docker.sock` [leads to](../applications/routers.md#which-socket-a-task-gets) a socket that only reads, to " +
 			"the containers of all nodes, or to the plain engine. Only for the tasks of services: " +
 			"`docker run` ignores it, and refuses `read`",
 		checkBy(parseSocket, nil)},
 	{Engine, OnNode, "`tcp://HOST:PORT`",
-		"where managers reach the engine of [a node without skep](one-api.md#docker-engines-without-skep)",
+		"where managers reach the engine of [a node without skep](limits.md#docker-engines-without-skep)",
 		checkBy(ParseEngine, nil)},
 	{PlainEngine, OnNode, "`true`, `false`",
-		"the node is meant to be [an engine without skep](swarm.md#docker-engines-without-skep), and gets no warning",
+		"the node is meant to be [an engine without skep](limits.md#docker-engines-without-skep), and gets no warning",
 		checkBy(oneOf("true", "false"), nil)},
 	{Takeover, OnNode, "`manager`; skep sets `ready` and `returns`",
-		"the engine becomes a manager if the swarm [returns to Docker](moving-from-docker.md#back-to-docker)",
+		"the engine becomes a manager if the swarm [returns to Docker](../start/from-swarm-mode.md#back-to-docker)",
 		checkBy(oneOf(TakeoverManager, TakeoverReady, TakeoverReturns), nil)},
 	{Takeover, OnSwarm, "`open`, `closed`, `tasks`",
-		"the phase of a [takeover](moving-from-docker.md); `skep takeover` sets it",
+		"the phase of a [takeover](../start/from-swarm-mode.md); `skep takeover` sets it",
 		checkBy(oneOf(TakeoverOpen, TakeoverClosed, TakeoverTasks), nil)},
 	{"skep.builder", OnEngine, "`true`, `false`",
-		"[buildx](using.md#building) prefers this engine",
+		"[buildx](../manage/using.md#building) prefers this engine",
 		checkBy(oneOf("true", "false"), nil)},
 
 	{Task, OnContainer, "a task's ID", "marks the containers of tasks that skep has created", nil},
-	{ImageNotice, OnContainer, "a sentence", "why a task [has another image](images.md#when-the-registry-fails) than expected", nil},
+	{ImageNotice, OnContainer, "a sentence", "why a task [has another image](../applications/images.md#when-the-registry-fails) than expected", nil},
 	{"skep.generation", OnContainer, "a number", "how often the container has moved to another engine", nil},
 	{"skep.image", OnContainer, "a name and two IDs",
 		"the image that was asked for, if the engine knows it by another name", nil},
 	{Network, OnNetwork, "the ID of a network of the swarm", "marks the engine's network that implements it", nil},
 	{ConfigFrom, OnNetwork, "the ID of a config-only network",
-		"the [source of its settings](networks.md#networks-of-the-machines) on this node", nil},
+		"the [source of its settings](../applications/networks.md#networks-of-the-machines) on this node", nil},
 	{FormerOf, OnContent, "the ID of a config or secret",
-		"marks its [former content](services.md#secrets-and-configs)", nil},
+		"marks its [former content](../applications/secrets.md#change-one)", nil},
 	{EngineLeaves, OnNode, "the node ID of its engine",
-		"that engine [leaves the swarm](moving-from-docker.md#tasks), because its tasks have moved", nil},
+		"that engine [leaves the swarm](../start/from-swarm-mode.md#tasks), because its tasks have moved", nil},
 }
 
 // checkBy returns a check that parses a value. fits, unless nil, then compares it with the service's spec.

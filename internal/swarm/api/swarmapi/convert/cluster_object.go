@@ -14,7 +14,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 )
 
-// Defaults of a new swarm (docker-api.md, section 2).
+// Defaults of a new swarm.
 const (
 	clusterName      = "default"
 	historyLimit     = 5
@@ -172,8 +172,7 @@ func valueOr[T any](value *T, otherwise T) T {
 	return *value
 }
 
-// CheckAddressPools returns an error for address pools from which no network can be allocated
-// (docker-api.md, section 2, addresses).
+// CheckAddressPools returns an error for address pools from which no network can be allocated.
 func CheckAddressPools(pools []netip.Prefix, size uint32) error {
 	if size == 0 {
 		size = subnetSize
