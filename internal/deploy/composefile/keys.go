@@ -65,7 +65,7 @@ func effects() []Row {
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},
 		{Keys: "image pull_policy",
 			Text: "[looked up at each deploy](../applications/deploy.md#images). With `missing`, a service keeps " +
-			"its image until it restarts for another change. Without `build`, policies other than that and `always` are refused"},
+				"its image until it restarts for another change. Without `build`, policies other than that and `always` are refused"},
 		{Keys: "platform", Text: "tasks run on nodes of that platform"},
 		{Keys: "build build.context build.dockerfile build.dockerfile_inline build.args build.target build.labels " +
 			"build.tags build.network build.extra_hosts build.shm_size build.ulimits build.ulimits.*.soft " +
