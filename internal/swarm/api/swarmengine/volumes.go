@@ -74,14 +74,21 @@ func (v *volumes) Refresh(ctx context.Context, nodes []string) map[string]localv
 	return fresh
 }
 
-// RemovedAt implements localvolume.Engines.
-func (v *volumes) RemovedAt(node, volume string) time.Time {
-	e, err := v.engineOf(node)
-	if err != nil {
-		return time.Time{}
+// Inspect implements localvolume.Engines.
+func (v *volumes) Inspect(ctx context.Context, node, volume string) (localvolume.Facts, error) {
+	if localvolume.IsDirectory(volume) {
+		return localvolume.Facts{}, localvolume.ErrNoDirectories
 	}
-	return e.VolumeRemovedAt(volume)
+	inventory, answered := v.Refresh(ctx, []string{node})[node]
+	if !answered {
+		return localvolume.Facts{}, errdefs.ErrUnavailable.WithMessage("node " + v.nameOf(node) + " does not answer")
+	}
+	found, exists := inventory.Volumes[volume]
+	return localvolume.Facts{Exists: exists, KeepsData: found.KeepsData, Writer: cmp.Or(found.Writers...)}, nil
 }
+
+// Retire implements localvolume.Engines. Inspect reports no tokens, so there is none to take away.
+func (v *volumes) Retire(context.Context, string, string, string) error { return nil }
 
 // serverOf returns the connection to the volumes of a node.
 func (v *volumes) serverOf(node string) volumecopy.Node {

@@ -18,7 +18,7 @@ import (
 func (s *State) Volume(name string) *state.VolumeRecord {
 	v := s.view()
 	r := volumes.Get(v, name)
-	if r == nil {
+	if r == nil || r.PerNode {
 		return nil
 	}
 	out := &state.VolumeRecord{Copies: map[string]state.VolumeCopy{}}
@@ -28,10 +28,6 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 	case localvolume.GivenUp:
 	case localvolume.Placed:
 		out.NodeID, out.NodeName = volumes.Successor(v, r.Node.ID), r.Node.String()
-		if rival := r.Rival(); rival != nil {
-			out.Undecided = fmt.Sprintf("volume %s has data on %s, and on %s, where the service %s has written since; "+
-				"name the copy that you want, as in %[3]s/%[1]s", name, r.Node, rival.Node, r.Owner)
-		}
 	case localvolume.Missing:
 		out.Undecided = fmt.Sprintf("volume %s has vanished from node %s; restore it and run "+
 			"skep volume use %[1]s %[2]s, or start with an empty one: skep volume give-up %[1]s", name, r.Node)

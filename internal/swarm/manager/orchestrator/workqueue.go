@@ -116,7 +116,8 @@ func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 			old, _ := e.Old.(*swarmv1.Node)
 			q.onNodeEvent(v, old, o, now)
 		case *swarmv1.Resource:
-			q.onVolumeEvent(v, localvolume.Decode(o), now)
+			old, _ := e.Old.(*swarmv1.Resource)
+			q.onVolumeEvent(v, localvolume.Decode(old), localvolume.Decode(o), now)
 		case *swarmv1.Cluster:
 			old, _ := e.Old.(*swarmv1.Cluster)
 			if historyLimit(old) != historyLimit(o) {
@@ -235,16 +236,20 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 	}
 }
 
-// onVolumeEvent enqueues the services of the tasks that the move of a volume has to stop. r may be nil.
-func (q *workqueue) onVolumeEvent(v *store.View, r *localvolume.Record, now time.Time) {
-	if r == nil || r.Move == nil || r.Move.Phase != localvolume.Stopping {
+// onVolumeEvent enqueues the tasks that a move or a new home of a volume may stop. old and r may be nil.
+func (q *workqueue) onVolumeEvent(v *store.View, old, r *localvolume.Record, now time.Time) {
+	if old == nil || r == nil || old.State == localvolume.New {
+		return
+	}
+	move := cmp.Or(r.Move, &localvolume.Move{})
+	if move.Phase != localvolume.Stopping && old.State == r.State && old.Node.ID == r.Node.ID {
 		return
 	}
 	for _, u := range volumes.Users(v)[r.Name] {
 		q.enqueue(u.Service.GetId(), now)
 	}
 	// Tasks with an old spec may mount the volume although their service no longer does.
-	for _, nodeID := range []string{r.Node.ID, r.Move.To.ID} {
+	for _, nodeID := range []string{old.Node.ID, move.To.ID} {
 		for _, t := range volumes.Occupants(v, nodeID, r.Name) {
 			q.enqueueSlot(t, now)
 		}

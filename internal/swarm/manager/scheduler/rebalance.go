@@ -44,8 +44,8 @@ func hasFullDisk(n *swarmv1.Node) bool {
 }
 
 // planTaskMoves chooses tasks to move once cs.rebalanceAt has passed. Rebalancing is planned when the scheduler
-// starts, a node becomes available or has room on its disk again, a volume gets another node, or a service with the
-// label changes. It is repeated every movePause while a service has moves or is changing.
+// starts, a node becomes available or has room on its disk again, or a service with the label changes.
+// It is repeated every movePause while a service has moves or is changing.
 func (cs *clusterState) planTaskMoves(r *round) {
 	if cs.rebalanceAt.IsZero() || r.now.Before(cs.rebalanceAt) {
 		r.recheckAt(cs.rebalanceAt)
@@ -56,9 +56,7 @@ func (cs *clusterState) planTaskMoves(r *round) {
 		if swarmv1.UpdatePaused(s) {
 			continue
 		}
-		spreadAgain := cs.spreadReplicas(r, s)
-		returnAgain := cs.returnReader(r, s)
-		if spreadAgain || returnAgain {
+		if cs.spreadReplicas(r, s) {
 			cs.rebalanceAt = r.now.Add(movePause)
 		}
 	}
@@ -181,7 +179,7 @@ func (cs *clusterState) currentRequirements(view *store.View, s *swarmv1.Service
 // mayNeedMoves reports whether a change of a service can make its tasks move.
 func mayNeedMoves(old, s *swarmv1.Service) bool {
 	changed := old.GetSpec() != s.GetSpec() || swarmv1.UpdatePaused(old) != swarmv1.UpdatePaused(s)
-	return changed && (skeplabel.RebalanceOf(s.GetSpec()) > 0 || (swarmv1.UpdatePaused(old) && !swarmv1.UpdatePaused(s)))
+	return changed && skeplabel.RebalanceOf(s.GetSpec()) > 0
 }
 
 // hasData reports whether a task has a local volume, with or without a name, or a bind mount.
@@ -219,7 +217,7 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 			if err := tx.Create(t); err != nil {
 				return err
 			}
-			s.log.Info("task moves to a node that is less used, or has its volume",
+			s.log.Info("task moves to a node that is less used",
 				"service", service.GetSpec().GetAnnotations().GetName(),
 				"slot", t.GetSlot(), "from", from.GetNodeId(), "to", m.to)
 		}

@@ -182,10 +182,6 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 				cs.rebalanceAt = now
 			}
 			cs.networkChanged = true
-		case *swarmv1.Resource:
-			if cs.rebalanceAt.IsZero() && changesNode(e) {
-				cs.rebalanceAt = now.Add(movePause) // readers of the volume may be elsewhere
-			}
 		case *swarmv1.Network:
 			cs.networkChanged = true
 			if old, _ := e.Old.(*swarmv1.Network); old != nil && tasks.NetworkDriver(old) != tasks.NetworkDriver(o) {
@@ -266,7 +262,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 		return
 	}
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if localvolume.HasNamedVolume(t.GetSpec()) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
+	if volumes.HasSite(t.GetSpec()) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
 		key.task = t.GetId()
 	}
 	if predecessorOf(t) != "" && competes(t) {

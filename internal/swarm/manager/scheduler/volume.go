@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,7 +36,7 @@ func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 		return
 	}
 	g.networkError = ""
-	if cs.isStranded(r.view, g) {
+	if g.key.node == "" && cs.volumeSettings.MoveLimit > 0 && volumes.Follows(r.view, g.site, g.first()) {
 		r.stranded = append(r.stranded, g)
 	} else {
 		r.report(g, cs.explainSite(r.view, g))
@@ -46,7 +47,7 @@ func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 func (cs *clusterState) reserveAtSite(r *round, g *group) []nodeset.Placement {
 	site := g.site
 	switch {
-	case site.Unknown, site.Wait != "":
+	case site.Unknown, site.Wait != "", g.key.node != "" && !site.Allows(g.key.node):
 		return nil
 	case g.key.node != "":
 		return cs.reserve(r, g, 1)
@@ -55,10 +56,19 @@ func (cs *clusterState) reserveAtSite(r *round, g *group) []nodeset.Placement {
 		return []nodeset.Placement{at}
 	case site.Required, site.Allows(site.Node) && cs.waitsForRoom(g):
 		return nil
-	case site.Restricted:
-		return cs.reserveAmong(r, g, 1, site.Candidates)
+	}
+	if places := cs.reserveAllowed(r, g, site.Suitable, site.Allows); len(places) > 0 {
+		return places
+	}
+	if len(site.Restrictions) > 0 {
+		return cs.reserveAllowed(r, g, site.Restrictions[0].Candidates, site.Allows)
 	}
 	return cs.reserve(r, g, 1)
+}
+
+// reserveAllowed reserves the best of some nodes that is allowed. It returns one placement or none.
+func (cs *clusterState) reserveAllowed(r *round, g *group, nodes []string, allows func(string) bool) []nodeset.Placement {
+	return cs.reserveAmong(r, g, 1, slices.DeleteFunc(slices.Clone(nodes), func(id string) bool { return !allows(id) }))
 }
 
 // waitsForRoom reports whether a task that could start without its data waits nevertheless, because the
@@ -73,11 +83,10 @@ func (cs *clusterState) explainSite(view *store.View, g *group) string {
 	switch {
 	case site.Unknown, site.Wait != "":
 		return site.Wait
-	case g.key.node != "": // only the refusal of that node matters
 	case site.Required:
 		return cs.explainVolumeNode(view, g, "")
-	case site.Restricted && cs.fitsAnywhere(view, g):
-		return restrictionReason(site.Restriction)
+	case len(site.Restrictions) > 0 && cs.fitsAnywhere(view, g):
+		return restrictionReason(site.Restrictions[0], "every suitable node", "NODE")
 	case cs.waitsForRoom(g):
 		name := localvolume.NodeOf(view.Nodes.Get(site.Node))
 		return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, which has the data of this replica's local "+
@@ -96,55 +105,75 @@ func (cs *clusterState) fitsAnywhere(view *store.View, g *group) bool {
 	return false
 }
 
-// restrictionReason returns the error of a task that fits only on nodes with a wrong copy of a volume.
-func restrictionReason(record *localvolume.Record) string {
-	if record.State == localvolume.Shared {
-		return extension.VolumeWaitMessage(fmt.Sprintf("%s, a network volume that no suitable node has; "+
-			"create it there, or give its driver and options in the service's mount", record.Name))
+// restrictionReason returns the error of a task that can run only where it would get a wrong copy of a volume. where
+// describes those nodes, and node stands for one of them in commands.
+func restrictionReason(r *localvolume.Record, where, node string) string {
+	format := "%s, which %s lacks; create it there, or choose a copy: skep volume use %[1]s NODE"
+	switch isDirectory := localvolume.IsDirectory(r.Name); {
+	case r.State == localvolume.Shared && isDirectory:
+		format = "%s, a file or network file system that %s lacks; mount it there, or choose a local directory: " +
+			"skep volume use %[1]s %[3]s"
+	case r.State == localvolume.Shared:
+		format = "%[1]s, a network volume that %s lacks; create it there, or give its driver and options in the " +
+			"service's mount"
+	case r.State == localvolume.GivenUp && isDirectory:
+		format = "%s, which was given up, and %s lacks an empty directory of that name; create one, or choose a copy: " +
+			"skep volume use %[1]s %[3]s"
+	case r.State == localvolume.GivenUp:
+		format = "%s, which was given up, and %s has an older copy; use one: skep volume use %[1]s %[3]s, " +
+			"or remove one: docker volume rm %[3]s/%[1]s"
 	}
-	return extension.VolumeWaitMessage(fmt.Sprintf("%s, which was given up, and every suitable node has an older "+
-		"copy; use one: skep volume use %[1]s NODE, or remove one: docker volume rm NODE/%[1]s", record.Name))
+	return extension.VolumeWaitMessage(fmt.Sprintf(format, r.Name, where, node))
+}
+
+// moveCommand says how a user takes a volume to a node.
+func moveCommand(r *localvolume.Record, node string) string {
+	if localvolume.IsDirectory(r.Name) {
+		return fmt.Sprintf("copy the directory, and run skep volume use %s %s", r.Name, node)
+	}
+	return fmt.Sprintf("skep volume move %s %s", r.Name, node)
 }
 
 // explainVolumeNode is explainSite for a task that cannot run on the only node with its data. obstacle, unless
 // empty, is why planVolumeMoves has not moved the data.
 func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle string) string {
-	t, record, n := g.tasks[0], g.site.Record, view.Nodes.Get(g.site.Node)
-	if n == nil {
-		return "" // the volume controller is about to give the data up
-	}
-	name := localvolume.NodeOf(n)
+	t, site, n := g.tasks[0], g.site, view.Nodes.Get(g.site.Node)
+	record, home := site.Record, site.Record.Node
 	service := t.GetServiceAnnotations().GetName()
-	separate := record.SeparateCopy(service) != nil
-	move := "move the data: skep volume move " + record.Name + " NODE"
-	leave := "start without the data: skep volume give-up " + strings.Join(g.site.Volumes, " ")
-	movesVolumes := extension.CapabilitiesOf(n.GetDescription()).MovesVolumes
-	if separate || (n.GetStatus().GetState() == swarmv1.NodeStatus_READY && !movesVolumes) {
+	move := "move the data: " + moveCommand(record, "NODE")
+	leave := "start without the data: skep volume give-up " + strings.Join(site.Volumes, " ")
+	separate := record.SeparateCopy(service)
+	if separate != nil {
+		home = separate.Node
+	}
+	isReady := n.GetStatus().GetState() == swarmv1.NodeStatus_READY
+	if separate != nil || (isReady && !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes) {
 		leave = "start without the data: docker service update --label-add " + volumes.LeaveLabel + " " + service
 		move = leave
 	}
 	var problem, remedy string
 	switch availability := n.GetSpec().GetAvailability(); {
-	case !separate && volumes.HasRejoined(view, n):
+	case separate == nil && volumes.HasRejoined(view, home):
 		problem = "is down, and a new node has its hostname"
-		remedy = fmt.Sprintf("if that has the data: skep volume use %s %s, or %s", record.Name, name, leave)
+		remedy = fmt.Sprintf("if that has the data: skep volume use %s %s, or %s", record.Name, home, leave)
+	case n == nil:
+		problem, remedy = "was removed from the swarm", "let the machine join again, or "+leave
 	case tasks.NodeDown(n):
 		problem, remedy = "is down", "bring the node back, or "+leave
-	case n.GetStatus().GetState() != swarmv1.NodeStatus_READY:
+	case !isReady:
 		problem, remedy = "is not connected", "bring the node back, or "+leave
+	case site.Apart != nil:
+		problem = fmt.Sprintf("lacks the volume %s: that is on %s", site.Apart.Name, site.Apart.Node)
+		remedy = fmt.Sprintf("bring them together: %s, or %s",
+			moveCommand(record, site.Apart.Node.String()), moveCommand(site.Apart, home.String()))
 	case availability == swarmv1.NodeSpec_DRAIN:
 		problem, remedy = "is drained", "make the node active again, or "+move
 	case !volumes.MeetsConstraints(t.GetSpec(), n):
 		problem, remedy = "does not meet the constraints", "change them, or "+move
 	case availability == swarmv1.NodeSpec_PAUSE:
 		problem, remedy = "is paused", "make the node active again, or "+move
-	case g.site.OlderCopy != "":
-		other := g.site.OlderCopy
-		problem = "has an older copy of the given-up volume " + other
-		remedy = fmt.Sprintf("use that: skep volume use %s %s, or remove it: docker volume rm %[2]s/%[1]s, or %[3]s",
-			other, name, leave)
-	case !g.site.Allows(n.GetId()):
-		problem, remedy = "is not known to suit the replica's other volumes", "see skep volume ls, or "+move
+	case site.Excludes(site.Node) != nil:
+		return restrictionReason(site.Excludes(site.Node), "the home of the volume "+record.Name, home.String())
 	case g.requirements.MissingPlugin(n) != "":
 		problem, remedy = "lacks the "+g.requirements.MissingPlugin(n), "install it there, or "+move
 	default:
@@ -154,5 +183,5 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	if obstacle != "" {
 		problem += "; it was not moved: " + obstacle
 	}
-	return extension.VolumeWaitMessage(fmt.Sprintf("%s on %s, which %s; %s", record.Name, name, problem, remedy))
+	return extension.VolumeWaitMessage(fmt.Sprintf("%s on %s, which %s; %s", record.Name, home, problem, remedy))
 }

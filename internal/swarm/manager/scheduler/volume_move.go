@@ -5,16 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/containerd/errdefs"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // volumeMove is a plan to take a volume along to the node that its replica can run on.
@@ -22,47 +18,6 @@ type volumeMove struct {
 	volume    string
 	group     *group
 	placement nodeset.Placement // reserved until the end of the round, so that moves spread like tasks
-}
-
-// isStranded reports whether a drain or a constraint keeps the task of g from its data, and the data may follow
-// the task.
-func (cs *clusterState) isStranded(view *store.View, g *group) bool {
-	t, site, n := g.first(), g.site, view.Nodes.Get(g.site.Node)
-	service := t.GetServiceAnnotations().GetName()
-	needsDataNode := site.Required && !site.Unknown && site.Wait == ""
-	switch {
-	case !needsDataNode, g.key.node != "", cs.volumeSettings.MoveLimit <= 0:
-		return false
-	case n.GetStatus().GetState() != swarmv1.NodeStatus_READY, site.Record.SeparateCopy(service) != nil:
-		return false
-	case n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN:
-		return true
-	}
-	// A backup that is added later must not stop the database.
-	return !volumes.MeetsConstraints(t.GetSpec(), n) &&
-		(site.Record.Owner == service || cameWithOwner(view, t, site.Record))
-}
-
-// deployTime is how far apart the services of one stack may be created.
-const deployTime = 15 * time.Second
-
-// cameWithOwner reports whether t is a replica of a service, and was created before or together with the tasks
-// of the volume's owner on its node. It is then only by chance that the owner has chosen that node.
-func cameWithOwner(view *store.View, t *swarmv1.Task, record *localvolume.Record) bool {
-	if tasks.IsJob(view.Services.Get(t.GetServiceId())) {
-		return false
-	}
-	earliest, found := t.GetMeta().GetCreatedAt().AsTime().Add(-deployTime), false
-	for other := range view.Tasks.ByNode(record.Node.ID) {
-		if other.GetServiceAnnotations().GetName() != record.Owner {
-			continue
-		}
-		if other.GetMeta().GetCreatedAt().AsTime().Before(earliest) {
-			return false
-		}
-		found = true
-	}
-	return found
 }
 
 // planVolumeMoves adds a move to r for each stranded task, or records why its data stays.
@@ -110,13 +65,31 @@ func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*v
 			obstacle = "no other node can take it without replacing other data (see skep volume ls, and --replace)"
 		}
 	}
-	var places []nodeset.Placement
-	cs.withoutPredecessor(g, func() { places = cs.reserveAmong(r, g, 1, targets) })
+	places := cs.reserveTarget(r, g, targets)
 	if len(places) == 0 {
 		return cmp.Or(failure, obstacle)
 	}
 	r.volumeMoves = append(r.volumeMoves, volumeMove{record.Name, g, places[0]})
 	return ""
+}
+
+// reserveTarget reserves one of the targets for the task of g. If it can, it keeps the task's data with the other data
+// that tasks mount together with it.
+func (cs *clusterState) reserveTarget(r *round, g *group, targets []string) (places []nodeset.Placement) {
+	linked := volumes.Link(r.view, g.site.Volumes...)
+	for _, planned := range r.volumeMoves {
+		if slices.Contains(linked.Names, planned.volume) {
+			linked.Home = planned.placement.Node.GetId()
+		}
+	}
+	isTarget := func(id string) bool { return slices.Contains(targets, id) }
+	for _, nodes := range [][]string{{linked.Home}, linked.Suitable, targets} {
+		cs.withoutPredecessor(g, func() { places = cs.reserveAllowed(r, g, nodes, isTarget) })
+		if len(places) > 0 {
+			break
+		}
+	}
+	return places
 }
 
 // startVolumeMoves records the moves of a round. A move that has become impossible is skipped: the watch

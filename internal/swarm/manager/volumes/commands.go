@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,76 +16,70 @@ import (
 
 // GiveUp gives up the data of a volume, so that its next writer starts with an empty one. No file is deleted.
 func GiveUp(tx *store.Tx, volume string, now time.Time) error {
-	r, err := idleRecord(tx.View, volume)
-	if err != nil {
-		return err
-	}
-	switch r.State {
-	case localvolume.New, localvolume.Shared:
+	r := Get(tx.View, volume)
+	switch {
+	case r == nil:
+		return errUnknown(volume)
+	case r.State == localvolume.New && !r.Unverified, r.State == localvolume.Shared:
 		return unmet("volume %s has no data on a node that could be given up (it is %s)", volume, r.State)
-	case localvolume.GivenUp:
-		return nil
+	}
+	if err := checkIdle(tx.View, r, ""); err != nil {
+		return err
 	}
 	r.GiveUp(now)
 	return Put(tx, r)
 }
 
-// Use makes the copy of a volume on a node the current one. The caller must have checked that the node has
-// the volume, as far as that can be known.
-func Use(tx *store.Tx, volume, nodeID string, now time.Time) error {
+// Use makes a node the home of a volume. found is the answer of the node, or the zero value if it cannot be asked.
+func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.Time) error {
 	n := tx.Nodes.Get(nodeID)
 	if n == nil {
 		return errdefs.ErrNotFound.WithMessage("node " + nodeID + " not found")
 	}
-	r := Get(tx.View, volume)
-	switch {
-	case r == nil:
-		r = &localvolume.Record{Name: volume}
-	case r.State == localvolume.Placed && r.Node.ID == nodeID:
-		r.DropRival()
-		r.Unverified = false
+	r := cmp.Or(Get(tx.View, volume), &localvolume.Record{Name: volume})
+	if r.State == localvolume.Placed && r.Node.ID == nodeID && (!found.Exists || r.Matches(found)) {
+		r.Unverified, r.Silent, r.Writer = false, nil, ""
 		return Put(tx, r)
-	default:
-		if _, err := idleRecord(tx.View, volume); err != nil {
-			return err
-		}
 	}
-	former := tx.Nodes.Get(r.Node.ID)
-	hasRejoined := HasRejoined(tx.View, former) && r.Node.Hostname == n.GetDescription().GetHostname()
+	if err := checkIdle(tx.View, r, nodeID); err != nil {
+		return err
+	}
+	hasRejoined := HasRejoined(tx.View, r.Node) && r.Node.Hostname == n.GetDescription().GetHostname()
 	if hasRejoined && extension.CapabilitiesOf(n.GetDescription()).IsOld() {
 		return unmet("upgrade skep on %s first: a release before 0.2.0 leaves the containers of the machine's former "+
 			"node running, so two of them could write to %s", r.Node, volume)
 	}
+	if c := r.CopyOn(nodeID); c != nil && (c.Token != "" || c.Requested) {
+		found.Token = "" // it is about to change, so the volume controller asks again
+	}
 	r.GiveUp(now)
 	r.Place(localvolume.NodeOf(n), true)
+	r.Token, r.Writer = found.Token, found.Writer
 	return Put(tx, r)
 }
 
-// idleRecord returns the record of a volume, or an error if the volume is being moved or written to.
-func idleRecord(v *store.View, volume string) (*localvolume.Record, error) {
-	r := Get(v, volume)
-	if r == nil {
-		return nil, errUnknown(volume)
-	}
+// checkIdle returns an error if a volume is being moved, or if a task writes to a copy that may be current and is not
+// on the chosen node.
+func checkIdle(v *store.View, r *localvolume.Record, chosen string) error {
 	if r.Move != nil {
-		return nil, unmet("volume %s is being moved to %s; wait, or run skep volume move --cancel %[1]s",
-			volume, r.Move.To)
+		return unmet("volume %s is being moved to %s; wait, or run skep volume move --cancel %[1]s", r.Name, r.Move.To)
 	}
-	if r.State != localvolume.Placed {
-		return r, nil
-	}
-	// A task that is stopping counts only while its node is up. Otherwise the data of a lost node could never
-	// be given up.
-	reachable := !tasks.NodeDown(v.Nodes.Get(r.Node.ID))
-	for _, t := range Occupants(v, r.Node.ID, volume) {
-		m, _ := MountOf(v, t, volume)
-		if m.Writes && !tasks.IsGlobal(v.Services.Get(t.GetServiceId())) && (reachable || tasks.Wanted(t)) {
-			return nil, unmet("task %s writes to volume %s on %s; "+
-				"stop it first, for example with docker service scale %s=0",
-				swarmv1.TaskName(t), volume, r.Node, t.GetServiceAnnotations().GetName())
+	for n := range v.Nodes.All() {
+		if n.GetId() == chosen || (r.Node.ID != "" && n.GetId() != r.Node.ID) {
+			continue
+		}
+		for _, t := range Occupants(v, n.GetId(), r.Name) {
+			m, _ := MountOf(v, t, r.Name)
+			service := t.GetServiceAnnotations().GetName()
+			// A task that is stopping counts only while its node is up. Otherwise the data of a lost node could never
+			// be given up.
+			if m.WritesAtHome() && r.SeparateCopy(service) == nil && (!tasks.NodeDown(n) || tasks.Wanted(t)) {
+				return unmet("task %s writes to volume %s on %s; stop it first, for example with docker service scale %s=0",
+					swarmv1.TaskName(t), r.Name, localvolume.NodeOf(n), service)
+			}
 		}
 	}
-	return r, nil
+	return nil
 }
 
 // Removed records that a user has removed a volume from some nodes. With everywhere, the user has asked for
@@ -98,12 +93,17 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 	r.Copies = slices.DeleteFunc(r.Copies, func(c localvolume.Copy) bool {
 		return slices.Contains(nodeIDs, c.Node.ID) || (everywhere && tx.Nodes.Get(c.Node.ID) == nil)
 	})
-	if slices.Contains(nodeIDs, r.Node.ID) || (everywhere && r.State == localvolume.Missing) {
+	isLost := r.State == localvolume.Missing || (r.State == localvolume.Placed && tx.Nodes.Get(r.Node.ID) == nil)
+	if slices.Contains(nodeIDs, r.Node.ID) || (everywhere && isLost) {
 		r.Unplace()
 	}
 	unplaced := r.State == localvolume.GivenUp || r.State == localvolume.Ambiguous
 	if unplaced && len(r.Copies) == 0 {
 		return true, Delete(tx, volume)
+	}
+	if r.State == localvolume.Ambiguous && len(r.Copies) == 1 && r.Copies[0].Origin == localvolume.Found {
+		r.Place(r.Copies[0].Node, true)
+		r.Unverified = true
 	}
 	return false, Put(tx, r)
 }

@@ -4,6 +4,8 @@
 //	table.go     reading and writing records
 //	users.go     the services and tasks that mount each volume
 //	site.go      where a task must run, or why it waits; for the scheduler
+//	claim.go     what the assignment of a task decides
+//	linked.go    data that belongs on one node
 //	waiting.go   the tasks that wait for their data
 //	move.go      starting and ending moves
 //	commands.go  the other commands of users

@@ -6,6 +6,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -43,28 +44,26 @@ func formerEngine(v *store.View, t *swarmv1.Task) string {
 	if t.GetNodeId() != "" || !extension.MovesTasks(v.Cluster()) {
 		return ""
 	}
-	var last *swarmv1.Task
-	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
-		if HasStarted(other) && (last == nil || byAge(last, other) < 0) {
-			last = other
-		}
-	}
-	if last == nil || Successor(v, last.GetNodeId()) == last.GetNodeId() {
+	last := lastNode(v, t, "")
+	if Successor(v, last) == last {
 		return ""
 	}
-	return last.GetNodeId()
+	return last
 }
 
-// HasRejoined reports whether n is down while a node that is up has its hostname, as after a machine has left
-// and joined again. n may be nil.
-func HasRejoined(v *store.View, n *swarmv1.Node) bool {
-	if n == nil || !tasks.NodeDown(n) {
-		return false
+// Namesake returns a node that is up and has the hostname of a recorded node that is down or removed, as after a
+// machine has left and joined again. Otherwise it returns nil.
+func Namesake(v *store.View, recorded localvolume.Node) *swarmv1.Node {
+	if recorded.Hostname == "" || !tasks.NodeDown(v.Nodes.Get(recorded.ID)) {
+		return nil
 	}
-	for other := range v.Nodes.ByHostname(n.GetDescription().GetHostname()) {
+	for other := range v.Nodes.ByHostname(recorded.Hostname) {
 		if !tasks.NodeDown(other) {
-			return true
+			return other
 		}
 	}
-	return false
+	return nil
 }
+
+// HasRejoined reports whether a recorded node has a Namesake.
+func HasRejoined(v *store.View, recorded localvolume.Node) bool { return Namesake(v, recorded) != nil }

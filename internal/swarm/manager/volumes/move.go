@@ -60,7 +60,7 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 // Group is a set of volumes on one node that must move together, because replicas write to several of them.
 type Group struct {
 	Records []*localvolume.Record
-	// writers are the services with a replica that is the sole writer of one of the volumes.
+	// writers are the services with a replica that writes to one of the volumes at its home.
 	writers []*swarmv1.Service
 	// replicas are those of their tasks that mount the volumes and should run.
 	replicas []*swarmv1.Task
@@ -82,11 +82,18 @@ func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, e
 		if r.Move != nil {
 			return nil, unmet("volume %s is being moved to %s already", r.Name, r.Move.To)
 		}
+		if localvolume.IsDirectory(r.Name) {
+			return nil, unmet("skep does not move the directory %s; stop its services, copy it, "+
+				"and run skep volume use %[1]s NODE", r.Name)
+		}
 		if !r.Created {
 			return nil, unmet("volume %s has not been created on %s yet", r.Name, r.Node)
 		}
+		if r.Unverified {
+			return nil, unmet("another node may have newer data of volume %s; if not: skep volume use %[1]s %s", r.Name, r.Node)
+		}
 		for _, u := range users[r.Name] {
-			if u.Mount.SoleWriter() && r.SeparateCopy(u.Name()) == nil {
+			if u.Mount.WritesAtHome() && r.SeparateCopy(u.Name()) == nil {
 				g.addWriter(v, u)
 			}
 		}
@@ -94,27 +101,33 @@ func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, e
 	return g, checkEnd(v.Nodes.Get(first.Node.ID), first.Node)
 }
 
-// addWriter adds the service of u, and the other volumes that its replica has on the group's node.
+// addWriter adds the service of u, and the other volumes that its replica has on the group's node. Data of another
+// service stays if the replica only reads it.
 func (g *Group) addWriter(v *store.View, u *User) {
 	g.writers = append(g.writers, u.Service)
 	slot := localvolume.FirstSlot(u.Service)
-	if len(u.Tasks) > 0 {
+	if u.Mount.Exclusive && len(u.Tasks) > 0 {
 		slot = u.Tasks[0].GetSlot()
 	}
-	i := slices.IndexFunc(u.Tasks, tasks.Active)
+	i := slices.IndexFunc(u.Tasks, func(t *swarmv1.Task) bool { return tasks.Active(t) && t.GetSlot() == slot })
 	if i >= 0 && !slices.Contains(g.replicas, u.Tasks[i]) {
 		g.replicas = append(g.replicas, u.Tasks[i])
 	}
 	for _, m := range localvolume.MountsOfSlot(u.Service, slot) {
 		known := slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Name == m.Name })
-		if known || !m.Exclusive {
+		if known || !m.NeedsHome {
 			continue
 		}
 		r := Get(v, m.Name)
-		if r != nil && r.State == localvolume.Placed && r.Node.ID == g.Records[0].Node.ID {
+		if r != nil && r.State == localvolume.Placed && r.Node.ID == g.Records[0].Node.ID && mayMove(v, m, r) {
 			g.Records = append(g.Records, r)
 		}
 	}
+}
+
+// mayMove reports whether a task with this mount may cause a move: it writes to the volume, or no service does.
+func mayMove(v *store.View, m localvolume.Mount, r *localvolume.Record) bool {
+	return m.Writes || v.Services.ByName(r.Owner) == nil
 }
 
 // CheckTarget returns an error if the group cannot move to a node, or its writers could not run there.
@@ -241,13 +254,21 @@ func UndoMove(tx *store.Tx, moveID, why string, dueToTarget bool, now time.Time)
 	return nil
 }
 
-// FinishMove makes the target of a move current.
-func FinishMove(tx *store.Tx, moveID string, now time.Time) error {
+// Arrival is what a move has learned about one volume: the token on the target, and Usage.LastChange of the source.
+type Arrival struct {
+	Token      string
+	LastChange int64
+}
+
+// FinishMove makes the target of a move the home. arrivals has an entry for the name of each volume.
+func FinishMove(tx *store.Tx, moveID string, arrivals map[string]Arrival, now time.Time) error {
 	for _, r := range Moving(tx.View, moveID) {
 		r.LastMove = resultOf(r, now)
-		r.AddCopy(localvolume.Copy{Node: r.Node, Origin: localvolume.Moved, Since: now})
+		r.AddCopy(localvolume.Copy{
+			Node: r.Node, Origin: localvolume.Moved, Since: now, Token: r.Token, LastChange: arrivals[r.Name].LastChange,
+		})
 		r.Place(r.Move.To, r.Created)
-		r.Move = nil
+		r.Move, r.Token = nil, arrivals[r.Name].Token
 		if err := Put(tx, r); err != nil {
 			return err
 		}
@@ -287,5 +308,5 @@ func unmet(format string, args ...any) error {
 
 func errUnknown(volume string) error {
 	return errdefs.ErrNotFound.WithMessage(fmt.Sprintf("the swarm has no record of a volume %s: it records the local "+
-		"volumes of services with one replica, or with a volume for each slot; see skep volume ls", volume))
+		"volumes of replicated services and jobs; see skep volume ls", volume))
 }

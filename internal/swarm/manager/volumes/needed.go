@@ -23,7 +23,7 @@ func Needed(v *store.View, nodeID string) []string {
 	var names []string
 	for r := range All(v) {
 		isOlder := slices.ContainsFunc(r.Copies, func(c localvolume.Copy) bool {
-			return c.Origin == localvolume.Moved && !c.Rival && here(c.Node)
+			return c.Origin == localvolume.Moved && here(c.Node)
 		})
 		isExpendable := isOlder && r.State == localvolume.Placed && !r.Unverified && !here(r.Node)
 		if r.Move != nil || (!isExpendable && isMounted(v, users(), r.Name)) {

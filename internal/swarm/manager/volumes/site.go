@@ -16,7 +16,7 @@ import (
 
 // Site is what the volumes of a task mean for its placement. The zero value allows any node.
 type Site struct {
-	// Unknown is set until the volume controller has looked for a volume on the engines. The task waits.
+	// Unknown is set until the volume controller has asked the nodes for a volume. The task waits.
 	Unknown bool
 	// Wait, unless empty, is why the task cannot be placed now, as the error of its status.
 	Wait string
@@ -25,108 +25,101 @@ type Site struct {
 	Required bool
 	// Volumes has the names of the volumes that require Node.
 	Volumes []string
+	// Apart is a volume of the task that has another home than Node, or nil.
+	Apart *localvolume.Record
 	// WaitsForRoom is set if the task waits for free resources on Node, even though that is not required.
 	WaitsForRoom bool
-	// Candidates has the IDs of the nodes that the task may use, if Restricted is set.
-	Candidates []string
-	Restricted bool
-	// OlderCopy, unless empty, names a given-up volume of the task that has a copy on the required Node.
-	OlderCopy string
-	// Record is that of the volume which has caused Wait, Required or Restricted. Restriction is that of the
-	// first volume which has caused Restricted.
-	Record, Restriction *localvolume.Record
+	// Suitable has the IDs of the nodes to try first if the task gives new data a home; see Linked.
+	Suitable []string
+	// Restrictions are the task's volumes that have no home, and allow only their Candidates.
+	Restrictions []*localvolume.Record
+	// Record is that of the volume which has caused Wait or Required, or else the first of Restrictions.
+	Record *localvolume.Record
 }
 
 // LeaveLabel is the label that lets a service start without its data.
 const LeaveLabel = skeplabel.VolumePolicy + "=" + string(skeplabel.VolumeLeave)
 
+// HasSite reports whether the mounts of a spec can affect the placement of its tasks.
+func HasSite(spec *swarmv1.TaskSpec) bool {
+	return localvolume.HasNamedVolume(spec) || localvolume.MayHaveMounts(spec)
+}
+
 // Allows reports whether the task may be assigned to a node now.
 func (s *Site) Allows(nodeID string) bool {
-	switch {
-	case s.Unknown, s.Wait != "":
-		return false
-	case s.Required && nodeID != s.Node:
-		return false
+	waits := s.Unknown || s.Wait != "" || s.Apart != nil
+	return !waits && (!s.Required || nodeID == s.Node) && s.Excludes(nodeID) == nil
+}
+
+// Excludes returns the first of the Restrictions that does not allow a node, or nil.
+func (s *Site) Excludes(nodeID string) *localvolume.Record {
+	for _, r := range s.Restrictions {
+		if !slices.Contains(r.Candidates, nodeID) {
+			return r
+		}
 	}
-	return !s.Restricted || slices.Contains(s.Candidates, nodeID)
+	return nil
 }
 
 // SiteOf returns the site of a task that waits for a node.
 func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site {
 	service := v.Services.Get(t.GetServiceId())
 	var site Site
-	var preferred string
-	var givenUp, read []*localvolume.Record
-	for _, m := range localvolume.MountsOf(service, t) {
-		r := Get(v, m.Name)
+	var homeless []string
+	mounts := localvolume.MountsOf(service, t)
+	// The volumes that the task writes to come first, because only those can follow it.
+	slices.SortStableFunc(mounts, func(a, b localvolume.Mount) int { return compareBools(b.Writes, a.Writes) })
+	for _, m := range mounts {
+		r, tracked := recordFor(v, m)
 		switch {
-		case r == nil:
-			site.Unknown = site.Unknown || m.Exclusive
-		case r.Move != nil && (t.GetNodeId() == "" || r.Displaces(t.GetNodeId())):
+		case r != nil && r.Move != nil && (t.GetNodeId() == "" || r.Displaces(t.GetNodeId())):
 			return waitForMove(r)
 		case tasks.IsGlobal(service):
 			continue
-		case m.SoleWriter() && settings.Waits(service), previousVersionWaits(settings, service, t, r):
-			site.require(v, r, nameOf(service))
-			if r.State == localvolume.GivenUp && r.SeparateCopy(nameOf(service)) == nil {
-				givenUp = append(givenUp, r)
-			}
-			continue
-		case !m.Writes && r.State == localvolume.GivenUp:
-			site.require(v, r, nameOf(service)) // it keeps away from the older copies, too
-			givenUp = append(givenUp, r)
-			continue
-		case !m.Writes && m.Exclusive && r.State == localvolume.Placed:
-			read = append(read, r)
+		case r == nil:
+			// Further replicas wait too, or their new copies would be taken for existing data.
+			site.Unknown = site.Unknown || (tracked && (m.NeedsHome || tasks.UpToDate(service, t)))
+		case settings.Waits(service) && (m.Bound || r.State == localvolume.New):
+			site.bind(v, m, r, nameOf(service))
 		}
-		if mayUse(v, t, preferred) {
-			continue
+		if r != nil && m.Bound && !m.PerSlot && isClaimable(r) {
+			homeless = append(homeless, m.Name)
 		}
-		if node := preferredNode(v, service, t, m, r); preferred == "" || mayUse(v, t, node) {
-			preferred = node
-			// Replicas that follow another service's volume may never all fit on its node.
-			site.WaitsForRoom = preferred != "" && (m.Exclusive || preferred == lastNode(v, t)) && !overlaps(v, t)
-		}
+		site.prefer(v, t, m, r)
 	}
 	// New driver options must not take a replica away from its data. That node decides whether they can apply.
 	for _, m := range localvolume.OtherMountsOf(service, t) {
 		r := Get(v, m.Name)
 		hasData := r != nil && r.State == localvolume.Placed && r.Owner == nameOf(service)
-		if hasData && m.SoleWriter() && settings.Waits(service) {
-			site.requireNode(v, r, r.Node)
+		if hasData && m.WritesAtHome() && settings.Waits(service) {
+			site.require(v, r, r.Node)
 		}
 	}
-	for _, r := range read {
-		site.avoidOlderCopy(r)
+	if site.Node == "" && len(homeless) > 0 {
+		linked := Link(v, homeless...)
+		site.Node, site.Suitable = linked.Home, linked.Suitable
 	}
-	for _, r := range givenUp {
-		if r.CopyOn(site.Node) != nil {
-			site.OlderCopy = r.Name
-		}
-	}
-	if !site.Required {
-		site.Node = Successor(v, cmp.Or(preferred, formerEngine(v, t)))
-	}
+	site.Node = Successor(v, cmp.Or(site.Node, formerEngine(v, t)))
 	if site.Wait == "" && !site.Unknown {
 		site.waitForWriters(v, service, t)
 	}
 	return site
 }
 
-// previousVersionWaits reports whether an update is paused, and t restarts a replica with the previous version, which
-// waits for its data. The new version may have more replicas, or another policy. r must be the record of that data.
-func previousVersionWaits(
-	settings localvolume.Settings, s *swarmv1.Service, t *swarmv1.Task, r *localvolume.Record,
-) bool {
-	isPaused := s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_PAUSED
-	if !isPaused || r.Owner != nameOf(s) || tasks.UpToDate(s, t) {
-		return false
+// recordFor returns the record that applies to a mount, or nil. tracked is false for a directory that no service with
+// the label skep.volume-policy=wait writes to.
+func recordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, tracked bool) {
+	if m.NeedsHome || !localvolume.IsDirectory(m.Name) {
+		return Get(v, m.Name), true
 	}
-	previous := &swarmv1.Service{Id: s.GetId(), Spec: s.GetPreviousSpec()}
-	isOwn := func(m localvolume.Mount) bool {
-		return m.Name == r.Name && m.SoleWriter() && (m.PerSlot || t.GetSlot() == localvolume.FirstSlot(s))
+	needsHome := func(other localvolume.Mount) bool { return other.Name == m.Name && other.NeedsHome }
+	for s := range v.Services.All() {
+		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait
+		if isLabeled && slices.ContainsFunc(localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)), needsHome) {
+			return Get(v, m.Name), true
+		}
 	}
-	return settings.Waits(previous) && slices.ContainsFunc(localvolume.MountsOf(previous, t), isOwn)
+	return nil, false
 }
 
 func waitForMove(r *localvolume.Record) Site {
@@ -145,36 +138,37 @@ func LastFailure(r *localvolume.Record) string {
 	return ""
 }
 
-// require restricts the site to where a sole writer finds the data of one more volume.
-func (s *Site) require(v *store.View, r *localvolume.Record, service string) {
-	if own := r.SeparateCopy(service); own != nil {
-		s.requireNode(v, r, own.Node)
-		return
-	}
-	switch r.State {
-	case localvolume.New:
-	case localvolume.Placed:
-		if rival := r.Rival(); rival != nil {
-			both := nodeList([]localvolume.Copy{{Node: r.Node}, *rival})
-			s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", both, r.Name)
-			return
-		}
-		if r.Unverified {
-			s.Wait, s.Record = extension.VolumeBusyMessage(fmt.Sprintf("the engines of all nodes that are up have shown "+
-				"that they have no newer data of the volume %s; or choose it: skep volume use %[1]s %s", r.Name, r.Node)), r
-			return
-		}
-		s.requireNode(v, r, r.Node)
-	case localvolume.GivenUp:
-		s.Unknown = s.Unknown || !r.Surveyed
+// bind restricts the site to where the task finds the current data of one more volume.
+func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, service string) {
+	switch own := r.SeparateCopy(service); {
+	case own != nil:
+		s.require(v, r, own.Node)
+	case r.State == localvolume.Placed && tasks.NodeDown(v.Nodes.Get(r.Node.ID)):
+		s.require(v, r, r.Node) // that is the first thing to mend
+	case r.PerNode && !m.Writes:
 		s.restrict(r)
-	case localvolume.Shared:
-		s.restrict(r)
-	case localvolume.Missing:
-		s.wait(r, "which has vanished from %s; restore it and run skep volume use %s %[1]s, "+
+	case len(r.Silent) > 0:
+		s.wait(r, "which may have data on %s, where the engine does not answer; mend that, choose a copy: "+
+			"skep volume use %s NODE, or start with an empty one: skep volume give-up %[2]s", nodeList(r.Silent), r.Name)
+	case r.Unverified, r.State == localvolume.GivenUp && !r.Surveyed:
+		s.Unknown = true
+	case r.State == localvolume.Placed && m.Writes && r.Writer != "":
+		s.wait(r, "to which the container %s on %s writes; stop that container, or let both write: "+
+			"skep volume use %s %[2]s", r.Writer, r.Node, r.Name)
+	case r.State == localvolume.Placed:
+		s.require(v, r, r.Node)
+	case r.State == localvolume.Missing:
+		s.wait(r, "which has vanished from %s; mount its disk, or restore it and run skep volume use %s %[1]s, "+
 			"or start with an empty one: skep volume give-up %[2]s", r.Node, r.Name)
+	case r.State == localvolume.New && len(r.Candidates) == 0:
+	case isClaimable(r), r.State == localvolume.Shared:
+		s.restrict(r)
 	default:
-		s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", nodeList(r.Copies), r.Name)
+		var nodes []localvolume.Node
+		for _, c := range r.Copies {
+			nodes = append(nodes, c.Node)
+		}
+		s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", nodeList(nodes), r.Name)
 	}
 }
 
@@ -182,111 +176,75 @@ func (s *Site) wait(r *localvolume.Record, format string, args ...any) {
 	s.Wait, s.Record = extension.VolumeWaitMessage(r.Name+", "+fmt.Sprintf(format, args...)), r
 }
 
-func (s *Site) requireNode(v *store.View, r *localvolume.Record, node localvolume.Node) {
-	id := Successor(v, node.ID)
-	s.Volumes = append(s.Volumes, r.Name)
-	switch {
+func (s *Site) require(v *store.View, r *localvolume.Record, home localvolume.Node) {
+	switch id := Successor(v, home.ID); {
 	case s.Wait != "":
 	case !s.Required:
-		s.Node, s.Required, s.Record = id, true, r
+		s.Node, s.Required, s.Record, s.Volumes = id, true, r, []string{r.Name}
 	case s.Node == id:
-	case id == r.Node.ID && HasRejoined(v, v.Nodes.Get(id)):
-		s.waitForUse(r)
-	case s.Node == s.Record.Node.ID && HasRejoined(v, v.Nodes.Get(s.Node)):
-		s.waitForUse(s.Record)
+		s.Volumes = append(s.Volumes, r.Name)
+	case tasks.NodeDown(v.Nodes.Get(id)): // no move can help before that node is back
+		s.Node, s.Apart, s.Record, s.Volumes = id, s.Record, r, []string{r.Name}
 	default:
-		s.waitToMove(r, node, s.Record, localvolume.NodeOf(v.Nodes.Get(s.Node)))
-	}
-}
-
-// waitForUse makes the task wait until a user has chosen the copy on a machine that has joined again.
-func (s *Site) waitForUse(r *localvolume.Record) {
-	s.wait(r, "which is on a former node %s, and a new node has its hostname; "+
-		"if that has the data: skep volume use %s %[1]s", r.Node, r.Name)
-}
-
-// waitToMove makes the task wait until the volume of r has moved to the node of another one.
-func (s *Site) waitToMove(r *localvolume.Record, from localvolume.Node, other *localvolume.Record, to localvolume.Node) {
-	s.wait(r, "which is on %s, while the volume %s is on %s; bring them together: skep volume move %s %[3]s",
-		from, other.Name, to, r.Name)
-}
-
-// avoidOlderCopy makes a task wait if its own volume binds it to a node with an older copy of one that it reads.
-// Other readers follow the data.
-func (s *Site) avoidOlderCopy(read *localvolume.Record) {
-	c := read.CopyOn(s.Node)
-	if s.Wait != "" || !s.Required || c == nil {
-		return
-	}
-	if c.Origin == localvolume.Moved || c.Origin == localvolume.Abandoned {
-		s.waitToMove(s.Record, c.Node, read, read.Node)
+		s.Apart = r
 	}
 }
 
 func (s *Site) restrict(r *localvolume.Record) {
-	if s.Restricted {
-		s.Candidates = slices.DeleteFunc(s.Candidates, func(id string) bool {
-			return !slices.Contains(r.Candidates, id)
-		})
-	} else {
-		s.Candidates, s.Restricted, s.Restriction = slices.Clone(r.Candidates), true, r
-	}
-	if s.Record == nil {
-		s.Record = r
-	}
+	s.Restrictions, s.Record = append(s.Restrictions, r), cmp.Or(s.Record, r)
 }
 
-// nodeList returns the names of the first few nodes with copies.
-func nodeList(copies []localvolume.Copy) string {
+// nodeList returns the names of the first few nodes.
+func nodeList(nodes []localvolume.Node) string {
 	const most = 5
 	var names []string
-	for _, c := range copies[:min(most, len(copies))] {
-		names = append(names, c.Node.String())
+	for _, n := range nodes[:min(most, len(nodes))] {
+		names = append(names, n.String())
 	}
-	if len(copies) > most {
-		names = append(names, fmt.Sprintf("%d more nodes", len(copies)-most))
+	if len(nodes) > most {
+		names = append(names, fmt.Sprintf("%d more nodes", len(nodes)-most))
 	}
 	if len(names) < 2 {
-		return "several nodes"
+		return cmp.Or(strings.Join(names, ""), "several nodes")
 	}
 	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }
 
-// preferredNode returns the best node for a task that can start without the data of a volume, or "". r may
-// be nil.
-func preferredNode(
-	v *store.View, s *swarmv1.Service, t *swarmv1.Task, m localvolume.Mount, r *localvolume.Record,
-) string {
-	if tasks.IsGlobal(s) {
-		return ""
+// prefer chooses the node that a task tries first if no volume requires one: the node on which it has written before,
+// or else the volume's home. r may be nil.
+func (s *Site) prefer(v *store.View, t *swarmv1.Task, m localvolume.Mount, r *localvolume.Record) {
+	if s.Node != "" || (r == nil && !m.Writes) {
+		return
 	}
-	last := lastNode(v, t)
-	// Replicas that share a volume's name have their own data on their last node, unless it has moved.
-	moved := r.CopyOn(last) != nil && r.CopyOn(last).Origin == localvolume.Moved
-	if r == nil || r.State != localvolume.Placed || (m.Writes && last != "" && !moved) {
-		return last
+	last := lastNode(v, t, m.Name)
+	node := last
+	if r != nil && r.State == localvolume.Placed {
+		isOwner := r.Owner == t.GetServiceAnnotations().GetName()
+		hasMoved := r.CopyOn(last) != nil && r.CopyOn(last).Origin == localvolume.Moved
+		if !m.Writes || hasMoved || (isOwner && m.Bound) || (!isOwner && last == "") {
+			node = r.Node.ID
+		}
 	}
-	addedReplica := r.Owner == nameOf(s) && !m.Exclusive && t.GetSlot() != localvolume.FirstSlot(s)
-	if addedReplica && !moved {
-		return last
+	if mayUse(v, t, node) {
+		// Replicas that follow another service's volume may never all fit on its node.
+		hasOwnData := !localvolume.IsDirectory(m.Name) && (m.Exclusive || node == last)
+		s.Node, s.WaitsForRoom = node, hasOwnData && !overlaps(v, t)
 	}
-	return r.Node.ID
 }
 
 // mayUse reports whether a node is up, is not drained, and meets the constraints of t.
 func mayUse(v *store.View, t *swarmv1.Task, nodeID string) bool {
-	if nodeID == "" {
-		return false
-	}
 	n := v.Nodes.Get(Successor(v, nodeID))
 	return tasks.NodeKeepsTasks(n) && MeetsConstraints(t.GetSpec(), n)
 }
 
-// lastNode returns the node of the newest started task with volumes in the slot of t, or "".
-func lastNode(v *store.View, t *swarmv1.Task) string {
+// lastNode returns the node of the newest started task in the slot of t, or "". Unless volume is empty, only tasks that
+// mount it count.
+func lastNode(v *store.View, t *swarmv1.Task, volume string) string {
 	var last *swarmv1.Task
 	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
-		if HasStarted(other) && localvolume.MayHaveMounts(other.GetSpec()) && (last == nil || byAge(last, other) < 0) {
+		_, mounts := MountOf(v, other, volume)
+		if HasStarted(other) && (mounts || volume == "") && (last == nil || byAge(last, other) < 0) {
 			last = other
 		}
 	}
@@ -335,40 +293,4 @@ func (s *Site) waitForWriters(v *store.View, service *swarmv1.Service, t *swarmv
 			}
 		}
 	}
-}
-
-// Claim records that t, which is about to be assigned to its node, decides where its new volumes are. It
-// also sets the notes of t about volumes. t must be a copy.
-func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
-	service := tx.Services.Get(t.GetServiceId())
-	notes := extension.NotesOf(t)
-	var existing []string
-	for _, m := range localvolume.MountsOf(service, t) {
-		r := Get(tx.View, m.Name)
-		notes.SoleWriter = notes.SoleWriter || m.SoleWriter()
-		if m.Writes && r.MarkWritten(t.GetNodeId()) {
-			if err := Put(tx, r); err != nil {
-				return err
-			}
-		}
-		if r == nil || !m.Exclusive || r.SeparateCopy(nameOf(service)) != nil {
-			continue
-		}
-		mayStartEmpty := r.State == localvolume.GivenUp && slices.Contains(r.Candidates, t.GetNodeId())
-		if r.State == localvolume.New || mayStartEmpty {
-			r.Place(localvolume.NodeOf(tx.Nodes.Get(t.GetNodeId())), false)
-			if m.Writes {
-				r.Owner = nameOf(service)
-			}
-			if err := Put(tx, r); err != nil {
-				return err
-			}
-		}
-		if r.Created && m.Writes && settings.Waits(service) {
-			existing = append(existing, m.Name)
-		}
-	}
-	notes.ExistingVolumes = strings.Join(existing, ",")
-	extension.SetNotes(t, notes)
-	return nil
 }

@@ -42,9 +42,9 @@ func Users(v *store.View) map[string][]*User {
 	return users
 }
 
-// mayUseVolumes reports whether tasks of s may mount a named volume. They may still have the previous spec.
+// mayUseVolumes reports whether tasks of s may mount a local volume. They may still have the previous spec.
 func mayUseVolumes(s *swarmv1.Service) bool {
-	return localvolume.HasNamedVolume(s.GetSpec().GetTask()) || localvolume.HasNamedVolume(s.GetPreviousSpec().GetTask())
+	return HasSite(s.GetSpec().GetTask()) || HasSite(s.GetPreviousSpec().GetTask())
 }
 
 // usesOf returns the volumes of a service's spec and of its tasks that have not ended, by name.
@@ -64,6 +64,9 @@ func usesOf(v *store.View, s *swarmv1.Service) map[string]*User {
 			}
 			if u := uses[m.Name]; u != nil {
 				u.Tasks = append(u.Tasks, t)
+				if tasks.Active(t) && m.NeedsHome && !u.Mount.NeedsHome {
+					u.Mount = m // from the previous spec
+				}
 			}
 		}
 	}

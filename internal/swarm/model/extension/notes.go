@@ -1,6 +1,7 @@
 package extension
 
 import (
+	"net/url"
 	"strconv"
 	"time"
 
@@ -42,6 +43,28 @@ type TaskNotes struct {
 	// ExistingVolumes has the names of volumes that have data on the task's node, with commas between them.
 	// If one of them is missing, the task must fail instead of getting an empty one.
 	ExistingVolumes string
+	// Homes has the volumes and directories that bind the task to its node.
+	Homes Tokens
+	// LeftNode is the hostname of the node on which the task's slot ran before, if the task is on another machine and
+	// writes to the same bind mounts.
+	LeftNode string
+}
+
+// Tokens maps names of volumes and paths of directories to the tokens that their data must have. It is encoded as the
+// query of a URL, so that notes stay comparable. An empty token is not checked.
+type Tokens string
+
+// With returns the tokens with one more entry.
+func (t Tokens) With(name, token string) Tokens {
+	values, _ := url.ParseQuery(string(t)) // only this method writes the text
+	values.Set(name, token)
+	return Tokens(values.Encode())
+}
+
+// Of returns the token of a volume or directory, and whether there is an entry.
+func (t Tokens) Of(name string) (token string, found bool) {
+	values, _ := url.ParseQuery(string(t)) // only With writes the text
+	return values.Get(name), values.Has(name)
 }
 
 const (
@@ -57,6 +80,8 @@ const (
 	indexEarlyEnds    = "skep.vain"
 	indexSoleWriter   = "skep.writer"
 	indexVolumes      = "skep.volumes"
+	indexHomes        = "skep.homes"
+	indexLeftNode     = "skep.left"
 )
 
 // NotesOf returns the notes of a task.
@@ -104,6 +129,10 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.SoleWriter = true
 	case indexVolumes:
 		n.ExistingVolumes = e.GetVal()
+	case indexHomes:
+		n.Homes = Tokens(e.GetVal())
+	case indexLeftNode:
+		n.LeftNode = e.GetVal()
 	default:
 		return false
 	}
@@ -142,6 +171,8 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.UpdateFailed, indexUpdateFailed, "failed")
 	add(n.SoleWriter, indexSoleWriter, "yes")
 	add(n.ExistingVolumes != "", indexVolumes, n.ExistingVolumes)
+	add(n.Homes != "", indexHomes, string(n.Homes))
+	add(n.LeftNode != "", indexLeftNode, n.LeftNode)
 	old := t.GetAnnotations()
 	t.Annotations = &swarmv1.Annotations{Name: old.GetName(), Labels: old.GetLabels(), Indices: entries}
 }

@@ -1,5 +1,6 @@
-// Package localvolume describes named volumes of the local driver, which keep their data on one node:
-// how a service uses them ([Mount]), and what the managers store about them ([Record]). The package is PURE.
+// Package localvolume describes data that lives on one node: how a service uses it ([Mount]), and what the managers
+// store about it ([Record]). A "volume" is a named volume of the local driver, or a directory of the machine, which
+// has its path as its name. The package is PURE.
 //
 // Package manager/volumes reads and changes the records, and its volumecontroller keeps them current.
 package localvolume

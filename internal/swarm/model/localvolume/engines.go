@@ -2,14 +2,14 @@ package localvolume
 
 import (
 	"context"
-	"time"
+	"errors"
 )
 
 // Engines is a manager's access to the volumes of all nodes. Nodes are given by ID. All methods are safe
 // for concurrent use.
 //
 // A copy goes to a staging area on the target, where no container sees it, and replaces the target's
-// volume only in Install. attempt is a random token that identifies the staged data. A new Copy of a volume
+// volume only in Install. attempt is a random ID that identifies the staged data. A new Copy of a volume
 // discards the data of earlier attempts on that target.
 //
 // Errors are sentences for users that name the node. Errors that another target might not cause are a
@@ -20,12 +20,11 @@ type Engines interface {
 	Inventories() map[string]Inventory
 	// Changed returns a channel that is closed at the next change of Inventories.
 	Changed() <-chan struct{}
-	// Refresh reads the volumes of nodes again, and returns the inventories of those that have answered
-	// within a few seconds. These are newer than the start of the call.
-	Refresh(ctx context.Context, nodes []string) map[string]Inventory
-	// RemovedAt returns when a client of a node's engine removed a volume, if this manager has seen that
-	// recently. It is zero if the volume has disappeared in another way. It does not block.
-	RemovedAt(node, volume string) time.Time
+	// Inspect asks a node for the present facts of a volume. The node gives local data a token if it has none. The
+	// error is ErrNoDirectories if the node will never answer for a directory.
+	Inspect(ctx context.Context, node, volume string) (Facts, error)
+	// Retire takes a token away from a named volume, if the volume still has that token.
+	Retire(ctx context.Context, node, volume, token string) error
 	// IsEmpty reports whether a volume has no files. A volume that does not exist is empty.
 	IsEmpty(ctx context.Context, node, volume string) (bool, error)
 	// Usage measures a volume. It may stop counting once the size exceeds limit; zero is no limit.
@@ -35,14 +34,28 @@ type Engines interface {
 	// copied so far.
 	Copy(ctx context.Context, volume, from, to, attempt string, progress func(copied int64)) error
 	// Install atomically replaces the contents of a node's volume by the staged data, and creates the volume
-	// if necessary. It fails if a running container uses the volume. If it returns nil, the data survives a
-	// power cut.
+	// if necessary. It fails if a running container uses the volume. The volume loses its token. If Install returns
+	// nil, the data survives a power cut.
 	Install(ctx context.Context, node, volume, attempt string) error
-	// Discard removes the staged data of an attempt, if there is any.
+	// Discard removes the staged data of an attempt, if there is any. The attempt installs nothing afterwards.
 	Discard(ctx context.Context, node, volume, attempt string) error
 }
 
-// Inventory is the list of a node's volumes.
+// ErrNoDirectories means that a node cannot look at the directories of its engine's machine.
+var ErrNoDirectories = errors.New("the node cannot examine directories")
+
+// Facts is the answer of a node about a volume.
+type Facts struct {
+	Exists bool
+	// KeepsData is false for network storage, a tmpfs, the volume of a plugin, and a path that is no directory.
+	KeepsData bool
+	// Token identifies this copy of the data, and ends with it. It is empty if the node keeps no tokens.
+	Token string
+	// Writer is the name of a running container that is no task and mounts the volume writable, or empty.
+	Writer string
+}
+
+// Inventory is the cached list of a node's volumes.
 type Inventory struct {
 	// Answers is set if the engine is connected, so that Volumes is current.
 	Answers bool
@@ -55,6 +68,8 @@ type Inventory struct {
 type EngineVolume struct {
 	// KeepsData is the result of the function KeepsData for the volume's driver and options.
 	KeepsData bool
+	// CreatedAt is the engine's text for the time of creation. Only its changes matter.
+	CreatedAt string
 	// Writers are the names of the running containers that mount the volume writable and are not tasks.
 	Writers []string
 	// Readers are like Writers, but mount it read-only.
@@ -76,6 +91,10 @@ type Usage struct {
 	Free int64
 	// Immovable says why the volume cannot be copied from or to this node. It is empty if it can.
 	Immovable string
+	// CannotReceive is like Immovable, but only for a copy to this node.
+	CannotReceive string
+	// UserMapping is the engine's userns-remap, "off", or empty if the node does not tell.
+	UserMapping string
 }
 
 // TargetError is a failure of a move that is due to its target.

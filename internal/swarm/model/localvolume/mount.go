@@ -12,9 +12,9 @@ import (
 	"github.com/skep/skep/internal/swarm/model/template"
 )
 
-// Mount is a named local volume that a task mounts.
+// Mount is a named local volume or a directory that a task mounts.
 type Mount struct {
-	// Name is the volume's name, with templates expanded.
+	// Name is the volume's name or the directory's path, with templates expanded.
 	Name   string
 	Writes bool
 	// Exclusive is set if no other replica of the service mounts the volume: the service has one replica,
@@ -22,10 +22,24 @@ type Mount struct {
 	Exclusive bool
 	// PerSlot is set if the name depends on the slot.
 	PerSlot bool
+	// Bound is set if the task belongs at the volume's home. Global services, and further replicas that write to the
+	// first one's volume, use the copy of any node instead.
+	Bound bool
+	// NeedsHome is set if this mount makes the managers record a home. For a directory, that takes a writer with the
+	// label skep.volume-policy=wait.
+	NeedsHome bool
+	// CreatesPath is set if the engine creates a directory that is missing.
+	CreatesPath bool
 }
 
+// IsDirectory reports whether the name of a volume is the path of a directory.
+func IsDirectory(name string) bool { return path.IsAbs(name) }
+
+// WritesAtHome reports whether the task writes to the current data of the volume.
+func (m Mount) WritesAtHome() bool { return m.Writes && m.NeedsHome }
+
 // SoleWriter reports whether the task is the only replica of its service that writes to the volume.
-func (m Mount) SoleWriter() bool { return m.Writes && m.Exclusive }
+func (m Mount) SoleWriter() bool { return m.WritesAtHome() && m.Exclusive }
 
 // MountsOf returns the local volumes of a task of service s, which is nil if it was removed.
 func MountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
@@ -61,12 +75,22 @@ func mounts(
 		if name == "" || varies.byTask || (varies.bySlot && isGlobal(s)) {
 			continue
 		}
+		if m.GetType() == swarmv1.Mount_BIND {
+			name = path.Clean(name)
+		}
 		i, found := index[name]
 		if !found {
 			i, index[name] = len(all), len(all)
 			all = append(all, Mount{Name: name, Exclusive: varies.bySlot || HasOneReplica(s), PerSlot: varies.bySlot})
 		}
 		all[i].Writes = all[i].Writes || !m.GetReadonly()
+		all[i].CreatesPath = m.GetBindOptions().GetCreatemountpoint()
+	}
+	for i := range all {
+		m := &all[i]
+		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait
+		m.Bound = !isGlobal(s) && (!m.Writes || m.Exclusive || slot == FirstSlot(s))
+		m.NeedsHome = m.Bound && (!IsDirectory(m.Name) || (m.Writes && isLabeled))
 	}
 	return all
 }
@@ -87,7 +111,7 @@ func isNamedVolume(m *swarmv1.Mount) bool {
 
 func keepsData(m *swarmv1.Mount) bool {
 	driver := m.GetVolumeOptions().GetDriverConfig()
-	return isNamedVolume(m) && KeepsData(driver.GetName(), driver.GetOptions())
+	return isDataBind(m) || (isNamedVolume(m) && KeepsData(driver.GetName(), driver.GetOptions()))
 }
 
 // KeepsData reports whether a volume has data that exists on one node only and outlives its containers.
@@ -137,7 +161,7 @@ func UnsharedVolume(s *swarmv1.Service) string {
 	}
 	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
 		isPerTask := strings.Contains(m.GetSource(), ".Task.ID") || strings.Contains(m.GetSource(), ".Task.Name")
-		if keepsData(m) && !m.GetReadonly() && !isPerTask {
+		if isNamedVolume(m) && keepsData(m) && !m.GetReadonly() && !isPerTask {
 			return m.GetSource()
 		}
 	}
@@ -156,10 +180,13 @@ func NewlyShared(old, s *swarmv1.Service) string {
 	return ""
 }
 
-// IsWritableBind reports whether a mount is a writable bind mount that may hold data: neither a socket nor one of
-// the system's runtime files. It goes by the name, because a manager cannot see the files of nodes.
-func IsWritableBind(m *swarmv1.Mount) bool {
-	if m.GetType() != swarmv1.Mount_BIND || m.GetReadonly() {
+// IsWritableBind reports whether a mount is a writable bind mount that may hold data.
+func IsWritableBind(m *swarmv1.Mount) bool { return isDataBind(m) && !m.GetReadonly() }
+
+// isDataBind reports whether a mount is a bind mount that, by its path, is neither a socket nor one of the system's
+// runtime files. Only a node can tell whether it is a local directory.
+func isDataBind(m *swarmv1.Mount) bool {
+	if m.GetType() != swarmv1.Mount_BIND || !IsDirectory(m.GetSource()) {
 		return false
 	}
 	source := path.Clean(m.GetSource())
@@ -176,7 +203,7 @@ func StartsFirst(s *swarmv1.Service) bool {
 }
 
 // SlotsHaveIdentity reports whether it matters which slots of s remain when it is scaled down: a replica
-// has a volume of its own, or its hostname, environment or mounts depend on the slot.
+// writes to data that has a home, or its hostname, environment or mounts depend on the slot.
 func SlotsHaveIdentity(s *swarmv1.Service) bool {
 	c := s.GetSpec().GetTask().GetContainer()
 	texts := append([]string{c.GetHostname()}, c.GetEnv()...)
@@ -184,7 +211,8 @@ func SlotsHaveIdentity(s *swarmv1.Service) bool {
 		texts = append(texts, m.GetSource())
 	}
 	e := expander{serviceID: s.GetId(), service: s.GetSpec().GetAnnotations(), slot: 1, newBudget: template.SpecBudget}
-	return OwnVolume(s) != "" || slices.ContainsFunc(texts, func(text string) bool {
+	hasHome := slices.ContainsFunc(MountsOfSlot(s, FirstSlot(s)), Mount.WritesAtHome)
+	return hasHome || slices.ContainsFunc(texts, func(text string) bool {
 		_, varies := e.expand(text)
 		return varies.bySlot
 	})
@@ -198,7 +226,7 @@ type Settings struct {
 	MoveLimit int64
 }
 
-// Waits reports whether the sole writers of s wait for their data, instead of starting without it.
+// Waits reports whether the tasks of s wait for their data, instead of starting without it.
 func (c Settings) Waits(s *swarmv1.Service) bool {
 	return cmp.Or(skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()), c.Policy) != skeplabel.VolumeLeave
 }

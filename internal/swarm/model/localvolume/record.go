@@ -15,29 +15,39 @@ import (
 // resources without reading them. All JSON names and values in this file are stored, and must not change.
 const Kind = "skep.volume"
 
+// DirectoryKind is Kind for directories. Release 0.2.0 would take their records for those of vanished volumes.
+const DirectoryKind = "skep.directory"
+
+// IsRecord reports whether a resource, which may be nil, holds a record.
+func IsRecord(r *swarmv1.Resource) bool { return r.GetKind() == Kind || r.GetKind() == DirectoryKind }
+
 // Record says where the data of a volume is. It outlives tasks and services, and ends when the volume is
 // removed.
 type Record struct {
 	Name  string `json:"name"`
 	State State  `json:"state"`
-	// Node has the current data in the state Placed, and had it in the state Missing.
+	// Node is the home. It has the current data in the state Placed, and had it in the state Missing.
 	Node Node `json:"node,omitzero"`
 	// Created is set once the volume is known to exist on Node. Until then, a task was only assigned there.
 	Created bool `json:"created,omitempty"`
-	// Engine is the ID of Node's engine when it last had the volume. It changes with the engine's data
-	// directory.
-	Engine string `json:"engine,omitempty"`
+	// Token is Facts.Token of the current data. While it is empty, the data is known only by its name.
+	Token string `json:"token,omitempty"`
+	// Writer is a container that is no task, and has written to the data since before a service did. Writers wait.
+	Writer string `json:"writer,omitempty"`
 	// Owner is the name of the service that the data follows. That service may have been removed.
 	Owner string `json:"owner,omitempty"`
 	// Copies are the copies on other nodes that are not current. In the state Ambiguous, one of them may be.
 	Copies []Copy `json:"copies,omitempty"`
-	// Candidates are the IDs of the nodes on which a writer may start, in the states GivenUp and Shared.
+	// Candidates are the IDs of the nodes on which a task may start, in the states without a home. In the state
+	// New, it is empty if any node will do.
 	Candidates []string `json:"candidates,omitempty"`
 	// Surveyed is set once Candidates is valid in the state GivenUp.
 	Surveyed bool `json:"surveyed,omitempty"`
-	// Unverified is set in the state Placed while another node may have newer data: the record is from a backup, from
-	// old tasks, or from a survey that could not ask all nodes. Sole writers wait until the nodes were asked.
-	Unverified bool `json:"unverified,omitempty"`
+	// Unverified is set until the nodes were asked for their copies. Silent has those that are up and do not answer.
+	Unverified bool   `json:"unverified,omitempty"`
+	Silent     []Node `json:"silent,omitempty"`
+	// PerNode is set in the state Ambiguous if the volume never had a home, and services only read it. Any copy will do.
+	PerNode bool `json:"perNode,omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:"move,omitempty"`
 	LastMove *MoveResult `json:"lastMove,omitempty"`
@@ -54,7 +64,7 @@ const (
 	Placed State = "placed"
 	// Ambiguous means that several nodes have data, and a user must choose.
 	Ambiguous State = "ambiguous"
-	// Missing means that the volume has vanished from Record.Node while it was needed.
+	// Missing means that the volume has vanished from Record.Node, or has another token there.
 	Missing State = "missing"
 	// GivenUp means that a user has given the data up. The next writer starts with an empty volume.
 	GivenUp State = "given-up"
@@ -87,13 +97,14 @@ type Copy struct {
 	// Service is the name of the service that uses a Separate copy.
 	Service string    `json:"service,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
-	// LastChange is Usage.LastChange of a Moved copy just after the move, or zero if that was not measured.
+	// LastChange is Usage.LastChange of a Moved copy at the time of the move, or zero if that was not measured.
 	LastChange int64 `json:"lastChange,omitempty"`
-	// Requested is set if a move has asked the node to install the copy. That may take effect after the move
-	// was undone.
-	Requested bool `json:"requested,omitempty"`
-	// Rival is set if the owner's first replica has last written to this copy, while it had several replicas. This
-	// copy may then have newer data than the current one, so a sole writer waits for a user's choice.
+	// Requested is set while the node may still install the data of Attempt, although that move was undone.
+	Requested bool   `json:"requested,omitempty"`
+	Attempt   string `json:"attempt,omitempty"`
+	// Token is the token that the copy had as the current one, until its node has retired it.
+	Token string `json:"token,omitempty"`
+	// Rival is how release 0.2.0 marks a copy that may be newer than the current one. Decode makes that Ambiguous.
 	Rival bool `json:"rival,omitempty"`
 }
 
@@ -176,19 +187,12 @@ func (r *Record) SeparateCopy(service string) *Copy {
 	return r.findCopy(func(c Copy) bool { return c.Origin == Separate && c.Service == service })
 }
 
-// Rival returns the copy that is marked as such, or nil.
-func (r *Record) Rival() *Copy { return r.findCopy(func(c Copy) bool { return c.Rival }) }
+// NeverHadHome reports whether the record only repeats what the nodes have answered.
+func (r *Record) NeverHadHome() bool { return r.State == New || r.State == Shared || r.PerNode }
 
-// DropRival removes the mark Rival. That copy has data of the owner that exists nowhere else, so it counts as given up.
-func (r *Record) DropRival() {
-	c := r.Rival()
-	if c == nil {
-		return
-	}
-	c.Rival = false
-	if c.Origin == Found {
-		c.Origin = Abandoned
-	}
+// Matches reports whether a node has the recorded data, as far as it can tell.
+func (r *Record) Matches(f Facts) bool {
+	return f.Exists && (f.Token == r.Token || f.Token == "" || r.Token == "")
 }
 
 func (r *Record) findCopy(matches func(Copy) bool) *Copy {
@@ -224,55 +228,61 @@ func (r *Record) MarkWritten(nodeID string) bool {
 	return true
 }
 
-// DropCopy removes the entry of the copy on a node.
-func (r *Record) DropCopy(nodeID string) {
-	r.Copies = slices.DeleteFunc(r.Copies, func(c Copy) bool { return c.Node.ID == nodeID })
+// AddFound records data on a node, unless the record has a copy there.
+func (r *Record) AddFound(on Node, now time.Time) {
+	if r.CopyOn(on.ID) == nil {
+		r.AddCopy(Copy{Node: on, Origin: Found, Since: now})
+	}
 }
 
-// Place makes the copy on a node the current one. The caller decides what becomes of the previous one.
+// reset enters a state, and clears all fields that describe the previous one.
+func (r *Record) reset(state State) {
+	*r = Record{Name: r.Name, State: state, Owner: r.Owner, Copies: r.Copies, Move: r.Move, LastMove: r.LastMove}
+}
+
+// Place makes a node the home. The caller decides what becomes of the previous one.
 func (r *Record) Place(on Node, created bool) {
-	r.DropCopy(on.ID)
-	r.DropRival()
-	r.State, r.Node, r.Created, r.Engine = Placed, on, created, ""
-	r.Candidates, r.Surveyed, r.Unverified = nil, false, false
+	r.reset(Placed)
+	r.Copies = slices.DeleteFunc(r.Copies, func(c Copy) bool { return c.Node.ID == on.ID })
+	r.Node, r.Created = on, created
 }
 
-// Unplace leaves the volume without a current copy. Moved copies become Abandoned, because the next current
-// copy will not have their data.
+// Unplace leaves the volume without a home. Moved copies become Abandoned, because the next current copy will not have
+// their data.
 func (r *Record) Unplace() {
 	for i, c := range r.Copies {
+		r.Copies[i].Rival = false
 		if c.Origin == Moved {
 			r.Copies[i].Origin = Abandoned
 		}
 	}
-	r.State, r.Node, r.Created, r.Engine = GivenUp, Node{}, false, ""
-	r.Candidates, r.Surveyed, r.Unverified = nil, false, false
+	r.reset(GivenUp)
 }
 
 // GiveUp marks the current copy as abandoned.
 func (r *Record) GiveUp(now time.Time) {
-	if r.State == Placed || r.State == Missing {
-		r.AddCopy(Copy{Node: r.Node, Origin: Abandoned, Since: now})
+	if r.Node.ID != "" {
+		r.AddCopy(Copy{Node: r.Node, Origin: Abandoned, Since: now, Token: r.Token})
 	}
 	r.Unplace()
 }
 
-// MarkRestored adapts a record from a backup to what may have happened since. A move may have finished, so it must not
-// run again, and either of its nodes may have the current data. An older copy may have become the current one.
-func (r *Record) MarkRestored(now time.Time) {
-	for i, c := range r.Copies {
-		if c.Origin == Moved && c.LastChange == 0 { // a move would not notice its changes
-			r.Copies[i].Origin = Found
-		}
+// MarkAmbiguous makes the current copy one of those that a user must choose from.
+func (r *Record) MarkAmbiguous(now time.Time) {
+	if r.Node.ID != "" {
+		r.AddFound(r.Node, now)
 	}
-	if r.Move == nil {
-		r.Unverified = true
-		return
-	}
-	r.AddCopy(Copy{Node: r.Node, Origin: Found, Since: now})
-	r.AddCopy(Copy{Node: r.Move.To, Origin: Found, Since: now})
 	r.Unplace()
-	r.State, r.Move = Ambiguous, nil
+	r.State = Ambiguous
+}
+
+// MarkRestored is for a record that may lack later changes, such as one from a backup. The nodes are asked again. A
+// move may have finished since, so it must not run again.
+func (r *Record) MarkRestored(now time.Time) {
+	if r.Move != nil {
+		r.AddCopy(Copy{Node: r.Move.To, Origin: Found, Since: now})
+	}
+	r.Move, r.Unverified = nil, r.State != Ambiguous
 }
 
 // ResourceName returns the name of the resource of a volume's record. Names of resources ignore case and
@@ -281,7 +291,7 @@ func ResourceName(volume string) string {
 	var name strings.Builder
 	name.WriteString(Kind + "/")
 	for _, c := range volume {
-		if unicode.IsUpper(c) {
+		if unicode.IsUpper(c) || c == '^' {
 			name.WriteByte('^')
 		}
 		name.WriteRune(c)
@@ -292,7 +302,7 @@ func ResourceName(volume string) string {
 // Decode returns the record in a resource. It returns nil if the resource is nil or of another kind. A
 // record that cannot be read is Ambiguous, so that no task starts on a guess.
 func Decode(r *swarmv1.Resource) *Record {
-	if r.GetKind() != Kind {
+	if !IsRecord(r) {
 		return nil
 	}
 	record := new(Record)
@@ -300,6 +310,10 @@ func Decode(r *swarmv1.Resource) *Record {
 	if err != nil || record.Name == "" {
 		name := strings.TrimPrefix(r.GetAnnotations().GetName(), Kind+"/")
 		return &Record{Name: strings.ReplaceAll(name, "^", ""), State: Ambiguous}
+	}
+	if record.findCopy(func(c Copy) bool { return c.Rival }) != nil {
+		record.Move = nil
+		record.MarkAmbiguous(time.Time{})
 	}
 	return record
 }

@@ -12,12 +12,16 @@ import (
 // Path is the route that lists volumes. The routes of one volume are below it.
 const Path = "/skep/volumes"
 
-// Volume is a named local volume, with its copies on all nodes.
+// Volume is a named local volume, or a directory that has a home, with its copies on all nodes.
 type Volume struct {
 	Name  string
 	State localvolume.State
 	// Current has the current data in the state Placed, and had it in the state Missing.
 	Current *Copy `json:",omitempty"`
+	// Writer is a container that is no task and writes to the data, so that services wait.
+	Writer string `json:",omitempty"`
+	// Unverified is set until the nodes were asked for their copies, as after a restore.
+	Unverified bool `json:",omitempty"`
 	// Copies are the other copies that the swarm has recorded.
 	Copies []*Copy `json:",omitempty"`
 	// Unrecorded are the volumes of this name on all other nodes.
@@ -38,7 +42,7 @@ type Copy struct {
 	// Origin and Since say why and since when one of Volume.Copies is not current.
 	Origin localvolume.CopyOrigin `json:",omitempty"`
 	Since  time.Time              `json:",omitzero"`
-	// Rival is set if the copy may have newer data than the current one; see localvolume.Copy.
+	// Rival is set only by release 0.2.0, if the copy may have newer data than the current one.
 	Rival bool `json:",omitempty"`
 	// Size is the disk space in bytes. It is nil if it was not asked for, or the node did not answer in time.
 	Size *int64 `json:",omitempty"`

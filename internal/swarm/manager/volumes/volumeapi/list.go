@@ -64,7 +64,7 @@ var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 func (c *catalog) all() []*volumestatus.Volume {
 	holders := map[string][]string{} // node IDs by volume
 	for r := range volumes.All(c.view) {
-		if r.State != localvolume.New && r.State != localvolume.Shared {
+		if !r.NeverHadHome() {
 			holders[r.Name] = nil
 		}
 	}
@@ -98,8 +98,11 @@ func (c *catalog) one(name string) *volumestatus.Volume {
 
 // describe returns a volume. holders are the IDs of the nodes that have it in their inventories.
 func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
-	r := cmp.Or(volumes.Get(c.view, name), &localvolume.Record{State: volumestatus.Untracked})
-	v := &volumestatus.Volume{Name: name, State: r.State}
+	r := volumes.Get(c.view, name)
+	if r == nil || r.PerNode {
+		r = &localvolume.Record{State: volumestatus.Untracked}
+	}
+	v := &volumestatus.Volume{Name: name, State: r.State, Writer: r.Writer, Unverified: r.Unverified}
 	for _, u := range c.users[name] {
 		v.Services = append(v.Services, u.Name())
 	}
@@ -117,7 +120,7 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 			continue // a separate copy has an entry for each of its services
 		}
 		other := copyOn(recorded.Node)
-		other.Origin, other.Since, other.Rival = recorded.Origin, recorded.Since, recorded.Rival
+		other.Origin, other.Since = recorded.Origin, recorded.Since
 		v.Copies = append(v.Copies, other)
 	}
 	for _, id := range holders {
@@ -159,6 +162,6 @@ func (c *catalog) node(recorded localvolume.Node) volumestatus.Node {
 	n := c.view.Nodes.Get(recorded.ID)
 	return volumestatus.Node{
 		ID: recorded.ID, Hostname: cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname),
-		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: volumes.HasRejoined(c.view, n),
+		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: volumes.HasRejoined(c.view, recorded),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -101,42 +102,44 @@ var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
 
 // Use implements skepv1.VolumesServer.
 func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1.UseVolumeResponse, error) {
-	if !validName.MatchString(req.GetVolume()) {
+	isPath := localvolume.IsDirectory(req.GetVolume()) && req.GetVolume() == path.Clean(req.GetVolume())
+	if !validName.MatchString(req.GetVolume()) && !isPath {
 		return nil, status.Errorf(codes.InvalidArgument, "%.80q is not the name of a volume", req.GetVolume())
 	}
 	n, err := findNode(s.store.View(), req.GetNode())
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	verified, err := s.verify(ctx, n, req.GetVolume())
+	found, err := s.verify(ctx, n, req.GetVolume())
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	err = s.store.Update(ctx, func(tx *store.Tx) error {
-		return volumes.Use(tx, req.GetVolume(), n.GetId(), time.Now())
+		return volumes.Use(tx, req.GetVolume(), n.GetId(), found, time.Now())
 	})
-	return &skepv1.UseVolumeResponse{Verified: verified}, toStatus(err)
+	return &skepv1.UseVolumeResponse{Verified: found.Exists}, toStatus(err)
 }
 
-// verify returns an error if a node does not have the data of a volume. It returns false if the node cannot
+// verify returns an error if a node does not have the data of a volume. It returns no facts if the node cannot
 // be asked.
-func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (verified bool, err error) {
+func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (localvolume.Facts, error) {
 	if s.engines == nil || tasks.NodeDown(n) {
-		return false, nil
+		return localvolume.Facts{}, nil
 	}
-	inventory, answered := s.engines.Refresh(ctx, []string{n.GetId()})[n.GetId()]
-	found, exists := inventory.Volumes[volume]
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	found, err := s.engines.Inspect(ctx, n.GetId(), volume)
 	switch name := localvolume.NodeOf(n); {
-	case !answered:
-		return false, nil
-	case !exists:
-		return false, errorf(errdefs.ErrNotFound, "node %s has no volume %s; see skep volume ls", name, volume)
+	case err != nil:
+		return localvolume.Facts{}, nil
+	case !found.Exists:
+		return found, errorf(errdefs.ErrNotFound, "node %s has no volume %s; see skep volume ls", name, volume)
 	case !found.KeepsData:
-		return false, errorf(errdefs.ErrConflict,
-			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs or of another driver",
+		return found, errorf(errdefs.ErrConflict,
+			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs, a file or of another driver",
 			volume, name)
 	}
-	return true, nil
+	return found, nil
 }
 
 // GiveUp implements skepv1.VolumesServer.

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
@@ -20,7 +22,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-// Config configures a Controller. Only Store is required.
+// Config configures a Controller. Only Store is required. Without Engines, no node is asked and no volume moves.
 type Config struct {
 	Store    *store.Store
 	Engines  localvolume.Engines
@@ -40,17 +42,16 @@ type Controller struct {
 
 const (
 	maxConcurrentMoves = 4
-	// recheckInterval is the time between passes while a volume waits for an engine's answer.
-	recheckInterval = time.Second
+	// recheckInterval is the time between questions about a volume that waits for something on a node.
+	recheckInterval = 2 * time.Second
+	// maxConcurrentChecks is how many records are reconciled at a time.
+	maxConcurrentChecks = 16
 	// maxBatch is the most records that one transaction changes.
 	maxBatch = 200
 )
 
 // New returns a Controller. It does nothing until Run is called.
 func New(cfg Config) *Controller {
-	if cfg.Engines == nil {
-		cfg.Engines = noEngines{}
-	}
 	log := cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Controller{cfg: cfg, log: log, copySlots: make(chan struct{}, maxConcurrentMoves)}
 }
@@ -65,21 +66,32 @@ func (c *Controller) Run(ctx context.Context) error {
 	changed := wake.New()
 	goroutines.Go(func() { c.watchStore(ctx, changed) })
 	moves := &runningMoves{goroutines: &goroutines, cancel: map[string]context.CancelFunc{}}
-	silent, verified := silentNodes{}, verifications{}
+	checks := map[string]check{}
 	for {
-		enginesChanged, began := c.cfg.Engines.Changed(), time.Now()
-		p, err := c.pass(ctx, moves, silent, verified)
+		var enginesChanged <-chan struct{}
+		var inventories map[string]localvolume.Inventory
+		if c.cfg.Engines != nil {
+			enginesChanged = c.cfg.Engines.Changed()
+			inventories = c.cfg.Engines.Inventories()
+		}
+		began, view := time.Now(), c.cfg.Store.View()
+		due, moving := c.findDue(view, inventories, checks)
+		rest := time.Since(began)
+		err := errors.Join(c.superviseMoves(ctx, view, moves, moving), c.reconcileAll(ctx, view, due, checks))
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		// A pass reads all volumes. Resting as long limits it to half a processor in a large swarm.
-		_ = backoff.Sleep(ctx, time.Since(began)-p.waited)
+		// findDue reads all volumes. Resting as long limits it to half a processor in a large swarm.
+		_ = backoff.Sleep(ctx, rest)
 		var recheck <-chan time.Time
-		if p.incomplete {
-			recheck = time.After(recheckInterval)
+		for _, last := range checks {
+			if !last.expires.IsZero() {
+				recheck = time.After(recheckInterval)
+				break
+			}
 		}
 		select {
 		case <-changed:
@@ -113,46 +125,73 @@ type change struct {
 	old, next *localvolume.Record
 }
 
-// pass reconciles all records once, and starts or cancels moves.
-func (c *Controller) pass(
-	ctx context.Context, moves *runningMoves, silent silentNodes, verified verifications,
-) (*probe, error) {
-	view := c.cfg.Store.View()
+// findDue returns the volumes that must be reconciled, and the records of those that are moving, by the ID of the move.
+func (c *Controller) findDue(
+	view *store.View, inventories map[string]localvolume.Inventory, checks map[string]check,
+) (due []*volume, moving map[string][]*localvolume.Record) {
 	users := volumes.Users(view)
 	records := map[string]*localvolume.Record{}
 	for name, list := range users {
-		if slices.ContainsFunc(list, func(u *volumes.User) bool { return u.Mount.Exclusive }) {
+		if slices.ContainsFunc(list, needsHome) {
 			records[name] = nil
 		}
 	}
 	for r := range volumes.All(view) {
 		records[r.Name] = r
 	}
-	maps.DeleteFunc(verified, func(name string, _ *verification) bool { return records[name] == nil })
-	p := newProbe(c.cfg.Engines, view, silent)
-	var changes []change
-	inProgress := map[string][]*localvolume.Record{}
+	last := maps.Clone(checks)
+	clear(checks)
+	moving, failed := map[string][]*localvolume.Record{}, new(sync.Map)
 	for _, name := range slices.Sorted(maps.Keys(records)) {
-		old := records[name]
-		if old != nil && old.Move != nil {
-			inProgress[old.Move.ID] = append(inProgress[old.Move.ID], old)
+		if r := records[name]; r != nil && r.Move != nil {
+			moving[r.Move.ID] = append(moving[r.Move.ID], r)
 			continue
 		}
 		v := &volume{
-			name: name, users: users[name], view: view, probe: p,
-			settings: c.cfg.Settings, now: time.Now(), verified: verified,
+			name: name, users: users[name], view: view, settings: c.cfg.Settings, now: time.Now(),
+			engines: c.cfg.Engines, inventories: inventories, timedOut: failed,
 		}
-		next := v.reconcile(ctx, volumes.Get(view, name))
-		if (old == nil) != (next == nil) || (old != nil && !bytes.Equal(old.Encode(), next.Encode())) {
-			changes = append(changes, change{name, old, next})
+		v.inputs = v.describeInputs(records[name])
+		v.isRepeat = last[name].inputs == v.inputs
+		if expires := last[name].expires; v.isRepeat && (expires.IsZero() || v.now.Before(expires)) {
+			checks[name] = last[name]
+		} else {
+			due = append(due, v)
+		}
+	}
+	return due, moving
+}
+
+// reconcileAll stores the next versions of some records, and adds the volumes to checks.
+func (c *Controller) reconcileAll(ctx context.Context, view *store.View, due []*volume, checks map[string]check) error {
+	results := make([]*localvolume.Record, len(due))
+	var asking errgroup.Group
+	asking.SetLimit(maxConcurrentChecks)
+	for i, v := range due {
+		asking.Go(func() error {
+			results[i] = v.reconcile(ctx, volumes.Get(view, v.name))
+			return nil
+		})
+	}
+	_ = asking.Wait() // always nil
+	var changes []change
+	for i, v := range due {
+		old, next := volumes.Get(view, v.name), results[i]
+		switch {
+		case (old == nil) != (next == nil), old != nil && !bytes.Equal(old.Encode(), next.Encode()):
+			changes = append(changes, change{v.name, old, next})
+		case v.incomplete.Load(), v.hasWaitingTask(): // no event says that a disk was mounted
+			checks[v.name] = check{v.inputs, time.Now().Add(recheckInterval)}
+		default:
+			checks[v.name] = check{inputs: v.inputs}
 		}
 	}
 	for batch := range slices.Chunk(changes, maxBatch) {
 		if err := c.apply(ctx, view, batch); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return p, c.superviseMoves(ctx, view, moves, inProgress)
+	return nil
 }
 
 // apply stores changes that were computed from view. It skips those that are outdated: the watch then
@@ -210,18 +249,16 @@ func (c *Controller) report(ch change) {
 	left := next.CopyOn(old.Node.ID)
 	switch {
 	case left != nil && left.Origin == localvolume.Abandoned:
-		c.log.Error("data of a volume is given up: its node was removed, or its service runs elsewhere",
+		c.log.Error("data of a volume is given up: its service has the policy leave, and runs elsewhere",
 			"volume", ch.name, "node", old.Node.String())
 		c.audit(ch.name, "give-up", old.Node)
 	case next.State == old.State:
 	case next.State == localvolume.Missing:
-		c.log.Error("volume has vanished from its node; its writers wait", "volume", ch.name, "node", next.Node.String())
+		c.log.Error("volume has vanished from its node; its tasks wait", "volume", ch.name, "node", next.Node.String())
 	case next.State == localvolume.Ambiguous:
 		c.log.Error("several nodes have data in a volume; choose one with skep volume use", "volume", ch.name)
 	case next.State == localvolume.Placed:
 		c.log.Info("volume was found", "volume", ch.name, "node", next.Node.String())
-	case old.Created:
-		c.log.Info("volume was removed from its node", "volume", ch.name, "node", old.Node.String())
 	}
 }
 

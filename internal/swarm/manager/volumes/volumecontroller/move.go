@@ -23,6 +23,8 @@ import (
 const (
 	// pollInterval is the time between checks while a move waits for tasks or engines.
 	pollInterval = 50 * time.Millisecond
+	// enginePatience is how long a move waits for this manager to connect to the engines.
+	enginePatience = 10 * time.Second
 	// stopMargin is how long a move waits for tasks to stop, in addition to their grace period.
 	stopMargin = time.Minute
 	// progressInterval is the time between writes of a move's progress.
@@ -69,10 +71,11 @@ func (c *Controller) superviseMoves(
 // mover carries out one move.
 type mover struct {
 	*Controller
-	move    localvolume.Move
-	from    localvolume.Node
-	records []*localvolume.Record // as they were when the mover started
-	attempt string                // identifies the staged data; empty before the copy
+	move     localvolume.Move
+	from     localvolume.Node
+	records  []*localvolume.Record      // as they were when the mover started
+	attempt  string                     // identifies the staged data; empty before the copy
+	arrivals map[string]volumes.Arrival // by volume
 }
 
 // errMoveEnded is returned if a move is no longer in the store, because it was canceled or undone.
@@ -88,7 +91,6 @@ func (m *mover) run(ctx, leading context.Context) {
 	}
 	failure := m.carryOut(ctx)
 	if failure == nil {
-		m.stampSource(leading)
 		return
 	}
 	retry := backoff.Backoff{Min: pollInterval, Max: recheckInterval}
@@ -124,34 +126,11 @@ func (m *mover) carryOut(ctx context.Context) error {
 	return m.finish(ctx)
 }
 
-// stampSource records when the older copies on the source were last changed, so that a move back can tell
-// whether they still have only data that went into the current copy. A failure leaves them without that time.
-func (m *mover) stampSource(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	for _, moved := range m.records {
-		usage, err := m.cfg.Engines.Usage(ctx, m.from.ID, moved.Name, 0)
-		if err == nil {
-			err = m.cfg.Store.Update(ctx, func(tx *store.Tx) error {
-				r := volumes.Get(tx.View, moved.Name)
-				older := r.CopyOn(m.from.ID)
-				if older == nil || r.LastMove == nil || r.LastMove.ID != m.move.ID {
-					return nil
-				}
-				older.LastChange = usage.LastChange
-				return volumes.Put(tx, r)
-			})
-		}
-		if err != nil {
-			m.log.Warn("cannot measure the older copy of a volume; a move back will not notice changes of it",
-				append(m.attributes(), "err", err)...)
-		}
-	}
-}
-
 // checkNodes returns an error if the source or the target is down, or was removed.
 func (m *mover) checkNodes(view *store.View) error {
 	switch {
+	case m.cfg.Engines == nil:
+		return errors.New("this manager has no access to the engines of nodes")
 	case tasks.NodeDown(view.Nodes.Get(m.from.ID)):
 		return fmt.Errorf("node %s went down", m.from)
 	case tasks.NodeDown(view.Nodes.Get(m.move.To.ID)):
@@ -218,7 +197,7 @@ func (m *mover) copyAll(ctx context.Context, stopDeadline time.Time) error {
 	if err := m.update(ctx, func(r *localvolume.Record) { r.Move.Phase = localvolume.Copying }); err != nil {
 		return err
 	}
-	m.attempt = randomid.New()
+	m.attempt, m.arrivals = randomid.New(), map[string]volumes.Arrival{}
 	var copied atomic.Int64
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
@@ -235,6 +214,12 @@ func (m *mover) copyAll(ctx context.Context, stopDeadline time.Time) error {
 		if err := m.copyVolume(ctx, r.Name, stopDeadline, func(n int64) { copied.Store(before + n) }); err != nil {
 			return err
 		}
+		// The source may have been replaced since the first check. A move back compares it with this measurement.
+		usage, err := m.checkSource(ctx, r, 0)
+		if err != nil {
+			return err
+		}
+		m.arrivals[r.Name] = volumes.Arrival{LastChange: usage.LastChange}
 	}
 	return nil
 }
@@ -264,7 +249,9 @@ func (m *mover) install(ctx context.Context) error {
 	// is undone from here on, the target has an older copy.
 	err := m.update(ctx, func(r *localvolume.Record) {
 		r.Move.Phase, r.Move.Copied = localvolume.Installing, r.Move.Size
-		r.AddCopy(localvolume.Copy{Node: r.Move.To, Origin: localvolume.Moved, Since: time.Now(), Requested: true})
+		r.AddCopy(localvolume.Copy{
+			Node: r.Move.To, Origin: localvolume.Moved, Since: time.Now(), Requested: true, Attempt: m.attempt,
+		})
 	})
 	if err != nil {
 		return err
@@ -275,6 +262,11 @@ func (m *mover) install(ctx context.Context) error {
 		if err := m.cfg.Engines.Install(ctx, m.move.To.ID, r.Name, m.attempt); err != nil {
 			return &localvolume.TargetError{Err: err}
 		}
+		installed, err := m.cfg.Engines.Inspect(ctx, m.move.To.ID, r.Name)
+		if err != nil {
+			return &localvolume.TargetError{Err: err}
+		}
+		m.arrivals[r.Name] = volumes.Arrival{Token: installed.Token, LastChange: m.arrivals[r.Name].LastChange}
 	}
 	return nil
 }
@@ -291,7 +283,7 @@ func (m *mover) finish(ctx context.Context) error {
 		if err := m.checkNodes(tx.View); err != nil {
 			return err
 		}
-		return volumes.FinishMove(tx, m.move.ID, time.Now())
+		return volumes.FinishMove(tx, m.move.ID, m.arrivals, time.Now())
 	})
 	if err != nil {
 		return err

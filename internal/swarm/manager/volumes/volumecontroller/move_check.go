@@ -1,6 +1,7 @@
 package volumecontroller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,46 +18,46 @@ func (m *mover) check(ctx context.Context) (size int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var limit int64
+	var userMapping string
 	if m.move.Automatic {
 		limit = max(m.cfg.Settings.MoveLimit, 1)
 	}
 	for _, r := range m.records {
-		used, err := m.checkSource(ctx, r.Name, limit)
+		usage, err := m.checkSource(ctx, r, limit)
 		if err != nil {
 			return 0, err
 		}
-		size += used
+		size, userMapping = size+usage.Bytes, usage.UserMapping
 		if limit > 0 && size > limit {
 			return 0, fmt.Errorf("it has more than %s (--volume-move-limit)", units.BytesSize(float64(limit)))
 		}
 	}
 	for _, r := range m.records {
-		if err := m.checkTarget(ctx, r.Name, size); err != nil {
+		if err := m.checkTarget(ctx, r.Name, size, userMapping); err != nil {
 			return 0, &localvolume.TargetError{Err: err}
 		}
 	}
 	return size, m.checkTargetData(ctx)
 }
 
-// checkSource returns the size of a volume, or the reason why it cannot leave its node.
-func (m *mover) checkSource(ctx context.Context, name string, limit int64) (int64, error) {
-	if err := m.checkContainers(m.from, name); err != nil {
-		return 0, err
+// checkSource measures a volume, or returns the reason why it cannot leave its node.
+func (m *mover) checkSource(ctx context.Context, r *localvolume.Record, limit int64) (localvolume.Usage, error) {
+	found, err := m.cfg.Engines.Inspect(ctx, m.from.ID, r.Name)
+	if err == nil && !r.Matches(found) {
+		err = fmt.Errorf("volume %s has vanished from %s", r.Name, m.from)
 	}
-	usage, err := m.cfg.Engines.Usage(ctx, m.from.ID, name, limit)
-	switch {
-	case err != nil:
-		return 0, err
-	case !usage.Exists:
-		return 0, fmt.Errorf("node %s has no volume %s", m.from, name)
-	case usage.Immovable != "":
-		return 0, errors.New(usage.Immovable)
+	if err := cmp.Or(err, m.checkContainers(m.from, r.Name)); err != nil {
+		return localvolume.Usage{}, err
 	}
-	return max(usage.Bytes, 0), nil
+	usage, err := m.cfg.Engines.Usage(ctx, m.from.ID, r.Name, limit)
+	if err == nil && usage.Immovable != "" {
+		err = errors.New(usage.Immovable)
+	}
+	return usage, err
 }
 
 // checkTarget returns an error if the target cannot take a volume. size is that of all volumes of the move.
-func (m *mover) checkTarget(ctx context.Context, name string, size int64) error {
+func (m *mover) checkTarget(ctx context.Context, name string, size int64, userMapping string) error {
 	if err := m.checkContainers(m.move.To, name); err != nil {
 		return err
 	}
@@ -66,6 +67,11 @@ func (m *mover) checkTarget(ctx context.Context, name string, size int64) error 
 		return err
 	case usage.Immovable != "":
 		return errors.New(usage.Immovable)
+	case usage.CannotReceive != "":
+		return errors.New(usage.CannotReceive)
+	case usage.UserMapping != userMapping && usage.UserMapping != "" && userMapping != "":
+		return fmt.Errorf("the engines map users differently: userns-remap is %s on %s and %s on %s",
+			userMapping, m.from, usage.UserMapping, m.move.To)
 	case usage.Free < size:
 		return fmt.Errorf("node %s has %s free, and the move needs %s", m.move.To,
 			units.BytesSize(float64(usage.Free)), units.BytesSize(float64(size)))

@@ -3,7 +3,10 @@ package volumecontroller
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -16,295 +19,250 @@ import (
 
 // volume has everything that the next version of one record depends on.
 type volume struct {
-	name     string
-	users    []*volumes.User
-	view     *store.View
-	probe    *probe
-	settings localvolume.Settings
-	now      time.Time
-	verified verifications
+	name        string
+	users       []*volumes.User
+	view        *store.View
+	settings    localvolume.Settings
+	now         time.Time
+	engines     localvolume.Engines // may be nil
+	inventories map[string]localvolume.Inventory
+	timedOut    *sync.Map // IDs of nodes; shared by the volumes of one pass
+
+	inputs   string // see describeInputs
+	isRepeat bool   // the last check had the same inputs
+	// incomplete is set if the volume must be checked again even if its inputs stay the same.
+	incomplete atomic.Bool
 }
 
 // reconcile returns the next version of a record that has no move. It may modify r. Nil stands for no record.
 func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvolume.Record {
-	if r == nil || r.State == localvolume.New || r.State == localvolume.Shared {
-		return v.discover(ctx, r)
+	r = cmp.Or(r, &localvolume.Record{Name: v.name, State: localvolume.New})
+	if r.NeverHadHome() && !slices.ContainsFunc(v.users, needsHome) {
+		return nil
 	}
-	if r.State == localvolume.Ambiguous && len(r.Copies) == 0 {
-		return r // it could not be read, so only a user can decide
+	if r.State == localvolume.New {
+		v.adoptFromTasks(ctx, r)
 	}
-	wasGivenUp := r.State == localvolume.GivenUp
 	v.updateCopies(ctx, r)
-	v.updateNode(r)
-	v.verify(ctx, r)
-	v.updateRival(r)
-	v.followWriters(r)
-	switch r.State {
-	case localvolume.Placed:
-		if v.probe.isShared(r.Node.ID, v.name) {
-			return v.discover(ctx, nil)
-		}
-		v.checkPlaced(ctx, r)
-	case localvolume.Missing:
-		v.checkMissing(ctx, r)
-	case localvolume.Ambiguous:
-		v.addFirstReplicaCopy(r)
-		v.checkAmbiguous(r)
+	if r.Node.ID != "" {
+		v.followMachine(ctx, r)
+		v.checkHome(ctx, r)
 	}
-	if r.State != localvolume.GivenUp {
-		v.chooseOwner(r)
-		return r
+	if r.NeverHadHome() || r.Unverified {
+		v.survey(ctx, r)
 	}
-	if len(r.Copies) == 0 && (!wasGivenUp || !v.hasWaitingTask()) {
-		return nil // nothing is left that could be taken for the current copy
+	if !r.NeverHadHome() {
+		v.checkOwner(r)
 	}
-	v.findCandidates(ctx, r)
+	hasNoData := r.State == localvolume.New || (r.State == localvolume.GivenUp && len(r.Copies) == 0)
+	if hasNoData && !v.hasWaitingTask() {
+		return nil
+	}
+	if r.State == localvolume.GivenUp && !r.Unverified {
+		v.findCandidates(ctx, r)
+	}
 	return r
 }
 
-// updateCopies drops the copies that were removed, and follows their nodes.
+// updateCopies follows the machines of the copies that are not current, and drops those that have no data. The choices
+// for an ambiguous volume stay, because one of them may be on a disk that is not mounted.
 func (v *volume) updateCopies(ctx context.Context, r *localvolume.Record) {
 	copies := r.Copies
 	r.Copies = nil
 	for _, c := range copies {
-		if n := v.nodeWithCopy(c); n != nil {
+		if n := cmp.Or(v.rejoinedAs(c.Node), v.view.Nodes.Get(volumes.Successor(v.view, c.Node.ID))); n != nil {
 			c.Node = localvolume.NodeOf(n)
-		} else if c.Origin == localvolume.Separate {
-			c.Origin, c.Service = localvolume.Abandoned, ""
 		}
-		if c.Node.ID != r.Node.ID && v.mayExist(ctx, c) {
-			r.AddCopy(c)
-		}
-		if len(v.probe.inventories()[c.Node.ID].Volumes[v.name].Writers) > 0 {
-			r.MarkWritten(c.Node.ID)
-		}
-	}
-}
-
-// mayExist reports whether a copy may be on its node, or may still be installed there by a move that was undone.
-func (v *volume) mayExist(ctx context.Context, c localvolume.Copy) bool {
-	mayArrive := c.Requested && v.now.Sub(c.Since).Abs() < installTimeout
-	if mayArrive && !v.probe.has(c.Node.ID, v.name) {
-		v.probe.incomplete = true // no event marks the end of that time
-		return true
-	}
-	return !v.probe.lacks(ctx, c.Node.ID, v.name)
-}
-
-// nodeWithCopy returns the node that has a copy now, or nil. A machine that was removed from the swarm
-// returns with a new ID, so its hostname counts then. An older copy follows its machine even before that removal:
-// on the new node, it would otherwise look like unknown data, which may be current.
-func (v *volume) nodeWithCopy(c localvolume.Copy) *swarmv1.Node {
-	known := v.view.Nodes.Get(volumes.Successor(v.view, c.Node.ID))
-	isOlder := c.Origin == localvolume.Abandoned || c.Origin == localvolume.Moved
-	for n := range v.view.Nodes.ByHostname(c.Node.Hostname) {
-		hasRejoined := tasks.SameHost(known, n) && tasks.NodeDown(known) && !tasks.NodeDown(n)
-		replacesRemoved := known == nil && c.Node.Hostname != ""
-		if replacesRemoved || (isOlder && hasRejoined) {
-			return n
-		}
-	}
-	return known
-}
-
-// updateNode follows the node of the current copy, and gives the data up if that node was removed.
-func (v *volume) updateNode(r *localvolume.Record) {
-	if r.Node.ID == "" {
-		return
-	}
-	n := v.view.Nodes.Get(volumes.Successor(v.view, r.Node.ID))
-	if n == nil {
-		r.GiveUp(v.now)
-		return
-	}
-	r.Node = localvolume.NodeOf(cmp.Or(v.rejoinedAs(n, r), n))
-}
-
-// rejoinedAs returns the node that has the engine of n now, if n is down and its machine has joined again or was
-// restored, or else nil. The ID of the engine is not enough: clones have it too, and workers can claim any.
-// A node with an older release doesn't count, because the containers of n may still run there.
-func (v *volume) rejoinedAs(n *swarmv1.Node, r *localvolume.Record) *swarmv1.Node {
-	if r.Engine == "" || !tasks.NodeDown(n) {
-		return nil
-	}
-	for other := range v.view.Nodes.ByHostname(n.GetDescription().GetHostname()) {
-		if tasks.NodeDown(other) || extension.CapabilitiesOf(other.GetDescription()).IsOld() {
+		id := c.Node.ID
+		if id == r.Node.ID {
 			continue
 		}
-		if tasks.SameHost(n, other) && v.probe.inventories()[other.GetId()].Engine == r.Engine {
-			return other
+		isRetired := v.retire(ctx, &c)
+		a := v.ask(ctx, id)
+		mayGetData := !isRetired || len(volumes.Occupants(v.view, id, v.name)) > 0 || (c.Origin == localvolume.Separate && a.Exists)
+		if mayGetData || r.State == localvolume.Ambiguous || !v.isEmpty(ctx, id, a) {
+			r.AddCopy(c)
+		}
+		if a.Writer != "" {
+			r.MarkWritten(id)
+		}
+	}
+}
+
+// retire makes the node of a copy forget its token, so that no outdated record or task matches it, and ends an
+// installation that may be under way. It reports whether both are done.
+func (v *volume) retire(ctx context.Context, c *localvolume.Copy) bool {
+	discard := func(ctx context.Context) error { return v.engines.Discard(ctx, c.Node.ID, v.name, c.Attempt) }
+	if c.Requested && v.call(ctx, c.Node.ID, discard) == answered {
+		c.Requested, c.Attempt = false, ""
+	}
+	retire := func(ctx context.Context) error { return v.engines.Retire(ctx, c.Node.ID, v.name, c.Token) }
+	if c.Token != "" && (localvolume.IsDirectory(v.name) || v.call(ctx, c.Node.ID, retire) == answered) {
+		c.Token = ""
+	}
+	return !c.Requested && c.Token == ""
+}
+
+// rejoinedAs returns the new node of a machine that has joined again, or nil. Until its former node is removed, the
+// address must be the same too, which tells the machine from a clone.
+func (v *volume) rejoinedAs(recorded localvolume.Node) *swarmv1.Node {
+	former, n := v.view.Nodes.Get(recorded.ID), volumes.Namesake(v.view, recorded)
+	if former != nil && !tasks.SameHost(former, n) {
+		return nil
+	}
+	return n
+}
+
+// followMachine updates the home if its machine has another node now. A machine that has joined again must show the
+// token. Backups of release 0.2.0 have none, so any data counts after a restore.
+func (v *volume) followMachine(ctx context.Context, r *localvolume.Record) {
+	if n := v.view.Nodes.Get(volumes.Successor(v.view, r.Node.ID)); n != nil {
+		r.Node = localvolume.NodeOf(n)
+	}
+	n := v.rejoinedAs(r.Node)
+	// A release before 0.2.0 leaves the containers of the former node running.
+	if n == nil || extension.CapabilitiesOf(n.GetDescription()).IsOld() {
+		return
+	}
+	a := v.ask(ctx, n.GetId())
+	hasToken := r.Token != "" && a.Token == r.Token
+	if hasToken || (r.Token == "" && r.Unverified && a.KeepsData && !v.isEmpty(ctx, n.GetId(), a)) {
+		r.Node = localvolume.NodeOf(n)
+	}
+}
+
+// checkHome compares the record with what its node has.
+func (v *volume) checkHome(ctx context.Context, r *localvolume.Record) {
+	a := v.ask(ctx, r.Node.ID)
+	switch {
+	case !r.Created && !a.Exists && r.State == localvolume.Placed:
+		v.checkClaim(r, a)
+	case a.reach != answered:
+	case a.Exists && !a.KeepsData:
+		*r = localvolume.Record{Name: v.name, State: localvolume.New} // a user has put network storage in its place
+	case r.State == localvolume.Missing:
+		// Only the same data counts. A volume that was created again may be half restored.
+		if r.Token != "" && a.Token == r.Token {
+			r.State = localvolume.Placed
+		}
+	case r.Matches(a.Facts):
+		r.Created, r.Token = true, cmp.Or(r.Token, a.Token)
+		if r.Writer != "" || r.Unverified || len(v.writers(r)) == 0 {
+			r.Writer = a.Writer
+		}
+	case v.isRepeat, r.Unverified, v.anyTask(tasks.Active):
+		r.State = localvolume.Missing
+	default:
+		v.incomplete.Store(true) // docker volume rm may be about to report its removal
+	}
+}
+
+// checkClaim is for a home that is not known to have the volume yet. If its tasks have ended before their start, the
+// next one may go anywhere.
+func (v *volume) checkClaim(r *localvolume.Record, a answer) {
+	isThere := func(t *swarmv1.Task) bool { return t.GetNodeId() == r.Node.ID }
+	// A task that has ended may have used an earlier volume of this name, so the node's answer counts if it gives one.
+	r.Created = v.anyTask(func(t *swarmv1.Task) bool {
+		return isThere(t) && volumes.HasStarted(t) && (tasks.Occupies(t) || a.reach == closed)
+	})
+	switch {
+	case r.Created:
+	case len(volumes.Occupants(v.view, r.Node.ID, v.name)) > 0:
+		v.incomplete.Store(true) // the task may be of a removed service
+	case a.reach != answered && (a.reach != closed || !v.anyTask(isThere)):
+	case len(r.Copies) == 0:
+		*r = localvolume.Record{Name: v.name, State: localvolume.New}
+	default:
+		unverified := r.Unverified
+		r.Unplace()
+		r.Unverified = unverified
+	}
+}
+
+// checkOwner chooses the owner, and handles an owner that writes to another copy than the current one. With the policy
+// leave, that copy becomes current. Otherwise the task is from before these rules applied, and a user must choose.
+func (v *volume) checkOwner(r *localvolume.Record) {
+	owner := v.chooseOwner(r)
+	if owner == nil {
+		return
+	}
+	r.Owner = owner.Name()
+	t := v.lastStarted(owner)
+	if t == nil || !tasks.Active(t) || tasks.NodeDown(v.view.Nodes.Get(t.GetNodeId())) || volumes.Displaced(v.view, t) {
+		return
+	}
+	n := v.view.Nodes.Get(volumes.Successor(v.view, t.GetNodeId()))
+	waits := v.settings.Waits(owner.Service)
+	isHome := n.GetId() == r.Node.ID || (r.Token == "" && tasks.SameHost(n, v.view.Nodes.Get(r.Node.ID)))
+	switch node := localvolume.NodeOf(n); {
+	case isHome && (waits || r.State == localvolume.Placed):
+		r.Node, r.Writer = node, ""
+	case waits:
+		r.MarkWritten(node.ID)
+		r.AddFound(node, v.now)
+		r.MarkAmbiguous(v.now)
+	default:
+		r.GiveUp(v.now)
+		r.Place(node, true)
+	}
+}
+
+// chooseOwner returns the owner if no writer ranks higher, or else the first writer. It may return nil: an owner that
+// was removed keeps its role against services with the policy leave, so that they do not take the home along.
+func (v *volume) chooseOwner(r *localvolume.Record) *volumes.User {
+	writers := v.writers(r)
+	if len(writers) == 0 {
+		return nil
+	}
+	first := writers[0].Service
+	for _, u := range writers {
+		isEqual := tasks.IsJob(u.Service) == tasks.IsJob(first) && v.settings.Waits(u.Service) == v.settings.Waits(first)
+		if u.Name() == r.Owner && isEqual {
+			return u
+		}
+	}
+	if r.Owner != "" && !v.settings.Waits(first) {
+		return nil
+	}
+	return writers[0]
+}
+
+// writers returns the users that write to the current copy. Those that wait for it come first.
+func (v *volume) writers(r *localvolume.Record) []*volumes.User {
+	var waiting, leaving []*volumes.User
+	for _, u := range v.users {
+		switch {
+		case !u.Mount.WritesAtHome() || r.SeparateCopy(u.Name()) != nil:
+		case v.settings.Waits(u.Service):
+			waiting = append(waiting, u)
+		default:
+			leaving = append(leaving, u)
+		}
+	}
+	return append(waiting, leaving...)
+}
+
+// lastStarted returns the newest started task of a user's lowest slot, if it has written to the volume, or else nil.
+func (v *volume) lastStarted(u *volumes.User) *swarmv1.Task {
+	lowest := uint64(math.MaxUint64)
+	for _, t := range u.Tasks {
+		lowest = min(lowest, t.GetSlot())
+	}
+	for _, t := range u.Tasks {
+		if m, _ := volumes.MountOf(v.view, t, v.name); t.GetSlot() == lowest && m.WritesAtHome() && volumes.HasStarted(t) {
+			return t
 		}
 	}
 	return nil
 }
 
-// soleWriters returns the users with a replica that alone writes to the volume. With waiting, it returns only
-// those that wait for their data.
-func (v *volume) soleWriters(waiting bool) []*volumes.User {
-	return slices.DeleteFunc(slices.Clone(v.users), func(u *volumes.User) bool {
-		return !u.Mount.SoleWriter() || (waiting && !v.settings.Waits(u.Service))
-	})
+func needsHome(u *volumes.User) bool { return u.Mount.NeedsHome }
+
+// anyTask reports whether a task that mounts the volume matches.
+func (v *volume) anyTask(matches func(*swarmv1.Task) bool) bool {
+	return slices.ContainsFunc(v.users, func(u *volumes.User) bool { return slices.ContainsFunc(u.Tasks, matches) })
 }
 
-// followWriters records sole writers that run on another node than the record says. That happens if a service
-// may leave its data, was scaled down to one replica, or was placed by a leader without records.
-func (v *volume) followWriters(r *localvolume.Record) {
-	for _, u := range v.soleWriters(false) {
-		n := v.runningOn(u)
-		waits := v.settings.Waits(u.Service)
-		asRecorded := n.GetId() == r.Node.ID && (waits || r.State == localvolume.Placed)
-		mustLeave := waits && (returnsToItsData(u, r) || volumes.NeedsChoice(u.Service, r) || skippedChoice(u, r))
-		if n == nil || asRecorded || mustLeave {
-			continue
-		}
-		ownerWaits := slices.ContainsFunc(v.soleWriters(true), func(w *volumes.User) bool { return w.Name() == r.Owner })
-		switch own := r.SeparateCopy(u.Name()); {
-		case own != nil && own.Node.ID == n.GetId():
-		case own != nil:
-			own.Origin, own.Service = localvolume.Abandoned, "" // the next pass records the new one
-		case r.State == localvolume.Placed && tasks.SameHost(n, v.view.Nodes.Get(r.Node.ID)):
-			r.Node = localvolume.NodeOf(n)
-		case r.Owner == "" || r.Owner == u.Name() || (waits && !ownerWaits):
-			r.GiveUp(v.now)
-			r.Place(localvolume.NodeOf(n), true)
-			r.Owner = u.Name()
-		case waits:
-			v.addSeparate(r, u, n)
-		}
-	}
-}
-
-// addSeparate records that a service has data of its own on a node.
-func (v *volume) addSeparate(r *localvolume.Record, u *volumes.User, n *swarmv1.Node) {
-	node := localvolume.NodeOf(n)
-	r.AddCopy(localvolume.Copy{Node: node, Origin: localvolume.Separate, Service: u.Name(), Since: v.now})
-}
-
-// runningOn returns the node on which the only task of a user writes to the volume and may stay, or nil.
-func (v *volume) runningOn(u *volumes.User) *swarmv1.Node {
-	wanted := slices.DeleteFunc(slices.Clone(u.Tasks), func(t *swarmv1.Task) bool { return !tasks.Active(t) })
-	if len(wanted) != 1 || !volumes.HasStarted(wanted[0]) {
-		return nil
-	}
-	// When a service is scaled down, its lowest slot stays, also if that has no task at the moment.
-	if slices.ContainsFunc(u.Tasks, func(t *swarmv1.Task) bool { return t.GetSlot() < wanted[0].GetSlot() }) {
-		return nil
-	}
-	// The task may be from a spec with a read-only mount.
-	mount, _ := volumes.MountOf(v.view, wanted[0], v.name)
-	if !mount.Writes || !tasks.NodeKeepsTasks(v.view.Nodes.Get(wanted[0].GetNodeId())) {
-		return nil
-	}
-	return v.view.Nodes.Get(volumes.Successor(v.view, wanted[0].GetNodeId()))
-}
-
-// anyTask reports whether a task of one of the users matches.
-func anyTask(users []*volumes.User, matches func(*swarmv1.Task) bool) bool {
-	return slices.ContainsFunc(users, func(u *volumes.User) bool { return slices.ContainsFunc(u.Tasks, matches) })
-}
-
-// checkPlaced compares the record with what its node has.
-func (v *volume) checkPlaced(ctx context.Context, r *localvolume.Record) {
-	node := r.Node.ID
-	onNode := func(t *swarmv1.Task) bool { return t.GetNodeId() == node }
-	// A task that has ended may have used an earlier volume of this name, so the inventory counts if there is one.
-	hasCreated := func(t *swarmv1.Task) bool {
-		return onNode(t) && volumes.HasStarted(t) && (tasks.Occupies(t) || !v.probe.readable(node))
-	}
-	switch {
-	case v.probe.has(node, v.name) && v.hasOtherEngine(r) && v.probe.isEmpty(ctx, node, v.name):
-		r.State = localvolume.Missing // another container has created it anew
-	case v.probe.has(node, v.name) && v.wasRemovedSinceSeen(r) && v.probe.isEmpty(ctx, node, v.name):
-		v.vanish(r) // and it was created again before a pass found it missing
-	case v.probe.has(node, v.name):
-		r.Created, r.Engine = true, v.probe.inventories()[node].Engine
-	case r.Created:
-		if v.probe.lacks(ctx, node, v.name) {
-			v.vanish(r)
-		}
-	case anyTask(v.users, hasCreated):
-		r.Created = true
-	case len(volumes.Occupants(v.view, node, v.name)) > 0:
-		// A task is about to create the volume.
-	case v.probe.lacks(ctx, node, v.name), !v.probe.readable(node) && anyTask(v.users, onNode):
-		r.Unplace() // its tasks have ended before their start, so the next one may go anywhere
-	}
-}
-
-// vanish handles a volume that its node no longer has.
-func (v *volume) vanish(r *localvolume.Record) {
-	switch {
-	case v.hasOtherEngine(r):
-		r.State = localvolume.Missing
-	case v.wasRemovedOnPurpose(r):
-		r.Unplace()
-	default:
-		r.State, r.Engine = localvolume.Missing, ""
-	}
-}
-
-// wasRemovedOnPurpose reports whether a user has removed a volume from its engine while no service needed it,
-// as after docker stack rm. Anything else is a loss: a disk that is not mounted, or a prune while the service
-// had no replica.
-func (v *volume) wasRemovedOnPurpose(r *localvolume.Record) bool {
-	at := v.probe.engines.RemovedAt(r.Node.ID, v.name)
-	return !at.IsZero() && !slices.ContainsFunc(v.soleWriters(true), func(u *volumes.User) bool {
-		return u.Service.GetMeta().GetCreatedAt().AsTime().Before(at)
-	})
-}
-
-// wasRemovedSinceSeen reports whether the engine has reported the removal of a volume after the record had it there.
-func (v *volume) wasRemovedSinceSeen(r *localvolume.Record) bool {
-	return r.Engine != "" && v.probe.engines.RemovedAt(r.Node.ID, v.name).After(volumes.WrittenAt(v.view, v.name))
-}
-
-func (v *volume) hasOtherEngine(r *localvolume.Record) bool {
-	return r.Engine != "" && r.Engine != v.probe.inventories()[r.Node.ID].Engine
-}
-
-// checkMissing ends the state Missing if the data is back, or its removal turns out to be intended.
-func (v *volume) checkMissing(ctx context.Context, r *localvolume.Record) {
-	node := r.Node.ID
-	switch {
-	case !v.probe.inventories()[node].Answers || v.hasOtherEngine(r):
-	case v.probe.has(node, v.name):
-		// Only the return of the data directory counts. A volume that was created again may be half restored.
-		if r.Engine != "" {
-			r.Place(r.Node, true)
-		}
-	case v.wasRemovedOnPurpose(r) && v.probe.lacks(ctx, node, v.name):
-		r.Unplace()
-	}
-}
-
-// checkAmbiguous ends the state Ambiguous if users have removed all copies or nodes but one. A copy that was given
-// up becomes current only by a user's choice.
-func (v *volume) checkAmbiguous(r *localvolume.Record) {
-	left := slices.DeleteFunc(slices.Clone(r.Copies), func(c localvolume.Copy) bool {
-		return v.view.Nodes.Get(c.Node.ID) == nil
-	})
-	switch {
-	case len(left) == 0:
-		r.Unplace()
-	case len(left) == 1 && left[0].Origin != localvolume.Abandoned:
-		r.Place(left[0].Node, true)
-	}
-}
-
-// chooseOwner makes the first waiting writer the owner, unless the owner is such a writer. A job does not
-// stay the owner beside a service. An owner that was removed keeps its role against services that may leave
-// their data, so that they do not take the record along.
-func (v *volume) chooseOwner(r *localvolume.Record) {
-	writers := slices.DeleteFunc(v.soleWriters(r.Owner != ""), func(u *volumes.User) bool {
-		return r.SeparateCopy(u.Name()) != nil
-	})
-	if len(writers) == 0 {
-		return
-	}
-	stays := slices.ContainsFunc(writers, func(u *volumes.User) bool {
-		return u.Name() == r.Owner && tasks.IsJob(u.Service) == tasks.IsJob(writers[0].Service)
-	})
-	if !stays {
-		r.Owner = writers[0].Name()
-	}
+func (v *volume) hasWaitingTask() bool {
+	return v.anyTask(func(t *swarmv1.Task) bool { return tasks.Active(t) && !tasks.WasAssigned(t) })
 }

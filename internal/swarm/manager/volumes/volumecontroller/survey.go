@@ -4,149 +4,145 @@ import (
 	"context"
 	"slices"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// discover returns the record for a volume without known data. old is nil, New or Shared.
-func (v *volume) discover(ctx context.Context, old *localvolume.Record) *localvolume.Record {
-	if !slices.ContainsFunc(v.users, func(u *volumes.User) bool { return u.Mount.Exclusive }) {
-		return nil
-	}
-	r := v.fromHistory(ctx)
-	if r != nil {
-		return r
-	}
-	// A task waits for the first record. The volume may have been filled just now, so cached lists do not do.
-	awaited := v.hasWaitingTask()
-	refreshed := old == nil && awaited
-	if !v.probe.settled(ctx, refreshed) {
-		return old
-	}
-	r = &localvolume.Record{Name: v.name, State: localvolume.Shared, Candidates: v.nodesWithShared(old)}
-	if slices.ContainsFunc(r.Candidates, v.probe.readable) {
-		return r
-	}
-	r.Candidates = nil
-	holders := v.probe.withData(ctx, v.name)
-	if len(holders) > 0 && !refreshed {
-		// The record will not be surveyed again, and the cached lists may lack a second copy.
-		if !v.probe.settled(ctx, true) {
-			return old
-		}
-		holders = v.probe.withData(ctx, v.name)
-	}
-	for _, id := range holders {
-		v.addFound(r, id)
-	}
-	inUse := slices.DeleteFunc(slices.Clone(holders), func(id string) bool {
-		return len(v.probe.inventories()[id].Volumes[v.name].Writers) == 0
-	})
-	switch {
-	case len(holders) == 0 && !awaited:
-		return nil
-	case len(holders) == 0:
-		r.State = localvolume.New
-	case len(holders) == 1:
-		r.Place(r.Copies[0].Node, true)
-		r.Unverified = !awaited && v.hasUnreadableNode()
-	case len(inUse) == 1:
-		r.Place(localvolume.NodeOf(v.view.Nodes.Get(inUse[0])), true)
-	default:
-		r.State = localvolume.Ambiguous
-	}
-	return r
-}
-
-// hasUnreadableNode reports whether managers cannot ask all nodes, as between the steps of a takeover.
-func (v *volume) hasUnreadableNode() bool { return len(v.probe.inventories()) < v.view.Nodes.Len() }
-
-func (v *volume) hasWaitingTask() bool {
-	return anyTask(v.users, func(t *swarmv1.Task) bool { return tasks.Active(t) && !tasks.WasAssigned(t) })
-}
-
-func (v *volume) addFound(r *localvolume.Record, nodeID string) {
-	if r.CopyOn(nodeID) == nil {
-		node := localvolume.NodeOf(v.view.Nodes.Get(nodeID))
-		r.AddCopy(localvolume.Copy{Node: node, Origin: localvolume.Found, Since: v.now})
-	}
-}
-
-// fromHistory returns a record for the node on which a sole writer ran last, or nil. Such tasks are from an
-// earlier release, from Docker's managers, or from a time when the service had more replicas.
-func (v *volume) fromHistory(ctx context.Context) *localvolume.Record {
-	var r *localvolume.Record
-	// Writers that wait for their data come first, and the first writer with a node owns the record.
-	for _, u := range slices.Concat(v.soleWriters(true), v.soleWriters(false)) {
-		n := v.lastNode(ctx, u)
-		switch {
-		case n == nil:
-		case r == nil:
-			r = &localvolume.Record{Name: v.name, Owner: u.Name()}
+// adoptFromTasks gives a new record the node on which a writer ran last, if there is one. Such tasks are from an
+// earlier release, from Docker's managers, or from before their service got its label.
+func (v *volume) adoptFromTasks(ctx context.Context, r *localvolume.Record) {
+	for _, u := range v.writers(r) {
+		t := v.lastStarted(u)
+		n := v.view.Nodes.Get(volumes.Successor(v.view, t.GetNodeId()))
+		switch a := v.ask(ctx, n.GetId()); {
+		case n == nil, a.reach == answered && !a.KeepsData:
+		case r.State == localvolume.New:
 			r.Place(localvolume.NodeOf(n), true)
 			// When Docker scales a slot away, it deletes the newest task, and keeps older ones.
-			r.Unverified = !slices.ContainsFunc(u.Tasks, tasks.Wanted)
+			r.Owner, r.Unverified = u.Name(), !tasks.Active(t)
 		case n.GetId() != r.Node.ID && v.settings.Waits(u.Service):
-			v.addSeparate(r, u, n)
+			r.AddCopy(localvolume.Copy{
+				Node: localvolume.NodeOf(n), Origin: localvolume.Separate, Service: u.Name(), Since: v.now,
+			})
 		}
 	}
-	return r
 }
 
-// lastNode returns the node on which the first slot of a user ran last, if that may still have the data.
-func (v *volume) lastNode(ctx context.Context, u *volumes.User) *swarmv1.Node {
-	// There are several slots while the service is being scaled down. The lowest one stays.
-	var last *swarmv1.Task
-	for _, t := range u.Tasks {
-		if volumes.HasStarted(t) && (last == nil || t.GetSlot() < last.GetSlot()) {
-			last = t
+// survey asks all nodes, and adopts the only copy with data. If there are several, a user must choose.
+func (v *volume) survey(ctx context.Context, r *localvolume.Record) {
+	all := v.askAll(ctx, r)
+	isNew := r.NeverHadHome()
+	if isNew && v.markShared(r, all) {
+		return
+	}
+	var rivals []*finding
+	hasHome, isComplete := r.State == localvolume.Placed, true
+	r.Silent = nil
+	for _, f := range all {
+		isComplete = isComplete && f.reach == answered
+		switch {
+		case v.isHomeMachine(r, f.node):
+			hasHome = hasHome || f.hasData
+		case f.reach == silent:
+			r.Silent = append(r.Silent, f.node)
+		case f.hasData && v.mayBeCurrent(ctx, r.CopyOn(f.node.ID), f):
+			rivals = append(rivals, f)
 		}
 	}
-	n := v.view.Nodes.Get(volumes.Successor(v.view, last.GetNodeId()))
-	if n == nil || v.probe.isShared(n.GetId(), v.name) || v.probe.lacks(ctx, n.GetId(), v.name) {
-		return nil
+	if r.Unverified = len(r.Silent) > 0; r.Unverified {
+		return
 	}
-	return n
-}
-
-// nodesWithShared returns the IDs of the nodes that may have the volume as one that keeps its data elsewhere.
-func (v *volume) nodesWithShared(old *localvolume.Record) []string {
-	var ids []string
-	for n := range v.view.Nodes.All() {
-		id := n.GetId()
-		unheard := v.probe.inventories()[id].Engine == ""
-		hadIt := unheard && old != nil && slices.Contains(old.Candidates, id)
-		if v.probe.isShared(id, v.name) || hadIt || !v.probe.readable(id) {
-			ids = append(ids, id)
+	switch {
+	case len(rivals) == 0 && isNew:
+		*r = localvolume.Record{Name: v.name, State: localvolume.New}
+		if localvolume.IsDirectory(v.name) {
+			r.Candidates = v.emptyNodes(r, all)
 		}
+		return
+	case len(rivals) == 0:
+	case len(rivals) == 1 && !hasHome && (isNew || r.CopyOn(rivals[0].node.ID) == nil):
+		r.Unplace()
+		r.Place(rivals[0].node, true)
+		r.Token, r.Writer = rivals[0].Token, rivals[0].Writer
+	default:
+		for _, f := range rivals {
+			r.MarkWritten(f.node.ID)
+			r.AddFound(f.node, v.now)
+		}
+		r.MarkAmbiguous(v.now)
+		if r.PerNode = isNew && len(v.writers(r)) == 0; r.PerNode {
+			r.Candidates = nodesWhere(all, func(f *finding) bool { return f.hasData || f.reach == closed })
+		}
+		return
 	}
-	return ids
+	// Nodes that could not be asked may yet answer, so the question stays open until a task can use the volume.
+	isHomeDown := r.Node.ID != "" && tasks.NodeDown(v.view.Nodes.Get(r.Node.ID))
+	r.Unverified = isHomeDown || (!isComplete && !v.anyTask(tasks.Active))
 }
 
-// findCandidates sets the nodes on which a writer would start with an empty volume, if a task waits for that.
+// isHomeMachine reports whether a node is the home, or may be the same machine.
+func (v *volume) isHomeMachine(r *localvolume.Record, n localvolume.Node) bool {
+	return n.ID == r.Node.ID || n.ID == volumes.Namesake(v.view, r.Node).GetId() ||
+		tasks.SameHost(v.view.Nodes.Get(n.ID), v.view.Nodes.Get(r.Node.ID))
+}
+
+// mayBeCurrent reports whether the data of a finding may have become the current copy. known is its entry in the
+// record, or nil. What a move has left does not count while it is unchanged.
+func (v *volume) mayBeCurrent(ctx context.Context, known *localvolume.Copy, f *finding) bool {
+	if known == nil || known.Origin != localvolume.Moved {
+		return known == nil || known.Origin != localvolume.Separate
+	}
+	if f.reach != answered {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
+	defer cancel()
+	usage, err := v.engines.Usage(ctx, f.node.ID, v.name, 0)
+	return err != nil || known.LastChange == 0 || usage.LastChange != known.LastChange
+}
+
+// markShared reports whether the volume keeps no data on nodes, and if so, records the nodes that may have it. A
+// directory stays shared, because it looks like a local one wherever its file system is not mounted.
+func (v *volume) markShared(r *localvolume.Record, all []*finding) bool {
+	wasShared := r.State == localvolume.Shared
+	hasIt := func(f *finding) bool {
+		if f.reach == answered || f.reach == closed {
+			return f.Exists && !f.KeepsData
+		}
+		return wasShared && slices.Contains(r.Candidates, f.node.ID)
+	}
+	isShared := slices.ContainsFunc(all, hasIt) || (wasShared && localvolume.IsDirectory(v.name))
+	if isShared {
+		nodes := nodesWhere(all, func(f *finding) bool { return hasIt(f) || f.reach == closed })
+		*r = localvolume.Record{Name: v.name, State: localvolume.Shared, Candidates: nodes}
+	}
+	return isShared
+}
+
+// findCandidates sets the nodes on which a task would start with an empty volume, if a task waits for that.
 func (v *volume) findCandidates(ctx context.Context, r *localvolume.Record) {
 	r.Candidates, r.Surveyed = nil, v.hasWaitingTask()
 	if !r.Surveyed {
 		return
 	}
-	for _, id := range v.probe.withData(ctx, v.name) {
-		if v.probe.inventories()[id].Answers {
-			v.addFound(r, id)
+	all := v.askAll(ctx, r)
+	for _, f := range all {
+		if f.hasData && f.reach == answered {
+			r.AddFound(f.node, v.now)
 		}
 	}
-	for n := range v.view.Nodes.All() {
-		id := n.GetId()
-		if r.CopyOn(id) == nil && (v.probe.inventories()[id].Answers || v.staysUnreadable(n)) {
-			r.Candidates = append(r.Candidates, id)
-		}
-	}
+	r.Candidates = v.emptyNodes(r, all)
 }
 
-// staysUnreadable reports whether it is useless to wait for the inventory of a node.
-func (v *volume) staysUnreadable(n *swarmv1.Node) bool {
-	can := extension.CapabilitiesOf(n.GetDescription())
-	return n.GetDescription() != nil && !v.probe.readable(n.GetId()) && !can.MovesVolumes
+// emptyNodes returns the IDs of the nodes that are not known to have data. An engine creates a volume, but a directory
+// must exist.
+func (v *volume) emptyNodes(r *localvolume.Record, all []*finding) []string {
+	needsToExist := localvolume.IsDirectory(v.name) && slices.ContainsFunc(v.users, func(u *volumes.User) bool {
+		return !u.Mount.CreatesPath
+	})
+	return nodesWhere(all, func(f *finding) bool {
+		isUsable := f.reach == closed || (f.reach == answered && (f.Exists || !needsToExist))
+		return isUsable && !f.hasData && r.CopyOn(f.node.ID) == nil
+	})
 }

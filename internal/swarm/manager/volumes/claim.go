@@ -1,0 +1,86 @@
+package volumes
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// isClaimable reports whether the next task decides the home of a volume.
+func isClaimable(r *localvolume.Record) bool {
+	return r.State == localvolume.New || r.State == localvolume.GivenUp
+}
+
+// Claim makes the node to which t is about to be assigned the home of its new volumes. It also sets the notes of t
+// about volumes. t must be a copy.
+func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
+	service, nodeID := tx.Services.Get(t.GetServiceId()), t.GetNodeId()
+	notes := extension.NotesOf(t)
+	notes.Homes, notes.LeftNode = "", ""
+	var existing []string
+	for _, m := range localvolume.MountsOf(service, t) {
+		notes.SoleWriter = notes.SoleWriter || m.SoleWriter()
+		r, _ := recordFor(tx.View, m)
+		isBound := r != nil && m.Bound && r.SeparateCopy(nameOf(service)) == nil
+		if !isBound && m.Writes && localvolume.IsDirectory(m.Name) && !tasks.IsGlobal(service) {
+			notes.LeftNode = cmp.Or(notes.LeftNode, leftNode(tx.View, t, m.Name))
+		}
+		changed := m.Writes && r.MarkWritten(nodeID)
+		if isBound && isClaimable(r) && !r.Unverified && (r.State == localvolume.New || slices.Contains(r.Candidates, nodeID)) {
+			r.Place(localvolume.NodeOf(tx.Nodes.Get(nodeID)), false)
+			if m.WritesAtHome() {
+				r.Owner = nameOf(service)
+			}
+			changed = true
+		}
+		if changed {
+			if err := Put(tx, r); err != nil {
+				return err
+			}
+		}
+		if isBound && settings.Waits(service) {
+			notes.Homes = notes.Homes.With(m.Name, r.Token)
+			if r.Created && !localvolume.IsDirectory(m.Name) {
+				existing = append(existing, m.Name)
+			}
+		}
+	}
+	notes.ExistingVolumes = strings.Join(existing, ",")
+	extension.SetNotes(t, notes)
+	return nil
+}
+
+// leftNode returns the name of the node on which the slot of t has last used a directory, or "" if t is on the same
+// machine.
+func leftNode(v *store.View, t *swarmv1.Task, directory string) string {
+	id := lastNode(v, t, directory)
+	last := v.Nodes.Get(id)
+	if id == t.GetNodeId() || tasks.SameHost(last, v.Nodes.Get(t.GetNodeId())) {
+		return ""
+	}
+	return cmp.Or(last.GetDescription().GetHostname(), id)
+}
+
+// Displaced reports whether a task must stop because a volume that it mounts is being moved, or because its node is no
+// longer the home to which it was bound. Readers stop on any node during a move, so that they follow the data.
+func Displaced(v *store.View, t *swarmv1.Task) bool {
+	if !tasks.Occupies(t) || !localvolume.MayHaveMounts(t.GetSpec()) {
+		return false
+	}
+	return slices.ContainsFunc(localvolume.MountsOf(v.Services.Get(t.GetServiceId()), t), func(m localvolume.Mount) bool {
+		r := Get(v, m.Name)
+		if r == nil {
+			return false
+		}
+		_, wasBound := extension.NotesOf(t).Homes.Of(m.Name)
+		isElsewhere := r.State == localvolume.Placed && Successor(v, r.Node.ID) != Successor(v, t.GetNodeId())
+		hasLostHome := wasBound && (isElsewhere || r.State == localvolume.GivenUp)
+		return hasLostHome || r.Displaces(t.GetNodeId()) || (m.Bound && !m.Writes && r.Displaces(r.Node.ID))
+	})
+}

@@ -1,0 +1,90 @@
+package volumes
+
+import (
+	"cmp"
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Linked is a set of volumes that should have one home, because tasks mount them together.
+type Linked struct {
+	Names []string
+	// Suitable has the IDs of the nodes that meet the constraints of all services that mount one of the volumes.
+	Suitable []string
+	// Home is the ID of a suitable node that has one of the volumes or is about to, or empty.
+	Home string
+}
+
+// Link returns the set that some volumes belong to.
+func Link(v *store.View, names ...string) Linked {
+	mounts, services := map[*swarmv1.Service][]string{}, map[string][]*swarmv1.Service{}
+	for s := range v.Services.All() {
+		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
+			if m.NeedsHome || (m.Bound && resourceOf(v, m.Name) != nil) {
+				mounts[s], services[m.Name] = append(mounts[s], m.Name), append(services[m.Name], s)
+			}
+		}
+	}
+	linked := Linked{Names: slices.Clone(names)}
+	nodes := slices.Collect(v.Nodes.All())
+	homes := map[string]bool{}
+	for i := 0; i < len(linked.Names); i++ {
+		switch r := Get(v, linked.Names[i]); {
+		case r == nil:
+		case r.State == localvolume.Shared, r.PerNode:
+			continue
+		case r.Move != nil:
+			homes[r.Move.To.ID] = true
+		default:
+			homes[r.Node.ID] = true
+		}
+		for _, s := range services[linked.Names[i]] {
+			nodes = slices.DeleteFunc(nodes, func(n *swarmv1.Node) bool { return !MeetsConstraints(s.GetSpec().GetTask(), n) })
+			for _, name := range mounts[s] {
+				if !slices.Contains(linked.Names, name) {
+					linked.Names = append(linked.Names, name)
+				}
+			}
+		}
+	}
+	for _, n := range nodes {
+		linked.Suitable = append(linked.Suitable, n.GetId())
+		if homes[n.GetId()] && tasks.NodeKeepsTasks(n) {
+			linked.Home = n.GetId()
+		}
+	}
+	return linked
+}
+
+// Follows reports whether the volume that binds t to its site moves when t cannot run there. A drain moves what the
+// task writes to. A constraint does so only for the volume's owner and its stack, and only if all data of the task
+// may move: a service that is added later must not stop a database.
+func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
+	home, service := v.Nodes.Get(site.Node), v.Services.Get(t.GetServiceId())
+	stays := func(name string) bool {
+		m, _ := MountOf(v, t, name)
+		return !mayMove(v, m, cmp.Or(Get(v, name), site.Record))
+	}
+	switch {
+	case !site.Required, site.Unknown, site.Wait != "", home.GetStatus().GetState() != swarmv1.NodeStatus_READY:
+		return false
+	case site.Record.SeparateCopy(nameOf(service)) != nil, localvolume.IsDirectory(site.Record.Name):
+		return false
+	case home.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN:
+		return !stays(site.Record.Name)
+	case MeetsConstraints(t.GetSpec(), home), site.Apart != nil, slices.ContainsFunc(site.Volumes, stays):
+		return false
+	}
+	return !slices.ContainsFunc(site.Volumes, func(name string) bool {
+		owner := v.Services.ByName(cmp.Or(Get(v, name), site.Record).Owner)
+		return owner != nil && owner != service && (stackOf(owner) == "" || stackOf(owner) != stackOf(service))
+	})
+}
+
+func stackOf(s *swarmv1.Service) string {
+	return s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
+}
