@@ -26,7 +26,7 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 	var existing []string
 	for _, m := range localvolume.MountsOf(service, t) {
 		notes.SoleWriter = notes.SoleWriter || m.SoleWriter()
-		r, _ := recordFor(tx.View, m)
+		r, _ := RecordFor(tx.View, m)
 		isBound := r != nil && m.Bound && r.SeparateCopy(nameOf(service)) == nil
 		if !isBound && m.Writes && localvolume.IsDirectory(m.Name) && !tasks.IsGlobal(service) {
 			notes.LeftNode = cmp.Or(notes.LeftNode, leftNode(tx.View, t, m.Name))

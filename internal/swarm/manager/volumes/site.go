@@ -70,7 +70,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 	// The volumes that the task writes to come first, because only those can follow it.
 	slices.SortStableFunc(mounts, func(a, b localvolume.Mount) int { return compareBools(b.Writes, a.Writes) })
 	for _, m := range mounts {
-		r, tracked := recordFor(v, m)
+		r, tracked := RecordFor(v, m)
 		switch {
 		case r != nil && r.Move != nil && (t.GetNodeId() == "" || r.Displaces(t.GetNodeId())):
 			return waitForMove(r)
@@ -106,9 +106,9 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 	return site
 }
 
-// recordFor returns the record that applies to a mount, or nil. tracked is false for a directory that no service with
+// RecordFor returns the record that applies to a mount, or nil. tracked is false for a directory that no service with
 // the label skep.volume-policy=wait writes to.
-func recordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, tracked bool) {
+func RecordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, tracked bool) {
 	if m.NeedsHome || !localvolume.IsDirectory(m.Name) {
 		return Get(v, m.Name), true
 	}
