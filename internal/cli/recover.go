@@ -43,7 +43,7 @@ If several managers are left, use the one with the longest Raft log.`,
 				}
 			}()
 			out := cmd.OutOrStdout()
-			if _, err := fmt.Fprintln(out, plan); err != nil {
+			if _, err := fmt.Fprintln(out, plan.String()+describeHomes(plan.Volumes)); err != nil {
 				return err
 			}
 			if !apply {

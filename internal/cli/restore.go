@@ -112,12 +112,7 @@ func restoreSummary(r *node.Restored, dir string, showsKey bool) string {
 	if len(r.Managers) > 0 {
 		fmt.Fprintf(&b, "Do not start these previous managers with their old state:\n  %s\n", strings.Join(r.Managers, "\n  "))
 	}
-	if len(r.Volumes) > 0 {
-		fmt.Fprintf(&b, "Warning: replicas will start on these copies of their volumes:\n  %s\n"+
-			"If one has moved since the backup, that copy is outdated. The replica waits for skep volume use if the\n"+
-			"node with the newer copy connects at once. If it may not, stop the engine with the outdated copy before\n"+
-			"you start this manager.\n", strings.Join(r.Volumes, "\n  "))
-	}
+	b.WriteString(describeHomes(r.Volumes))
 	fmt.Fprintln(&b, "Join tokens and users are those of the backup, even if they were rotated or removed since.")
 	switch {
 	case r.UnlockKey == "":
@@ -128,6 +123,17 @@ func restoreSummary(r *node.Restored, dir string, showsKey bool) string {
 			"If you do not have it, restore into another directory with --show-unlock-key.")
 	}
 	return b.String()
+}
+
+// describeHomes says what happens to the volumes of a state that may be outdated.
+func describeHomes(volumes []string) string {
+	if len(volumes) == 0 {
+		return ""
+	}
+	return "These volumes were last known here:\n  " + strings.Join(volumes, "\n  ") + `
+Before a new task gets one, the nodes are asked for their copies. If another copy may be newer, the task waits
+for skep volume use. A node that is down cannot be asked, so start all nodes that may have data first.
+`
 }
 
 func describeRestored(b *strings.Builder, r *node.Restored, dir string) {

@@ -8,8 +8,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"slices"
-	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
@@ -21,7 +19,6 @@ import (
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/node/backup"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
@@ -199,7 +196,7 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 		return nil, err
 	}
 	requestRenewals(from.state.GetStore().GetNodes())
-	volumes := restoreVolumes(from.state.GetStore().GetResources())
+	volumes := restoreVolumes(from.state.GetStore().GetResources()...)
 	data, err := proto.Marshal(from.state)
 	if err != nil {
 		return nil, err
@@ -221,25 +218,6 @@ func (f folder) restore(from *source, set *settings) (*Restored, error) {
 		r.Managers = append(r.Managers, former.GetNodeId())
 	}
 	return r, nil
-}
-
-// restoreVolumes adapts the records of volumes among the resources, and returns Restored.Volumes.
-func restoreVolumes(resources []*swarmv1.Resource) (placed []string) {
-	for _, resource := range resources {
-		v := localvolume.Decode(resource)
-		if v == nil || v.State != localvolume.Placed {
-			continue
-		}
-		where := fmt.Sprintf("%s on %s", v.Name, v.Node)
-		if v.Move != nil {
-			where += fmt.Sprintf(", or on %s: it was being moved there, so see skep volume ls", v.Move.To)
-		}
-		placed = append(placed, where)
-		v.MarkRestored(time.Now())
-		resource.Payload.Value = v.Encode()
-	}
-	slices.Sort(placed)
-	return placed
 }
 
 // requestRenewals makes nodes renew their certificates when they return. They may have done so since

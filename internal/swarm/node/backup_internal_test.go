@@ -21,14 +21,14 @@ func TestRestoreVolumes_keepsMovesFromReplacingNewerData(t *testing.T) {
 		resources = append(resources, &swarmv1.Resource{Kind: localvolume.Kind, Payload: &anypb.Any{Value: r.Encode()}})
 	}
 
-	got := restoreVolumes(resources)
+	got := restoreVolumes(resources...)
 
-	want := []string{"moving on n1, or on n2: it was being moved there, so see skep volume ls", "unmeasured on n1"}
+	want := []string{"moving on n1, or on n2: it was being moved there", "unmeasured on n1"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, resource := range resources {
-		if r := localvolume.Decode(resource); r.Move != nil || r.CopyOn("n2").Origin != localvolume.Found {
+		if r := localvolume.Decode(resource); r.Move != nil || r.CopyOn("n2") == nil || !r.Unverified {
 			t.Errorf("a move may replace the copy on n2: %+v", r)
 		}
 	}

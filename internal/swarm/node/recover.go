@@ -12,6 +12,8 @@ import (
 // Recovery restarts a swarm that has lost most of its managers for good, with a single manager whose
 // state directory this is. String describes what Apply would do.
 type Recovery struct {
+	Volumes []string // like Restored.Volumes
+
 	folder folder
 	set    *settings
 	unlock func()
@@ -58,7 +60,14 @@ func (r *Recovery) prepare(unlockKey, advertise string) error {
 	if errors.Is(err, raftlog.ErrDamaged) {
 		return fmt.Errorf("%w: recover on another manager, or move %s away and use skep restore", err, r.folder)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	r.Volumes, err = recoverVolumes(r.plan)
+	if err != nil {
+		return errors.Join(err, r.plan.Close())
+	}
+	return nil
 }
 
 var errNoUnlockKey = errors.New("the swarm uses autolock: set the unlock key with --unlock-key-file or $SKEP_UNLOCK_KEY")
@@ -155,6 +164,9 @@ func (n *Node) rewriteLog(files *ca.Files, advertise string) error {
 	plan, err := raftlog.NewRecovery(raftlog.Config{Dir: n.folder.path(raftFolder), Keys: files, Logger: n.log}, reachableAddr(advertise))
 	if err != nil {
 		return err
+	}
+	if _, err := recoverVolumes(plan); err != nil {
+		return errors.Join(err, plan.Close())
 	}
 	n.log.Warn("this manager is now the only one of the swarm", "plan", plan.String())
 	return errors.Join(plan.Apply(), plan.Close())

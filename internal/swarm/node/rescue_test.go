@@ -10,8 +10,10 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/anypb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/node/backup"
 )
@@ -38,6 +40,37 @@ func (m *machine) untilSecret(name string) {
 	})
 }
 
+// createRecords stores records of both kinds, with a home that no manager can ask.
+func (m *machine) createRecords() {
+	m.t.Helper()
+	for kind, r := range map[string]localvolume.Record{
+		localvolume.Kind:          {Name: "db", State: localvolume.Missing},
+		localvolume.DirectoryKind: {Name: "/srv/db", State: localvolume.Placed},
+	} {
+		r.Node, r.Created = localvolume.Node{ID: "away"}, true
+		until(m.t, "the record is created", func() bool {
+			extension := &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: kind}}
+			_, _ = m.control().CreateExtension(m.ctx(), extension) // without it, the next call fails
+			_, err := m.control().CreateResource(m.ctx(), &swarmv1.CreateResourceRequest{
+				Annotations: &swarmv1.Annotations{Name: localvolume.ResourceName(r.Name)},
+				Kind:        kind, Payload: &anypb.Any{Value: r.Encode()},
+			})
+			return err == nil || status.Code(err) == codes.AlreadyExists
+		})
+	}
+}
+
+func (m *machine) wantRecordsUnverified() {
+	m.t.Helper()
+	for _, kind := range []string{localvolume.Kind, localvolume.DirectoryKind} {
+		filters := &swarmv1.ListResourcesRequest_Filters{Kind: kind}
+		list, err := m.control().ListResources(m.ctx(), &swarmv1.ListResourcesRequest{Filters: filters})
+		if all := list.GetResources(); len(all) != 1 || !localvolume.Decode(all[0]).Unverified {
+			m.t.Errorf("got %v, %v; want an unverified record of the kind %s", all, err, kind)
+		}
+	}
+}
+
 func TestBackup_isRestoredAsANewSwarm(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(shortDir(t), "s")
@@ -46,6 +79,7 @@ func TestBackup_isRestoredAsANewSwarm(t *testing.T) {
 	m1.restart()
 	m1.initSwarm()
 	m1.createSecret("kept")
+	m1.createRecords()
 	var file bytes.Buffer
 	key := backup.NewKey()
 	if err := node.Backup(m1.ctx(), socket, &file, key); err != nil {
@@ -77,6 +111,7 @@ func TestBackup_isRestoredAsANewSwarm(t *testing.T) {
 	m2.start()
 	m2.untilState(node.Active)
 	m2.untilSecret("kept")
+	m2.wantRecordsUnverified()
 	if got := m2.cluster().GetId(); got != id {
 		t.Errorf("the cluster ID changed from %s to %s", id, got)
 	}
@@ -92,6 +127,7 @@ func TestRecovery_continuesWithOneManager(t *testing.T) {
 	m1.untilManagers(m1, m2, m3)
 	m2.stop() // so that m3 has the secret when it is committed
 	m1.createSecret("kept")
+	m1.createRecords()
 	if _, err := node.NewRecovery(m3.dir, "", ""); err == nil {
 		t.Error("NewRecovery succeeded on a running manager")
 	}
@@ -109,6 +145,7 @@ func TestRecovery_continuesWithOneManager(t *testing.T) {
 	m3.start()
 	m3.untilManagers(m3)
 	m3.untilSecret("kept")
+	m3.wantRecordsUnverified()
 }
 
 func TestInit_withForceNewClusterContinuesAlone(t *testing.T) {
@@ -118,12 +155,14 @@ func TestInit_withForceNewClusterContinuesAlone(t *testing.T) {
 	m2.join(m1, manager)
 	m1.untilManagers(m1, m2)
 	m1.createSecret("kept")
+	m1.createRecords()
 	m2.stop()
 	if _, err := m1.Init(m1.ctx(), node.InitRequest{ForceNewCluster: true}); err != nil {
 		t.Fatal(err)
 	}
 	m1.untilManagers(m1)
 	m1.untilSecret("kept")
+	m1.wantRecordsUnverified()
 }
 
 // shortDir returns a directory for unix sockets, whose paths are limited to 107 bytes.

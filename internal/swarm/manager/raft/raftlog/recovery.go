@@ -19,6 +19,7 @@ import (
 // as it may after any timeout. A log that has lost its end is accepted, and String says so.
 type Recovery struct {
 	Report  *Report
+	State   *State                // of the log before the recovery; it must not be modified
 	Removed []*swarmv1.RaftMember // managers that are removed from the cluster
 
 	log     *Log
@@ -32,7 +33,7 @@ func NewRecovery(cfg Config, addr string) (*Recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Recovery{log: log}
+	r := &Recovery{State: state, log: log}
 	if err := r.plan(state, addr); err != nil {
 		log.Close()
 		return nil, err
@@ -85,12 +86,17 @@ func (r *Recovery) change(kind raftpb.ConfChangeType, member *swarmv1.RaftMember
 		}
 		change.Context = context
 	}
-	data, err := proto.Marshal(change)
+	return r.Append(raftpb.EntryConfChange, change)
+}
+
+// Append adds an entry to those that Apply writes and commits.
+func (r *Recovery) Append(kind raftpb.EntryType, content proto.Message) error {
+	data, err := proto.Marshal(content)
 	if err != nil {
 		return err
 	}
 	r.entries = append(r.entries, &raftpb.Entry{
-		Type:  raftpb.EntryConfChange.Enum(),
+		Type:  kind.Enum(),
 		Term:  new(r.Report.Term),
 		Index: new(r.Report.Last + uint64(len(r.entries)) + 1),
 		Data:  data,
