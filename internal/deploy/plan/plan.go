@@ -88,6 +88,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p.planNetworks()
 	p.planContents()
 	p.planServices()
+	p.linkVolumes()
 	p.checkPorts()
 	p.planBuilds()
 	p.planVolumes()
@@ -129,7 +130,7 @@ func (p *planner) planVolumes() {
 		if !v.Local {
 			continue
 		}
-		if len(v.Services) > 1 && p.have.Nodes > 1 {
+		if !p.have.Skep && len(v.Services) > 1 && p.have.Nodes > 1 {
 			p.note("volume %s is a directory of one node: %s share its data only if constraints keep them on that node",
 				v.Name, list(v.Services))
 		}

@@ -9,10 +9,12 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // world is a swarm that carries plans out at once.
@@ -215,7 +217,7 @@ func TestNew_saysWhereVolumesAre(t *testing.T) {
 	w := newWorld(t)
 	w.Volumes["shop_one"] = []string{"n2"}
 	w.want("services: {a: {image: a, volumes: ['one:/v', 'two:/w']}, b: {image: a, volumes: ['one:/v']}}\nvolumes: {one: , two: }",
-		"volume shop_one is on n2", "shop_two is new", "shop_a and shop_b share its data only if")
+		"volume shop_one is on n2", "shop_two is new")
 }
 
 func TestNew_leavesTheRunOfAManualJobAlone(t *testing.T) {
@@ -267,4 +269,43 @@ func TestNew_saysThatPullDoesNotRepeatABuild(t *testing.T) {
 	w := newWorld(t)
 	w.Images[w.want(file, "build image").Builds[0]] = serviceimage.Check{Found: true}
 	w.want(file, "is not built again")
+}
+
+func TestNew_notesOnlyMountsThatMayLackTheirData(t *testing.T) {
+	const file = "services: {a: {image: a, volumes: ['one:/v']}, b: {image: a, %s}}\nvolumes: {one: }"
+	for keys, want := range map[string]string{
+		"volumes: ['one:/v']":                                               "",
+		"volumes: ['one:/v:ro'], scale: 2":                                  "",
+		"volumes: ['one:/v'], scale: 2":                                     "different data in shop_one",
+		"volumes: ['one:/v:ro'], deploy: {mode: global}":                    "different data in shop_one",
+		"volumes: ['/srv:/v']":                                              "add skep.volume-policy=wait",
+		"volumes: ['/srv:/v:ro']":                                           "",
+		"volumes: ['/srv:/v'], deploy: {labels: [skep.volume-policy=wait]}": "",
+	} {
+		p := newWorld(t).want(fmt.Sprintf(file, keys), want)
+		if want == "" && strings.Contains(fmt.Sprint(p.Notes), "data") {
+			t.Errorf("%s: got the notes %q", keys, p.Notes)
+		}
+	}
+	w := newWorld(t)
+	w.Skep, w.Volumes = false, nil
+	w.want(fmt.Sprintf(file, "volumes: ['one:/v']"), "shop_a and shop_b share its data only if")
+}
+
+func TestNew_tellsAServiceWhatLaterOnesNeedOfItsData(t *testing.T) {
+	const file = `services:
+  db: {image: a, volumes: ['db:/v', '/etc/ssl:/ssl:ro']}
+  app: {image: a, volumes: ['app:/v'], deploy: {placement: {constraints: [node.hostname==%s]}}}
+  backup: {image: a, volumes: ['db:/db:ro', 'app:/app:ro'], depends_on: [db, app]}
+  other: {image: a, volumes: ['other:/v', '/etc/ssl:/ssl:ro']}
+volumes: {db: , app: , other: }`
+	w := newWorld(t).deploy(fmt.Sprintf(file, "n2"))
+	got := map[string]string{}
+	for _, s := range w.Services {
+		got[s.Spec.Name] = fmt.Sprint(skeplabel.LinkedOf(&swarmv1.Annotations{Labels: s.Spec.Labels}))
+	}
+	if got["shop_db"] != "{[shop_db shop_app] [node.hostname==n2]}" || got["shop_other"] != "{[] []}" {
+		t.Errorf("got %v", got)
+	}
+	w.want(fmt.Sprintf(file, "n3"), "keep service shop_db")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -88,6 +89,9 @@ func (p *planner) planService(want *stack.Service) (*Service, error) {
 		return s, fmt.Errorf("a service of this name exists, but not in the stack %s", p.Stack)
 	}
 	s.keepReserved(p.namesToReserve(want))
+	if s.Old != nil && s.Old.Spec.Labels[skeplabel.LinkedLabel] != "" { // it is no reason for an update
+		s.Spec.Labels[skeplabel.LinkedLabel] = s.Old.Spec.Labels[skeplabel.LinkedLabel]
+	}
 	p.setReferences(s.Spec.TaskTemplate.ContainerSpec)
 	if err := p.setImage(s, want); err != nil {
 		return s, err
@@ -102,10 +106,29 @@ func (p *planner) planService(want *stack.Service) (*Service, error) {
 	for _, warning := range skeplabel.ServiceWarnings(spec) {
 		p.note("service %s: %s", s.Name, warning)
 	}
+	p.noteMounts(&swarmv1.Service{Spec: spec})
 	if s.Old == nil {
 		return s, validate.ServiceLabels(nil, spec)
 	}
 	return s, p.compare(s, spec)
+}
+
+// noteMounts adds a note for each mount in which a task of a service may not find the data that it expects.
+func (p *planner) noteMounts(s *swarmv1.Service) {
+	service := s.GetSpec().GetAnnotations()
+	if !p.have.Skep || p.have.Nodes < 2 || skeplabel.VolumePolicyOf(service) == skeplabel.VolumeLeave {
+		return
+	}
+	for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
+		isShared := func(v stack.Volume) bool { return v.Name == m.Name && len(v.Services) > 1 }
+		switch {
+		case m.Bound && m.Writes && !m.NeedsHome:
+			p.note("service %s starts without the data in %s if it has to change its node; to make it wait, add %s=%s "+
+				"to deploy.labels", service.GetName(), m.Name, skeplabel.VolumePolicy, skeplabel.VolumeWait)
+		case m.WritesAtHome() && !m.Exclusive, !m.Bound && slices.ContainsFunc(p.want.Volumes, isShared):
+			p.note("service %s: its tasks on different nodes have different data in %s", service.GetName(), m.Name)
+		}
+	}
 }
 
 // setReferences points a container to the planned versions of its secrets and configs.

@@ -69,7 +69,7 @@ func (s *Service) summary() string {
 	case s.Restart:
 		return name + ": restarts"
 	case s.changes("Placement.Constraints"):
-		return name + ": tasks on nodes that no longer suit it are stopped and move, with volumes that they alone write"
+		return name + ": tasks on nodes that no longer suit it are stopped and move, with volumes that they write to"
 	}
 	return name + ": keeps running"
 }

@@ -70,12 +70,15 @@ func Parse(expressions []string) (Set, error) {
 
 // OfTask is like Parse for the constraints of a task, including the one that follows from its other settings: only
 // managers have the socket that shows all nodes.
-func OfTask(spec *swarmv1.TaskSpec) (Set, error) {
+func OfTask(spec *swarmv1.TaskSpec) (Set, error) { return Parse(Expressions(spec)) }
+
+// Expressions returns the text of the constraints that OfTask parses.
+func Expressions(spec *swarmv1.TaskSpec) []string {
 	expressions := spec.GetPlacement().GetConstraints()
 	if skeplabel.WantsClusterSocket(spec) {
 		expressions = append(slices.Clip(expressions), "node.role==manager")
 	}
-	return Parse(expressions)
+	return expressions
 }
 
 // Match reports whether a node satisfies all constraints.
