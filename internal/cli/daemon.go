@@ -128,7 +128,7 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.strategy, "strategy", "spread", "default scheduling `STRATEGY` for services: spread (use many nodes) or binpack (use few nodes); must be the same on all managers")
 	flags.StringVar(&f.runOptions, "allow-run-options", "all", "`OPTIONS` of docker run that services may use by the label skep.run: all, none, or a list such as device,gpus; must be the same on all managers")
 	flags.StringVar(&f.volumePolicy, "volume-policy", string(skeplabel.VolumeWait),
-		"default `POLICY` for a replica that cannot run on the node with its volume: wait, or leave "+
+		"default `POLICY` for a task that cannot run on the node with its named volume: wait, or leave "+
 			"(start without the data); "+
 			"must be the same on all managers")
 	flags.StringVar(&f.volumeMoveLimit, "volume-move-limit", "10GiB",

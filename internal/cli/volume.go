@@ -30,13 +30,16 @@ func newVolumeUseCommand() *cobra.Command {
 		Long: `Make the copy of a volume on a node the current one.
 
 Use it if several nodes have a volume and the swarm cannot tell which is current, or to
-go back to an older copy. Tasks that write to the volume then start on NODE, which is a
+go back to an older copy. Tasks that mount the volume then run on NODE, which is a
 hostname or an ID. No file is copied or deleted: the copy that was current stays as an
 older one. The command is refused while a task writes to that copy.
 
+NAME may be the absolute path of a directory.
+
 ` + APIHelp,
-		Example: `  skep volume use shop_db n2`,
-		Args:    cobra.ExactArgs(2),
+		Example: `  skep volume use shop_db n2
+  skep volume use /srv/uploads n2`,
+		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			manager, err := api.volumes()
 			if err != nil {
@@ -54,7 +57,7 @@ func useVolume(ctx context.Context, manager volumeClient, name, node string, out
 	if err := manager.post(ctx, name, "use", url.Values{"node": {node}}, &resp); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "The copy of %s on %s is the current one. Tasks that write to it start there.\n", name, node)
+	fmt.Fprintf(out, "The copy of %s on %s is the current one. Tasks that mount it run there.\n", name, node)
 	fmt.Fprintln(out, "No file was deleted; skep volume ls shows the other copies.")
 	if !resp.Verified {
 		fmt.Fprintf(out, "Warning: %s could not be asked whether it has the volume.\n", node)
@@ -69,10 +72,13 @@ func newVolumeGiveUpCommand() *cobra.Command {
 		Short: "Let a service start without the data of a volume",
 		Long: `Let a service start without the data of a volume.
 
-Use it if the node with the data will not return. The next task that writes to the volume
-starts with an empty one. No file is deleted: if the node returns, its copy is an older
-one, and skep volume use makes it current again. The command is refused while a task
-writes to the volume.
+Use it if the data is lost, or its node will not return: tasks wait even after docker
+node rm. The next task starts with an empty volume. No file is deleted: if the node
+returns, its copy is an older one, and skep volume use makes it current again. The
+command is refused while a task writes to the volume.
+
+NAME may be the absolute path of a directory. Its next task needs a node on which that
+directory is empty.
 
 ` + APIHelp,
 		Example: `  skep volume give-up shop_db`,
@@ -86,7 +92,7 @@ writes to the volume.
 				if err := manager.post(cmd.Context(), name, "give-up", nil, nil); err != nil {
 					return err
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "Gave up the volume %s. The next task that writes to it starts with an "+
+				fmt.Fprintf(cmd.OutOrStdout(), "Gave up the volume %s. The next task that mounts it starts with an "+
 					"empty volume.\nNo file was deleted. To go back to a copy: skep volume use %[1]s NODE\n", name)
 			}
 			return nil
@@ -120,9 +126,9 @@ func (e *refusalError) Error() string { return e.message }
 
 // post sends a command for a volume.
 func (c volumeClient) post(ctx context.Context, name, command string, query url.Values, result any) error {
-	if name == "" || strings.Contains(name, "/") {
-		return fmt.Errorf("%q is not the name of a volume: give the name without a node, as skep volume ls shows it",
-			name)
+	if name == "" || strings.Index(name, "/") > 0 {
+		return fmt.Errorf("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
+			"directory, as skep volume ls shows it", name)
 	}
 	return c.call(ctx, http.MethodPost, "/"+name+"/"+command, query, result)
 }
@@ -141,8 +147,8 @@ func (c volumeClient) call(ctx context.Context, method, path string, query url.V
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		var refusal struct{ Message string }
 		if body.Decode(&refusal) != nil || refusal.Message == "page not found" {
-			refusal.Message = fmt.Sprintf("%s is not a swarm manager with skep 0.2.0 or later (%s): "+
-				"set --host to the address of one", c.endpoint, resp.Status)
+			refusal.Message = fmt.Sprintf("%s is not a swarm manager, or its skep is too old for this request (%s): "+
+				"upgrade it, or set --host to another address", c.endpoint, resp.Status)
 		}
 		return &refusalError{resp.StatusCode, refusal.Message}
 	}

@@ -22,8 +22,9 @@ func newVolumeListCommand() *cobra.Command {
 		Short:   "List the local volumes of all nodes, with their copies",
 		Long: `List the local volumes of all nodes, with their copies.
 
-Each row is a named volume on one node. The swarm keeps track of the volumes of services
-with one replica, or with a volume for each slot; others are "untracked". A size is "?"
+Each row is a named volume on one node, or a directory that a service with the label
+skep.volume-policy=wait writes to. Tasks run where the "current" copy is. The copies of
+global services, further replicas and plain containers are "untracked". A size is "?"
 if the node does not report it within 10 seconds.
 
 ` + APIHelp,

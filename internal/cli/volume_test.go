@@ -66,7 +66,7 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 		"interrupted":          {script: []string{started, moving("copying", 1)}, out: "--cancel db", err: "status 130"},
 		"manager gone":         {script: []string{started, ""}, err: "cannot follow"},
 		"denied":               {script: []string{started, `403 {"message":"no"}`, ended("m", "n1", "")}, err: "): no"},
-		"older manager":        {script: []string{`404 {"message":"page not found"}`}, err: "skep 0.2.0 or later"},
+		"older manager":        {script: []string{`404 {"message":"page not found"}`}, err: "its skep is too old"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

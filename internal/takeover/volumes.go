@@ -24,26 +24,29 @@ func volumeChanges(ctx context.Context, v *view) (string, error) {
 }
 
 func describeVolumes(services []api.Service) string {
+	const row = "  %-40s volume %s\n"
 	var waiting, stopping, idle []string
 	for i := range services {
 		spec, _ := convert.StoredServiceSpec(services[i].Spec, nil) // an error leaves the other fields valid
 		s := &swarmv1.Service{Id: services[i].ID, Spec: spec}
-		volume := localvolume.UnsharedVolume(s)
-		if volume == "" {
-			continue
-		}
-		if !localvolume.HasOneReplica(s) {
-			volume += ", and one for each other replica"
-		}
-		line := fmt.Sprintf("  %-40s volume %s\n", services[i].Spec.Name, volume)
-		if localvolume.OwnVolume(s) != "" && (localvolume.Settings{}).Waits(s) {
+		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
+			if !m.NeedsHome || !(localvolume.Settings{}).Waits(s) {
+				continue
+			}
+			volume := m.Name
+			if m.PerSlot && !localvolume.HasOneReplica(s) {
+				volume += ", and one for each other replica"
+			} else if m.Writes && !m.Exclusive {
+				volume += ", only the first replica"
+			}
+			line := fmt.Sprintf(row, services[i].Spec.Name, volume)
 			waiting = append(waiting, line)
-			if r := spec.GetReplicated(); r != nil && r.GetReplicas() == 0 {
+			if r := spec.GetReplicated(); m.Writes && r != nil && r.GetReplicas() == 0 {
 				idle = append(idle, line)
 			}
 		}
-		if localvolume.StartsFirst(s) {
-			stopping = append(stopping, line)
+		if volume := localvolume.UnsharedVolume(s); volume != "" && localvolume.StartsFirst(s) {
+			stopping = append(stopping, fmt.Sprintf(row, services[i].Spec.Name, volume))
 		}
 	}
 	slices.Sort(waiting)

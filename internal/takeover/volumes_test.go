@@ -19,8 +19,14 @@ func TestDescribeVolumes_namesTheServicesThatBehaveDifferently(t *testing.T) {
 		}}
 	}
 	web, cache := service("web", 3, "uploads"), service("cache", 1, "pages")
-	if got := describeVolumes([]api.Service{web}); got != "" {
-		t.Errorf("replicas that share a name: got %q", got)
+	reader := service("backup", 1, "data")
+	reader.Spec.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true
+	if got := describeVolumes([]api.Service{reader}); !strings.Contains(got, "backup") {
+		t.Errorf("a reader: got %q", got)
+	}
+	reader.Spec.Mode = api.ServiceMode{Global: &api.GlobalService{}}
+	if got := describeVolumes([]api.Service{reader}); got != "" {
+		t.Errorf("a global service: got %q", got)
 	}
 	cache.Spec.Labels = map[string]string{"skep.volume-policy": "leave"}
 	cache.Spec.UpdateConfig = &api.UpdateConfig{Order: "start-first"}
@@ -29,6 +35,7 @@ func TestDescribeVolumes_namesTheServicesThatBehaveDifferently(t *testing.T) {
 Under skep, the replicas of these services wait for that node:
   db                                       volume data
   queue                                    volume q1, and one for each other replica
+  web                                      volume uploads, only the first replica
 To let one start without its data: docker service update --label-add skep.volume-policy=leave SERVICE
 For all of them, start skep daemon on the managers with --volume-policy leave.
 These services have the order start-first. skep stops their old task first, so that two tasks

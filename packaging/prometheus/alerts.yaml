@@ -129,8 +129,8 @@ groups:
             and replicas that wait for a volume on it.
           runbook: >-
             Check that the machine runs and reaches the managers on port 2377, and read "journalctl -u skep-daemon"
-            there. If it does not come back, remove it with "docker node rm --force {{ $labels.node_id }}". That
-            gives up the data of its volumes: replicas that wait for them start with empty ones.
+            there. If it does not come back, remove it with "docker node rm --force {{ $labels.node_id }}". Tasks
+            go on waiting for its volumes until you run "skep volume give-up".
 
       - alert: SkepQuorumAtRisk
         expr: |

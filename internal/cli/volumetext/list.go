@@ -61,6 +61,8 @@ func volumeState(v volumestatus.Volume) string {
 		return fmt.Sprintf("moving to %s (%d%%)", v.Move.To, percentCopied(v.Move))
 	case v.Move != nil:
 		return fmt.Sprintf("moving to %s (%s)", v.Move.To, v.Move.Phase)
+	case v.State == localvolume.Placed && v.Unverified:
+		return "unverified"
 	case v.State == localvolume.Placed:
 		return "current"
 	}
@@ -87,11 +89,20 @@ func volumeNotes(v volumestatus.Volume, now time.Time) []string {
 		notes = append(notes, fmt.Sprintf("%s: several nodes have data. Choose one: skep volume use %[1]s NODE", v.Name))
 	case v.Current == nil:
 	case v.State == localvolume.Missing:
-		notes = append(notes, fmt.Sprintf("%s: the volume has vanished from %s. Choose a copy with skep volume use "+
-			"%[1]s NODE, or start empty: skep volume give-up %[1]s", v.Name, v.Current.Node))
+		notes = append(notes, fmt.Sprintf("%s: the volume has vanished from %s. Mount its disk, choose a copy with "+
+			"skep volume use %[1]s NODE, or start empty: skep volume give-up %[1]s", v.Name, v.Current.Node))
 	case v.Current.Node.Down:
 		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which is down. %sTo start without it: "+
 			"skep volume give-up %[1]s", v.Name, v.Current.Node, offerOtherCopy(v)))
+	case v.Current.Node.Removed:
+		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which was removed from the swarm. Tasks wait until it "+
+			"joins again. %sTo start without it: skep volume give-up %[1]s", v.Name, v.Current.Node, offerOtherCopy(v)))
+	case v.Unverified:
+		notes = append(notes, fmt.Sprintf("%s: not all nodes have answered whether they have newer data. If %s has the "+
+			"current data: skep volume use %[1]s %[2]s", v.Name, v.Current.Node))
+	case v.Writer != "" && len(v.Services) > 0:
+		notes = append(notes, fmt.Sprintf("%s: the container %s writes to it, so tasks that write wait. Stop it, or let "+
+			"both write: skep volume use %[1]s %[3]s", v.Name, v.Writer, v.Current.Node))
 	}
 	if last := v.LastMove; last != nil && last.Error != "" {
 		notes = append(notes, fmt.Sprintf("%s: the move to %s was undone %s: %s",

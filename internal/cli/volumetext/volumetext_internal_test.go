@@ -83,3 +83,18 @@ func TestVolumeNotes_offerCopiesOfNodesThatAreUp(t *testing.T) {
 		}
 	}
 }
+
+func TestVolumeNotes_sayWhyTasksWait(t *testing.T) {
+	home := &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2"}}
+	removed := &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2", Removed: true}}
+	for want, v := range map[string]volumestatus.Volume{
+		"n2, which was removed":               {Current: removed},
+		"current data: skep volume use db n2": {Current: home, Unverified: true},
+		"the container old writes":            {Current: home, Writer: "old", Services: []string{"shop"}},
+	} {
+		v.Name, v.State = "db", localvolume.Placed
+		if notes := volumeNotes(v, time.Now()); len(notes) != 1 || !strings.Contains(notes[0], want) {
+			t.Errorf("got %q, want %q", notes, want)
+		}
+	}
+}

@@ -95,6 +95,9 @@ func subjectOf(r *http.Request) subject {
 		s.object, s.name = "node", query.Get("node")
 	case "skep move", "skep cancel-move", "skep use", "skep give-up":
 		s.object, s.name, s.target = "volume", strings.TrimPrefix(name, "volumes/"), query.Get("node")
+		if strings.Contains(r.URL.Path, "/skep/volumes//") { // a directory
+			s.name = "/" + s.name
+		}
 		if Bool(r, "replace") {
 			s.settings = "replace"
 		}

@@ -65,7 +65,7 @@ func (l volumeLister) List(
 // hideOtherUsers removes the services that are not visible from a volume, and its containers, which are in no stack.
 func hideOtherUsers(v *volumestatus.Volume, visible map[string]map[string]string) {
 	isHidden := func(service string) bool { return visible[service] == nil }
-	v.Services = slices.DeleteFunc(v.Services, isHidden)
+	v.Services, v.Writer = slices.DeleteFunc(v.Services, isHidden), ""
 	for _, c := range slices.Concat([]*volumestatus.Copy{v.Current}, v.Copies, v.Unrecorded) {
 		if c != nil {
 			c.Services, c.Containers = slices.DeleteFunc(c.Services, isHidden), nil

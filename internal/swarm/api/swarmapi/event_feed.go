@@ -118,7 +118,8 @@ func (f *Feed) follow(ctx context.Context, last **swarmv1.Version) error {
 		return err
 	}
 	request := &swarmv1.WatchRequest{ResumeFrom: *last, IncludeOldObject: true}
-	for _, kind := range []string{"node", "service", "secret", "config", "network", localvolume.Kind} {
+	kinds := []string{"node", "service", "secret", "config", "network", localvolume.Kind, localvolume.DirectoryKind}
+	for _, kind := range kinds {
 		request.Entries = append(request.Entries, &swarmv1.WatchRequest_WatchEntry{Kind: kind, Action: allChanges})
 	}
 	stream, err := client.Watch(ctx, request)

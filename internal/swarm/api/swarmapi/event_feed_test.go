@@ -125,7 +125,7 @@ func TestFeed_resumesAfterBrokenStream(t *testing.T) {
 	_, next, end := feed.Listen()
 	defer end()
 
-	if r := receive(t, w.requests); r.GetResumeFrom() != nil || !r.GetIncludeOldObject() || len(r.GetEntries()) != 6 {
+	if r := receive(t, w.requests); r.GetResumeFrom() != nil || !r.GetIncludeOldObject() || len(r.GetEntries()) != 7 {
 		t.Errorf("got the watch request %v", r)
 	}
 	w.send(t, &swarmv1.WatchMessage{}) // the stream has started
@@ -193,15 +193,17 @@ func TestFeed_reportsDataThatIsGivenUp(t *testing.T) {
 	defer end()
 	receive(t, d.node.Watched)
 
-	r := &localvolume.Record{Name: "data", State: localvolume.Placed, Node: localvolume.Node{ID: "2", Hostname: "n2"}}
-	err := errors.Join(
-		d.node.Store.Update(ctx, func(tx *store.Tx) error { return volumes.Put(tx, r) }),
-		d.node.Store.Update(ctx, func(tx *store.Tx) error { return volumes.GiveUp(tx, "data", time.Now()) }),
-	)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if ev := receive(t, next); ev.Action != "give-up" || ev.Actor.Attributes["node"] != "n2" || ev.Time <= 0 {
-		t.Errorf("got %s", ev.Raw)
+	for _, name := range []string{"data", "/srv/data"} {
+		r := &localvolume.Record{Name: name, State: localvolume.Placed, Node: localvolume.Node{ID: "2", Hostname: "n2"}}
+		err := errors.Join(
+			d.node.Store.Update(ctx, func(tx *store.Tx) error { return volumes.Put(tx, r) }),
+			d.node.Store.Update(ctx, func(tx *store.Tx) error { return volumes.GiveUp(tx, name, time.Now()) }),
+		)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ev := receive(t, next); ev.Action != "give-up" || ev.Actor.Attributes["node"] != "n2" || ev.Time <= 0 {
+			t.Errorf("got %s", ev.Raw)
+		}
 	}
 }

@@ -96,11 +96,11 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: get, Path: serviceimage.CheckPath, Handler: s.withManager(checkImage)},
 
 		{Method: get, Path: volumestatus.Path, Handler: s.withVolumes(listVolumes)},
-		{Method: get, Path: volumestatus.Path + "/{name}", Handler: s.withVolumes(inspectVolume)},
-		{Method: post, Path: volumestatus.Path + "/{name}/move", Handler: s.withVolumes(moveVolume)},
-		{Method: post, Path: volumestatus.Path + "/{name}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
-		{Method: post, Path: volumestatus.Path + "/{name}/use", Handler: s.withVolumes(useVolume)},
-		{Method: post, Path: volumestatus.Path + "/{name}/give-up", Handler: s.withVolumes(giveUpVolume)},
+		{Method: get, Path: volumestatus.Path + "/{name:.*}", Handler: s.withVolumes(inspectVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name:.*}/move", Handler: s.withVolumes(moveVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name:.*}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
+		{Method: post, Path: volumestatus.Path + "/{name:.*}/use", Handler: s.withVolumes(useVolume)},
+		{Method: post, Path: volumestatus.Path + "/{name:.*}/give-up", Handler: s.withVolumes(giveUpVolume)},
 
 		{Method: get, Path: users.Path, Handler: s.forAdmins(listUsers)},
 		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},

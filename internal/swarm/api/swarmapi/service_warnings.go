@@ -83,13 +83,13 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 		}
 	}
 	if volume := localvolume.NewlyShared(old, s); volume != "" {
-		all = append(all, fmt.Sprintf("several replicas now use the local volume %s: on other nodes they get separate "+
-			"volumes without its data, and none waits for the data if its node fails; "+
+		all = append(all, fmt.Sprintf("several replicas now use the local volume %s: the first stays with its data, "+
+			"and those on other nodes get separate volumes without it; "+
 			"for a volume for each replica, put {{.Task.Slot}} into the name", volume))
 	}
 	if volume := localvolume.NewlyShared(s, old); volume != "" {
 		all = append(all, fmt.Sprintf("several replicas have used the local volume %s, so nodes may have different data: "+
-			"check with skep volume ls that the current copy is the one that you want", volume))
+			"the first replica keeps its copy, and skep volume ls shows the others", volume))
 	}
 	return all
 }

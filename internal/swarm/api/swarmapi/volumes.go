@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"path"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/codes"
@@ -30,7 +31,11 @@ func (s *Router) withVolumes(h func(volumeCall) (any, error)) dockerapi.Handler 
 		if err != nil {
 			return err
 		}
-		result, err := h(volumeCall{r.WithContext(ctx), leader, vars["name"]})
+		name, hasName := vars["name"]
+		if hasName {
+			name = path.Clean(name) // of a directory, as in /skep/volumes//srv/data/
+		}
+		result, err := h(volumeCall{r.WithContext(ctx), leader, name})
 		switch {
 		case err != nil:
 			return volumeError(err)

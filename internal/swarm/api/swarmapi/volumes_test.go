@@ -32,6 +32,16 @@ func TestVolumes_reachTheLeaderAndKeepTheKindsOfErrors(t *testing.T) {
 	}
 }
 
+func TestVolumes_takeThePathOfADirectory(t *testing.T) {
+	d := openWithSwarm(t)
+	d.Want("POST", "/skep/volumes//srv/data//use?node="+swarmtest.NodeID, nil, 200, `{"Verified":false}`)
+	ask[any](d, "POST", "/skep/volumes/%2Fsrv%2Fdata/give-up", "", 204)
+	ask[any](d, "GET", "/skep/volumes/", "", 404)
+	if v := ask[volumestatus.Volume](d, "GET", "/skep/volumes//srv/data", "", 200); v.State != "given-up" {
+		t.Errorf("got %+v", v)
+	}
+}
+
 // olderLeader is a node under a leader without the Volumes service.
 type olderLeader struct {
 	swarmapi.Node

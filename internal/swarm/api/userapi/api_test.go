@@ -93,6 +93,7 @@ func TestVolumes_belongToStacksByName(t *testing.T) {
 	hasOnly(t, m.must(viewer(), "GET /volumes", ""), []string{"shop_data", "shop_logs"}, "password", "bank")
 	hasOnly(t, m.must(viewer(), "GET /volumes/shop_data", ""), []string{"shop_data"}, "password")
 	m.refused(viewer(), "GET /volumes/bank_data", "", 404, "no such volume")
+	m.refused(viewer(), "GET /skep/volumes//srv/shop_data", "", 403, "admin")
 	m.refused(viewer(), "GET /skep/volumes/bank_data", "", 404, "not found")
 }
 

@@ -43,7 +43,7 @@ func (a *API) allowedRoutes() []route {
 	allow(reader, a.pass, get, "/_ping", "/version", access.SelfPath)
 	allow(reader, a.pass, head, "/_ping")
 	allow(viewer, a.pass, get, "/services/{id}/logs", "/tasks/{id}/logs", swarmapi.WatchPath)
-	allow(viewer, a.pass, get, volumestatus.Path, volumestatus.Path+"/{name}")
+	allow(viewer, a.pass, get, volumestatus.Path, volumestatus.Path+"/{name:.*}")
 	allow(deployer, a.pass, get, "/secrets", "/configs")
 	allow(deployer, a.pass, get, "/distribution/{name:.*}/json", serviceimage.CheckPath)
 	allow(deployer, a.pass, post, "/services/create", "/secrets/create", "/configs/create", "/auth")

@@ -103,7 +103,8 @@ var table = []Label{
 		"[how long a task keeps running](../applications/updates.md#updates-without-a-lost-request) without new connections",
 		checkBy(parseDrain, nil)},
 	{VolumePolicy, OnService, "`wait`, `leave`",
-		"whether a replica [waits for its volume's node](../applications/volumes.md#starting-without-the-data), or leaves the data there",
+		"whether a task [waits for the node with its data](../applications/volumes.md#starting-without-the-data), or " +
+			"starts without it. With `wait`, the directories of the machine that the service writes to have a home too",
 		checkBy(ParseVolumePolicy, nil)},
 	{Socket, OnContainer, "`read`, `cluster`, `engine`",
 		"a mount of `docker.sock` [leads to](../applications/routers.md#which-socket-a-task-gets) a socket that only reads, to " +
