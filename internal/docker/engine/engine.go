@@ -152,7 +152,6 @@ type Engine struct {
 	images     versioned[ImageSet]
 	networks   versioned[[]*Network]
 	volumes    versioned[[]*Volume]
-	removals   removals
 
 	// transitions is held while the state changes and the observer is notified, so that notifications
 	// are in order. Lock it before mu.

@@ -280,7 +280,6 @@ func (e *Engine) noteEvent(ev *Event, precedesStart bool) {
 	id, ofTask := e.isOfTask(ev)
 	switch {
 	case ev.Type == "volume":
-		e.removals.note(*ev)
 		e.tasks.noteMount(id)
 		ofTask = false // managers decide by volumes where tasks may run
 	case ev.Type == "container" && ev.Action == "destroy" && ev.Actor.ID != "":

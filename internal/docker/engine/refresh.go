@@ -74,6 +74,15 @@ func (e *Engine) RefreshContainer(ctx context.Context, id string) error {
 	return e.readContainers(ctx, seq, []string{id})
 }
 
+// RefreshContainers reads the list of containers again.
+func (e *Engine) RefreshContainers(ctx context.Context) error {
+	seq, err := e.nextSeq()
+	if err != nil {
+		return err
+	}
+	return e.readAllContainers(ctx, seq)
+}
+
 // RefreshImages reads the list of images again.
 func (e *Engine) RefreshImages(ctx context.Context) error {
 	seq, err := e.nextSeq()

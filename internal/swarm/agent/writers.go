@@ -115,7 +115,7 @@ func (w *worker) writtenData(c *taskState) (keys []dataKey) {
 		if m.GetReadonly() {
 			continue
 		}
-		keys = append(keys, dataKey{source: m.GetSource()}, replicaKey(c.task, m))
+		keys = append(keys, dataKey{source: path.Clean(m.GetSource())}, replicaKey(c.task, m))
 		if c.unassigned || c.task.GetDesiredState() == swarmv1.TaskState_REMOVE {
 			keys = append(keys, discardedKey(c.task, m))
 		}
@@ -123,13 +123,15 @@ func (w *worker) writtenData(c *taskState) (keys []dataKey) {
 	return keys
 }
 
-// neededData returns the keys that t waits for. The sole writer of a volume waits for any task, and other writers for
-// those of their own replica, and those that their service has discarded.
+// neededData returns the keys that t waits for. The sole writer of a volume, or of a directory with a home, waits for
+// any task. Other writers wait for those of their own replica, and those that their service has discarded.
 func (w *worker) neededData(t *swarmv1.Task) (keys []dataKey) {
 	for _, m := range w.dataMounts(t) {
+		notes, source := extension.NotesOf(t), path.Clean(m.GetSource())
+		_, hasHome := notes.Homes.Of(source)
 		switch {
-		case m.GetType() == swarmv1.Mount_VOLUME && extension.NotesOf(t).SoleWriter:
-			keys = append(keys, dataKey{source: m.GetSource()})
+		case notes.SoleWriter && (hasHome || m.GetType() == swarmv1.Mount_VOLUME):
+			keys = append(keys, dataKey{source: source})
 		case !m.GetReadonly():
 			keys = append(keys, replicaKey(t, m), discardedKey(t, m))
 		}

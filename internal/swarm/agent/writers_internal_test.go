@@ -297,3 +297,17 @@ func TestWorker_startsATaskOfARecreatedServiceOnlyAfterTheRemovedOne(t *testing.
 		engine.expectAfter(t, time.Second, "next")
 	})
 }
+
+func TestWorker_startsTheWriterOfADirectoryWithAHomeOnlyAfterAnyOther(t *testing.T) {
+	directory := &swarmv1.Mount{Type: swarmv1.Mount_BIND, Source: "/srv/db/", Target: "/data"}
+	old, next := replica("old", 2, directory), replica("next", 1, directory)
+	extension.SetNotes(next, extension.TaskNotes{SoleWriter: true, Homes: extension.Tokens("").With("/srv/db", "a")})
+	engine := newSlowStopEngine()
+	runWorker(t, engine, func(w *worker) {
+		w.applyAssignments(assignments(someChanges, old))
+		engine.expectAfter(t, time.Second, "old")
+		w.applyAssignments(assignments(someChanges, next, with(old, shutItDown)))
+		engine.expectAfter(t, 59*time.Second, "old")
+		engine.expectAfter(t, time.Second, "next")
+	})
+}

@@ -33,9 +33,9 @@ type Executor interface {
 	// ImageNotice returns what users must know about the image of a prepared task: that it is not the one
 	// that they expect, and why. It returns "" if it is.
 	ImageNotice(ctx context.Context, task *swarmv1.Task) (string, error)
-	// ForeignWriter returns a running container that writes to one of a task's named volumes and belongs
-	// to a task of another node ID, such as this machine's before it joined again. It returns nil if there
-	// is none.
+	// ForeignWriter returns a running container that writes to a named volume of a task, or to a directory that
+	// has its home here, and belongs to a task of another node ID, such as this machine's before it joined again.
+	// It returns nil if there is none.
 	ForeignWriter(ctx context.Context, task *swarmv1.Task) (*Writer, error)
 	// Start starts a task and returns when it is ready. It waits for a health check without a
 	// limit, and for the task's ports a few seconds. If the task ends before that, it returns an

@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -33,7 +34,7 @@ const (
 	maxMessage = 500
 )
 
-// ErrUnsupported means that a node has no Server.
+// ErrUnsupported means that a node has no Server, or one that lacks the operation.
 var ErrUnsupported = errors.New("it runs without skep, or with a release that cannot copy volumes")
 
 // Node is the connection of a manager to a node's Server. The node is not trusted.
@@ -41,6 +42,29 @@ type Node struct {
 	// Name is the node's name in errors.
 	Name string
 	Dial func(context.Context) (net.Conn, error)
+}
+
+// Inspect describes a volume or a directory. The node gives local data a token if it has none.
+func (n Node) Inspect(ctx context.Context, volume string) (localdata.Data, error) {
+	request := newRequest(http.MethodGet, volume, opInspect, nil)
+	if localvolume.IsDirectory(volume) {
+		request = newRequest(http.MethodGet, "directory", opInspect, url.Values{"path": {volume}})
+	}
+	var data localdata.Data
+	if err := n.call(ctx, request, &data); err != nil {
+		return localdata.Data{}, fmt.Errorf("cannot examine volume %s on node %s: %w", volume, n.Name, err)
+	}
+	data.Token = PlainText(data.Token)
+	return data, nil
+}
+
+// Retire is localvolume.Engines.Retire for this node.
+func (n Node) Retire(ctx context.Context, volume, token string) error {
+	err := n.call(ctx, newRequest(http.MethodPost, volume, opRetire, url.Values{"token": {token}}), nil)
+	if err != nil && !errors.Is(err, ErrUnsupported) {
+		return fmt.Errorf("cannot retire the copy of volume %s on node %s: %w", volume, n.Name, err)
+	}
+	return nil
 }
 
 // Usage measures a volume. It may stop counting once the size exceeds limit; zero is no limit.
@@ -62,7 +86,9 @@ func (n Node) usage(ctx context.Context, volume string, query url.Values) (Usage
 	for _, number := range []*int64{&u.Bytes, &u.Files, &u.Free} {
 		*number = min(max(*number, 0), most)
 	}
-	u.Immovable = plainText(u.Immovable)
+	for _, text := range []*string{&u.Immovable, &u.CannotReceive, &u.UserMapping} {
+		*text = PlainText(*text)
+	}
 	return u, nil
 }
 
@@ -145,21 +171,21 @@ func (c *connection) readResponse() (*http.Response, error) {
 	limited := &io.LimitedReader{R: c, N: maxAnswer}
 	resp, err := http.ReadResponse(bufio.NewReader(limited), nil)
 	if err != nil {
-		return nil, errors.New("the connection has failed: " + plainText(err.Error()))
+		return nil, errors.New("the connection has failed: " + PlainText(err.Error()))
 	}
 	limited.N = 1 << 62
 	switch resp.StatusCode {
 	case http.StatusOK:
 		return resp, nil
-	case http.StatusNotFound, http.StatusForbidden:
+	case http.StatusNotFound, http.StatusForbidden, http.StatusNotImplemented:
 		return nil, ErrUnsupported
 	}
 	resp.Body = io.NopCloser(resp.Body) // closing it would read a body of any length
-	return nil, &engine.StatusError{Status: resp.StatusCode, Message: plainText(engine.ReadError(resp).Error())}
+	return nil, &engine.StatusError{Status: resp.StatusCode, Message: PlainText(engine.ReadError(resp).Error())}
 }
 
-// plainText makes the text of a node fit to be stored and shown.
-func plainText(text string) string {
+// PlainText makes the text of a node fit to be stored and shown.
+func PlainText(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
@@ -270,7 +296,7 @@ func (b relayBody) Read(p []byte) (int, error) {
 		err = errors.New(message)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		b.cancel(b.sourceError(errors.New(plainText(err.Error()))))
+		b.cancel(b.sourceError(errors.New(PlainText(err.Error()))))
 	}
 	b.failAfter(stallTimeout, b.targetError, errStalled)
 	return n, err

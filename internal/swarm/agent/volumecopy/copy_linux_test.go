@@ -317,12 +317,12 @@ func TestCopy_replacesTheCopyOfAnEarlierLeaderAtOnce(t *testing.T) {
 func TestUsage_reportsSizeAndRoom(t *testing.T) {
 	withMachines(t, func(t *testing.T, from, to *machine) {
 		got, err := from.Usage(t.Context(), "data", 0)
-		want := Usage{Exists: true, Measured: true, Bytes: 4096, Files: 1, Free: got.Free, LastChange: got.LastChange}
+		want := Usage{Exists: true, Measured: true, UserMapping: "off", Bytes: 4096, Files: 1, Free: got.Free, LastChange: got.LastChange}
 		if got != want || got.LastChange == 0 || err != nil {
 			t.Errorf("%+v, %v", got, err)
 		}
 		got, err = to.Peek(t.Context(), "data")
-		if want := (Usage{Measured: true, Free: 8<<20 - 8<<20/20}); got != want || err != nil {
+		if want := (Usage{Measured: true, UserMapping: "off", Free: 8<<20 - 8<<20/20}); got != want || err != nil {
 			t.Errorf("without the volume: %+v, %v", got, err)
 		}
 		from.options = map[string]string{"device": "/srv"}
@@ -331,6 +331,31 @@ func TestUsage_reportsSizeAndRoom(t *testing.T) {
 		}
 		if _, err := from.Usage(t.Context(), "..", 0); err == nil {
 			t.Error("a path was taken for a name")
+		}
+	})
+}
+
+func TestInstall_dropsTheTokenOfTheFormerContents(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		to.write("older")
+		token := to.root + "/volumes/data/skep-token"
+		must(t, os.WriteFile(token, []byte("a"), 0o600))
+		must(t, to.copyFrom(from.Node, "a"))
+		must(t, to.Install(t.Context(), "data", "a"))
+		if _, err := os.Stat(token); err == nil {
+			t.Error("the volume still has its token")
+		}
+	})
+}
+
+func TestUsage_reportsHowTheEngineMapsUsers(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		to.security = []string{"name=userns"}
+		for m, want := range map[*machine]string{from: "off", to: filepath.Base(to.root)} {
+			got, err := m.Usage(t.Context(), "data", 0)
+			if got.UserMapping != want || got.CannotReceive != "" || err != nil {
+				t.Errorf("%s: got %+v, %v", m.Name, got, err)
+			}
 		}
 	})
 }

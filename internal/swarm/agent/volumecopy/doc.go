@@ -1,4 +1,4 @@
-// Package volumecopy copies local volumes between the nodes of a swarm.
+// Package volumecopy copies local volumes between the nodes of a swarm, and gives managers their tokens.
 //
 // Each node has a [Server], which works on the directories of its engine's volumes, and answers only managers. The
 // leader's [Copy] reads an archive from the source and passes it to the target, without interpreting it. The
@@ -17,8 +17,10 @@ import (
 // engines answer them with 403 or 404, which a Server never does.
 const Prefix = "/skep/volume-data/"
 
-// The operations. Only opUsage is a GET.
+// The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect and opRetire with 501.
 const (
+	opInspect = "inspect" // ?path= for a directory, with any NAME; returns a localdata.Data
+	opRetire  = "retire"  // ?token=
 	opUsage   = "usage"   // ?limit=BYTES, or ?first=1 to stop at the first file; returns a Usage
 	opExport  = "export"  // returns a line with a header, and an archive; a failure is in errorTrailer
 	opStage   = "stage"   // ?attempt=; takes the result of opExport
@@ -39,6 +41,8 @@ type Usage struct {
 	Bytes, Files, Free int64
 	LastChange         int64 // see archive.Size
 	Immovable          string
+	CannotReceive      string
+	UserMapping        string
 }
 
 // header describes the volume of an archive.
@@ -51,5 +55,7 @@ type header struct {
 // maxHeader is the maximum size of a header in bytes.
 const maxHeader = 256 << 10
 
-// volumeName matches the names that the local driver accepts. None of them is a path.
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$`)
+
+// IsVolumeName reports whether the local driver accepts a name. No such name is a path.
+func IsVolumeName(name string) bool { return volumeName.MatchString(name) }

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
 )
 
 const (
@@ -90,24 +91,9 @@ func (e localEngine) storage(ctx context.Context) (*storage, error) {
 	if slices.Contains(info.SecurityOptions, "name=userns") {
 		s.userMapping = filepath.Base(info.DockerRootDir)
 	}
-	var err error
-	s.mountPoints, err = readMountPoints()
+	mounts, err := localdata.Mounts()
+	s.mountPoints = slices.Sorted(maps.Keys(mounts))
 	return s, err
-}
-
-func readMountPoints() ([]string, error) {
-	table, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
-		return nil, err
-	}
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	var points []string
-	for line := range strings.Lines(string(table)) {
-		if fields := strings.Split(line, " "); len(fields) > 4 {
-			points = append(points, unescape.Replace(fields[4]))
-		}
-	}
-	return points, nil
 }
 
 func isWithin(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
@@ -160,17 +146,12 @@ func (e localEngine) volume(ctx context.Context, name string) (*volume, error) {
 	if err != nil {
 		return nil, err
 	}
-	var found struct {
-		Driver, Mountpoint string
-		Labels, Options    map[string]string
-	}
-	err = e.call(ctx, http.MethodGet, "/volumes/"+name, nil, nil, &found)
-	v := &volume{storage: s, name: name, exists: err == nil, labels: found.Labels}
+	found, err := e.lookUp(ctx, name)
 	switch {
-	case errdefs.IsNotFound(err):
-		return v, nil
 	case err != nil:
-		return nil, engineError(err)
+		return nil, err
+	case found == nil:
+		return &volume{storage: s, name: name}, nil
 	case found.Driver != "local":
 		return nil, immovableError("the volume has the driver " + found.Driver)
 	case len(found.Options) > 0:
@@ -178,6 +159,7 @@ func (e localEngine) volume(ctx context.Context, name string) (*volume, error) {
 		names := strings.Join(slices.Sorted(maps.Keys(found.Options)), ", ")
 		return nil, immovableError("the volume has driver options (" + names + "); copy its data by hand")
 	}
+	v := &volume{storage: s, name: name, exists: true, labels: found.Labels}
 	return v, v.checkDirectory(found.Mountpoint)
 }
 

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/durable"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
 )
 
@@ -147,6 +149,10 @@ func (s *Server) install(ctx context.Context, name, attempt string) error {
 	if err != nil {
 		return err
 	}
+	// First, so that a crash never leaves the token with other data.
+	if err := localdata.DropToken(v.dataDir()); err != nil {
+		return err
+	}
 	tree := filepath.Join(data.dir, archive.TreeName)
 	// From here on, the directory may have the volume's former contents, which must never be installed.
 	defer s.staging.garbage.Notify()
@@ -170,13 +176,18 @@ func exchange(a, b string) error {
 	return nil
 }
 
+// lacksExchange reports whether the file system of the volumes is known to refuse exchange. It tries that with files,
+// because the engine would take directories for volumes.
+func (s *storage) lacksExchange() bool {
+	a, b := filepath.Join(s.volumes, ".skep-probe-a"), filepath.Join(s.volumes, ".skep-probe-b")
+	err := errors.Join(os.WriteFile(a, nil, 0o600), os.WriteFile(b, nil, 0o600), exchange(a, b))
+	_, _ = os.Remove(a), os.Remove(b) // or else the next call does
+	return errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported)
+}
+
 func syncDirs(paths ...string) error {
 	for _, path := range paths {
-		dir, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
+		if err := durable.SyncDir(path); err != nil {
 			return err
 		}
 	}

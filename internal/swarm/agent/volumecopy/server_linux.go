@@ -1,12 +1,14 @@
 package volumecopy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -18,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/capability"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
 )
 
@@ -25,9 +28,10 @@ import (
 // leader notices a stall first: only it can tell which node is at fault.
 const leaderTimeout = stallTimeout + time.Minute
 
-// Server measures, exports and receives the volumes of this machine's engine. Its caller checks access.
+// Server identifies, measures, exports and receives the volumes of this machine's engine. Its caller checks access.
 type Server struct {
-	engine localEngine
+	engine  localEngine
+	machine localdata.Machine
 	// unreadable says why this process cannot work on the directories of volumes. It is empty if it can.
 	unreadable string
 	writable   bool
@@ -43,6 +47,9 @@ func NewServer(address string, dial engine.DialFunc, writable bool, log *slog.Lo
 		return nil, err
 	}
 	s := &Server{engine: localEngine{e}, writable: writable, staging: newStaging(), log: log}
+	s.machine = localdata.Machine{IssuesTokens: true, Dial: func(ctx context.Context) (net.Conn, error) {
+		return dial(ctx, e.Address().Network, e.Address().Target)
+	}}
 	if missing := missingCapabilities(); len(missing) > 0 {
 		s.unreadable = "its skep daemon lacks the capabilities " + strings.Join(missing, ", ")
 	}
@@ -81,11 +88,19 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	name, operation, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, Prefix), "/")
-	if !volumeName.MatchString(name) {
+	if !IsVolumeName(name) {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("%.80q is not the name of a local volume", name))
 	}
 	attempt := r.URL.Query().Get("attempt")
 	switch r.Method + " " + operation {
+	case "GET " + opInspect:
+		data, err := s.inspect(r.Context(), name, r.URL.Query().Get("path"))
+		if err != nil {
+			return err
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, data)
+	case "POST " + opRetire:
+		return s.retire(r.Context(), name, r.URL.Query().Get("token"))
 	case "GET " + opUsage:
 		return s.usage(w, r, name)
 	case "POST " + opExport:
@@ -125,9 +140,11 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 	if err != nil {
 		return err
 	}
-	usage := Usage{Exists: v.exists, Measured: true}
+	usage := Usage{Exists: v.exists, Measured: true, UserMapping: cmp.Or(v.userMapping, "off")}
 	if !s.writable {
 		usage.Immovable = "its skep daemon does not have --engine-api full"
+	} else if v.lacksExchange() {
+		usage.CannotReceive = "its file system cannot exchange directories (RENAME_EXCHANGE), like ZFS before 2.2"
 	}
 	free, reserve, err := v.space()
 	if err != nil {

@@ -71,6 +71,8 @@ func (a Access) permits(r *http.Request, asked string) bool {
 		return false
 	case swarmapi.Owns(asked), asked == "/session", asked == "/grpc", strings.HasPrefix(asked, "/plugins"):
 		return false
+	case a == Read && strings.HasPrefix(r.URL.Path, volumecopy.Prefix) && path.Base(asked) == "retire":
+		return true // a token is skep's own file, and no part of the engine or the data
 	case a == Read:
 		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 		return reads && readablePaths.MatchString(asked) && !mayBecomeStream(r)
@@ -91,5 +93,5 @@ var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
 	`/(networks|volumes)(/.+)?`,
 	doctorPath,
 	factsPath,
-	volumecopy.Prefix + `[^/]+/usage`,
+	volumecopy.Prefix + `[^/]+/(usage|inspect)`,
 }, "|") + `)$`)

@@ -1,8 +1,11 @@
 package swarmengine
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -148,8 +151,8 @@ func (in *inventories) read(id string, e *engine.Engine) (now localvolume.Invent
 	return now, differs || !maps.EqualFunc(now.Volumes, last.Volumes, equalVolumes)
 }
 
-// usersOf returns the sorted names of the running containers that are not tasks, by the volumes that they mount
-// writable, or read-only.
+// usersOf returns the sorted names of the running containers that are not tasks, by the volumes and paths that
+// they mount writable, or read-only.
 func usersOf(containers []*engine.Container, writable bool) map[string][]string {
 	users := map[string][]string{}
 	for _, c := range containers {
@@ -158,8 +161,9 @@ func usersOf(containers []*engine.Container, writable bool) map[string][]string 
 			continue
 		}
 		for _, m := range c.Mounts {
-			if m.Type == "volume" && m.RW == writable {
-				users[m.Name] = append(users[m.Name], c.Name())
+			if m.RW == writable {
+				source := cmp.Or(m.Name, path.Clean(m.Source))
+				users[source] = append(users[source], c.Name())
 			}
 		}
 	}
@@ -179,13 +183,16 @@ func (s *inventorySource) engineVolumes() map[string]localvolume.EngineVolume {
 	all := make(map[string]localvolume.EngineVolume, len(s.volumes))
 	for _, v := range s.volumes {
 		keepsData := localvolume.KeepsData(v.Driver, state.VolumeOptions(v))
+		var times struct{ CreatedAt string }
+		_ = json.Unmarshal(v.Raw, &times) // without it, only a task's start shows that the volume was created again
 		all[v.Name] = localvolume.EngineVolume{
-			KeepsData: keepsData, Writers: s.writers[v.Name], Readers: s.readers[v.Name],
+			KeepsData: keepsData, CreatedAt: times.CreatedAt, Writers: s.writers[v.Name], Readers: s.readers[v.Name],
 		}
 	}
 	return all
 }
 
 func equalVolumes(a, b localvolume.EngineVolume) bool {
-	return a.KeepsData == b.KeepsData && slices.Equal(a.Writers, b.Writers) && slices.Equal(a.Readers, b.Readers)
+	return a.KeepsData == b.KeepsData && a.CreatedAt == b.CreatedAt &&
+		slices.Equal(a.Writers, b.Writers) && slices.Equal(a.Readers, b.Readers)
 }

@@ -7,20 +7,24 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/multiengine/fanout"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 const (
-	// refreshTimeout is how long Refresh waits for nodes.
+	// refreshTimeout is how long Install waits for the new list of volumes.
 	refreshTimeout = 5 * time.Second
+	// inspectTimeout limits Inspect.
+	inspectTimeout = time.Minute
 	// measureTimeout is how long an engine may take to measure its volumes.
 	measureTimeout = 10 * time.Minute
 )
@@ -51,44 +55,83 @@ func (v *volumes) nameOf(node string) string {
 	return node
 }
 
-// Refresh implements localvolume.Engines.
-func (v *volumes) Refresh(ctx context.Context, nodes []string) map[string]localvolume.Inventory {
-	var engines []*engine.Engine
-	var asked []string
-	for _, node := range nodes {
-		e, err := v.engineOf(node)
-		if err == nil {
-			engines, asked = append(engines, e), append(asked, node)
-		}
-	}
-	replies := fanout.Ask(ctx, engines, refreshTimeout, func(ctx context.Context, e *engine.Engine) (struct{}, error) {
-		return struct{}{}, e.RefreshVolumeUse(ctx)
-	})
-	all := v.Inventories()
-	fresh := make(map[string]localvolume.Inventory, len(asked))
-	for i, node := range asked {
-		if replies[i].Err == nil && all[node].Answers {
-			fresh[node] = all[node]
-		}
-	}
-	return fresh
-}
-
-// Inspect implements localvolume.Engines.
+// Inspect implements localvolume.Engines. A node without the volume gets one request.
 func (v *volumes) Inspect(ctx context.Context, node, volume string) (localvolume.Facts, error) {
-	if localvolume.IsDirectory(volume) {
-		return localvolume.Facts{}, localvolume.ErrNoDirectories
+	e, err := v.engineOf(node)
+	if err != nil {
+		return localvolume.Facts{}, err
 	}
-	inventory, answered := v.Refresh(ctx, []string{node})[node]
-	if !answered {
-		return localvolume.Facts{}, errdefs.ErrUnavailable.WithMessage("node " + v.nameOf(node) + " does not answer")
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	data, err := v.examine(ctx, node, volume)
+	switch {
+	case errors.Is(err, volumecopy.ErrUnsupported):
+		data, err = findByName(ctx, e, volume)
+	case err != nil:
+		return localvolume.Facts{}, err
 	}
-	found, exists := inventory.Volumes[volume]
-	return localvolume.Facts{Exists: exists, KeepsData: found.KeepsData, Writer: cmp.Or(found.Writers...)}, nil
+	facts := localvolume.Facts{Exists: data.Exists, KeepsData: data.KeepsData, Token: data.Token}
+	if err == nil && facts.Exists {
+		facts.Writer, err = findWriter(ctx, e, volume)
+	}
+	if err != nil {
+		return localvolume.Facts{}, fmt.Errorf("cannot examine volume %s on node %s: %s",
+			volume, v.nameOf(node), volumecopy.PlainText(err.Error()))
+	}
+	return facts, nil
 }
 
-// Retire implements localvolume.Engines. Inspect reports no tokens, so there is none to take away.
-func (v *volumes) Retire(context.Context, string, string, string) error { return nil }
+// examine asks the skep daemon of a node. The error is volumecopy.ErrUnsupported if only its engine can answer.
+func (v *volumes) examine(ctx context.Context, node, volume string) (data localdata.Data, err error) {
+	if !localvolume.IsDirectory(volume) && !volumecopy.IsVolumeName(volume) {
+		return localdata.Data{Empty: true}, nil
+	}
+	err = v.whileAnswering(ctx, node, "", func(ctx context.Context) (err error) {
+		data, err = v.serverOf(node).Inspect(ctx, volume)
+		return err
+	})
+	if errors.Is(err, volumecopy.ErrUnsupported) && localvolume.IsDirectory(volume) {
+		err = fmt.Errorf("node %s: %w", v.nameOf(node), localvolume.ErrNoDirectories)
+	}
+	return data, err
+}
+
+// findByName asks an engine for a volume.
+func findByName(ctx context.Context, e *engine.Engine, volume string) (localdata.Data, error) {
+	var found struct {
+		Driver  string
+		Options map[string]string
+	}
+	err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/volumes/" + volume}, nil, &found)
+	if errdefs.IsNotFound(err) {
+		return localdata.Data{}, nil
+	}
+	return localdata.Data{Exists: true, KeepsData: localvolume.KeepsData(found.Driver, found.Options)}, err
+}
+
+// findWriter returns Facts.Writer. A mount of a part of a directory counts, but none of its parents: tools that manage
+// a machine mount all of it.
+func findWriter(ctx context.Context, e *engine.Engine, volume string) (string, error) {
+	if err := e.RefreshContainers(ctx); err != nil {
+		return "", err
+	}
+	var names []string
+	for source, writers := range usersOf(e.Containers(), true) {
+		if strings.HasPrefix(source+"/", volume+"/") {
+			names = append(names, writers...)
+		}
+	}
+	slices.Sort(names)
+	return volumecopy.PlainText(cmp.Or(names...)), nil
+}
+
+// Retire implements localvolume.Engines.
+func (v *volumes) Retire(ctx context.Context, node, volume, token string) error {
+	if !volumecopy.IsVolumeName(volume) {
+		return nil
+	}
+	return v.serverOf(node).Retire(ctx, volume, token)
+}
 
 // serverOf returns the connection to the volumes of a node.
 func (v *volumes) serverOf(node string) volumecopy.Node {
@@ -142,6 +185,10 @@ func (v *volumes) whileAnswering(ctx context.Context, source, target string, do 
 
 // IsEmpty implements localvolume.Engines.
 func (v *volumes) IsEmpty(ctx context.Context, node, volume string) (bool, error) {
+	data, err := v.examine(ctx, node, volume)
+	if !errors.Is(err, volumecopy.ErrUnsupported) {
+		return data.Empty, err
+	}
 	usage, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
 		return v.serverOf(node).Peek(ctx, volume)
 	})
@@ -153,11 +200,18 @@ func (v *volumes) IsEmpty(ctx context.Context, node, volume string) (bool, error
 
 // Usage implements localvolume.Engines.
 func (v *volumes) Usage(ctx context.Context, node, volume string, limit int64) (localvolume.Usage, error) {
+	if localvolume.IsDirectory(volume) {
+		return localvolume.Usage{}, errdefs.ErrNotImplemented.WithMessage("skep does not measure directories")
+	}
 	u, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
 		return v.serverOf(node).Usage(ctx, volume, limit)
 	})
 	usage := localvolume.Usage{
 		Exists: u.Exists, Bytes: max(u.Bytes, 0), Files: u.Files, LastChange: u.LastChange, Free: u.Free,
+		UserMapping: u.UserMapping,
+	}
+	if u.CannotReceive != "" {
+		usage.CannotReceive = fmt.Sprintf("node %s cannot receive volume %s: %s", v.nameOf(node), volume, u.CannotReceive)
 	}
 	if u.Immovable != "" {
 		usage.Immovable = fmt.Sprintf("node %s cannot copy volume %s: %s", v.nameOf(node), volume, u.Immovable)
@@ -221,7 +275,11 @@ func (v *volumes) Install(ctx context.Context, node, volume, attempt string) err
 		if err := v.serverOf(node).Install(ctx, volume, attempt); err != nil {
 			return err
 		}
-		v.Refresh(ctx, []string{node}) // so that the inventory has the volume before its record names the node
+		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
+		if e, err := v.engineOf(node); err == nil {
+			_ = e.RefreshVolumes(ctx) // so that lists have the volume at once; else its event does that
+		}
 		return nil
 	})
 }

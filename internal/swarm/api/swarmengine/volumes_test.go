@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine"
@@ -65,7 +66,8 @@ func settle() { time.Sleep(2 * time.Minute) }
 
 func wantInventory(t *testing.T, v *volumes, want localvolume.Inventory) {
 	t.Helper()
-	if diff := cmp.Diff(map[string]localvolume.Inventory{"id1": want, "id2": {}}, v.Inventories()); diff != "" {
+	anyTime := cmpopts.IgnoreFields(localvolume.EngineVolume{}, "CreatedAt")
+	if diff := cmp.Diff(map[string]localvolume.Inventory{"id1": want, "id2": {}}, v.Inventories(), anyTime); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -100,6 +102,10 @@ func TestInventories_changeOnlyWithVolumesTheirUsersAndConnections(t *testing.T)
 			}
 			wantInventory(t, v, want)
 		}
+		step("a volume that is made again", true, func() {
+			e.RemoveVolume("data")
+			e.AddVolume(enginetest.Volume{Name: "data"})
+		})
 		step("stopped containers and tasks", false, func() {
 			e.AddContainer(mounting("stopped", false, true, nil))
 			e.AddContainer(mounting("task", true, true, map[string]string{"com.docker.swarm.task": ""}))
@@ -132,19 +138,49 @@ func TestInventories_changeOnlyWithVolumesTheirUsersAndConnections(t *testing.T)
 	})
 }
 
-func TestRefresh_returnsOnlyWhatWasJustRead(t *testing.T) {
+func TestInspect_asksTheEngineOfAnOlderNodeAfresh(t *testing.T) {
+	for _, status := range []int{http.StatusNotFound, http.StatusForbidden, http.StatusNotImplemented} {
+		synctest.Test(t, func(t *testing.T) {
+			v, e := startVolumes(t)
+			e.Handle("GET", "/skep/{path:.*}", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
+			e.AddContainer(mounting("a-task", true, true, map[string]string{"com.docker.swarm.task": ""}))
+			e.AddContainer(mounting("writer", true, true, nil))
+			wantFacts(t, v, "data", localvolume.Facts{Exists: true, KeepsData: true, Writer: "writer"})
+			wantFacts(t, v, "../info", localvolume.Facts{})
+			e.Handle("GET", "/volumes/data", http.NotFound)
+			wantFacts(t, v, "data", localvolume.Facts{})
+			if _, err := v.Inspect(t.Context(), "id1", "/srv"); !errors.Is(err, localvolume.ErrNoDirectories) {
+				t.Errorf("a directory: %v", err)
+			}
+			if _, err := v.Inspect(t.Context(), "id2", "data"); err == nil {
+				t.Error("a node that is down has answered")
+			}
+			if err := v.Retire(t.Context(), "id1", "data", "a"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestInspect_limitsTheTokenAndFindsTheWriterOfADirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, e := startVolumes(t)
-		e.Handle("GET", "/volumes", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"Volumes":[]}`) })
-		got := v.Refresh(t.Context(), []string{"id1", "id2", "id3"})
-		if len(got) != 1 || !got["id1"].Answers || len(got["id1"].Volumes)+len(v.Inventories()["id1"].Volumes) > 0 {
-			t.Errorf("refreshed %+v", got)
+		e.Handle("GET", "/skep/{path:.*}", func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"Exists":true,"Token":%q}`, strings.Repeat("x", 9000))
+		})
+		for name, source := range map[string]string{"a": "/srv", "b": "/srv/db2", "c": "/srv/db/wal/"} {
+			mounts := []engine.Mount{{Type: "bind", Source: source, RW: true}}
+			e.AddContainer(enginetest.Container{Name: name, Running: true, Mounts: mounts})
 		}
-		e.Say("/info", map[string]any{"ID": "engine-2"})
-		if got := v.Refresh(t.Context(), []string{"id1"}); len(got) > 0 {
-			t.Errorf("the volumes of another engine: %+v", got)
-		}
+		wantFacts(t, v, "/srv/db", localvolume.Facts{Exists: true, Token: strings.Repeat("x", 500), Writer: "c"})
 	})
+}
+
+func wantFacts(t *testing.T, v *volumes, volume string, want localvolume.Facts) {
+	t.Helper()
+	if got, err := v.Inspect(t.Context(), "id1", volume); got != want || err != nil {
+		t.Errorf("%s: got %+v, %v, want %+v", volume, got, err, want)
+	}
 }
 
 func TestIsEmpty_asksTheEngineOfAnOlderNode(t *testing.T) {
@@ -183,22 +219,6 @@ func TestInstall_endsSoonAfterAPowerCut(t *testing.T) {
 		err := v.Install(t.Context(), "id1", "data", "a")
 		if _, ok := errors.AsType[*localvolume.TargetError](err); !ok || time.Since(began) > 20*time.Second {
 			t.Errorf("after %s: %v", time.Since(began), err)
-		}
-	})
-}
-
-func TestRemovedAt_isKnownForSomeMinutesAfterAnEvent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		v, e := startVolumes(t)
-		before := v.RemovedAt("id1", "data")
-		e.RemoveVolume("data")
-		settle()
-		if after := v.RemovedAt("id1", "data"); !before.IsZero() || after.IsZero() {
-			t.Errorf("before the removal: %v; after it: %v", before, after)
-		}
-		<-time.After(10 * time.Minute)
-		if late := v.RemovedAt("id1", "data"); !late.IsZero() {
-			t.Errorf("ten minutes later: %v", late)
 		}
 	})
 }

@@ -39,12 +39,8 @@ func (e *engine) resetClient() error {
 		client.WithHost(e.address), client.WithScheme("http"),
 	}
 	if e.dial != nil {
-		target, err := client.ParseHostURL(e.address)
-		if err != nil {
-			return fmt.Errorf("engine address: %w", err)
-		}
 		options = append(options, client.WithDialContext(func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return e.dial(ctx, target.Scheme, target.Host)
+			return e.connect(ctx)
 		}))
 	}
 	c, err := client.New(options...)
@@ -55,6 +51,18 @@ func (e *engine) resetClient() error {
 		_ = old.Close() // closes only idle connections
 	}
 	return nil
+}
+
+// connect opens a new connection to the engine.
+func (e *engine) connect(ctx context.Context) (net.Conn, error) {
+	target, err := client.ParseHostURL(e.address)
+	if err != nil {
+		return nil, fmt.Errorf("engine address: %w", err)
+	}
+	if e.dial == nil {
+		return new(net.Dialer).DialContext(ctx, target.Scheme, target.Host)
+	}
+	return e.dial(ctx, target.Scheme, target.Host)
 }
 
 func (e *engine) api() *client.Client { return e.client.Load() }

@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/taskfiles"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 )
 
@@ -91,6 +92,7 @@ type Executor struct {
 	preferLocal   bool // Config.PreferLocal
 	resolve       func(ctx context.Context, t *swarmv1.Task, pulled bool) (*skepv1.ResolveResponse, error)
 	bring         func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
+	machine       localdata.Machine
 	watch         watch
 	snapshots     snapshots
 	containerIDs  sync.Map // by task ID, until the container is gone
@@ -134,6 +136,7 @@ func New(cfg Config) (*Executor, error) {
 		ingress:  cfg.Ingress,
 		starts:   newStartLimit(),
 	}
+	e.machine.Dial = eng.connect
 	e.pulls.pulling = cfg.Pulling
 	if cfg.Recovery != nil {
 		e.recovery = newRecovery(e, *cfg.Recovery)

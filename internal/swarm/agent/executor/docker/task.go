@@ -89,6 +89,9 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		if carrier := e.networks.carrier; carrier != nil {
 			carrier.AwaitNetworks(ctx, t)
 		}
+		if err := e.checkHomes(ctx, t); err != nil {
+			return extension.Started, err
+		}
 		if err := e.startContainer(ctx, c); err != nil {
 			if e.isPruned(ctx, t) {
 				return extension.Started, prunedError(t)

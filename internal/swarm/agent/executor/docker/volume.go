@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
@@ -17,22 +18,21 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/volumespec"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // resolveVolumes returns a copy of mounts with the volumes that a task must get. It fails if the engine
 // would give the task an empty volume in place of its data, or ignore its driver options.
 func (e *Executor) resolveVolumes(ctx context.Context, t *swarmv1.Task, mounts []mount.Mount) ([]mount.Mount, error) {
-	required := strings.Split(extension.NotesOf(t).ExistingVolumes, ",")
+	if err := e.checkHomes(ctx, t); err != nil {
+		return nil, err
+	}
 	mounts = slices.Clone(mounts)
 	for i, m := range mounts {
 		if m.Type != mount.TypeVolume || m.Source == "" {
 			continue
-		}
-		if slices.Contains(required, m.Source) {
-			if err := e.requireVolume(ctx, m.Source); err != nil {
-				return nil, err
-			}
 		}
 		name, err := e.volumeFor(ctx, m)
 		if err != nil {
@@ -47,13 +47,41 @@ func (e *Executor) resolveVolumes(ctx context.Context, t *swarmv1.Task, mounts [
 	return mounts, nil
 }
 
-func (e *Executor) requireVolume(ctx context.Context, name string) error {
-	existing, err := e.findVolume(ctx, name)
-	if err != nil || existing != nil {
-		return err
+// checkHomes returns an error unless this node has the data that the managers have sent a task to.
+func (e *Executor) checkHomes(ctx context.Context, t *swarmv1.Task) error {
+	notes := extension.NotesOf(t)
+	for _, m := range t.GetSpec().GetContainer().GetMounts() {
+		name := path.Clean(m.GetSource())
+		token, _ := notes.Homes.Of(name)
+		if token == "" && !slices.Contains(strings.Split(notes.ExistingVolumes, ","), name) {
+			continue
+		}
+		data, err := e.examine(ctx, name)
+		switch {
+		case errors.Is(err, localdata.ErrHidden): // only the name can be checked
+		case errdefs.IsUnavailable(err):
+			return err
+		case err != nil:
+			return extension.VolumeRefusedError(name, err.Error())
+		case !data.Exists, token != "" && data.Token != token:
+			return extension.VolumeRefusedError(name, fmt.Sprintf("it had data on this node and is gone or was replaced; "+
+				"mount its disk, or restore it and run skep volume use %s %s, or start with an empty one: "+
+				"skep volume give-up %[1]s", name, t.GetNodeId()))
+		}
 	}
-	return extension.VolumeRefusedError(name, "it had data on this node and is gone; "+
-		"restore it, or start with an empty one: skep volume give-up "+name)
+	return nil
+}
+
+// examine describes a volume or a directory, without creating it.
+func (e *Executor) examine(ctx context.Context, name string) (localdata.Data, error) {
+	if localvolume.IsDirectory(name) {
+		return e.machine.Directory(ctx, name)
+	}
+	found, err := e.findVolume(ctx, name)
+	if found == nil {
+		return localdata.Data{}, err
+	}
+	return e.machine.Volume(ctx, found)
 }
 
 // volumeFor returns the name of a volume that has the driver and options of a mount.

@@ -56,6 +56,20 @@ func TestPrepare_failsIfAVolumeWithDataIsGone(t *testing.T) {
 	}
 }
 
+func TestStart_failsIfAVolumeIsGoneSinceThePreparation(t *testing.T) {
+	engine := newFake(t, "busybox:latest")
+	engine.AddVolume(enginetest.Volume{Name: "data"})
+	e, db := run(t, engine), taskWithVolume(nil)
+	extension.SetNotes(db, extension.TaskNotes{Homes: extension.Tokens("").With("data", "a")})
+	if err := e.Prepare(t.Context(), db, nil); err != nil {
+		t.Fatalf("with an engine on another machine, the name must do: %v", err)
+	}
+	engine.RemoveVolume("data")
+	if _, err := e.Start(t.Context(), db); err == nil || !strings.Contains(err.Error(), "skep volume use data") {
+		t.Errorf("got the error %v", err)
+	}
+}
+
 func TestPrepare_neverIgnoresDriverOptions(t *testing.T) {
 	type options = map[string]string
 	type volumes = []enginetest.Volume

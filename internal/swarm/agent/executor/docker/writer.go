@@ -1,7 +1,9 @@
 package docker
 
 import (
+	"cmp"
 	"context"
+	"path"
 	"slices"
 	"strings"
 
@@ -11,6 +13,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -18,14 +21,16 @@ import (
 func (e *Executor) ForeignWriter(ctx context.Context, t *swarmv1.Task) (*executor.Writer, error) {
 	var volumes []string
 	for _, m := range t.GetSpec().GetContainer().GetMounts() {
-		if m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != "" {
-			volumes = append(volumes, m.GetSource())
+		source := path.Clean(m.GetSource())
+		_, hasHome := extension.NotesOf(t).Homes.Of(source)
+		if hasHome || (m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != "") {
+			volumes = append(volumes, source)
 		}
 	}
 	if len(volumes) == 0 {
 		return nil, nil
 	}
-	filters := client.Filters{}.Add("label", containerspec.LabelNodeID).Add("volume", volumes...)
+	filters := client.Filters{}.Add("label", containerspec.LabelNodeID)
 	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{Filters: filters})
 	if err != nil {
 		return nil, engineError(ctx, err)
@@ -35,8 +40,9 @@ func (e *Executor) ForeignWriter(ctx context.Context, t *swarmv1.Task) (*executo
 			continue
 		}
 		for _, m := range c.Mounts {
-			if m.RW && slices.Contains(volumes, m.Name) {
-				return &executor.Writer{Container: containerName(c), Volume: m.Name}, nil
+			source := cmp.Or(m.Name, path.Clean(m.Source))
+			if m.RW && slices.Contains(volumes, source) {
+				return &executor.Writer{Container: containerName(c), Volume: source}, nil
 			}
 		}
 	}

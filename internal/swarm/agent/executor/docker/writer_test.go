@@ -3,7 +3,9 @@ package docker_test
 import (
 	"testing"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/testing/enginetest"
 )
@@ -55,5 +57,20 @@ func TestForeignWriter_findsDockersTaskOfAGlobalService(t *testing.T) {
 	global.Slot = 0
 	if got, err := run(t, engine).ForeignWriter(t.Context(), global); err != nil || got == nil {
 		t.Errorf("got %v, %v", got, err)
+	}
+}
+
+func TestForeignWriter_findsTheWriterOfADirectoryWithAHome(t *testing.T) {
+	engine := newFake(t)
+	engine.AddContainer(enginetest.Container{
+		Name: "old", Running: true, Mounts: []map[string]any{{"Type": "bind", "Source": "/srv/db", "RW": true}},
+		Labels: map[string]string{"com.docker.swarm.node.id": "n0", skeplabel.Task: "t0"},
+	})
+	e, db := run(t, engine), task("t1", &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{{Source: "/srv/db/"}}})
+	for _, homes := range []extension.Tokens{"", extension.Tokens("").With("/srv/db", "")} {
+		extension.SetNotes(db, extension.TaskNotes{Homes: homes})
+		if got, err := e.ForeignWriter(t.Context(), db); err != nil || (got != nil) != (homes != "") {
+			t.Errorf("with the homes %q: got %v, %v", homes, got, err)
+		}
 	}
 }

@@ -1,0 +1,123 @@
+package localdata
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+var (
+	// sharedTypes matches the file systems that other machines can mount too. An unknown one counts as local, because
+	// that makes tasks wait rather than start without their data.
+	sharedTypes = regexp.MustCompile(`^(nfs4?|cifs|smb3|ceph|afs|lustre|gfs2|ocfs2|gpfs|beegfs|` +
+		`fuse\.(glusterfs|ceph|ceph-fuse|sshfs|rclone|s3fs|gcsfuse|juicefs|seaweedfs|mfs))$`)
+	// renumberingTypes matches the file systems that may number their inodes anew at each mount.
+	renumberingTypes = regexp.MustCompile(`^(fuse.*|vfat|exfat|9p|virtiofs|vboxsf)$`)
+)
+
+// sharesMounts reports whether the process that listens on the engine's socket has the mount namespace of this one.
+// It compares the ID of a mount, because reading the namespace itself needs CAP_SYS_PTRACE.
+func sharesMounts(conn net.Conn) bool {
+	socket, isLocal := conn.(*net.UnixConn)
+	if !isLocal {
+		return false
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return false
+	}
+	var peer *unix.Ucred
+	controlErr := raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if errors.Join(err, controlErr) != nil {
+		return false
+	}
+	theirs, theirErr := readMounts(fmt.Sprint(peer.Pid))
+	own, err := Mounts()
+	return errors.Join(err, theirErr) == nil && theirs["/"] == own["/"]
+}
+
+// Mount is a mounted file system.
+type Mount struct{ id, fsType string }
+
+// Mounts returns the mounts of this process by their mount points.
+func Mounts() (map[string]Mount, error) { return readMounts("self") }
+
+func readMounts(process string) (map[string]Mount, error) {
+	table, err := os.ReadFile("/proc/" + process + "/mountinfo")
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	mounts := map[string]Mount{}
+	for line := range strings.Lines(string(table)) {
+		fields := strings.Split(line, " ")
+		if separator := slices.Index(fields, "-"); separator > 4 {
+			mounts[unescape.Replace(fields[4])] = Mount{id: fields[0], fsType: fields[separator+1]}
+		}
+	}
+	return mounts, err
+}
+
+// examine describes a path. Like the engine, it follows symbolic links and triggers automounts.
+func examine(path string) (Data, error) {
+	dir, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return Data{Empty: true}, nil
+	case errors.Is(err, unix.ENOTDIR):
+		_, err := os.Stat(path) // the file may be a parent
+		return Data{Exists: err == nil, Empty: err != nil}, nil
+	case err != nil:
+		return Data{}, err
+	}
+	defer dir.Close()
+	names, err := dir.Readdirnames(2)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return Data{}, err
+	}
+	resolved, resolveErr := filepath.EvalSymlinks(path)
+	mounts, err := Mounts()
+	if err := errors.Join(resolveErr, err); err != nil {
+		return Data{}, err
+	}
+	point := resolved
+	for mounts[point] == (Mount{}) && point != filepath.Dir(point) {
+		point = filepath.Dir(point)
+	}
+	linkTarget, _ := os.Readlink(path) // empty unless the path is a link
+	data := Data{
+		Exists: true, KeepsData: !sharedTypes.MatchString(mounts[point].fsType),
+		Empty:        len(names) == 0 || slices.Equal(names, []string{"lost+found"}),
+		isRedirected: linkTarget != "" || point == resolved,
+	}
+	if data.KeepsData {
+		data.Token, err = identify(int(dir.Fd()), mounts[point].fsType)
+	}
+	return data, err
+}
+
+// identify returns the token of an open directory. It has no device number, which may change at a boot.
+func identify(fd int, fsType string) (string, error) {
+	if renumberingTypes.MatchString(fsType) {
+		return fsType, nil // that still shows whether the file system is mounted
+	}
+	var st unix.Statx_t
+	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st)
+	if err == nil && st.Mask&unix.STATX_BTIME != 0 {
+		return fmt.Sprintf("%x-%x-%x", st.Ino, st.Btime.Sec, st.Btime.Nsec), nil
+	}
+	handle, _, err := unix.NameToHandleAt(fd, "", unix.AT_EMPTY_PATH) // it has the inode's number and generation
+	if errors.Is(err, errors.ErrUnsupported) {
+		return fsType, nil
+	}
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%x", handle.Bytes()), nil
+}
