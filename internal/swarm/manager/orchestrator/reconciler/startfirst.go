@@ -15,7 +15,7 @@ import (
 // drained, and while a task is rebalanced.
 
 // mustStopFirst reports whether a replica has a volume of its own, or has had one until this update. A new task beside
-// the old one would write to the same files, or have to go to a node without the data.
+// the old one would write to the same files.
 func (p *planner) mustStopFirst() bool {
 	if localvolume.UnsharedVolume(p.Service) != "" {
 		return true
@@ -61,7 +61,7 @@ func (p *planner) startFirst(slot *taskSlot) {
 	}
 	needsSuccessor := !slot.isStopping(slot.old) && (p.hasChangedOrder(slot) || p.blocksNewTask(slot))
 	if !needsSuccessor {
-		if slot.lacksRoom() {
+		if p.lacksRoom(slot) {
 			p.requeueAt(p.Now.Add(recheckBlocked))
 		}
 		p.startIfDue(slot, slot.current)
@@ -115,15 +115,15 @@ const recheckBlocked = 3 * time.Second
 // blocksNewTask reports whether the new task can only be placed after the old one has stopped, because both need
 // the same host port, memory, GPU or the like.
 func (p *planner) blocksNewTask(slot *taskSlot) bool {
-	if !slot.lacksRoom() || p.mayGetRoom(slot.current) {
+	if !p.lacksRoom(slot) || p.mayGetRoom(slot.current) {
 		return false
 	}
 	return needsAddressOf(slot.current, slot.old) || p.Nodes.Blocks(slot.old, slot.current)
 }
 
 // lacksRoom reports whether the new task gets no node, or no address beside the old one.
-func (slot *taskSlot) lacksRoom() bool {
-	return extension.Unschedulable(slot.current.GetStatus()) || needsAddressOf(slot.current, slot.old)
+func (p *planner) lacksRoom(slot *taskSlot) bool {
+	return p.lacksNode(slot.current) || needsAddressOf(slot.current, slot.old)
 }
 
 // mayGetRoom reports whether next may yet get the resources of a task that the update has replaced, in any slot.

@@ -51,6 +51,8 @@ type swarm struct {
 	zoneBlocked bool
 	// unschedulable reports whether a task fits on no node. It may be nil.
 	unschedulable func(*swarmv1.Task) bool
+	// pendingReason is the error of those tasks, if it is not the usual one.
+	pendingReason string
 	// heldBack is whether the start order keeps the new version from starting.
 	heldBack bool
 	// obstacle is why the service cannot have its previous spec.
@@ -237,7 +239,7 @@ func (w *swarm) work() {
 func (w *swarm) advance(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
 	if state < stateAssigned && w.unschedulable != nil && w.unschedulable(t) {
-		w.report(t, swarmv1.TaskState_PENDING).Status.Err = extension.NoSuitableNodeMessage("")
+		w.report(t, swarmv1.TaskState_PENDING).Status.Err = cmp.Or(w.pendingReason, extension.NoSuitableNodeMessage(""))
 		return state == stateNew
 	}
 	if state < stateAssigned && t.GetNodeId() == "" && t.GetDesiredState() <= stateComplete {

@@ -89,7 +89,7 @@ func TestUpdate_waitsForATaskThatMayGetTheRoomOfTheOneBefore(t *testing.T) {
 
 // The other replicas may be all that is left of a quorum.
 func TestUpdate_waitsForAReplicaThatWaitsForItsVolume(t *testing.T) {
-	w := newSwarm(t, replicated(2), "a", "b")
+	w := newSwarm(t, withVolume(replicated(2), "data-{{.Task.Slot}}"), "a", "b")
 	w.work()
 	second := w.of(2)
 	w.changeNode("a", down)

@@ -6,6 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -41,7 +42,7 @@ func (p *planner) judge(slot *taskSlot, t *swarmv1.Task) (v verdict, until time.
 		return p.judgeRunning(slot, t)
 	case tasks.Ended(t):
 		return p.judgeEnded(slot, t), time.Time{}
-	case !extension.Unschedulable(t.GetStatus()):
+	case !p.lacksNode(t):
 		return starting, time.Time{}
 	}
 	until = p.expectsRoomUntil(t, slot.tasks)
@@ -49,6 +50,15 @@ func (p *planner) judge(slot *taskSlot, t *swarmv1.Task) (v verdict, until time.
 		return starting, until
 	}
 	return fitsNowhere, time.Time{}
+}
+
+// lacksNode reports whether no node can take a task. A replica that waits for a volume of its own does not count, so
+// that an update waits for it: the other replicas may be all that is left of a quorum.
+func (p *planner) lacksNode(t *swarmv1.Task) bool {
+	if extension.LacksVolume(t.GetStatus()) {
+		return localvolume.OwnVolume(p.Service) == ""
+	}
+	return extension.Unschedulable(t.GetStatus())
 }
 
 func (p *planner) judgeRunning(slot *taskSlot, t *swarmv1.Task) (v verdict, until time.Time) {
