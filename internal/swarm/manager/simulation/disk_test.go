@@ -1,12 +1,14 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -17,13 +19,13 @@ type storage struct {
 	rules   *invariants
 	network *network
 
-	mu      sync.Mutex // guards the fields below, all disks, and the caches of all volumeEngines
-	rng     *rand.Rand
-	faulty  bool             // requests may be late, and answers may be lost
-	disks   map[string]*disk // by node ID, also of removed nodes
-	clients []*volumeEngines
-	sizes   map[string]int64 // of volumes with data, by name
-	writes  int              // so far
+	mu             sync.Mutex // guards the fields below, all disks, and the caches of all volumeEngines
+	rng            *rand.Rand
+	faulty         bool             // requests may be late, and answers may be lost
+	disks          map[string]*disk // by node ID, also of removed nodes
+	clients        []*volumeEngines
+	sizes          map[string]int64 // of volumes with data, by name
+	writes, tokens int              // so far
 	expectations
 }
 
@@ -36,12 +38,23 @@ func newStorage(rng *rand.Rand, rules *invariants, network *network) *storage {
 
 // disk has the volumes of a machine. It outlives the machine's membership in the swarm.
 type disk struct {
-	hostname string
-	engine   *engine
-	online   bool // the daemon runs
-	full     bool
-	volumes  map[string]*write // nil for an empty volume
-	staged   map[string]*stagedCopy
+	hostname  string
+	successor *disk // has the volumes after the machine has joined again
+	engine    *engine
+	online    bool // the daemon runs
+	full      bool
+	volumes   map[string]volumeCopy
+	// unmounted has the copies on disks that are not mounted. Their mount points are in volumes.
+	unmounted map[string]volumeCopy
+	staged    map[string]*stagedCopy
+}
+
+// volumeCopy is a volume on one machine.
+type volumeCopy struct {
+	data    *write
+	token   string
+	changed time.Time
+	writer  string // a running container that is no task
 }
 
 // stagedCopy is a copy of a volume that is not installed yet.
@@ -66,16 +79,6 @@ func (w *write) includes(other *write) bool {
 	return other == nil || w == other
 }
 
-func (w *write) includesAny(others []*write) bool { return slices.ContainsFunc(others, w.includes) }
-
-// newerThan reports whether all data of w was written after the write with a number.
-func (w *write) newerThan(number int) bool {
-	for w != nil && w.number > number {
-		w = w.previous
-	}
-	return w == nil
-}
-
 func (w *write) String() string {
 	if w == nil {
 		return "no data"
@@ -87,13 +90,22 @@ func (w *write) String() string {
 func (s *storage) attach(e *engine, hostname string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d := &disk{hostname: hostname, engine: e, volumes: map[string]*write{}, staged: map[string]*stagedCopy{}}
+	d := &disk{
+		hostname: hostname, engine: e,
+		volumes: map[string]volumeCopy{}, unmounted: map[string]volumeCopy{}, staged: map[string]*stagedCopy{},
+	}
 	for _, old := range s.disks {
 		if old.hostname == hostname {
-			d.volumes, old.volumes, old.hostname = old.volumes, d.volumes, ""
+			d.volumes, old.volumes, old.successor = old.volumes, d.volumes, d
+			d.unmounted, old.unmounted = old.unmounted, d.unmounted
 		}
 	}
 	s.disks[e.node] = d
+}
+
+// copyOn returns what the machine of a node has of a volume, even if it has joined again since. s.mu is held.
+func (s *storage) copyOn(node, volume string) volumeCopy {
+	return cmp.Or(s.disks[node].successor, s.disks[node]).volumes[volume]
 }
 
 // setOnline is called when the daemon of a node starts or stops. Staged data does not survive that.
@@ -140,7 +152,7 @@ func (d *disk) has(volume string) bool {
 
 // inUse reports whether a running container mounts a volume.
 func (d *disk) inUse(volume string) bool {
-	return slices.ContainsFunc(d.engine.runs(), func(t *swarmv1.Task) bool {
+	return d.volumes[volume].writer != "" || slices.ContainsFunc(d.engine.runs(), func(t *swarmv1.Task) bool {
 		return slices.ContainsFunc(mountsOf(t), func(m mount) bool { return m.volume == volume })
 	})
 }
@@ -164,49 +176,88 @@ func mountsOf(t *swarmv1.Task) (all []mount) {
 	return all
 }
 
-// createVolumes creates the volumes of a task's container. Like the real executor, it fails if one of them
-// should exist already and does not.
+// createVolumes creates the volumes of a task's container.
 func (s *storage) createVolumes(node string, t *swarmv1.Task) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d := s.disks[node]
-	for name := range strings.SplitSeq(extension.NotesOf(t).ExistingVolumes, ",") {
-		if name != "" && !d.has(name) {
-			return fmt.Errorf("volume %s is missing on this node", name)
+	return s.mountVolumes(node, t)
+}
+
+// mountVolumes creates the volumes that a task lacks. Like the real executor, it first checks the task's notes.
+// s.mu is held.
+func (s *storage) mountVolumes(node string, t *swarmv1.Task) error {
+	d, notes := s.disks[node], extension.NotesOf(t)
+	for _, m := range mountsOf(t) {
+		token, _ := notes.Homes.Of(m.volume)
+		isMissing := !d.has(m.volume) && slices.Contains(strings.Split(notes.ExistingVolumes, ","), m.volume)
+		if isMissing || (token != "" && token != d.volumes[m.volume].token) {
+			s.counts[refusedStarts]++
+			return extension.VolumeRefusedError(m.volume, "it is missing, or has another token")
 		}
 	}
 	for _, m := range mountsOf(t) {
 		if !d.has(m.volume) {
-			d.volumes[m.volume] = nil
+			d.volumes[m.volume] = volumeCopy{changed: time.Now()}
 			s.announce(node)
 		}
 	}
 	return nil
 }
 
-// onStart lets a container append to its volumes. One write stands for all that it writes until it ends,
-// because a volume cannot be copied or replaced meanwhile.
-func (s *storage) onStart(node string, t *swarmv1.Task) {
+// onStart lets a container append to its volumes, unless the node refuses them. One write stands for all that it
+// writes until it ends, because a volume cannot be copied or replaced meanwhile.
+func (s *storage) onStart(node string, t *swarmv1.Task) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.assignments[t.GetId()]
-	if a == nil || a.started {
-		return
+	if a == nil || a.started || s.disks[node].successor != nil {
+		return nil
+	}
+	if err := s.mountVolumes(node, t); err != nil {
+		return err
 	}
 	a.started = true
 	for _, m := range mountsOf(t) {
+		s.checkStart(node, t, m)
 		if m.writes {
-			s.checkWrite(node, t, m.volume, s.appendTo(node, m.volume, taskName(t)))
+			s.onWrite(node, t, m.volume, s.appendTo(node, m.volume, taskName(t)))
 		}
 	}
+	return nil
 }
 
 // appendTo adds a write to a volume. s.mu is held.
 func (s *storage) appendTo(node, volume, by string) *write {
 	s.writes++
-	d := s.disks[node]
-	w := &write{number: s.writes, by: by, previous: d.volumes[volume]}
-	d.volumes[volume] = w
-	s.rules.transcript.logf("%s on %s gets %v, after %v", volume, node, w, w.previous)
-	return w
+	c := s.disks[node].volumes[volume]
+	c.data, c.changed = &write{number: s.writes, by: by, previous: c.data}, time.Now()
+	s.disks[node].volumes[volume] = c
+	s.rules.transcript.logf("%s on %s gets %v, after %v", volume, node, c.data, c.data.previous)
+	return c.data
+}
+
+// fill writes to a new volume on a node, like a user before the first service. writer is the name of the user's
+// container if that goes on running.
+func (s *storage) fill(node, volume, writer string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.disks[node].volumes[volume] = volumeCopy{writer: writer}
+	s.appendTo(node, volume, "a user")
+	s.home(volume).findable[node] = true
+	s.announce(node)
+}
+
+// stopWriters stops all containers that are no tasks.
+func (s *storage) stopWriters() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for node, d := range s.disks {
+		for name, c := range d.volumes {
+			if c.writer != "" {
+				c.writer = ""
+				d.volumes[name] = c
+				s.announce(node)
+			}
+		}
+	}
 }

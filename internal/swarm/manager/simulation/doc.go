@@ -16,6 +16,7 @@
 //	make test-simulation              the first 50 seeds, and those in testdata
 //	make simulate ARGS='-seed 2403'   one run, with its transcript
 //	SKEP_TEST_LONG=1 make simulate    10,000 new runs
+//	make simulate ARGS='-only-volumes -first 1000 -lives 5000'
 //
 // In half of the lives, the dispatcher holds back bursts of tasks after the first message.
 //
@@ -33,11 +34,15 @@
 // Each machine has a disk with volumes, to which containers append. Managers see the disks through caches
 // that lag. Their requests may arrive after a leader change, and may take effect although the answer is lost.
 //
-// Services and jobs have volumes of their own, one for each slot, or those of another service. Some volumes
-// are filled beforehand, or are too large to move by themselves. Users change constraints and volume policies,
-// scale to zero, create services again, move volumes, cancel moves, give data up, choose other copies, and
-// remove nodes that later return. Power cuts of the source, the target and the leader are aimed at each phase
-// of a move; with -v, the test prints how often they hit.
+// Services and jobs have volumes of their own, one for each slot, or read or write those of another service. Some
+// volumes are filled beforehand, by a container that may go on running, or are too large to move by themselves. Users
+// change constraints and volume policies, scale to zero and across one replica, create services again, move volumes,
+// cancel moves, give data up, choose other copies, and remove nodes that later return. They prune and remove volumes,
+// also on the engine itself, unmount disks, and restore the records of a backup. Power cuts of the source, the target
+// and the leader are aimed at each phase of a move; with -v, the test prints how often they hit.
+//
+// Directories, network storage and nodes without tokens are not simulated. No copy is taken away in the moment before
+// the managers have its token.
 //
 // A third of the new lives have these events. The files in testdata have the seeds that have found faults, each for
 // one kind of life. Repeat them with -volumes and -combined.
@@ -83,11 +88,18 @@
 // gets more tasks than it has memory for. A successor that waits for the end of a task may share its ports
 // and memory.
 //
-// A replica that alone writes to a volume, and has the policy wait, starts only on a disk that has the
-// volume's last write. After a user has given the data up or removed its node, it starts on none of the old
-// data, unless the user has chosen that copy. Two tasks of a replica never write to its volume at a time.
-// A task on a lost node does not count once its data was given up, or was left while the service had the policy
-// leave or more replicas.
+// The data of volumes follows five rules:
+//
+//  1. A task that belongs at the home starts only on a copy with all that such tasks have written there.
+//  2. Readers, sole writers and first replicas belong at the home, unless their service is global or has the policy
+//     leave. They start nowhere else, and do not go on running at a former home.
+//  3. A home with data changes only by a move, a user's command or the policy leave. After a give-up, the next home
+//     has none of the old data. No reader causes a move that interrupts a writer.
+//  4. Without a record, and after a restore, the managers pass over no data on a node that is up. No writer starts on
+//     an adopted copy while a container that is no task writes to it.
+//  5. A prune deletes no volume that a service names.
+//
+// Two tasks of a sole writer never write to one copy at a time.
 //
 // When a move ends, one copy is current, and it has every write. A move replaces only data that the moved
 // copy includes, unless the user has allowed more.

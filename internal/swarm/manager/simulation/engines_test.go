@@ -3,7 +3,8 @@ package simulation
 import (
 	"context"
 	"fmt"
-	"maps"
+	"reflect"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -14,8 +15,6 @@ import (
 const (
 	moveLimit = 1 << 30
 	diskSize  = 100 << 30
-	// refreshTimeout is how long Refresh waits for an engine that does not answer.
-	refreshTimeout = 3 * time.Second
 )
 
 // volumeEngines is one manager's access to the disks. It keeps the contract of [localvolume.Engines] and no
@@ -46,9 +45,6 @@ func (s *storage) checkConnections() {
 	for node := range s.disks {
 		for _, e := range s.clients {
 			reaches := e.reaches(node)
-			if !reaches || !e.cache[node].Answers { // the manager may not have noticed that the node is back
-				s.excuseOverlooking(node)
-			}
 			if reaches != e.connected[node] {
 				e.connected[node] = reaches
 				e.readLater(node)
@@ -96,24 +92,22 @@ func (e *volumeEngines) readLater(node string) {
 	})
 }
 
-// read updates the cached inventory of a node, and returns it.
-func (e *volumeEngines) read(node string) localvolume.Inventory {
+// read updates the cached inventory of a node.
+func (e *volumeEngines) read(node string) {
 	old := e.cache[node]
 	next := old
 	next.Answers = e.reaches(node)
 	if next.Answers {
 		next.Engine, next.Volumes = "engine of "+e.disks[node].hostname, map[string]localvolume.EngineVolume{}
-		for name := range e.disks[node].volumes {
-			next.Volumes[name] = localvolume.EngineVolume{KeepsData: true}
+		for name, c := range e.disks[node].volumes {
+			next.Volumes[name] = localvolume.EngineVolume{KeepsData: true, Writers: strings.Fields(c.writer)}
 		}
 	}
 	e.cache[node] = next
-	sameNames := maps.EqualFunc(old.Volumes, next.Volumes, func(_, _ localvolume.EngineVolume) bool { return true })
-	if old.Answers != next.Answers || !sameNames {
+	if !reflect.DeepEqual(old, next) {
 		close(e.changed)
 		e.changed = make(chan struct{})
 	}
-	return next
 }
 
 func (e *volumeEngines) Inventories() map[string]localvolume.Inventory {
@@ -130,27 +124,6 @@ func (e *volumeEngines) Changed() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.changed
-}
-
-func (e *volumeEngines) Refresh(ctx context.Context, nodes []string) map[string]localvolume.Inventory {
-	fresh := map[string]localvolume.Inventory{}
-	e.mu.Lock()
-	for _, node := range nodes {
-		if inventory := e.read(node); inventory.Answers {
-			fresh[node] = inventory
-		}
-	}
-	e.mu.Unlock()
-	takes := e.network.latency()
-	if len(fresh) < len(nodes) {
-		takes = refreshTimeout
-	}
-	select {
-	case <-time.After(takes):
-		return fresh
-	case <-ctx.Done():
-		return nil
-	}
 }
 
 // call runs effect on the disk of a node, with e.mu held, once the request has arrived after the extra
@@ -189,14 +162,41 @@ func errInUse(node, volume string) error {
 	return errdefs.ErrConflict.WithMessage(fmt.Sprintf("a container on %s uses volume %s", node, volume))
 }
 
+func (e *volumeEngines) Inspect(ctx context.Context, node, volume string) (localvolume.Facts, error) {
+	return call(ctx, e, node, 0, func(d *disk) (localvolume.Facts, error) {
+		c, exists := d.volumes[volume]
+		if exists && c.token == "" {
+			e.tokens++
+			c.token = fmt.Sprint("t", e.tokens)
+			d.volumes[volume] = c
+		}
+		return localvolume.Facts{Exists: exists, KeepsData: exists, Token: c.token, Writer: c.writer}, nil
+	})
+}
+
+func (e *volumeEngines) Retire(ctx context.Context, node, volume, token string) error {
+	_, err := call(ctx, e, node, 0, func(d *disk) (any, error) {
+		if c, exists := d.volumes[volume]; exists && c.token == token {
+			e.rules.transcript.logf("%s retires the token %s of %s on %s", e.manager, token, volume, node)
+			c.token = ""
+			d.volumes[volume] = c
+		}
+		return nil, nil
+	})
+	return err
+}
+
 func (e *volumeEngines) IsEmpty(ctx context.Context, node, volume string) (bool, error) {
-	return call(ctx, e, node, 0, func(d *disk) (bool, error) { return d.volumes[volume] == nil, nil })
+	return call(ctx, e, node, 0, func(d *disk) (bool, error) { return d.volumes[volume].data == nil, nil })
 }
 
 func (e *volumeEngines) Usage(ctx context.Context, node, volume string, _ int64) (localvolume.Usage, error) {
 	return call(ctx, e, node, 0, func(d *disk) (localvolume.Usage, error) {
 		usage := localvolume.Usage{Exists: d.has(volume), Free: diskSize}
-		if d.volumes[volume] != nil {
+		if usage.Exists {
+			usage.LastChange = d.volumes[volume].changed.UnixNano()
+		}
+		if d.volumes[volume].data != nil {
 			usage.Bytes, usage.Files = e.sizes[volume], 1
 		}
 		if d.full {
@@ -220,7 +220,7 @@ func (e *volumeEngines) Copy(ctx context.Context, volume, from, to, attempt stri
 		return nil
 	}
 	takes, err := call(ctx, e, to, 0, func(d *disk) (time.Duration, error) {
-		d.staged[volume], staged.data = staged, e.disks[from].volumes[volume]
+		d.staged[volume], staged.data = staged, e.disks[from].volumes[volume].data
 		return 4*e.lag() + time.Duration(e.sizes[volume]/(200<<20))*time.Second, checkSource()
 	})
 	if err != nil {
@@ -233,7 +233,7 @@ func (e *volumeEngines) Copy(ctx context.Context, volume, from, to, attempt stri
 			return nil, &localvolume.TargetError{Err: fmt.Errorf("node %s has lost the copy", to)}
 		case d.full:
 			return nil, &localvolume.TargetError{Err: fmt.Errorf("the disk of node %s is full", to)}
-		case e.disks[from].volumes[volume] != staged.data:
+		case e.disks[from].volumes[volume].data != staged.data:
 			return nil, fmt.Errorf("volume %s on %s has changed during the copy", volume, from)
 		}
 		err := checkSource()
@@ -254,7 +254,7 @@ func (e *volumeEngines) Install(ctx context.Context, node, volume, attempt strin
 		}
 		e.rules.transcript.logf("%s installs %s on %s: %v", e.manager, volume, node, staged.data)
 		e.checkInstall(node, volume, staged.data)
-		d.volumes[volume] = staged.data
+		d.volumes[volume] = volumeCopy{data: staged.data, changed: time.Now()}
 		delete(d.staged, volume)
 		e.announce(node)
 		if ctx.Err() != nil {
@@ -278,6 +278,3 @@ func (e *volumeEngines) Discard(ctx context.Context, node, volume, attempt strin
 	})
 	return err
 }
-
-// RemovedAt returns zero, because no event removes a volume.
-func (e *volumeEngines) RemovedAt(string, string) time.Time { return time.Time{} }

@@ -162,6 +162,10 @@ func (e *engine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readines
 	if _, err := e.Executor.Start(ctx, t); err != nil {
 		return extension.Started, err
 	}
+	if err := e.rules.storage.onStart(e.node, t); err != nil {
+		e.End(t.GetId(), err)
+		return extension.Started, err
+	}
 	var most time.Duration
 	readiness := extension.Readiness(e.randomDelay(3) - 1)
 	switch behaviour(t) {
@@ -177,7 +181,6 @@ func (e *engine) Start(ctx context.Context, t *swarmv1.Task) (extension.Readines
 		time.AfterFunc(e.randomDelay(most), func() { e.finish(t) })
 	}
 	e.rules.onStart(e, t)
-	e.rules.storage.onStart(e.node, t)
 	if hasListener(t) {
 		return e.awaitPort(ctx, t)
 	}
@@ -341,6 +344,7 @@ func describe(id string) *swarmv1.NodeDescription {
 		Engine: &swarmv1.EngineDescription{EngineVersion: "27.0.0", Plugins: []*swarmv1.PluginDescription{
 			{Type: "Engine API", Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
 			{Type: "Service label", Name: skeplabel.Run}, {Type: "Volume moves", Name: "skep"},
+			{Type: "Task socket", Name: skeplabel.SocketCluster},
 		}},
 	}
 }

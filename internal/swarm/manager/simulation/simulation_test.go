@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"bufio"
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -23,6 +24,8 @@ var (
 	withVolumes = flag.Bool("volumes", true, "with -seed: whether services have volumes")
 	combined    = flag.Bool("combined", true, "with -seed or -lives: whether services draw all labels and settings")
 	newLives    = flag.Uint64("lives", 0, "live this many new lives, and none of those in testdata")
+	onlyVolumes = flag.Bool("only-volumes", false, "with -lives: all lives have volumes, instead of a third")
+	firstSeed   = flag.Uint64("first", 0, "with -lives: the seed of the first life")
 )
 
 // maxViolations limits how many failures are reported.
@@ -59,7 +62,7 @@ func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 		savedLives(t, "seeds-combined", life{combined: true}),
 		savedLives(t, "seeds-combined-with-volumes", life{volumes: true, combined: true}),
 	)
-	first, count := longtest.Seed(), uint64(50)
+	first, count := cmp.Or(*firstSeed, longtest.Seed()), uint64(50)
 	if longtest.Enabled() {
 		count = 10_000
 	}
@@ -68,7 +71,11 @@ func TestSwarm_keepsInvariantsAndConverges(t *testing.T) {
 	}
 	for i := range count {
 		seed := first + i
-		lives = append(lives, life{seed, seed%3 == 0, *combined && seed%6 != 0})
+		l := life{seed, seed%3 == 0, *combined && seed%6 != 0}
+		if *onlyVolumes {
+			l = life{seed, true, *combined && seed%2 != 0}
+		}
+		lives = append(lives, l)
 	}
 	failures, counts := 0, map[string]int{}
 	for _, l := range lives {
@@ -99,7 +106,8 @@ func checkCoverage(t *testing.T, counts map[string]int) {
 	}
 	usual := []string{
 		"moves finished", "runs by the clock", "tasks that wait for a service", "tasks that wait for a release",
-		"tasks that made room for their successor",
+		"tasks that made room for their successor", readerStarts, firstStarts, refusedStarts,
+		"prunes", "restores", "adopted copies",
 	}
 	for _, what := range usual {
 		if counts[what] == 0 && *combined {

@@ -49,8 +49,9 @@ type simulatedSwarm struct {
 
 	hasVolumes bool // users create services with volumes
 	storage    *storage
-	volumes    []string // names, in the order of their creation
-	commands   int      // of skep volume, so far
+	volumes    []string    // names, in the order of their creation
+	backup     *store.View // nil before the first one
+	commands   int         // of skep volume, so far
 }
 
 func newRNG(seed uint64, what string) *rand.Rand {

@@ -161,7 +161,9 @@ func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []str
 		r.counts["tasks that made room for their successor"]++
 		return nil
 	}
-	isUnshared := func(m mount) bool { return isSoleWriter(s.GetSpec(), m) || m.writes && tasks.IsGlobal(s) }
+	isUnshared := func(m mount) bool {
+		return isSoleWriter(s.GetSpec(), m) || m.writes && tasks.IsGlobal(s) || isSoleWriter(s.GetPreviousSpec(), m)
+	}
 	if slices.ContainsFunc(mountsOf(t), isUnshared) {
 		return nil
 	}

@@ -23,6 +23,8 @@ func (w *simulatedSwarm) volumeEvents() []event {
 		{5, w.createWithVolumes}, {2, w.createAgain}, {2, w.scaleToZeroAndBack}, {3, w.changeConstraints},
 		{1, w.changePolicy}, {4, w.moveVolume}, {12, w.disturbMove}, {1, w.cancelMove}, {3, w.drainHolder},
 		{2, w.giveUp}, {2, w.useCopy}, {2, w.loseHolder}, {2, w.rejoin}, {1, w.fillDisk}, {4, w.repair},
+		{3, w.createReader}, {3, w.scaleAcrossOne}, {2, w.prune}, {1, w.removeByName}, {1, w.removeOnEngine},
+		{2, w.unmount}, {3, w.backUp}, {1, w.restore}, {3, w.storage.stopWriters},
 	}
 }
 
@@ -44,7 +46,7 @@ func (w *simulatedSwarm) createWithVolumes() {
 	}
 	if r := spec.GetReplicated(); r != nil {
 		r.Replicas = 1
-		if perSlot {
+		if perSlot || w.rng.IntN(5) == 0 {
 			r.Replicas += uint64(w.rng.IntN(minNodes))
 		}
 	} else if job := spec.GetReplicatedJob(); job != nil {
@@ -68,6 +70,37 @@ func (w *simulatedSwarm) createWithVolumes() {
 	w.create(spec)
 }
 
+// createReader creates a service or a job that reads one or two volumes, as a backup does.
+func (w *simulatedSwarm) createReader() {
+	if w.log.committedStore.View().Services.Len() > maxServices || len(w.volumes) == 0 {
+		return
+	}
+	name := serviceName(w.services)
+	w.services++
+	spec := w.spec(name)
+	for wantsJob := w.rng.IntN(2) == 0; wantsJob && spec.GetReplicatedJob() == nil; {
+		spec = w.spec(name)
+	}
+	c := spec.Task.GetContainer()
+	for _, volume := range slices.Compact([]string{pick(w, w.volumes...), pick(w, w.volumes...)}) {
+		c.Mounts = append(c.Mounts, &swarmv1.Mount{
+			Type: swarmv1.Mount_VOLUME, Source: volume, Target: "/" + volume, Readonly: true,
+		})
+	}
+	w.create(spec)
+}
+
+// scaleAcrossOne gives a service with one replica several, and any other service one.
+func (w *simulatedSwarm) scaleAcrossOne() {
+	w.changeService(w.serviceWithVolumes(), "scale", func(s *swarmv1.ServiceSpec) {
+		if r := s.GetReplicated(); r.GetReplicas() == 1 {
+			r.Replicas = pick[uint64](w, 2, 3, 4)
+		} else if r != nil {
+			r.Replicas = 1
+		}
+	})
+}
+
 // isOrdinary reports whether a service is replicated, and has an image that works.
 func isOrdinary(s *swarmv1.ServiceSpec) bool {
 	return s.GetReplicated() != nil && strings.HasPrefix(s.GetTask().GetContainer().GetImage(), lasting)
@@ -88,7 +121,7 @@ func (w *simulatedSwarm) newVolume(name string, perSlot bool) (source string) {
 		w.storage.mu.Unlock()
 		for _, i := range w.rng.Perm(len(w.nodes))[:pick(w, 0, 0, 0, 0, 0, 0, 1, 1, 2)] {
 			if w.isUp(w.nodes[i]) {
-				w.storage.fill(w.nodes[i].id, name)
+				w.storage.fill(w.nodes[i].id, name, pick(w, "", "", "compose"))
 			}
 		}
 	}
@@ -319,7 +352,9 @@ func (w *simulatedSwarm) drainHolder() {
 }
 
 // isStuck reports whether the writers of a volume probably wait for a user.
-func (w *simulatedSwarm) isStuck(r *localvolume.Record) bool { return r.Move == nil && !w.canMove(r) }
+func (w *simulatedSwarm) isStuck(r *localvolume.Record) bool {
+	return r.Move == nil && (!w.canMove(r) || r.State != localvolume.Placed)
+}
 
 func (w *simulatedSwarm) giveUp() {
 	r := w.record(w.isStuck)
@@ -327,12 +362,7 @@ func (w *simulatedSwarm) giveUp() {
 		return
 	}
 	w.command("give up "+r.Name, func(tx *store.Tx) (func(), error) {
-		before := volumes.Get(tx.View, r.Name)
-		err := volumes.GiveUp(tx, r.Name, time.Now())
-		if err != nil || before.State == localvolume.GivenUp {
-			return nil, err
-		}
-		return func() { w.storage.decide(before); w.storage.counts["give-ups"]++ }, nil
+		return func() { w.storage.onGiveUp(r.Name) }, volumes.GiveUp(tx, r.Name, time.Now())
 	})
 }
 
@@ -342,13 +372,11 @@ func (w *simulatedSwarm) useCopy() {
 		return
 	}
 	node := pick(w, w.storage.holders(r.Name)...)
+	leader, _ := w.log.leading()
+	found, _ := leader.engines.Inspect(context.Background(), node, r.Name) // the command also works without an answer
 	w.command(fmt.Sprintf("use %s on %s", r.Name, node), func(tx *store.Tx) (func(), error) {
-		before := volumes.Get(tx.View, r.Name)
-		if before == nil || (before.State == localvolume.Placed && before.Node.ID == node) {
-			return nil, nil
-		}
-		effect := func() { w.storage.choose(before, node); w.storage.counts["uses of another copy"]++ }
-		return effect, volumes.Use(tx, r.Name, node, time.Now())
+		effect := func() { w.storage.settle(r.Name, node); w.storage.counts["uses of a copy"]++ }
+		return effect, volumes.Use(tx, r.Name, node, found, time.Now())
 	})
 }
 

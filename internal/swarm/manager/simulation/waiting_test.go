@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -55,6 +56,9 @@ func (w *simulatedSwarm) unfinishedVolumes(view *store.View) string {
 		}
 	}
 	for t := range view.Tasks.All() {
+		if w.isStray(t) {
+			return "rule 2: " + taskName(t) + " goes on running at a former home"
+		}
 		if waitsWithVolumes(t) && !w.hasTrueReason(view, t) {
 			return fmt.Sprintf("%s waits without a true reason: %q", taskName(t), t.GetStatus().GetErr())
 		}
@@ -70,29 +74,40 @@ var (
 	onUnfitNode  = regexp.MustCompile(`^waits for the volume (\S+) on (\S+), which (.*)`)
 	onFullNode   = regexp.MustCompile(`^no suitable node .* on (\S+), which has the data of this replica`)
 	onManyNodes  = regexp.MustCompile(`^waits for the volume (\S+), which has data on`)
-	onOtherNodes = regexp.MustCompile(`volume (\S+), which is on (\S+), while the volume (\S+) is on (\S+);`)
-	givenUp      = regexp.MustCompile(`^waits for the volume (\S+), which was given up, and every suitable node`)
+	vanished     = regexp.MustCompile(`^waits for the volume (\S+), which has vanished from`)
+	lacking      = regexp.MustCompile(`^waits for the volume (\S+), which (every suitable node|the home of .*) lacks`)
+	besideWriter = regexp.MustCompile(`^waits for the volume (\S+), to which the container (\S+) on (\S+) writes`)
+	apart        = regexp.MustCompile(`^lacks the volume (\S+): that is on (\S+);`)
+	givenUp      = regexp.MustCompile(`^waits for the volume (\S+), which was given up, and (every|the home of the volume) (\S+)`)
 )
 
 // hasTrueReason reports whether the disks and nodes bear out the reason that a waiting task shows.
 func (w *simulatedSwarm) hasTrueReason(view *store.View, t *swarmv1.Task) bool {
 	reason := t.GetStatus().GetErr()
 	if m := onUnfitNode.FindStringSubmatch(reason); m != nil {
-		n := nodeNamed(view, m[2])
-		return w.hasDataFor(view, t, m[1], n) && w.cannotRunOn(view, t, n, m[3])
+		return w.mayBeHome(m[1], m[2]) && w.cannotRunOn(view, t, nodeNamed(view, m[2]), m[3])
 	}
 	if m := onFullNode.FindStringSubmatch(reason); m != nil {
 		return !hasRoom(view, t, nodeNamed(view, m[1]))
 	}
 	if m := onManyNodes.FindStringSubmatch(reason); m != nil {
-		return len(w.storage.holders(m[1])) > 1
+		return len(w.storage.holders(m[1])) > 1 || w.homeOf(m[1]).disturbed
 	}
-	if m := onOtherNodes.FindStringSubmatch(reason); m != nil {
-		first, second := nodeNamed(view, m[2]), nodeNamed(view, m[4])
-		return first != second && w.hasDataFor(view, t, m[1], first) && w.hasDataFor(view, t, m[3], second)
+	if m := vanished.FindStringSubmatch(reason); m != nil {
+		r := volumes.Get(view, m[1])
+		return w.lacksToken(view, r.Node.ID, m[1]) || view.Nodes.Get(r.Node.ID) == nil
 	}
-	if givenUp.MatchString(reason) {
-		return w.fitsOnlyBesideCopies(view, t)
+	if m := lacking.FindStringSubmatch(reason); m != nil {
+		return slices.ContainsFunc(w.nodes, func(n *node) bool { return w.copyOn(n.id, m[1]).data == nil })
+	}
+	if m := besideWriter.FindStringSubmatch(reason); m != nil {
+		return w.copyOn(m[3], m[1]).writer == m[2]
+	}
+	if m := givenUp.FindStringSubmatch(reason); m != nil {
+		if m[2] == "every" {
+			return w.fitsOnlyBesideCopies(view, t)
+		}
+		return slices.Contains(w.storage.holders(m[1]), w.homeOf(m[3]).node)
 	}
 	if strings.HasPrefix(reason, "no suitable node") {
 		nodes := slices.Collect(view.Nodes.All())
@@ -110,17 +125,34 @@ func nodeNamed(view *store.View, hostname string) *swarmv1.Node {
 	return nil
 }
 
-// hasDataFor reports whether a node has the data that a task must find in a volume, or will get that from a
-// task that it has.
-func (w *simulatedSwarm) hasDataFor(view *store.View, t *swarmv1.Task, volume string, n *swarmv1.Node) bool {
-	s := w.storage
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	d := s.disks[n.GetId()]
-	if d == nil || (!d.has(volume) && len(volumes.Occupants(view, n.GetId(), volume)) == 0) {
-		return false
-	}
-	return s.history(volume).accepts(t.GetServiceAnnotations().GetName(), d.volumes[volume])
+func (w *simulatedSwarm) homeOf(volume string) home {
+	w.storage.mu.Lock()
+	defer w.storage.mu.Unlock()
+	return *w.storage.home(volume)
+}
+
+func (w *simulatedSwarm) copyOn(node, volume string) volumeCopy {
+	w.storage.mu.Lock()
+	defer w.storage.mu.Unlock()
+	return w.storage.copyOn(node, volume)
+}
+
+// mayBeHome reports whether a volume has no other home than the machine of a node. A hostname is the ID of a machine's
+// first node.
+func (w *simulatedSwarm) mayBeHome(volume, node string) bool {
+	w.storage.mu.Lock()
+	defer w.storage.mu.Unlock()
+	return w.storage.home(volume).node == "" || w.storage.isHome(node, volume)
+}
+
+// isStray reports whether a task that was bound to the home of a volume runs elsewhere.
+func (w *simulatedSwarm) isStray(t *swarmv1.Task) bool {
+	w.storage.mu.Lock()
+	a := w.storage.assignments[t.GetId()]
+	w.storage.mu.Unlock()
+	return tasks.Running(t) && tasks.Wanted(t) && slices.ContainsFunc(mountsOf(t), func(m mount) bool {
+		return a.promises[m.volume].bound && !w.mayBeHome(m.volume, t.GetNodeId())
+	})
 }
 
 // cannotRunOn reports whether problem truly keeps a task from the node with its volume, and the volume from
@@ -129,9 +161,14 @@ func (w *simulatedSwarm) cannotRunOn(view *store.View, t *swarmv1.Task, n *swarm
 	if strings.HasPrefix(problem, "cannot run the task") {
 		return !hasRoom(view, t, n)
 	}
-	if rest, ok := strings.CutPrefix(problem, "has an older copy of the given-up volume "); ok {
-		other, _, _ := strings.Cut(rest, ";")
-		return slices.Contains(w.storage.holders(other), n.GetId())
+	if m := apart.FindStringSubmatch(problem); m != nil {
+		return nodeNamed(view, m[2]) != n && w.mayBeHome(m[1], m[2])
+	}
+	if strings.HasPrefix(problem, "was removed") {
+		return n == nil
+	}
+	if strings.HasPrefix(problem, "is down, and a new node") {
+		return slices.ContainsFunc(mountsOf(t), func(m mount) bool { return w.lacksToken(view, n.GetId(), m.volume) })
 	}
 	if !strings.HasPrefix(problem, "does not meet the constraints") || meetsConstraints(t, n) {
 		return false
@@ -154,8 +191,7 @@ func (w *simulatedSwarm) cannotRunOn(view *store.View, t *swarmv1.Task, n *swarm
 func isShared(view *store.View, t *swarmv1.Task) bool {
 	users := volumes.Users(view)
 	return slices.ContainsFunc(mountsOf(t), func(m mount) bool {
-		r := volumes.Get(view, m.volume)
-		return len(users[m.volume]) > 1 || (r != nil && r.SeparateCopy(t.GetServiceAnnotations().GetName()) != nil)
+		return len(users[m.volume]) > 1
 	})
 }
 
@@ -192,18 +228,20 @@ func meetsConstraints(t *swarmv1.Task, n *swarmv1.Node) bool {
 	return set.Match(n)
 }
 
-// isDisplaced reports whether a task has to stop for the move of a volume, or because a rollback to one replica finds it
-// on another copy than the recorded one, or because it is the only replica left on an ambiguous volume.
+// lacksToken reports whether the copy on a node cannot show that it is the recorded one.
+func (w *simulatedSwarm) lacksToken(view *store.View, node, volume string) bool {
+	r := volumes.Get(view, volume)
+	return r != nil && (r.Token == "" || w.copyOn(node, volume).token != r.Token)
+}
+
+// isDisplaced reports whether a task may have to stop for the move of a volume, or because its home has changed.
 func isDisplaced(view *store.View, t *swarmv1.Task) bool {
-	s := view.Services.Get(t.GetServiceId())
 	return slices.ContainsFunc(mountsOf(t), func(m mount) bool {
 		r := volumes.Get(view, m.volume)
-		if c := r.CopyOn(t.GetNodeId()); c != nil && c.Rival && tasks.RolledBack(s) && isSoleWriter(s.GetSpec(), m) {
-			return true
+		if r == nil {
+			return false
 		}
-		if r != nil && r.State == localvolume.Ambiguous && isSoleWriter(s.GetSpec(), m) {
-			return true
-		}
-		return r != nil && r.Move != nil && r.Move.Phase != localvolume.Checking
+		_, wasBound := extension.NotesOf(t).Homes.Of(m.volume)
+		return (wasBound && r.Node.ID != t.GetNodeId()) || (r.Move != nil && r.Move.Phase != localvolume.Checking)
 	})
 }
