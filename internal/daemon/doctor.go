@@ -17,7 +17,8 @@ import (
 
 func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 	cfg := doctor.Config{
-		Node: d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
+		Volumes: d.cfg.Node.Volumes,
+		Node:    d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
 		Dial:   new(net.Dialer).DialContext,
 		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
 

@@ -3,6 +3,7 @@
 package volumes_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -60,6 +61,19 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 			}
 		}
 	})
+	step(t, "a directory that is made again while its task runs", func(t *testing.T) {
+		disk, point := t.TempDir(), t.TempDir()
+		must(t, os.MkdirAll(disk+"/db/rows", 0o755))
+		s.shellOn(t, s.n3, `mount --bind "$1" "$2"`, disk, point)
+		dir := point + "/db"
+		s.create(t, "files", dir+",type=bind", "--label", "skep.volume-policy=wait")
+		s.running(t, "files.1")
+		must(t, errors.Join(os.Rename(disk+"/db", disk+"/old"), os.Mkdir(disk+"/db", 0o755)))
+		s.update(t, "files", "--force")
+		eventually(t, func() error {
+			return contains(s.docker(t, "service", "ps", "--no-trunc", "files"), "skep volume give-up "+dir)
+		})
+	})
 	step(t, "a volume that is removed and made again at once", func(t *testing.T) {
 		s.update(t, "db", "--replicas", "0")
 		eventually(t, func() error {
@@ -75,4 +89,32 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 		s.skepVolume(t, "use", "data", "n2")
 		s.wantOn(t, "db.1", s.n2)
 	})
+}
+
+func TestNotices_sayWhichDataATaskDoesNotKeep(t *testing.T) {
+	t.Parallel()
+	s, dir := newSwarm(t, "worker"), t.TempDir()
+	file := filepath.Join(t.TempDir(), "config")
+	must(t, os.WriteFile(file, nil, 0o644))
+	s.create(t, "web", dir+",type=bind", "--mount", "type=bind,dst=/config,src="+file, "--constraint", "node.hostname==n2")
+	s.wantOn(t, "web.1", s.n2)
+	if got := s.reasons("web"); got != "" {
+		t.Errorf("the first task says %q", got)
+	}
+	s.update(t, "web", "--constraint-rm", "node.hostname==n2", "--constraint-add", "node.hostname==n1")
+	s.waitForReason(t, "web", "has left "+dir+" behind on n2")
+
+	base := s.dockerAt(t, s.n1.Host(), "create", image, "tiny", "sleep")
+	s.dockerAt(t, s.n1.Host(), "commit", "-c", "VOLUME /data/db", base, "declares:1")
+	s.docker(t, createArgs("db", "data", "--constraint", "node.hostname==n1", "declares:1")...)
+	old := s.running(t, "db.1")
+	s.n1.daemon.Stop(t)
+	s.startDaemon(t, s.n1)
+	s.waitForReason(t, "db", "files in /data/db end with this task", "--mount-add src=NAME,dst=/data/db")
+
+	s.update(t, "db", "--mount-add", "dst=/data/db")
+	s.waitForReplacement(t, "db.1", old)
+	if got := s.reasons("db"); got != "" {
+		t.Errorf("with a mount, the task says %q", got)
+	}
 }

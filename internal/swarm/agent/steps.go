@@ -229,8 +229,8 @@ func (w *worker) advanceState(c *taskState, state swarmv1.TaskState, message str
 
 func (w *worker) setStatus(c *taskState, state swarmv1.TaskState, message string, r stepResult) {
 	s := &swarmv1.TaskStatus{Timestamp: timestamppb.Now(), State: state, Message: message, PortStatus: r.ports}
-	if r.err == nil && c.imageNotice != "" {
-		r.err = errors.New(c.imageNotice)
+	if r.err == nil && c.notice != "" {
+		r.err = errors.New(c.notice)
 	}
 	if r.err != nil {
 		s.Err = strings.ToValidUTF8(r.err.Error(), "\uFFFD")
@@ -267,6 +267,7 @@ func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.T
 		return readiness, retry(ctx, w.logRetries("remove", t, func(error) bool { return false }),
 			func() error { return w.exec.Remove(ctx, filled) })
 	case stepWait:
+		w.addMissingNotice(ctx, c, filled)
 		err = retry(ctx, isPermanent, func() error { return w.exec.Wait(ctx, filled) })
 	case stepStart:
 		if err == nil {
@@ -332,14 +333,32 @@ func (w *worker) prepareTask(ctx context.Context, c *taskState, t *swarmv1.Task)
 	var notice string
 	err = retry(ctx, isPermanent, func() (err error) {
 		if err = w.exec.Prepare(ctx, t, files); err == nil {
-			notice, err = w.exec.ImageNotice(ctx, t)
+			notice, err = w.exec.Notice(ctx, t)
 		}
 		return err
 	})
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c.imageNotice = notice
+	c.notice = notice
 	return err
+}
+
+// addMissingNotice is for a running task that an earlier release has prepared. Its user must learn of a risk to its data
+// before the task is replaced.
+func (w *worker) addMissingNotice(ctx context.Context, c *taskState, t *swarmv1.Task) {
+	w.mu.Lock()
+	isKnown := c.prepared
+	w.mu.Unlock()
+	if isKnown {
+		return
+	}
+	notice, err := w.exec.Notice(ctx, t)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err == nil && notice != "" && ctx.Err() == nil {
+		c.notice = notice
+		w.setWaitReason(c, "")
+	}
 }
 
 // expandTemplates returns the task with its templates expanded. If a template is invalid, it

@@ -55,8 +55,8 @@ type taskState struct {
 	reassigned *swarmv1.Task       // assigned again while it was being removed
 	saved      *swarmv1.Task       // as in the task database
 	cancel     context.CancelFunc  // cancels activeStep
-	// imageNotice is the error of each status that has no other; see [executor.Executor.ImageNotice].
-	imageNotice string
+	// notice is the error of each status that has no other; see [executor.Executor.Notice].
+	notice string
 
 	activeStep               step
 	unassigned, managerEnded bool // see taskProgress
@@ -115,7 +115,7 @@ func (w *worker) restore() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, t := range w.db.tasks {
-		w.tasks[t.GetId()] = &taskState{task: t, saved: t, status: t.GetStatus(), imageNotice: extension.ImageNoticeOf(t.GetStatus())}
+		w.tasks[t.GetId()] = &taskState{task: t, saved: t, status: t.GetStatus(), notice: extension.NoticeOf(t.GetStatus())}
 	}
 	w.node, w.savedNode = w.db.node, w.db.node
 	w.db.tasks = nil
@@ -284,7 +284,7 @@ func (w *worker) upsertTask(t *swarmv1.Task) *taskState {
 	ended := t.GetStatus().GetState() > swarmv1.TaskState_RUNNING
 	switch {
 	case c == nil:
-		c = &taskState{status: t.GetStatus(), managerEnded: ended, imageNotice: extension.ImageNoticeOf(t.GetStatus())}
+		c = &taskState{status: t.GetStatus(), managerEnded: ended, notice: extension.NoticeOf(t.GetStatus())}
 		w.tasks[t.GetId()] = c
 	case c.unassigned:
 		c.reassigned = t

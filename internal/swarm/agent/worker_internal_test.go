@@ -109,7 +109,7 @@ func (m *faultyEngine) Prepare(ctx context.Context, t *swarmv1.Task, _ []executo
 	})
 }
 
-func (m *faultyEngine) ImageNotice(context.Context, *swarmv1.Task) (string, error) { return "", nil }
+func (m *faultyEngine) Notice(context.Context, *swarmv1.Task) (string, error) { return "", nil }
 
 func (m *faultyEngine) ForeignWriter(context.Context, *swarmv1.Task) (*executor.Writer, error) {
 	return nil, nil

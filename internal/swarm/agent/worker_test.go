@@ -154,7 +154,7 @@ func (h hookedEngine) Prepare(ctx context.Context, t *swarmv1.Task, files []exec
 // engineWithNotice has the same notice for the image of each task.
 type engineWithNotice struct{ *sim.Executor }
 
-func (engineWithNotice) ImageNotice(context.Context, *swarmv1.Task) (string, error) {
+func (engineWithNotice) Notice(context.Context, *swarmv1.Task) (string, error) {
 	return extension.LocalImageNotice("no route to host"), nil
 }
 
@@ -163,9 +163,22 @@ func TestAgent_showsTheNoticeAboutAnImageUntilTheTaskFails(t *testing.T) {
 	b, engine := newFakeManager(t), engineWithNotice{sim.New(sim.Timing{})}
 	b.runAgent(t, "n1", "", engine)
 	b.change("n1", func(w *fakeNode) { w.assign(newTask("a")) })
-	b.waitFor(t, "n1", func(w *fakeNode) bool { return allRun(w) && extension.ImageNoticeOf(w.tasks["a"].GetStatus()) != "" })
+	b.waitFor(t, "n1", func(w *fakeNode) bool { return allRun(w) && extension.NoticeOf(w.tasks["a"].GetStatus()) != "" })
 	engine.End("a", &executor.ExitError{Code: 3})
 	b.waitFor(t, "n1", func(w *fakeNode) bool { return w.tasks["a"].GetStatus().GetErr() == "task: non-zero exit (3)" })
+}
+
+func TestAgent_addsTheNoticeToATaskThatRanBeforeIt(t *testing.T) {
+	t.Parallel()
+	b, engine, task := newFakeManager(t), engineWithNotice{sim.New(sim.Timing{})}, newTask("a")
+	prepareErr := engine.Prepare(t.Context(), task, nil)
+	if _, err := engine.Start(t.Context(), task); err != nil || prepareErr != nil {
+		t.Fatal(prepareErr, err)
+	}
+	task.Status.State = swarmv1.TaskState_RUNNING
+	b.change("n1", func(w *fakeNode) { w.assign(task) })
+	b.runAgent(t, "n1", "", engine)
+	b.waitFor(t, "n1", func(w *fakeNode) bool { return allRun(w) && extension.NoticeOf(w.tasks["a"].GetStatus()) != "" })
 }
 
 func TestAgent_runsTasksOnAFullDisk(t *testing.T) {

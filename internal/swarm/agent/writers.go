@@ -100,7 +100,7 @@ func (w *worker) delayStart(c *taskState) bool {
 			continue
 		}
 		v.waiting[c] = true
-		if c.status.GetErr() == "" || extension.ImageNoticeOf(c.status) != "" {
+		if c.status.GetErr() == "" || extension.NoticeOf(c.status) != "" {
 			event := "an earlier task has stopped writing to the volume " + key.source
 			w.setWaitReason(c, extension.VolumeBusyMessage(event))
 		}
@@ -174,7 +174,7 @@ func (w *worker) dataMounts(t *swarmv1.Task) (mounts []*swarmv1.Mount) {
 
 // setWaitReason shows why a task does not start yet, or with "" that it no longer waits.
 func (w *worker) setWaitReason(c *taskState, why string) {
-	if extension.SameText(c.status, &swarmv1.TaskStatus{Message: c.status.GetMessage(), Err: cmp.Or(why, c.imageNotice)}) {
+	if extension.SameText(c.status, &swarmv1.TaskStatus{Message: c.status.GetMessage(), Err: cmp.Or(why, c.notice)}) {
 		return
 	}
 	var r stepResult

@@ -88,7 +88,7 @@ func whyUnmovable(v *volumestatus.Volume) string {
 		return v.Name + " is being moved to " + v.Move.To.String() + " already."
 	case v.State != localvolume.Placed || v.Current == nil:
 		return v.Name + " has no current copy to move: it is " + string(v.State) + "."
-	case v.Current.Node.Down:
+	case v.Current.Node.Down, v.Current.Node.Removed:
 		return "The data of " + v.Name + " is on " + v.Current.Node.String() + ", which is down."
 	case len(v.Current.Containers) > 0:
 		return v.Name + " is in use. Stop these containers first: " + list(v.Current.Containers) + "."
@@ -120,7 +120,7 @@ func (t *target) writersOf(ctx context.Context, v *volumestatus.Volume) ([]swarm
 		stored := storedService(s.ID, s.Spec)
 		mounts := localvolume.MountsOfSlot(stored, localvolume.FirstSlot(stored))
 		if i := slices.IndexFunc(mounts, func(m localvolume.Mount) bool { return m.Name == v.Name }); i >= 0 {
-			return !mounts[i].SoleWriter()
+			return !mounts[i].WritesAtHome()
 		}
 		return localvolume.OwnVolume(stored) == "" // it is the volume of another slot
 	}), err

@@ -163,7 +163,8 @@ func pauseNode(ctx context.Context, t *target) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if awaited, _ := volumesOn(t.view, seen, services.Items); len(awaited) > 0 {
+	movable, fixed, _ := volumesOn(t.view, seen, services.Items)
+	if awaited := slices.Concat(movable, fixed); len(awaited) > 0 {
 		p.Warn = []string{"If replicas with these volumes fail or are updated, they wait until " + seen.Name +
 			" is active again: " + list(awaited) + "." + leaveNote}
 	}
@@ -204,7 +205,7 @@ func removeNode(ctx context.Context, t *target) (*plan, error) {
 	}
 	if names := currentVolumes(t.view, n.ID); len(names) > 0 {
 		p.Warn = append(p.Warn, "The data of the "+choose(len(names), "volume ", "volumes ")+list(names)+
-			" is given up: replicas start with empty volumes on other nodes. No file on "+seen.Name+" is deleted.")
+			" stays on "+seen.Name+". Replicas wait until it joins again, or until you run skep volume give-up."+leaveNote)
 	}
 	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
 		_, err := t.api.NodeRemove(ctx, n.ID, client.NodeRemoveOptions{Force: form.Get("force") != ""})

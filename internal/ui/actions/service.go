@@ -135,7 +135,7 @@ func restartService(ctx context.Context, t *target) (*plan, error) {
 	}
 	p := &plan{Title: "Restart " + s.Spec.Name, Button: "Restart", State: fingerprint(s.Spec), home: "/services/" + s.ID}
 	where := "New tasks may start on other nodes, where there is most room."
-	if len(awaitedVolumes(t.view, s)) > 0 {
+	if len(boundMounts(t.view, storedService(s.ID, s.Spec), 1)) > 0 {
 		where = "New tasks start where their volumes are."
 	}
 	p.Effects = append(pace(t.view, s, s.Spec.UpdateConfig, "restart"), where+" All else stays as it is.")

@@ -26,46 +26,50 @@ func hasOwnVolume(view *model.View, s *swarm.Service) bool {
 	return view.TracksVolumes && localvolume.UnsharedVolume(storedService(s.ID, s.Spec)) != ""
 }
 
-// awaitedVolumes returns the volumes of a service, as its spec names them, that its replicas do not start without.
-func awaitedVolumes(view *model.View, s *swarm.Service) []string {
-	if !view.TracksVolumes {
+// boundMounts returns the volumes and directories that the task in a slot does not start without.
+func boundMounts(view *model.View, s *swarmv1.Service, slot int) []localvolume.Mount {
+	if !view.TracksVolumes || !(localvolume.Settings{}).Waits(s) {
 		return nil
 	}
-	var names []string
-	for _, m := range containerOf(&s.Spec).Mounts {
-		spec := s.Spec
-		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{m}}
-		only := storedService(s.ID, spec)
-		if localvolume.OwnVolume(only) != "" && (localvolume.Settings{}).Waits(only) && !slices.Contains(names, m.Source) {
-			names = append(names, m.Source)
-		}
-	}
-	return names
+	return slices.DeleteFunc(localvolume.MountsOfSlot(s, uint64(slot)), func(m localvolume.Mount) bool {
+		isListed := slices.ContainsFunc(view.Volumes, func(v *model.Volume) bool { return v.Name == m.Name })
+		return !m.Bound || (!m.NeedsHome && !isListed)
+	})
 }
 
-// volumesOn returns the volumes of the services with tasks on a node, each as "VOLUME of SERVICE": those that
-// replicas wait for, and those that they leave behind.
-func volumesOn(view *model.View, n *model.Node, services []swarm.Service) (awaited, left []string) {
-	for i := range services {
-		s := &services[i]
-		if tasksOn(n, s.ID) == 0 || s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil {
+// volumesOn returns the volumes of the tasks on a node, each as "VOLUME of SERVICE": those that can move with their
+// tasks, those that tasks only wait for, and those that they leave behind.
+func volumesOn(view *model.View, n *model.Node, services []swarm.Service) (movable, fixed, left []string) {
+	for _, s := range services {
+		if s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil {
 			continue
 		}
-		own := awaitedVolumes(view, s)
-		for _, name := range volumesOf(&s.Spec) {
-			if slices.Contains(own, name) {
-				awaited = append(awaited, name+" of "+s.Spec.Name)
-			} else {
-				left = append(left, name+" of "+s.Spec.Name)
+		for _, m := range containerOf(&s.Spec).Mounts {
+			only := s.Spec
+			only.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{m}}
+			for _, t := range n.Tasks {
+				if t.Service == nil || t.Service.ID != s.ID || !t.Active() {
+					continue
+				}
+				switch bound := boundMounts(view, storedService(s.ID, only), t.Slot); {
+				case len(bound) == 0:
+					for _, name := range volumesOf(&only) {
+						left = append(left, name+" of "+s.Spec.Name)
+					}
+				case bound[0].Writes && m.Type == mount.TypeVolume:
+					movable = append(movable, m.Source+" of "+s.Spec.Name)
+				default:
+					fixed = append(fixed, m.Source+" of "+s.Spec.Name)
+				}
 			}
 		}
 	}
-	return awaited, left
+	return slices.Compact(movable), slices.Compact(fixed), slices.Compact(left)
 }
 
 // drainedVolumes says what a drain means for the volumes on a node.
 func drainedVolumes(view *model.View, n *model.Node, services []swarm.Service) (warn []string) {
-	awaited, left := volumesOn(view, n, services)
+	awaited, fixed, left := volumesOn(view, n, services)
 	switch {
 	case len(awaited) == 0:
 	case n.Skep && n.Health() == model.Healthy:
@@ -75,6 +79,10 @@ func drainedVolumes(view *model.View, n *model.Node, services []swarm.Service) (
 	default:
 		warn = append(warn, "Volumes cannot be copied from "+n.Name+", so their replicas wait for it: "+
 			list(awaited)+"."+leaveNote)
+	}
+	if len(fixed) > 0 {
+		warn = append(warn, "Directories do not move, and readers take no volume along. These tasks wait while their "+
+			"data is on "+n.Name+": "+list(fixed)+".")
 	}
 	if len(left) > 0 {
 		warn = append(warn, "Volumes stay behind, and tasks on other nodes begin with what is there: "+list(left)+".")

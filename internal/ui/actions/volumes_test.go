@@ -30,9 +30,9 @@ func TestDialogs_sayWhatHappensToTheDataOfReplicas(t *testing.T) {
 	wantDialogs(t, tracked(t, nil), map[string][]string{
 		"node/node2/drain":     {"during the copy: data of db.", "--volume-move-limit", "what is there: uploads of web."},
 		"node/node2/pause":     {"wait until n2 is active again: data of db."},
-		"node/node2/remove":    {"The data of the volume data is given up"},
+		"node/node2/remove":    {"The data of the volume data stays on n2. Replicas wait"},
 		"service/db1/restart":  {"It stops before its successor starts", "start where their volumes are"},
-		"service/web1/restart": {"Each new task starts before", "may start on other nodes"},
+		"service/web1/restart": {"Each new task starts before", "start where their volumes are"},
 	})
 }
 
@@ -48,4 +48,19 @@ func TestDrain_knowsTheLabelThatLeavesDataBehind(t *testing.T) {
 	w := p.get("/actions/node/node2/drain")
 	wantText(t, w, "what is there: uploads of web and data of db.")
 	wantNoText(t, w, "move along")
+}
+
+func TestDrain_knowsThatReadersAndFirstReplicasStayWithTheirData(t *testing.T) {
+	p := tracked(t, func(n2 *model.Node, db *swarm.Service) {
+		for _, task := range n2.Tasks {
+			task.Slot = 1
+		}
+		db.Spec.Labels = map[string]string{"skep.volume-policy": "wait"}
+		db.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{
+			{Type: mount.TypeVolume, Source: "data", ReadOnly: true}, {Type: mount.TypeBind, Source: "/srv"},
+		}
+	})
+	w := p.get("/actions/node/node2/drain")
+	wantText(t, w, "during the copy: uploads of web.")
+	wantText(t, w, "is on n2: data of db and /srv of db.")
 }

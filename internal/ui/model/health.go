@@ -41,13 +41,14 @@ func (t *Task) Running() bool { return t.Health() == Healthy }
 // Lost reports whether the task was running when its node went down. That remains its state in the API.
 func (t *Task) Lost() bool { return t.Running() && t.Node != nil && t.Node.Health() == Failed }
 
-// ImageNotice returns why the task has another image than expected, or "". The API shows that as its error.
-func (t *Task) ImageNotice() string {
-	if extension.IsImageNotice(t.Error) {
-		return t.Error
-	}
-	return ""
-}
+// HasNotice reports whether the task's error is only a notice.
+func (t *Task) HasNotice() bool { return extension.IsNotice(t.Error) }
+
+// HasImageNotice reports whether the task has another image than expected.
+func (t *Task) HasImageNotice() bool { return extension.IsImageNotice(t.Error) }
+
+// HasDataNotice reports whether the task has left data behind, or writes data that ends with it.
+func (t *Task) HasDataNotice() bool { return t.HasNotice() && len(extension.DataNotices(t.Error)) > 0 }
 
 // Failed reports whether the task's state is failed, rejected or orphaned, unless it is Stopped.
 func (t *Task) Failed() bool { return t.Health() == Failed }

@@ -142,7 +142,10 @@ func (s *Service) count() {
 		}
 		if t.Wanted() && t.Running() && !t.Lost() {
 			s.Running++
-			if t.ImageNotice() != "" {
+			if t.HasDataNotice() {
+				s.DataNotices++
+			}
+			if t.HasImageNotice() {
 				s.ImageNotices++
 			}
 		}
@@ -221,7 +224,7 @@ func slotProblem(s *Service, tasks []*taskState) problem {
 		t := &state.base
 		switch {
 		case t.Active() && !t.Running():
-			if t.Error != "" && t.ImageNotice() == "" {
+			if t.Error != "" && !t.HasNotice() {
 				return problem{reason: t.Error, pending: true}
 			}
 		case t.Failed():

@@ -108,7 +108,8 @@ type Service struct {
 	run         uint64 // the iteration of that run
 
 	History      History
-	ImageNotices int  // number of running tasks with an [Task.ImageNotice]
+	ImageNotices int  // number of running tasks with a notice about their image
+	DataNotices  int  // and about their data
 	usesIngress  bool // it publishes a port on all nodes
 	runsOnce     bool // its restart policy is none
 }

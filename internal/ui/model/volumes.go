@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -93,3 +94,6 @@ func (c *cluster) viewVolumes(u users) []*Volume {
 	}
 	return out
 }
+
+// IsDirectory reports whether the volume is a directory of a machine, which skep neither moves nor removes.
+func (v *Volume) IsDirectory() bool { return localvolume.IsDirectory(v.Name) }

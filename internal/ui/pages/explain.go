@@ -92,6 +92,9 @@ type reason struct{ Sentence, Message string }
 // otherImage explains the notice of a task about its image.
 const otherImage = "The node's own image is used, which may differ from the one that the service names."
 
+// dataAtRisk explains the notice of a task about its data.
+const dataAtRisk = "Some data does not pass from one task to the next."
+
 // why returns why a task is pending or failed, or a notice about it. Both texts are empty if nothing is wrong.
 func why(t *model.Task) reason {
 	switch {
@@ -99,11 +102,13 @@ func why(t *model.Task) reason {
 		return reason{Sentence: "Its node is down, so it is unknown whether the task still runs."}
 	case t.Stopped:
 		return reason{Sentence: "The task was stopped with Restart on this page."}
-	case t.ImageNotice() != "" && !t.Failed():
-		return reason{otherImage, t.ImageNotice()}
+	case t.HasDataNotice() && !t.Failed():
+		return reason{dataAtRisk, t.Error}
+	case t.HasImageNotice() && !t.Failed():
+		return reason{otherImage, t.Error}
 	case t.Running():
 		return reason{}
-	case t.Error != "" && t.ImageNotice() == "":
+	case t.Error != "" && !t.HasNotice():
 		return reasonOf(t.Error)
 	case t.Failed() && t.ExitCode != 0:
 		return reason{explainExit(t.ExitCode), t.Message}

@@ -251,6 +251,8 @@ func serviceState(s *model.Service) problem {
 		return p
 	}
 	switch {
+	case s.DataNotices > 0:
+		return problem{State: state{model.Healthy, "running"}, Reason: reason{Sentence: dataAtRisk}}
 	case s.ImageNotices > 0:
 		return problem{State: state{model.Healthy, "running"}, Reason: reason{Sentence: otherImage}}
 	case s.Running > 0:

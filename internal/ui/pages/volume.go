@@ -60,6 +60,10 @@ func volumeState(s *volumestatus.Volume) (state, string) {
 		return state{model.Inactive, string(s.State)}, ""
 	case s.Current != nil && s.Current.Node.Down:
 		return state{model.Failed, "node down"}, ""
+	case s.Current != nil && s.Current.Node.Removed:
+		return state{model.Failed, "node removed"}, "Let the machine join again, or run skep volume give-up " + s.Name
+	case s.Writer != "" && len(s.Services) > 0:
+		return state{model.Healthy, "current"}, "Services that write to it wait for the container " + s.Writer + "."
 	case s.LastMove != nil && s.LastMove.Error != "":
 		return state{model.Healthy, "current"}, fmt.Sprintf("The move to %s was undone: %s", s.LastMove.To, s.LastMove.Error)
 	}

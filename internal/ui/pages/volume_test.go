@@ -64,3 +64,27 @@ func TestProblems_beginWithReplicasThatWaitForTheirData(t *testing.T) {
 		t.Errorf("the first problem is %+v", p)
 	}
 }
+
+func TestVolumes_offerNoActionsForADirectory(t *testing.T) {
+	for name, want := range map[string]bool{"data": true, "/srv/db": false} {
+		v := shop(time.Now())
+		status := &volumestatus.Volume{Name: name, State: localvolume.Placed, Current: &volumestatus.Copy{}}
+		v.TracksVolumes, v.Volumes = true, []*model.Volume{{Name: name, Status: status}}
+		body := get(t, New(newFakeFeed(v), Options{}), "/volumes").Body.String()
+		if strings.Contains(body, "/actions/volume/") != want {
+			t.Errorf("%s:\n%s", name, body)
+		}
+	}
+}
+
+func TestPages_highlightTheDataNoticeOfARunningTask(t *testing.T) {
+	v := shop(time.Now())
+	s := v.Services[0]
+	s.Tasks[0].Error, s.DataNotices = extension.ImageVolumeNotice([]string{"/db"}), 1
+	for _, path := range []string{"/services", "/services/" + s.ID, "/tasks", "/tasks/" + s.Tasks[0].ID} {
+		body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
+		if !strings.Contains(body, dataAtRisk) || strings.Contains(body, "Why it does not run") {
+			t.Errorf("%s:\n%s", path, body)
+		}
+	}
+}

@@ -30,9 +30,9 @@ type Executor interface {
 	// Prepare creates everything that a task needs to start immediately: image, networks,
 	// volumes, files and container.
 	Prepare(ctx context.Context, task *swarmv1.Task, files []File) error
-	// ImageNotice returns what users must know about the image of a prepared task: that it is not the one
-	// that they expect, and why. It returns "" if it is.
-	ImageNotice(ctx context.Context, task *swarmv1.Task) (string, error)
+	// Notice returns what users must know about a prepared task: that its image is not the one that they expect,
+	// or that its data may be lost. It returns "" if there is nothing.
+	Notice(ctx context.Context, task *swarmv1.Task) (string, error)
 	// ForeignWriter returns a running container that writes to a named volume of a task, or to a directory that
 	// has its home here, and belongs to a task of another node ID, such as this machine's before it joined again.
 	// It returns nil if there is none.

@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -23,6 +24,7 @@ import (
 type Config struct {
 	Node    Node
 	Version string
+	Volumes localvolume.Settings
 	// Engine examines the node's engine until ctx is done.
 	Engine func(ctx context.Context) EngineStatus
 	// SwarmModeIsOff saves calls of Engine in the background. False means on or unknown. It may be nil.

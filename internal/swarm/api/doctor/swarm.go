@@ -70,11 +70,12 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 	view, now := s.View(), time.Now()
 	swarm.Services, swarm.RootExpires = servicesOf(view, now), rootExpiry(view)
 	swarm.Unsigned, swarm.ExternalCAs, swarm.Overlaps = unsignedNodes(view, now), externalCAs(view), overlaps(view)
-	swarm.Notes = append(ambiguousNames(view), mistakenLabels(view)...)
+	swarm.Notes = slices.Concat(dataNotices(view), ambiguousNames(view), mistakenLabels(view))
+	swarm.Findings = volumeFaults(view, d.cfg.Volumes)
 	if d.cfg.SwarmFindings != nil {
-		swarm.Findings = d.cfg.SwarmFindings()
-		cleanFindings(swarm.Findings)
+		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}
+	cleanFindings(swarm.Findings)
 	return Facts{Now: now, Nodes: members, Swarm: swarm}
 }
 

@@ -74,15 +74,7 @@ func OwnImageNotice() string {
 	return prefixImageNotice + "the service's, which has no variant for this node's platform"
 }
 
-// ImageNoticeOf returns the notice about its image that a task's status has, or "".
-func ImageNoticeOf(s *swarmv1.TaskStatus) string {
-	if IsImageNotice(s.GetErr()) {
-		return s.GetErr()
-	}
-	return ""
-}
-
-// IsImageNotice reports whether the error of a task is only a notice about its image.
+// IsImageNotice reports whether the error of a task is a notice that begins with one about its image.
 func IsImageNotice(message string) bool { return strings.HasPrefix(message, prefixImageNotice) }
 
 // LoginRefusedError adds the remedy to the error of a registry that has refused a login.

@@ -47,6 +47,7 @@ const (
 	RaftLog     Check = "raft-log"    // a manager's log is damaged, or lacks entries
 	Replicas    Check = "replicas"    // a service lacks replicas
 	Version     Check = "version"     // versions differ
+	Volume      Check = "volume"      // a service lacks its current data, or may lose data
 )
 
 // RejoinCommands is the part of a remedy that lets skep join a swarm in place of its engine.

@@ -19,7 +19,6 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/swarm/model/extension"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // taskImage is an image on this node with which a task's container is created.
@@ -27,20 +26,11 @@ type taskImage struct {
 	ref string // a name or an ID
 	// id is set if ref is a tag that must still mean this image when the container is created.
 	id     string
-	notice string // see ImageNotice
+	notice string // see Notice
 	// foreign is the image's architecture if that is not the engine's.
 	foreign string
 	// assumed is set if the node may lack the image. Creating the container shows that without another request.
 	assumed bool
-}
-
-// ImageNotice implements [executor.Executor].
-func (e *Executor) ImageNotice(ctx context.Context, t *swarmv1.Task) (string, error) {
-	c, err := e.findAndKeep(ctx, t)
-	if err != nil || c == nil {
-		return "", err
-	}
-	return c.Config.Labels[skeplabel.ImageNotice], nil
 }
 
 // resolveImage returns the image for a task's container. If the managers have resolved none, the spec has a digest,

@@ -48,7 +48,7 @@ func resolvedTo(image enginetest.Image) *swarmv1.Task {
 
 func noticeOf(t *testing.T, e *docker.Executor, taskID string) string {
 	t.Helper()
-	notice, err := e.ImageNotice(t.Context(), task(taskID, nil))
+	notice, err := e.Notice(t.Context(), task(taskID, nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +182,7 @@ func TestImageNotice_saysWhyALocalImageIsUsed(t *testing.T) {
 		if err := e.Prepare(t.Context(), c.task, nil); err != nil {
 			t.Fatal(err)
 		}
-		if got := noticeOf(t, e, "t1"); !strings.Contains(got, want) || !extension.IsImageNotice(got) {
+		if got := noticeOf(t, e, "t1"); !strings.Contains(got, want) || !extension.IsNotice(got) {
 			t.Errorf("the notice is %q, want one with %q", got, want)
 		}
 	}

@@ -73,7 +73,7 @@ func launch(b *testing.B, e *docker.Executor, t, old *swarmv1.Task, files []exec
 		extension.SetNotes(t, extension.TaskNotes{Succeeds: old.GetId()})
 	}
 	errs := []error{e.Prepare(ctx, t, files)}
-	_, err := e.ImageNotice(ctx, t)
+	_, err := e.Notice(ctx, t)
 	if errs = append(errs, err); old != nil {
 		errs = append(errs, e.Stop(ctx, old))
 		_, _, err = e.Status(ctx, old)

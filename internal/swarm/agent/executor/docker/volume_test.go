@@ -145,3 +145,22 @@ func TestRemove_removesOnlySubstitutes(t *testing.T) {
 		t.Errorf("the volumes %v are left, want only data", left)
 	}
 }
+
+func TestNotice_namesAVolumeOfTheImageThatHasNoMount(t *testing.T) {
+	for _, row := range []struct {
+		target      string
+		isJob, want bool
+	}{{"/data", false, false}, {"/db", false, true}, {"/db", true, false}, {"/data/db", true, true}} {
+		engine, db := newFake(t), taskWithVolume(nil)
+		if row.isJob {
+			db.JobIteration = &swarmv1.Version{}
+		}
+		engine.AddContainer(enginetest.Container{
+			Name: swarmv1.TaskName(db), Labels: map[string]string{skeplabel.Task: db.GetId()},
+			Mounts: []map[string]string{{"Type": "volume", "Destination": row.target}},
+		})
+		if got, err := run(t, engine).Notice(t.Context(), db); extension.IsNotice(got) != row.want || err != nil {
+			t.Errorf("%+v: got %q, %v", row, got, err)
+		}
+	}
+}

@@ -104,8 +104,8 @@ func (e *Executor) Prepare(ctx context.Context, task *swarmv1.Task, _ []executor
 	return nil
 }
 
-// ImageNotice implements [executor.Executor]. A simulated engine has no images.
-func (e *Executor) ImageNotice(context.Context, *swarmv1.Task) (string, error) { return "", nil }
+// Notice implements [executor.Executor]. A simulated engine has no images.
+func (e *Executor) Notice(context.Context, *swarmv1.Task) (string, error) { return "", nil }
 
 // ForeignWriter implements [executor.Executor]. A simulated engine has only the tasks of its node.
 func (e *Executor) ForeignWriter(context.Context, *swarmv1.Task) (*executor.Writer, error) {

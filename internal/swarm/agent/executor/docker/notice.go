@@ -1,0 +1,67 @@
+package docker
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// Notice implements [executor.Executor].
+func (e *Executor) Notice(ctx context.Context, t *swarmv1.Task) (string, error) {
+	c, err := e.findAndKeep(ctx, t)
+	if err != nil || c == nil {
+		return "", err
+	}
+	notices := []string{c.Config.Labels[skeplabel.ImageNotice]}
+	if paths := e.leftDirectories(ctx, t); len(paths) > 0 {
+		notices = append(notices, extension.LeftDirectoryNotice(paths, extension.NotesOf(t).LeftNode))
+	}
+	if targets := imageVolumes(t, c); len(targets) > 0 {
+		notices = append(notices, extension.ImageVolumeNotice(targets))
+	}
+	return extension.JoinNotices(notices...), nil
+}
+
+// leftDirectories returns the local directories that the slot of a task has written to on another machine. A path that
+// this node cannot examine counts as one.
+func (e *Executor) leftDirectories(ctx context.Context, t *swarmv1.Task) (paths []string) {
+	notes := extension.NotesOf(t)
+	for _, m := range t.GetSpec().GetContainer().GetMounts() {
+		source := path.Clean(m.GetSource())
+		_, hasHome := notes.Homes.Of(source)
+		if notes.LeftNode == "" || hasHome || !localvolume.IsWritableBind(m) {
+			continue
+		}
+		data, err := e.machine.Directory(ctx, source)
+		if err != nil || !data.Exists || data.KeepsData {
+			paths = append(paths, source)
+		}
+	}
+	return paths
+}
+
+// imageVolumes returns the targets of the volumes that a container has only because its image declares them. The files
+// of a job are meant to end with it, so there only the volumes count that hide a part of a mount.
+func imageVolumes(t *swarmv1.Task, c *container.InspectResponse) (targets []string) {
+	mounts := t.GetSpec().GetContainer().GetMounts()
+	for _, point := range c.Mounts {
+		target := path.Clean(point.Destination)
+		isAt := func(m *swarmv1.Mount) bool { return path.Clean(m.GetTarget()) == target }
+		isAbove := func(m *swarmv1.Mount) bool { return strings.HasPrefix(target, path.Clean(m.GetTarget())+"/") }
+		isOfImage := point.Type == mount.TypeVolume && !slices.ContainsFunc(mounts, isAt)
+		if isOfImage && (t.GetJobIteration() == nil || slices.ContainsFunc(mounts, isAbove)) {
+			targets = append(targets, target)
+		}
+	}
+	slices.Sort(targets)
+	return targets
+}

@@ -1,0 +1,57 @@
+package extension
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// A notice is the error of a task that has not failed, but may not have the image or the data that its user expects.
+
+const (
+	prefixDataNotice = "data warning: "
+	noticeSeparator  = ". Also: "
+)
+
+// LeftDirectoryNotice returns the notice of a task that writes to other directories than the task before it.
+func LeftDirectoryNotice(paths []string, node string) string {
+	return prefixDataNotice + fmt.Sprintf("it has left %s behind on %s; to return, add the constraint "+
+		"node.hostname==%[2]s, and once there the label skep.volume-policy=wait", strings.Join(paths, " and "), node)
+}
+
+// ImageVolumeNotice returns the notice of a task that has no mounts for some volumes that its image declares.
+func ImageVolumeNotice(targets []string) string {
+	return prefixDataNotice + fmt.Sprintf("files in %s end with this task, because the image declares a volume there; "+
+		"to keep them, copy them out and use --mount-add src=NAME,dst=%s, or without src if they may go",
+		strings.Join(targets, " and "), targets[0])
+}
+
+// JoinNotices returns one notice for several, which may be empty. The one about the image must come first.
+func JoinNotices(notices ...string) string {
+	return strings.Join(slices.DeleteFunc(notices, func(n string) bool { return n == "" }), noticeSeparator)
+}
+
+// IsNotice reports whether the error of a task is only a notice.
+func IsNotice(message string) bool {
+	return IsImageNotice(message) || strings.HasPrefix(message, prefixDataNotice)
+}
+
+// NoticeOf returns the notice that a task's status has, or "".
+func NoticeOf(s *swarmv1.TaskStatus) string {
+	if IsNotice(s.GetErr()) {
+		return s.GetErr()
+	}
+	return ""
+}
+
+// DataNotices returns the texts about data in a notice.
+func DataNotices(notice string) (texts []string) {
+	for part := range strings.SplitSeq(notice, noticeSeparator) {
+		if text, found := strings.CutPrefix(part, prefixDataNotice); found {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
