@@ -233,7 +233,7 @@ func assemble(
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
-		CheckStart: d.executor.CheckStart,
+		CheckStart: d.executor.CheckStart, Managers: d.node,
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks

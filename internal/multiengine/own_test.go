@@ -2,7 +2,6 @@ package multiengine_test
 
 import (
 	"errors"
-	"net/http"
 	"path"
 	"slices"
 	"strings"
@@ -154,7 +153,7 @@ func TestRunHere_prunesOtherNodesOnlyByAFilter(t *testing.T) {
 	for filter, want := range map[string]string{"all=true": "n1", "all=true node=n2": "n2"} {
 		engines := enginetest.StartMany(t, 2)
 		for _, e := range engines {
-			e.Handle(http.MethodPost, "/volumes/prune", clustertest.Respond(`{"VolumesDeleted":["`+e.Name()+`"]}`))
+			e.AddVolume(enginetest.Volume{Name: e.Name()})
 		}
 		c := runningHere(t, new(clustertest.Swarm), engines...)
 		answer, err := c.Volumes.PruneVolumes(t.Context(), apifilter.New(strings.Fields(filter)...), apiversion.Max)

@@ -9,11 +9,12 @@
 package skepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -600,6 +601,140 @@ func (x *VolumeRemovedResponse) GetEnded() bool {
 	return false
 }
 
+type NodeVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeVolumeRequest) Reset() {
+	*x = NodeVolumeRequest{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeVolumeRequest) ProtoMessage() {}
+
+func (x *NodeVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeVolumeRequest.ProtoReflect.Descriptor instead.
+func (*NodeVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *NodeVolumeRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+type CheckVolumeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if a prune must keep the volume.
+	Needed bool `protobuf:"varint,1,opt,name=needed,proto3" json:"needed,omitempty"`
+	// Set if the volume has its home on another node.
+	Elsewhere     bool `protobuf:"varint,2,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckVolumeResponse) Reset() {
+	*x = CheckVolumeResponse{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckVolumeResponse) ProtoMessage() {}
+
+func (x *CheckVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckVolumeResponse.ProtoReflect.Descriptor instead.
+func (*CheckVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CheckVolumeResponse) GetNeeded() bool {
+	if x != nil {
+		return x.Needed
+	}
+	return false
+}
+
+func (x *CheckVolumeResponse) GetElsewhere() bool {
+	if x != nil {
+		return x.Elsewhere
+	}
+	return false
+}
+
+type NodeVolumeRemovedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeVolumeRemovedResponse) Reset() {
+	*x = NodeVolumeRemovedResponse{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeVolumeRemovedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeVolumeRemovedResponse) ProtoMessage() {}
+
+func (x *NodeVolumeRemovedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeVolumeRemovedResponse.ProtoReflect.Descriptor instead.
+func (*NodeVolumeRemovedResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{14}
+}
+
 var File_api_skep_v1_volumes_proto protoreflect.FileDescriptor
 
 const file_api_skep_v1_volumes_proto_rawDesc = "" +
@@ -635,7 +770,13 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"everywhere\x18\x03 \x01(\bR\n" +
 	"everywhere\"-\n" +
 	"\x15VolumeRemovedResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\bR\x05ended2\xa3\x03\n" +
+	"\x05ended\x18\x01 \x01(\bR\x05ended\"+\n" +
+	"\x11NodeVolumeRequest\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\"K\n" +
+	"\x13CheckVolumeResponse\x12\x16\n" +
+	"\x06needed\x18\x01 \x01(\bR\x06needed\x12\x1c\n" +
+	"\telsewhere\x18\x02 \x01(\bR\telsewhere\"\x1b\n" +
+	"\x19NodeVolumeRemovedResponse2\xa3\x03\n" +
 	"\aVolumes\x12A\n" +
 	"\x04List\x12\x1b.skep.v1.ListVolumesRequest\x1a\x1c.skep.v1.ListVolumesResponse\x12?\n" +
 	"\x04Move\x12\x1a.skep.v1.MoveVolumeRequest\x1a\x1b.skep.v1.MoveVolumeResponse\x12E\n" +
@@ -643,7 +784,10 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"CancelMove\x12\x1a.skep.v1.CancelMoveRequest\x1a\x1b.skep.v1.CancelMoveResponse\x12<\n" +
 	"\x03Use\x12\x19.skep.v1.UseVolumeRequest\x1a\x1a.skep.v1.UseVolumeResponse\x12E\n" +
 	"\x06GiveUp\x12\x1c.skep.v1.GiveUpVolumeRequest\x1a\x1d.skep.v1.GiveUpVolumeResponse\x12H\n" +
-	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
+	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\x9b\x01\n" +
+	"\vNodeVolumes\x12A\n" +
+	"\x05Check\x12\x1a.skep.v1.NodeVolumeRequest\x1a\x1c.skep.v1.CheckVolumeResponse\x12I\n" +
+	"\aRemoved\x12\x1a.skep.v1.NodeVolumeRequest\x1a\".skep.v1.NodeVolumeRemovedResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 
 var (
 	file_api_skep_v1_volumes_proto_rawDescOnce sync.Once
@@ -657,20 +801,23 @@ func file_api_skep_v1_volumes_proto_rawDescGZIP() []byte {
 	return file_api_skep_v1_volumes_proto_rawDescData
 }
 
-var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_api_skep_v1_volumes_proto_goTypes = []any{
-	(*ListVolumesRequest)(nil),    // 0: skep.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),   // 1: skep.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),     // 2: skep.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),    // 3: skep.v1.MoveVolumeResponse
-	(*CancelMoveRequest)(nil),     // 4: skep.v1.CancelMoveRequest
-	(*CancelMoveResponse)(nil),    // 5: skep.v1.CancelMoveResponse
-	(*UseVolumeRequest)(nil),      // 6: skep.v1.UseVolumeRequest
-	(*UseVolumeResponse)(nil),     // 7: skep.v1.UseVolumeResponse
-	(*GiveUpVolumeRequest)(nil),   // 8: skep.v1.GiveUpVolumeRequest
-	(*GiveUpVolumeResponse)(nil),  // 9: skep.v1.GiveUpVolumeResponse
-	(*VolumeRemovedRequest)(nil),  // 10: skep.v1.VolumeRemovedRequest
-	(*VolumeRemovedResponse)(nil), // 11: skep.v1.VolumeRemovedResponse
+	(*ListVolumesRequest)(nil),        // 0: skep.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 1: skep.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),         // 2: skep.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),        // 3: skep.v1.MoveVolumeResponse
+	(*CancelMoveRequest)(nil),         // 4: skep.v1.CancelMoveRequest
+	(*CancelMoveResponse)(nil),        // 5: skep.v1.CancelMoveResponse
+	(*UseVolumeRequest)(nil),          // 6: skep.v1.UseVolumeRequest
+	(*UseVolumeResponse)(nil),         // 7: skep.v1.UseVolumeResponse
+	(*GiveUpVolumeRequest)(nil),       // 8: skep.v1.GiveUpVolumeRequest
+	(*GiveUpVolumeResponse)(nil),      // 9: skep.v1.GiveUpVolumeResponse
+	(*VolumeRemovedRequest)(nil),      // 10: skep.v1.VolumeRemovedRequest
+	(*VolumeRemovedResponse)(nil),     // 11: skep.v1.VolumeRemovedResponse
+	(*NodeVolumeRequest)(nil),         // 12: skep.v1.NodeVolumeRequest
+	(*CheckVolumeResponse)(nil),       // 13: skep.v1.CheckVolumeResponse
+	(*NodeVolumeRemovedResponse)(nil), // 14: skep.v1.NodeVolumeRemovedResponse
 }
 var file_api_skep_v1_volumes_proto_depIdxs = []int32{
 	0,  // 0: skep.v1.Volumes.List:input_type -> skep.v1.ListVolumesRequest
@@ -679,14 +826,18 @@ var file_api_skep_v1_volumes_proto_depIdxs = []int32{
 	6,  // 3: skep.v1.Volumes.Use:input_type -> skep.v1.UseVolumeRequest
 	8,  // 4: skep.v1.Volumes.GiveUp:input_type -> skep.v1.GiveUpVolumeRequest
 	10, // 5: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
-	1,  // 6: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
-	3,  // 7: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
-	5,  // 8: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
-	7,  // 9: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
-	9,  // 10: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
-	11, // 11: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
-	6,  // [6:12] is the sub-list for method output_type
-	0,  // [0:6] is the sub-list for method input_type
+	12, // 6: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
+	12, // 7: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
+	1,  // 8: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
+	3,  // 9: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
+	5,  // 10: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
+	7,  // 11: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
+	9,  // 12: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
+	11, // 13: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
+	13, // 14: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
+	14, // 15: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
+	8,  // [8:16] is the sub-list for method output_type
+	0,  // [0:8] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -703,9 +854,9 @@ func file_api_skep_v1_volumes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_volumes_proto_rawDesc), len(file_api_skep_v1_volumes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   15,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_api_skep_v1_volumes_proto_goTypes,
 		DependencyIndexes: file_api_skep_v1_volumes_proto_depIdxs,

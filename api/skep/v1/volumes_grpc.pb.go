@@ -10,6 +10,7 @@ package skepv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -324,6 +325,154 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Removed",
 			Handler:    _Volumes_Removed_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "api/skep/v1/volumes.proto",
+}
+
+const (
+	NodeVolumes_Check_FullMethodName   = "/skep.v1.NodeVolumes/Check"
+	NodeVolumes_Removed_FullMethodName = "/skep.v1.NodeVolumes/Removed"
+)
+
+// NodeVolumesClient is the client API for NodeVolumes service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// NodeVolumes is for nodes. A call is about one volume on the calling node.
+type NodeVolumesClient interface {
+	// Check answers from a state that the leader has just confirmed. The caller learns no name of a service or node.
+	Check(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*CheckVolumeResponse, error)
+	// Removed records that a user has removed the volume.
+	Removed(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*NodeVolumeRemovedResponse, error)
+}
+
+type nodeVolumesClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewNodeVolumesClient(cc grpc.ClientConnInterface) NodeVolumesClient {
+	return &nodeVolumesClient{cc}
+}
+
+func (c *nodeVolumesClient) Check(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*CheckVolumeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckVolumeResponse)
+	err := c.cc.Invoke(ctx, NodeVolumes_Check_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeVolumesClient) Removed(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*NodeVolumeRemovedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NodeVolumeRemovedResponse)
+	err := c.cc.Invoke(ctx, NodeVolumes_Removed_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// NodeVolumesServer is the server API for NodeVolumes service.
+// All implementations must embed UnimplementedNodeVolumesServer
+// for forward compatibility.
+//
+// NodeVolumes is for nodes. A call is about one volume on the calling node.
+type NodeVolumesServer interface {
+	// Check answers from a state that the leader has just confirmed. The caller learns no name of a service or node.
+	Check(context.Context, *NodeVolumeRequest) (*CheckVolumeResponse, error)
+	// Removed records that a user has removed the volume.
+	Removed(context.Context, *NodeVolumeRequest) (*NodeVolumeRemovedResponse, error)
+	mustEmbedUnimplementedNodeVolumesServer()
+}
+
+// UnimplementedNodeVolumesServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedNodeVolumesServer struct{}
+
+func (UnimplementedNodeVolumesServer) Check(context.Context, *NodeVolumeRequest) (*CheckVolumeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
+}
+func (UnimplementedNodeVolumesServer) Removed(context.Context, *NodeVolumeRequest) (*NodeVolumeRemovedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Removed not implemented")
+}
+func (UnimplementedNodeVolumesServer) mustEmbedUnimplementedNodeVolumesServer() {}
+func (UnimplementedNodeVolumesServer) testEmbeddedByValue()                     {}
+
+// UnsafeNodeVolumesServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to NodeVolumesServer will
+// result in compilation errors.
+type UnsafeNodeVolumesServer interface {
+	mustEmbedUnimplementedNodeVolumesServer()
+}
+
+func RegisterNodeVolumesServer(s grpc.ServiceRegistrar, srv NodeVolumesServer) {
+	// If the following call panics, it indicates UnimplementedNodeVolumesServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&NodeVolumes_ServiceDesc, srv)
+}
+
+func _NodeVolumes_Check_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NodeVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeVolumesServer).Check(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeVolumes_Check_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeVolumesServer).Check(ctx, req.(*NodeVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _NodeVolumes_Removed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NodeVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeVolumesServer).Removed(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeVolumes_Removed_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeVolumesServer).Removed(ctx, req.(*NodeVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// NodeVolumes_ServiceDesc is the grpc.ServiceDesc for NodeVolumes service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var NodeVolumes_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "skep.v1.NodeVolumes",
+	HandlerType: (*NodeVolumesServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Check",
+			Handler:    _NodeVolumes_Check_Handler,
+		},
+		{
+			MethodName: "Removed",
+			Handler:    _NodeVolumes_Removed_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/testing/enginetest"
@@ -24,6 +26,7 @@ type Swarm struct {
 	Plugins  map[string][]state.Plugin // by node
 	Managers []string                  // besides n1
 	Images   []string                  // the IDs that services need
+	Unnamed  string                    // a volume that no service names
 	// Drained and ReadOnly are the names of such nodes.
 	Drained, ReadOnly string
 
@@ -157,16 +160,17 @@ func (s *Swarm) Volume(name string) *state.VolumeRecord {
 	return s.volumes[name]
 }
 
-// NeededVolumes implements state.Swarm. Each recorded volume is needed on its current node.
-func (s *Swarm) NeededVolumes(nodeID string) (names []string) {
+// NeedsVolume implements state.Swarm. A service names each recorded volume, except for Unnamed.
+func (s *Swarm) NeedsVolume(_, name string) bool { return s.Volume(name) != nil && name != s.Unnamed }
+
+// CatchUp implements state.Swarm.
+func (s *Swarm) CatchUp(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for name, r := range s.volumes {
-		if r != nil && r.NodeID == nodeID {
-			names = append(names, name)
-		}
+	if s.leaderless {
+		return errdefs.ErrUnavailable.WithMessage("the swarm does not have a leader")
 	}
-	return names
+	return nil
 }
 
 // NeededImages implements state.Swarm.

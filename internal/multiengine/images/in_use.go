@@ -28,15 +28,18 @@ func (im *Images) CheckUnused(ctx context.Context, name string) error {
 			"conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories",
 			strings.TrimPrefix(name, "sha256:"))
 	}
-	im.cluster.CatchUp(ctx)
+	concerned := slices.DeleteFunc(slices.Clone(im.cluster.Engines()), func(e *engine.Engine) bool {
+		isMeant := func(img *engine.Image) bool { return im.isOrCopies(m, e, img.ID) }
+		return !slices.ContainsFunc(e.Images().All, isMeant) && len(e.Announced()) == 0
+	})
+	if silent := im.cluster.ConfirmUse(ctx, concerned); len(silent) > 0 {
+		return state.Errorf(errdefs.ErrConflict, "conflict: unable to remove %s (must be forced) - "+
+			"node %s does not answer, and its containers may use the image", name, silent[0].Name())
+	}
 	for _, e := range im.cluster.Answering() {
 		for _, c := range e.Containers() {
-			if !im.isOrCopies(m, e, c.ImageID) {
-				continue
-			}
-			im.cluster.Refresh(ctx, e, c.ID) // it may have been removed a moment ago
-			if now := e.Container(c.ID); now != nil {
-				return inUseError(name, byID, e, now)
+			if im.isOrCopies(m, e, c.ImageID) {
+				return inUseError(name, byID, e, c)
 			}
 		}
 	}

@@ -32,7 +32,10 @@ type ListOptions struct {
 // ListImages returns the images of all engines that answer as a JSON array, newest first. An
 // image on several engines is listed once.
 func (im *Images) ListImages(ctx context.Context, o ListOptions) ([]byte, error) {
-	match, err := im.newImageMatch(o)
+	match, err := newImageMatch(o)
+	if err == nil {
+		err = im.resolveImageBounds(match)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -106,7 +106,7 @@ func TestImageMatch_hidesIntermediateImages(t *testing.T) {
 		"both":                            {[]engine.ImageSet{listed(t, digested, lost)}, true, []string{"reference=a", "dangling=true"}, "4"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			match, err := (&Images{}).newImageMatch(ListOptions{All: c.all, Filters: apifilter.New(c.filters...)})
+			match, err := newImageMatch(ListOptions{All: c.all, Filters: apifilter.New(c.filters...)})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -196,7 +196,7 @@ func BenchmarkImages_merge1000EnginesOf50(b *testing.B) {
 func BenchmarkImages_list1000EnginesOf50(b *testing.B) {
 	sets := manyImages(1000, 50)
 	var cache imageCache
-	match, err := (&Images{}).newImageMatch(ListOptions{})
+	match, err := newImageMatch(ListOptions{})
 	rawjson.Must(err)
 	for b.Loop() {
 		size := 0

@@ -24,7 +24,8 @@ type imageMatch struct {
 	older, newer int64 // exclusive bounds of Created; reproducible builds create images at 0
 }
 
-func (im *Images) newImageMatch(o ListOptions) (*imageMatch, error) {
+// newImageMatch leaves the filters that name images to resolveImageBounds.
+func newImageMatch(o ListOptions) (*imageMatch, error) {
 	f := o.Filters
 	if err := f.Validate(imageFilters...); err != nil {
 		return nil, err
@@ -42,10 +43,17 @@ func (im *Images) newImageMatch(o ListOptions) (*imageMatch, error) {
 		}
 		m.dangling = &is
 	}
-	return m, im.resolveImageBounds(m)
+	for _, text := range m.filters.Get("until") {
+		until, err := parseUntil(text, time.Now())
+		if err != nil {
+			return nil, state.Invalidf("invalid filter 'until=%s': %v", text, err)
+		}
+		m.older = min(m.older, until.Unix())
+	}
+	return m, nil
 }
 
-// resolveImageBounds resolves the filters before, since and until. All of them must hold.
+// resolveImageBounds resolves the filters before and since. All of them must hold.
 func (im *Images) resolveImageBounds(m *imageMatch) error {
 	for _, name := range m.filters.Get("before") {
 		created, err := im.imageCreated(name)
@@ -53,13 +61,6 @@ func (im *Images) resolveImageBounds(m *imageMatch) error {
 			return err
 		}
 		m.older = min(m.older, created)
-	}
-	for _, text := range m.filters.Get("until") {
-		until, err := parseUntil(text, time.Now())
-		if err != nil {
-			return state.Invalidf("invalid filter 'until=%s': %v", text, err)
-		}
-		m.older = min(m.older, until.Unix())
 	}
 	for _, name := range m.filters.Get("since") {
 		created, err := im.imageCreated(name)

@@ -8,29 +8,26 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 )
 
-// neededImages returns the IDs of the images that each engine must keep in a prune, although it has no container of
-// them. An image that may be in no registry is needed if
+// neededImages returns the IDs of the images that each engine must keep in a prune.
+// An image that may be in no registry is needed if
 //
 //   - a service has it, in its current or previous version,
 //   - a container uses a copy of it, or
 //   - only dangling images are pruned, and a name means it, but only copies are left.
-func (im *Images) neededImages(ctx context.Context, danglingOnly bool) map[*engine.Engine][]string {
-	im.cluster.CatchUp(ctx)
+func (im *Images) neededImages(
+	ctx context.Context, silent []*engine.Engine, danglingOnly bool,
+) map[*engine.Engine][]string {
 	ids := append(im.originalsInUse(), im.buildsOfServices(ctx)...)
 	if danglingOnly {
 		ids = append(ids, im.namedOnlyByRecord()...)
 	}
 	slices.Sort(ids)
-	needed, answering := map[*engine.Engine][]string{}, im.cluster.Answering()
-	used := map[*engine.Engine]map[string]bool{}
-	for _, e := range answering {
-		used[e] = usedImages(e)
-	}
+	needed := map[*engine.Engine][]string{}
+	isSilent := func(e *engine.Engine) bool { return slices.Contains(silent, e) }
+	confirmed := slices.DeleteFunc(im.cluster.Answering(), isSilent)
 	for _, id := range slices.Compact(ids) {
-		for _, h := range im.keepers(holdersOfID(answering, id)) {
-			if !used[h.Engine][id] { // the engine keeps the others by itself
-				needed[h.Engine] = append(needed[h.Engine], id)
-			}
+		for _, h := range im.keepers(holdersOfID(confirmed, id)) {
+			needed[h.Engine] = append(needed[h.Engine], id)
 		}
 	}
 	return needed
@@ -49,16 +46,22 @@ func (im *Images) buildsOfServices(ctx context.Context) (ids []string) {
 }
 
 // buildsOf returns the IDs of the image that a reference means, unless that is known to be in a registry.
-func (im *Images) buildsOf(ctx context.Context, ref imageRef) []string {
+func (im *Images) buildsOf(ctx context.Context, ref imageRef) (ids []string) {
 	if ref.isID() {
 		return []string{ref.idPrefix}
 	}
 	_, digest, hasDigest := strings.Cut(ref.familiar, "@")
 	if !hasDigest {
-		if now, err := im.LastKnown(ctx, ref.given); err == nil && now.Digest == "" {
-			return now.IDs
+		now, err := im.LastKnown(ctx, ref.given)
+		if now.Digest != "" {
+			return nil
 		}
-		return nil
+		if err != nil { // only workers have the name, and tasks use their node's image
+			for _, h := range holdersBy(im.cluster.Answering(), ref.byName) {
+				ids = append(ids, h.image.ID)
+			}
+		}
+		return append(ids, now.IDs...)
 	}
 	// In containerd's store, each build has a digest, which is its ID.
 	holders := im.trustedFirst(namedFirst(holdersOfID(im.cluster.Answering(), digest)))
@@ -81,13 +84,11 @@ func (im *Images) keepers(holders []imageHolder) []imageHolder {
 
 func hasTag(h imageHolder) bool { return shortTag(h.image.RepoTags) != "" }
 
-// usedImages returns the IDs of the images of an engine's containers.
-func usedImages(e *engine.Engine) map[string]bool {
-	used := map[string]bool{}
-	for _, c := range e.Containers() {
-		used[c.ImageID] = true
-	}
-	return used
+// hasCopy reports whether an engine was last known to have a copy of an image, which lacks the original's names.
+func (im *Images) hasCopy(e *engine.Engine, id string) bool {
+	return slices.ContainsFunc(e.Images().All, func(img *engine.Image) bool {
+		return shortTag(img.RepoTags) == "" && (img.ID == id || im.copies.isCopy(e, img.ID, id))
+	})
 }
 
 // originalsInUse returns the IDs of the images of which containers use a copy, also on engines that do not answer.

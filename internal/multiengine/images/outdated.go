@@ -104,6 +104,9 @@ func (im *Images) renameNeeded(ctx context.Context, holders []imageHolder) error
 	if len(holders) == 0 {
 		return nil
 	}
+	if err := im.cluster.ConfirmSwarm(ctx); err != nil {
+		return err
+	}
 	needed, ids := im.buildsOfServices(ctx), map[*engine.Engine]string{}
 	for _, h := range holders {
 		if slices.Contains(needed, h.image.ID) && len(h.image.RepoTags) == 1 {

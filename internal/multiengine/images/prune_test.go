@@ -204,3 +204,14 @@ func TestPruneImages_keepsTheBuildOfANameThatWasNeverResolved(t *testing.T) {
 		t.Errorf("the images %q are left, want a", got)
 	}
 }
+
+func TestPruneImages_keepsAServicesImageThatOnlyAWorkerHas(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[1].AddImage(enginetest.Image{ID: imageID("a"), Tags: []string{"loaded:1"}})
+	engines[1].AddImage(enginetest.Image{ID: imageID("b"), Tags: []string{"other:1"}})
+	c := (&clustertest.Swarm{Images: []string{"loaded:1"}}).Manage(t, multiengine.Config{}, engines...)
+	pruneImages(t, c, "dangling=false")
+	if got := imagesLeft(c, 1); got != "a" {
+		t.Errorf("the images %q are left, want a", got)
+	}
+}

@@ -3,11 +3,15 @@ package prune
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -17,9 +21,9 @@ import (
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// pruneTimeout is how long an engine may take to prune, as deleting many layers is slow. The
+// Timeout is how long an engine may take to prune, as deleting many layers is slow. The
 // request is canceled earlier if the engine stops answering its probes.
-const pruneTimeout = 10 * time.Minute
+const Timeout = 10 * time.Minute
 
 // Request is a prune request for all answering engines, or for those selected by the filter
 // node. With RunHere, it is for this machine's engine unless it has that filter.
@@ -41,6 +45,19 @@ type Request struct {
 	Shared  func(*engine.Engine) []string
 }
 
+// IncompleteError is why a prune has kept objects that it could not judge, or has not recorded a removal.
+type IncompleteError struct{ Reason error }
+
+func (e IncompleteError) Error() string { return "the prune is incomplete: " + e.Reason.Error() }
+
+func (IncompleteError) Unwrap() error { return errdefs.ErrUnavailable }
+
+// KeptFor returns the error for an object that was kept because an engine does not answer.
+func KeptFor(silent *engine.Engine, object string) error {
+	return IncompleteError{fmt.Errorf("node %s does not answer, so what its containers may use was kept, such as %s",
+		silent.Name(), object)}
+}
+
 // SendQuery sends a prune request whose filters are in its query.
 func SendQuery(ctx context.Context, c *state.Cluster, path string, query url.Values, v apiversion.Version) ([]byte, error) {
 	filters, err := apifilter.Parse(query.Get("filters"))
@@ -51,7 +68,7 @@ func SendQuery(ctx context.Context, c *state.Cluster, path string, query url.Val
 }
 
 // Send sends a prune request and merges the responses. Engines that fail are logged and left
-// out, unless all fail. When it returns, the cached inventories reflect the result.
+// out, unless all fail or one has an IncompleteError. When it returns, the cached inventories reflect the result.
 func Send(ctx context.Context, c *state.Cluster, p Request) ([]byte, error) {
 	from, err := selectNodes(c, p.Filters.Get("node"))
 	if err != nil {
@@ -64,7 +81,7 @@ func Send(ctx context.Context, c *state.Cluster, p Request) ([]byte, error) {
 			shared[e] = p.Shared(e)
 		}
 	}
-	replies := fanout.Ask(ctx, from, pruneTimeout, func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
+	replies := fanout.Ask(ctx, from, Timeout, func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
 		// A prune that fails may have removed some objects.
 		defer c.RefreshInventory(ctx, "all", e, e.RefreshAll)
 		o, err := p.send(ctx, e)
@@ -73,6 +90,11 @@ func Send(ctx context.Context, c *state.Cluster, p Request) ([]byte, error) {
 		}
 		return o, err
 	})
+	for _, r := range replies {
+		if errors.As(r.Err, new(IncompleteError)) {
+			return nil, r.Err
+		}
+	}
 	merged, err := fanout.Merge(c.Config.Logger, "prune failed on some engines", replies)
 	if err != nil || p.Deleted == "" {
 		return merged, err

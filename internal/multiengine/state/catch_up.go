@@ -65,3 +65,29 @@ func (c *Cluster) catchUp(ctx context.Context, engines []*engine.Engine) {
 		return struct{}{}, e.ReadAnnounced(ctx)
 	})
 }
+
+// ConfirmSwarm returns an error unless the state of the swarm, if there is one, is current. A deletion calls it first.
+func (c *Cluster) ConfirmSwarm(ctx context.Context) error {
+	if !c.InSwarm() {
+		return nil
+	}
+	return c.Config.Swarm.CatchUp(ctx)
+}
+
+// ConfirmUse reads the inventories of engines again before a deletion, and returns the engines that gave no answer.
+// Their containers may use any of their volumes and images. Without a swarm, no task can appear on an engine that is
+// known to be down, so its last inventory counts.
+func (c *Cluster) ConfirmUse(ctx context.Context, engines []*engine.Engine) (silent []*engine.Engine) {
+	confirm := func(ctx context.Context, e *engine.Engine) (bool, error) {
+		if !e.Answers() {
+			return !c.InSwarm() && e.State() != engine.Pending, nil
+		}
+		return e.RefreshAll(ctx) == nil, nil
+	}
+	for _, confirmed := range fanout.Ask(ctx, engines, fanout.AnswerTimeout, confirm) {
+		if !confirmed.Value {
+			silent = append(silent, confirmed.From)
+		}
+	}
+	return silent
+}

@@ -15,6 +15,9 @@ import (
 //
 // Only methods with a context block. The others read this manager's replica, and work without a leader.
 type Swarm interface {
+	// CatchUp blocks for a limited time, until the leader has confirmed that the replica is current.
+	CatchUp(ctx context.Context) error
+
 	// HasNode reports whether a node is part of the swarm, even if it is down.
 	HasNode(nodeID string) bool
 	// IsManager reports whether a node is a manager.
@@ -32,9 +35,8 @@ type Swarm interface {
 	NetworkConfig(ref string) string
 	// Volume returns the record of a local volume, or nil if nothing stored restricts its containers.
 	Volume(name string) *VolumeRecord
-	// NeededVolumes returns the names of the volumes that a prune must keep on a node, because services or
-	// moves need their data.
-	NeededVolumes(nodeID string) []string
+	// NeedsVolume reports whether a prune must keep a volume on a node, because a service names it or it is being moved.
+	NeedsVolume(nodeID, name string) bool
 	// NeededImages returns the images in the current and previous versions of services, except for those that are
 	// known to be in a registry. Each is an ID, a name with a digest, or a name that was never resolved.
 	NeededImages() []string

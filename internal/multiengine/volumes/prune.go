@@ -8,7 +8,6 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/prune"
-	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // labelAnonymous marks volumes that were created without a name, on engines with API 1.42 or
@@ -28,13 +27,7 @@ func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v a
 	if err != nil {
 		return nil, err
 	}
-	vs.cluster.CatchUp(ctx)
-	used, named := vs.currentUsage(), all || v.Less(pruneAnonymousOnly)
-	if named && len(used.unknown) > 0 {
-		vs.cluster.Config.Logger.Warn("the prune keeps named volumes without a record, because engines that have not "+
-			"answered yet may use them; repeat it when they answer, or use docker volume rm",
-			"engines", state.SomeOf(used.unknown))
-	}
+	used := vs.currentUsage(ctx)
 	return prune.Send(ctx, vs.cluster, prune.Request{
 		Path: "/volumes/prune", Filters: filters, Version: v, Deleted: "VolumesDeleted",
 		Shared: func(e *engine.Engine) (names []string) {
@@ -46,7 +39,7 @@ func (vs *Volumes) PruneVolumes(ctx context.Context, filters apifilter.Args, v a
 			return names
 		},
 		Instead: func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
-			return vs.pruneAround(ctx, e, used, filters, named)
+			return vs.pruneAround(ctx, e, used, filters.Without("node"), v)
 		},
 		Adapt: func(e *engine.Engine, f apifilter.Args) apifilter.Args {
 			id := e.Identity()

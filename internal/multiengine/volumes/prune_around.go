@@ -1,37 +1,32 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/multiengine/prune"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // usage says where containers use volumes.
 type usage struct {
 	engines map[string][]*engine.Engine // by the name of the volume
-	unknown []string                    // the names of the engines whose containers this manager has not seen
+	silent  []*engine.Engine
 }
 
 // currentUsage returns the usage on all engines, or none if users see each engine's volume as a separate one. It leaves
 // out recorded volumes, because the swarm knows which of their copies it needs.
-func (vs *Volumes) currentUsage() usage {
+func (vs *Volumes) currentUsage(ctx context.Context) usage {
 	if vs.cluster.Config.RunHere || vs.cluster.Config.NodeNames {
 		return usage{}
 	}
-	used := usage{engines: map[string][]*engine.Engine{}}
+	used := usage{engines: map[string][]*engine.Engine{}, silent: vs.cluster.ConfirmUse(ctx, vs.cluster.Engines())}
 	for _, e := range vs.cluster.Engines() {
-		if e.State() == engine.Pending {
-			used.unknown = append(used.unknown, e.Name())
-		}
 		for _, c := range e.Containers() {
 			for _, m := range c.Mounts {
 				if m.Type == "volume" && !vs.isRecorded(m.Name) {
@@ -47,104 +42,47 @@ func (vs *Volumes) isRecorded(name string) bool {
 	return vs.cluster.InSwarm() && vs.cluster.Config.Swarm.Volume(name) != nil
 }
 
-// neededOn returns the volumes that the swarm needs on a node.
-func (vs *Volumes) neededOn(node *engine.Identity) []string {
-	if !vs.cluster.InSwarm() {
-		return nil
-	}
-	return vs.cluster.Config.Swarm.NeededVolumes(node.ID)
+// mayHave reports whether a silent engine may have a volume. Anonymous ones, named like IDs, exist only once.
+func mayHave(silent *engine.Engine, name string) bool {
+	isListed := slices.ContainsFunc(silent.Volumes(), func(v *engine.Volume) bool { return v.Name == name })
+	return isListed || (silent.State() == engine.Pending && !state.IsFullID(name))
 }
 
-// pruneAround prunes an engine, and keeps the volumes that are used on other engines, or that the swarm needs there. An
-// engine's prune cannot leave out names, so it removes the others one by one. It returns nil if the engine can prune by
-// itself. named is set if volumes with names are pruned too.
+// pruneAround prunes an engine, and keeps the volumes that may be used on other engines, or that the swarm needs. It
+// returns nil if the engine can prune by itself.
 func (vs *Volumes) pruneAround(
-	ctx context.Context, e *engine.Engine, used usage, filters apifilter.Args, named bool,
+	ctx context.Context, e *engine.Engine, used usage, filters apifilter.Args, api apiversion.Version,
 ) (*rawjson.Object, error) {
-	node := e.Identity()
-	if node == nil {
-		return nil, fmt.Errorf("engine %s is not connected", e.Name())
+	usedElsewhere := func(v *engine.Volume) bool {
+		return len(used.engines[v.Name]) > 0 && !slices.Contains(used.engines[v.Name], e)
 	}
-	usedElsewhere := func(name string) bool {
-		if named && len(used.unknown) > 0 && !state.IsFullID(name) { // anonymous volumes are named like IDs
-			return !vs.isRecorded(name)
-		}
-		return len(used.engines[name]) > 0 && !slices.Contains(used.engines[name], e)
-	}
-	// An older copy may become the current one while the prune runs.
-	mayBeKept := func(v *engine.Volume) bool { return vs.isRecorded(v.Name) || usedElsewhere(v.Name) }
-	if !slices.ContainsFunc(e.Volumes(), mayBeKept) && len(vs.neededOn(node)) == 0 {
+	if !vs.cluster.InSwarm() && len(used.silent) == 0 && !slices.ContainsFunc(e.Volumes(), usedElsewhere) {
 		return nil, nil
 	}
-	if err := filters.Validate("all", "label", "label!", "node"); err != nil {
-		return nil, err
-	}
-	if !named {
-		filters = filters.With("label", labelAnonymous)
-	}
-	names, err := prunable(ctx, e, filters)
-	if err != nil {
-		return nil, err
-	}
-	needed := vs.neededOn(node)
-	isKept := func(name string) bool { return usedElsewhere(name) || slices.Contains(needed, name) }
-	names = slices.DeleteFunc(names, isKept)
-	var sizes map[string]int64
-	if len(names) > 0 {
-		sizes = vs.sizesOn(ctx, e)
-	}
-	deleted, reclaimed := []string{}, int64(0)
-	for _, name := range names {
-		if ctx.Err() != nil {
-			break
+	swarm, nodeID := vs.cluster.Config.Swarm, state.NodeInfoOf(e).ID
+	var doubt error
+	p := Pruner{Logger: vs.cluster.Config.Logger}
+	p.Keeps = func(ctx context.Context, name string) (bool, error) {
+		if err := vs.cluster.ConfirmSwarm(ctx); err != nil {
+			return true, err
 		}
-		if vs.isRecorded(name) && slices.Contains(vs.neededOn(node), name) {
-			continue // a move or a service has begun to need it
+		if len(used.engines[name]) > 0 || (swarm != nil && swarm.NeedsVolume(nodeID, name)) {
+			return true, nil
 		}
-		err := e.Call(ctx, engine.Request{Method: http.MethodDelete, Path: "/volumes/" + name}, nil, nil)
-		switch {
-		case err == nil:
-			deleted, reclaimed = append(deleted, name), reclaimed+max(0, sizes[name])
-		case !errdefs.IsConflict(err) && !errdefs.IsNotFound(err):
-			vs.cluster.Config.Logger.Warn("pruning a volume failed", "node", e.Name(), "volume", name, "error", err)
+		for _, silent := range used.silent {
+			if mayHave(silent, name) && !vs.isRecorded(name) {
+				doubt = prune.KeptFor(silent, "volume "+name)
+				return true, nil
+			}
 		}
+		return false, nil
 	}
-	answer := new(rawjson.Object)
-	rawjson.Must(answer.Set("VolumesDeleted", deleted))
-	rawjson.Must(answer.Set("SpaceReclaimed", reclaimed))
-	return answer, nil
-}
-
-// prunable returns the volumes that an engine's prune would remove: unused local ones without options.
-func prunable(ctx context.Context, e *engine.Engine, filters apifilter.Args) ([]string, error) {
-	var list struct {
-		Volumes []struct {
-			Name, Driver    string
-			Labels, Options map[string]string
+	p.Removed = func(ctx context.Context, name string) (err error) {
+		if vs.isRecorded(name) {
+			_, err = swarm.VolumeRemoved(ctx, name, []string{nodeID}, false)
 		}
+		return err
 	}
-	query := url.Values{"filters": {apifilter.New("dangling=true").String()}}
-	err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/volumes", Query: query}, nil, &list)
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, v := range list.Volumes {
-		if v.Driver == LocalDriver && len(v.Options) == 0 && filters.MatchLabels(v.Labels) {
-			names = append(names, v.Name)
-		}
-	}
-	return names, nil
-}
-
-// sizesOn returns the sizes of an engine's volumes in bytes, as far as the engine can measure them.
-func (vs *Volumes) sizesOn(ctx context.Context, e *engine.Engine) map[string]int64 {
-	ctx, cancel := context.WithTimeout(ctx, volumeTimeout)
-	defer cancel()
-	sizes, err := e.VolumeSizes(ctx)
-	if err != nil {
-		vs.cluster.Config.Logger.Warn("measuring volumes failed; the prune reports too little reclaimed space",
-			"node", e.Name(), "error", err)
-	}
-	return sizes
+	answer, err := p.Prune(ctx, e, filters, api)
+	return answer, cmp.Or(err, doubt)
 }

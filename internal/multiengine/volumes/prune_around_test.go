@@ -71,12 +71,11 @@ func TestPruneVolumes_keepsWhatTheSwarmNeeds(t *testing.T) {
 	}
 }
 
-func TestPruneVolumes_keepsACopyThatBecomesCurrentMeanwhile(t *testing.T) {
+func TestPruneVolumes_keepsAVolumeThatAServiceNamesMeanwhile(t *testing.T) {
 	engines := enginetest.StartMany(t, 1)
 	engines[0].AddVolume(enginetest.Volume{Name: "before"})
 	engines[0].AddVolume(enginetest.Volume{Name: "db"})
 	swarm := new(clustertest.Swarm)
-	swarm.SetVolume("db", recordOn("n2 n1"))
 	engines[0].Handle("DELETE", "/volumes/before", func(w http.ResponseWriter, _ *http.Request) {
 		swarm.SetVolume("db", recordOn("n1 n2"))
 		w.WriteHeader(http.StatusNoContent)
@@ -123,7 +122,8 @@ func TestPruneVolumes_keepsNamedVolumesUntilAllEnginesHaveAnswered(t *testing.T)
 		t.Helper()
 		enginetest.Eventually(t, "the engines answer", func() bool { return len(cluster.Answering()) == answering })
 		_, err := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max)
-		if left := slices.Sorted(maps.Keys(engines[0].Volumes())); err != nil || !slices.Equal(left, want) {
+		left := slices.Sorted(maps.Keys(engines[0].Volumes()))
+		if errdefs.IsUnavailable(err) != (answering == 1) || !slices.Equal(left, want) {
 			t.Fatalf("n1 has %v, want %v; error: %v", left, want, err)
 		}
 	}
@@ -152,4 +152,40 @@ func TestPruneVolumes_keepsTheVolumeOfATaskThatAnEventHasJustAnnounced(t *testin
 			t.Errorf("n1 has %v, want data; error: %v", left, err)
 		}
 	})
+}
+
+func TestPruneVolumes_needsALeaderAndEndsTheRecord(t *testing.T) {
+	e := enginetest.StartMany(t, 1)[0]
+	e.AddVolume(enginetest.Volume{Name: "db"})
+	swarm := &clustertest.Swarm{Unnamed: "db"}
+	swarm.SetVolume("db", recordOn("n1"))
+	cluster := swarm.Manage(t, multiengine.Config{}, e)
+	for _, leaderless := range []bool{true, false} {
+		swarm.SetLeaderless(leaderless)
+		_, err := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max)
+		_, left := e.Volumes()["db"]
+		if recorded := swarm.Volume("db") != nil; slices.Contains([]bool{left, recorded, err != nil}, !leaderless) {
+			t.Errorf("leaderless: %t; left: %t; recorded: %t; error: %v", leaderless, left, recorded, err)
+		}
+	}
+}
+
+func TestVolumes_stayIfAnEngineDoesNotListItsContainers(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	engines[0].AddVolume(enginetest.Volume{Name: "own"})
+	for _, e := range engines {
+		e.AddVolume(enginetest.Volume{Name: "data"})
+	}
+	cluster := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	engines[1].Fail("GET", "/containers/json", http.StatusInternalServerError, "busy")
+
+	_, pruning := cluster.Volumes.PruneVolumes(t.Context(), apifilter.New("all=true"), apiversion.Max)
+	for _, err := range []error{pruning, cluster.Volumes.RemoveVolume(t.Context(), "data", true)} {
+		if !strings.Contains(clustertest.ErrText(err), "node n2 does not answer") {
+			t.Errorf("got the error %v", err)
+		}
+	}
+	if left := slices.Collect(maps.Keys(engines[0].Volumes())); !slices.Equal(left, []string{"data"}) {
+		t.Errorf("n1 has %v, want data", left)
+	}
 }

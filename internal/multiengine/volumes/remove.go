@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"path"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -17,8 +18,11 @@ import (
 // RemoveVolume removes a volume from all engines that have it, or NODE/name from that node
 // only. It removes none if one is in use. If an engine fails otherwise, the others continue, and the
 // error lists where the volume was removed. With force, it is no error if the volume does not exist.
-// For RunHere, see removeHere.
+// Without force, a swarm needs a leader. For RunHere, see removeHere.
 func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) error {
+	if err := vs.cluster.ConfirmSwarm(ctx); err != nil && !force {
+		return NotConfirmed(ref, err)
+	}
 	if name := state.PlainName(ref); vs.cluster.Config.RunHere && vs.cluster.InSwarm() && !strings.Contains(name, "/") {
 		return vs.removeHere(ctx, name, force)
 	}
@@ -29,27 +33,59 @@ func (vs *Volumes) RemoveVolume(ctx context.Context, ref string, force bool) err
 			node, name = "", node
 		}
 		record := vs.cluster.Config.Swarm.Volume(name)
-		if record != nil && hasNode == (node != "") {
+		if record != nil && hasNode == (node != "") && !path.IsAbs(name) { // directories have records too
 			return vs.removeRecorded(ctx, node, name, record, found, force)
 		}
 	}
 	if len(found) == 0 && !force {
 		return noSuchVolume(ref)
 	}
-	// Users rely on a volume that is in use being refused, so the other copies stay then, too.
-	var used, others []*volume
+	return vs.removeUnused(ctx, found, force)
+}
+
+// NotConfirmed returns the error for a removal that is refused because the managers could not record it.
+func NotConfirmed(volume string, cause error) error {
+	return state.Errorf(errdefs.ErrUnavailable, "volume %s was kept (--force removes it), because %v", volume, cause)
+}
+
+// NotRecorded returns the error for a removal that the managers have not recorded.
+func NotRecorded(volume string, cause error) error {
+	return state.Errorf(errdefs.ErrUnavailable, "volume %s was removed, but the swarm may still have its record; "+
+		"repeat the removal with docker volume rm --force %[1]s: %v", volume, cause)
+}
+
+func (vs *Volumes) removeUnused(ctx context.Context, found []*volume, force bool) error {
+	if err := vs.checkUnused(ctx, found); err != nil {
+		return err
+	}
+	_, err := vs.removeAll(ctx, found, force, nil)
+	return err
+}
+
+// checkUnused returns an error if a container may use one of several volumes. An engine knows only its own containers,
+// and users rely on a volume that is in use being refused as a whole.
+func (vs *Volumes) checkUnused(ctx context.Context, found []*volume) error {
+	if len(found) < 2 {
+		return nil
+	}
+	if silent := vs.cluster.ConfirmUse(ctx, enginesOf(found)); len(silent) > 0 {
+		return state.Errorf(errdefs.ErrUnavailable, "volume %s was kept, because node %s does not answer and may "+
+			"use it; to remove the copy of one node, name it as NODE/%[1]s", found[0].Name, silent[0].Name())
+	}
 	for _, v := range found {
-		if IsLocal(v.Volume) && containerUsing(v) != nil {
-			used = append(used, v)
-		} else {
-			others = append(others, v)
+		if user := containerUsing(v); user != nil {
+			return state.Errorf(errdefs.ErrConflict,
+				"%s: remove %s: volume is in use - [%s]", v.engine.Name(), v.Name, user.ID)
 		}
 	}
-	removed, err := vs.removeAll(ctx, used, force, nil)
-	if err == nil {
-		_, err = vs.removeAll(ctx, others, force, removed)
+	return nil
+}
+
+func enginesOf(found []*volume) (engines []*engine.Engine) {
+	for _, v := range found {
+		engines = append(engines, v.engine)
 	}
-	return err
+	return engines
 }
 
 // removeAll removes volumes, and returns the engines that no longer have theirs, also with an error.
@@ -101,15 +137,9 @@ func namesOf(engines []*engine.Engine) []string {
 	return names
 }
 
-// removeShared removes a volume of a shared driver. One reachable engine removes it for all. An
-// engine only knows about its own containers, so the request is not sent while a container on
-// any engine uses the volume. If one engine rejects the request, no other is tried.
+// removeShared removes a volume of a shared driver. One reachable engine removes it for all.
+// If one engine rejects the request, no other is tried.
 func (vs *Volumes) removeShared(ctx context.Context, known []*volume, query url.Values) (asked *engine.Engine, err error) {
-	for _, v := range known {
-		if user := containerUsing(v); user != nil {
-			return v.engine, &engine.StatusError{Status: http.StatusConflict, Message: "remove " + v.Name + ": volume is in use - [" + user.ID + "]"}
-		}
-	}
 	for _, v := range known {
 		asked, err = v.engine, vs.removeVolume(ctx, v, query)
 		var unreachable *engine.UnreachableError
@@ -117,11 +147,7 @@ func (vs *Volumes) removeShared(ctx context.Context, known []*volume, query url.
 			break
 		}
 	}
-	on := make([]*engine.Engine, len(known))
-	for i, v := range known {
-		on[i] = v.engine
-	}
-	vs.cluster.RefreshEach(ctx, "volumes", on, (*engine.Engine).RefreshVolumes)
+	vs.cluster.RefreshEach(ctx, "volumes", enginesOf(known), (*engine.Engine).RefreshVolumes)
 	return asked, err
 }
 

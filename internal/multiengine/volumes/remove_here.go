@@ -42,8 +42,7 @@ func (vs *Volumes) removeHere(ctx context.Context, name string, force bool) erro
 	}
 	switch {
 	case len(found) > 0 || force:
-		_, err := vs.removeAll(ctx, found, force, nil)
-		return err
+		return vs.removeUnused(ctx, found, force)
 	case len(elsewhere) > 0:
 		return state.Errorf(errdefs.ErrNotFound, "get %s: no such volume on this machine; "+
 			"to remove that of another node, name it: %s", name, state.SomeOf(elsewhere))

@@ -31,7 +31,11 @@ func (vs *Volumes) removeRecorded(
 			vs.removeEndedTasks(ctx, v)
 		}
 	}
-	// Users rely on a volume that is in use being refused, so the other copies stay then, too.
+	// An older copy on a node that is down stays, and does not keep the current one.
+	isLeft := func(v *volume) bool { return len(plan.current) > 0 && !v.engine.Answers() }
+	if err := vs.checkUnused(ctx, slices.DeleteFunc(slices.Concat(plan.current, plan.others), isLeft)); err != nil {
+		return err
+	}
 	removedFrom, failure := vs.removeAll(ctx, plan.current, force, nil)
 	if failure != nil {
 		return failure
@@ -52,8 +56,7 @@ func (vs *Volumes) removeRecorded(
 	case failure != nil:
 		return failure
 	case err != nil:
-		return state.Errorf(errdefs.ErrUnavailable,
-			"volume %s was removed, but the swarm still has its record; repeat the command: %v", name, err)
+		return NotRecorded(name, err)
 	case force:
 		return nil
 	case len(plan.unreachable) > 0:

@@ -47,8 +47,13 @@ func TestRemoveVolume_updatesTheRecord(t *testing.T) {
 		"beside an absent node":  {record: "away n1", ref: "n1/db", recorded: "away", left: "n2/db"},
 		"by force":               {record: "n1 away", ref: "db", force: true, recorded: "away"},
 		"older copy unreachable": {record: "n1 away", ref: "db", status: 503, text: "n1, n2, but", recorded: "away"},
-		"without a leader":       {record: "n1", ref: "db", leaderless: true, status: 503, text: "repeat", recorded: "n1"},
 		"on a node without it":   {record: "n1", ref: "n3/db", status: 404, recorded: "n1", left: "n1/db n2/db"},
+		"without a leader": {
+			record: "n1", ref: "db", leaderless: true, status: 503, text: "--force", recorded: "n1", left: "n1/db n2/db",
+		},
+		"by force without a leader": {
+			record: "n1", ref: "db", leaderless: true, force: true, status: 503, text: "repeat", recorded: "n1",
+		},
 		"in use": {
 			record: "n1 n2", ref: "db", inUse: true, status: 409, recorded: "n1 n2", left: "n1/db n2/db",
 		},

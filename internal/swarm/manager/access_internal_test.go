@@ -55,6 +55,8 @@ func accessTable() map[string]access {
 		"Dispatcher/UpdateVolumeStatus":   forNodes,
 		"Heartbeats/Exchange":             forNodes,
 		"Statuses/Report":                 forNodes,
+		"NodeVolumes/Check":               forNodes,
+		"NodeVolumes/Removed":             forNodes,
 		"Images/IsUnused":                 forNodes,
 		"Images/Resolve":                  forNodes,
 		"Images/Bring":                    forNodes,

@@ -27,6 +27,7 @@ type BringFunc func(ctx context.Context, nodeID, image string, ids []string) (*s
 type images struct {
 	skepv1.UnimplementedImagesServer
 	store     *store.Store
+	catchUp   func(context.Context) error
 	copyImage BringFunc   // nil if managers can't connect to engines
 	resolve   ResolveFunc // nil if names are not resolved
 	lookups   singleflight.Group

@@ -15,9 +15,12 @@ const maxImageReferences = 1000
 
 // IsUnused reports whether no service's current or previous version names an image. The caller learns
 // neither which service does, nor any image that it has not asked about.
-func (i *images) IsUnused(_ context.Context, r *skepv1.IsUnusedRequest) (*skepv1.IsUnusedResponse, error) {
+func (i *images) IsUnused(ctx context.Context, r *skepv1.IsUnusedRequest) (*skepv1.IsUnusedResponse, error) {
 	if n := len(r.GetReferences()); n == 0 || n > maxImageReferences {
 		return nil, status.Errorf(codes.InvalidArgument, "want 1 to %d references, not %d", maxImageReferences, n)
+	}
+	if err := i.catchUp(ctx); err != nil { // another manager may lead by now
+		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	var named extension.ImageSet
 	for s := range i.store.View().Services.Unordered() {

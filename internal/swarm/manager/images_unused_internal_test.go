@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -34,7 +35,7 @@ func TestIsUnused_considersCurrentAndPreviousVersions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := &images{store: s}
+	i := &images{store: s, catchUp: context.Context.Err}
 	for ref, unused := range map[string]bool{
 		"web:latest": false, "r.test/app:2": false, "mirror/app@" + sum("1"): false, sum("2"): false,
 		"db@" + sum("3"): false, sum("4"): false,

@@ -97,7 +97,10 @@ func (m *Manager) listen(s *services) (*servers, error) {
 	cfg.Others = map[string]func(net.Conn, string){tunnel.Protocol: m.hub.HandleConn}
 	maps.Copy(cfg.Others, m.cfg.Protocols)
 	d.remote = rpc.NewServer(cfg)
-	taskImages := &images{store: m.store, copyImage: m.cfg.Bring, resolve: m.cfg.Resolve, log: m.log}
+	taskImages := &images{
+		store: m.store, catchUp: m.CatchUp, copyImage: m.cfg.Bring, resolve: m.cfg.Resolve, log: m.log,
+	}
+	ownVolumes := &nodeVolumes{store: m.store, catchUp: m.CatchUp}
 	reading := readapi.New(m.store, m.Connect)
 	for _, server := range []*rpc.Server{d.remote, d.local} {
 		swarmv1.RegisterCAServer(server, s.issuer)
@@ -112,6 +115,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterLogsServer(server, s.logs)
 		skepv1.RegisterImagesServer(server, taskImages)
 		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines, m.cfg.Others))
+		skepv1.RegisterNodeVolumesServer(server, ownVolumes)
 		skepv1.RegisterReadingServer(server, reading)
 		skepv1.RegisterNetworksServer(server, s.networks)
 		skepv1.RegisterAttachmentsServer(server, allocator.Attachments{Allocator: s.allocator})

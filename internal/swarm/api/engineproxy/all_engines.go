@@ -65,7 +65,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 		if err := p.refuseClusterVolumes(r); err != nil {
 			return err
 		}
-		return p.forwardToEngine(w, r)
+		return p.forwardGuarded(w, r, asked)
 	case !isAboutAllEngines(asked):
 		if mayCreateImages(r.Method, asked) {
 			defer p.trackBuild(r.Context())()

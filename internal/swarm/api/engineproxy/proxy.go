@@ -26,6 +26,8 @@ type Config struct {
 	Engine string
 	TLS    *tls.Config // for the engine; nil for plaintext
 	Node   swarmapi.Node
+	// Managers guard the data of services in requests that go to this engine alone. Nil passes those on unchecked.
+	Managers Managers
 	// SwarmEngine handles requests about all engines while this node is a manager; nil if it
 	// never does.
 	SwarmEngine SwarmEngine
@@ -61,6 +63,7 @@ type Proxy struct {
 	registries *registries
 	images     *serviceimage.Resolver
 	node       swarmapi.Node
+	managers   Managers
 	swarm      *swarmapi.Router
 	feed       *swarmapi.Feed
 	allEngines SwarmEngine
@@ -87,7 +90,8 @@ func New(cfg Config) (*Proxy, error) {
 	upstream := newUpstream(address, cfg.TLS)
 	p := &Proxy{
 		engine: upstream, node: cfg.Node, volumes: cfg.Volumes, onlyAll: cfg.OnlyAllEngines, checkStart: cfg.CheckStart,
-		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
+		managers: cfg.Managers,
+		feed:     swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
 	}
 	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}
 	p.images = &serviceimage.Resolver{Registry: p.registries, Engines: cfg.Images, PreferLocal: cfg.PreferLocalImages}

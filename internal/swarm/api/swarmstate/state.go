@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -22,6 +25,8 @@ import (
 type Manager interface {
 	// Store returns the manager's replica, or nil if this node is not a manager.
 	Store() *store.Store
+	// CatchUp blocks until the replica has all committed changes.
+	CatchUp(context.Context) error
 	// Control returns a client that forwards calls to the leader.
 	Control(context.Context) (swarmv1.ControlClient, error)
 	// Volumes is like Control, for the Volumes service.
@@ -44,6 +49,19 @@ func (s *State) view() *store.View {
 		return replica.View()
 	}
 	return s.empty
+}
+
+// answerTimeout limits the wait for the leader's confirmation, or for a node's facts. It outlasts an election.
+const answerTimeout = 10 * time.Second
+
+// CatchUp implements state.Swarm.
+func (s *State) CatchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	if err := s.manager.CatchUp(ctx); err != nil {
+		return state.Errorf(errdefs.ErrUnavailable, "the managers cannot confirm what services need: %v", err)
+	}
+	return nil
 }
 
 // HasNode implements state.Swarm.

@@ -19,6 +19,8 @@ type manager struct{ *swarmtest.Node }
 
 func (m manager) Store() *store.Store { return m.Node.Store }
 
+func (manager) CatchUp(context.Context) error { return nil }
+
 // open returns the state of a swarm, to which the objects are added one after the other.
 func open(t *testing.T, objects ...store.Object) *swarmstate.State {
 	t.Helper()

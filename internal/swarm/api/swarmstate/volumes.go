@@ -48,8 +48,10 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 	return out
 }
 
-// NeededVolumes implements state.Swarm.
-func (s *State) NeededVolumes(nodeID string) []string { return volumes.Needed(s.view(), nodeID) }
+// NeedsVolume implements state.Swarm.
+func (s *State) NeedsVolume(nodeID, name string) bool {
+	return volumes.IsNeeded(s.view(), nodeID, name)
+}
 
 // removalTimeout limits the wait for a leader that does not reach a majority.
 const removalTimeout = 20 * time.Second

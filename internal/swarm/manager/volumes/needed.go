@@ -1,77 +1,54 @@
 package volumes
 
 import (
-	"slices"
+	"cmp"
+	"regexp"
 	"strconv"
-	"sync"
+	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/volumespec"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/template"
 )
 
-// Needed returns the names of the volumes that a node must keep even if no container uses them: those that are being
-// moved, and those of existing services. The exception is a copy that a move has left, because all its data went into
-// the current one.
-func Needed(v *store.View, nodeID string) []string {
-	hostname := v.Nodes.Get(nodeID).GetDescription().GetHostname()
-	// A machine has a second node during a takeover, and after it has joined again.
-	here := func(n localvolume.Node) bool {
-		return n.ID == nodeID || (hostname != "" && hostname == v.Nodes.Get(n.ID).GetDescription().GetHostname())
-	}
-	users := sync.OnceValue(func() map[string][]*User { return Users(v) })
-	var names []string
-	for r := range All(v) {
-		isOlder := slices.ContainsFunc(r.Copies, func(c localvolume.Copy) bool {
-			return c.Origin == localvolume.Moved && here(c.Node)
-		})
-		isExpendable := isOlder && r.State == localvolume.Placed && !r.Unverified && !here(r.Node)
-		if r.Move != nil || (!isExpendable && isMounted(v, users(), r.Name)) {
-			names = append(names, r.Name)
-		}
-	}
-	return names
-}
-
-// isMounted reports whether a volume has users, or a service mounts it once it is scaled up.
-func isMounted(v *store.View, users map[string][]*User, volume string) bool {
-	if len(users[volume]) > 0 {
+// IsNeeded reports whether a prune must keep a volume on a node: it is being moved, or a service names it in its
+// current or previous version, or in a task. That holds for each copy, with or without a record.
+func IsNeeded(v *store.View, nodeID, volume string) bool {
+	volume = cmp.Or(volumespec.Original(volume), volume)
+	if r := Get(v, volume); r != nil && r.Move != nil {
 		return true
 	}
-	slots := numbersIn(volume)
-	for s := range v.Services.All() {
-		if mountsInAny(s, slots, volume) {
+	n := v.Nodes.Get(nodeID)
+	for s := range v.Services.Unordered() {
+		if specNames(s, s.GetSpec(), n, volume) || specNames(s, s.GetPreviousSpec(), n, volume) {
+			return true
+		}
+	}
+	return len(Users(v)[volume]) > 0
+}
+
+// anySlot stands for all slots in the value of a template.
+const anySlot = 918273645
+
+// specNames reports whether a new task of a spec would mount a volume on a node, in any slot.
+func specNames(s *swarmv1.Service, spec *swarmv1.ServiceSpec, n *swarmv1.Node, volume string) bool {
+	sample := &swarmv1.Task{ServiceId: s.GetId(), ServiceAnnotations: spec.GetAnnotations(), NodeId: n.GetId()}
+	if !tasks.IsGlobal(s) {
+		sample.Slot = anySlot
+	}
+	templates := template.NameBudget(template.NewContext(sample, n.GetDescription()))
+	for _, m := range spec.GetTask().GetContainer().GetMounts() {
+		matches := m.GetSource() == volume
+		if m.GetType() == swarmv1.Mount_VOLUME && strings.Contains(m.GetSource(), "{{") {
+			name, _ := templates.Fill(m.GetSource()) // no task starts with an invalid template
+			pattern := strings.ReplaceAll(regexp.QuoteMeta(name), strconv.Itoa(anySlot), "[0-9]+")
+			matches, _ = regexp.MatchString("^"+pattern+"$", volume)
+		}
+		if matches {
 			return true
 		}
 	}
 	return false
-}
-
-func mountsInAny(s *swarmv1.Service, slots []uint64, volume string) bool {
-	for _, slot := range slots {
-		for _, m := range localvolume.MountsOfSlot(s, slot) {
-			if m.Name == volume {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// maxSlotDigits is the length of the highest slot that numbersIn finds.
-const maxSlotDigits = 6
-
-// numbersIn returns the slots that may be part of a name: 1, 12 and 2 for "db12".
-func numbersIn(name string) []uint64 {
-	var numbers []uint64
-	for start := range len(name) {
-		for end := start + 1; end <= min(len(name), start+maxSlotDigits); end++ {
-			n, err := strconv.ParseUint(name[start:end], 10, 64)
-			if err != nil {
-				break
-			}
-			numbers = append(numbers, n)
-		}
-	}
-	return numbers
 }

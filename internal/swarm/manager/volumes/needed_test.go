@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -11,58 +12,35 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-// The service db has no replicas. It mounts data, and a volume for each slot. The machine of a has joined again as z.
-func TestNeeded(t *testing.T) {
+func TestIsNeeded(t *testing.T) {
+	db := stoppedService("db", "data", "pg16{{.Task.Slot}}", "{{.Service.Name}}.log", "tmp-{{.Task.ID}}", "{{")
+	db.PreviousSpec = stoppedService("db", "former").GetSpec()
+	agent := stoppedService("agent", "cache", "{{.Node.Hostname}}", "slot-{{.Task.Slot}}")
+	agent.Spec.Mode = &swarmv1.ServiceSpec_Global{Global: &swarmv1.GlobalService{}}
 	a, b := localvolume.Node{ID: "a"}, localvolume.Node{ID: "b"}
-	placed := func(name string, origin localvolume.CopyOrigin) localvolume.Record {
-		copies := []localvolume.Copy{{Node: b, Origin: origin}}
-		return localvolume.Record{Name: name, State: localvolume.Placed, Node: a, Copies: copies}
+	older := []localvolume.Copy{{Node: a, Origin: localvolume.Moved}}
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		return errors.Join(
+			tx.Create(&swarmv1.Node{Id: "a", Description: &swarmv1.NodeDescription{Hostname: "n1"}}),
+			tx.Create(db), tx.Create(agent),
+			volumes.Put(tx, &localvolume.Record{Name: "data", State: localvolume.Placed, Node: b, Copies: older}),
+			volumes.Put(tx, &localvolume.Record{Name: "orphan", State: localvolume.Placed, Node: a}),
+			volumes.Put(tx, &localvolume.Record{Name: "moving", Node: a, Move: &localvolume.Move{To: b}}),
+		)
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	moving := placed("unused", localvolume.Moved)
-	moving.Move = &localvolume.Move{To: b}
-	rival, unverified := placed("data", localvolume.Moved), placed("data", localvolume.Moved)
-	rival.Copies[0].Rival, unverified.Unverified = true, true
-	for name, c := range map[string]struct {
-		record localvolume.Record
-		on     string
-	}{
-		"left by a move":    {placed("data", localvolume.Moved), "a c z"},
-		"of a removed slot": {placed("pg1612", localvolume.Moved), "a c z"},
-		"without a service": {placed("unused2", localvolume.Abandoned), ""},
-		"given up":          {placed("data", localvolume.Abandoned), "a b c z"},
-		"rival":             {rival, "a b c z"},
-		"unverified":        {unverified, "a b c z"},
-		"moving":            {moving, "a b c z"},
-		"ambiguous":         {localvolume.Record{Name: "data", State: localvolume.Ambiguous}, "a b c z"},
-		"missing":           {localvolume.Record{Name: "data", State: localvolume.Missing, Node: a}, "a b c z"},
+	for want, names := range map[bool]string{
+		true:  "data data.skep-0123456789ab pg1612 db.log former cache n1 slot-a moving",
+		false: "orphan data2 pg16 pg16x db-log tmp-abc n2 slot-b",
 	} {
-		t.Run(name, func(t *testing.T) {
-			s := storetest.New(t)
-			err := s.Update(t.Context(), func(tx *store.Tx) error {
-				for id, hostname := range map[string]string{"a": "n1", "b": "n2", "c": "n3", "z": "n1"} {
-					n := &swarmv1.Node{Id: id, Description: &swarmv1.NodeDescription{Hostname: hostname}}
-					if err := tx.Create(n); err != nil {
-						return err
-					}
-				}
-				if err := tx.Create(stoppedService("db", "data", "pg16{{.Task.Slot}}")); err != nil {
-					return err
-				}
-				return volumes.Put(tx, &c.record)
-			})
-			if err != nil {
-				t.Fatal(err)
+		for name := range strings.FieldsSeq(names) {
+			if got := volumes.IsNeeded(s.View(), "a", name); got != want {
+				t.Errorf("%s is needed: %t, want %t", name, got, want)
 			}
-			var on []string
-			for _, id := range []string{"a", "b", "c", "z"} {
-				if len(volumes.Needed(s.View(), id)) > 0 {
-					on = append(on, id)
-				}
-			}
-			if got := strings.Join(on, " "); got != c.on {
-				t.Errorf("needed on %q, want %q", got, c.on)
-			}
-		})
+		}
 	}
 }
 

@@ -81,6 +81,10 @@ var rules = map[string]rule{
 	skepv1.Volumes_GiveUp_FullMethodName:     {allowed: managers, leader: true},
 	skepv1.Volumes_Removed_FullMethodName:    {allowed: managers, leader: true},
 
+	// Any manager answers Check, so that it also works with a leader of an older release.
+	skepv1.NodeVolumes_Check_FullMethodName:   {allowed: nodes},
+	skepv1.NodeVolumes_Removed_FullMethodName: {allowed: nodes, leader: true},
+
 	// The service itself refuses nodes without a task that has the label skep.socket=read.
 	skepv1.Reading_GetNode_FullMethodName:             {allowed: nodes, leader: true, idempotent: true},
 	skepv1.Reading_ListNodes_FullMethodName:           {allowed: nodes, leader: true, idempotent: true},
