@@ -154,10 +154,9 @@ func (w *simulatedSwarm) prune() {
 	names := slices.Sorted(maps.Keys(s.disks[n.id].volumes))
 	s.counts["prunes"]++
 	s.mu.Unlock()
-	needed := volumes.Needed(view, n.id)
 	var pruned []string
 	for _, volume := range names {
-		if slices.Contains(needed, volume) {
+		if volumes.IsNeeded(view, n.id, volume) {
 			continue
 		}
 		if isNamed(view, volume) {
