@@ -148,21 +148,6 @@ func (e *Engine) RefreshVolumes(ctx context.Context) error {
 	return e.readVolumes(ctx, seq)
 }
 
-// RefreshVolumeUse reads the volumes and the containers again. It fails if another engine has answered.
-func (e *Engine) RefreshVolumeUse(ctx context.Context) error {
-	seq, err := e.nextSeq()
-	if err != nil {
-		return err
-	}
-	if err := e.readVolumes(ctx, seq); err != nil {
-		return err
-	}
-	if err := e.readAllContainers(ctx, seq); err != nil {
-		return err
-	}
-	return e.checkIdentity(ctx)
-}
-
 func (e *Engine) readVolumes(ctx context.Context, seq uint64) error {
 	return e.list(ctx, "/volumes", nil, func(body []byte, sum uint64) error {
 		if e.volumes.isCurrent(seq, sum) {

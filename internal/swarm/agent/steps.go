@@ -343,7 +343,7 @@ func (w *worker) prepareTask(ctx context.Context, c *taskState, t *swarmv1.Task)
 	return err
 }
 
-// addMissingNotice is for a running task that an earlier release has prepared. Its user must learn of a risk to its data
+// addMissingNotice is for a running task of an earlier release. Its user must learn of a risk to its data
 // before the task is replaced.
 func (w *worker) addMissingNotice(ctx context.Context, c *taskState, t *swarmv1.Task) {
 	w.mu.Lock()

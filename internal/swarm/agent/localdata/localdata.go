@@ -1,7 +1,7 @@
 // Package localdata identifies the data in the volumes and directories of this machine.
 //
 // The token of a volume is a random text in a file beside its data, which the engine removes with the volume. The token
-// of a directory is derived from its inode. A volume that has its data elsewhere on the machine has both parts. Managers
+// of a directory is derived from its inode. A volume with its data elsewhere on the machine has both parts. Managers
 // store tokens, so the derivation must never change.
 //
 // The package never writes into a directory that containers mount.

@@ -317,7 +317,10 @@ func TestCopy_replacesTheCopyOfAnEarlierLeaderAtOnce(t *testing.T) {
 func TestUsage_reportsSizeAndRoom(t *testing.T) {
 	withMachines(t, func(t *testing.T, from, to *machine) {
 		got, err := from.Usage(t.Context(), "data", 0)
-		want := Usage{Exists: true, Measured: true, UserMapping: "off", Bytes: 4096, Files: 1, Free: got.Free, LastChange: got.LastChange}
+		want := Usage{
+			Exists: true, Measured: true, UserMapping: "off", Bytes: 4096, Files: 1,
+			Free: got.Free, LastChange: got.LastChange,
+		}
 		if got != want || got.LastChange == 0 || err != nil {
 			t.Errorf("%+v, %v", got, err)
 		}

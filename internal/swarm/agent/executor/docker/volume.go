@@ -58,7 +58,10 @@ func (e *Executor) checkHomes(ctx context.Context, t *swarmv1.Task) error {
 		}
 		data, err := e.examine(ctx, name)
 		switch {
-		case errors.Is(err, localdata.ErrHidden): // only the name can be checked
+		case errors.Is(err, localdata.ErrHidden):
+			if token != "" {
+				e.log.Error("cannot check the token of a volume; the task uses it by its name", "volume", name, "err", err)
+			}
 		case errdefs.IsUnavailable(err):
 			return err
 		case err != nil:

@@ -1,0 +1,58 @@
+package docker_test
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/testing/enginetest"
+)
+
+// onThisMachine serves an engine on a unix socket, so that the executor sees its files.
+func onThisMachine(t *testing.T, f *fake) func(*docker.Config) {
+	l, err := net.Listen("unix", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "engine"})
+	proxy.Transport = &http.Transport{DialContext: f.Dial, DisableKeepAlives: true}
+	server := &http.Server{Handler: proxy}
+	go func() { _ = server.Serve(l) }()
+	t.Cleanup(func() { _ = server.Close() })
+	return func(cfg *docker.Config) {
+		cfg.Dial = func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", l.Addr().String()) }
+	}
+}
+
+func TestExecutor_checksTheTokenBeforeItCreatesAndBeforeItStarts(t *testing.T) {
+	engine, dir := newFake(t, "busybox:latest"), t.TempDir()
+	if err := os.Mkdir(dir+"/_data", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	setToken := func(token string) {
+		if err := os.WriteFile(dir+"/skep-token", []byte(token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	engine.AddVolume(enginetest.Volume{Name: "data", Mountpoint: dir + "/_data"})
+	e, db := run(t, engine, onThisMachine(t, engine)), taskWithVolume(nil)
+	extension.SetNotes(db, extension.TaskNotes{Homes: extension.Tokens("").With("data", "a")})
+	if err := e.Prepare(t.Context(), db, nil); err == nil || engine.mountedVolume(t) != "" {
+		t.Errorf("without a token: %v", err)
+	}
+	setToken("a")
+	if err := e.Prepare(t.Context(), db, nil); err != nil {
+		t.Fatal(err)
+	}
+	setToken("b")
+	if _, err := e.Start(t.Context(), db); err == nil || !strings.Contains(err.Error(), "was replaced") {
+		t.Errorf("with another token: %v", err)
+	}
+}
