@@ -163,6 +163,9 @@ func (s *Swarm) Volume(name string) *state.VolumeRecord {
 // NeedsVolume implements state.Swarm. A service names each recorded volume, except for Unnamed.
 func (s *Swarm) NeedsVolume(_, name string) bool { return s.Volume(name) != nil && name != s.Unnamed }
 
+// CheckHome implements state.Swarm.
+func (s *Swarm) CheckHome(context.Context, string) error { return nil }
+
 // CatchUp implements state.Swarm.
 func (s *Swarm) CatchUp(context.Context) error {
 	s.mu.Lock()

@@ -114,7 +114,11 @@ func (cr *Creator) placeAndCreate(ctx context.Context, r *Request) ([]byte, erro
 	r.tried[chosen], r.reservation = true, res
 	shown := true // false if the container exists but is not in the index yet
 	defer func() { cr.cluster.ReleaseAfterCreate(res, shown) }()
-	warnings := slices.Concat(r.warnings, cr.cluster.DataLeftBehind(&r.Request, chosen))
+	ownCopies, err := cr.checkHomes(ctx, r, chosen)
+	if err != nil {
+		return nil, err
+	}
+	warnings := slices.Concat(r.warnings, ownCopies, cr.cluster.DataLeftBehind(&r.Request, chosen))
 	answer, err := cr.createOn(ctx, chosen, r)
 	if err != nil {
 		cr.cfg.Observer.CreateFailed(chosen, r.SwarmID, err)

@@ -68,9 +68,7 @@ func (cr *Creator) restrictToDependencies(r *Request) error {
 			continue
 		}
 		if d.Kind == "--volumes-from" {
-			if err := cr.cluster.CheckStart(found); err != nil { // the new container would start on the same copies
-				return err
-			}
+			r.volumesFrom = append(r.volumesFrom, found)
 		}
 		if err := r.Restrict([]*engine.Engine{found.Engine}, "container "+d.Target()); err != nil {
 			return err

@@ -122,9 +122,7 @@ func (cr *Creator) explainPlacement(r *Request, err error) error {
 // usedMachinePart names an option of the container that has another meaning on each machine, or returns "".
 // home, which may be nil, is the engine whose volumes count.
 func (r *Request) usedMachinePart(home *engine.Engine) string {
-	var host machineOptions
-	_, _ = r.body.Decode("HostConfig", &host) // the engine reports fields that cannot be decoded
-	if part := host.machinePart(); part != "" || home == nil {
+	if part := r.machineOptions().machinePart(r.Volumes); part != "" || home == nil {
 		return part
 	}
 	for _, v := range home.Volumes() {

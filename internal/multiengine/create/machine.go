@@ -3,6 +3,7 @@ package create
 import (
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -24,19 +25,36 @@ type machineOptions struct {
 	UTSMode, UsernsMode, CgroupnsMode string
 }
 
-// machinePart names the first option that refers to a part of the machine, or returns "". GPUs do not count,
-// because placement finds free ones.
-func (o *machineOptions) machinePart() string {
+func (r *Request) machineOptions() *machineOptions {
+	var host machineOptions
+	_, _ = r.body.Decode("HostConfig", &host) // the engine reports fields that cannot be decoded
+	return &host
+}
+
+func (o *machineOptions) bindMounts() (mounts []engine.Mount) {
 	for _, bind := range o.Binds {
 		if source, _, ok := strings.Cut(bind, ":"); ok && strings.HasPrefix(source, "/") {
-			return "the bind mount of " + source
+			mounts = append(mounts, engine.Mount{Source: source})
 		}
 	}
 	for _, m := range o.Mounts {
-		switch driver := m.VolumeOptions.DriverConfig; {
-		case m.Type == "bind":
+		if m.Type == "bind" {
+			mounts = append(mounts, engine.Mount{Source: m.Source})
+		}
+	}
+	return mounts
+}
+
+// machinePart names the first option that refers to a part of the machine, or returns "". GPUs do not count,
+// because placement finds free ones. Neither do the directories that the container follows to their home.
+func (o *machineOptions) machinePart(followed []string) string {
+	for _, m := range o.bindMounts() {
+		if !slices.Contains(followed, path.Clean(m.Source)) {
 			return "the bind mount of " + m.Source
-		case mountsMachinePath(driver.Name, driver.Options):
+		}
+	}
+	for _, m := range o.Mounts {
+		if driver := m.VolumeOptions.DriverConfig; mountsMachinePath(driver.Name, driver.Options) {
 			return "the mount of " + driver.Options["device"]
 		}
 	}

@@ -50,6 +50,9 @@ type Request struct {
 	copyImage bool
 	// tried are the engines that were selected so far; copies of the request share the map.
 	tried map[*engine.Engine]bool
+
+	// volumesFrom has the containers of --volumes-from, in a swarm.
+	volumesFrom []*state.Container
 }
 
 // Image returns the identity of the image with which the container was created.
@@ -88,6 +91,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 		r.Labels = map[string]string{}
 	}
 	delete(r.Labels, images.LabelImage) // copied from another container
+	delete(r.Labels, state.LabelOwnCopies)
 	if err := state.CheckExpressionLabels(r.Labels); err != nil {
 		// Standalone Swarm and earlier releases have accepted such labels, so existing containers may have them.
 		if rescheduledID == "" && !cr.cluster.Config.StandaloneSwarm {
@@ -130,6 +134,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	if err := r.readDataVolumes(); err != nil {
 		return nil, err
 	}
+	r.Volumes = append(r.Volumes, cr.cluster.RecordedVolumes(r.machineOptions().bindMounts())...)
 	if err := cr.keepHome(r); err != nil {
 		return nil, err
 	}

@@ -58,6 +58,37 @@ func volumeDrivers(hostConfig []byte) map[string]volumespec.Driver {
 	return drivers
 }
 
+// checkHomes returns an error if an engine lacks the data that records expect there. Placement allows another copy only
+// if the user has chosen it, so such a copy gets a warning, and the label that lets the container start.
+func (cr *Creator) checkHomes(ctx context.Context, r *Request, e *engine.Engine) (warnings []string, _ error) {
+	if !cr.cluster.InSwarm() {
+		return nil, nil
+	}
+	names := slices.Clone(r.Volumes)
+	for _, source := range r.volumesFrom {
+		if err := cr.cluster.CheckStart(ctx, source); err != nil { // the new container would start on the same copies
+			return nil, err
+		}
+		names = append(names, cr.cluster.RecordedVolumes(source.Mounts)...)
+	}
+	var own []string
+	for _, name := range names {
+		if cr.cluster.CheckCopy(e, name) != nil {
+			own = append(own, name)
+			warnings = append(warnings, fmt.Sprintf("volume %s on node %s is not known to have the current data; "+
+				"see skep volume ls", name, e.Name()))
+		} else if err := cr.cluster.Config.Swarm.CheckHome(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	if label := strings.Join(own, ":"); label != r.Labels[state.LabelOwnCopies] {
+		r.Labels, r.body = maps.Clone(r.Labels), r.body.Clone() // the reservation and other attempts share them
+		r.Labels[state.LabelOwnCopies] = label
+		rawjson.Must(r.body.Set("Labels", r.Labels))
+	}
+	return warnings, nil
+}
+
 // refreshVolumes rereads an engine's volumes if it has created some for a container, so that
 // the next container is placed with them.
 func (cr *Creator) refreshVolumes(ctx context.Context, e *engine.Engine, names []string) {

@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -50,6 +49,7 @@ func TestCreate_followsTheRecordOfAVolume(t *testing.T) {
 		"a pattern that includes":  {record: on("n2"), env: "constraint:node==n*", want: "n2"},
 		"a named node":             {record: on("n2"), env: "constraint:node==n1", want: "n1"},
 		"a named copy":             {record: on("n2"), source: "n1/data", want: "n1"},
+		"a named node without it":  {record: on("n2"), source: "n3/data", refusal: "you named has no copy"},
 		"another condition":        {record: on("n2"), env: "constraint:node!=n2", refusal: "data is on node n2"},
 		"drained":                  {record: on("n4"), refusal: "data is on node n4"},
 		"without an engine":        {record: on("n9"), refusal: "n9, which is unreachable"},
@@ -116,7 +116,7 @@ func TestCreate_refusesTheVolumesOfAContainerWithAnOlderCopy(t *testing.T) {
 	engines[0].AddContainer(enginetest.Container{Name: "holder", Mounts: volumeAt("data")})
 	swarm := &clustertest.Swarm{}
 	c := swarm.Manage(t, clustertest.Strategy(t, "spread"), engines...)
-	older := map[string]state.VolumeCopy{"n1": {Superseded: time.Now().Add(time.Hour)}}
+	older := map[string]state.VolumeCopy{"n1": {}}
 	swarm.SetVolume("data", &state.VolumeRecord{NodeID: "n2", NodeName: "n2", Copies: older})
 	_, err := clustertest.Create(t.Context(), c, "dump", `{"Image":"busybox","HostConfig":{"VolumesFrom":["holder:ro"]}}`)
 	if !errdefs.IsConflict(err) || !strings.Contains(err.Error(), "volume data on node n1 is an older copy") {

@@ -181,6 +181,10 @@ func (c *Cluster) followVolumes(r *Request) (only map[*engine.Engine]bool, reaso
 		if !answers {
 			return nil, "", unreachableVolume(reason)
 		}
+		if len(home) == 0 && slices.Contains(r.VolumesWithNode, name) {
+			return nil, "", &placement.UnplaceableError{Summary: reason + ", and the node that you named has no copy; " +
+				"leave the node out, or create an empty one first: docker volume create NODE/" + name}
+		}
 		if len(home) == 0 {
 			// If the image is what is missing there, the caller copies it.
 			obstacle := cmp.Or(r.Excluded(holders[0].on.Engine), "its other volumes are elsewhere")

@@ -33,8 +33,10 @@ type Swarm interface {
 	NetworkByPrefix(prefix string) string
 	// NetworkConfig returns the name of the config-only network that the swarm's network ref needs, or "".
 	NetworkConfig(ref string) string
-	// Volume returns the record of a local volume, or nil if nothing stored restricts its containers.
+	// Volume returns the record of a local volume or a directory, or nil if nothing stored restricts its containers.
 	Volume(name string) *VolumeRecord
+	// CheckHome asks the home of a volume, if it has one, and returns an error unless that has the recorded data.
+	CheckHome(ctx context.Context, name string) error
 	// NeedsVolume reports whether a prune must keep a volume on a node, because a service names it or it is being moved.
 	NeedsVolume(nodeID, name string) bool
 	// NeededImages returns the images in the current and previous versions of services, except for those that are

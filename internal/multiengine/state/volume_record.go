@@ -1,9 +1,12 @@
 package state
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"path"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -14,7 +17,7 @@ import (
 // VolumeRecord is what the managers of a swarm have stored about a local volume. It takes precedence over
 // the reports of engines.
 type VolumeRecord struct {
-	// NodeID and NodeName identify the node with the current data. They are empty if there is none.
+	// NodeID and NodeName identify the home. They are empty if there is none.
 	NodeID, NodeName string
 	// TargetID and TargetName identify the node that the volume is being moved to, if it is.
 	TargetID, TargetName string
@@ -27,8 +30,6 @@ type VolumeRecord struct {
 // VolumeCopy is a copy of a volume that is not the current one.
 type VolumeCopy struct {
 	NodeName string
-	// Superseded is when the copy stopped being current. It is zero if it never was.
-	Superseded time.Time
 }
 
 // recordOf returns the record of a volume, or nil.
@@ -108,26 +109,58 @@ func (m *Member) nodeID() string {
 	return ""
 }
 
-// CheckStart returns an error if a stopped container would start on a volume that is being moved, or on a copy
-// that was current when the container was created and no longer is.
-func (c *Cluster) CheckStart(found *Container) error {
-	node := found.Engine.Identity()
-	if found.State.Running || node == nil {
+// LabelOwnCopies lists the volumes, separated by colons, of which a user has given a container another copy than the
+// current one. Their records do not keep it from starting.
+const LabelOwnCopies = "skep.own-copies"
+
+// CheckCopy returns an error if, by the record of a volume, an engine does not have its current copy.
+func (c *Cluster) CheckCopy(e *engine.Engine, name string) error {
+	record, node := c.recordOf(name), NodeInfoOf(e)
+	if record == nil {
 		return nil
 	}
-	for _, m := range found.Mounts {
-		if m.Type != "volume" {
+	_, isOlder := record.Copies[node.ID]
+	switch {
+	case record.Undecided != "":
+		return Errorf(errdefs.ErrConflict, "%s", record.Undecided)
+	case isOlder, record.NodeID != "" && record.NodeID != node.ID:
+		return Errorf(errdefs.ErrConflict, "volume %s on node %s is an older copy or a separate one (see skep volume "+
+			"ls); create the container again, or make this copy the current one: skep volume use %[1]s %[2]s",
+			name, node.Name)
+	}
+	return nil
+}
+
+// RecordedVolumes returns the volumes and directories among mounts that have a record.
+func (c *Cluster) RecordedVolumes(mounts []engine.Mount) (names []string) {
+	for _, m := range mounts {
+		if name := cmp.Or(m.Name, path.Clean(m.Source)); c.recordOf(name) != nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// CheckStart returns an error if a stopped container would start on a volume that is being moved, or on other data
+// than the current one, unless its user has chosen that.
+func (c *Cluster) CheckStart(ctx context.Context, found *Container) error {
+	if found.State.Running {
+		return nil
+	}
+	node := NodeInfoOf(found.Engine).ID
+	for _, name := range c.RecordedVolumes(found.Mounts) {
+		record := cmp.Or(c.recordOf(name), &VolumeRecord{})
+		if record.TargetID != "" && (node == record.NodeID || node == record.TargetID) {
+			return record.movingError(name)
+		}
+		if slices.Contains(strings.Split(found.Labels.Get(LabelOwnCopies), ":"), name) {
 			continue
 		}
-		record := c.recordOf(m.Name)
-		switch {
-		case record == nil:
-		case record.TargetID != "" && (node.ID == record.NodeID || node.ID == record.TargetID):
-			return record.movingError(m.Name)
-		case found.Created.Before(record.Copies[node.ID].Superseded.Truncate(time.Second)): // lists have whole seconds
-			return Errorf(errdefs.ErrConflict, "volume %s on node %s is an older copy by now (see skep volume ls); "+
-				"create the container again, or make this copy the current one: skep volume use %[1]s %[2]s",
-				m.Name, node.Name)
+		if err := c.CheckCopy(found.Engine, name); err != nil {
+			return err
+		}
+		if err := c.Config.Swarm.CheckHome(ctx, name); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -139,7 +139,7 @@ func (c *Router) checkStart(r *http.Request, found *state.Container, restart boo
 			return err
 		}
 	}
-	return c.cluster.CheckStart(found)
+	return c.cluster.CheckStart(r.Context(), found)
 }
 
 // wait forwards status and headers at once, and the body when the container has exited. A

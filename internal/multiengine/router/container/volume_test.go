@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
@@ -15,16 +14,16 @@ import (
 )
 
 func TestStart_isRefusedOnAVolumeThatMovesOrHasMoved(t *testing.T) {
-	engines, moved := enginetest.StartMany(t, 1), time.Now().Add(-time.Hour)
+	engines := enginetest.StartMany(t, 1)
 	mounts := []map[string]string{{"Type": "volume", "Name": "data"}}
-	for name, offset := range map[string]time.Duration{"before": -time.Minute, "after": time.Minute} {
-		engines[0].AddContainer(enginetest.Container{Name: name, Mounts: mounts, Created: moved.Add(offset).Unix()})
+	for name, labels := range map[string]map[string]string{"before": nil, "after": {state.LabelOwnCopies: "data"}} {
+		engines[0].AddContainer(enginetest.Container{Name: name, Mounts: mounts, Labels: labels})
 	}
 	swarm := &clustertest.Swarm{}
 	cluster := swarm.Manage(t, clustertest.Fast(), engines...)
 	c := &client{routertest.Open(t, dockerapi.Options{APIVersion: cluster.APIVersion}, container.New(cluster)), t}
 	moving := &state.VolumeRecord{NodeID: "n1", TargetID: "n2"}
-	away := &state.VolumeRecord{NodeID: "n2", Copies: map[string]state.VolumeCopy{"n1": {Superseded: moved}}}
+	away := &state.VolumeRecord{NodeID: "n2", Copies: map[string]state.VolumeCopy{"n1": {}}}
 	for _, row := range []struct {
 		record  *state.VolumeRecord
 		request string
@@ -34,6 +33,8 @@ func TestStart_isRefusedOnAVolumeThatMovesOrHasMoved(t *testing.T) {
 		{moving, "after/start", http.StatusConflict, "skep volume move --cancel data"},
 		{away, "before/start", http.StatusConflict, "skep volume use data n1"},
 		{away, "before/restart", http.StatusConflict, "skep volume use data n1"},
+		{&state.VolumeRecord{NodeID: "n2"}, "before/start", http.StatusConflict, "skep volume use data n1"},
+		{&state.VolumeRecord{NodeID: "n1", Undecided: "choose"}, "before/start", http.StatusConflict, "choose"},
 		{away, "after/start", http.StatusNoContent, ""}, // its user has chosen the older copy
 		{&state.VolumeRecord{NodeID: "n1"}, "before/start", http.StatusNoContent, ""},
 	} {

@@ -43,6 +43,10 @@ func (p *Proxy) forwardGuarded(w http.ResponseWriter, r *http.Request, path stri
 		return p.prune(w, r)
 	case r.Method == http.MethodDelete && isVolume:
 		return p.removeVolume(w, r, volume)
+	case r.Method == http.MethodPost && path == "/containers/create":
+		if err := p.refuseEmptyCopies(r); err != nil {
+			return err
+		}
 	}
 	return p.forwardToEngine(w, r)
 }
@@ -57,8 +61,7 @@ func (p *Proxy) prune(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), prune.Timeout)
 	defer cancel()
-	local := engine.Config{Address: p.engine.address.String(), TLS: p.engine.tls}
-	return engine.Visit(ctx, local, func(e *engine.Engine) (err error) {
+	return p.engine.visit(ctx, func(e *engine.Engine) (err error) {
 		var answer *rawjson.Object
 		if asked, path, _ := apiversion.CutPath(r.URL.Path); path == "/images/prune" {
 			answer, err = images.Pruner{Keeps: p.keepsImage, Logger: p.logger}.Prune(ctx, e, filters)

@@ -130,6 +130,11 @@ func (u *upstream) dial(ctx context.Context) (net.Conn, error) {
 	return conn, nil
 }
 
+// visit calls do with a client for skep's own requests.
+func (u *upstream) visit(ctx context.Context, do func(*engine.Engine) error) error {
+	return engine.Visit(ctx, engine.Config{Address: u.address.String(), TLS: u.tls}, do)
+}
+
 // outgoing returns a copy of a client's request for the engine, with the same path,
 // query, headers and body.
 func (u *upstream) outgoing(r *http.Request) *http.Request {

@@ -80,8 +80,10 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Engine{cfg: cfg, node: n, state: swarmstate.New(n), ready: make(chan struct{})}
+	e := &Engine{cfg: cfg, node: n, ready: make(chan struct{})}
 	inventories := newInventories(func(address string) *engine.Engine { return e.cluster.EngineAt(address) })
+	e.volumes = &volumes{inventories: inventories, directory: &e.engines, dial: e.dialDaemon}
+	e.state = swarmstate.New(n, e.volumes)
 	e.cluster, err = multiengine.New(multiengine.Config{
 		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,
 		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork, OwnNode: func() string { return n.Local().NodeID },
@@ -94,7 +96,6 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.volumes = &volumes{inventories: inventories, directory: &e.engines, dial: e.dialDaemon}
 	options := cfg.Options
 	options.APIVersion = e.cluster.APIVersion
 	// Requests are translated to the API version of each engine, so clients may use newer

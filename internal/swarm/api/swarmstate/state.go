@@ -1,5 +1,5 @@
 // Package swarmstate gives the Docker API of all nodes what the managers have accepted and stored:
-// roles, tasks, networks, and records of users' requests. It never reads from an engine.
+// roles, tasks, networks, and records of users' requests. It asks an engine only to compare it with a record.
 package swarmstate
 
 import (
@@ -17,6 +17,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/runoptions"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -36,13 +37,16 @@ type Manager interface {
 // State implements state.Swarm. On a node that is not a manager, it is empty.
 type State struct {
 	manager Manager
+	engines localvolume.Engines
 	empty   *store.View
 }
 
 var _ state.Swarm = (*State)(nil)
 
 // New returns the state of a manager.
-func New(manager Manager) *State { return &State{manager: manager, empty: store.New().View()} }
+func New(manager Manager, engines localvolume.Engines) *State {
+	return &State{manager: manager, engines: engines, empty: store.New().View()}
+}
 
 func (s *State) view() *store.View {
 	if replica := s.manager.Store(); replica != nil {

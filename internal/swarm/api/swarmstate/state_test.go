@@ -31,7 +31,7 @@ func open(t *testing.T, objects ...store.Object) *swarmstate.State {
 			t.Fatal(err)
 		}
 	}
-	return swarmstate.New(manager{n})
+	return swarmstate.New(manager{n}, nil)
 }
 
 func service(name string) *swarmv1.Service {

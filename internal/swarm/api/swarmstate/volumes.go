@@ -2,9 +2,11 @@ package swarmstate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -17,35 +19,58 @@ import (
 // Volume implements state.Swarm.
 func (s *State) Volume(name string) *state.VolumeRecord {
 	v := s.view()
-	r := volumes.Get(v, name)
-	if r == nil || r.PerNode {
+	r, _ := volumes.RecordFor(v, localvolume.Mount{Name: name})
+	if r == nil || r.PerNode || (r.NeverHadHome() && !r.Unverified) {
 		return nil
 	}
 	out := &state.VolumeRecord{Copies: map[string]state.VolumeCopy{}}
-	switch r.State {
-	case localvolume.New, localvolume.Shared:
-		return nil
-	case localvolume.GivenUp:
-	case localvolume.Placed:
+	if r.State == localvolume.Placed || r.State == localvolume.Missing {
 		out.NodeID, out.NodeName = volumes.Successor(v, r.Node.ID), r.Node.String()
-	case localvolume.Missing:
-		out.Undecided = fmt.Sprintf("volume %s has vanished from node %s; restore it and run "+
-			"skep volume use %[1]s %[2]s, or start with an empty one: skep volume give-up %[1]s", name, r.Node)
-	default:
-		out.Undecided = fmt.Sprintf("volume %s has data on several nodes; see skep volume ls, "+
-			"and choose the current copy: skep volume use %[1]s NODE", name)
+	}
+	const choose = "see skep volume ls, and choose the current copy: skep volume use %[1]s NODE"
+	switch {
+	case r.State == localvolume.Missing:
+		out.Undecided = vanished(r)
+	case r.State == localvolume.Placed && v.Nodes.Get(out.NodeID) == nil:
+		out.Undecided = fmt.Sprintf("volume %s has its data on node %s, which was removed; let that machine join "+
+			"again, or start with an empty one: skep volume give-up %[1]s", name, r.Node)
+	case r.Unverified:
+		out.Undecided = fmt.Sprintf("not all nodes have reported their copies of volume %s; wait, or "+choose, name)
+	case r.State != localvolume.Placed && r.State != localvolume.GivenUp:
+		out.Undecided = fmt.Sprintf("volume %s has data on several nodes; "+choose, name)
 	}
 	if r.Move != nil {
 		out.TargetID, out.TargetName = r.Move.To.ID, r.Move.To.String()
 	}
 	for _, c := range r.Copies {
-		other := state.VolumeCopy{NodeName: c.Node.String()}
-		if c.Origin == localvolume.Moved || c.Origin == localvolume.Abandoned {
-			other.Superseded = c.Since
-		}
-		out.Copies[volumes.Successor(v, c.Node.ID)] = other
+		out.Copies[volumes.Successor(v, c.Node.ID)] = state.VolumeCopy{NodeName: c.Node.String()}
 	}
 	return out
+}
+
+func vanished(r *localvolume.Record) string {
+	return fmt.Sprintf("volume %s has vanished from node %s; mount its disk, or restore it and run "+
+		"skep volume use %[1]s %[2]s, or start with an empty one: skep volume give-up %[1]s", r.Name, r.Node)
+}
+
+// CheckHome implements state.Swarm.
+func (s *State) CheckHome(ctx context.Context, name string) error {
+	v := s.view()
+	r, _ := volumes.RecordFor(v, localvolume.Mount{Name: name})
+	if r == nil || !r.Created {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	found, err := s.engines.Inspect(ctx, volumes.Successor(v, r.Node.ID), name)
+	switch {
+	case errors.Is(err, localvolume.ErrNoDirectories):
+	case err != nil:
+		return state.Errorf(errdefs.ErrUnavailable, "volume %s cannot be checked: %v", name, err)
+	case !r.Matches(found):
+		return errdefs.ErrConflict.WithMessage(vanished(r))
+	}
+	return nil
 }
 
 // NeedsVolume implements state.Swarm.
