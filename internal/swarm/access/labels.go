@@ -37,6 +37,7 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.Task, skeplabel.OnContainer}:        false,
 	{skeplabel.ImageNotice, skeplabel.OnContainer}: false,
 	{"skep.generation", skeplabel.OnContainer}:     false,
+	{"skep.own-copies", skeplabel.OnContainer}:     false,
 	{"skep.image", skeplabel.OnContainer}:          false,
 	{skeplabel.Network, skeplabel.OnNetwork}:       false,
 	{skeplabel.ConfigFrom, skeplabel.OnNetwork}:    false,

@@ -130,6 +130,8 @@ var table = []Label{
 	{Task, OnContainer, "a task's ID", "marks the containers of tasks that skep has created", nil},
 	{ImageNotice, OnContainer, "a sentence", "why a task [has another image](../applications/images.md#when-the-registry-fails) than expected", nil},
 	{"skep.generation", OnContainer, "a number", "how often the container has moved to another engine", nil},
+	{"skep.own-copies", OnContainer, "volumes, with colons between them",
+		"the container may start although its copies of these are not the current ones", nil},
 	{"skep.image", OnContainer, "a name and two IDs",
 		"the image that was asked for, if the engine knows it by another name", nil},
 	{Network, OnNetwork, "the ID of a network of the swarm", "marks the engine's network that implements it", nil},
