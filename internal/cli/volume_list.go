@@ -25,7 +25,7 @@ func newVolumeListCommand() *cobra.Command {
 Each row is a named volume on one node, or a directory that a service with the label
 skep.volume-policy=wait writes to. Tasks run where the "current" copy is. The copies of
 global services, further replicas and plain containers are "untracked". A size is "?"
-if the node does not report it within 10 seconds.
+for a directory, or if the node does not report it within 10 seconds.
 
 ` + APIHelp,
 		Example: `  skep volume ls

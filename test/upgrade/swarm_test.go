@@ -183,6 +183,17 @@ func (s *swarm) check(t *testing.T) {
 			s.waitForFiles(t, n, fmt.Sprint(stack, "_web.", i+1), "the data\na password\nthe settings", "/data/kept", "/run/secrets/password", "/settings")
 		}
 	}
+	secret := s.newSecret(t)
+	s.docker(t, s.nodes[1].host, "service", "update", "--detach", "--no-resolve-image", "--secret-add", secret, "old_changing")
+	s.waitForFiles(t, s.nodes[2], "old_changing.1", secret, "/run/secrets/"+secret)
+	if now := s.containers(t); !maps.Equal(now, s.before) {
+		t.Errorf("containers were\n%v\nand are\n%v", s.before, now)
+	}
+}
+
+// newSecret creates a secret that contains its name, and returns that.
+func (s *swarm) newSecret(t *testing.T) string {
+	t.Helper()
 	s.change++
 	secret := fmt.Sprint("secret-", s.change)
 	file := filepath.Join(s.dir, secret)
@@ -190,11 +201,7 @@ func (s *swarm) check(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.docker(t, s.nodes[0].host, "secret", "create", secret, file)
-	s.docker(t, s.nodes[1].host, "service", "update", "--detach", "--no-resolve-image", "--secret-add", secret, "old_changing")
-	s.waitForFiles(t, s.nodes[2], "old_changing.1", secret, "/run/secrets/"+secret)
-	if now := s.containers(t); !maps.Equal(now, s.before) {
-		t.Errorf("containers were\n%v\nand are\n%v", s.before, now)
-	}
+	return secret
 }
 
 // waitForFiles waits until a task, as seen from a node, has files with this content.

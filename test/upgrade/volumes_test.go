@@ -4,19 +4,23 @@ package upgrade_test
 
 import (
 	"cmp"
+	"crypto/tls"
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
-// TestUpgrade_keepsReplicasWithTheirData upgrades a swarm with volumes that have no records. Afterwards their
+// TestUpgrade_keepsReplicasWithTheirData upgrades a swarm with volumes, which restarts no task. Afterwards their
 // replicas must wait for a node that is cut off, and find their data after a scale to zero.
 func TestUpgrade_keepsReplicasWithTheirData(t *testing.T) {
 	t.Parallel()
@@ -34,15 +38,25 @@ func testVolumes(t *testing.T, s *swarm) {
 	homes := s.places(t, 5, all...)
 	// Only the engines know where this volume is: a service without replicas has no tasks.
 	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "idle=0")
-	before := s.waitForContainers(t, 4)
+	s.createWithData(t, "several", "several", 3)
+	// This reader would not be placed there any more.
+	s.docker(t, s.nodes[0].host, "service", "create", "--detach", "--no-resolve-image", "--name", "reader",
+		"--constraint", "node.hostname!="+homes["db.1"], "--mount", "src=db,dst=/data,ro", image, "tiny", "sleep")
+	s.places(t, 1, "reader")
+	before := s.waitForContainers(t, 8)
+	oldBackup := s.backup(t, s.released)
 	for _, n := range s.leaderLast(t) {
 		replace(t, n.Process, s.new)
 		s.waitForFiles(t, n, "db.1", "db.1", "/data/owner")
 	}
+	s.waitForRecord(t, "db", homes["db.1"])
+	s.waitForRecord(t, "several", s.places(t, 3, "several")["several.1"])
+	s.waitForToken(t, "db")
+	s.places(t, 8, "db", "shard", "several", "reader")
 	if now := s.containers(t); !maps.Equal(now, before) {
 		t.Errorf("containers were\n%v\nand are\n%v", before, now)
 	}
-	s.waitForRecord(t, "db", homes["db.1"])
+	s.docker(t, s.nodes[0].host, "service", "rm", "several", "reader")
 	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "idle=1")
 	check := func() {
 		t.Helper()
@@ -65,6 +79,51 @@ func testVolumes(t *testing.T, s *swarm) {
 	s.waitForContainers(t, 0)
 	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "shard=3", "idle=1", "db=1")
 	check()
+	s.restoreAtHome(t, oldBackup, homes["db.1"])
+}
+
+// restoreAtHome restores a backup on the machine with the volume db. That is a new node, and must find the data.
+func (s *swarm) restoreAtHome(t *testing.T, file, home string) {
+	t.Helper()
+	for _, n := range s.nodes {
+		n.Stop(t)
+	}
+	s.nodes = slices.DeleteFunc(s.nodes, func(n *node) bool { return n.Name != home })
+	n, dir := s.nodes[0], file+".restored"
+	s.skep(t, home, s.new, "restore", "--state-dir", dir, "--key-file", s.key, "--advertise-addr", n.Addr.String(), file)
+	s.process(t, home, "restored", s.new, "daemon", "--state-dir", dir, "-H", n.host).Start(t)
+	s.waitForRecord(t, "db", home)
+	// The former nodes would be down only after their long period of heartbeats. The home stays silent the longest.
+	const former = "{{if not .Self}}{{if %s .Hostname %q}}{{.ID}}{{end}}{{end}}"
+	for _, comparison := range []string{"ne", "eq"} {
+		ids := strings.Fields(s.docker(t, n.host, "node", "ls", "--format", fmt.Sprintf(former, comparison, home)))
+		s.docker(t, n.host, append([]string{"node", "rm", "--force"}, ids...)...)
+	}
+	if strings.Contains(s.skep(t, home, s.released, "version"), "0.1.0") { // its backups have no records
+		s.skep(t, home, s.new, "volume", "use", "--host", n.host, "db", home)
+	}
+	s.docker(t, n.host, "service", "update", "--detach", "--no-resolve-image", "--secret-add", s.newSecret(t), "db")
+	s.waitForFiles(t, n, "db.1", "db.1\nsecret-1", "/data/owner", "/run/secrets/secret-1")
+}
+
+// waitForToken waits until the stored record of a volume has a token, which no command shows.
+func (s *swarm) waitForToken(t *testing.T, volume string) {
+	t.Helper()
+	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}}
+	conn, err := rpc.Dial("unix:"+filepath.Join(s.dir, s.nodes[0].Name, "control.sock"), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	filters := &swarmv1.ListResourcesRequest_Filters{Names: []string{localvolume.ResourceName(volume)}}
+	request := &swarmv1.ListResourcesRequest{Filters: filters}
+	labtest.Eventually(t, waitTimeout, func() error {
+		list, err := swarmv1.NewControlClient(conn).ListResources(t.Context(), request)
+		if all := list.GetResources(); err == nil && (len(all) != 1 || localvolume.Decode(all[0]).Token == "") {
+			err = fmt.Errorf("the records are %v, want one with a token", all)
+		}
+		return err
+	})
 }
 
 // createWithData creates a service with a volume, into which each replica writes its name.

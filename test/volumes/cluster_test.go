@@ -205,6 +205,17 @@ func (s *swarm) skepVolume(t *testing.T, args ...string) string {
 	return out
 }
 
+// retrySkepVolume repeats a subcommand of skep volume until it succeeds.
+func (s *swarm) retrySkepVolume(t *testing.T, args ...string) {
+	t.Helper()
+	eventually(t, func() error {
+		if out, err := s.trySkepVolume(args...); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+}
+
 func (s *swarm) trySkepVolume(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
@@ -213,8 +224,31 @@ func (s *swarm) trySkepVolume(args ...string) (string, error) {
 	return string(out), err
 }
 
+// wantListed checks that the output of skep volume ls has a phrase.
+func (s *swarm) wantListed(t *testing.T, phrase string) {
+	t.Helper()
+	list := s.skepVolume(t, "ls")
+	must(t, contains(list, phrase))
+	t.Log("\n" + list)
+}
+
+// run runs a program on a machine and returns its output. The test fails if the program does.
+func (s *swarm) run(t *testing.T, n *node, program string, args ...string) string {
+	t.Helper()
+	out, err := s.lab.Command(t.Context(), n.Name, program, args...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s %s: %v\n%s", program, strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
+func (s *swarm) setAvailability(t *testing.T, n *node, availability string) {
+	t.Helper()
+	s.docker(t, "node", "update", "--availability", availability, n.Name)
+}
+
 // createArgs returns the arguments that create a service with a volume in /data. rest has more flags, the
-// image and the command.
+// image and the command. Options of the mount may follow the volume's name.
 func createArgs(service, volume string, rest ...string) []string {
 	return append([]string{
 		"service", "create", "--detach", "--no-resolve-image", "--restart-delay", "200ms", "--name", service,
@@ -285,7 +319,8 @@ func (s *swarm) runningTask(replica string) (labtest.Task, error) {
 // reasons returns the errors of the tasks of a service that are to run, as docker service ps shows them.
 func (s *swarm) reasons(service string) string {
 	var tasks []struct{ Status struct{ Err string } }
-	path := "/tasks?" + labtest.Filters("service="+service, "desired-state=running", "desired-state=ready")
+	path := "/tasks?" + labtest.Filters("service="+service, "desired-state=running", "desired-state=ready",
+		"desired-state=complete")
 	if err := labtest.Get(s.manager.api, path, &tasks); err != nil {
 		return err.Error()
 	}
@@ -334,6 +369,7 @@ func (s *swarm) waitForReason(t *testing.T, service string, phrases ...string) {
 	t.Helper()
 	eventually(t, func() error { return contains(s.reasons(service), phrases...) })
 	must(t, contains(s.docker(t, "service", "ps", "--no-trunc", service), phrases...))
+	t.Log(s.reasons(service))
 }
 
 // waitUntilStopped waits until no engine runs a container with this prefix in its name.

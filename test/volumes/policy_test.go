@@ -20,7 +20,7 @@ func TestPolicies(t *testing.T) {
 	step(t, "a constraint takes the data along", s.testConstraint)
 	step(t, "a volume above the limit waits for the command", s.testLimit)
 	step(t, "the label and give-up start without the data", s.testLeaving)
-	step(t, "node rm gives the data up", s.testNodeRemoval)
+	step(t, "replicas wait after node rm", s.testNodeRemoval)
 }
 
 func (s *swarm) testEmptyCopies(t *testing.T) {
@@ -107,10 +107,7 @@ func (s *swarm) testLeaving(t *testing.T) {
 	// Nothing was deleted, so the user can go back.
 	s.docker(t, "service", "scale", "--detach", "lost=0")
 	s.waitUntilStopped(t, "lost.")
-	eventually(t, func() error { // until the manager knows that the task has stopped
-		_, err := s.trySkepVolume("use", "lost", "n2")
-		return err
-	})
+	s.retrySkepVolume(t, "use", "lost", "n2") // until the manager knows that the task has stopped
 	s.docker(t, "service", "scale", "--detach", "lost=1")
 	s.wantNote(t, "lost.1", note)
 	s.docker(t, "service", "rm", "cache", "lost")
@@ -118,9 +115,13 @@ func (s *swarm) testLeaving(t *testing.T) {
 
 func (s *swarm) testNodeRemoval(t *testing.T) {
 	s.createOn(t, s.n3, "orphan", "orphan")
+	s.createOn(t, s.n3, "patient", "patient")
 	s.powerOff(t, s.n3)
 	s.waitForReason(t, "orphan", "waits for the volume orphan on n3, which is down")
 	s.docker(t, "node", "rm", "n3")
+	s.waitForReason(t, "orphan", "on n3, which was removed", "skep volume give-up orphan")
+	s.wantListed(t, "on n3, which was removed")
+	s.skepVolume(t, "give-up", "orphan")
 	s.wantNote(t, "orphan.1", "")
 	s.wantGiveUpTraced(t, "orphan", s.n3)
 	s.docker(t, "exec", "orphan.1", "tiny", "write", "/data/note", "newer")
@@ -130,6 +131,7 @@ func (s *swarm) testNodeRemoval(t *testing.T) {
 	must(t, os.RemoveAll(s.n3.stateDir))
 	s.boot(t, s.n3)
 	s.join(t, s.n3, "worker")
+	s.wantNote(t, "patient.1", note) // found by its token
 	s.update(t, "orphan", "--constraint-add", "node.hostname==n3")
 	s.waitForReason(t, "orphan", "waits for the volume orphan on "+current.Node)
 	s.waitForCopies(t, "orphan", current.Node+" current", "n3 given-up")
