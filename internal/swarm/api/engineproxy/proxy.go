@@ -90,8 +90,8 @@ func New(cfg Config) (*Proxy, error) {
 	upstream := newUpstream(address, cfg.TLS)
 	p := &Proxy{
 		engine: upstream, node: cfg.Node, volumes: cfg.Volumes, onlyAll: cfg.OnlyAllEngines, checkStart: cfg.CheckStart,
-		managers: cfg.Managers,
-		feed:     swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks, examiner: cfg.Doctor, logger: cfg.Logger,
+		managers: cfg.Managers, examiner: cfg.Doctor, logger: cfg.Logger,
+		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks,
 	}
 	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}
 	p.images = &serviceimage.Resolver{Registry: p.registries, Engines: cfg.Images, PreferLocal: cfg.PreferLocalImages}
