@@ -25,6 +25,7 @@ func (n *Node) ResolveImage(ctx context.Context, t *swarmv1.Task, pulled bool) (
 // ImageIsUnused asks the managers whether no service names the image with these references: its ID, tags and
 // digests.
 func (n *Node) ImageIsUnused(ctx context.Context, references []string) (bool, error) {
+	n.proveManager(ctx)
 	request := &skepv1.IsUnusedRequest{References: references}
 	answer, err := askManagers(ctx, n, skepv1.NewImagesClient, skepv1.ImagesClient.IsUnused, request)
 	return answer.GetUnused(), err

@@ -56,6 +56,22 @@ func (m *membership) race(ctx context.Context, call func(context.Context, *grpc.
 	calls.Wait()
 }
 
+// proveManager makes the next connections of a worker go to a manager that reaches the leader. A call that is not
+// repeated needs that, because a random manager may be down.
+func (n *Node) proveManager(ctx context.Context) {
+	n.mu.Lock()
+	m := n.member
+	picksAtRandom := m != nil && m.remotes != nil && time.Now().After(m.proven.until)
+	n.mu.Unlock()
+	if !picksAtRandom || m.ownManager() != nil {
+		return
+	}
+	m.race(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := swarmv1.NewCAClient(conn).GetRootCACertificate(ctx, &swarmv1.GetRootCACertificateRequest{})
+		return err
+	})
+}
+
 // onManagerFailed is called when a connection to another node's manager has failed.
 func (m *membership) onManagerFailed(peer *swarmv1.Peer) {
 	m.node.mu.Lock()
