@@ -30,7 +30,7 @@ func TestRun_aReplicaFindsItsLocalVolumeOnSkepsNodeOfTheMachine(t *testing.T) {
 		ready("engine2", onMachine("m2", "10.0.0.2"), available(swarmv1.NodeSpec_PAUSE)),
 	}
 	there = append(there, service("other", 2, constrained("node.id==skep2"))...) // it is busier
-	s := newSwarm(t, append(there, all...)...)
+	s := newSwarmWithVolume(t, append(there, all...)...)
 	if got := s.settled().Tasks.Get("db.1").GetNodeId(); got != "skep2" {
 		t.Errorf("the task is on %q, want skep2, which has its data", got)
 	}

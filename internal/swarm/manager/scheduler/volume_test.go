@@ -14,8 +14,17 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// Most services in this file have no mode, so their volumes have no records. The tests of package
-// volumecontroller cover those that have.
+// The tests of package volumecontroller cover volumes that have a home.
+
+// newSwarmWithVolume is newSwarm with a record of the volume "data" that binds no task to a node.
+func newSwarmWithVolume(t *testing.T, objects ...store.Object) *swarm {
+	t.Helper()
+	s := newSwarm(t, objects...)
+	s.do(func(tx *store.Tx) error {
+		return volumes.Put(tx, &localvolume.Record{Name: "data", State: localvolume.New})
+	})
+	return s
+}
 
 func stoppedAfterRunning() *swarmv1.TaskStatus {
 	container := &swarmv1.TaskStatus_Container{Container: &swarmv1.ContainerStatus{ContainerId: "c"}}
@@ -55,7 +64,7 @@ func TestRun_aReplicaReturnsToItsLocalVolume(t *testing.T) {
 			}
 			there = append(there, ready("a"), ready("b", c.home))
 			there = append(there, service("other", 1, constrained("node.id==b"))...) // b is busier
-			s := newSwarm(t, append(there, all...)...)
+			s := newSwarmWithVolume(t, append(there, all...)...)
 			if got := s.settled().Tasks.Get("db.1").GetNodeId(); got != c.want {
 				t.Errorf("the task is on %q, want %q", got, c.want)
 			}
@@ -82,7 +91,7 @@ func TestRun_aReplicaWaitsUntilTheNodeWithItsDataHasRoom(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newSwarm(t, append([]store.Object{store.Copy(old), ready("a"), ready("b", hostname("n2"))}, copies(all)...)...)
+			s := newSwarmWithVolume(t, append([]store.Object{store.Copy(old), ready("a"), ready("b", hostname("n2"))}, copies(all)...)...)
 			const why = "no suitable node (insufficient resources on n2, which has the data of this replica's local volume; make room there, or add the constraint node.hostname!=n2 to start it elsewhere without the data)"
 			if task := s.settled().Tasks.Get("db.1"); task.GetNodeId() != "" || task.GetStatus().GetErr() != why {
 				t.Errorf("the task is on %q: %s", task.GetNodeId(), task.GetStatus().GetErr())
@@ -104,7 +113,7 @@ func TestRun_aReplicaWaitsUntilTheNodeWithItsDataHasRoom(t *testing.T) {
 			spec.Resources = reserving(6).GetResources()
 			change(spec)
 			has := func(n *swarmv1.Node) { n.Description.Resources.Generic = []*swarmv1.GenericResource{gpu} }
-			s := newSwarm(t, append([]store.Object{store.Copy(old), ready("a", has), ready("b", hostname("n2"))}, service("db", 1, spec)...)...)
+			s := newSwarmWithVolume(t, append([]store.Object{store.Copy(old), ready("a", has), ready("b", hostname("n2"))}, service("db", 1, spec)...)...)
 			if task := s.settled().Tasks.Get("db.1"); task.GetNodeId() != "a" {
 				t.Errorf("the task is on %q: %s", task.GetNodeId(), task.GetStatus().GetErr())
 			}
@@ -113,7 +122,7 @@ func TestRun_aReplicaWaitsUntilTheNodeWithItsDataHasRoom(t *testing.T) {
 	t.Run("the old task runs until the new one does", func(t *testing.T) {
 		serving := store.Copy(old)
 		serving.DesiredState = swarmv1.TaskState_RUNNING
-		s := newSwarm(t, append([]store.Object{serving, ready("a"), ready("b")}, copies(all)...)...)
+		s := newSwarmWithVolume(t, append([]store.Object{serving, ready("a"), ready("b")}, copies(all)...)...)
 		if got := s.settled().Tasks.Get("db.1").GetNodeId(); got != "a" {
 			t.Errorf("the task is on %q", got)
 		}
@@ -150,7 +159,7 @@ func TestRun_anEvictedReplicaWaitsForRoomOnTheNodeWithItsData(t *testing.T) {
 	first := service("first", 1, reserving(4))
 	other := first[1].(*swarmv1.Task)
 	other.NodeId, other.Status = "b", &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}
-	s := newSwarm(t, append(first, svc, old, ready("a"), ready("b", memory(16)))...)
+	s := newSwarmWithVolume(t, append(first, svc, old, ready("a"), ready("b", memory(16)))...)
 	s.create(service("marker", 1, &swarmv1.TaskSpec{})...)
 	s.settled() // the scheduler has seen the old task running
 	s.task("old", func(t *swarmv1.Task) {

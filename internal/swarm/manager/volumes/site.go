@@ -183,7 +183,7 @@ func (s *Site) require(v *store.View, r *localvolume.Record, home localvolume.No
 		s.Node, s.Required, s.Record, s.Volumes = id, true, r, []string{r.Name}
 	case s.Node == id:
 		s.Volumes = append(s.Volumes, r.Name)
-	case tasks.NodeDown(v.Nodes.Get(id)): // no move can help before that node is back
+	case !tasks.NodeKeepsTasks(v.Nodes.Get(id)) && tasks.NodeKeepsTasks(v.Nodes.Get(s.Node)): // this data must go
 		s.Node, s.Apart, s.Record, s.Volumes = id, s.Record, r, []string{r.Name}
 	default:
 		s.Apart = r

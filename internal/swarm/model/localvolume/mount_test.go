@@ -41,7 +41,7 @@ func job(completions uint64, mounts ...*swarmv1.Mount) *swarmv1.Service {
 func TestMountsOfSlot(t *testing.T) {
 	readOnly := volume("data")
 	readOnly.Readonly = true
-	own := []localvolume.Mount{{Name: "data", Writes: true, Exclusive: true}}
+	own := []localvolume.Mount{{Name: "data", Writes: true, Exclusive: true, Bound: true, NeedsHome: true}}
 	common := []localvolume.Mount{{Name: "data", Writes: true}}
 	for name, c := range map[string]struct {
 		service *swarmv1.Service
@@ -54,15 +54,15 @@ func TestMountsOfSlot(t *testing.T) {
 		"a job with two slots":   {job(2, volume("data")), common},
 		"global":                 {global(volume("data")), common},
 		"global, by slot":        {global(volume("data-{{.Task.Slot}}")), nil},
-		"read-only":              {replicated(1, readOnly), []localvolume.Mount{{Name: "data", Exclusive: true}}},
+		"read-only":              {replicated(2, readOnly), []localvolume.Mount{{Name: "data", Bound: true, NeedsHome: true}}},
 		"read-only and writable": {replicated(1, volume("data"), readOnly), own},
 		"by slot": {
 			replicated(3, volume("{{.Service.Name}}-{{.Task.Slot}}")),
-			[]localvolume.Mount{{Name: "db-2", Writes: true, Exclusive: true, PerSlot: true}},
+			[]localvolume.Mount{{Name: "db-2", Writes: true, Exclusive: true, Bound: true, NeedsHome: true, PerSlot: true}},
 		},
 		"by slot, with a function": {
 			replicated(3, volume(`{{ printf "db-%s" .Task.Slot }}`)),
-			[]localvolume.Mount{{Name: "db-2", Writes: true, Exclusive: true, PerSlot: true}},
+			[]localvolume.Mount{{Name: "db-2", Writes: true, Exclusive: true, Bound: true, NeedsHome: true, PerSlot: true}},
 		},
 		"by service":         {replicated(2, volume("{{.Service.Name}}")), []localvolume.Mount{{Name: "db", Writes: true}}},
 		"by node":            {replicated(1, volume("data-{{.Node.ID}}")), nil},
@@ -93,7 +93,7 @@ func TestSlotsHaveIdentity(t *testing.T) {
 		"a hostname by slot":     {named("db{{.Task.Slot}}"), true},
 		"a hostname by node":     {named("{{.Node.Hostname}}"), false},
 		"a volume by slot":       {replicated(2, volume("data{{.Task.Slot}}")), true},
-		"a shared name":          {replicated(2, volume("data")), false},
+		"a shared name":          {replicated(2, volume("data")), true},
 		"a shared name, now one": {replicated(1, volume("data")), true},
 	} {
 		if got := localvolume.SlotsHaveIdentity(c.service); got != c.want {

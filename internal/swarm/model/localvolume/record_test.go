@@ -26,8 +26,9 @@ const stored = `{"name":"data","state":"placed","node":{"id":"a","hostname":"n1"
 	`"automatic":true,"retries":1,"unfit":["d"]}}`
 
 func TestDecode_keepsAllStoredFields(t *testing.T) {
-	if got := string(localvolume.Decode(resource("data", stored)).Encode()); got != stored {
-		t.Errorf("got  %s\nwant %s", got, stored)
+	want := strings.Replace(stored, `"engine":"e",`, "", 1) // the token takes its place
+	if got := string(localvolume.Decode(resource("data", stored)).Encode()); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 

@@ -160,8 +160,9 @@ func (c *catalog) servicesByNode(volume string) map[string][]string {
 // node returns the present hostname and state of a recorded node.
 func (c *catalog) node(recorded localvolume.Node) volumestatus.Node {
 	n := c.view.Nodes.Get(recorded.ID)
+	recorded.Hostname = cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname)
 	return volumestatus.Node{
-		ID: recorded.ID, Hostname: cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname),
+		ID: recorded.ID, Hostname: recorded.Hostname,
 		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: volumes.HasRejoined(c.view, recorded),
 	}
 }

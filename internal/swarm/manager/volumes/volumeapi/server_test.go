@@ -36,7 +36,13 @@ type engines struct {
 
 func (e engines) Inventories() map[string]localvolume.Inventory { return e.known }
 
-func (e engines) Refresh(context.Context, []string) map[string]localvolume.Inventory { return e.known }
+func (e engines) Inspect(_ context.Context, node, volume string) (localvolume.Facts, error) {
+	if !e.known[node].Answers {
+		return localvolume.Facts{}, errors.New("the engine does not answer")
+	}
+	found, exists := e.known[node].Volumes[volume]
+	return localvolume.Facts{Exists: exists, KeepsData: found.KeepsData}, nil
+}
 
 func (e engines) Usage(ctx context.Context, node, _ string, _ int64) (localvolume.Usage, error) {
 	if node == "slow" {

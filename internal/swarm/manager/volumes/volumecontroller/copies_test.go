@@ -36,15 +36,15 @@ func TestGiveUp_ofOneOfTwoVolumesNamesTheOther(t *testing.T) {
 		}
 		s.wantWaiting("db", "wal on n1, which is down", "skep volume give-up wal")
 		s.setUp("n1", true)
-		s.wantWaiting("db", "has an older copy of the given-up volume data", "skep volume use data n1")
+		s.wantWaiting("db", "data, which was given up, and the home of the volume wal has an older copy", "skep volume use data n1")
 	})
 }
 
 func TestMove_keepsAnOlderCopyThatWasWrittenTo(t *testing.T) {
 	for name, write := range map[string]func(*swarm){
 		"by a task": func(s *swarm) {
-			s.deploy("other", mounting("data"), replicas(2), constrained("node.id==n1"))
-			s.wantRunning("other", "n1", "n1")
+			s.deploy("other", mounting("data"), leaving(), constrained("node.id==n1"))
+			s.wantRunning("other", "n1")
 			s.remove("other")
 		},
 		"by another container": func(s *swarm) {
@@ -75,10 +75,18 @@ func TestGiveUp_avoidsTheTargetOfAnUndoneMoveWhileItMayStillInstall(t *testing.T
 		s.engines.change("n2", func(d *disk) { d.stalls = true })
 		s.move("data", "n2")
 		s.pass(settleTime)
+		s.engines.change("n2", func(d *disk) { d.silent = true })
 		s.removeNode("n1")
+		s.wantWaiting("db", "was removed")
+		s.mustGiveUp("data")
 		s.wantWaiting("db", "given up")
-		s.pass(5 * time.Minute)
+		s.engines.change("n2", func(d *disk) { d.silent = false })
 		s.wantRunning("db", "n2")
+		s.engines.change("n2", func(d *disk) {
+			if len(d.staged) > 0 {
+				s.Errorf("n2 could still install %v", d.staged)
+			}
+		})
 	})
 }
 
@@ -88,7 +96,7 @@ func TestReader_withAVolumeOfItsOwnDoesNotStayOnAnOlderCopy(t *testing.T) {
 		s.deploy("backup", mounting("data:ro", "dump"))
 		s.wantRunning("backup", "n1")
 		s.move("data", "n2")
-		s.wantWaiting("backup", "while the volume data is on n2", "skep volume move dump n2")
+		s.wantWaiting("backup", "lacks the volume data: that is on n2", "skep volume move dump n2")
 		s.move("dump", "n2")
 		s.wantRunning("backup", "n2")
 	})
@@ -97,7 +105,7 @@ func TestReader_withAVolumeOfItsOwnDoesNotStayOnAnOlderCopy(t *testing.T) {
 func TestReader_thatBecomesAWriterDoesNotKeepItsCopy(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.database("n1")
-		s.deploy("backup", mounting("data:ro"), constrained("node.id==n2"))
+		s.deploy("backup", mounting("data:ro"), leaving(), constrained("node.id==n2"))
 		s.wantRunning("backup", "n2")
 		s.resign()
 		s.deploy("backup", mounting("data"))

@@ -1,15 +1,15 @@
 package volumecontroller_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/crc32"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -23,8 +23,13 @@ type disk struct {
 	volumes map[string]string // content by name; its length is the volume's size
 	shared  map[string]bool
 	writers []string
-	removed time.Time         // when a client last removed a volume
+	tokens  map[string]string // by volume; nil on a node that keeps none
 	staged  map[string]string // by volume and attempt
+}
+
+func (d *disk) remove(volume string) {
+	delete(d.volumes, volume)
+	delete(d.tokens, volume)
 }
 
 // engines implements localvolume.Engines in memory. A copy takes copyTime.
@@ -43,7 +48,8 @@ func (e *engines) add(node string) {
 	defer e.mu.Unlock()
 	e.disks[node] = &disk{
 		engine: "engine of " + node, free: 1 << 40,
-		volumes: map[string]string{}, shared: map[string]bool{}, staged: map[string]string{},
+		volumes: map[string]string{}, shared: map[string]bool{},
+		tokens: map[string]string{}, staged: map[string]string{},
 	}
 }
 
@@ -72,7 +78,9 @@ func (e *engines) Inventories() map[string]localvolume.Inventory {
 	for node, d := range e.disks {
 		volumes := map[string]localvolume.EngineVolume{}
 		for name := range d.volumes {
-			volumes[name] = localvolume.EngineVolume{KeepsData: !d.shared[name], Writers: d.writers}
+			if !localvolume.IsDirectory(name) {
+				volumes[name] = localvolume.EngineVolume{KeepsData: !d.shared[name], Writers: d.writers}
+			}
 		}
 		all[node] = localvolume.Inventory{Answers: !d.silent, Engine: d.engine, Volumes: volumes}
 	}
@@ -81,15 +89,27 @@ func (e *engines) Inventories() map[string]localvolume.Inventory {
 
 func (e *engines) Changed() <-chan struct{} { return e.changed.Next() }
 
-func (e *engines) Refresh(_ context.Context, nodes []string) map[string]localvolume.Inventory {
-	all := e.Inventories()
-	maps.DeleteFunc(all, func(node string, i localvolume.Inventory) bool { return !i.Answers || !slices.Contains(nodes, node) })
-	return all
+func (e *engines) Inspect(_ context.Context, node, volume string) (f localvolume.Facts, err error) {
+	err = e.on(node, func(d *disk) {
+		if _, exists := d.volumes[volume]; !exists {
+			return
+		}
+		if d.tokens != nil && d.tokens[volume] == "" {
+			d.tokens[volume] = randomid.New()
+		}
+		f = localvolume.Facts{
+			Exists: true, KeepsData: !d.shared[volume], Token: d.tokens[volume], Writer: cmp.Or(d.writers...),
+		}
+	})
+	return f, err
 }
 
-func (e *engines) RemovedAt(node, _ string) (at time.Time) {
-	_ = e.on(node, func(d *disk) { at = d.removed }) // zero if the node is silent
-	return at
+func (e *engines) Retire(_ context.Context, node, volume, token string) error {
+	return e.on(node, func(d *disk) {
+		if d.tokens[volume] == token {
+			delete(d.tokens, volume)
+		}
+	})
 }
 
 func (e *engines) IsEmpty(_ context.Context, node, volume string) (empty bool, err error) {
@@ -127,6 +147,7 @@ func (e *engines) Install(ctx context.Context, node, volume, attempt string) err
 	}
 	defer e.changed.Notify()
 	return e.on(node, func(d *disk) {
+		d.remove(volume)
 		d.volumes[volume] = d.staged[volume+attempt]
 		delete(d.staged, volume+attempt)
 	})

@@ -2,6 +2,7 @@ package volumecontroller_test
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -119,7 +120,11 @@ func mounting(names ...string) option {
 		c := spec.GetTask().GetContainer()
 		for _, name := range names {
 			name, readOnly := strings.CutSuffix(name, ":ro")
-			c.Mounts = append(c.Mounts, &swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: name, Target: "/" + name, Readonly: readOnly})
+			m := &swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: name, Target: "/" + name, Readonly: readOnly}
+			if localvolume.IsDirectory(name) {
+				m.Type = swarmv1.Mount_BIND
+			}
+			c.Mounts = append(c.Mounts, m)
 		}
 	}
 }
@@ -210,6 +215,8 @@ func (s *swarm) advance(view *store.View, t *swarmv1.Task) {
 	switch {
 	case !tasks.Wanted(t) && !s.stuck:
 		status.State = swarmv1.TaskState_SHUTDOWN
+	case !tasks.Running(t) && s.refuses(t):
+		status.State = swarmv1.TaskState_REJECTED
 	case t.GetDesiredState() == swarmv1.TaskState_READY && !tasks.Prepared(t):
 		status.State = swarmv1.TaskState_READY
 	case t.GetDesiredState() == swarmv1.TaskState_RUNNING && !tasks.Running(t):
@@ -232,6 +239,30 @@ func (s *swarm) advance(view *store.View, t *swarmv1.Task) {
 	})
 }
 
+// refuses reports whether the node of a task lacks the data that the task's notes ask for.
+func (s *swarm) refuses(t *swarmv1.Task) (refused bool) {
+	s.engines.change(t.GetNodeId(), func(d *disk) {
+		notes := extension.NotesOf(t)
+		for _, m := range localvolume.MountsOf(nil, t) {
+			token, _ := notes.Homes.Of(m.Name)
+			_, exists := d.volumes[m.Name]
+			mustExist := slices.Contains(strings.Split(notes.ExistingVolumes, ","), m.Name)
+			refused = refused || (mustExist && !exists) || (token != "" && token != d.tokens[m.Name])
+		}
+	})
+	return refused
+}
+
+// rejoin lets the machine of a node join as the node "again", with its disk.
+func (s *swarm) rejoin(node string) {
+	s.resign()
+	s.join("again", node)
+	s.engines.change("again", func(d *disk) {
+		d.volumes, d.tokens = maps.Clone(s.engines.disks[node].volumes), maps.Clone(s.engines.disks[node].tokens)
+	})
+	s.lead()
+}
+
 // wanted returns the tasks of a service that should run, by slot. A successor stands for its predecessor.
 func (s *swarm) wanted(service string) []*swarmv1.Task {
 	all := slices.Collect(s.store.View().Tasks.ByService(service))
@@ -244,7 +275,7 @@ func (s *swarm) wanted(service string) []*swarmv1.Task {
 	return all
 }
 
-// settleTime is longer than a move takes, and than a survey waits.
+// settleTime is longer than a move takes.
 const settleTime = 20 * time.Second
 
 // nodesOf waits, and returns the nodes on which the replicas of a service run, by slot.

@@ -200,12 +200,13 @@ func TestConstraint_movesTheDataOnlyForItsOwner(t *testing.T) {
 	})
 }
 
-func TestConstraint_movesAVolumeThatAnotherServiceHasJustClaimed(t *testing.T) {
+func TestConstraint_movesAVolumeThatAnotherServiceOfItsStackHasClaimed(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
-		s.deploy("backup", mounting("data"))
+		shop := labeled(swarmv1.LabelStack, "shop")
+		s.deploy("backup", mounting("data"), shop)
 		s.pass(time.Second)
 		claimed := s.record("data").Node.ID
-		s.deploy("db", mounting("data"), constrained("node.id!="+claimed))
+		s.deploy("db", mounting("data"), shop, constrained("node.id!="+claimed))
 		s.wantRunning("backup", s.nodesOf("db")...)
 	})
 }

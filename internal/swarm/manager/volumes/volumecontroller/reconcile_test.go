@@ -18,8 +18,19 @@ func (s *swarm) giveUp(volume string) error {
 }
 
 func (s *swarm) use(volume, node string) {
-	s.do(func(tx *store.Tx) error { return volumes.Use(tx, volume, node, time.Now()) })
+	s.Helper()
+	found, _ := s.engines.Inspect(s.Context(), node, volume) // a node that is down has no facts
+	s.do(func(tx *store.Tx) error { return volumes.Use(tx, volume, node, found, time.Now()) })
 }
+
+func (s *swarm) mustGiveUp(volume string) {
+	s.Helper()
+	if err := s.giveUp(volume); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func leaving() option { return labeled(skeplabel.VolumePolicy, "leave") }
 
 func TestReplica_waitsForItsNodeAndThenForItsOldTask(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
@@ -84,11 +95,10 @@ func TestRecord_ofEachSlotStaysThroughScaling(t *testing.T) {
 
 func TestReplicas_thatDoNotWaitMoveAtOnce(t *testing.T) {
 	for name, options := range map[string][]option{
-		"read-only":     {mounting("data:ro")},
-		"a shared name": {mounting("data"), replicas(2)},
-		"the label":     {mounting("data"), labeled(skeplabel.VolumePolicy, "leave")},
-		"autoscaling":   {mounting("data"), labeled(skeplabel.Autoscale, "1-3 cpu=50%")},
-		"a node's name": {mounting("data-{{.Node.Hostname}}")},
+		"a reader with the label": {mounting("data:ro"), leaving()},
+		"several with the label":  {mounting("data"), replicas(2), leaving()},
+		"the label":               {mounting("data"), labeled(skeplabel.VolumePolicy, "leave")},
+		"a node's name":           {mounting("data-{{.Node.Hostname}}")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSwarm(t, func(s *swarm) {
@@ -136,7 +146,13 @@ func TestSurvey_findsExistingVolumes(t *testing.T) {
 		inSwarm(t, func(s *swarm) {
 			s.fill("n1", "data", "old")
 			s.engines.change("n3", func(d *disk) { d.writers = []string{"psql"} })
-			s.database("n3")
+			s.fill("n3", "data", "rows")
+			s.deploy("db", mounting("data"))
+			s.wantWaiting("db", "has data on n1 and n3")
+			s.use("data", "n3")
+			s.wantWaiting("db", "the container psql on n3 writes")
+			s.use("data", "n3")
+			s.wantRunning("db", "n3")
 		})
 	})
 	t.Run("two have data", func(t *testing.T) {
@@ -172,6 +188,9 @@ func TestSurvey_findsExistingVolumes(t *testing.T) {
 		inSwarm(t, func(s *swarm) {
 			s.engines.change("n3", func(d *disk) { d.silent = true })
 			s.deploy("db", mounting("data"), constrained("node.id==n1"))
+			s.pass(time.Minute)
+			s.wantWaiting("db", "may have data on n3, where the engine does not answer", "skep volume give-up data")
+			s.mustGiveUp("data")
 			s.wantRunning("db", "n1")
 		})
 	})
@@ -183,7 +202,7 @@ func TestSurvey_findsExistingVolumes(t *testing.T) {
 			s.deploy("db", mounting("data"))
 			s.setUp(s.nodesOf("db")[0], false)
 			s.setUp(s.nodesOf("db")[0], false)
-			s.wantWaiting("db", "a network volume that no suitable node has")
+			s.wantWaiting("db", "a network volume that every suitable node lacks")
 		})
 	})
 }
@@ -236,16 +255,25 @@ func TestGiveUp_neverReturnsToTheOldCopy(t *testing.T) {
 	})
 }
 
-func TestRemovedNode_givesItsDataUpEvenIfTheMachineReturns(t *testing.T) {
+func TestRemovedNode_staysTheHomeUntilItsMachineReturns(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2")
+		s.setUp("n2", false)
+		s.removeNode("n2")
+		s.wantWaiting("db", "on n2, which was removed from the swarm", "skep volume give-up data")
+		s.rejoin("n2")
+		s.wantRunning("db", "again")
+	})
+}
+
+func TestGiveUp_holdsEvenIfTheMachineReturns(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.database("n2", constrained("node.hostname==n2"))
 		s.setUp("n2", false)
 		s.removeNode("n2")
+		s.mustGiveUp("data")
 		s.wantWaiting("db", "constraints not satisfied")
-		s.resign()
-		s.join("again", "n2")
-		s.fill("again", "data", "rows")
-		s.lead()
+		s.rejoin("n2")
 		s.wantWaiting("db", "was given up", "skep volume use data NODE")
 		s.use("data", "again")
 		s.wantRunning("db", "again")
@@ -269,8 +297,7 @@ func TestRejoinedNode_isOfferedAsTheWayOut(t *testing.T) {
 }
 
 func TestVanishedVolume(t *testing.T) {
-	vanish := func(d *disk) { delete(d.volumes, "data") }
-	remove := func(d *disk) { vanish(d); d.removed = time.Now() }
+	vanish := func(d *disk) { d.remove("data") }
 	t.Run("is a loss without a removal, also if no service needs it", func(t *testing.T) {
 		inSwarm(t, func(s *swarm) {
 			s.database("n2")
@@ -287,7 +314,7 @@ func TestVanishedVolume(t *testing.T) {
 			s.database("n2")
 			s.deploy("db", mounting("data"), replicas(0))
 			s.pass(time.Second)
-			s.engines.change("n2", remove)
+			s.engines.change("n2", vanish)
 			s.pass(time.Minute)
 			s.deploy("db", mounting("data"))
 			s.wantWaiting("db", "has vanished from n2")
@@ -298,20 +325,28 @@ func TestVanishedVolume(t *testing.T) {
 			s.database("n2")
 			s.deploy("db", mounting("data"), replicas(0))
 			s.pass(time.Second)
-			s.engines.change("n2", func(d *disk) { d.volumes["data"], d.removed = "", time.Now() })
+			s.engines.change("n2", func(d *disk) { vanish(d); d.volumes["data"] = "" })
 			s.pass(time.Second)
 			s.deploy("db", mounting("data"))
 			s.wantWaiting("db", "has vanished from n2")
-			s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n2", time.Now()) })
+			s.use("data", "n2")
 			s.wantRunning("db", "n2")
 		})
 	})
-	t.Run("ends the record if it was removed after its service", func(t *testing.T) {
+	t.Run("ends the record if it was removed through skep", func(t *testing.T) {
 		inSwarm(t, func(s *swarm) {
 			s.database("n2")
 			s.remove("db")
 			s.pass(time.Second)
-			s.engines.change("n2", remove)
+			s.engines.change("n2", vanish)
+			s.pass(time.Second)
+			if r := s.record("data"); r.State != localvolume.Placed {
+				s.Errorf("the removal is reported as a loss: %+v", r)
+			}
+			s.do(func(tx *store.Tx) error {
+				_, err := volumes.Removed(tx, "data", []string{"n2"}, false)
+				return err
+			})
 			s.pass(time.Second)
 			if r := s.record("data"); r != nil {
 				s.Errorf("the record is %+v", r)
@@ -342,11 +377,12 @@ func TestVanishedVolume(t *testing.T) {
 			s.database("n2")
 			s.deploy("db", mounting("data"), replicas(0))
 			s.pass(time.Second)
+			token := s.record("data").Token
 			s.engines.change("n2", func(d *disk) { vanish(d); d.engine = "on the root disk" })
 			s.pass(time.Second)
 			s.deploy("db", mounting("data"))
 			s.wantWaiting("db", "has vanished from n2")
-			s.engines.change("n2", func(d *disk) { d.volumes["data"], d.engine = "rows", "engine of n2" })
+			s.engines.change("n2", func(d *disk) { d.volumes["data"], d.tokens["data"] = "rows", token })
 			s.wantRunning("db", "n2")
 		})
 	})
@@ -379,26 +415,6 @@ func TestStartFirst_stopsTheWriterFirst(t *testing.T) {
 		}
 		s.stuck = false
 		s.wantRunning("db", "n2")
-	})
-}
-
-func TestReader_returnsToTheData(t *testing.T) {
-	inSwarm(t, func(s *swarm) {
-		s.database("n2")
-		s.deploy("backup", mounting("data:ro"))
-		s.wantRunning("backup", "n2")
-		s.setUp("n2", false)
-		if node := s.nodesOf("backup")[0]; node == "n2" {
-			s.Fatal("it has not left")
-		}
-		s.setUp("n2", true)
-		s.pass(time.Minute)
-		s.wantRunning("backup", "n2")
-		back := s.wanted("backup")[0].GetId()
-		s.pass(time.Minute)
-		if s.wanted("backup")[0].GetId() != back {
-			s.Error("it was replaced again")
-		}
 	})
 }
 

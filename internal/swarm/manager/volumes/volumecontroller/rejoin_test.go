@@ -10,9 +10,10 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-func TestRecord_followsItsEngineToANewNodeOfTheSameMachine(t *testing.T) {
+func TestRecord_followsItsTokenToANewNodeOfTheSameMachine(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		setAddress := func(node, address string) {
 			s.changeNode(node, func(n *swarmv1.Node) {
@@ -22,21 +23,20 @@ func TestRecord_followsItsEngineToANewNodeOfTheSameMachine(t *testing.T) {
 		s.database("n2")
 		s.setUp("n2", false)
 		setAddress("n2", "10.0.0.2")
-		s.join("again", "n2")
-		s.fill("again", "data", "rows")
-		s.engines.change("again", func(d *disk) { d.engine = "engine of n2" })
+		s.rejoin("n2")
+		token := s.record("data").Token
 		setAddress("again", "10.0.0.9") // a clone
 		s.wantWaiting("db", "a new node has its hostname")
-		s.engines.change("again", func(d *disk) { d.engine = "reinstalled" })
+		s.engines.change("again", func(d *disk) { d.tokens["data"] = "of other data" })
 		setAddress("again", "10.0.0.2")
 		s.wantWaiting("db", "a new node has its hostname")
-		s.engines.change("again", func(d *disk) { d.engine = "engine of n2" })
+		s.engines.change("again", func(d *disk) { d.tokens["data"] = token })
 		s.wantRunning("db", "again")
 	})
 }
 
 // An older release does not stop the containers of the machine's former node.
-func TestRecord_followsItsEngineOnlyAfterAnUpgradeOfTheNewNode(t *testing.T) {
+func TestRecord_followsItsTokenOnlyAfterAnUpgradeOfTheNewNode(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		describe := func(node string, isNew bool) {
 			s.changeNode(node, func(n *swarmv1.Node) {
@@ -48,12 +48,10 @@ func TestRecord_followsItsEngineOnlyAfterAnUpgradeOfTheNewNode(t *testing.T) {
 		s.database("n2")
 		s.setUp("n2", false)
 		describe("n2", false)
-		s.join("again", "n2")
+		s.rejoin("n2")
 		describe("again", false)
-		s.fill("again", "data", "rows")
-		s.engines.change("again", func(d *disk) { d.engine = "engine of n2" })
 		s.wantWaiting("db", "a new node has its hostname")
-		err := s.try(func(tx *store.Tx) error { return volumes.Use(tx, "data", "again", time.Now()) })
+		err := s.try(func(tx *store.Tx) error { return volumes.Use(tx, "data", "again", localvolume.Facts{}, time.Now()) })
 		if !strings.Contains(fmt.Sprint(err), "upgrade skep on n2 first") {
 			s.Errorf("skep volume use: got %v", err)
 		}

@@ -39,7 +39,7 @@ func TestRestore_doesNotRepeatAMoveThatHasFinishedSinceTheBackup(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.restoreDuringMove(func() { s.fill("n3", "data", "newer rows") })
 		s.pass(2 * copyTime)
-		s.wantWaiting("db", "has data on n1 and n3")
+		s.wantWaiting("db", "has data on n3 and n1")
 		s.wantContent("n3", "data", "newer rows")
 	})
 }
@@ -80,7 +80,7 @@ func TestRestore_waitsForAChoiceIfAVolumeHasMovedSinceTheBackup(t *testing.T) {
 			s.failTask()
 
 			s.wantWaiting("db", "n1", "n3", "skep volume use")
-			s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n3", time.Now()) })
+			s.use("data", "n3")
 			s.wantRunning("db", "n3")
 		})
 	}
@@ -98,15 +98,53 @@ func TestRestore_needsNoChoiceIfTheVolumeHasStayed(t *testing.T) {
 			s.wantRunning("db", "n1")
 		})
 	})
-	t.Run("its task has run on beside unrelated data", func(t *testing.T) {
+}
+
+func TestRestore_letsATaskRunOnBesideOtherData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.restore(func() { s.fill("n3", "data", "unrelated") })
+		s.wantRunning("db", "n1")
+		s.failTask()
+		s.wantWaiting("db", "has data on n3 and n1")
+	})
+}
+
+// restoreRecord puts an earlier version of a record back, as a restore does.
+func (s *swarm) restoreRecord(r *localvolume.Record) {
+	s.deploy("db", mounting("data"), replicas(0))
+	s.pass(time.Second)
+	s.restore(func() { s.do(func(tx *store.Tx) error { return volumes.Put(tx, r) }) })
+	s.deploy("db", mounting("data"))
+}
+
+func TestRestore_noticesAMoveToANodeThatItCannotAsk(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		backup := s.record("data")
+		s.move("data", "n3")
+		s.wantRunning("db", "n3")
+		s.removeNode("n3")
+		s.restoreRecord(backup)
+		s.wantWaiting("db", "vanished from n1")
+	})
+}
+
+func TestRestore_adoptsTheOnlyCopy(t *testing.T) {
+	for _, wasGivenUp := range []bool{false, true} {
 		inSwarm(t, func(s *swarm) {
 			s.database("n1")
-			s.restore(func() { s.fill("n3", "data", "unrelated") })
-			s.pass(time.Minute)
-			s.failTask()
-			s.wantRunning("db", "n1")
+			backup := s.record("data")
+			if wasGivenUp {
+				backup.GiveUp(time.Now())
+			}
+			s.move("data", "n3")
+			s.wantRunning("db", "n3")
+			s.engines.change("n1", func(d *disk) { d.remove("data") })
+			s.restoreRecord(backup)
+			s.wantRunning("db", "n3")
 		})
-	})
+	}
 }
 
 func TestRestore_checksAVolumeWithoutATask(t *testing.T) {
@@ -127,7 +165,7 @@ func TestRestore_waitsForTheEngineOfANodeThatIsUp(t *testing.T) {
 		s.database("n1")
 		s.engines.change("n3", func(d *disk) { d.silent = true })
 		s.restore(s.failTask)
-		s.wantWaiting("db", "have no newer data")
+		s.wantWaiting("db", "on n3, where the engine does not answer")
 		s.engines.change("n3", func(d *disk) { d.silent = false })
 		s.wantRunning("db", "n1")
 	})
@@ -176,7 +214,7 @@ func TestRestore_doesNotReturnToAGivenUpCopyWhenTheOtherNodesAreRemoved(t *testi
 		s.setUp("n2", false)
 		s.wantWaiting("db", "n2")
 		s.fill("n1", "data", "newer rows")
-		s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n1", time.Now()) })
+		s.use("data", "n1")
 		s.wantRunning("db", "n1")
 	}
 	t.Run("its machine has joined again", func(t *testing.T) {
@@ -195,7 +233,7 @@ func TestRestore_doesNotReturnToAGivenUpCopyWhenTheOtherNodesAreRemoved(t *testi
 			s.pass(time.Minute)
 			s.removeNode("n2")
 			s.removeNode("n1")
-			s.wantRunning("db", "n3") // empty, as after any removal of the volume's node
+			s.wantWaiting("db", "skep volume use")
 		})
 	})
 	t.Run("two other copies may have been current", func(t *testing.T) {

@@ -2,14 +2,13 @@ package volumecontroller_test
 
 import (
 	"context"
-	"slices"
 	"testing"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 func TestRecord_doesNotFollowAReplicaThatIsAboutToBeRemoved(t *testing.T) {
@@ -38,65 +37,38 @@ func TestRecord_doesNotFollowAReplicaThatIsAboutToBeRemoved(t *testing.T) {
 	})
 }
 
-func TestRecord_staysWhenAServiceReturnsToTheVersionThatHasUsedIt(t *testing.T) {
+func TestFirstReplica_keepsItsHomeAtAnyNumberOfReplicas(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.database("n1")
-		newImage := func(spec *swarmv1.ServiceSpec) { spec.Task.GetContainer().Image = "db:2" }
-		s.deploy("db", mounting("data"), replicas(2), constrained("node.id!=n1"), newImage)
-		s.pass(time.Minute)
-		if nodes := s.nodesOf("db"); len(nodes) != 2 || slices.Contains(nodes, "n1") {
-			s.Fatalf("the replicas run on %v", nodes)
+		s.deploy("db", mounting("data"), replicas(3))
+		second := s.nodesOf("db")[1]
+		s.setUp("n1", false)
+		s.setUp(second, false)
+		s.wantWaiting("db", "on n1, which is down")
+		if t := s.wanted("db")[1]; !tasks.Running(t) || t.GetNodeId() == second {
+			s.Errorf("the second replica is %v", t)
 		}
-		s.deploy("db", mounting("data"))
-		s.pass(time.Minute)
+		for _, n := range []uint64{2, 0, 1} {
+			s.deploy("db", mounting("data"), replicas(n))
+			s.pass(time.Second)
+		}
+		s.wantWaiting("db", "on n1, which is down")
+		s.setUp("n1", true)
 		s.wantRunning("db", "n1")
 	})
 }
 
-func TestReplica_waitsForAChoiceIfItHasLeftItsDataAsOneOfSeveral(t *testing.T) {
-	for _, choosesFirst := range []bool{true, false} {
-		inSwarm(t, func(s *swarm) {
-			s.database("n1")
-			s.deploy("db", mounting("data"), replicas(2))
-			s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
-			s.pass(time.Minute)
-			s.setAvailability("n1", swarmv1.NodeSpec_ACTIVE)
-			chosen := s.nodesOf("db")[0]
-			s.deploy("db", mounting("data"), replicas(0))
-			s.pass(time.Minute)
-
-			s.deploy("db", mounting("data"))
-			s.wantWaiting("db", "has data on n1 and "+chosen)
-			if choosesFirst {
-				chosen = "n1"
-			}
-			s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", chosen, time.Now()) })
-			s.wantRunning("db", chosen)
-		})
-	}
-}
-
-func TestReplica_waitsForAChoiceIfARollbackFindsItAwayFromItsData(t *testing.T) {
+func TestFirstReplica_takesItsDataAlongInADrain(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
-		s.database("n1")
-		s.deploy("db", mounting("data"), replicas(2), constrained("node.id!=n1"))
-		s.pass(time.Minute)
-		other := s.nodesOf("db")[0]
-
-		s.do(func(tx *store.Tx) error {
-			db := store.Copy(tx.Services.Get("db"))
-			db.Spec, db.PreviousSpec = db.GetPreviousSpec(), db.GetSpec()
-			db.SpecVersion = &swarmv1.Version{Index: tx.Version()}
-			db.UpdateStatus = &swarmv1.UpdateStatus{State: swarmv1.UpdateStatus_ROLLBACK_STARTED}
-			return tx.Update(db)
-		})
-
-		s.wantWaiting("db", "has data on n1 and "+other)
-		s.do(func(tx *store.Tx) error { return volumes.Use(tx, "data", "n1", time.Now()) })
-		s.wantRunning("db", "n1")
-		if !slices.Contains(volumes.Needed(s.store.View(), other), "data") {
-			s.Errorf("a prune would delete the copy on %s: %+v", other, s.record("data"))
-		}
+		s.database("n1", constrained("node.id!=n3"))
+		s.deploy("db", mounting("data"), replicas(2), constrained("node.id!=n3"))
+		s.wantRunning("db", "n1", "n2")
+		s.fill("n2", "data", "rows of the second replica")
+		s.deploy("db", mounting("data"), replicas(2))
+		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
+		s.wantRunning("db", "n3", "n2")
+		s.wantContent("n3", "data", "rows")
+		s.wantContent("n2", "data", "rows of the second replica")
 	})
 }
 
@@ -134,9 +106,6 @@ func TestReplica_stillWaitsForAChoiceAfterScalingUpAndDown(t *testing.T) {
 					s.pass(d)
 					s.deploy("db", mounting("data"))
 					s.wantWaiting("db", "n1", "n3", "skep volume use data NODE")
-					if d == time.Minute {
-						s.wantWaiting("db", node)
-					}
 					s.use("data", "n3")
 					s.wantRunning("db", "n3")
 				})
@@ -148,11 +117,11 @@ func TestReplica_stillWaitsForAChoiceAfterScalingUpAndDown(t *testing.T) {
 func TestReplica_needsNoChoiceOnceAllMayLeaveTheirData(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.scaleUpWithoutAChoice("n1")
-		s.wantRunning("db", "n1", "n1")
+		s.wantWaiting("db", "has data on n1 and n3")
 		s.resign()
 		s.settings.Policy = "leave"
 		s.lead()
-		s.deploy("db", mounting("data"))
+		s.deploy("db", mounting("data"), constrained("node.id==n1"))
 		s.wantRunning("db", "n1")
 	})
 }
@@ -160,8 +129,8 @@ func TestReplica_needsNoChoiceOnceAllMayLeaveTheirData(t *testing.T) {
 func TestReplica_needsNoChoiceOnceItMayLeaveItsData(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.scaleUpWithoutAChoice("n1")
-		s.wantRunning("db", "n1", "n1")
-		s.deploy("db", mounting("data"), labeled("skep.volume-policy", "leave"))
+		s.wantWaiting("db", "has data on n1 and n3")
+		s.deploy("db", mounting("data"), leaving(), constrained("node.id==n1"))
 		s.wantRunning("db", "n1")
 	})
 }
