@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // volumeMove is a plan to take a volume along to the node that its replica can run on.
@@ -76,7 +77,7 @@ func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*v
 // reserveTarget reserves one of the targets for the task of g. If it can, it keeps the task's data with the other data
 // that tasks mount together with it.
 func (cs *clusterState) reserveTarget(r *round, g *group, targets []string) (places []nodeset.Placement) {
-	linked := volumes.Link(r.view, g.site.Volumes...)
+	linked := volumes.Link(r.view, skeplabel.Linked{}, g.site.Volumes...)
 	for _, planned := range r.volumeMoves {
 		if slices.Contains(linked.Names, planned.volume) {
 			linked.Home = planned.placement.Node.GetId()

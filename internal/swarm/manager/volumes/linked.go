@@ -6,7 +6,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -19,8 +21,8 @@ type Linked struct {
 	Home string
 }
 
-// Link returns the set that some volumes belong to.
-func Link(v *store.View, names ...string) Linked {
+// Link returns the set that some volumes belong to. planned tells of services that may not exist yet.
+func Link(v *store.View, planned skeplabel.Linked, names ...string) Linked {
 	mounts, services := map[*swarmv1.Service][]string{}, map[string][]*swarmv1.Service{}
 	for s := range v.Services.All() {
 		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
@@ -29,8 +31,9 @@ func Link(v *store.View, names ...string) Linked {
 			}
 		}
 	}
-	linked := Linked{Names: slices.Clone(names)}
-	nodes := slices.Collect(v.Nodes.All())
+	linked := Linked{Names: slices.Concat(names, planned.Volumes)}
+	later, _ := constraint.Parse(planned.Constraints) // invalid constraints match no node
+	nodes := slices.DeleteFunc(slices.Collect(v.Nodes.All()), func(n *swarmv1.Node) bool { return !later.Match(n) })
 	homes := map[string]bool{}
 	for i := 0; i < len(linked.Names); i++ {
 		switch r := Get(v, linked.Names[i]); {

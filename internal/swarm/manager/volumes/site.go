@@ -96,7 +96,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		}
 	}
 	if site.Node == "" && len(homeless) > 0 {
-		linked := Link(v, homeless...)
+		linked := Link(v, skeplabel.LinkedOf(service.GetSpec().GetAnnotations()), homeless...)
 		site.Node, site.Suitable = linked.Home, linked.Suitable
 	}
 	site.Node = Successor(v, cmp.Or(site.Node, formerEngine(v, t)))
