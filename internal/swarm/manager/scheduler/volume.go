@@ -29,6 +29,7 @@ func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 	if g.site == nil {
 		g.site = new(volumes.SiteOf(r.view, cs.volumeSettings, g.first()))
 	}
+	defer cs.nodes.Undo(g.requirements, cs.reserveForFirstReplica(r, g)...)
 	places := cs.reserveAtSite(r, g)
 	g.noNodeFits, g.moveRetryAt = len(places) == 0, time.Time{}
 	if len(places) > 0 {
@@ -41,6 +42,20 @@ func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 	} else {
 		r.report(g, cs.explainSite(r.view, g))
 	}
+}
+
+// reserveForFirstReplica keeps a further replica from taking the last place at the home, where the first one must run.
+// It returns one placement or none.
+func (cs *clusterState) reserveForFirstReplica(r *round, g *group) []nodeset.Placement {
+	home := g.site.VacantHome
+	staysThere := g.key.successor != "" && g.site.Node == home
+	placesFirst := func(u statusUpdate) bool {
+		return u.assigns() && u.task.GetSlot() == 1 && u.group.key.service == g.key.service
+	}
+	if home == "" || staysThere || slices.ContainsFunc(r.updates, placesFirst) {
+		return nil
+	}
+	return cs.reserveAmong(r, g, 1, []string{home})
 }
 
 // reserveAtSite reserves a node for the task of g. It returns one placement or none.
@@ -86,7 +101,8 @@ func (cs *clusterState) explainSite(view *store.View, g *group) string {
 	case site.Required:
 		return cs.explainVolumeNode(view, g, "")
 	case len(site.Restrictions) > 0 && cs.fitsAnywhere(view, g):
-		return restrictionReason(site.Restrictions[0], "every suitable node", "NODE")
+		byCandidates := func(a, b *localvolume.Record) int { return len(a.Candidates) - len(b.Candidates) }
+		return restrictionReason(slices.MinFunc(site.Restrictions, byCandidates), "every suitable node", "NODE")
 	case cs.waitsForRoom(g):
 		name := localvolume.NodeOf(view.Nodes.Get(site.Node))
 		return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, which has the data of this replica's local "+
@@ -129,7 +145,7 @@ func restrictionReason(r *localvolume.Record, where, node string) string {
 // moveCommand says how a user takes a volume to a node.
 func moveCommand(r *localvolume.Record, node string) string {
 	if localvolume.IsDirectory(r.Name) {
-		return fmt.Sprintf("copy the directory, and run skep volume use %s %s", r.Name, node)
+		return fmt.Sprintf("stop its services, copy the directory, and run skep volume use %s %s", r.Name, node)
 	}
 	return fmt.Sprintf("skep volume move %s %s", r.Name, node)
 }

@@ -244,7 +244,10 @@ func (r *invariants) checkRestarts(view *store.View, s *swarmv1.Service, t *swar
 		return nil // another attempt to move a running task is no restart
 	}
 	// If a user removes the replacement, another one replaces the same failed task.
-	if tasks.EndedItself(before) && !r.followed[before.GetId()] {
+	// The plan for a drain may be from just before the task failed.
+	justDrained := view.Nodes.Get(before.GetNodeId()).GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN &&
+		time.Since(r.changed[before.GetNodeId()]) < time.Second
+	if tasks.EndedItself(before) && !r.followed[before.GetId()] && !justDrained {
 		r.followed[before.GetId()] = true
 		r.restarts[p]++
 	}

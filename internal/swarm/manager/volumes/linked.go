@@ -70,7 +70,7 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 	home, service := v.Nodes.Get(site.Node), v.Services.Get(t.GetServiceId())
 	stays := func(name string) bool {
 		m, _ := MountOf(v, t, name)
-		return !mayMove(v, m, cmp.Or(Get(v, name), site.Record))
+		return !mayMove(m, cmp.Or(Get(v, name), site.Record))
 	}
 	switch {
 	case !site.Required, site.Unknown, site.Wait != "", home.GetStatus().GetState() != swarmv1.NodeStatus_READY:
@@ -83,6 +83,9 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 		return false
 	}
 	return !slices.ContainsFunc(site.Volumes, func(name string) bool {
+		if m, _ := MountOf(v, t, name); !m.Writes {
+			return len(Users(v)[name]) > 1 // two readers would take it from each other again and again
+		}
 		owner := v.Services.ByName(cmp.Or(Get(v, name), site.Record).Owner)
 		return owner != nil && owner != service && (stackOf(owner) == "" || stackOf(owner) != stackOf(service))
 	})

@@ -119,16 +119,14 @@ func (g *Group) addWriter(v *store.View, u *User) {
 			continue
 		}
 		r := Get(v, m.Name)
-		if r != nil && r.State == localvolume.Placed && r.Node.ID == g.Records[0].Node.ID && mayMove(v, m, r) {
+		if r != nil && r.State == localvolume.Placed && r.Node.ID == g.Records[0].Node.ID && mayMove(m, r) {
 			g.Records = append(g.Records, r)
 		}
 	}
 }
 
-// mayMove reports whether a task with this mount may cause a move: it writes to the volume, or no service does.
-func mayMove(v *store.View, m localvolume.Mount, r *localvolume.Record) bool {
-	return m.Writes || v.Services.ByName(r.Owner) == nil
-}
+// mayMove reports whether a task with this mount may cause a move: it writes to the volume, or no service ever did.
+func mayMove(m localvolume.Mount, r *localvolume.Record) bool { return m.Writes || r.Owner == "" }
 
 // CheckTarget returns an error if the group cannot move to a node, or its writers could not run there.
 func (g *Group) CheckTarget(n *swarmv1.Node) error {

@@ -29,6 +29,8 @@ type Site struct {
 	Apart *localvolume.Record
 	// WaitsForRoom is set if the task waits for free resources on Node, even though that is not required.
 	WaitsForRoom bool
+	// VacantHome is the ID of the home if the task is a further replica, and the first one has yet to get there.
+	VacantHome string
 	// Suitable has the IDs of the nodes to try first if the task gives new data a home; see Linked.
 	Suitable []string
 	// Restrictions are the task's volumes that have no home, and allow only their Candidates.
@@ -79,8 +81,10 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		case r == nil:
 			// Further replicas wait too, or their new copies would be taken for existing data.
 			site.Unknown = site.Unknown || (tracked && (m.NeedsHome || tasks.UpToDate(service, t)))
-		case settings.Waits(service) && (m.Bound || r.State == localvolume.New):
+		case settings.Waits(service) && (m.Bound || r.NeverHadHome()):
 			site.bind(v, m, r, nameOf(service))
+		case settings.Waits(service) && r.State == localvolume.Placed && isFirstReplicaAway(v, service, r.Node.ID):
+			site.VacantHome = r.Node.ID
 		}
 		if r != nil && m.Bound && !m.PerSlot && isClaimable(r) {
 			homeless = append(homeless, m.Name)
@@ -122,6 +126,13 @@ func RecordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, track
 	return nil, false
 }
 
+// isFirstReplicaAway reports whether a service has a slot 1, which has no place on a node. Jobs free their places.
+func isFirstReplicaAway(v *store.View, s *swarmv1.Service, nodeID string) bool {
+	first := slices.Collect(v.Tasks.BySlot(s.GetId(), 1))
+	isThere := func(t *swarmv1.Task) bool { return tasks.Occupies(t) && t.GetNodeId() == nodeID }
+	return !tasks.IsJob(s) && len(first) > 0 && !slices.ContainsFunc(first, isThere)
+}
+
 func waitForMove(r *localvolume.Record) Site {
 	if r.Move.Automatic && r.Move.Phase == localvolume.Checking && LastFailure(r) != "" {
 		return Site{Unknown: true} // keep the task's reason while the move is tried again
@@ -150,6 +161,9 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 	case len(r.Silent) > 0:
 		s.wait(r, "which may have data on %s, where the engine does not answer; mend that, choose a copy: "+
 			"skep volume use %s NODE, or start with an empty one: skep volume give-up %[2]s", nodeList(r.Silent), r.Name)
+	case r.State == localvolume.Missing:
+		s.wait(r, "which has vanished from %s; mount its disk, or restore it and run skep volume use %s %[1]s, "+
+			"or start with an empty one: skep volume give-up %[2]s", r.Node, r.Name)
 	case r.Unverified, r.State == localvolume.GivenUp && !r.Surveyed:
 		s.Unknown = true
 	case r.State == localvolume.Placed && m.Writes && r.Writer != "":
@@ -157,9 +171,6 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 			"skep volume use %s %[2]s", r.Writer, r.Node, r.Name)
 	case r.State == localvolume.Placed:
 		s.require(v, r, r.Node)
-	case r.State == localvolume.Missing:
-		s.wait(r, "which has vanished from %s; mount its disk, or restore it and run skep volume use %s %[1]s, "+
-			"or start with an empty one: skep volume give-up %[2]s", r.Node, r.Name)
 	case r.State == localvolume.New && len(r.Candidates) == 0:
 	case isClaimable(r), r.State == localvolume.Shared:
 		s.restrict(r)
@@ -213,7 +224,8 @@ func nodeList(nodes []localvolume.Node) string {
 // prefer chooses the node that a task tries first if no volume requires one: the node on which it has written before,
 // or else the volume's home. r may be nil.
 func (s *Site) prefer(v *store.View, t *swarmv1.Task, m localvolume.Mount, r *localvolume.Record) {
-	if s.Node != "" || (r == nil && !m.Writes) {
+	anyCopyWillDo := r != nil && (r.PerNode || r.State == localvolume.Shared)
+	if s.Node != "" || anyCopyWillDo || (r == nil && !m.Writes) {
 		return
 	}
 	last := lastNode(v, t, m.Name)

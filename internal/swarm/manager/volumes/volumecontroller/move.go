@@ -263,6 +263,9 @@ func (m *mover) install(ctx context.Context) error {
 			return &localvolume.TargetError{Err: err}
 		}
 		installed, err := m.cfg.Engines.Inspect(ctx, m.move.To.ID, r.Name)
+		if err == nil && !installed.Exists {
+			err = fmt.Errorf("volume %s has vanished from %s", r.Name, m.move.To)
+		}
 		if err != nil {
 			return &localvolume.TargetError{Err: err}
 		}

@@ -1,0 +1,105 @@
+package volumecontroller_test
+
+import (
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+func onePerNode(spec *swarmv1.ServiceSpec) { spec.Task.Placement = &swarmv1.Placement{MaxReplicas: 1} }
+
+func TestFurtherReplica_leavesTheLastPlaceAtTheHomeToTheFirst(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2", onePerNode)
+		s.deploy("db", mounting("data"), onePerNode, replicas(4))
+		s.pass(settleTime)
+		s.setUp("n2", false)
+		s.wantWaiting("db", "is down")
+		s.setUp("n2", true)
+		s.pass(settleTime)
+		if first := s.wanted("db")[0]; !tasks.Running(first) || first.GetNodeId() != "n2" {
+			s.Errorf("the first replica is not back at its home: %v", first.GetStatus())
+		}
+	})
+}
+
+func TestFirstReplica_isUpdatedStartFirstOnAFullHome(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2", onePerNode)
+		for version := range uint64(2) {
+			s.deploy("db", mounting("data"), onePerNode, replicas(3), func(spec *swarmv1.ServiceSpec) {
+				spec.Task.ForceUpdate = version
+				spec.Update = &swarmv1.UpdateConfig{Order: swarmv1.UpdateConfig_START_FIRST, Parallelism: 1}
+			})
+			s.pass(time.Minute)
+		}
+		if nodes := s.nodesOf("db"); nodes[0] != "n2" || s.wanted("db")[0].GetSpec().GetForceUpdate() != 1 {
+			s.Errorf("the first replica was not updated at its home; the replicas run on %v", nodes)
+		}
+	})
+}
+
+func TestReader_leavesTheDataOfARemovedService(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.deploy("report", mounting("data:ro"), constrained("node.hostname==n3"))
+		s.remove("db")
+		s.wantWaiting("report", "data on n1, which does not meet the constraints")
+	})
+}
+
+func TestReader_takesNoDataFromAnotherReader(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", "data", "rows")
+		s.deploy("web", mounting("data:ro"), constrained("node.hostname==n1"))
+		s.wantRunning("web", "n1")
+		s.deploy("report", mounting("data:ro"), constrained("node.hostname==n3"))
+		s.wantWaiting("report", "data on n1, which does not meet the constraints")
+	})
+}
+
+func TestRestore_explainsAMissingVolumeOnALostNode(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.remove("db")
+		s.engines.change("n1", func(d *disk) { d.remove("data") })
+		s.pass(settleTime)
+		s.setUp("n1", false)
+		r := s.record("data")
+		r.MarkRestored(time.Now())
+		s.do(func(tx *store.Tx) error { return volumes.Put(tx, r) })
+		s.deploy("db", mounting("data"))
+		s.wantWaiting("db", "has vanished from n1")
+	})
+}
+
+func TestNetworkVolume_letsAReplicaLeaveAFullNode(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.engines.change("n1", func(d *disk) { d.volumes["data"], d.shared["data"] = "rows", true })
+		s.deploy("db", mounting("data"))
+		s.wantRunning("db", "n1")
+		s.resign()
+		s.do(func(tx *store.Tx) error {
+			old := store.Copy(s.wanted("db")[0])
+			old.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+			return tx.Update(old)
+		})
+		view := s.store.View()
+		next := tasks.New(nil, view.Services.Get("db"), 1, "", time.Now())
+		if site := volumes.SiteOf(view, s.settings, next); site.WaitsForRoom {
+			s.Errorf("the next task would wait for room on %s", site.Node)
+		}
+	})
+}
+
+func TestNetworkVolume_keepsFurtherReplicasOnNodesThatHaveIt(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.engines.change("n1", func(d *disk) { d.volumes["data"], d.shared["data"] = "rows", true })
+		s.deploy("web", mounting("data"), replicas(2))
+		s.wantRunning("web", "n1", "n1")
+	})
+}
