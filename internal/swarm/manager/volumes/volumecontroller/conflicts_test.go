@@ -103,3 +103,19 @@ func TestNetworkVolume_keepsFurtherReplicasOnNodesThatHaveIt(t *testing.T) {
 		s.wantRunning("web", "n1", "n1")
 	})
 }
+
+// After a restore, the machine's former node counts as up for a while.
+func TestRestore_withoutATokenFollowsAHomeThatWasSilentAtFirst(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.engines.change("n1", func(d *disk) { d.tokens = nil })
+		s.database("n1")
+		s.engines.change("n1", func(d *disk) { d.silent = true })
+		r := s.record("data")
+		r.MarkRestored(time.Now())
+		s.do(func(tx *store.Tx) error { return volumes.Put(tx, r) })
+		s.pass(settleTime)
+		s.removeNode("n1")
+		s.rejoin("n1")
+		s.wantRunning("db", "again")
+	})
+}

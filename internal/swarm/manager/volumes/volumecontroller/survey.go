@@ -42,10 +42,10 @@ func (v *volume) survey(ctx context.Context, r *localvolume.Record) {
 	for _, f := range all {
 		isComplete = isComplete && f.reach == answered
 		switch {
-		case v.isHomeMachine(r, f.node):
-			hasHome = hasHome || f.hasData
 		case f.reach == silent:
 			r.Silent = append(r.Silent, f.node)
+		case v.isHomeMachine(r, f.node):
+			hasHome = hasHome || f.hasData
 		case f.hasData && v.mayBeCurrent(ctx, r.CopyOn(f.node.ID), f):
 			rivals = append(rivals, f)
 		}
