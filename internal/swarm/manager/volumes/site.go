@@ -129,7 +129,7 @@ func RecordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, track
 // isFirstReplicaAway reports whether a service has a slot 1, which has no place on a node. Jobs free their places.
 func isFirstReplicaAway(v *store.View, s *swarmv1.Service, nodeID string) bool {
 	first := slices.Collect(v.Tasks.BySlot(s.GetId(), 1))
-	isThere := func(t *swarmv1.Task) bool { return tasks.Occupies(t) && t.GetNodeId() == nodeID }
+	isThere := func(t *swarmv1.Task) bool { return tasks.Active(t) && t.GetNodeId() == nodeID }
 	return !tasks.IsJob(s) && len(first) > 0 && !slices.ContainsFunc(first, isThere)
 }
 
