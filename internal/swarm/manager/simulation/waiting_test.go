@@ -95,6 +95,9 @@ func (w *simulatedSwarm) hasTrueReason(view *store.View, t *swarmv1.Task) bool {
 	}
 	if m := vanished.FindStringSubmatch(reason); m != nil {
 		r := volumes.Get(view, m[1])
+		if r == nil || r.State != localvolume.Missing {
+			return false
+		}
 		return w.lacksToken(view, r.Node.ID, m[1]) || view.Nodes.Get(r.Node.ID) == nil
 	}
 	if m := lacking.FindStringSubmatch(reason); m != nil {
@@ -168,7 +171,8 @@ func (w *simulatedSwarm) cannotRunOn(view *store.View, t *swarmv1.Task, n *swarm
 		return n == nil
 	}
 	if strings.HasPrefix(problem, "is down, and a new node") {
-		return slices.ContainsFunc(mountsOf(t), func(m mount) bool { return w.lacksToken(view, n.GetId(), m.volume) })
+		lacksToken := func(m mount) bool { return w.lacksToken(view, n.GetId(), m.volume) }
+		return n != nil && slices.ContainsFunc(mountsOf(t), lacksToken)
 	}
 	if !strings.HasPrefix(problem, "does not meet the constraints") || meetsConstraints(t, n) {
 		return false
