@@ -138,10 +138,15 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 				return taskName(t) + " is not alone"
 			}
 			good[p] = true
-			if !paused && !fails && !tasks.UpToDate(s, t) && policy.GetMaxAttempts() == 0 && policy.GetCondition() == swarmv1.RestartPolicy_ANY {
+			// An update that tolerates failures keeps the old task once the new one has used up its attempts.
+			hasNoLimit := policy.GetMaxAttempts() == 0 && policy.GetCondition() == swarmv1.RestartPolicy_ANY
+			if paused || fails || (!tasks.UpToDate(s, t) && !hasNoLimit) {
+				continue
+			}
+			if !tasks.UpToDate(s, t) {
 				return taskName(t) + " has an old spec"
 			}
-			if why := w.staleParts(view, s, t); why != "" && !paused && !fails {
+			if why := w.staleParts(view, s, t); why != "" {
 				return why
 			}
 		}
@@ -200,6 +205,9 @@ func hasRoom(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool {
 		if other.GetServiceId() == t.GetServiceId() {
 			siblings++
 		}
+	}
+	if keepsPlaceForFirst(view, t, n) {
+		memory, gpus, siblings = memory-reserved(t), gpus-gpusOf(t), siblings+1
 	}
 	limit := t.GetSpec().GetPlacement().GetMaxReplicas()
 	if hasPort(t) {

@@ -249,3 +249,16 @@ func isDisplaced(view *store.View, t *swarmv1.Task) bool {
 		return (wasBound && r.Node.ID != t.GetNodeId()) || (r.Move != nil && r.Move.Phase != localvolume.Checking)
 	})
 }
+
+// keepsPlaceForFirst reports whether t is a further replica, and a node is a home that the first one has yet to reach.
+func keepsPlaceForFirst(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool {
+	for first := range view.Tasks.BySlot(t.GetServiceId(), 1) {
+		if tasks.Active(first) && first.GetNodeId() == n.GetId() {
+			return false
+		}
+	}
+	return t.GetSlot() > 1 && slices.ContainsFunc(mountsOf(t), func(m mount) bool {
+		r := volumes.Get(view, m.volume)
+		return m.writes && !m.perSlot && r != nil && r.Node.ID == n.GetId()
+	})
+}

@@ -81,7 +81,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 		case r == nil:
 			// Further replicas wait too, or their new copies would be taken for existing data.
 			site.Unknown = site.Unknown || (tracked && (m.NeedsHome || tasks.UpToDate(service, t)))
-		case settings.Waits(service) && (m.Bound || r.NeverHadHome()):
+		case settings.Waits(service) && (m.Bound || r.NeverHadHome() || r.Writer != ""):
 			site.bind(v, m, r, nameOf(service))
 		case settings.Waits(service) && r.State == localvolume.Placed && isFirstReplicaAway(v, service, r.Node.ID):
 			site.VacantHome = r.Node.ID

@@ -119,3 +119,14 @@ func TestRestore_withoutATokenFollowsAHomeThatWasSilentAtFirst(t *testing.T) {
 		s.wantRunning("db", "again")
 	})
 }
+
+func TestFurtherReplica_waitsForAContainerThatWritesToTheData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.engines.change("n1", func(d *disk) { d.volumes["data"], d.writers = "rows", []string{"compose-db"} })
+		s.deploy("db", mounting("data"), replicas(2), constrained("node.hostname==n1"))
+		s.wantWaiting("db", "compose-db")
+		if second := s.wanted("db")[1]; !volumes.Waits(second) {
+			s.Errorf("the second replica does not wait: %v", second.GetStatus())
+		}
+	})
+}
