@@ -42,7 +42,7 @@
 // and the leader are aimed at each phase of a move; with -v, the test prints how often they hit.
 //
 // Directories, network storage and nodes without tokens are not simulated. No copy is taken away in the moment before
-// the managers have its token.
+// the managers have its token, and no disk is mounted over what an unfinished move has installed.
 //
 // A third of the new lives have these events. The files in testdata have the seeds that have found faults, each for
 // one kind of life. Repeat them with -volumes and -combined.

@@ -47,7 +47,10 @@ func (s *storage) awaitsToken(node, volume string) bool {
 	if r == nil {
 		return false
 	}
-	isInstalling := r.Move != nil && r.Move.Phase == localvolume.Installing
+	// The managers know nothing of the copy that an unfinished installation has left, and replace it unseen.
+	c := r.CopyOn(node)
+	isInstalling := c != nil && c.Origin == localvolume.Moved && c.LastChange == 0
+	isInstalling = isInstalling || (r.Move != nil && r.Move.Phase == localvolume.Installing)
 	return isInstalling || r.PerNode || (r.State == localvolume.Placed && r.Token == "")
 }
 

@@ -89,7 +89,8 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
 			for p, id := range u.pending {
 				// The slot is updated when its node is back, or the service no longer uses it.
-				if r.unreachable[id] || p.node != "" && !wantsNode(constraints, view.Nodes.Get(p.node)) {
+				isStopped := stopped[p].GetId() == id // by a later event of this transaction
+				if isStopped || r.unreachable[id] || p.node != "" && !wantsNode(constraints, view.Nodes.Get(p.node)) {
 					delete(u.pending, p)
 				}
 			}

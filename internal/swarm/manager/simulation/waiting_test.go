@@ -77,6 +77,7 @@ var (
 	vanished     = regexp.MustCompile(`^waits for the volume (\S+), which has vanished from`)
 	lacking      = regexp.MustCompile(`^waits for the volume (\S+), which (every suitable node|the home of .*) lacks`)
 	besideWriter = regexp.MustCompile(`^waits for the volume (\S+), to which the container (\S+) on (\S+) writes`)
+	inUse        = regexp.MustCompile(`^container (\S+) on (\S+) uses volume (\S+);`)
 	apart        = regexp.MustCompile(`^lacks the volume (\S+): that is on (\S+);`)
 	givenUp      = regexp.MustCompile(`^waits for the volume (\S+), which was given up, and (every|the home of the volume) (\S+)`)
 )
@@ -180,7 +181,11 @@ func (w *simulatedSwarm) cannotRunOn(view *store.View, t *swarmv1.Task, n *swarm
 	_, obstacle, tried := strings.Cut(problem, "it was not moved: ")
 	switch {
 	case !tried:
-		return isShared(view, t) // only one service takes the data along
+		reads := slices.ContainsFunc(mountsOf(t), func(m mount) bool { return !m.writes })
+		return reads || isShared(view, t) // only one writer takes the data along
+	case inUse.MatchString(obstacle):
+		m := inUse.FindStringSubmatch(obstacle)
+		return w.copyOn(m[2], m[3]).writer == m[1]
 	case strings.Contains(obstacle, "--volume-move-limit"):
 		return isShared(view, t) || w.sizeOf(t) > moveLimit
 	case strings.HasPrefix(obstacle, "no other node"), strings.Contains(obstacle, "has other data"):
