@@ -200,8 +200,9 @@ func (s *storage) checkMove(was, r *localvolume.Record) {
 	if current == from {
 		return
 	}
-	has := s.copyOn(to, r.Name).data
-	if !has.includes(h.data) || !has.includes(s.copyOn(from, r.Name).data) {
+	has, source := s.copyOn(to, r.Name).data, s.copyOn(from, r.Name)
+	isReplaced := was.Token != "" && source.token != was.Token // by a user, after the copy
+	if !has.includes(h.data) || (!isReplaced && !has.includes(source.data)) {
 		s.rules.violation("bad move: %s has only %v on %s", r.Name, has, to)
 	}
 	s.settle(r.Name, to)

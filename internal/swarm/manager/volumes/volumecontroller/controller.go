@@ -231,9 +231,13 @@ func (ch change) isCurrent(then, now *store.View) bool {
 	if ch.old == nil || ch.old.State != localvolume.Placed || (ch.next != nil && ch.next.Node.ID == ch.old.Node.ID) {
 		return true
 	}
-	// The volume leaves its node. The scheduler may have assigned a task there meanwhile.
-	before := volumes.Occupants(then, ch.old.Node.ID, ch.name)
-	return slices.Equal(before, volumes.Occupants(now, ch.old.Node.ID, ch.name))
+	// The volume leaves its node. A task may have been assigned there meanwhile, and may even have ended.
+	for t := range now.Tasks.ByNode(ch.old.Node.ID) {
+		if _, mounts := volumes.MountOf(now, t, ch.name); mounts && then.Tasks.Get(t.GetId()) != t {
+			return false
+		}
+	}
+	return true
 }
 
 func (ch change) write(tx *store.Tx) error {
