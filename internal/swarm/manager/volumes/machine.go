@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -54,10 +55,11 @@ func formerEngine(v *store.View, t *swarmv1.Task) string {
 // Namesake returns a node that is up and has the hostname of a recorded node that is down or removed, as after a
 // machine has left and joined again. Otherwise it returns nil.
 func Namesake(v *store.View, recorded localvolume.Node) *swarmv1.Node {
-	if recorded.Hostname == "" || !tasks.NodeDown(v.Nodes.Get(recorded.ID)) {
+	hostname := cmp.Or(v.Nodes.Get(recorded.ID).GetDescription().GetHostname(), recorded.Hostname)
+	if hostname == "" || !tasks.NodeDown(v.Nodes.Get(recorded.ID)) {
 		return nil
 	}
-	for other := range v.Nodes.ByHostname(recorded.Hostname) {
+	for other := range v.Nodes.ByHostname(hostname) {
 		if !tasks.NodeDown(other) {
 			return other
 		}
