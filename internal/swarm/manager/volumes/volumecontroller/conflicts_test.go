@@ -130,3 +130,20 @@ func TestFurtherReplica_waitsForAContainerThatWritesToTheData(t *testing.T) {
 		}
 	})
 }
+
+func TestMove_copiesNoMountPointInPlaceOfItsDisk(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		token := s.record("data").Token
+		s.stuck = true
+		if err := s.startMove(volumes.MoveRequest{Volume: "data", To: "n2"}); err != nil {
+			s.Fatal(err)
+		}
+		s.pass(time.Second)
+		s.engines.change("n1", func(d *disk) { d.volumes["data"], d.tokens["data"] = "", "of the mount point" })
+		s.stuck = false
+		s.pass(copyTime / 2)
+		s.engines.change("n1", func(d *disk) { d.volumes["data"], d.tokens["data"] = "rows", token })
+		s.wantRunning("db", "n1")
+	})
+}

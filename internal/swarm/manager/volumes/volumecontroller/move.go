@@ -210,11 +210,14 @@ func (m *mover) copyAll(ctx context.Context, stopDeadline time.Time) error {
 		}
 	})
 	for _, r := range m.records {
+		if err := m.checkToken(ctx, r); err != nil {
+			return err
+		}
 		before := copied.Load()
 		if err := m.copyVolume(ctx, r.Name, stopDeadline, func(n int64) { copied.Store(before + n) }); err != nil {
 			return err
 		}
-		// The source may have been replaced since the first check. A move back compares it with this measurement.
+		// The source may have been replaced meanwhile. A move back compares it with this measurement.
 		usage, err := m.checkSource(ctx, r, 0)
 		if err != nil {
 			return err

@@ -42,18 +42,23 @@ func (m *mover) check(ctx context.Context) (size int64, err error) {
 
 // checkSource measures a volume, or returns the reason why it cannot leave its node.
 func (m *mover) checkSource(ctx context.Context, r *localvolume.Record, limit int64) (localvolume.Usage, error) {
-	found, err := m.cfg.Engines.Inspect(ctx, m.from.ID, r.Name)
-	if err == nil && !r.Matches(found) {
-		err = fmt.Errorf("volume %s has vanished from %s", r.Name, m.from)
-	}
-	if err := cmp.Or(err, m.checkContainers(m.from, r.Name)); err != nil {
+	if err := m.checkContainers(m.from, r.Name); err != nil {
 		return localvolume.Usage{}, err
 	}
 	usage, err := m.cfg.Engines.Usage(ctx, m.from.ID, r.Name, limit)
 	if err == nil && usage.Immovable != "" {
 		err = errors.New(usage.Immovable)
 	}
-	return usage, err
+	return usage, cmp.Or(m.checkToken(ctx, r), err)
+}
+
+// checkToken returns an error unless the source has the recorded data.
+func (m *mover) checkToken(ctx context.Context, r *localvolume.Record) error {
+	found, err := m.cfg.Engines.Inspect(ctx, m.from.ID, r.Name)
+	if err == nil && !r.Matches(found) {
+		return fmt.Errorf("volume %s has vanished from %s", r.Name, m.from)
+	}
+	return err
 }
 
 // checkTarget returns an error if the target cannot take a volume. size is that of all volumes of the move.
