@@ -82,7 +82,9 @@ func (cs *clusterState) reserveAtSite(r *round, g *group) []nodeset.Placement {
 }
 
 // reserveAllowed reserves the best of some nodes that is allowed. It returns one placement or none.
-func (cs *clusterState) reserveAllowed(r *round, g *group, nodes []string, allows func(string) bool) []nodeset.Placement {
+func (cs *clusterState) reserveAllowed(
+	r *round, g *group, nodes []string, allows func(string) bool,
+) []nodeset.Placement {
 	return cs.reserveAmong(r, g, 1, slices.DeleteFunc(slices.Clone(nodes), func(id string) bool { return !allows(id) }))
 }
 

@@ -79,7 +79,7 @@ var (
 	besideWriter = regexp.MustCompile(`^waits for the volume (\S+), to which the container (\S+) on (\S+) writes`)
 	inUse        = regexp.MustCompile(`^container (\S+) on (\S+) uses volume (\S+);`)
 	apart        = regexp.MustCompile(`^lacks the volume (\S+): that is on (\S+);`)
-	givenUp      = regexp.MustCompile(`^waits for the volume (\S+), which was given up, and (every|the home of the volume) (\S+)`)
+	givenUp      = regexp.MustCompile(`volume (\S+), which was given up, and (every|the home of the volume) (\S+)`)
 )
 
 // hasTrueReason reports whether the disks and nodes bear out the reason that a waiting task shows.

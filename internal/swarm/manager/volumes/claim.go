@@ -32,7 +32,8 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 			notes.LeftNode = cmp.Or(notes.LeftNode, leftNode(tx.View, t, m.Name))
 		}
 		changed := m.Writes && r.MarkWritten(nodeID)
-		if isBound && isClaimable(r) && !r.Unverified && (r.State == localvolume.New || slices.Contains(r.Candidates, nodeID)) {
+		mayClaim := isBound && isClaimable(r) && !r.Unverified
+		if mayClaim && (r.State == localvolume.New || slices.Contains(r.Candidates, nodeID)) {
 			r.Place(localvolume.NodeOf(tx.Nodes.Get(nodeID)), false)
 			if m.WritesAtHome() {
 				r.Owner = nameOf(service)

@@ -79,7 +79,8 @@ func (v *volume) updateCopies(ctx context.Context, r *localvolume.Record) {
 		}
 		isRetired := v.retire(ctx, &c)
 		a := v.ask(ctx, id)
-		mayGetData := !isRetired || len(volumes.Occupants(v.view, id, v.name)) > 0 || (c.Origin == localvolume.Separate && a.Exists)
+		isSeparate := c.Origin == localvolume.Separate && a.Exists
+		mayGetData := !isRetired || len(volumes.Occupants(v.view, id, v.name)) > 0 || isSeparate
 		if mayGetData || r.State == localvolume.Ambiguous || !v.isEmpty(ctx, id, a) {
 			r.AddCopy(c)
 		}
