@@ -165,7 +165,8 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 		}
 	}
 	for p, last := range places {
-		if !fails && !good[p] && !w.attemptsUsedUp(view, s, last) {
+		keepsMissingImage := paused && behaviour(last) == missing // of the previous version
+		if !fails && !keepsMissingImage && !good[p] && !w.attemptsUsedUp(view, s, last) {
 			return fmt.Sprintf("%s is to be %v, and is %v %s", taskName(last), last.GetDesiredState(), last.GetStatus().GetState(), last.GetStatus().GetErr())
 		}
 	}

@@ -272,6 +272,9 @@ func (m *mover) install(ctx context.Context) error {
 		if err != nil {
 			return &localvolume.TargetError{Err: err}
 		}
+		if err := m.checkArrival(ctx, r); err != nil {
+			return err
+		}
 		m.arrivals[r.Name] = volumes.Arrival{Token: installed.Token, LastChange: m.arrivals[r.Name].LastChange}
 	}
 	return nil

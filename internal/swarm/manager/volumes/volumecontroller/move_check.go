@@ -61,6 +61,20 @@ func (m *mover) checkToken(ctx context.Context, r *localvolume.Record) error {
 	return err
 }
 
+// checkArrival returns an error if the target has got an empty volume although the source has data. The source's disk
+// may have been unmounted between two checks of its token.
+func (m *mover) checkArrival(ctx context.Context, r *localvolume.Record) error {
+	empty, err := m.cfg.Engines.IsEmpty(ctx, m.move.To.ID, r.Name)
+	if err != nil || !empty {
+		return err
+	}
+	empty, err = m.cfg.Engines.IsEmpty(ctx, m.from.ID, r.Name)
+	if err == nil && !empty {
+		return fmt.Errorf("volume %s on %s has changed during the copy", r.Name, m.from)
+	}
+	return err
+}
+
 // checkTarget returns an error if the target cannot take a volume. size is that of all volumes of the move.
 func (m *mover) checkTarget(ctx context.Context, name string, size int64, userMapping string) error {
 	if err := m.checkContainers(m.move.To, name); err != nil {
