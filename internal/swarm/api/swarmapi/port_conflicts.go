@@ -113,7 +113,7 @@ func (c call) withPortConflicts(tasks ...*swarmv1.Task) ([]*swarmv1.Task, error)
 		}
 		if texts := all.texts(t.GetEndpoint().GetPorts()); len(texts) > 0 {
 			shown[i] = proto.CloneOf(t)
-			shown[i].Status.Err = cmp.Or(t.GetStatus().GetErr(), strings.Join(texts, "; "))
+			shown[i].Status.Err = extension.JoinNotices(t.GetStatus().GetErr(), strings.Join(texts, "; "))
 		}
 	}
 	return shown, nil

@@ -102,7 +102,7 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 			outdated[k] = true
 		case tasks.OwesReadiness(t), extension.NotesOf(t).ReadyWithin > 0 && !tasks.Running(t):
 			owes = true
-		case extension.Unschedulable(t.GetStatus()):
+		case extension.Unschedulable(t.GetStatus()), extension.LacksVolume(t.GetStatus()):
 			owes = true
 		case !tasks.Running(t), isBetweenCrashes(t):
 		case tasks.Serves(t):

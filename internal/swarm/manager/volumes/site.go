@@ -224,7 +224,8 @@ func nodeList(nodes []localvolume.Node) string {
 // prefer chooses the node that a task tries first if no volume requires one: the node on which it has written before,
 // or else the volume's home. r may be nil.
 func (s *Site) prefer(v *store.View, t *swarmv1.Task, m localvolume.Mount, r *localvolume.Record) {
-	anyCopyWillDo := r != nil && (r.PerNode || r.State == localvolume.Shared)
+	mayBeFile := m.Writes && localvolume.IsDirectory(m.Name) // it has no home, but each node has its own
+	anyCopyWillDo := r != nil && (r.PerNode || r.State == localvolume.Shared) && !mayBeFile
 	if s.Node != "" || anyCopyWillDo || (r == nil && !m.Writes) {
 		return
 	}

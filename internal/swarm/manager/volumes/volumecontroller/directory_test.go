@@ -58,7 +58,12 @@ func TestDirectory_onANetworkFileSystemHasNoHome(t *testing.T) {
 		}
 		s.fill("n1", directory, "")
 		s.deploy("db", mounting(directory), waiting())
-		s.setUp(s.nodesOf("db")[0], false)
+		first := s.nodesOf("db")[0]
+		s.deploy("busy", replicas(3), constrained("node.id=="+first))
+		s.wantRunning("busy", first, first, first)
+		s.failTask()
+		s.wantRunning("db", first)
+		s.setUp(first, false)
 		s.setUp(s.nodesOf("db")[0], false)
 		s.wantWaiting("db", "network file system that every suitable node lacks")
 	})
