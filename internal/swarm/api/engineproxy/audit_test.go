@@ -117,14 +117,16 @@ func TestManagerHandler_aloneServesTheDataOfVolumes(t *testing.T) {
 		h.ServeHTTP(w, httptest.NewRequest(method, "/skep/volume-data/db/"+operation, nil))
 		return w.Code == http.StatusAccepted
 	}
-	for _, request := range []string{"GET usage", "POST export", "POST stage", "POST install", "POST discard"} {
+	for _, request := range []string{
+		"GET usage", "GET inspect", "POST retire", "POST export", "POST stage", "POST install", "POST discard",
+	} {
 		method, operation, _ := strings.Cut(request, " ")
 		got := []bool{
 			serves(n, method, operation), serves(n.ManagerHandler(engineproxy.None), method, operation),
 			serves(n.ManagerHandler(engineproxy.Read), method, operation),
 			serves(n.ManagerHandler(engineproxy.Full), method, operation),
 		}
-		if want := []bool{false, false, method == "GET", true}; !slices.Equal(got, want) {
+		if want := []bool{false, false, method == "GET" || operation == "retire", true}; !slices.Equal(got, want) {
 			t.Errorf("%s for users, and managers with none, read and full: %v", request, got)
 		}
 	}
