@@ -238,9 +238,10 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 
 // onVolumeEvent enqueues the tasks that a move or a new home of a volume may stop. old and r may be nil.
 func (q *workqueue) onVolumeEvent(v *store.View, old, r *localvolume.Record, now time.Time) {
-	if old == nil || r == nil || old.State == localvolume.New {
+	if r == nil || r.NeverHadHome() {
 		return
 	}
+	old = cmp.Or(old, &localvolume.Record{})
 	move := cmp.Or(r.Move, &localvolume.Move{})
 	if move.Phase != localvolume.Stopping && old.State == r.State && old.Node.ID == r.Node.ID {
 		return

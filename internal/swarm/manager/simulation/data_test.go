@@ -54,6 +54,7 @@ type promise struct {
 	bound    bool // the task must run at the home
 	sole     bool // no other replica writes to the volume
 	hasToken bool // the managers knew the token
+	perNode  bool // the volume had several copies and no writer
 	epoch    int  // of the home
 }
 
@@ -111,7 +112,7 @@ func (s *storage) onAssigned(view *store.View, t *swarmv1.Task) {
 		r := volumes.Get(view, m.volume)
 		a.promises[m.volume] = promise{
 			bound: belongsAtHome(spec, t, m) && !mayLeave(spec), sole: isSoleWriter(spec, m),
-			hasToken: r != nil && r.Token != "", epoch: s.home(m.volume).epoch,
+			hasToken: r != nil && r.Token != "", perNode: r != nil && r.PerNode, epoch: s.home(m.volume).epoch,
 		}
 	}
 	s.assignments[t.GetId()] = a
@@ -136,6 +137,8 @@ func (s *storage) checkStart(node string, t *swarmv1.Task, m mount) {
 	switch {
 	case !s.isPromised(t, m.volume):
 	case h.node == "" && !m.writes && found.data != nil: // of several copies, only writers need a choice
+	case h.node == "" && !m.writes && h.disturbed && s.assignments[t.GetId()].promises[m.volume].perNode:
+		// Such copies have no tokens, so a reader can get one that was made again since the nodes were asked.
 	case !s.isHome(node, m.volume):
 		s.rules.violation("rule 2: %s starts on %s, and the home of %s is %q", taskName(t), node, m.volume, h.node)
 	case !found.data.includes(h.data):

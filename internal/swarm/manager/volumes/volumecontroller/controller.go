@@ -256,7 +256,7 @@ func (c *Controller) report(ch change) {
 		c.log.Error("data of a volume is given up: its service has the policy leave, and runs elsewhere",
 			"volume", ch.name, "node", old.Node.String())
 		c.audit(ch.name, "give-up", old.Node)
-	case next.State == old.State:
+	case next.PerNode, next.State == old.State && !old.PerNode:
 	case next.State == localvolume.Missing:
 		c.log.Error("volume has vanished from its node; its tasks wait", "volume", ch.name, "node", next.Node.String())
 	case next.State == localvolume.Ambiguous:

@@ -21,7 +21,10 @@ func (v *volume) adoptFromTasks(ctx context.Context, r *localvolume.Record) {
 			r.Place(localvolume.NodeOf(n), true)
 			// When Docker scales a slot away, it deletes the newest task, and keeps older ones.
 			r.Owner, r.Unverified = u.Name(), !tasks.Active(t)
-		case n.GetId() != r.Node.ID && v.settings.Waits(u.Service):
+		case n.GetId() == r.Node.ID, !v.settings.Waits(u.Service):
+		case r.Unverified, !tasks.Active(t):
+			r.Unverified = true // the two services may have used one volume, which has moved
+		default:
 			r.AddCopy(localvolume.Copy{
 				Node: localvolume.NodeOf(n), Origin: localvolume.Separate, Service: u.Name(), Since: v.now,
 			})

@@ -7,9 +7,11 @@ import (
 
 	"google.golang.org/protobuf/types/known/anypb"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // The records are as release 0.2.0 stores them.
@@ -84,5 +86,25 @@ func TestUpgrade_ofTheHomeGivesItsDataAToken(t *testing.T) {
 		if r := s.record("data"); r.Token == "" || s.wanted("db")[0].GetId() != before {
 			s.Errorf("the record is %+v, and the task %v", r, s.wanted("db")[0])
 		}
+	})
+}
+
+func TestUpgrade_leavesTheChoiceToTheUserIfOnlyEndedTasksShowTwoCopies(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.resign()
+		for service, node := range map[string]string{"db": "n1", "import": "n2"} {
+			s.fill(node, "data", "rows")
+			s.deploy(service, mounting("data"), replicas(0))
+			s.do(func(tx *store.Tx) error {
+				ended := tasks.New(nil, tx.Services.Get(service), 1, node, time.Now())
+				ended.DesiredState = swarmv1.TaskState_SHUTDOWN
+				ended.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED}
+				return tx.Create(ended)
+			})
+		}
+		s.deploy("db", mounting("data"))
+		s.deploy("import", mounting("data"))
+		s.lead()
+		s.wantWaiting("db", "n1", "n2", "skep volume use")
 	})
 }
