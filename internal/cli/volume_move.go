@@ -116,23 +116,27 @@ func (m *volumeMove) run(ctx context.Context) error {
 		fmt.Fprintln(m.out, hint)
 		return nil
 	}
-	result, err := m.follow(ctx, started.ID)
+	moved, err := m.follow(ctx, started.ID)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		fmt.Fprintln(m.out, "The move continues. "+hint)
 		return ExitError{Code: exitInterrupted}
 	case err != nil:
 		return err
-	case result.Error != "":
+	case moved.LastMove.Error != "":
 		return errors.New(volumetext.Printable(fmt.Sprintf("the move was undone, and %s stays on %s: %s",
-			m.name, result.From, result.Error)))
+			m.name, moved.LastMove.From, moved.LastMove.Error)))
 	}
-	m.printResult(result, started.Volumes)
+	m.printResult(moved.LastMove, started.Volumes)
+	for _, apart := range moved.Apart {
+		fmt.Fprintln(m.out, volumetext.Printable(fmt.Sprintf("Warning: service %s also needs %s, which is on %s. "+
+			"Move that to %s too.", apart.Service, apart.Volume, apart.Node, m.node)))
+	}
 	return nil
 }
 
-// follow shows the progress of a move until it has ended.
-func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.MoveResult, error) {
+// follow shows the progress of a move until it has ended, and returns the volume.
+func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.Volume, error) {
 	progress := volumetext.NewProgress(m.out)
 	defer progress.ClearBar()
 	answered := time.Now()
@@ -150,7 +154,7 @@ func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.MoveR
 			answered = time.Now()
 			progress.Show(v.Move)
 		case v.LastMove != nil && v.LastMove.ID == id:
-			return v.LastMove, nil
+			return &v, nil
 		default:
 			return nil, errors.New("the move has ended, and its result is no longer known; see skep volume ls")
 		}

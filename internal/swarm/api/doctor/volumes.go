@@ -34,6 +34,16 @@ func volumeFaults(v *store.View, settings localvolume.Settings) (faults []findin
 			faults = append(faults, finding.Finding{Check: finding.Volume, Cause: cause, Remedy: remedy})
 			continue
 		}
+		for _, apart := range volumes.Apart(v, settings, r, bound) {
+			if apart.Volume > name { // each pair once
+				faults = append(faults, finding.Finding{
+					Check: finding.Volume,
+					Cause: fmt.Sprintf("Service %s cannot start: its volume %s is on %s, and %s is on %s.",
+						apart.Service, name, r.Node, apart.Volume, apart.Node),
+					Remedy: "Bring its volumes to one node with skep volume move.",
+				})
+			}
+		}
 		for _, u := range bound {
 			if n := nodeAwayFromHome(v, r, u); n != nil {
 				faults = append(faults, finding.Finding{

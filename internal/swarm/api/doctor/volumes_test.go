@@ -30,6 +30,23 @@ func withReader(policy string, state localvolume.State, homeID string) func(*swa
 	}
 }
 
+// withVolumesApart adds a service without tasks that reads two volumes with different homes.
+func withVolumesApart(s *swarm) {
+	container := new(swarmv1.ContainerSpec)
+	for name, home := range map[string]string{"a": "id4", "b": "id5"} {
+		container.Mounts = append(container.Mounts, &swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Source: name, Readonly: true})
+		record := &localvolume.Record{Name: name, State: localvolume.Placed, Node: localvolume.Node{ID: home}}
+		if err := s.store.Update(s.t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, record) }); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	s.create(&swarmv1.Service{Id: "s", Spec: &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Name: "backup"},
+		Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{}},
+		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
+	}})
+}
+
 func TestExamine_checksTheDataOfRunningServices(t *testing.T) {
 	notice := extension.JoinNotices(extension.OwnImageNotice(),
 		extension.LeftDirectoryNotice([]string{"/srv"}, "n4"), extension.ImageVolumeNotice([]string{"/db"}))
@@ -40,6 +57,7 @@ func TestExamine_checksTheDataOfRunningServices(t *testing.T) {
 		{name: "removed", cause: withReader("wait", localvolume.Placed, "id9"), faults: []string{"volume: was removed"}},
 		{name: "missing", cause: withReader("wait", localvolume.Missing, "id5"), faults: []string{"volume: vanished"}},
 		{name: "ambiguous", cause: withReader("wait", localvolume.Ambiguous, ""), faults: []string{"volume: several"}},
+		{name: "apart", cause: withVolumesApart, faults: []string{"volume: a is on id4, and b is on id5"}},
 		{name: "notices", cause: func(s *swarm) {
 			s.addWeb(swarmv1.UpdateStatus_UNKNOWN, &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Err: notice})
 		}, notes: []string{"volume: files in /db end", "volume: left /srv behind on n4"}},

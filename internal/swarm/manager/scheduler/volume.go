@@ -182,8 +182,11 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 		problem, remedy = "is not connected", "bring the node back, or "+leave
 	case site.Apart != nil:
 		problem = fmt.Sprintf("lacks the volume %s: that is on %s", site.Apart.Name, site.Apart.Node)
-		remedy = fmt.Sprintf("bring them together: %s, or %s",
-			moveCommand(record, site.Apart.Node.String()), moveCommand(site.Apart, home.String()))
+		remedy = "bring them together: "
+		if len(site.Volumes) == 1 { // or the move would part it from the others
+			remedy += moveCommand(record, site.Apart.Node.String()) + ", or "
+		}
+		remedy += moveCommand(site.Apart, home.String())
 	case availability == swarmv1.NodeSpec_DRAIN:
 		problem, remedy = "is drained", "make the node active again, or "+move
 	case !volumes.MeetsConstraints(t.GetSpec(), n):

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // Linked is a set of volumes that should have one home, because tasks mount them together.
@@ -61,6 +62,24 @@ func Link(v *store.View, planned skeplabel.Linked, names ...string) Linked {
 		}
 	}
 	return linked
+}
+
+// Apart returns the volumes with another home than that of r which the users of r need together with it.
+func Apart(v *store.View, settings localvolume.Settings, r *localvolume.Record, users []*User) (all []volumestatus.Apart) {
+	for _, u := range users {
+		for _, m := range localvolume.MountsOfSlot(u.Service, localvolume.FirstSlot(u.Service)) {
+			other, _ := RecordFor(v, m)
+			isBound := m.Bound && !u.Mount.PerSlot && settings.Waits(u.Service)
+			if isBound && isHomeOf(r, u) && isHomeOf(other, u) && other.Node.ID != r.Node.ID {
+				all = append(all, volumestatus.Apart{Service: u.Name(), Volume: m.Name, Node: other.Node.String()})
+			}
+		}
+	}
+	return all
+}
+
+func isHomeOf(r *localvolume.Record, u *User) bool {
+	return r != nil && r.State == localvolume.Placed && r.Move == nil && r.SeparateCopy(u.Name()) == nil
 }
 
 // Follows reports whether the volume that binds t to its site moves when t cannot run there. A drain moves what the

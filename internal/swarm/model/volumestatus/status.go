@@ -28,10 +28,15 @@ type Volume struct {
 	Unrecorded []*Copy `json:",omitempty"`
 	// Services are the names of all services and jobs that mount the volume.
 	Services []string `json:",omitempty"`
+	// Apart has the volumes with another home that a service mounts together with this one.
+	Apart []Apart `json:",omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:",omitempty"`
 	LastMove *MoveResult `json:",omitempty"`
 }
+
+// Apart is a volume that a service mounts, and the name of its home.
+type Apart struct{ Service, Volume, Node string }
 
 // Untracked is the state of a volume without a record, such as one of a global service or of docker run.
 const Untracked localvolume.State = "untracked"

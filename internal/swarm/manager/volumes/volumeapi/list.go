@@ -106,6 +106,7 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 	for _, u := range c.users[name] {
 		v.Services = append(v.Services, u.Name())
 	}
+	v.Apart = volumes.Apart(c.view, localvolume.Settings{}, r, c.users[name])
 	services := c.servicesByNode(name)
 	copyOn := func(n localvolume.Node) *volumestatus.Copy {
 		known := c.inventories[n.ID].Volumes[name]
