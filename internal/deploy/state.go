@@ -282,15 +282,17 @@ func (d *Deployment) readVolumes(ctx context.Context, s *plan.State) error {
 	if err := d.ask(request, &volumes); err != nil {
 		return err
 	}
-	s.Volumes = map[string][]string{}
+	s.Volumes = map[string]plan.Volume{}
 	for _, v := range volumes {
 		copies := slices.Concat(v.Copies, v.Unrecorded)
 		if v.Current != nil {
 			copies = []*volumestatus.Copy{v.Current}
 		}
+		known := plan.Volume{Name: v.Name, State: v.State}
 		for _, c := range copies {
-			s.Volumes[v.Name] = append(s.Volumes[v.Name], c.Node.String())
+			known.Nodes = append(known.Nodes, c.Node.String())
 		}
+		s.Volumes[v.Name] = known
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // Action is what a deploy does with an object.
@@ -54,6 +55,7 @@ type Volume struct {
 	Name string
 	// Nodes is empty if no node has the volume yet.
 	Nodes []string
+	State localvolume.State `json:",omitempty"`
 }
 
 // State is what a swarm has.
@@ -66,8 +68,8 @@ type State struct {
 	Contents []Stored
 	// Images has an entry for each image that the stack names or builds.
 	Images map[string]serviceimage.Check
-	// Volumes has the hostnames of the nodes with each volume. It is nil if the swarm cannot say that.
-	Volumes map[string][]string
+	// Volumes says where the data of each volume is, by name. It is nil if the swarm cannot say that.
+	Volumes map[string]Volume
 }
 
 // planner collects a plan, and the reasons why it cannot be carried out.
@@ -138,10 +140,11 @@ func (p *planner) planVolumes() {
 			p.note("volume %s: Docker's swarm mode starts a task on another node with an empty one", v.Name)
 			continue
 		}
-		if v.External && len(p.have.Volumes[v.Name]) == 0 {
+		known := p.have.Volumes[v.Name]
+		if v.External && len(known.Nodes) == 0 {
 			p.refuse("volume %s is external, but no node has it", v.Name)
 		}
-		p.Volumes = append(p.Volumes, Volume{Name: v.Name, Nodes: p.have.Volumes[v.Name]})
+		p.Volumes = append(p.Volumes, Volume{Name: v.Name, Nodes: known.Nodes, State: known.State})
 	}
 }
 

@@ -27,7 +27,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, data: map[string]string{}}
-	w.Target, w.Volumes = stack.Target{Skep: true, Nodes: 3}, map[string][]string{}
+	w.Target, w.Volumes = stack.Target{Skep: true, Nodes: 3}, map[string]plan.Volume{}
 	w.Images = map[string]serviceimage.Check{"a": {Found: true}, "b": {Found: true}}
 	return w
 }
@@ -215,7 +215,7 @@ func TestNew_refusesWhatWouldFailHalfWay(t *testing.T) {
 
 func TestNew_saysWhereVolumesAre(t *testing.T) {
 	w := newWorld(t)
-	w.Volumes["shop_one"] = []string{"n2"}
+	w.Volumes["shop_one"] = plan.Volume{Nodes: []string{"n2"}}
 	w.want("services: {a: {image: a, volumes: ['one:/v', 'two:/w']}, b: {image: a, volumes: ['one:/v']}}\nvolumes: {one: , two: }",
 		"volume shop_one is on n2", "shop_two is new")
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -34,16 +35,27 @@ func (p *Plan) String() string {
 		}
 	}
 	for _, v := range p.Volumes {
-		if len(v.Nodes) == 0 {
-			line("volume", "%s is new, and starts empty", v.Name)
-		} else {
-			line("volume", "%s is on %s", v.Name, list(v.Nodes))
-		}
+		line("volume", "%s", v)
 	}
 	for _, note := range p.Notes {
 		line("note", "%s", note)
 	}
 	return text.String()
+}
+
+// String says what data the tasks of the stack will get.
+func (v Volume) String() string {
+	switch {
+	case v.State == localvolume.GivenUp:
+		return v.Name + " was given up or removed, and starts empty; skep volume ls has its older copies"
+	case len(v.Nodes) == 0:
+		return v.Name + " is new, and starts empty"
+	case v.State == localvolume.Missing:
+		return v.Name + " has vanished from " + list(v.Nodes) + "; see skep volume ls"
+	case v.State == localvolume.Ambiguous:
+		return v.Name + " has data on " + list(v.Nodes) + "; choose a copy with skep volume use"
+	}
+	return v.Name + " is on " + list(v.Nodes)
 }
 
 func (s *Service) summary() string {
