@@ -160,9 +160,11 @@ func (p *planner) planLeftovers() {
 			remaining = append(remaining, s)
 			p.note("service %s has a profile that is not active, and stays as it is", s.Spec.Name)
 		case p.prune:
+			p.checkRenamed(s)
 			p.Services = append(p.Services, &Service{Name: s.Spec.Name, Action: Remove, Old: &s})
 		default:
 			remaining = append(remaining, s)
+			p.checkRenamed(s)
 			p.note("service %s is not in the files, and stays: --prune removes it", s.Spec.Name)
 		}
 	}

@@ -220,6 +220,18 @@ func TestNew_saysWhereVolumesAre(t *testing.T) {
 		"volume shop_one is on n2", "shop_two is new")
 }
 
+func TestNew_refusesARenamedDatabaseWhileTheOldOneRuns(t *testing.T) {
+	const file = "services: {pg: {image: a, volumes: ['data:/v']}}\nvolumes: {data: }"
+	renamed := strings.Replace(file, "pg", "db", 1)
+	for _, prune := range []bool{false, true} {
+		w := newWorld(t).deploy(file)
+		w.prune = prune
+		w.want(renamed, "refused", "docker service scale shop_pg=0")
+		w.Services[0].Spec.Mode.Replicated.Replicas = new(uint64)
+		w.want(renamed, "create service shop_db")
+	}
+}
+
 func TestNew_leavesTheRunOfAManualJobAlone(t *testing.T) {
 	const file = "jobs: {report: {image: a, triggers: {manual: true}}}"
 	w := newWorld(t).deploy(file)

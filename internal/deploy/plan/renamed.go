@@ -1,0 +1,38 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// checkRenamed refuses a new service that would write to the data of one which has left the files and still runs. That
+// is how a renamed database looks, and two of them would damage their files.
+func (p *planner) checkRenamed(leftover swarm.Service) {
+	inUse := p.writtenAlone(leftover.Spec)
+	for _, s := range p.Services {
+		if s.Action != Create {
+			continue
+		}
+		for _, name := range p.writtenAlone(s.Spec) {
+			if slices.Contains(inUse, name) {
+				p.refuse("service %s would write to %s while %s, which is not in the files, still does; "+
+					"stop that first: docker service scale %[3]s=0", s.Name, name, leftover.Spec.Name)
+			}
+		}
+	}
+}
+
+// writtenAlone returns the volumes of which the first replica of a service is the sole writer, if there is a replica.
+func (p *planner) writtenAlone(spec swarm.ServiceSpec) (names []string) {
+	stored, _ := p.stored(spec) // planService has reported the error
+	for _, m := range localvolume.MountsOfSlot(&swarmv1.Service{Spec: stored}, 1) {
+		if m.SoleWriter() && stored.GetReplicated().GetReplicas() > 0 {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
