@@ -66,7 +66,7 @@ func homeProblem(v *store.View, r *localvolume.Record) (problem, remedy string) 
 	case r.State == localvolume.Ambiguous:
 		return "has data on several nodes", "See skep volume ls, and choose a copy: skep volume use " + r.Name + " NODE."
 	case r.State == localvolume.Missing:
-		restore := fmt.Sprintf("Mount its disk or restore it, and run skep volume use %s %s", r.Name, r.Node)
+		restore := "Mount its disk, or find the current data and run skep volume use " + r.Name + " NODE"
 		return "has vanished from " + r.Node.String(), restore + giveUp
 	case r.State == localvolume.Placed && v.Nodes.Get(volumes.Successor(v, r.Node.ID)) == nil:
 		return "is on " + r.Node.String() + ", which was removed from the swarm", "Let the machine join again" + giveUp

@@ -162,7 +162,8 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 		s.wait(r, "which may have data on %s, where the engine does not answer; mend that, choose a copy: "+
 			"skep volume use %s NODE, or start with an empty one: skep volume give-up %[2]s", nodeList(r.Silent), r.Name)
 	case r.State == localvolume.Missing:
-		s.wait(r, "which has vanished from %s; mount its disk, or restore it and run skep volume use %s %[1]s, "+
+		s.wait(r, "which has vanished from %s, or is no longer the same copy; mount its disk, "+
+			"or find the current data (see skep volume ls) and run skep volume use %s NODE, "+
 			"or start with an empty one: skep volume give-up %[2]s", r.Node, r.Name)
 	case r.Unverified, r.State == localvolume.GivenUp && !r.Surveyed:
 		s.Unknown = true

@@ -124,9 +124,15 @@ func TestRestore_noticesAMoveToANodeThatItCannotAsk(t *testing.T) {
 		backup := s.record("data")
 		s.move("data", "n3")
 		s.wantRunning("db", "n3")
-		s.removeNode("n3")
+		s.setUp("n3", false)
+		s.engines.change("n3", func(d *disk) { d.remove("data") }) // the restored manager has never seen it
 		s.restoreRecord(backup)
-		s.wantWaiting("db", "vanished from n1")
+		s.wantWaiting("db", "vanished from n1, or is no longer the same copy")
+		s.resign()
+		s.fill("n3", "data", "newer rows")
+		s.setUp("n3", true)
+		s.lead()
+		s.wantWaiting("db", "has data on n3 and n1")
 	})
 }
 

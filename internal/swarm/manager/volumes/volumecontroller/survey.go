@@ -81,7 +81,8 @@ func (v *volume) survey(ctx context.Context, r *localvolume.Record) {
 	}
 	// Nodes that could not be asked may yet answer, so the question stays open until a task can use the volume.
 	isHomeDown := r.Node.ID != "" && tasks.NodeDown(v.view.Nodes.Get(r.Node.ID))
-	r.Unverified = isHomeDown || (!isComplete && !v.anyTask(tasks.Active))
+	isUsed := r.State != localvolume.Missing && v.anyTask(tasks.Active)
+	r.Unverified = isHomeDown || (!isComplete && !isUsed)
 }
 
 // isHomeMachine reports whether a node is the home, or may be the same machine.
