@@ -48,7 +48,9 @@ type Request struct {
 // IncompleteError is why a prune has kept objects that it could not judge, or has not recorded a removal.
 type IncompleteError struct{ Reason error }
 
-func (e IncompleteError) Error() string { return "the prune is incomplete: " + e.Reason.Error() }
+func (e IncompleteError) Error() string {
+	return "the prune is incomplete: " + e.Reason.Error() + "; it may have removed other unused objects"
+}
 
 func (IncompleteError) Unwrap() error { return errdefs.ErrUnavailable }
 

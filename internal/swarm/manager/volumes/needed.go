@@ -13,11 +13,11 @@ import (
 	"github.com/skep/skep/internal/swarm/model/template"
 )
 
-// IsNeeded reports whether a prune must keep a volume on a node: it is being moved, or a service names it in its
-// current or previous version, or in a task. That holds for each copy, with or without a record.
+// IsNeeded reports whether a prune must keep a volume on a node: it is being moved, its record may be outdated, or a
+// service names it in its current or previous version, or in a task. That holds for each copy.
 func IsNeeded(v *store.View, nodeID, volume string) bool {
 	volume = cmp.Or(volumespec.Original(volume), volume)
-	if r := Get(v, volume); r != nil && r.Move != nil {
+	if r := Get(v, volume); r != nil && (r.Move != nil || r.Unverified) {
 		return true
 	}
 	n := v.Nodes.Get(nodeID)

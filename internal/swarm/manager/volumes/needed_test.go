@@ -26,6 +26,7 @@ func TestIsNeeded(t *testing.T) {
 			tx.Create(db), tx.Create(agent),
 			volumes.Put(tx, &localvolume.Record{Name: "data", State: localvolume.Placed, Node: b, Copies: older}),
 			volumes.Put(tx, &localvolume.Record{Name: "orphan", State: localvolume.Placed, Node: a}),
+			volumes.Put(tx, &localvolume.Record{Name: "restored", Node: a, Unverified: true}),
 			volumes.Put(tx, &localvolume.Record{Name: "moving", Node: a, Move: &localvolume.Move{To: b}}),
 		)
 	})
@@ -33,7 +34,7 @@ func TestIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, names := range map[bool]string{
-		true:  "data data.skep-0123456789ab pg1612 db.log former cache n1 slot-a moving",
+		true:  "data data.skep-0123456789ab pg1612 db.log former cache n1 slot-a moving restored",
 		false: "orphan data2 pg16 pg16x db-log tmp-abc n2 slot-b",
 	} {
 		for name := range strings.FieldsSeq(names) {
