@@ -38,7 +38,9 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 			if m.WritesAtHome() {
 				r.Owner = nameOf(service)
 			}
-			changed = true
+		}
+		if r != nil && !r.Created && r.Node.ID == nodeID {
+			r.Claimant, changed = t.GetId(), true
 		}
 		if changed {
 			if err := Put(tx, r); err != nil {

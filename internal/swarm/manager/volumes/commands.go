@@ -49,8 +49,8 @@ func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.
 		return unmet("upgrade skep on %s first: a release before 0.2.0 leaves the containers of the machine's former "+
 			"node running, so two of them could write to %s", r.Node, volume)
 	}
-	if c := r.CopyOn(nodeID); c != nil && (c.Token != "" || c.Requested) {
-		found.Token = "" // it is about to change, so the volume controller asks again
+	if c := r.CopyOn(nodeID); c != nil && (c.Origin != localvolume.Found || c.Token != "" || c.Requested) {
+		found.Token = "" // it may be retired meanwhile, so the volume controller asks again
 	}
 	r.GiveUp(now)
 	r.Place(localvolume.NodeOf(n), true)

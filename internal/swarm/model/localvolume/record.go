@@ -30,6 +30,8 @@ type Record struct {
 	Node Node `json:"node,omitzero"`
 	// Created is set once the volume is known to exist on Node. Until then, a task was only assigned there.
 	Created bool `json:"created,omitempty"`
+	// Claimant is the last such task. Storing it outdates any earlier answer that the volume does not exist.
+	Claimant string `json:"claimant,omitempty"`
 	// Token is Facts.Token of the current data. While it is empty, the data is known only by its name.
 	Token string `json:"token,omitempty"`
 	// Writer is a container that is no task, and has written to the data since before a service did. Writers wait.
