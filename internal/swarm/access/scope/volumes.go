@@ -66,6 +66,7 @@ func (l volumeLister) List(
 func hideOtherUsers(v *volumestatus.Volume, visible map[string]map[string]string) {
 	isHidden := func(service string) bool { return visible[service] == nil }
 	v.Services, v.Writer = slices.DeleteFunc(v.Services, isHidden), ""
+	v.Apart = nil // it may name other stacks, and only admins can move volumes
 	for _, c := range slices.Concat([]*volumestatus.Copy{v.Current}, v.Copies, v.Unrecorded) {
 		if c != nil {
 			c.Services, c.Containers = slices.DeleteFunc(c.Services, isHidden), nil

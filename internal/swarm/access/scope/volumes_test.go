@@ -27,7 +27,7 @@ func (sharedVolume) List(
 ) (*skepv1.ListVolumesResponse, error) {
 	const services = `"Services":["shop_db","shop_eu_db"]`
 	const one = `{` + services + `,"Containers":["debug"]}`
-	const volume = `{"Name":"shop_data","Writer":"debug",` + services +
+	const volume = `{"Name":"shop_data","Writer":"debug","Apart":[{"Volume":"bank_data"}],` + services +
 		`,"Current":` + one + `,"Copies":[` + one + `],"Unrecorded":[` + one + `]}`
 	return &skepv1.ListVolumesResponse{Volumes: [][]byte{[]byte(volume)}}, nil
 }
@@ -45,8 +45,8 @@ func (sharedVolume) ListServices(
 
 func TestVolumes_nameOnlyTheServicesAndContainersThatTheUserSees(t *testing.T) {
 	for stacks, want := range map[string]map[string]int{
-		"shop": {"shop_db": 4, "shop_eu_db": 0, "debug": 0},
-		"":     {"shop_db": 4, "shop_eu_db": 4, "debug": 4},
+		"shop": {"shop_db": 4, "shop_eu_db": 0, "debug": 0, "bank_data": 0},
+		"":     {"shop_db": 4, "shop_eu_db": 4, "debug": 4, "bank_data": 1},
 	} {
 		leader, user := sharedVolume{}, &access.User{Role: access.Viewer, Stacks: strings.Fields(stacks)}
 		got, err := scope.Volumes(leader, scope.Control(leader, user, leader)).List(t.Context(), nil)

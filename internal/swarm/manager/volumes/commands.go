@@ -87,7 +87,8 @@ func checkIdle(v *store.View, r *localvolume.Record, chosen string) error {
 // has ended.
 func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (ended bool, err error) {
 	r := Get(tx.View, volume)
-	if r == nil || r.Move != nil {
+	hasCopy := func(id string) bool { return id == r.Node.ID || r.CopyOn(id) != nil }
+	if r == nil || r.Move != nil || (!everywhere && !slices.ContainsFunc(nodeIDs, hasCopy)) {
 		return false, nil
 	}
 	r.Copies = slices.DeleteFunc(r.Copies, func(c localvolume.Copy) bool {

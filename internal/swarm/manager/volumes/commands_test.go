@@ -1,0 +1,25 @@
+package volumes_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+func TestRemoved_fromANodeWithoutACopyMakesNoChoice(t *testing.T) {
+	for _, copies := range [][]localvolume.Copy{nil, {{Node: localvolume.Node{ID: "a"}, Origin: localvolume.Found}}} {
+		s := storetest.New(t)
+		err := s.Update(t.Context(), func(tx *store.Tx) error {
+			putErr := volumes.Put(tx, &localvolume.Record{Name: "data", State: localvolume.Ambiguous, Copies: copies})
+			_, err := volumes.Removed(tx, "data", []string{"other"}, false)
+			return errors.Join(putErr, err)
+		})
+		if r := volumes.Get(s.View(), "data"); err != nil || r == nil || r.State != localvolume.Ambiguous {
+			t.Errorf("got the record %+v, and the error %v", r, err)
+		}
+	}
+}
