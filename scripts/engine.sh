@@ -16,6 +16,7 @@ runc=github.com/opencontainers/runc@v1.4.4 # Debian's newer ones need a newer li
 moby=github.com/moby/moby/v2 moby_tag=v2.0.0-beta.24 moby_version=29.8
 
 PATH=$PATH:/usr/sbin:/sbin
+export CGO_ENABLED=1 # runc and dockerd need it, and the Makefile turns it off
 say() { echo "skep: $*" >&2; }
 fail() {
 	say "$@"
