@@ -90,7 +90,10 @@ func (d *Deployment) readTarget(ctx context.Context) (target stack.Target, err e
 		return target, err
 	}
 	for _, c := range server.Components {
-		target.Skep = target.Skep || c.Name == "skep" && semver.Compare("v"+c.Version, "v0.2.0") >= 0
+		if c.Name == "skep" {
+			target.Skep = semver.Compare("v"+c.Version, "v0.2.0") >= 0
+			target.LikeCompose = semver.Compare(semver.MajorMinor("v"+c.Version), "v0.3") >= 0
+		}
 	}
 	if target.API, err = apiversion.Parse(d.api.ClientVersion()); err != nil {
 		return target, err

@@ -39,7 +39,8 @@ type Plan struct {
 	// Services come after those that they depend on.
 	Services []*Service
 	Volumes  []Volume
-	Notes    []string
+	// Warnings say what may lose data or not work, and what mends that. Notes need no action.
+	Warnings, Notes []string
 }
 
 // Network is the plan for a network.
@@ -86,7 +87,7 @@ type planner struct {
 // files. The error names all that the swarm would refuse.
 func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p := &planner{want: want, have: have, prune: prune, contents: map[string]Content{}}
-	p.Plan = &Plan{Stack: want.Name, Notes: slices.Clone(want.Notes)}
+	p.Plan = &Plan{Stack: want.Name, Warnings: slices.Clone(want.Warnings), Notes: slices.Clone(want.Notes)}
 	p.planNetworks()
 	p.planContents()
 	p.planServices()
@@ -111,6 +112,10 @@ func (p *planner) note(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(p.Notes, text) {
 		p.Notes = append(p.Notes, text)
 	}
+}
+
+func (p *planner) warn(format string, args ...any) {
+	p.Warnings = appendNew(p.Warnings, fmt.Sprintf(format, args...))
 }
 
 func (p *planner) isOwn(labels map[string]string) bool { return labels[stack.Label] == p.Stack }

@@ -40,6 +40,9 @@ func (p *Plan) String() string {
 	for _, note := range p.Notes {
 		line("note", "%s", note)
 	}
+	for _, warning := range p.Warnings {
+		line("WARNING", "%s", warning)
+	}
 	return text.String()
 }
 

@@ -73,6 +73,9 @@ func (w *workload) service() *Service {
 			w.needsSkep("deploy", "labels", label)
 		}
 	}
+	if w.target.LikeCompose {
+		w.spec.Labels[skeplabel.Compose] = cmp.Or(d.Labels[skeplabel.Compose], "true")
+	}
 	image, built := w.image()
 	w.spec.Labels[ImageLabel] = image
 	w.spec.Mode = w.mode()

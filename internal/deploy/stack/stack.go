@@ -36,6 +36,8 @@ type Stack struct {
 	Inactive []string
 	// Notes say where the result differs from Compose's.
 	Notes []string
+	// Warnings say what may lose data or not work, and what mends that.
+	Warnings []string
 }
 
 // Service is a service or a job.
@@ -72,9 +74,11 @@ type Volume struct {
 // Target describes the swarm that a stack is for.
 type Target struct {
 	// Skep is false for Docker's swarm mode, and for releases of skep without skep deploy.
-	Skep  bool
-	API   apiversion.Version
-	Nodes int
+	Skep bool
+	// LikeCompose is set from skep 0.3.0 on, which can give data and health checks the meaning that Compose does.
+	LikeCompose bool
+	API         apiversion.Version
+	Nodes       int
 }
 
 // translator collects a stack, and the refusals on the way.
@@ -139,6 +143,12 @@ func (t *translator) refuse(reason string, path ...string) {
 func (t *translator) note(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(t.stack.Notes, text) {
 		t.stack.Notes = append(t.stack.Notes, text)
+	}
+}
+
+func (t *translator) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(t.stack.Warnings, text) {
+		t.stack.Warnings = append(t.stack.Warnings, text)
 	}
 }
 

@@ -31,6 +31,8 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.Rebalance, skeplabel.OnService}:    true,
 	{skeplabel.Drain, skeplabel.OnService}:        true,
 	{skeplabel.VolumePolicy, skeplabel.OnService}: true,
+	{skeplabel.SharedData, skeplabel.OnService}:   true,
+	{skeplabel.Compose, skeplabel.OnService}:      true,
 
 	{skeplabel.Run, skeplabel.OnService}:           false,
 	{skeplabel.Socket, skeplabel.OnContainer}:      false,

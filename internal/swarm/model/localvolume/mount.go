@@ -23,7 +23,7 @@ type Mount struct {
 	// PerSlot is set if the name depends on the slot.
 	PerSlot bool
 	// Bound is set if the task belongs at the volume's home. Global services, and further replicas that write to the
-	// first one's volume, use the copy of any node instead.
+	// first one's volume without the label skep.shared-data, use the copy of any node instead.
 	Bound bool
 	// NeedsHome is set if this mount makes the managers record a home. For a directory, that takes a writer with the
 	// label skep.volume-policy=wait.
@@ -34,6 +34,14 @@ type Mount struct {
 
 // IsDirectory reports whether the name of a volume is the path of a directory.
 func IsDirectory(name string) bool { return path.IsAbs(name) }
+
+// IsOfSystem reports whether a clean path is one that each machine has for its own use. Such a path has no home.
+func IsOfSystem(name string) bool {
+	return isRuntimeFile(name) || slices.Contains([]string{
+		"/", "/boot", "/etc", "/etc/localtime", "/etc/timezone", "/lib", "/lib/modules", "/tmp", "/usr", "/usr/src", "/var",
+		"/var/lib/docker", "/var/lib/docker/containers", "/var/lib/docker/volumes", "/var/log", "/var/tmp",
+	}, name)
+}
 
 // WritesAtHome reports whether the task writes to the current data of the volume.
 func (m Mount) WritesAtHome() bool { return m.Writes && m.NeedsHome }
@@ -89,8 +97,9 @@ func mounts(
 	for i := range all {
 		m := &all[i]
 		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait
-		m.Bound = !isGlobal(s) && (!m.Writes || m.Exclusive || slot == FirstSlot(s))
-		m.NeedsHome = m.Bound && (!IsDirectory(m.Name) || (m.Writes && isLabeled))
+		writesAtHome := m.Exclusive || slot == FirstSlot(s) || skeplabel.SharesData(s.GetSpec().GetAnnotations())
+		m.Bound = !isGlobal(s) && (!m.Writes || writesAtHome)
+		m.NeedsHome = m.Bound && (!IsDirectory(m.Name) || (m.Writes && isLabeled && !IsOfSystem(m.Name)))
 	}
 	return all
 }
@@ -186,13 +195,13 @@ func IsWritableBind(m *swarmv1.Mount) bool { return isDataBind(m) && !m.GetReado
 // isDataBind reports whether a mount is a bind mount that, by its path, is neither a socket nor one of the system's
 // runtime files. Only a node can tell whether it is a local directory.
 func isDataBind(m *swarmv1.Mount) bool {
-	if m.GetType() != swarmv1.Mount_BIND || !IsDirectory(m.GetSource()) {
-		return false
-	}
-	source := path.Clean(m.GetSource())
+	return m.GetType() == swarmv1.Mount_BIND && IsDirectory(m.GetSource()) && !isRuntimeFile(path.Clean(m.GetSource()))
+}
+
+func isRuntimeFile(source string) bool {
 	isBelow := func(dir string) bool { return strings.HasPrefix(source+"/", dir) }
 	isSocket := path.Ext(source) == ".sock" || path.Ext(source) == ".socket"
-	return !isSocket && !slices.ContainsFunc([]string{"/dev/", "/proc/", "/sys/", "/run/", "/var/run/"}, isBelow)
+	return isSocket || slices.ContainsFunc([]string{"/dev/", "/proc/", "/sys/", "/run/", "/var/run/"}, isBelow)
 }
 
 // StartsFirst reports whether s asks for the order start-first in updates or rollbacks. That order does not

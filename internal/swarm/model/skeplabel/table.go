@@ -35,6 +35,8 @@ const (
 	ImageNotice  = "skep.image-notice"
 	Task         = "skep.task"
 	VolumePolicy = "skep.volume-policy"
+	SharedData   = "skep.shared-data"
+	Compose      = "skep.compose"
 )
 
 // Object is a kind of object that has labels. Its value is used in warnings and in the manual.
@@ -106,6 +108,13 @@ var table = []Label{
 		"whether a task [waits for the node with its data](../applications/volumes.md#starting-without-the-data), or " +
 			"starts without it. With `wait`, the directories of the machine that the service writes to have a home too",
 		checkBy(ParseVolumePolicy, nil)},
+	{SharedData, OnService, "`true`, `false`",
+		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first",
+		checkBy(oneOf("true", "false"), nil)},
+	{Compose, OnService, "`true`, `false`",
+		"as with Compose, anonymous volumes keep their data, and a task is not stopped for failed health checks " +
+			"before it has been healthy. `skep deploy` sets it",
+		checkBy(oneOf("true", "false"), nil)},
 	{Socket, OnContainer, "`read`, `cluster`, `engine`",
 		"a mount of `docker.sock` [leads to](../applications/routers.md#which-socket-a-task-gets) a socket that only reads, to " +
 			"the containers of all nodes, or to the plain engine. Only for the tasks of services: " +

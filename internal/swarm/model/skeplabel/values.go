@@ -83,6 +83,12 @@ func VolumePolicyOf(service *swarmv1.Annotations) VolumePolicyValue {
 	return valueOf(service, VolumePolicy, ParseVolumePolicy)
 }
 
+// SharesData reports whether all replicas of a service use the data of the first one.
+func SharesData(service *swarmv1.Annotations) bool { return service.GetLabels()[SharedData] == "true" }
+
+// IsCompose reports whether the anonymous volumes and the health check of a service mean what they do in Compose.
+func IsCompose(service *swarmv1.Annotations) bool { return service.GetLabels()[Compose] == "true" }
+
 // ExpectsPlainEngine reports whether the labels of a node say that it is meant to be an engine without skep.
 func ExpectsPlainEngine(node map[string]string) bool {
 	return node[PlainEngine] == "true" || node[Engine] != ""

@@ -16,6 +16,10 @@ const Path = "/skep/volumes"
 type Volume struct {
 	Name  string
 	State localvolume.State
+	// Owner is the service that writes to the data, or did so last.
+	Owner string `json:",omitempty"`
+	// Target is set for an anonymous volume: it is the path at which the tasks of Services mount it.
+	Target string `json:",omitempty"`
 	// Current has the current data in the state Placed, and had it in the state Missing.
 	Current *Copy `json:",omitempty"`
 	// Writer is a container that is no task and writes to the data, so that services wait.
