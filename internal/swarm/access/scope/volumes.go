@@ -9,6 +9,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -49,7 +50,15 @@ func (l volumeLister) List(
 	shown := &skepv1.ListVolumesResponse{}
 	for _, encoded := range all.GetVolumes() {
 		var v volumestatus.Volume // without the fields of a newer leader, which may name other stacks
-		if json.Unmarshal(encoded, &v) != nil || !l.user.SeesVolume(v.Name, labels[v.Name]) {
+		if json.Unmarshal(encoded, &v) != nil {
+			continue
+		}
+		isOwn := slices.Contains(l.user.Stacks, v.Stack)
+		if !isOwn {
+			v.Owner, v.Stack, v.Target = "", "", ""
+		}
+		isOwnUnnamed := isOwn && (v.Target != "" || localvolume.IsDirectory(v.Name))
+		if !isOwnUnnamed && !l.user.SeesVolume(v.Name, labels[v.Name]) {
 			continue
 		}
 		hideOtherUsers(&v, services)

@@ -60,3 +60,29 @@ func TestVolumes_nameOnlyTheServicesAndContainersThatTheUserSees(t *testing.T) {
 		}
 	}
 }
+
+// ownedVolumes is a leader with data of removed services.
+type ownedVolumes struct{ sharedVolume }
+
+func (ownedVolumes) List(
+	context.Context, *skepv1.ListVolumesRequest, ...grpc.CallOption,
+) (*skepv1.ListVolumesResponse, error) {
+	return &skepv1.ListVolumesResponse{Volumes: [][]byte{
+		[]byte(`{"Name":"/srv/a","Owner":"shop_old","Stack":"shop"}`),
+		[]byte(`{"Name":"0a","Owner":"shop_old","Stack":"shop","Target":"/data"}`),
+		[]byte(`{"Name":"shop_data","Owner":"shop_eu_old","Stack":"shop_eu"}`),
+		[]byte(`{"Name":"/srv/b","Owner":"shop_eu_old","Stack":"shop_eu"}`),
+		[]byte(`{"Name":"0b","Owner":"shop_eu_old","Stack":"shop_eu","Target":"/data"}`),
+	}}, nil
+}
+
+func TestVolumes_showOwnersOnlyOfTheUsersStacks(t *testing.T) {
+	leader, user := ownedVolumes{}, &access.User{Role: access.Viewer, Stacks: []string{"shop"}}
+	got, err := scope.Volumes(leader, scope.Control(leader, user, leader)).List(t.Context(), nil)
+	if err != nil || len(got.GetVolumes()) != 3 {
+		t.Fatalf("got %v, %v", got, err)
+	}
+	if text := got.String(); strings.Count(text, "shop_old") != 2 || strings.Contains(text, "shop_eu") {
+		t.Errorf("got %s", text)
+	}
+}

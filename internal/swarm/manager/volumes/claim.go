@@ -36,7 +36,7 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 		if mayClaim && (r.State == localvolume.New || slices.Contains(r.Candidates, nodeID)) {
 			r.Place(localvolume.NodeOf(tx.Nodes.Get(nodeID)), false)
 			if m.WritesAtHome() {
-				r.Owner = nameOf(service)
+				r.SetOwner(service, m.Target)
 			}
 		}
 		if r != nil && !r.Created && r.Node.ID == nodeID {

@@ -12,10 +12,12 @@ import (
 	"github.com/skep/skep/internal/swarm/model/template"
 )
 
-// Mount is a named local volume or a directory that a task mounts.
+// Mount is a local volume or a directory that a task mounts.
 type Mount struct {
 	// Name is the volume's name or the directory's path, with templates expanded.
-	Name   string
+	Name string
+	// Target is the path in the container. It is set only for an anonymous volume.
+	Target string
 	Writes bool
 	// Exclusive is set if no other replica of the service mounts the volume: the service has one replica,
 	// or the name depends on the slot.

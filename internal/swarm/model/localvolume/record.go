@@ -38,6 +38,9 @@ type Record struct {
 	Writer string `json:"writer,omitempty"`
 	// Owner is the name of the service that the data follows. That service may have been removed.
 	Owner string `json:"owner,omitempty"`
+	// Stack is the stack of Owner, if it has one. Target is Mount.Target of Owner.
+	Stack  string `json:"stack,omitempty"`
+	Target string `json:"target,omitempty"`
 	// Copies are the copies on other nodes that are not current. In the state Ambiguous, one of them may be.
 	Copies []Copy `json:"copies,omitempty"`
 	// Candidates are the IDs of the nodes on which a task may start, in the states without a home. In the state
@@ -239,7 +242,16 @@ func (r *Record) AddFound(on Node, now time.Time) {
 
 // reset enters a state, and clears all fields that describe the previous one.
 func (r *Record) reset(state State) {
-	*r = Record{Name: r.Name, State: state, Owner: r.Owner, Copies: r.Copies, Move: r.Move, LastMove: r.LastMove}
+	*r = Record{
+		Name: r.Name, State: state, Owner: r.Owner, Stack: r.Stack, Target: r.Target,
+		Copies: r.Copies, Move: r.Move, LastMove: r.LastMove,
+	}
+}
+
+// SetOwner makes the data follow a service. target is Mount.Target.
+func (r *Record) SetOwner(s *swarmv1.Service, target string) {
+	service := s.GetSpec().GetAnnotations()
+	r.Owner, r.Stack, r.Target = service.GetName(), service.GetLabels()[swarmv1.LabelStack], target
 }
 
 // Place makes a node the home. The caller decides what becomes of the previous one.

@@ -18,6 +18,8 @@ type Volume struct {
 	State localvolume.State
 	// Owner is the service that writes to the data, or did so last.
 	Owner string `json:",omitempty"`
+	// Stack is the stack of Owner. It is empty if that service was removed before release 0.3.0.
+	Stack string `json:",omitempty"`
 	// Target is set for an anonymous volume: it is the path at which the tasks of Services mount it.
 	Target string `json:",omitempty"`
 	// Current has the current data in the state Placed, and had it in the state Missing.

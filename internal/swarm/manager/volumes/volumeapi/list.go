@@ -103,6 +103,7 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 		r = &localvolume.Record{State: volumestatus.Untracked}
 	}
 	v := &volumestatus.Volume{Name: name, State: r.State, Writer: r.Writer, Unverified: r.Unverified}
+	v.Owner, v.Stack, v.Target = r.Owner, r.Stack, r.Target
 	for _, u := range c.users[name] {
 		v.Services = append(v.Services, u.Name())
 	}

@@ -187,7 +187,7 @@ func (v *volume) checkOwner(r *localvolume.Record) {
 	if owner == nil {
 		return
 	}
-	r.Owner = owner.Name()
+	r.SetOwner(owner.Service, owner.Mount.Target)
 	t := v.lastStarted(owner)
 	if t == nil || !tasks.Active(t) || tasks.NodeDown(v.view.Nodes.Get(t.GetNodeId())) || volumes.Displaced(v.view, t) {
 		return
