@@ -144,16 +144,21 @@ func checkEnvFile(path string) error {
 // Has reports whether the files set the key at a path, such as services, web, dns.
 func (p *Project) Has(path ...string) bool { return depth(p.model, path) == len(path) }
 
-// IsRelativeBind reports whether the files give the mount at target a relative source. section is "services" or
-// "jobs".
-func (p *Project) IsRelativeBind(section, name, target string) bool {
+// BindSource returns the source of the mount at target as it is written, after interpolation: "./data", "~/x" or
+// "/srv". That of an included file is relative to the project too. section is "services" or "jobs".
+func (p *Project) BindSource(section, name, target string) string {
 	for _, entry := range asList(asMap(asMap(p.model[section])[name])["volumes"]) {
 		if volume := asMap(entry); volume["target"] == target {
-			source := pathOf(volume, "source")
-			return !filepath.IsAbs(source) && !strings.HasPrefix(source, "/") && !strings.HasPrefix(source, "~")
+			return pathOf(volume, "source")
 		}
 	}
-	return false
+	return ""
+}
+
+// IsRelativeBind reports whether the files give the mount at target a relative source.
+func (p *Project) IsRelativeBind(section, name, target string) bool {
+	source := p.BindSource(section, name, target)
+	return source != "" && !filepath.IsAbs(source) && !strings.HasPrefix(source, "/") && !strings.HasPrefix(source, "~")
 }
 
 // Refusal returns an error about the key at a path, such as services, web, dns. It names the file with that key.
