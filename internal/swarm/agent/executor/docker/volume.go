@@ -71,8 +71,32 @@ func (e *Executor) checkHomes(ctx context.Context, t *swarmv1.Task) error {
 				"mount its disk, or restore it and run skep volume use %s %s, or start with an empty one: "+
 				"skep volume give-up %[1]s", name, t.GetNodeId()))
 		}
+		if err := e.checkDevice(ctx, name, m.GetVolumeOptions().GetDriverConfig().GetOptions()["device"]); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// checkDevice returns an error if a substitute would mount an empty directory in place of a volume that has a home.
+// The token covers only the directory of the original.
+func (e *Executor) checkDevice(ctx context.Context, name, device string) error {
+	if !path.IsAbs(device) {
+		return nil
+	}
+	original, err := e.findVolume(ctx, name)
+	if original == nil || path.Clean(original.Options["device"]) == path.Clean(device) {
+		return err
+	}
+	data, err := e.machine.Directory(ctx, device)
+	switch {
+	case errors.Is(err, localdata.ErrHidden):
+		return nil
+	case data.Empty:
+		return extension.VolumeRefusedError(name, "its device has changed, and the new one is empty or missing; "+
+			"mount its disk, or copy the data there, or start without data under another volume name")
+	}
+	return err
 }
 
 // examine describes a volume or a directory, without creating it.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/testing/enginetest"
@@ -54,5 +55,30 @@ func TestExecutor_checksTheTokenBeforeItCreatesAndBeforeItStarts(t *testing.T) {
 	setToken("b")
 	if _, err := e.Start(t.Context(), db); err == nil || !strings.Contains(err.Error(), "was replaced") {
 		t.Errorf("with another token: %v", err)
+	}
+}
+
+func TestExecutor_refusesAnEmptyDirectoryAfterAChangeOfDevice(t *testing.T) {
+	engine, device := newFake(t, "busybox:latest"), t.TempDir()
+	bind := func(dir string) map[string]string {
+		return map[string]string{"type": "none", "o": "bind", "device": dir}
+	}
+	engine.AddVolume(enginetest.Volume{Name: "data", Mountpoint: t.TempDir() + "/_data", DriverOpts: bind(t.TempDir())})
+	e, db := run(t, engine, onThisMachine(t, engine)), taskWithVolume(&swarmv1.Driver{Options: bind(device)})
+	extension.SetNotes(db, extension.TaskNotes{ExistingVolumes: "data"})
+	if err := e.Prepare(t.Context(), db, nil); err == nil || engine.mountedVolume(t) != "" {
+		t.Errorf("before the data is copied: %v", err)
+	}
+	if err := os.WriteFile(device+"/rows", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := e.Prepare(t.Context(), db, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(device + "/rows"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := e.Start(t.Context(), db); err == nil || !strings.Contains(err.Error(), "its device has changed") {
+		t.Errorf("without the disk: %v", err)
 	}
 }
