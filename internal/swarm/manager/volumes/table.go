@@ -45,11 +45,11 @@ func Version(v *store.View, name string) uint64 {
 // Unchanged reports whether the record of a volume is the same in two views, or missing from both.
 func Unchanged(a, b *store.View, name string) bool { return resourceOf(a, name) == resourceOf(b, name) }
 
-// Put creates or replaces a record. It writes nothing if the stored one is equal.
+// Put creates or replaces a record. It skips an equal one, but each give-up must outdate the nodes' answers.
 func Put(tx *store.Tx, r *localvolume.Record) error {
 	payload := &anypb.Any{TypeUrl: payloadType, Value: r.Encode()}
 	if old := resourceOf(tx.View, r.Name); old != nil {
-		if bytes.Equal(old.GetPayload().GetValue(), payload.GetValue()) {
+		if r.State != localvolume.GivenUp && bytes.Equal(old.GetPayload().GetValue(), payload.GetValue()) {
 			return nil
 		}
 		resource := store.Copy(old)
