@@ -84,7 +84,7 @@ func (p *planner) progressOf(slot *taskSlot, previous *planner) progress {
 		return inFlight
 	case slot.needsUpdate():
 		return queued
-	case slot.verdict == gettingReady && tasks.EndedItself(slot.updated):
+	case slot.verdict == gettingReady && tasks.EndedItself(slot.updated) && extension.NotesOf(slot.current).Restarts > 0:
 		return inRetry
 	case slot.verdict == gettingReady:
 		return inFlight
