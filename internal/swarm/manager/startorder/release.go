@@ -3,11 +3,13 @@ package startorder
 import (
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -79,12 +81,30 @@ func hasRun(view *store.View, version *swarmv1.Service) bool {
 	if version.GetSpec() == nil {
 		return false
 	}
+	original := withOriginalContents(view, version)
 	for t := range view.Tasks.ByService(version.GetId()) {
-		if wasLetThrough(t) && tasks.UpToDate(version, t) {
+		if wasLetThrough(t) && (tasks.UpToDate(version, t) || tasks.UpToDate(original, t)) {
 			return true
 		}
 	}
 	return false
+}
+
+// withOriginalContents returns a version as it was before its configs and secrets were replaced by former contents.
+func withOriginalContents(view *store.View, version *swarmv1.Service) *swarmv1.Service {
+	version = proto.CloneOf(version)
+	originalOf := func(o store.Object) string { return store.Annotations(o).GetLabels()[skeplabel.FormerOf] }
+	for _, r := range version.GetSpec().GetTask().GetContainer().GetConfigs() {
+		if c := view.Configs.Get(originalOf(view.Configs.Get(r.GetConfigId()))); c != nil {
+			r.ConfigId, r.ConfigName = c.GetId(), c.GetSpec().GetAnnotations().GetName()
+		}
+	}
+	for _, r := range version.GetSpec().GetTask().GetContainer().GetSecrets() {
+		if s := view.Secrets.Get(originalOf(view.Secrets.Get(r.GetSecretId()))); s != nil {
+			r.SecretId, r.SecretName = s.GetId(), s.GetSpec().GetAnnotations().GetName()
+		}
+	}
+	return version
 }
 
 func deployedAt(s *swarmv1.Service) time.Time { return s.GetDeployment().GetAt().AsTime() }
