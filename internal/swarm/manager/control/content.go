@@ -42,7 +42,7 @@ func (s *Server) updateContent(
 	err = s.update(ctx, func(tx *store.Tx) error {
 		err := write(tx)
 		if err == nil && former.id != "" {
-			err = c.updateUsers(tx, former, dropPrevious)
+			return c.updateUsers(tx, former, dropPrevious)
 		}
 		return cmp.Or(err, c.dropFormer(tx))
 	})
@@ -57,7 +57,7 @@ func (s *Server) updateContent(
 func (s *Server) keepFormer(ctx context.Context, of content, data []byte) (former content, err error) {
 	err = s.update(ctx, func(tx *store.Tx) error {
 		object, old := of.copy(tx.View)
-		if len(data) == 0 || bytes.Equal(data, old) || len(of.users(tx.View)) == 0 {
+		if len(data) == 0 || bytes.Equal(data, old) || len(of.users(tx.View))+len(of.previousUsers(tx.View)) == 0 {
 			return nil
 		}
 		a := store.Annotations(object)
@@ -106,6 +106,22 @@ func (c content) users(view *store.View) (users []*swarmv1.Service) {
 	return users
 }
 
+// previousUsers returns the services that would use a config or secret after a rollback, without jobs.
+func (c content) previousUsers(view *store.View) []*swarmv1.Service {
+	return slices.DeleteFunc(slices.Collect(view.Services.All()), func(s *swarmv1.Service) bool {
+		return tasks.IsJob(s) || !c.isIn(s.GetPreviousSpec())
+	})
+}
+
+func (c content) isIn(spec *swarmv1.ServiceSpec) bool {
+	for id := range c.references(spec) {
+		if *id == c.id {
+			return true
+		}
+	}
+	return false
+}
+
 // formers returns the former contents of a config or secret by their IDs.
 func (c content) formers(view *store.View) map[string]store.Object {
 	found := map[string]store.Object{}
@@ -138,10 +154,8 @@ func isHidden[T store.Object](t interface{ Get(id string) T }, f filters, a *swa
 // gets the new one in its next run.
 func (c content) updateUsers(tx *store.Tx, former content, dropPrevious []string) error {
 	formers := c.formers(tx.View)
-	for _, old := range c.users(tx.View) {
-		if tasks.IsJob(old) {
-			continue
-		}
+	users := slices.DeleteFunc(c.users(tx.View), tasks.IsJob)
+	for _, old := range users {
 		if slices.Contains(dropPrevious, old.GetId()) {
 			old = withoutPrevious(old)
 		}
@@ -164,16 +178,25 @@ func (c content) updateUsers(tx *store.Tx, former content, dropPrevious []string
 			return err
 		}
 	}
-	return nil
+	others := c.previousUsers(tx.View)
+	for _, old := range others {
+		service := store.Copy(old)
+		service.PreviousSpec = c.redirect(old.GetPreviousSpec(), former)
+		if err := tx.Update(service); err != nil {
+			return err
+		}
+	}
+	if err := c.dropFormer(tx); err != nil {
+		return err
+	}
+	return noteNewContent(tx, append(users, others...))
 }
 
 // changesAgain reports whether a service serves with data that its previous spec does not have. A deployment changes
 // each config or secret once, so a further change belongs to the next one.
 func (c content) changesAgain(view *store.View, s *swarmv1.Service) bool {
-	for id := range c.references(s.GetPreviousSpec()) {
-		if *id == c.id {
-			return false
-		}
+	if c.isIn(s.GetPreviousSpec()) {
+		return false
 	}
 	for t := range view.Tasks.ByService(s.GetId()) {
 		if tasks.Serves(t) && tasks.UpToDate(s, t) {

@@ -5,6 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -43,6 +44,25 @@ func acceptsStaleTask(view *store.View, old, service *swarmv1.Service) bool {
 		}
 	}
 	return false
+}
+
+// noteNewContent marks the tasks that have yet to read their configs and secrets, so that a rollback replaces them.
+// It stops when the transaction is nearly full: thousands of pending tasks must not prevent the change of a secret.
+func noteNewContent(tx *store.Tx, services []*swarmv1.Service) error {
+	for _, s := range services {
+		for _, t := range slices.Collect(tx.Tasks.ByService(s.GetId())) {
+			if !tasks.Active(t) || tasks.Running(t) || tx.Size()+2*t.SizeVT() > store.MaxTransaction*9/10 {
+				continue
+			}
+			marked, notes := store.Copy(t), extension.NotesOf(t)
+			notes.NewContent = true
+			extension.SetNotes(marked, notes)
+			if err := tx.Update(marked); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // contentsOf returns the configs and secrets of a spec.

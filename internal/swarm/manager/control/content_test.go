@@ -232,3 +232,35 @@ func TestConfig_stillBelongsToAServiceThatWasRolledBack(t *testing.T) {
 	}
 	must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, web.GetSpec())) // its reference has the right name
 }
+
+func TestRollback_replacesOnlyTasksThatMayHaveReadTheNewContent(t *testing.T) {
+	s := newSwarm(t)
+	ids, use := s.withConfigs(t, "app.conf")
+	web := s.service(t, webSpec("web", use))
+	running, pending := s.runTask(t, web.GetId()), tasks.Template(nil, web, time.Now())
+	pending.Slot = 2
+	tasks.SetID(pending)
+	s.add(t, pending)
+
+	s.setConfig(t, ids[0], "2")
+	web = must[*swarmv1.Service](t)(s.rollBack(t, web.GetId()))
+
+	stays := func(task *swarmv1.Task) bool { return tasks.UpToDate(web, s.store.View().Tasks.Get(task.GetId())) }
+	if !stays(running) || stays(pending) {
+		t.Errorf("the running task stays: %v; the pending one: %v", stays(running), stays(pending))
+	}
+}
+
+func TestUpdateConfig_keepsTheContentThatOnlyAPreviousSpecUses(t *testing.T) {
+	s := newSwarm(t)
+	ids, use := s.withConfigs(t, "app.conf")
+	id := s.service(t, webSpec("web", use)).GetId()
+	before := must[*swarmv1.Service](t)(s.updateServiceSpec(t, id, webSpec("web")))
+
+	s.setConfig(t, ids[0], "2")
+
+	web := s.store.View().Services.Get(id)
+	if got := s.configOf(web.GetPreviousSpec()); got != "1" || !web.GetSpec().EqualVT(before.GetSpec()) {
+		t.Errorf("the previous content is %q, and the spec %v", got, web.GetSpec())
+	}
+}

@@ -173,7 +173,8 @@ func sameService(a, b *swarmv1.Service) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return a.GetSpec() == b.GetSpec() && a.GetJobStatus() == b.GetJobStatus() && a.GetUpdateStatus() == b.GetUpdateStatus()
+	sameSpecs := a.GetSpec() == b.GetSpec() && a.GetPreviousSpec() == b.GetPreviousSpec()
+	return sameSpecs && a.GetJobStatus() == b.GetJobStatus() && a.GetUpdateStatus() == b.GetUpdateStatus()
 }
 
 // sameTask is like sameService for tasks. stored is nil if the task was deleted.

@@ -30,6 +30,8 @@ type TaskNotes struct {
 	StoppedAt time.Time
 	// Unstarted is set if a successor was stopped before it was allowed to start.
 	Unstarted bool
+	// NewContent is set if a config or secret got new data before the task ran. It may have either data.
+	NewContent bool
 	// UpdateFailed is set if the task ended within the monitor period of an update. It is stored
 	// because the running time of an ended task cannot be computed later.
 	UpdateFailed bool
@@ -75,6 +77,7 @@ const (
 	indexSucceeds     = "skep.succeeds"
 	indexStoppedAt    = "skep.stopped"
 	indexUnstarted    = "skep.unstarted"
+	indexNewContent   = "skep.content"
 	indexUpdateFailed = "skep.update"
 	indexRestarts     = "skep.restarts"
 	indexEarlyEnds    = "skep.vain"
@@ -119,6 +122,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.StoppedAt, _ = time.Parse(time.RFC3339Nano, e.GetVal())
 	case indexUnstarted:
 		n.Unstarted = true
+	case indexNewContent:
+		n.NewContent = true
 	case indexUpdateFailed:
 		n.UpdateFailed = true
 	case indexRestarts:
@@ -163,6 +168,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 		add(true, indexStoppedAt, n.StoppedAt.UTC().Format(time.RFC3339Nano))
 	}
 	add(n.Unstarted, indexUnstarted, "yes")
+	add(n.NewContent, indexNewContent, "yes")
 	add(n.MustGetReady, indexMustGetReady, "yes")
 	if n.ReadyWithin > 0 {
 		add(true, indexReadyWithin, n.ReadyWithin.String())

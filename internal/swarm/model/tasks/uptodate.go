@@ -20,7 +20,7 @@ func UpToDate(s *swarmv1.Service, t *swarmv1.Task) bool {
 	if HasOtherPorts(s, t) {
 		return false
 	}
-	if t.GetSpecVersion() != nil && t.GetSpecVersion().GetIndex() == s.GetSpecVersion().GetIndex() {
+	if HasVersion(t, s.GetSpecVersion()) {
 		return true
 	}
 	if s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Run] != t.GetServiceAnnotations().GetLabels()[skeplabel.Run] {
@@ -38,6 +38,11 @@ func UpToDate(s *swarmv1.Service, t *swarmv1.Task) bool {
 		forgetPreparation(has)
 	}
 	return equal(wanted.ProtoReflect(), has.ProtoReflect()) && sameEndpoint(s.GetSpec().GetEndpoint(), t.GetEndpoint())
+}
+
+// HasVersion reports whether a task is of a version of its service, with the configs and secrets as they were then.
+func HasVersion(t *swarmv1.Task, v *swarmv1.Version) bool {
+	return t.GetSpecVersion() != nil && t.GetSpecVersion().GetIndex() == v.GetIndex() && !extension.NotesOf(t).NewContent
 }
 
 // hasResolvedImage reports whether a spec has the image that the name in the wanted one was resolved to. It

@@ -81,8 +81,8 @@ func (p *planner) keepsPreviousVersion(slot *taskSlot, previous *planner) bool {
 		return !isPaused && localvolume.OwnVolume(p.Service) == ""
 	}
 	isOld := func(t *swarmv1.Task) bool {
-		earlier := t.GetSpecVersion().GetIndex() < previous.Service.GetSpecVersion().GetIndex()
-		return !p.isCurrent(t) && (earlier || previous.isCurrent(t))
+		isNoNewer := t.GetSpecVersion().GetIndex() <= previous.Service.GetSpecVersion().GetIndex()
+		return !p.isCurrent(t) && (isNoNewer || previous.isCurrent(t))
 	}
 	isActive := func(t *swarmv1.Task) bool { return tasks.Wanted(t) && isOld(t) && !hasAlwaysFailed(t) }
 	if slices.ContainsFunc(slot.tasks, isActive) {

@@ -21,8 +21,7 @@ func (p *planner) isCurrent(t *swarmv1.Task) bool {
 	if p.job {
 		return true // a new spec begins a new run
 	}
-	version := t.GetSpecVersion()
-	if version != nil && version.GetIndex() == p.Service.GetSpecVersion().GetIndex() {
+	if tasks.HasVersion(t, p.Service.GetSpecVersion()) {
 		return !tasks.HasOtherPorts(p.Service, t)
 	}
 	key := specKey{t.GetSpec(), t.GetEndpoint(), t.GetServiceAnnotations(), tasks.Prepared(t)}
