@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -14,12 +15,20 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// until blocks until why returns "" or the limit is over, and returns the last result of why.
+// until blocks until why returns "" or the limit is over, and then returns the results of the last minute. The very
+// last one may only be about a scheduled job that has just begun.
 func (w *simulatedSwarm) until(limit time.Duration, why func(*store.View) string) string {
+	var recent []string
 	for end := time.Now().Add(limit); ; time.Sleep(time.Second) {
 		text := why(w.log.committedStore.View())
-		if text == "" || time.Now().After(end) {
-			return text
+		if text == "" {
+			return ""
+		}
+		if time.Until(end) < time.Minute && !slices.Contains(recent, text) {
+			recent = append(recent, text)
+		}
+		if time.Now().After(end) {
+			return strings.Join(recent, " | ")
 		}
 	}
 }

@@ -121,7 +121,8 @@ func (s *storage) onAssigned(view *store.View, t *swarmv1.Task) {
 // belongsAtHome reports whether rule 2 binds a task of a service. spec is nil if that was removed.
 func belongsAtHome(spec *swarmv1.ServiceSpec, t *swarmv1.Task, m mount) bool {
 	isFirst := t.GetSlot() == 0 || (t.GetSlot() == 1 && spec.GetReplicated() != nil)
-	return spec != nil && !global(t) && (!m.writes || isFirst || isSoleWriter(spec, m))
+	shares := skeplabel.SharesData(spec.GetAnnotations())
+	return spec != nil && !global(t) && (!m.writes || isFirst || shares || isSoleWriter(spec, m))
 }
 
 // isPromised reports whether a task was bound to the present home of a volume. A task that was bound to an earlier one

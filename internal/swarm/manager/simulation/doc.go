@@ -91,8 +91,8 @@
 // The data of volumes follows five rules:
 //
 //  1. A task that belongs at the home starts only on a copy with all that such tasks have written there.
-//  2. Readers, sole writers and first replicas belong at the home, unless their service is global or has the policy
-//     leave. They start nowhere else, and do not go on running at a former home.
+//  2. Readers, sole writers, first replicas and those with skep.shared-data belong at the home, unless their service
+//     is global or has the policy leave. They start nowhere else, and do not go on running at a former home.
 //  3. A home with data changes only by a move, a user's command or the policy leave. After a give-up, the next home
 //     has none of the old data. No reader causes a move that interrupts a writer.
 //  4. Without a record, and after a restore, the managers pass over no data on a node that is up. No writer starts on

@@ -151,6 +151,7 @@ func simulate(t *testing.T, l life) (result outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimulatedSwarm(l.seed, t.TempDir)
 		w.hasVolumes, w.combined = l.volumes, l.combined
+		w.sharesData = l.seed/2%5 == 2 // in pairs, because only odd seeds may be combined
 		w.rules.unreliablePulls.Store(true)
 		w.injectFaults(time.Duration(15+w.rng.IntN(60)) * time.Second)
 		w.rules.unreliablePulls.Store(false)

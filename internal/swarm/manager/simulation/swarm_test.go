@@ -48,6 +48,7 @@ type simulatedSwarm struct {
 	releases int  // images that combined services have had
 
 	hasVolumes bool // users create services with volumes
+	sharesData bool // most services with volumes have the label skep.shared-data
 	storage    *storage
 	volumes    []string    // names, in the order of their creation
 	backup     *store.View // nil before the first one

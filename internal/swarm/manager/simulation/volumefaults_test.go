@@ -55,6 +55,9 @@ func (w *simulatedSwarm) createWithVolumes() {
 	if w.rng.IntN(8) == 0 {
 		spec.Annotations.Labels[skeplabel.VolumePolicy] = string(skeplabel.VolumeLeave)
 	}
+	if w.sharesData && w.rng.IntN(4) > 0 {
+		spec.Annotations.Labels[skeplabel.SharedData] = "true"
+	}
 	c := spec.Task.GetContainer()
 	for i := range pick(w, 1, 1, 2) {
 		m := &swarmv1.Mount{Type: swarmv1.Mount_VOLUME, Target: fmt.Sprintf("/data%d", i)}

@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -262,7 +263,8 @@ func keepsPlaceForFirst(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool
 			return false
 		}
 	}
-	return t.GetSlot() > 1 && slices.ContainsFunc(mountsOf(t), func(m mount) bool {
+	isFurther := t.GetSlot() > 1 && !skeplabel.SharesData(t.GetServiceAnnotations())
+	return isFurther && slices.ContainsFunc(mountsOf(t), func(m mount) bool {
 		r := volumes.Get(view, m.volume)
 		return m.writes && !m.perSlot && r != nil && r.Node.ID == n.GetId()
 	})
