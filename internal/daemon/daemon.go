@@ -30,6 +30,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
 	"github.com/skep/skep/internal/swarm/api/readsocket"
 	"github.com/skep/skep/internal/swarm/api/swarmengine"
+	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/network/hostnet"
@@ -234,6 +235,7 @@ func assemble(
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
 		CheckStart: d.executor.CheckStart, Managers: d.node,
+		Routers: []dockerapi.Router{volumefiles.Router{Node: d.node, Engines: d.engines}},
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks

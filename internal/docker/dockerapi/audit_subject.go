@@ -30,7 +30,7 @@ type subject struct {
 var (
 	streamRequests     = regexp.MustCompile(`^GET /containers/.+/attach/ws$`)
 	credentialRequests = regexp.MustCompile(`^(GET /swarm(/unlockkey)?|POST /auth|GET /containers/.+/(archive|export))$`)
-	readRequests       = regexp.MustCompile(`^((GET|HEAD|OPTIONS) |POST /(containers|exec)/.+/(wait|resize)$)`)
+	readRequests       = regexp.MustCompile(`^((GET|HEAD|OPTIONS) |POST /(containers|exec)/.+/(wait|resize)$|POST /skep/paths$)`)
 )
 
 // effectOf returns the effect of a request for a path without an API version.
@@ -93,7 +93,7 @@ func subjectOf(r *http.Request) subject {
 		}
 	case "skep networks":
 		s.object, s.name = "node", query.Get("node")
-	case "skep move", "skep cancel-move", "skep use", "skep give-up":
+	case "skep move", "skep cancel-move", "skep use", "skep give-up", "skep files":
 		s.object, s.name, s.target = "volume", strings.TrimPrefix(name, "volumes/"), query.Get("node")
 		if strings.Contains(r.URL.Path, "/skep/volumes//") { // a directory
 			s.name = "/" + s.name
@@ -124,6 +124,7 @@ func splitPath(method, path string) (collection, name, operation string) {
 	case collection == "containers":
 		rest = strings.TrimSuffix(rest, "/ws")
 	case collection == "images", collection == "exec", collection == "plugins", collection == "swarm":
+	case collection == "skep" && method == http.MethodPut:
 	case method != http.MethodPost:
 		return collection, strings.TrimSuffix(rest, "/logs"), ""
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/standalone/hub"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/manager"
 )
 
@@ -107,7 +108,7 @@ func routes() []string {
 			lines = append(lines, "route of skep manage: "+r.Method+" "+r.Path)
 		}
 	}
-	for _, r := range swarmapi.New(nil, nil).Routes() {
+	for _, r := range append(swarmapi.New(nil, nil).Routes(), volumefiles.Router{}.Routes()...) {
 		lines = append(lines, "route of skep daemon: "+r.Method+" "+r.Path)
 	}
 	return lines

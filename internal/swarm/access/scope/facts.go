@@ -46,6 +46,16 @@ func (c *Client) judge(ctx context.Context, spec *swarmv1.ServiceSpec) (networkI
 	return networkIDs, access.CheckService(c.user, spec, facts)
 }
 
+// CheckMount returns an error unless the user may have a service in a stack that mounts a volume.
+func (c *Client) CheckMount(ctx context.Context, stack, volume string) error {
+	container := &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: volume}}}
+	_, err := c.judge(ctx, &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Name: stack + "_files", Labels: map[string]string{swarmv1.LabelStack: stack}},
+		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
+	})
+	return err
+}
+
 // judgeStored is like judge for a spec that is stored already. It ignores skep.after: that label gives a service no
 // privilege, and another stack can take one of its names at any time.
 func (c *Client) judgeStored(ctx context.Context, spec *swarmv1.ServiceSpec) error {

@@ -3,7 +3,7 @@
 // Each node has a [Server], which works on the directories of its engine's volumes, and answers only managers. The
 // leader's [Copy] reads an archive from the source and passes it to the target, without interpreting it. The
 // target extracts it into a staging directory, and later exchanges that with the volume's directory in one system
-// call. Staged data is known only in memory, so a restart discards it.
+// call. Staged data is known only in memory, so a restart discards it. The [Files] of a project are staged too.
 //
 // The package never decides which copy is current, and never changes the source.
 package volumecopy
@@ -17,7 +17,8 @@ import (
 // engines answer them with 403 or 404, which a Server never does.
 const Prefix = "/skep/volume-data/"
 
-// The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect and opRetire with 501.
+// The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect, opRetire and opFiles
+// with 501.
 const (
 	opInspect = "inspect" // ?path= for a directory, with any NAME; returns a localdata.Data
 	opRetire  = "retire"  // ?token=
@@ -26,6 +27,7 @@ const (
 	opStage   = "stage"   // ?attempt=; takes the result of opExport
 	opInstall = "install" // ?attempt=
 	opDiscard = "discard" // ?attempt=, or all attempts without it
+	opFiles   = "files"   // ?stack=&fill=; takes a tar archive, and returns the paths that were kept
 )
 
 const errorTrailer = "Skep-Error"

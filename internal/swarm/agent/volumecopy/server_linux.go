@@ -107,6 +107,12 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.export(w, r, name)
 	case "POST " + opStage:
 		return s.stage(w, r, name, attempt)
+	case "POST " + opFiles:
+		kept, err := s.receiveFiles(w, r, name)
+		if err != nil {
+			return err
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, kept)
 	case "POST " + opInstall:
 		return s.install(r.Context(), name, attempt)
 	case "POST " + opDiscard:
@@ -194,10 +200,6 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 	}
 	return nil
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // requestBody is the body of a request. Reads fail after leaderTimeout without data, or when ctx is done.
 type requestBody struct {

@@ -51,6 +51,8 @@ type Config struct {
 	Doctor Doctor
 	// Volumes serves the paths below volumecopy.Prefix, to managers only. It may be nil.
 	Volumes http.Handler
+	// Routers have further routes at paths that swarmapi.Owns.
+	Routers []dockerapi.Router
 	// Options configure the middleware. New sets APIVersion, MaxVersion, Permit and Audit.TaskOf.
 	Options dockerapi.Options
 	Logger  *slog.Logger // nil discards
@@ -109,7 +111,7 @@ func New(cfg Config) (*Proxy, error) {
 	if options.Logger == nil {
 		options.Logger = cfg.Logger
 	}
-	p.routes = dockerapi.Routes(options, p.swarm)
+	p.routes = dockerapi.Routes(options, append([]dockerapi.Router{p.swarm}, cfg.Routers...)...)
 	p.handler = mendAsPost(dockerapi.Guard(options, users))
 	return p, nil
 }
@@ -158,7 +160,7 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return func(w http.ResponseWriter, r *http.Request) error {
 			p.routes.ServeHTTP(w, r)
 			return nil
-		}, strings.HasSuffix(path, "/logs") || path == swarmapi.WatchPath
+		}, strings.HasSuffix(path, "/logs") || path == swarmapi.WatchPath || method == http.MethodPut
 	case path == "/_ping" && (method == http.MethodGet || method == http.MethodHead):
 		return p.ping, false
 	case method == http.MethodGet && path == "/version":

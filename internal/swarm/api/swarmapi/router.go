@@ -43,7 +43,7 @@ func Owns(path string) bool {
 	case "swarm", "nodes", "secrets", "configs", "services", "tasks":
 		return true
 	}
-	if strings.HasPrefix(path+"/", users.Path+"/") {
+	if strings.HasPrefix(path+"/", users.Path+"/") || path == volumestatus.FindPath {
 		return true
 	}
 	return path == WatchPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")

@@ -290,3 +290,15 @@ func (v *volumes) Discard(ctx context.Context, node, volume, attempt string) err
 		return v.serverOf(node).Discard(ctx, volume, attempt)
 	})
 }
+
+// SendFiles implements volumefiles.Engines.
+func (e *Engine) SendFiles(ctx context.Context, node string, files volumecopy.Files) (kept []string, err error) {
+	err = e.volumes.whileAnswering(ctx, node, "", func(ctx context.Context) (err error) {
+		kept, err = e.volumes.serverOf(node).SendFiles(ctx, files)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("cannot send files to volume %s on node %s: %w", files.Volume, e.volumes.nameOf(node), err)
+	}
+	return kept, nil
+}

@@ -75,6 +75,7 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.useExec, get, "/exec/{name}/json")
 	allow(deployer, a.useExec, post, "/exec/{name}/start", "/exec/{name}/resize")
 
+	allow(deployer, a.putFiles, put, volumestatus.Path+"/{name}"+volumestatus.FilesSuffix)
 	allow(viewer, a.listVolumes, get, "/volumes")
 	allow(viewer, a.inspectVolume, get, "/volumes/{name:.*}")
 	allow(viewer, a.hideBelow(access.Admin, "image"), get, "/images/{name:.*}/json")

@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/router"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/api/volumefiles"
 )
 
 // onlyAdmins are the routes that no other role may use. A new route belongs here or in allowedRoutes.
@@ -56,6 +57,7 @@ DELETE /nodes/{}
 POST /nodes/{}/update
 POST /session
 GET /skep/engines
+POST /skep/paths
 GET /skep/users
 POST /skep/users
 DELETE /skep/users/{}
@@ -87,7 +89,7 @@ func TestRoutes_eachHasADecision(t *testing.T) {
 		allowed = append(allowed, r.method+" "+pattern.Replace(r.path))
 	}
 	denied := strings.Split(strings.TrimSpace(onlyAdmins), "\n")
-	for _, group := range append(router.All(&multiengine.Cluster{}), swarmapi.New(nil, nil)) {
+	for _, group := range append(router.All(&multiengine.Cluster{}), swarmapi.New(nil, nil), volumefiles.Router{}) {
 		for _, r := range group.Routes() {
 			route := r.Method + " " + pattern.Replace(r.Path)
 			served = append(served, route)

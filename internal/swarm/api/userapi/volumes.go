@@ -6,6 +6,8 @@ import (
 	"path"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/swarm/access/scope"
 )
 
 // volumeFields omits the options of the driver, which may have passwords.
@@ -45,6 +47,19 @@ func (a *API) inspectVolume(w http.ResponseWriter, r request) error {
 		}
 		return volumeFields().keep(body)
 	})
+}
+
+func (a *API) putFiles(w http.ResponseWriter, r request) error {
+	ctx, cancel := r.checkContext()
+	defer cancel()
+	leader, err := a.node.Node.Control(ctx)
+	if err != nil {
+		return err
+	}
+	if err := scope.Control(leader, r.user, a.node).CheckMount(ctx, r.URL.Query().Get("stack"), r.name); err != nil {
+		return err
+	}
+	return a.pass(w, r)
 }
 
 // seesVolume reports whether the user sees the volume NAME or NODE/NAME.

@@ -18,4 +18,6 @@
 //
 // Numbers are unsigned varints, strings have their length in front, and times are seconds and nanoseconds. link
 // numbers the files with several names, and is 0 for the others. checksum is the XXH64 of all bytes before it.
+//
+// The files of a [Project] come from clients, as a tar archive.
 package archive
