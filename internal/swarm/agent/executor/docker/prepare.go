@@ -79,6 +79,9 @@ func (e *Executor) tryCreate(
 	if err != nil {
 		return err
 	}
+	if err := e.applyMountOptions(ctx, t, mounts); err != nil {
+		return err
+	}
 	endpoints, release, err := e.networks.acquire(ctx, t)
 	if err != nil {
 		return err
