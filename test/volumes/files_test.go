@@ -122,6 +122,17 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 			t.Error("the directory was created again")
 		}
 	})
+	step(t, "a subpath is mounted or refused", func(t *testing.T) {
+		spec := `{"Name":"part","TaskTemplate":{"ContainerSpec":{"Image":%q,"Args":["tiny","sleep"],
+			"Mounts":[{"Type":"volume","Source":"src","Target":"/data/note","VolumeOptions":{"Subpath":"note"}}]}}}`
+		body := strings.NewReader(fmt.Sprintf(spec, image))
+		must(t, contains(s.n2.send(t, http.MethodPost, "/services/create", body), "201"))
+		if s.dockerAt(t, s.n2.Host(), "version", "-f", "{{.Server.APIVersion}}") >= "1.45" {
+			s.wantNote(t, "part.1", note)
+			return
+		}
+		eventually(t, func() error { return contains(s.docker(t, "service", "ps", "--no-trunc", "part"), "Engine 26") })
+	})
 	step(t, "a home that is down or only lets managers read is refused", func(t *testing.T) {
 		s.n3.daemon.Stop(t)
 		s.waitForNode(t, s.n3, "down")

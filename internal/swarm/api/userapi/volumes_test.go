@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/access/scope"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -27,4 +28,15 @@ func TestEvents_haveTheDataOfTheUsersVolumes(t *testing.T) {
 		m.create("services", service("shop_last"))
 	})
 	hasOnly(t, got, []string{"give-up", "shop_data"}, "bank")
+}
+
+func TestFiles_goOnlyToVolumesThatADeployerMayMount(t *testing.T) {
+	m := newManager(t)
+	m.volumes = []scope.Volume{{Name: "shop_disk", Options: map[string]string{"device": "/srv"}}}
+	m.refused(deployer(), "PUT /skep/volumes/shop_src/files?stack=shop", "", 404, "") // allowed; nothing serves it here
+	m.refused(deployer(), "PUT /skep/volumes/bank_src/files?stack=shop", "", 403, "bank_src")
+	m.refused(deployer(), "PUT /skep/volumes/shop_src/files?stack=bank", "", 403, "stack")
+	m.refused(deployer(), "PUT /skep/volumes/shop_disk/files?stack=shop", "", 403, "options")
+	m.refused(viewer(), "PUT /skep/volumes/shop_src/files?stack=shop", "", 403, "deployer")
+	m.refused(deployer(), "POST /skep/paths", "[]", 403, "admin")
 }
