@@ -6,9 +6,10 @@
 //
 // A machine is a set of namespaces (network, PID, mount, UTS, IPC) whose pid 1 is this program.
 // Killing pid 1 ends all processes and mounts of the machine at once, like a power failure: only the
-// disk remains. /run is a new tmpfs, /etc and /opt are the host's with a temporary overlay, and /sys
-// shows the machine's own network. An engine in a machine therefore does not find the host's engine,
-// containerd, D-Bus or firewall daemon, and writes only to the lab's directory.
+// disk remains. /run is a new tmpfs, /etc is the host's with a temporary overlay, new entries of /home,
+// /opt and /srv are on the disk, and /sys shows the machine's own network. An engine in a machine
+// therefore does not find the host's engine, containerd, D-Bus or firewall daemon, and writes only to
+// the lab's directory.
 //
 // # The LAN
 //

@@ -98,6 +98,11 @@ func mountMachine(dir, name string) error {
 			return err
 		}
 	}
+	for _, path := range []string{"/home", "/opt", "/srv"} {
+		if err := mountDisk(filepath.Join(dir, path), path); err != nil {
+			return fmt.Errorf("mount %s: %w", path, err)
+		}
+	}
 	if err := writeEtc(dir, name); err != nil {
 		return err
 	}
@@ -154,6 +159,44 @@ func mountLayer(path string) error {
 	return nil
 }
 
+// mountDisk mounts the directory disk at path. The entries that the host has at path stay visible,
+// since they may hold programs or the lab itself. An overlay would not do: it neither passes on
+// unix sockets nor follows changes on the host.
+func mountDisk(disk, path string) error {
+	const host = labRun + "/host"
+	entries, err := os.ReadDir(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err := errors.Join(err, os.MkdirAll(host, 0o755), os.MkdirAll(disk, 0o755)); err != nil {
+		return err
+	}
+	if err := errors.Join(bind(path, host), bind(disk, path)); err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		err := shareEntry(filepath.Join(host, entry.Name()), filepath.Join(path, entry.Name()), entry.Type())
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // the host may have removed it since
+			return err
+		}
+	}
+	return unix.Unmount(host, unix.MNT_DETACH)
+}
+
+// shareEntry makes the directory, file or symbolic link from appear at to.
+func shareEntry(from, to string, mode os.FileMode) error {
+	_ = os.Remove(to) // the link or mount point of the last boot, if any
+	switch mode {
+	case os.ModeSymlink:
+		target, err := os.Readlink(from)
+		return errors.Join(err, os.Symlink(target, to))
+	case os.ModeDir:
+		return errors.Join(os.MkdirAll(to, 0o755), bind(from, to))
+	default:
+		return errors.Join(os.WriteFile(to, nil, 0o644), bind(from, to))
+	}
+}
+
 // writeEtc configures /etc for the machine: host names, the LAN's resolver, and the engine's
 // configuration. Bind-mounted files are on the machine's disk: the list of hosts grows while the
 // machine runs, and engines up to 20.10 store the key for their ID in /etc/docker.
@@ -181,13 +224,13 @@ func mountSys() error {
 	if err := os.Mkdir(keep, 0o755); err != nil {
 		return fmt.Errorf("mount /sys: %w", err)
 	}
-	if err := unix.Mount(cgroups, keep, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	if err := bind(cgroups, keep); err != nil {
 		return fmt.Errorf("keep cgroups: %w", err)
 	}
 	if err := unix.Mount("sysfs", "/sys", "sysfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount /sys: %w", err)
 	}
-	if err := unix.Mount(keep, cgroups, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	if err := bind(keep, cgroups); err != nil {
 		return fmt.Errorf("put cgroups back: %w", err)
 	}
 	if err := unix.Unmount(keep, unix.MNT_DETACH); err != nil {
@@ -196,8 +239,9 @@ func mountSys() error {
 	return nil
 }
 
+// bind mounts from, with the mounts below it, at to.
 func bind(from, to string) error {
-	if err := unix.Mount(from, to, "", unix.MS_BIND, ""); err != nil {
+	if err := unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return fmt.Errorf("bind %s to %s: %w", from, to, err)
 	}
 	return nil
