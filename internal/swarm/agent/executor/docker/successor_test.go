@@ -44,7 +44,10 @@ func TestPrepare_inspectsThePredecessorAndNoCopyOfIt(t *testing.T) {
 		"renamed":       {[]string{"renamed"}, "renamed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			engine := newFake(t, "busybox:latest")
+			engine := &fake{Engine: enginetest.Start(t, enginetest.Config{Quiet: true, API: "1.45"})} // has subpaths
+			busybox := enginetest.Image{Tags: []string{"busybox:latest"}}
+			engine.AddImage(busybox)
+			engine.Publish(busybox)
 			ids := map[string]string{}
 			for _, name := range row.running {
 				c := enginetest.Container{Name: name, Labels: taskLabels("t0"), Running: true}

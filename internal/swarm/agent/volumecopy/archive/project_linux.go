@@ -62,7 +62,8 @@ type cutOff struct{}
 func (cutOff) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 
 func (p Project) stageEntry(ctx context.Context, x *extractor, root *os.Root, h *tar.Header, content io.Reader) error {
-	kind := map[byte]uint32{tar.TypeDir: unix.S_IFDIR, tar.TypeReg: unix.S_IFREG, tar.TypeSymlink: unix.S_IFLNK}[h.Typeflag]
+	kinds := map[byte]uint32{tar.TypeDir: unix.S_IFDIR, tar.TypeReg: unix.S_IFREG, tar.TypeSymlink: unix.S_IFLNK}
+	kind := kinds[h.Typeflag]
 	switch {
 	case kind == 0:
 		return errdefs.ErrInvalidArgument.WithMessage("it is no directory, regular file or symbolic link")
