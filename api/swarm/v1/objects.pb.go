@@ -234,8 +234,10 @@ type Service struct {
 	LastScaling *Scaling `protobuf:"bytes,1001,opt,name=last_scaling,json=lastScaling,proto3" json:"last_scaling,omitempty"`
 	// Only skep has this field: a spec_version that has worked nowhere. It outlasts the status of its update.
 	FailedVersion *Version `protobuf:"bytes,1002,opt,name=failed_version,json=failedVersion,proto3" json:"failed_version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Only skep has this field; see the label skep.compose.
+	AnonymousVolumes []*AnonymousVolume `protobuf:"bytes,1003,rep,name=anonymous_volumes,json=anonymousVolumes,proto3" json:"anonymous_volumes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -359,6 +361,75 @@ func (x *Service) GetFailedVersion() *Version {
 	return nil
 }
 
+func (x *Service) GetAnonymousVolumes() []*AnonymousVolume {
+	if x != nil {
+		return x.AnonymousVolumes
+	}
+	return nil
+}
+
+// A volume without a name in the spec, which each task of a replica takes over from the one before.
+type AnonymousVolume struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The slot in decimal, or the ID of the node for a global service.
+	Replica       string `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	Target        string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnonymousVolume) Reset() {
+	*x = AnonymousVolume{}
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnonymousVolume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnonymousVolume) ProtoMessage() {}
+
+func (x *AnonymousVolume) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnonymousVolume.ProtoReflect.Descriptor instead.
+func (*AnonymousVolume) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AnonymousVolume) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
+}
+
+func (x *AnonymousVolume) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *AnonymousVolume) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // The last time that a user stored a service, changed or not.
 type Deployment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -371,7 +442,7 @@ type Deployment struct {
 
 func (x *Deployment) Reset() {
 	*x = Deployment{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -383,7 +454,7 @@ func (x *Deployment) String() string {
 func (*Deployment) ProtoMessage() {}
 
 func (x *Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[3]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -396,7 +467,7 @@ func (x *Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
 func (*Deployment) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{3}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Deployment) GetId() string {
@@ -425,7 +496,7 @@ type Scaling struct {
 
 func (x *Scaling) Reset() {
 	*x = Scaling{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -437,7 +508,7 @@ func (x *Scaling) String() string {
 func (*Scaling) ProtoMessage() {}
 
 func (x *Scaling) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[4]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -450,7 +521,7 @@ func (x *Scaling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scaling.ProtoReflect.Descriptor instead.
 func (*Scaling) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{4}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Scaling) GetAt() *timestamppb.Timestamp {
@@ -478,7 +549,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +561,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[5]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +574,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{5}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Endpoint) GetSpec() *EndpointSpec {
@@ -554,7 +625,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +637,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[6]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +650,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{6}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Task) GetId() string {
@@ -714,7 +785,7 @@ type NetworkAttachment struct {
 
 func (x *NetworkAttachment) Reset() {
 	*x = NetworkAttachment{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -726,7 +797,7 @@ func (x *NetworkAttachment) String() string {
 func (*NetworkAttachment) ProtoMessage() {}
 
 func (x *NetworkAttachment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[7]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -739,7 +810,7 @@ func (x *NetworkAttachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAttachment.ProtoReflect.Descriptor instead.
 func (*NetworkAttachment) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{7}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NetworkAttachment) GetNetwork() *Network {
@@ -787,7 +858,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -799,7 +870,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[8]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -812,7 +883,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{8}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Network) GetId() string {
@@ -889,7 +960,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +972,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[9]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +985,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{9}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Cluster) GetId() string {
@@ -1014,7 +1085,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1097,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[10]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1110,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{10}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Secret) GetId() string {
@@ -1081,7 +1152,7 @@ type Config struct {
 
 func (x *Config) Reset() {
 	*x = Config{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1164,7 @@ func (x *Config) String() string {
 func (*Config) ProtoMessage() {}
 
 func (x *Config) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[11]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1177,7 @@ func (x *Config) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Config.ProtoReflect.Descriptor instead.
 func (*Config) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{11}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Config) GetId() string {
@@ -1144,7 +1215,7 @@ type Resource struct {
 
 func (x *Resource) Reset() {
 	*x = Resource{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1227,7 @@ func (x *Resource) String() string {
 func (*Resource) ProtoMessage() {}
 
 func (x *Resource) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[12]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1240,7 @@ func (x *Resource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resource.ProtoReflect.Descriptor instead.
 func (*Resource) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{12}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Resource) GetId() string {
@@ -1220,7 +1291,7 @@ type Extension struct {
 
 func (x *Extension) Reset() {
 	*x = Extension{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1303,7 @@ func (x *Extension) String() string {
 func (*Extension) ProtoMessage() {}
 
 func (x *Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[13]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1316,7 @@ func (x *Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extension.ProtoReflect.Descriptor instead.
 func (*Extension) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{13}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Extension) GetId() string {
@@ -1290,7 +1361,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[14]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1373,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[14]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1386,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{14}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Volume) GetId() string {
@@ -1371,7 +1442,7 @@ type Endpoint_VirtualIP struct {
 
 func (x *Endpoint_VirtualIP) Reset() {
 	*x = Endpoint_VirtualIP{}
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[15]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1454,7 @@ func (x *Endpoint_VirtualIP) String() string {
 func (*Endpoint_VirtualIP) ProtoMessage() {}
 
 func (x *Endpoint_VirtualIP) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_objects_proto_msgTypes[15]
+	mi := &file_api_swarm_v1_objects_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1467,7 @@ func (x *Endpoint_VirtualIP) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint_VirtualIP.ProtoReflect.Descriptor instead.
 func (*Endpoint_VirtualIP) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{5, 0}
+	return file_api_swarm_v1_objects_proto_rawDescGZIP(), []int{6, 0}
 }
 
 func (x *Endpoint_VirtualIP) GetNetworkId() string {
@@ -1438,7 +1509,7 @@ const file_api_swarm_v1_objects_proto_rawDesc = "" +
 	"\x04role\x18\t \x01(\x0e2\x1c.docker.swarmkit.v1.NodeRoleR\x04role\x12G\n" +
 	"\vattachments\x18\n" +
 	" \x03(\v2%.docker.swarmkit.v1.NetworkAttachmentR\vattachments\x12\"\n" +
-	"\fVXLANUDPPort\x18\v \x01(\rR\fVXLANUDPPort\"\x80\x06\n" +
+	"\fVXLANUDPPort\x18\v \x01(\rR\fVXLANUDPPort\"\xd3\x06\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04meta\x18\x02 \x01(\v2\x18.docker.swarmkit.v1.MetaR\x04meta\x123\n" +
@@ -1456,7 +1527,12 @@ const file_api_swarm_v1_objects_proto_rawDesc = "" +
 	"deployment\x18\xe8\a \x01(\v2\x1e.docker.swarmkit.v1.DeploymentR\n" +
 	"deployment\x12?\n" +
 	"\flast_scaling\x18\xe9\a \x01(\v2\x1b.docker.swarmkit.v1.ScalingR\vlastScaling\x12C\n" +
-	"\x0efailed_version\x18\xea\a \x01(\v2\x1b.docker.swarmkit.v1.VersionR\rfailedVersion\"H\n" +
+	"\x0efailed_version\x18\xea\a \x01(\v2\x1b.docker.swarmkit.v1.VersionR\rfailedVersion\x12Q\n" +
+	"\x11anonymous_volumes\x18\xeb\a \x03(\v2#.docker.swarmkit.v1.AnonymousVolumeR\x10anonymousVolumes\"W\n" +
+	"\x0fAnonymousVolume\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\tR\areplica\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"H\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
@@ -1571,133 +1647,135 @@ func file_api_swarm_v1_objects_proto_rawDescGZIP() []byte {
 	return file_api_swarm_v1_objects_proto_rawDescData
 }
 
-var file_api_swarm_v1_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_api_swarm_v1_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_api_swarm_v1_objects_proto_goTypes = []any{
 	(*Meta)(nil),                   // 0: docker.swarmkit.v1.Meta
 	(*Node)(nil),                   // 1: docker.swarmkit.v1.Node
 	(*Service)(nil),                // 2: docker.swarmkit.v1.Service
-	(*Deployment)(nil),             // 3: docker.swarmkit.v1.Deployment
-	(*Scaling)(nil),                // 4: docker.swarmkit.v1.Scaling
-	(*Endpoint)(nil),               // 5: docker.swarmkit.v1.Endpoint
-	(*Task)(nil),                   // 6: docker.swarmkit.v1.Task
-	(*NetworkAttachment)(nil),      // 7: docker.swarmkit.v1.NetworkAttachment
-	(*Network)(nil),                // 8: docker.swarmkit.v1.Network
-	(*Cluster)(nil),                // 9: docker.swarmkit.v1.Cluster
-	(*Secret)(nil),                 // 10: docker.swarmkit.v1.Secret
-	(*Config)(nil),                 // 11: docker.swarmkit.v1.Config
-	(*Resource)(nil),               // 12: docker.swarmkit.v1.Resource
-	(*Extension)(nil),              // 13: docker.swarmkit.v1.Extension
-	(*Volume)(nil),                 // 14: docker.swarmkit.v1.Volume
-	(*Endpoint_VirtualIP)(nil),     // 15: docker.swarmkit.v1.Endpoint.VirtualIP
-	nil,                            // 16: docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
-	nil,                            // 17: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
-	(*Version)(nil),                // 18: docker.swarmkit.v1.Version
-	(*timestamppb.Timestamp)(nil),  // 19: google.protobuf.Timestamp
-	(*NodeSpec)(nil),               // 20: docker.swarmkit.v1.NodeSpec
-	(*NodeDescription)(nil),        // 21: docker.swarmkit.v1.NodeDescription
-	(*NodeStatus)(nil),             // 22: docker.swarmkit.v1.NodeStatus
-	(*ManagerStatus)(nil),          // 23: docker.swarmkit.v1.ManagerStatus
-	(*Certificate)(nil),            // 24: docker.swarmkit.v1.Certificate
-	(NodeRole)(0),                  // 25: docker.swarmkit.v1.NodeRole
-	(*ServiceSpec)(nil),            // 26: docker.swarmkit.v1.ServiceSpec
-	(*UpdateStatus)(nil),           // 27: docker.swarmkit.v1.UpdateStatus
-	(*JobStatus)(nil),              // 28: docker.swarmkit.v1.JobStatus
-	(*EndpointSpec)(nil),           // 29: docker.swarmkit.v1.EndpointSpec
-	(*PortConfig)(nil),             // 30: docker.swarmkit.v1.PortConfig
-	(*TaskSpec)(nil),               // 31: docker.swarmkit.v1.TaskSpec
-	(*Annotations)(nil),            // 32: docker.swarmkit.v1.Annotations
-	(*TaskStatus)(nil),             // 33: docker.swarmkit.v1.TaskStatus
-	(TaskState)(0),                 // 34: docker.swarmkit.v1.TaskState
-	(*Driver)(nil),                 // 35: docker.swarmkit.v1.Driver
-	(*GenericResource)(nil),        // 36: docker.swarmkit.v1.GenericResource
-	(*VolumeAttachment)(nil),       // 37: docker.swarmkit.v1.VolumeAttachment
-	(*NetworkSpec)(nil),            // 38: docker.swarmkit.v1.NetworkSpec
-	(*IPAMOptions)(nil),            // 39: docker.swarmkit.v1.IPAMOptions
-	(*anypb.Any)(nil),              // 40: google.protobuf.Any
-	(*ClusterSpec)(nil),            // 41: docker.swarmkit.v1.ClusterSpec
-	(*RootCA)(nil),                 // 42: docker.swarmkit.v1.RootCA
-	(*EncryptionKey)(nil),          // 43: docker.swarmkit.v1.EncryptionKey
-	(*SecretSpec)(nil),             // 44: docker.swarmkit.v1.SecretSpec
-	(*ConfigSpec)(nil),             // 45: docker.swarmkit.v1.ConfigSpec
-	(*VolumeSpec)(nil),             // 46: docker.swarmkit.v1.VolumeSpec
-	(*VolumePublishStatus)(nil),    // 47: docker.swarmkit.v1.VolumePublishStatus
-	(*VolumeInfo)(nil),             // 48: docker.swarmkit.v1.VolumeInfo
-	(*BlacklistedCertificate)(nil), // 49: docker.swarmkit.v1.BlacklistedCertificate
+	(*AnonymousVolume)(nil),        // 3: docker.swarmkit.v1.AnonymousVolume
+	(*Deployment)(nil),             // 4: docker.swarmkit.v1.Deployment
+	(*Scaling)(nil),                // 5: docker.swarmkit.v1.Scaling
+	(*Endpoint)(nil),               // 6: docker.swarmkit.v1.Endpoint
+	(*Task)(nil),                   // 7: docker.swarmkit.v1.Task
+	(*NetworkAttachment)(nil),      // 8: docker.swarmkit.v1.NetworkAttachment
+	(*Network)(nil),                // 9: docker.swarmkit.v1.Network
+	(*Cluster)(nil),                // 10: docker.swarmkit.v1.Cluster
+	(*Secret)(nil),                 // 11: docker.swarmkit.v1.Secret
+	(*Config)(nil),                 // 12: docker.swarmkit.v1.Config
+	(*Resource)(nil),               // 13: docker.swarmkit.v1.Resource
+	(*Extension)(nil),              // 14: docker.swarmkit.v1.Extension
+	(*Volume)(nil),                 // 15: docker.swarmkit.v1.Volume
+	(*Endpoint_VirtualIP)(nil),     // 16: docker.swarmkit.v1.Endpoint.VirtualIP
+	nil,                            // 17: docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
+	nil,                            // 18: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
+	(*Version)(nil),                // 19: docker.swarmkit.v1.Version
+	(*timestamppb.Timestamp)(nil),  // 20: google.protobuf.Timestamp
+	(*NodeSpec)(nil),               // 21: docker.swarmkit.v1.NodeSpec
+	(*NodeDescription)(nil),        // 22: docker.swarmkit.v1.NodeDescription
+	(*NodeStatus)(nil),             // 23: docker.swarmkit.v1.NodeStatus
+	(*ManagerStatus)(nil),          // 24: docker.swarmkit.v1.ManagerStatus
+	(*Certificate)(nil),            // 25: docker.swarmkit.v1.Certificate
+	(NodeRole)(0),                  // 26: docker.swarmkit.v1.NodeRole
+	(*ServiceSpec)(nil),            // 27: docker.swarmkit.v1.ServiceSpec
+	(*UpdateStatus)(nil),           // 28: docker.swarmkit.v1.UpdateStatus
+	(*JobStatus)(nil),              // 29: docker.swarmkit.v1.JobStatus
+	(*EndpointSpec)(nil),           // 30: docker.swarmkit.v1.EndpointSpec
+	(*PortConfig)(nil),             // 31: docker.swarmkit.v1.PortConfig
+	(*TaskSpec)(nil),               // 32: docker.swarmkit.v1.TaskSpec
+	(*Annotations)(nil),            // 33: docker.swarmkit.v1.Annotations
+	(*TaskStatus)(nil),             // 34: docker.swarmkit.v1.TaskStatus
+	(TaskState)(0),                 // 35: docker.swarmkit.v1.TaskState
+	(*Driver)(nil),                 // 36: docker.swarmkit.v1.Driver
+	(*GenericResource)(nil),        // 37: docker.swarmkit.v1.GenericResource
+	(*VolumeAttachment)(nil),       // 38: docker.swarmkit.v1.VolumeAttachment
+	(*NetworkSpec)(nil),            // 39: docker.swarmkit.v1.NetworkSpec
+	(*IPAMOptions)(nil),            // 40: docker.swarmkit.v1.IPAMOptions
+	(*anypb.Any)(nil),              // 41: google.protobuf.Any
+	(*ClusterSpec)(nil),            // 42: docker.swarmkit.v1.ClusterSpec
+	(*RootCA)(nil),                 // 43: docker.swarmkit.v1.RootCA
+	(*EncryptionKey)(nil),          // 44: docker.swarmkit.v1.EncryptionKey
+	(*SecretSpec)(nil),             // 45: docker.swarmkit.v1.SecretSpec
+	(*ConfigSpec)(nil),             // 46: docker.swarmkit.v1.ConfigSpec
+	(*VolumeSpec)(nil),             // 47: docker.swarmkit.v1.VolumeSpec
+	(*VolumePublishStatus)(nil),    // 48: docker.swarmkit.v1.VolumePublishStatus
+	(*VolumeInfo)(nil),             // 49: docker.swarmkit.v1.VolumeInfo
+	(*BlacklistedCertificate)(nil), // 50: docker.swarmkit.v1.BlacklistedCertificate
 }
 var file_api_swarm_v1_objects_proto_depIdxs = []int32{
-	18, // 0: docker.swarmkit.v1.Meta.version:type_name -> docker.swarmkit.v1.Version
-	19, // 1: docker.swarmkit.v1.Meta.created_at:type_name -> google.protobuf.Timestamp
-	19, // 2: docker.swarmkit.v1.Meta.updated_at:type_name -> google.protobuf.Timestamp
+	19, // 0: docker.swarmkit.v1.Meta.version:type_name -> docker.swarmkit.v1.Version
+	20, // 1: docker.swarmkit.v1.Meta.created_at:type_name -> google.protobuf.Timestamp
+	20, // 2: docker.swarmkit.v1.Meta.updated_at:type_name -> google.protobuf.Timestamp
 	0,  // 3: docker.swarmkit.v1.Node.meta:type_name -> docker.swarmkit.v1.Meta
-	20, // 4: docker.swarmkit.v1.Node.spec:type_name -> docker.swarmkit.v1.NodeSpec
-	21, // 5: docker.swarmkit.v1.Node.description:type_name -> docker.swarmkit.v1.NodeDescription
-	22, // 6: docker.swarmkit.v1.Node.status:type_name -> docker.swarmkit.v1.NodeStatus
-	23, // 7: docker.swarmkit.v1.Node.manager_status:type_name -> docker.swarmkit.v1.ManagerStatus
-	7,  // 8: docker.swarmkit.v1.Node.attachment:type_name -> docker.swarmkit.v1.NetworkAttachment
-	24, // 9: docker.swarmkit.v1.Node.certificate:type_name -> docker.swarmkit.v1.Certificate
-	25, // 10: docker.swarmkit.v1.Node.role:type_name -> docker.swarmkit.v1.NodeRole
-	7,  // 11: docker.swarmkit.v1.Node.attachments:type_name -> docker.swarmkit.v1.NetworkAttachment
+	21, // 4: docker.swarmkit.v1.Node.spec:type_name -> docker.swarmkit.v1.NodeSpec
+	22, // 5: docker.swarmkit.v1.Node.description:type_name -> docker.swarmkit.v1.NodeDescription
+	23, // 6: docker.swarmkit.v1.Node.status:type_name -> docker.swarmkit.v1.NodeStatus
+	24, // 7: docker.swarmkit.v1.Node.manager_status:type_name -> docker.swarmkit.v1.ManagerStatus
+	8,  // 8: docker.swarmkit.v1.Node.attachment:type_name -> docker.swarmkit.v1.NetworkAttachment
+	25, // 9: docker.swarmkit.v1.Node.certificate:type_name -> docker.swarmkit.v1.Certificate
+	26, // 10: docker.swarmkit.v1.Node.role:type_name -> docker.swarmkit.v1.NodeRole
+	8,  // 11: docker.swarmkit.v1.Node.attachments:type_name -> docker.swarmkit.v1.NetworkAttachment
 	0,  // 12: docker.swarmkit.v1.Service.meta:type_name -> docker.swarmkit.v1.Meta
-	26, // 13: docker.swarmkit.v1.Service.spec:type_name -> docker.swarmkit.v1.ServiceSpec
-	5,  // 14: docker.swarmkit.v1.Service.endpoint:type_name -> docker.swarmkit.v1.Endpoint
-	27, // 15: docker.swarmkit.v1.Service.update_status:type_name -> docker.swarmkit.v1.UpdateStatus
-	26, // 16: docker.swarmkit.v1.Service.previous_spec:type_name -> docker.swarmkit.v1.ServiceSpec
-	18, // 17: docker.swarmkit.v1.Service.spec_version:type_name -> docker.swarmkit.v1.Version
-	18, // 18: docker.swarmkit.v1.Service.previous_spec_version:type_name -> docker.swarmkit.v1.Version
-	28, // 19: docker.swarmkit.v1.Service.job_status:type_name -> docker.swarmkit.v1.JobStatus
-	3,  // 20: docker.swarmkit.v1.Service.deployment:type_name -> docker.swarmkit.v1.Deployment
-	4,  // 21: docker.swarmkit.v1.Service.last_scaling:type_name -> docker.swarmkit.v1.Scaling
-	18, // 22: docker.swarmkit.v1.Service.failed_version:type_name -> docker.swarmkit.v1.Version
-	19, // 23: docker.swarmkit.v1.Deployment.at:type_name -> google.protobuf.Timestamp
-	19, // 24: docker.swarmkit.v1.Scaling.at:type_name -> google.protobuf.Timestamp
-	29, // 25: docker.swarmkit.v1.Endpoint.spec:type_name -> docker.swarmkit.v1.EndpointSpec
-	30, // 26: docker.swarmkit.v1.Endpoint.ports:type_name -> docker.swarmkit.v1.PortConfig
-	15, // 27: docker.swarmkit.v1.Endpoint.virtual_ips:type_name -> docker.swarmkit.v1.Endpoint.VirtualIP
-	0,  // 28: docker.swarmkit.v1.Task.meta:type_name -> docker.swarmkit.v1.Meta
-	31, // 29: docker.swarmkit.v1.Task.spec:type_name -> docker.swarmkit.v1.TaskSpec
-	32, // 30: docker.swarmkit.v1.Task.annotations:type_name -> docker.swarmkit.v1.Annotations
-	32, // 31: docker.swarmkit.v1.Task.service_annotations:type_name -> docker.swarmkit.v1.Annotations
-	33, // 32: docker.swarmkit.v1.Task.status:type_name -> docker.swarmkit.v1.TaskStatus
-	34, // 33: docker.swarmkit.v1.Task.desired_state:type_name -> docker.swarmkit.v1.TaskState
-	7,  // 34: docker.swarmkit.v1.Task.networks:type_name -> docker.swarmkit.v1.NetworkAttachment
-	5,  // 35: docker.swarmkit.v1.Task.endpoint:type_name -> docker.swarmkit.v1.Endpoint
-	35, // 36: docker.swarmkit.v1.Task.log_driver:type_name -> docker.swarmkit.v1.Driver
-	18, // 37: docker.swarmkit.v1.Task.spec_version:type_name -> docker.swarmkit.v1.Version
-	36, // 38: docker.swarmkit.v1.Task.assigned_generic_resources:type_name -> docker.swarmkit.v1.GenericResource
-	18, // 39: docker.swarmkit.v1.Task.job_iteration:type_name -> docker.swarmkit.v1.Version
-	37, // 40: docker.swarmkit.v1.Task.volumes:type_name -> docker.swarmkit.v1.VolumeAttachment
-	8,  // 41: docker.swarmkit.v1.NetworkAttachment.network:type_name -> docker.swarmkit.v1.Network
-	16, // 42: docker.swarmkit.v1.NetworkAttachment.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
-	0,  // 43: docker.swarmkit.v1.Network.meta:type_name -> docker.swarmkit.v1.Meta
-	38, // 44: docker.swarmkit.v1.Network.spec:type_name -> docker.swarmkit.v1.NetworkSpec
-	35, // 45: docker.swarmkit.v1.Network.driver_state:type_name -> docker.swarmkit.v1.Driver
-	39, // 46: docker.swarmkit.v1.Network.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
-	40, // 47: docker.swarmkit.v1.Network.extra:type_name -> google.protobuf.Any
-	0,  // 48: docker.swarmkit.v1.Cluster.meta:type_name -> docker.swarmkit.v1.Meta
-	41, // 49: docker.swarmkit.v1.Cluster.spec:type_name -> docker.swarmkit.v1.ClusterSpec
-	42, // 50: docker.swarmkit.v1.Cluster.root_ca:type_name -> docker.swarmkit.v1.RootCA
-	43, // 51: docker.swarmkit.v1.Cluster.network_bootstrap_keys:type_name -> docker.swarmkit.v1.EncryptionKey
-	17, // 52: docker.swarmkit.v1.Cluster.blacklisted_certificates:type_name -> docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
-	43, // 53: docker.swarmkit.v1.Cluster.unlock_keys:type_name -> docker.swarmkit.v1.EncryptionKey
-	0,  // 54: docker.swarmkit.v1.Secret.meta:type_name -> docker.swarmkit.v1.Meta
-	44, // 55: docker.swarmkit.v1.Secret.spec:type_name -> docker.swarmkit.v1.SecretSpec
-	0,  // 56: docker.swarmkit.v1.Config.meta:type_name -> docker.swarmkit.v1.Meta
-	45, // 57: docker.swarmkit.v1.Config.spec:type_name -> docker.swarmkit.v1.ConfigSpec
-	0,  // 58: docker.swarmkit.v1.Resource.meta:type_name -> docker.swarmkit.v1.Meta
-	32, // 59: docker.swarmkit.v1.Resource.annotations:type_name -> docker.swarmkit.v1.Annotations
-	40, // 60: docker.swarmkit.v1.Resource.payload:type_name -> google.protobuf.Any
-	0,  // 61: docker.swarmkit.v1.Extension.meta:type_name -> docker.swarmkit.v1.Meta
-	32, // 62: docker.swarmkit.v1.Extension.annotations:type_name -> docker.swarmkit.v1.Annotations
-	0,  // 63: docker.swarmkit.v1.Volume.meta:type_name -> docker.swarmkit.v1.Meta
-	46, // 64: docker.swarmkit.v1.Volume.spec:type_name -> docker.swarmkit.v1.VolumeSpec
-	47, // 65: docker.swarmkit.v1.Volume.publish_status:type_name -> docker.swarmkit.v1.VolumePublishStatus
-	48, // 66: docker.swarmkit.v1.Volume.volume_info:type_name -> docker.swarmkit.v1.VolumeInfo
-	49, // 67: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry.value:type_name -> docker.swarmkit.v1.BlacklistedCertificate
-	68, // [68:68] is the sub-list for method output_type
-	68, // [68:68] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	27, // 13: docker.swarmkit.v1.Service.spec:type_name -> docker.swarmkit.v1.ServiceSpec
+	6,  // 14: docker.swarmkit.v1.Service.endpoint:type_name -> docker.swarmkit.v1.Endpoint
+	28, // 15: docker.swarmkit.v1.Service.update_status:type_name -> docker.swarmkit.v1.UpdateStatus
+	27, // 16: docker.swarmkit.v1.Service.previous_spec:type_name -> docker.swarmkit.v1.ServiceSpec
+	19, // 17: docker.swarmkit.v1.Service.spec_version:type_name -> docker.swarmkit.v1.Version
+	19, // 18: docker.swarmkit.v1.Service.previous_spec_version:type_name -> docker.swarmkit.v1.Version
+	29, // 19: docker.swarmkit.v1.Service.job_status:type_name -> docker.swarmkit.v1.JobStatus
+	4,  // 20: docker.swarmkit.v1.Service.deployment:type_name -> docker.swarmkit.v1.Deployment
+	5,  // 21: docker.swarmkit.v1.Service.last_scaling:type_name -> docker.swarmkit.v1.Scaling
+	19, // 22: docker.swarmkit.v1.Service.failed_version:type_name -> docker.swarmkit.v1.Version
+	3,  // 23: docker.swarmkit.v1.Service.anonymous_volumes:type_name -> docker.swarmkit.v1.AnonymousVolume
+	20, // 24: docker.swarmkit.v1.Deployment.at:type_name -> google.protobuf.Timestamp
+	20, // 25: docker.swarmkit.v1.Scaling.at:type_name -> google.protobuf.Timestamp
+	30, // 26: docker.swarmkit.v1.Endpoint.spec:type_name -> docker.swarmkit.v1.EndpointSpec
+	31, // 27: docker.swarmkit.v1.Endpoint.ports:type_name -> docker.swarmkit.v1.PortConfig
+	16, // 28: docker.swarmkit.v1.Endpoint.virtual_ips:type_name -> docker.swarmkit.v1.Endpoint.VirtualIP
+	0,  // 29: docker.swarmkit.v1.Task.meta:type_name -> docker.swarmkit.v1.Meta
+	32, // 30: docker.swarmkit.v1.Task.spec:type_name -> docker.swarmkit.v1.TaskSpec
+	33, // 31: docker.swarmkit.v1.Task.annotations:type_name -> docker.swarmkit.v1.Annotations
+	33, // 32: docker.swarmkit.v1.Task.service_annotations:type_name -> docker.swarmkit.v1.Annotations
+	34, // 33: docker.swarmkit.v1.Task.status:type_name -> docker.swarmkit.v1.TaskStatus
+	35, // 34: docker.swarmkit.v1.Task.desired_state:type_name -> docker.swarmkit.v1.TaskState
+	8,  // 35: docker.swarmkit.v1.Task.networks:type_name -> docker.swarmkit.v1.NetworkAttachment
+	6,  // 36: docker.swarmkit.v1.Task.endpoint:type_name -> docker.swarmkit.v1.Endpoint
+	36, // 37: docker.swarmkit.v1.Task.log_driver:type_name -> docker.swarmkit.v1.Driver
+	19, // 38: docker.swarmkit.v1.Task.spec_version:type_name -> docker.swarmkit.v1.Version
+	37, // 39: docker.swarmkit.v1.Task.assigned_generic_resources:type_name -> docker.swarmkit.v1.GenericResource
+	19, // 40: docker.swarmkit.v1.Task.job_iteration:type_name -> docker.swarmkit.v1.Version
+	38, // 41: docker.swarmkit.v1.Task.volumes:type_name -> docker.swarmkit.v1.VolumeAttachment
+	9,  // 42: docker.swarmkit.v1.NetworkAttachment.network:type_name -> docker.swarmkit.v1.Network
+	17, // 43: docker.swarmkit.v1.NetworkAttachment.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachment.DriverAttachmentOptsEntry
+	0,  // 44: docker.swarmkit.v1.Network.meta:type_name -> docker.swarmkit.v1.Meta
+	39, // 45: docker.swarmkit.v1.Network.spec:type_name -> docker.swarmkit.v1.NetworkSpec
+	36, // 46: docker.swarmkit.v1.Network.driver_state:type_name -> docker.swarmkit.v1.Driver
+	40, // 47: docker.swarmkit.v1.Network.ipam:type_name -> docker.swarmkit.v1.IPAMOptions
+	41, // 48: docker.swarmkit.v1.Network.extra:type_name -> google.protobuf.Any
+	0,  // 49: docker.swarmkit.v1.Cluster.meta:type_name -> docker.swarmkit.v1.Meta
+	42, // 50: docker.swarmkit.v1.Cluster.spec:type_name -> docker.swarmkit.v1.ClusterSpec
+	43, // 51: docker.swarmkit.v1.Cluster.root_ca:type_name -> docker.swarmkit.v1.RootCA
+	44, // 52: docker.swarmkit.v1.Cluster.network_bootstrap_keys:type_name -> docker.swarmkit.v1.EncryptionKey
+	18, // 53: docker.swarmkit.v1.Cluster.blacklisted_certificates:type_name -> docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry
+	44, // 54: docker.swarmkit.v1.Cluster.unlock_keys:type_name -> docker.swarmkit.v1.EncryptionKey
+	0,  // 55: docker.swarmkit.v1.Secret.meta:type_name -> docker.swarmkit.v1.Meta
+	45, // 56: docker.swarmkit.v1.Secret.spec:type_name -> docker.swarmkit.v1.SecretSpec
+	0,  // 57: docker.swarmkit.v1.Config.meta:type_name -> docker.swarmkit.v1.Meta
+	46, // 58: docker.swarmkit.v1.Config.spec:type_name -> docker.swarmkit.v1.ConfigSpec
+	0,  // 59: docker.swarmkit.v1.Resource.meta:type_name -> docker.swarmkit.v1.Meta
+	33, // 60: docker.swarmkit.v1.Resource.annotations:type_name -> docker.swarmkit.v1.Annotations
+	41, // 61: docker.swarmkit.v1.Resource.payload:type_name -> google.protobuf.Any
+	0,  // 62: docker.swarmkit.v1.Extension.meta:type_name -> docker.swarmkit.v1.Meta
+	33, // 63: docker.swarmkit.v1.Extension.annotations:type_name -> docker.swarmkit.v1.Annotations
+	0,  // 64: docker.swarmkit.v1.Volume.meta:type_name -> docker.swarmkit.v1.Meta
+	47, // 65: docker.swarmkit.v1.Volume.spec:type_name -> docker.swarmkit.v1.VolumeSpec
+	48, // 66: docker.swarmkit.v1.Volume.publish_status:type_name -> docker.swarmkit.v1.VolumePublishStatus
+	49, // 67: docker.swarmkit.v1.Volume.volume_info:type_name -> docker.swarmkit.v1.VolumeInfo
+	50, // 68: docker.swarmkit.v1.Cluster.BlacklistedCertificatesEntry.value:type_name -> docker.swarmkit.v1.BlacklistedCertificate
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_objects_proto_init() }
@@ -1713,7 +1791,7 @@ func file_api_swarm_v1_objects_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_swarm_v1_objects_proto_rawDesc), len(file_api_swarm_v1_objects_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2753,12 +2753,15 @@ func (x *UpdateStatus) GetReason() UpdateStatus_Reason {
 }
 
 type ContainerStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ContainerId   string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	Pid           int32                  `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
-	ExitCode      int32                  `protobuf:"varint,3,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	Pid         int32                  `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
+	ExitCode    int32                  `protobuf:"varint,3,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	// Only skep has this field: the names of the container's anonymous volumes, by target. A prepared task may report
+	// it without the other fields.
+	AnonymousVolumes map[string]string `protobuf:"bytes,1000,rep,name=anonymous_volumes,json=anonymousVolumes,proto3" json:"anonymous_volumes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ContainerStatus) Reset() {
@@ -2810,6 +2813,13 @@ func (x *ContainerStatus) GetExitCode() int32 {
 		return x.ExitCode
 	}
 	return 0
+}
+
+func (x *ContainerStatus) GetAnonymousVolumes() map[string]string {
+	if x != nil {
+		return x.AnonymousVolumes
+	}
+	return nil
 }
 
 type PortStatus struct {
@@ -6044,7 +6054,7 @@ type AcceptancePolicy_RoleAdmissionPolicy struct {
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy) Reset() {
 	*x = AcceptancePolicy_RoleAdmissionPolicy{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[77]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6056,7 +6066,7 @@ func (x *AcceptancePolicy_RoleAdmissionPolicy) String() string {
 func (*AcceptancePolicy_RoleAdmissionPolicy) ProtoMessage() {}
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[77]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6103,7 +6113,7 @@ type AcceptancePolicy_RoleAdmissionPolicy_Secret struct {
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) Reset() {
 	*x = AcceptancePolicy_RoleAdmissionPolicy_Secret{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[78]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6115,7 +6125,7 @@ func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) String() string {
 func (*AcceptancePolicy_RoleAdmissionPolicy_Secret) ProtoMessage() {}
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[78]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6159,7 +6169,7 @@ type Privileges_CredentialSpec struct {
 
 func (x *Privileges_CredentialSpec) Reset() {
 	*x = Privileges_CredentialSpec{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[80]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6171,7 +6181,7 @@ func (x *Privileges_CredentialSpec) String() string {
 func (*Privileges_CredentialSpec) ProtoMessage() {}
 
 func (x *Privileges_CredentialSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[80]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6257,7 +6267,7 @@ type Privileges_SELinuxContext struct {
 
 func (x *Privileges_SELinuxContext) Reset() {
 	*x = Privileges_SELinuxContext{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6269,7 +6279,7 @@ func (x *Privileges_SELinuxContext) String() string {
 func (*Privileges_SELinuxContext) ProtoMessage() {}
 
 func (x *Privileges_SELinuxContext) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6330,7 +6340,7 @@ type Privileges_SeccompOpts struct {
 
 func (x *Privileges_SeccompOpts) Reset() {
 	*x = Privileges_SeccompOpts{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[82]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6342,7 +6352,7 @@ func (x *Privileges_SeccompOpts) String() string {
 func (*Privileges_SeccompOpts) ProtoMessage() {}
 
 func (x *Privileges_SeccompOpts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[82]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6381,7 +6391,7 @@ type Privileges_AppArmorOpts struct {
 
 func (x *Privileges_AppArmorOpts) Reset() {
 	*x = Privileges_AppArmorOpts{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6393,7 +6403,7 @@ func (x *Privileges_AppArmorOpts) String() string {
 func (*Privileges_AppArmorOpts) ProtoMessage() {}
 
 func (x *Privileges_AppArmorOpts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6424,7 +6434,7 @@ type VolumeAccessMode_BlockVolume struct {
 
 func (x *VolumeAccessMode_BlockVolume) Reset() {
 	*x = VolumeAccessMode_BlockVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6446,7 @@ func (x *VolumeAccessMode_BlockVolume) String() string {
 func (*VolumeAccessMode_BlockVolume) ProtoMessage() {}
 
 func (x *VolumeAccessMode_BlockVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6462,7 +6472,7 @@ type VolumeAccessMode_MountVolume struct {
 
 func (x *VolumeAccessMode_MountVolume) Reset() {
 	*x = VolumeAccessMode_MountVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6474,7 +6484,7 @@ func (x *VolumeAccessMode_MountVolume) String() string {
 func (*VolumeAccessMode_MountVolume) ProtoMessage() {}
 
 func (x *VolumeAccessMode_MountVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6512,7 +6522,7 @@ type VolumeCapability_BlockVolume struct {
 
 func (x *VolumeCapability_BlockVolume) Reset() {
 	*x = VolumeCapability_BlockVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[91]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6524,7 +6534,7 @@ func (x *VolumeCapability_BlockVolume) String() string {
 func (*VolumeCapability_BlockVolume) ProtoMessage() {}
 
 func (x *VolumeCapability_BlockVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[91]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6550,7 +6560,7 @@ type VolumeCapability_MountVolume struct {
 
 func (x *VolumeCapability_MountVolume) Reset() {
 	*x = VolumeCapability_MountVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[92]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6562,7 +6572,7 @@ func (x *VolumeCapability_MountVolume) String() string {
 func (*VolumeCapability_MountVolume) ProtoMessage() {}
 
 func (x *VolumeCapability_MountVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[92]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6601,7 +6611,7 @@ type VolumeCapability_AccessMode struct {
 
 func (x *VolumeCapability_AccessMode) Reset() {
 	*x = VolumeCapability_AccessMode{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[93]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6613,7 +6623,7 @@ func (x *VolumeCapability_AccessMode) String() string {
 func (*VolumeCapability_AccessMode) ProtoMessage() {}
 
 func (x *VolumeCapability_AccessMode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[93]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6824,11 +6834,15 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\bUNSTATED\x10\x00\x12\f\n" +
 	"\bNEW_SPEC\x10\x01\x12\x0f\n" +
 	"\vNEW_CONTENT\x10\x02\x12\x13\n" +
-	"\x0fREMAINING_NODES\x10\x03\"c\n" +
+	"\x0fREMAINING_NODES\x10\x03\"\x91\x02\n" +
 	"\x0fContainerStatus\x12!\n" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\x05R\x03pid\x12\x1b\n" +
-	"\texit_code\x18\x03 \x01(\x05R\bexitCode\"B\n" +
+	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12g\n" +
+	"\x11anonymous_volumes\x18\xe8\a \x03(\v29.docker.swarmkit.v1.ContainerStatus.AnonymousVolumesEntryR\x10anonymousVolumes\x1aC\n" +
+	"\x15AnonymousVolumesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"B\n" +
 	"\n" +
 	"PortStatus\x124\n" +
 	"\x05ports\x18\x01 \x03(\v2\x1e.docker.swarmkit.v1.PortConfigR\x05ports\"\x99\x03\n" +
@@ -7218,7 +7232,7 @@ func file_api_swarm_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_api_swarm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 26)
-var file_api_swarm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
+var file_api_swarm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
 var file_api_swarm_v1_types_proto_goTypes = []any{
 	(ResourceType)(0),                            // 0: docker.swarmkit.v1.ResourceType
 	(TaskState)(0),                               // 1: docker.swarmkit.v1.TaskState
@@ -7320,29 +7334,30 @@ var file_api_swarm_v1_types_proto_goTypes = []any{
 	(*Mount_VolumeOptions)(nil),                  // 97: docker.swarmkit.v1.Mount.VolumeOptions
 	(*Mount_TmpfsOptions)(nil),                   // 98: docker.swarmkit.v1.Mount.TmpfsOptions
 	nil,                                          // 99: docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
-	nil,                                          // 100: docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
-	nil,                                          // 101: docker.swarmkit.v1.IPAMConfig.ReservedEntry
-	nil,                                          // 102: docker.swarmkit.v1.Driver.OptionsEntry
-	(*AcceptancePolicy_RoleAdmissionPolicy)(nil), // 103: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
-	(*AcceptancePolicy_RoleAdmissionPolicy_Secret)(nil), // 104: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
-	nil,                                  // 105: docker.swarmkit.v1.ExternalCA.OptionsEntry
-	(*Privileges_CredentialSpec)(nil),    // 106: docker.swarmkit.v1.Privileges.CredentialSpec
-	(*Privileges_SELinuxContext)(nil),    // 107: docker.swarmkit.v1.Privileges.SELinuxContext
-	(*Privileges_SeccompOpts)(nil),       // 108: docker.swarmkit.v1.Privileges.SeccompOpts
-	(*Privileges_AppArmorOpts)(nil),      // 109: docker.swarmkit.v1.Privileges.AppArmorOpts
-	(*VolumeAccessMode_BlockVolume)(nil), // 110: docker.swarmkit.v1.VolumeAccessMode.BlockVolume
-	(*VolumeAccessMode_MountVolume)(nil), // 111: docker.swarmkit.v1.VolumeAccessMode.MountVolume
-	nil,                                  // 112: docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
-	nil,                                  // 113: docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
-	nil,                                  // 114: docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
-	nil,                                  // 115: docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
-	nil,                                  // 116: docker.swarmkit.v1.Topology.SegmentsEntry
-	(*VolumeCapability_BlockVolume)(nil), // 117: docker.swarmkit.v1.VolumeCapability.BlockVolume
-	(*VolumeCapability_MountVolume)(nil), // 118: docker.swarmkit.v1.VolumeCapability.MountVolume
-	(*VolumeCapability_AccessMode)(nil),  // 119: docker.swarmkit.v1.VolumeCapability.AccessMode
-	(*wrapperspb.Int64Value)(nil),        // 120: google.protobuf.Int64Value
-	(*durationpb.Duration)(nil),          // 121: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),        // 122: google.protobuf.Timestamp
+	nil,                                          // 100: docker.swarmkit.v1.ContainerStatus.AnonymousVolumesEntry
+	nil,                                          // 101: docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
+	nil,                                          // 102: docker.swarmkit.v1.IPAMConfig.ReservedEntry
+	nil,                                          // 103: docker.swarmkit.v1.Driver.OptionsEntry
+	(*AcceptancePolicy_RoleAdmissionPolicy)(nil), // 104: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
+	(*AcceptancePolicy_RoleAdmissionPolicy_Secret)(nil), // 105: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
+	nil,                                  // 106: docker.swarmkit.v1.ExternalCA.OptionsEntry
+	(*Privileges_CredentialSpec)(nil),    // 107: docker.swarmkit.v1.Privileges.CredentialSpec
+	(*Privileges_SELinuxContext)(nil),    // 108: docker.swarmkit.v1.Privileges.SELinuxContext
+	(*Privileges_SeccompOpts)(nil),       // 109: docker.swarmkit.v1.Privileges.SeccompOpts
+	(*Privileges_AppArmorOpts)(nil),      // 110: docker.swarmkit.v1.Privileges.AppArmorOpts
+	(*VolumeAccessMode_BlockVolume)(nil), // 111: docker.swarmkit.v1.VolumeAccessMode.BlockVolume
+	(*VolumeAccessMode_MountVolume)(nil), // 112: docker.swarmkit.v1.VolumeAccessMode.MountVolume
+	nil,                                  // 113: docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
+	nil,                                  // 114: docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
+	nil,                                  // 115: docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
+	nil,                                  // 116: docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
+	nil,                                  // 117: docker.swarmkit.v1.Topology.SegmentsEntry
+	(*VolumeCapability_BlockVolume)(nil), // 118: docker.swarmkit.v1.VolumeCapability.BlockVolume
+	(*VolumeCapability_MountVolume)(nil), // 119: docker.swarmkit.v1.VolumeCapability.MountVolume
+	(*VolumeCapability_AccessMode)(nil),  // 120: docker.swarmkit.v1.VolumeCapability.AccessMode
+	(*wrapperspb.Int64Value)(nil),        // 121: google.protobuf.Int64Value
+	(*durationpb.Duration)(nil),          // 122: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),        // 123: google.protobuf.Timestamp
 }
 var file_api_swarm_v1_types_proto_depIdxs = []int32{
 	94,  // 0: docker.swarmkit.v1.Annotations.labels:type_name -> docker.swarmkit.v1.Annotations.LabelsEntry
@@ -7352,8 +7367,8 @@ var file_api_swarm_v1_types_proto_depIdxs = []int32{
 	31,  // 4: docker.swarmkit.v1.Resources.generic:type_name -> docker.swarmkit.v1.GenericResource
 	32,  // 5: docker.swarmkit.v1.ResourceRequirements.limits:type_name -> docker.swarmkit.v1.Resources
 	32,  // 6: docker.swarmkit.v1.ResourceRequirements.reservations:type_name -> docker.swarmkit.v1.Resources
-	120, // 7: docker.swarmkit.v1.ResourceRequirements.swap_bytes:type_name -> google.protobuf.Int64Value
-	120, // 8: docker.swarmkit.v1.ResourceRequirements.memory_swappiness:type_name -> google.protobuf.Int64Value
+	121, // 7: docker.swarmkit.v1.ResourceRequirements.swap_bytes:type_name -> google.protobuf.Int64Value
+	121, // 8: docker.swarmkit.v1.ResourceRequirements.memory_swappiness:type_name -> google.protobuf.Int64Value
 	95,  // 9: docker.swarmkit.v1.EngineDescription.labels:type_name -> docker.swarmkit.v1.EngineDescription.LabelsEntry
 	35,  // 10: docker.swarmkit.v1.EngineDescription.plugins:type_name -> docker.swarmkit.v1.PluginDescription
 	34,  // 11: docker.swarmkit.v1.NodeDescription.platform:type_name -> docker.swarmkit.v1.Platform
@@ -7370,97 +7385,98 @@ var file_api_swarm_v1_types_proto_depIdxs = []int32{
 	98,  // 22: docker.swarmkit.v1.Mount.tmpfs_options:type_name -> docker.swarmkit.v1.Mount.TmpfsOptions
 	6,   // 23: docker.swarmkit.v1.Mount.consistency:type_name -> docker.swarmkit.v1.Mount.Consistency
 	8,   // 24: docker.swarmkit.v1.RestartPolicy.condition:type_name -> docker.swarmkit.v1.RestartPolicy.RestartCondition
-	121, // 25: docker.swarmkit.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	121, // 26: docker.swarmkit.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	121, // 27: docker.swarmkit.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	122, // 25: docker.swarmkit.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	122, // 26: docker.swarmkit.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	122, // 27: docker.swarmkit.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
 	9,   // 28: docker.swarmkit.v1.UpdateConfig.failure_action:type_name -> docker.swarmkit.v1.UpdateConfig.FailureAction
-	121, // 29: docker.swarmkit.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	122, // 29: docker.swarmkit.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
 	10,  // 30: docker.swarmkit.v1.UpdateConfig.order:type_name -> docker.swarmkit.v1.UpdateConfig.UpdateOrder
 	11,  // 31: docker.swarmkit.v1.UpdateStatus.state:type_name -> docker.swarmkit.v1.UpdateStatus.UpdateState
-	122, // 32: docker.swarmkit.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	122, // 33: docker.swarmkit.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	123, // 32: docker.swarmkit.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	123, // 33: docker.swarmkit.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
 	12,  // 34: docker.swarmkit.v1.UpdateStatus.reason:type_name -> docker.swarmkit.v1.UpdateStatus.Reason
-	52,  // 35: docker.swarmkit.v1.PortStatus.ports:type_name -> docker.swarmkit.v1.PortConfig
-	122, // 36: docker.swarmkit.v1.TaskStatus.timestamp:type_name -> google.protobuf.Timestamp
-	1,   // 37: docker.swarmkit.v1.TaskStatus.state:type_name -> docker.swarmkit.v1.TaskState
-	47,  // 38: docker.swarmkit.v1.TaskStatus.container:type_name -> docker.swarmkit.v1.ContainerStatus
-	48,  // 39: docker.swarmkit.v1.TaskStatus.port_status:type_name -> docker.swarmkit.v1.PortStatus
-	122, // 40: docker.swarmkit.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	100, // 41: docker.swarmkit.v1.NetworkAttachmentConfig.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
-	13,  // 42: docker.swarmkit.v1.IPAMConfig.family:type_name -> docker.swarmkit.v1.IPAMConfig.AddressFamily
-	101, // 43: docker.swarmkit.v1.IPAMConfig.reserved:type_name -> docker.swarmkit.v1.IPAMConfig.ReservedEntry
-	14,  // 44: docker.swarmkit.v1.PortConfig.protocol:type_name -> docker.swarmkit.v1.PortConfig.Protocol
-	15,  // 45: docker.swarmkit.v1.PortConfig.publish_mode:type_name -> docker.swarmkit.v1.PortConfig.PublishMode
-	102, // 46: docker.swarmkit.v1.Driver.options:type_name -> docker.swarmkit.v1.Driver.OptionsEntry
-	53,  // 47: docker.swarmkit.v1.IPAMOptions.driver:type_name -> docker.swarmkit.v1.Driver
-	51,  // 48: docker.swarmkit.v1.IPAMOptions.configs:type_name -> docker.swarmkit.v1.IPAMConfig
-	55,  // 49: docker.swarmkit.v1.WeightedPeer.peer:type_name -> docker.swarmkit.v1.Peer
-	16,  // 50: docker.swarmkit.v1.IssuanceStatus.state:type_name -> docker.swarmkit.v1.IssuanceStatus.State
-	103, // 51: docker.swarmkit.v1.AcceptancePolicy.policies:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
-	17,  // 52: docker.swarmkit.v1.ExternalCA.protocol:type_name -> docker.swarmkit.v1.ExternalCA.CAProtocol
-	105, // 53: docker.swarmkit.v1.ExternalCA.options:type_name -> docker.swarmkit.v1.ExternalCA.OptionsEntry
-	121, // 54: docker.swarmkit.v1.CAConfig.node_cert_expiry:type_name -> google.protobuf.Duration
-	59,  // 55: docker.swarmkit.v1.CAConfig.external_cas:type_name -> docker.swarmkit.v1.ExternalCA
-	53,  // 56: docker.swarmkit.v1.TaskDefaults.log_driver:type_name -> docker.swarmkit.v1.Driver
-	121, // 57: docker.swarmkit.v1.DispatcherConfig.heartbeat_period:type_name -> google.protobuf.Duration
-	66,  // 58: docker.swarmkit.v1.PlacementPreference.spread:type_name -> docker.swarmkit.v1.SpreadOver
-	67,  // 59: docker.swarmkit.v1.Placement.preferences:type_name -> docker.swarmkit.v1.PlacementPreference
-	34,  // 60: docker.swarmkit.v1.Placement.platforms:type_name -> docker.swarmkit.v1.Platform
-	69,  // 61: docker.swarmkit.v1.RootCA.join_tokens:type_name -> docker.swarmkit.v1.JoinTokens
-	81,  // 62: docker.swarmkit.v1.RootCA.root_rotation:type_name -> docker.swarmkit.v1.RootRotation
-	2,   // 63: docker.swarmkit.v1.Certificate.role:type_name -> docker.swarmkit.v1.NodeRole
-	57,  // 64: docker.swarmkit.v1.Certificate.status:type_name -> docker.swarmkit.v1.IssuanceStatus
-	18,  // 65: docker.swarmkit.v1.EncryptionKey.algorithm:type_name -> docker.swarmkit.v1.EncryptionKey.Algorithm
-	3,   // 66: docker.swarmkit.v1.ManagerStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
-	74,  // 67: docker.swarmkit.v1.SecretReference.file:type_name -> docker.swarmkit.v1.FileTarget
-	74,  // 68: docker.swarmkit.v1.ConfigReference.file:type_name -> docker.swarmkit.v1.FileTarget
-	75,  // 69: docker.swarmkit.v1.ConfigReference.runtime:type_name -> docker.swarmkit.v1.RuntimeTarget
-	122, // 70: docker.swarmkit.v1.BlacklistedCertificate.expiry:type_name -> google.protobuf.Timestamp
-	121, // 71: docker.swarmkit.v1.HealthConfig.interval:type_name -> google.protobuf.Duration
-	121, // 72: docker.swarmkit.v1.HealthConfig.timeout:type_name -> google.protobuf.Duration
-	121, // 73: docker.swarmkit.v1.HealthConfig.start_period:type_name -> google.protobuf.Duration
-	121, // 74: docker.swarmkit.v1.HealthConfig.start_interval:type_name -> google.protobuf.Duration
-	19,  // 75: docker.swarmkit.v1.MaybeEncryptedRecord.algorithm:type_name -> docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
-	106, // 76: docker.swarmkit.v1.Privileges.credential_spec:type_name -> docker.swarmkit.v1.Privileges.CredentialSpec
-	107, // 77: docker.swarmkit.v1.Privileges.selinux_context:type_name -> docker.swarmkit.v1.Privileges.SELinuxContext
-	108, // 78: docker.swarmkit.v1.Privileges.seccomp:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts
-	109, // 79: docker.swarmkit.v1.Privileges.apparmor:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts
-	26,  // 80: docker.swarmkit.v1.JobStatus.job_iteration:type_name -> docker.swarmkit.v1.Version
-	122, // 81: docker.swarmkit.v1.JobStatus.last_execution:type_name -> google.protobuf.Timestamp
-	122, // 82: docker.swarmkit.v1.JobStatus.schedule_changed_at:type_name -> google.protobuf.Timestamp
-	122, // 83: docker.swarmkit.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
-	22,  // 84: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
-	23,  // 85: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
-	110, // 86: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
-	111, // 87: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
-	24,  // 88: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
-	112, // 89: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
-	113, // 90: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
-	92,  // 91: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
-	53,  // 92: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
-	114, // 93: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
-	115, // 94: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
-	84,  // 95: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
-	85,  // 96: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
-	92,  // 97: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
-	92,  // 98: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
-	116, // 99: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
-	117, // 100: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
-	118, // 101: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
-	119, // 102: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
-	7,   // 103: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
-	99,  // 104: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
-	53,  // 105: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
-	2,   // 106: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
-	104, // 107: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
-	20,  // 108: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
-	21,  // 109: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
-	25,  // 110: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
-	111, // [111:111] is the sub-list for method output_type
-	111, // [111:111] is the sub-list for method input_type
-	111, // [111:111] is the sub-list for extension type_name
-	111, // [111:111] is the sub-list for extension extendee
-	0,   // [0:111] is the sub-list for field type_name
+	100, // 35: docker.swarmkit.v1.ContainerStatus.anonymous_volumes:type_name -> docker.swarmkit.v1.ContainerStatus.AnonymousVolumesEntry
+	52,  // 36: docker.swarmkit.v1.PortStatus.ports:type_name -> docker.swarmkit.v1.PortConfig
+	123, // 37: docker.swarmkit.v1.TaskStatus.timestamp:type_name -> google.protobuf.Timestamp
+	1,   // 38: docker.swarmkit.v1.TaskStatus.state:type_name -> docker.swarmkit.v1.TaskState
+	47,  // 39: docker.swarmkit.v1.TaskStatus.container:type_name -> docker.swarmkit.v1.ContainerStatus
+	48,  // 40: docker.swarmkit.v1.TaskStatus.port_status:type_name -> docker.swarmkit.v1.PortStatus
+	123, // 41: docker.swarmkit.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	101, // 42: docker.swarmkit.v1.NetworkAttachmentConfig.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
+	13,  // 43: docker.swarmkit.v1.IPAMConfig.family:type_name -> docker.swarmkit.v1.IPAMConfig.AddressFamily
+	102, // 44: docker.swarmkit.v1.IPAMConfig.reserved:type_name -> docker.swarmkit.v1.IPAMConfig.ReservedEntry
+	14,  // 45: docker.swarmkit.v1.PortConfig.protocol:type_name -> docker.swarmkit.v1.PortConfig.Protocol
+	15,  // 46: docker.swarmkit.v1.PortConfig.publish_mode:type_name -> docker.swarmkit.v1.PortConfig.PublishMode
+	103, // 47: docker.swarmkit.v1.Driver.options:type_name -> docker.swarmkit.v1.Driver.OptionsEntry
+	53,  // 48: docker.swarmkit.v1.IPAMOptions.driver:type_name -> docker.swarmkit.v1.Driver
+	51,  // 49: docker.swarmkit.v1.IPAMOptions.configs:type_name -> docker.swarmkit.v1.IPAMConfig
+	55,  // 50: docker.swarmkit.v1.WeightedPeer.peer:type_name -> docker.swarmkit.v1.Peer
+	16,  // 51: docker.swarmkit.v1.IssuanceStatus.state:type_name -> docker.swarmkit.v1.IssuanceStatus.State
+	104, // 52: docker.swarmkit.v1.AcceptancePolicy.policies:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
+	17,  // 53: docker.swarmkit.v1.ExternalCA.protocol:type_name -> docker.swarmkit.v1.ExternalCA.CAProtocol
+	106, // 54: docker.swarmkit.v1.ExternalCA.options:type_name -> docker.swarmkit.v1.ExternalCA.OptionsEntry
+	122, // 55: docker.swarmkit.v1.CAConfig.node_cert_expiry:type_name -> google.protobuf.Duration
+	59,  // 56: docker.swarmkit.v1.CAConfig.external_cas:type_name -> docker.swarmkit.v1.ExternalCA
+	53,  // 57: docker.swarmkit.v1.TaskDefaults.log_driver:type_name -> docker.swarmkit.v1.Driver
+	122, // 58: docker.swarmkit.v1.DispatcherConfig.heartbeat_period:type_name -> google.protobuf.Duration
+	66,  // 59: docker.swarmkit.v1.PlacementPreference.spread:type_name -> docker.swarmkit.v1.SpreadOver
+	67,  // 60: docker.swarmkit.v1.Placement.preferences:type_name -> docker.swarmkit.v1.PlacementPreference
+	34,  // 61: docker.swarmkit.v1.Placement.platforms:type_name -> docker.swarmkit.v1.Platform
+	69,  // 62: docker.swarmkit.v1.RootCA.join_tokens:type_name -> docker.swarmkit.v1.JoinTokens
+	81,  // 63: docker.swarmkit.v1.RootCA.root_rotation:type_name -> docker.swarmkit.v1.RootRotation
+	2,   // 64: docker.swarmkit.v1.Certificate.role:type_name -> docker.swarmkit.v1.NodeRole
+	57,  // 65: docker.swarmkit.v1.Certificate.status:type_name -> docker.swarmkit.v1.IssuanceStatus
+	18,  // 66: docker.swarmkit.v1.EncryptionKey.algorithm:type_name -> docker.swarmkit.v1.EncryptionKey.Algorithm
+	3,   // 67: docker.swarmkit.v1.ManagerStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
+	74,  // 68: docker.swarmkit.v1.SecretReference.file:type_name -> docker.swarmkit.v1.FileTarget
+	74,  // 69: docker.swarmkit.v1.ConfigReference.file:type_name -> docker.swarmkit.v1.FileTarget
+	75,  // 70: docker.swarmkit.v1.ConfigReference.runtime:type_name -> docker.swarmkit.v1.RuntimeTarget
+	123, // 71: docker.swarmkit.v1.BlacklistedCertificate.expiry:type_name -> google.protobuf.Timestamp
+	122, // 72: docker.swarmkit.v1.HealthConfig.interval:type_name -> google.protobuf.Duration
+	122, // 73: docker.swarmkit.v1.HealthConfig.timeout:type_name -> google.protobuf.Duration
+	122, // 74: docker.swarmkit.v1.HealthConfig.start_period:type_name -> google.protobuf.Duration
+	122, // 75: docker.swarmkit.v1.HealthConfig.start_interval:type_name -> google.protobuf.Duration
+	19,  // 76: docker.swarmkit.v1.MaybeEncryptedRecord.algorithm:type_name -> docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
+	107, // 77: docker.swarmkit.v1.Privileges.credential_spec:type_name -> docker.swarmkit.v1.Privileges.CredentialSpec
+	108, // 78: docker.swarmkit.v1.Privileges.selinux_context:type_name -> docker.swarmkit.v1.Privileges.SELinuxContext
+	109, // 79: docker.swarmkit.v1.Privileges.seccomp:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts
+	110, // 80: docker.swarmkit.v1.Privileges.apparmor:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts
+	26,  // 81: docker.swarmkit.v1.JobStatus.job_iteration:type_name -> docker.swarmkit.v1.Version
+	123, // 82: docker.swarmkit.v1.JobStatus.last_execution:type_name -> google.protobuf.Timestamp
+	123, // 83: docker.swarmkit.v1.JobStatus.schedule_changed_at:type_name -> google.protobuf.Timestamp
+	123, // 84: docker.swarmkit.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	22,  // 85: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
+	23,  // 86: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
+	111, // 87: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
+	112, // 88: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
+	24,  // 89: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
+	113, // 90: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
+	114, // 91: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
+	92,  // 92: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
+	53,  // 93: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
+	115, // 94: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
+	116, // 95: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
+	84,  // 96: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
+	85,  // 97: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
+	92,  // 98: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
+	92,  // 99: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
+	117, // 100: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
+	118, // 101: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
+	119, // 102: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
+	120, // 103: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
+	7,   // 104: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
+	99,  // 105: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
+	53,  // 106: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
+	2,   // 107: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
+	105, // 108: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
+	20,  // 109: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
+	21,  // 110: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
+	25,  // 111: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
+	112, // [112:112] is the sub-list for method output_type
+	112, // [112:112] is the sub-list for method input_type
+	112, // [112:112] is the sub-list for extension type_name
+	112, // [112:112] is the sub-list for extension extendee
+	0,   // [0:112] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_types_proto_init() }
@@ -7493,7 +7509,7 @@ func file_api_swarm_v1_types_proto_init() {
 		(*VolumeCapability_Block)(nil),
 		(*VolumeCapability_Mount)(nil),
 	}
-	file_api_swarm_v1_types_proto_msgTypes[80].OneofWrappers = []any{
+	file_api_swarm_v1_types_proto_msgTypes[81].OneofWrappers = []any{
 		(*Privileges_CredentialSpec_File)(nil),
 		(*Privileges_CredentialSpec_Registry)(nil),
 		(*Privileges_CredentialSpec_Config)(nil),
@@ -7504,7 +7520,7 @@ func file_api_swarm_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_swarm_v1_types_proto_rawDesc), len(file_api_swarm_v1_types_proto_rawDesc)),
 			NumEnums:      26,
-			NumMessages:   94,
+			NumMessages:   95,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -33,7 +33,11 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 				Printable(usedBy))
 		}
 		if v.State != volumestatus.Untracked {
-			row(v.Current, volumeState(v), v.Services)
+			users := v.Services
+			if v.Target != "" && len(users) == 1 {
+				users = []string{users[0] + ":" + v.Target}
+			}
+			row(v.Current, volumeState(v), users)
 		}
 		for _, c := range v.Copies {
 			row(c, copyState(v, c, now), c.Services)

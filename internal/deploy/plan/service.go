@@ -125,6 +125,7 @@ func (p *planner) noteMounts(s *swarmv1.Service) {
 		case m.Bound && m.Writes && !m.NeedsHome:
 			p.note("service %s starts without the data in %s if it has to change its node; to make it wait, add %s=%s "+
 				"to deploy.labels", service.GetName(), m.Name, skeplabel.VolumePolicy, skeplabel.VolumeWait)
+		case m.Bound && skeplabel.SharesData(service):
 		case m.WritesAtHome() && !m.Exclusive, !m.Bound && slices.ContainsFunc(p.want.Volumes, isShared):
 			p.note("service %s: its tasks on different nodes have different data in %s", service.GetName(), m.Name)
 		}

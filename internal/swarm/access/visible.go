@@ -17,6 +17,7 @@ func VisibleService(u *User, s *swarmv1.Service) *swarmv1.Service {
 		PreviousSpec: visibleServiceSpec(s.PreviousSpec), PreviousSpecVersion: s.PreviousSpecVersion,
 		Endpoint: s.Endpoint, UpdateStatus: s.UpdateStatus, JobStatus: s.JobStatus, PendingDelete: s.PendingDelete,
 		Deployment: s.Deployment, LastScaling: s.LastScaling, FailedVersion: s.FailedVersion,
+		AnonymousVolumes: s.AnonymousVolumes,
 	}
 }
 

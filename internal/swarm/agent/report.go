@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // maxUpdates is the maximum number of tasks in one report. Even with the longest errors, such a
@@ -110,7 +111,7 @@ func (w *worker) awaitReports(ctx context.Context, lastStart time.Time) {
 func (w *worker) canWaitForMoreStarts() bool {
 	isUrgent := func(c *taskState) bool {
 		if c.status.GetState() == swarmv1.TaskState_RUNNING {
-			return mountsVolume(c.task)
+			return mountsVolume(c)
 		}
 		return managersActOn(c)
 	}
@@ -128,14 +129,15 @@ func managersActOn(c *taskState) bool {
 		return c.task.GetDesiredState() == swarmv1.TaskState_READY
 	}
 	if c.status.GetState() == swarmv1.TaskState_STARTING {
-		return mountsVolume(c.task)
+		return mountsVolume(c)
 	}
 	return c.status.GetState() >= swarmv1.TaskState_RUNNING
 }
 
-func mountsVolume(t *swarmv1.Task) bool {
+func mountsVolume(c *taskState) bool {
 	isVolume := func(m *swarmv1.Mount) bool { return m.GetType() == swarmv1.Mount_VOLUME }
-	return slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), isVolume)
+	isReported := len(c.status.GetContainer().GetAnonymousVolumes()) > 0 && localvolume.TaskKeepsAnonymous(c.task)
+	return isReported || slices.ContainsFunc(c.task.GetSpec().GetContainer().GetMounts(), isVolume)
 }
 
 // waitWhile blocks while holds returns true, at most until late. It calls holds with w.mu held, after

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/template"
 )
 
@@ -87,9 +89,16 @@ func (w *worker) startStep(c *taskState, s step) {
 		w.runningSteps.Go(func() { w.awaitReady(ctx, c, t) })
 	}
 	shown := s == stepStart || s == stepWait || s == stepStop && !c.unassigned
+	isInherited := s == stepWait && !c.prepared
 	w.runningSteps.Go(func() {
+		if isInherited {
+			w.reportData(ctx, c, t)
+		}
 		var r stepResult
 		r.readiness, r.err = w.runStep(ctx, c, s, t)
+		if s == stepPrepare && r.err == nil && localvolume.TaskKeepsAnonymous(t) {
+			w.reportData(ctx, c, t)
+		}
 		if shown {
 			r.container, r.ports = w.containerDetails(ctx, t)
 		}
@@ -267,7 +276,6 @@ func (w *worker) runStep(ctx context.Context, c *taskState, s step, t *swarmv1.T
 		return readiness, retry(ctx, w.logRetries("remove", t, func(error) bool { return false }),
 			func() error { return w.exec.Remove(ctx, filled) })
 	case stepWait:
-		w.addMissingNotice(ctx, c, filled)
 		err = retry(ctx, isPermanent, func() error { return w.exec.Wait(ctx, filled) })
 	case stepStart:
 		if err == nil {
@@ -343,22 +351,37 @@ func (w *worker) prepareTask(ctx context.Context, c *taskState, t *swarmv1.Task)
 	return err
 }
 
-// addMissingNotice is for a running task of an earlier release. Its user must learn of a risk to its data
-// before the task is replaced.
-func (w *worker) addMissingNotice(ctx context.Context, c *taskState, t *swarmv1.Task) {
-	w.mu.Lock()
-	isKnown := c.prepared
-	w.mu.Unlock()
-	if isKnown {
-		return
-	}
-	notice, err := w.exec.Notice(ctx, t)
+// reportData updates the notice and the anonymous volumes in the status of a task that has a container. The managers
+// and its user must learn of its data before the task is replaced, also if an earlier release has started it.
+func (w *worker) reportData(ctx context.Context, c *taskState, t *swarmv1.Task) {
+	t, _ = w.expandTemplates(t) // it has a container, so they are valid
+	var details *swarmv1.ContainerStatus
+	var notice string
+	err := retry(ctx, isPermanent, func() (err error) {
+		if details, _, err = w.exec.Status(ctx, t); err == nil {
+			notice, err = w.exec.Notice(ctx, t)
+		}
+		return err
+	})
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err == nil && notice != "" && ctx.Err() == nil {
+	if err != nil || ctx.Err() != nil || c.removed || c.status.GetState() > swarmv1.TaskState_RUNNING {
+		return
+	}
+	if names := details.GetAnonymousVolumes(); len(names) > len(c.status.GetContainer().GetAnonymousVolumes()) {
+		// The ID of a container would tell the managers that the task has started.
+		known := swarmv1.Shallow(cmp.Or(c.status.GetContainer(), &swarmv1.ContainerStatus{}))
+		known.AnonymousVolumes = names
+		w.setStatus(c, c.status.GetState(), c.status.GetMessage(), stepResult{container: known})
+	}
+	if notice != c.notice && sameAnonymous(t, c.task) {
 		c.notice = notice
 		w.setWaitReason(c, "")
 	}
+}
+
+func sameAnonymous(a, b *swarmv1.Task) bool {
+	return extension.NotesOf(a).Anonymous == extension.NotesOf(b).Anonymous
 }
 
 // expandTemplates returns the task with its templates expanded. If a template is invalid, it

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
@@ -293,6 +294,9 @@ func (w *worker) upsertTask(t *swarmv1.Task) *taskState {
 		c.managerEnded = true
 	}
 	t.DesiredState = max(t.GetDesiredState(), c.task.GetDesiredState())
+	if c.notice != "" && !sameAnonymous(c.task, t) && w.ctx.Err() == nil {
+		w.runningSteps.Go(func() { w.reportData(w.ctx, c, t) })
+	}
 	c.task = t
 	w.queueSave(c)
 	return c
@@ -304,7 +308,8 @@ func (c *taskState) unassign() *taskState {
 	return c
 }
 
-// sameProgress reports whether two statuses have the same state and readiness.
+// sameProgress reports whether two statuses have the same state, readiness and anonymous volumes.
 func sameProgress(a, b *swarmv1.TaskStatus) bool {
-	return a.GetState() == b.GetState() && extension.ReadinessOf(a) == extension.ReadinessOf(b)
+	sameVolumes := maps.Equal(a.GetContainer().GetAnonymousVolumes(), b.GetContainer().GetAnonymousVolumes())
+	return sameVolumes && a.GetState() == b.GetState() && extension.ReadinessOf(a) == extension.ReadinessOf(b)
 }

@@ -160,11 +160,11 @@ func (w *worker) dataMounts(t *swarmv1.Task) (mounts []*swarmv1.Mount) {
 	counts := func(m *swarmv1.Mount) bool {
 		return m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != "" || localvolume.IsWritableBind(m)
 	}
-	if !slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), counts) {
+	if !slices.ContainsFunc(localvolume.WithAnonymous(t), counts) {
 		return nil
 	}
 	filled, _ := template.Expand(t, w.node.GetDescription()) // a task with an invalid template never starts
-	for _, m := range filled.GetSpec().GetContainer().GetMounts() {
+	for _, m := range localvolume.WithAnonymous(filled) {
 		if counts(m) {
 			mounts = append(mounts, m)
 		}

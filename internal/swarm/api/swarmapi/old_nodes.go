@@ -14,7 +14,7 @@ import (
 
 // oldNodesInfo returns the warning of /info about nodes with an older release.
 func oldNodesInfo(nodes []*swarmv1.Node) []string {
-	names := oldNodes(nodes, func(*swarmv1.Node) bool { return true })
+	names := oldNodes(nodes, isOld)
 	if len(names) == 0 {
 		return nil
 	}
@@ -25,7 +25,25 @@ func oldNodesInfo(nodes []*swarmv1.Node) []string {
 // oldNodeWarnings returns a warning if a stored service can get tasks on nodes with an older release, and those would
 // differ from the others. old is nil for a new service.
 func (c call) oldNodeWarnings(old, spec *swarmv1.ServiceSpec) []string {
-	differences := differencesOnOldNodes(old, spec)
+	all := c.releaseWarning(spec, "older than 0.2.0", isOld, differencesOnOldNodes(old, spec)...)
+	if localvolume.KeepsAnonymous(&swarmv1.Service{Spec: spec}) {
+		const difference = "deletes anonymous volumes, also those of images, with their task"
+		all = append(all, c.releaseWarning(spec, "missing or older than 0.3.0", ignoresCompose, difference)...)
+	}
+	return all
+}
+
+func isOld(n *swarmv1.Node) bool { return extension.CapabilitiesOf(n.GetDescription()).IsOld() }
+
+func ignoresCompose(n *swarmv1.Node) bool {
+	can := extension.CapabilitiesOf(n.GetDescription())
+	return extension.Stock(n) || (can.Skep && !can.Compose)
+}
+
+// releaseWarning is oldNodeWarnings for the nodes with one kind of release.
+func (c call) releaseWarning(
+	spec *swarmv1.ServiceSpec, release string, hasIt func(*swarmv1.Node) bool, differences ...string,
+) []string {
 	constraints, err := constraint.OfTask(spec.GetTask())
 	if len(differences) == 0 || err != nil {
 		return nil
@@ -35,20 +53,20 @@ func (c call) oldNodeWarnings(old, spec *swarmv1.ServiceSpec) []string {
 		return []string{fmt.Sprintf("the service is stored, but the releases of the nodes were not checked: %v", err)}
 	}
 	names := oldNodes(found.GetNodes(), func(n *swarmv1.Node) bool {
-		return n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN && constraints.Match(n)
+		return hasIt(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN && constraints.Match(n)
 	})
 	if len(names) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("skep on %s is older than 0.2.0: it %s. Upgrade it, or keep the service away "+
-		"with a constraint", nodeList(names), strings.Join(differences, "; it "))}
+	return []string{fmt.Sprintf("skep on %s is %s: it %s. Upgrade it, or keep the service away "+
+		"with a constraint", nodeList(names), release, strings.Join(differences, "; it "))}
 }
 
-// oldNodes returns the hostnames of the matching nodes that have an older release and are not down.
+// oldNodes returns the hostnames of the matching nodes that are not down.
 func oldNodes(nodes []*swarmv1.Node, matches func(*swarmv1.Node) bool) (hostnames []string) {
 	for _, n := range nodes {
 		isUp := n.GetStatus().GetState() != swarmv1.NodeStatus_DOWN
-		if isUp && extension.CapabilitiesOf(n.GetDescription()).IsOld() && matches(n) {
+		if isUp && matches(n) {
 			hostnames = append(hostnames, n.GetDescription().GetHostname())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // networkWarnings returns the warnings about the networks of a stored service: problems that are not certain, and
@@ -82,12 +83,21 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 				"at the same time; if that is unsafe, use stop-first, a read-only mount or a named volume", bind))
 		}
 	}
-	if volume := localvolume.NewlyShared(old, s); volume != "" {
+	shared := skeplabel.SharesData(old.GetSpec().GetAnnotations())
+	shares := skeplabel.SharesData(s.GetSpec().GetAnnotations())
+	for _, m := range localvolume.MountsOfSlot(old, localvolume.FirstSlot(old)) {
+		hasCopies := m.Bound && m.Writes && !m.Exclusive
+		if hasCopies && shares && !shared {
+			all = append(all, fmt.Sprintf("each replica gets the first one's data in %s at its next start; "+
+				"what replicas have written on other nodes stays there", m.Name))
+		}
+	}
+	if volume := localvolume.NewlyShared(old, s); volume != "" && !shares {
 		all = append(all, fmt.Sprintf("several replicas now use the local volume %s: the first stays with its data, "+
 			"and those on other nodes get separate volumes without it; "+
 			"for a volume for each replica, put {{.Task.Slot}} into the name", volume))
 	}
-	if volume := localvolume.NewlyShared(s, old); volume != "" {
+	if volume := localvolume.NewlyShared(s, old); volume != "" && !shared {
 		all = append(all, fmt.Sprintf("several replicas have used the local volume %s, so nodes may have different data: "+
 			"the first replica keeps its copy, and skep volume ls shows the others", volume))
 	}

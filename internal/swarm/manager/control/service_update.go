@@ -12,7 +12,9 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -69,6 +71,11 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		}
 		if needsNoAllocation(service) {
 			service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
+		}
+		if localvolume.KeepsAnonymous(service) && !localvolume.KeepsAnonymous(old) {
+			if err := volumes.AdoptAll(tx, service); err != nil {
+				return err
+			}
 		}
 		return tx.Update(service)
 	})

@@ -17,7 +17,9 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 const (
@@ -26,6 +28,8 @@ const (
 	maxPending = 20_000
 	// maxText is the length in bytes to which a status's message and error are cut.
 	maxText = 8 << 10
+	// adoptionSize is a generous estimate of the bytes that an anonymous volume adds to a transaction.
+	adoptionSize = 8 << 10
 )
 
 // statusWriter writes the task statuses that nodes report. While a batch is written, further
@@ -140,7 +144,15 @@ func (r *statusWriter) write(ctx context.Context, batch map[string]*swarmv1.Task
 	view, writes := r.store.View(), r.store.Pipeline()
 	// Sorted, so that tasks which are stored side by side are written together.
 	ids := slices.Sorted(maps.Keys(batch))
-	for part := range batches(ids, store.BatchSize, func(id string) int { return view.Tasks.Get(id).SizeVT() + batch[id].SizeVT() }) {
+	size := func(id string) int {
+		t := view.Tasks.Get(id)
+		n := t.SizeVT() + batch[id].SizeVT()
+		if s := keeperOf(view, t, batch[id]); s != nil {
+			n += s.SizeVT() + len(batch[id].GetContainer().GetAnonymousVolumes())*adoptionSize
+		}
+		return n
+	}
+	for part := range batches(ids, store.BatchSize, size) {
 		err := writes.Update(ctx, func(tx *store.Tx) error {
 			for _, id := range part {
 				if err := applyStatus(tx, id, batch[id]); err != nil {
@@ -171,7 +183,26 @@ func applyStatus(tx *store.Tx, taskID string, s *swarmv1.TaskStatus) error {
 	}
 	t := store.Copy(old)
 	t.Status = s
+	if stored := keeperOf(tx.View, t, s); stored != nil {
+		service := store.Copy(stored)
+		err := volumes.Adopt(tx, service, t)
+		if err == nil && !slices.Equal(service.GetAnonymousVolumes(), stored.GetAnonymousVolumes()) {
+			err = tx.Update(service)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return tx.Update(t)
+}
+
+// keeperOf returns the service of t if status has anonymous volumes that it keeps, or else nil.
+func keeperOf(v *store.View, t *swarmv1.Task, status *swarmv1.TaskStatus) *swarmv1.Service {
+	s := v.Services.Get(t.GetServiceId())
+	if len(status.GetContainer().GetAnonymousVolumes()) == 0 || !localvolume.KeepsAnonymous(s) {
+		return nil
+	}
+	return s
 }
 
 func truncate(s string) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -31,6 +32,9 @@ func actionsOf(id string, service *swarmv1.Service, plan reconciler.Plan) (actio
 	for _, c := range plan.Changes {
 		if c.Place != nil {
 			tasks.SetID(c.Place)
+			notes := extension.NotesOf(c.Place)
+			notes.Anonymous = localvolume.AnonymousOf(service, swarmv1.TaskPlace(c.Place))
+			extension.SetNotes(c.Place, notes)
 		}
 		actions = append(actions, action{serviceID: id, expected: service, change: c})
 	}
@@ -174,7 +178,8 @@ func sameService(a, b *swarmv1.Service) bool {
 		return a == b
 	}
 	sameSpecs := a.GetSpec() == b.GetSpec() && a.GetPreviousSpec() == b.GetPreviousSpec()
-	return sameSpecs && a.GetJobStatus() == b.GetJobStatus() && a.GetUpdateStatus() == b.GetUpdateStatus()
+	sameStatus := a.GetJobStatus() == b.GetJobStatus() && a.GetUpdateStatus() == b.GetUpdateStatus()
+	return sameSpecs && sameStatus && slices.Equal(a.GetAnonymousVolumes(), b.GetAnonymousVolumes())
 }
 
 // sameTask is like sameService for tasks. stored is nil if the task was deleted.

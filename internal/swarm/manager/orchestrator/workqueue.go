@@ -156,7 +156,7 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 		needsPlan = tasks.Wanted(t) || (!tasks.Ended(t) && v.Services.Get(t.GetServiceId()) != nil)
 	default:
 		q.recordRun(old, t)
-		needsPlan = q.statusNeedsPlan(v, old, t)
+		needsPlan = q.statusNeedsPlan(v, old, t) || extension.NotesOf(old).Anonymous != extension.NotesOf(t).Anonymous
 	}
 	if needsPlan {
 		q.enqueueSlot(t, now)

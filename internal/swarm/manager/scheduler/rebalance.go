@@ -184,7 +184,7 @@ func mayNeedMoves(old, s *swarmv1.Service) bool {
 
 // hasData reports whether a task has a local volume, with or without a name, or a bind mount.
 func hasData(t *swarmv1.Task) bool {
-	return slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), func(m *swarmv1.Mount) bool {
+	return slices.ContainsFunc(localvolume.WithAnonymous(t), func(m *swarmv1.Mount) bool {
 		driver := m.GetVolumeOptions().GetDriverConfig()
 		isLocal := m.GetType() == swarmv1.Mount_VOLUME && localvolume.KeepsData(driver.GetName(), driver.GetOptions())
 		return isLocal || m.GetType() == swarmv1.Mount_BIND

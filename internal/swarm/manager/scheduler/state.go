@@ -262,7 +262,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 		return
 	}
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if volumes.HasSite(t.GetSpec()) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
+	if volumes.HasSite(t) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
 		key.task = t.GetId()
 	}
 	if predecessorOf(t) != "" && competes(t) {

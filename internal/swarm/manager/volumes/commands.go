@@ -100,7 +100,7 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 	}
 	unplaced := r.State == localvolume.GivenUp || r.State == localvolume.Ambiguous
 	if unplaced && len(r.Copies) == 0 {
-		return true, Delete(tx, volume)
+		return true, cmp.Or(forgetAnonymous(tx, r), Delete(tx, volume))
 	}
 	if r.State == localvolume.Ambiguous && len(r.Copies) == 1 && r.Copies[0].Origin == localvolume.Found {
 		r.Place(r.Copies[0].Node, true)

@@ -93,29 +93,38 @@ func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, e
 			return nil, unmet("another node may have newer data of volume %s; if not: skep volume use %[1]s %s", r.Name, r.Node)
 		}
 		for _, u := range users[r.Name] {
-			if u.Mount.WritesAtHome() && r.SeparateCopy(u.Name()) == nil {
-				g.addWriter(v, u)
+			if u.Mount.NeedsHome && r.SeparateCopy(u.Name()) == nil {
+				g.addUser(v, u)
 			}
 		}
 	}
 	return g, checkEnd(v.Nodes.Get(first.Node.ID), first.Node)
 }
 
-// addWriter adds the service of u, and the other volumes that its replica has on the group's node. Data of another
-// service stays if the replica only reads it.
-func (g *Group) addWriter(v *store.View, u *User) {
-	g.writers = append(g.writers, u.Service)
+// addUser adds a writer, and the other volumes that its replicas have on the group's node. Data of another service
+// stays if they only read it. A reader takes only its anonymous volumes along.
+func (g *Group) addUser(v *store.View, u *User) {
 	slot := localvolume.FirstSlot(u.Service)
 	if u.Mount.Exclusive && len(u.Tasks) > 0 {
 		slot = u.Tasks[0].GetSlot()
 	}
-	i := slices.IndexFunc(u.Tasks, func(t *swarmv1.Task) bool { return tasks.Active(t) && t.GetSlot() == slot })
-	if i >= 0 && !slices.Contains(g.replicas, u.Tasks[i]) {
-		g.replicas = append(g.replicas, u.Tasks[i])
+	mounts, seen := localvolume.MountsOfSlot(u.Service, slot), map[uint64]bool{}
+	for _, t := range u.Tasks {
+		if m, _ := MountOf(v, t, u.Mount.Name); !m.Bound || !tasks.Active(t) || seen[t.GetSlot()] {
+			continue
+		}
+		seen[t.GetSlot()] = true
+		mounts = append(mounts, localvolume.MountsOfSlot(u.Service, t.GetSlot())...)
+		if u.Mount.Writes && !slices.Contains(g.replicas, t) {
+			g.replicas = append(g.replicas, t)
+		}
 	}
-	for _, m := range localvolume.MountsOfSlot(u.Service, slot) {
+	if u.Mount.Writes {
+		g.writers = append(g.writers, u.Service)
+	}
+	for _, m := range mounts {
 		known := slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Name == m.Name })
-		if known || !m.NeedsHome {
+		if known || !m.NeedsHome || (!u.Mount.Writes && m.Target == "") {
 			continue
 		}
 		r := Get(v, m.Name)
@@ -144,6 +153,9 @@ func (g *Group) CheckTarget(n *swarmv1.Node) error {
 		return unmet("node %s takes no tasks; run docker node update --availability active %[1]s first", target)
 	}
 	for _, r := range g.Records {
+		if r.Target != "" && !keepsAnonymous(n) {
+			return unmet("skep on %s is too old to mount the anonymous volume %s; upgrade it first", target, r.Name)
+		}
 		if c := r.CopyOn(target.ID); c != nil && c.Origin == localvolume.Separate {
 			return unmet("service %s uses a volume %s of its own on %s", c.Service, r.Name, target)
 		}

@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,7 +23,8 @@ func IsNeeded(v *store.View, nodeID, volume string) bool {
 	}
 	n := v.Nodes.Get(nodeID)
 	for s := range v.Services.Unordered() {
-		if specNames(s, s.GetSpec(), n, volume) || specNames(s, s.GetPreviousSpec(), n, volume) {
+		isAnonymous := slices.ContainsFunc(s.GetAnonymousVolumes(), hasName(volume))
+		if isAnonymous || specNames(s, s.GetSpec(), n, volume) || specNames(s, s.GetPreviousSpec(), n, volume) {
 			return true
 		}
 	}

@@ -42,9 +42,9 @@ type Site struct {
 // LeaveLabel is the label that lets a service start without its data.
 const LeaveLabel = skeplabel.VolumePolicy + "=" + string(skeplabel.VolumeLeave)
 
-// HasSite reports whether the mounts of a spec can affect the placement of its tasks.
-func HasSite(spec *swarmv1.TaskSpec) bool {
-	return localvolume.HasNamedVolume(spec) || localvolume.MayHaveMounts(spec)
+// HasSite reports whether the mounts of a task can affect its placement.
+func HasSite(t *swarmv1.Task) bool {
+	return localvolume.HasNamedVolume(t.GetSpec()) || localvolume.MayHaveMounts(t)
 }
 
 // Allows reports whether the task may be assigned to a node now.
@@ -156,6 +156,8 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 		s.require(v, r, own.Node)
 	case r.State == localvolume.Placed && tasks.NodeDown(v.Nodes.Get(r.Node.ID)):
 		s.require(v, r, r.Node) // that is the first thing to mend
+	case r.State == localvolume.Placed && m.Target != "" && !keepsAnonymous(v.Nodes.Get(r.Node.ID)):
+		s.wait(r, "an anonymous one, which skep on %s is too old to mount; upgrade it", r.Node)
 	case r.PerNode && !m.Writes:
 		s.restrict(r)
 	case len(r.Silent) > 0:

@@ -82,7 +82,7 @@ func Delete(tx *store.Tx, name string) error {
 func MayAffect(e store.Event) bool {
 	switch o := e.Object.(type) {
 	case *swarmv1.Task:
-		return localvolume.MayHaveMounts(o.GetSpec())
+		return localvolume.MayHaveMounts(o)
 	case *swarmv1.Resource:
 		return localvolume.IsRecord(o)
 	case *swarmv1.Service, *swarmv1.Node:

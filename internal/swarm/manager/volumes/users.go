@@ -44,7 +44,8 @@ func Users(v *store.View) map[string][]*User {
 
 // mayUseVolumes reports whether tasks of s may mount a local volume. They may still have the previous spec.
 func mayUseVolumes(s *swarmv1.Service) bool {
-	return HasSite(s.GetSpec().GetTask()) || HasSite(s.GetPreviousSpec().GetTask())
+	current, previous := &swarmv1.Task{Spec: s.GetSpec().GetTask()}, &swarmv1.Task{Spec: s.GetPreviousSpec().GetTask()}
+	return HasSite(current) || HasSite(previous) || len(s.GetAnonymousVolumes()) > 0
 }
 
 // usesOf returns the volumes of a service's spec and of its tasks that have not ended, by name.
@@ -123,7 +124,7 @@ func Occupants(v *store.View, nodeID, volume string) []*swarmv1.Task {
 
 // MountOf returns how a task mounts a volume, and false if it does not.
 func MountOf(v *store.View, t *swarmv1.Task, volume string) (localvolume.Mount, bool) {
-	if !localvolume.MayHaveMounts(t.GetSpec()) {
+	if !localvolume.MayHaveMounts(t) {
 		return localvolume.Mount{}, false
 	}
 	for _, m := range localvolume.MountsOf(v.Services.Get(t.GetServiceId()), t) {

@@ -24,6 +24,8 @@ type Capabilities struct {
 	RunOptions bool
 	// Publish is set if the node supports the service label skep.publish. Other nodes would ignore it.
 	Publish bool
+	// Compose is set if the node supports the service label skep.compose. Other nodes would ignore it.
+	Compose bool
 	// Socket is set if the node supports the container label skep.socket=cluster while it is a manager.
 	Socket bool
 	// ReadSocket is set if the node supports the container label skep.socket=read. Other nodes would ignore it.
@@ -88,6 +90,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.RunOptions = true
 	case kind == pluginServiceLabel && name == skeplabel.Publish:
 		c.Publish = true
+	case kind == pluginServiceLabel && name == skeplabel.Compose:
+		c.Compose = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketCluster:
 		c.Socket = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
@@ -120,6 +124,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.Multiplexes, pluginProtocol, "h2")
 	add(c.RunOptions, pluginServiceLabel, skeplabel.Run)
 	add(c.Publish, pluginServiceLabel, skeplabel.Publish)
+	add(c.Compose, pluginServiceLabel, skeplabel.Compose)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.MovesVolumes, pluginVolumeMoves, "skep")

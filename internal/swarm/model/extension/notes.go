@@ -1,7 +1,9 @@
 package extension
 
 import (
+	"maps"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -47,6 +49,8 @@ type TaskNotes struct {
 	ExistingVolumes string
 	// Homes has the volumes and directories that bind the task to its node.
 	Homes Tokens
+	// Anonymous maps targets to the names of the anonymous volumes that outlive the task.
+	Anonymous Tokens
 	// LeftNode is the hostname of the node on which the task's slot ran before, if the task is on another machine and
 	// writes to the same bind mounts.
 	LeftNode string
@@ -69,6 +73,19 @@ func (t Tokens) Of(name string) (token string, found bool) {
 	return values.Get(name), values.Has(name)
 }
 
+// All yields the entries, sorted by their keys.
+func (t Tokens) All(yield func(key, value string) bool) {
+	if t == "" {
+		return // without an allocation
+	}
+	values, _ := url.ParseQuery(string(t)) // only With writes the text
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if !yield(key, values.Get(key)) {
+			return
+		}
+	}
+}
+
 const (
 	indexMustGetReady = "skep.answered"
 	indexReadyWithin  = "skep.patience"
@@ -84,6 +101,7 @@ const (
 	indexSoleWriter   = "skep.writer"
 	indexVolumes      = "skep.volumes"
 	indexHomes        = "skep.homes"
+	indexAnonymous    = "skep.anonymous"
 	indexLeftNode     = "skep.left"
 )
 
@@ -136,6 +154,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.ExistingVolumes = e.GetVal()
 	case indexHomes:
 		n.Homes = Tokens(e.GetVal())
+	case indexAnonymous:
+		n.Anonymous = Tokens(e.GetVal())
 	case indexLeftNode:
 		n.LeftNode = e.GetVal()
 	default:
@@ -178,6 +198,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.SoleWriter, indexSoleWriter, "yes")
 	add(n.ExistingVolumes != "", indexVolumes, n.ExistingVolumes)
 	add(n.Homes != "", indexHomes, string(n.Homes))
+	add(n.Anonymous != "", indexAnonymous, string(n.Anonymous))
 	add(n.LeftNode != "", indexLeftNode, n.LeftNode)
 	old := t.GetAnnotations()
 	t.Annotations = &swarmv1.Annotations{Name: old.GetName(), Labels: old.GetLabels(), Indices: entries}

@@ -28,6 +28,16 @@ func ImageVolumeNotice(targets []string) string {
 		strings.Join(targets, " and "), targets[0])
 }
 
+// UnmountedNotice returns the notice of a task that does not mount an anonymous volume of its replica.
+func UnmountedNotice(volume, target string) string {
+	return prefixDataNotice + fmt.Sprintf("the earlier files of %s are in the volume %s, which this version does not "+
+		"mount; mount it by that name, or copy what you need and remove it", target, volume)
+}
+
+// NotKeptNotice is the notice of a task with an anonymous volume that the managers have refused.
+const NotKeptNotice = prefixDataNotice + "the next task may lack the data of an anonymous volume, because there are " +
+	"too many or its name is taken; use named volumes"
+
 // JoinNotices returns one notice for several, which may be empty. The one about the image must come first.
 func JoinNotices(notices ...string) string {
 	return strings.Join(slices.DeleteFunc(notices, func(n string) bool { return n == "" }), noticeSeparator)

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/multiengine/placement"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/template"
 )
@@ -53,7 +55,8 @@ func (m Mount) SoleWriter() bool { return m.WritesAtHome() && m.Exclusive }
 
 // MountsOf returns the local volumes of a task of service s, which is nil if it was removed.
 func MountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
-	return mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot(), keepsData)
+	named := mounts(s, t.GetSpec(), t.GetServiceAnnotations(), t.GetSlot(), keepsData)
+	return append(named, anonymousMounts(s, t.GetSpec(), extension.NotesOf(t).Anonymous)...)
 }
 
 // OtherMountsOf is like MountsOf for the named volumes that a task asks for with another driver, or as a
@@ -65,7 +68,8 @@ func OtherMountsOf(s *swarmv1.Service, t *swarmv1.Task) []Mount {
 
 // MountsOfSlot returns the local volumes that a new task in a slot of s would have.
 func MountsOfSlot(s *swarmv1.Service, slot uint64) []Mount {
-	return mounts(s, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations(), slot, keepsData)
+	named := mounts(s, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations(), slot, keepsData)
+	return append(named, anonymousMounts(s, s.GetSpec().GetTask(), AnonymousOf(s, strconv.FormatUint(slot, 10)))...)
 }
 
 // mounts leaves out volumes with a name that depends on the node or the task, because no later task on
@@ -106,9 +110,9 @@ func mounts(
 	return all
 }
 
-// MayHaveMounts reports whether MountsOf can return anything for a spec. It is much faster.
-func MayHaveMounts(spec *swarmv1.TaskSpec) bool {
-	return slices.ContainsFunc(spec.GetContainer().GetMounts(), keepsData)
+// MayHaveMounts reports whether MountsOf can return anything for a task. It is much faster.
+func MayHaveMounts(t *swarmv1.Task) bool {
+	return slices.ContainsFunc(t.GetSpec().GetContainer().GetMounts(), keepsData) || extension.NotesOf(t).Anonymous != ""
 }
 
 // HasNamedVolume reports whether a spec mounts a named volume of any kind.
@@ -165,8 +169,13 @@ func OwnVolume(s *swarmv1.Service) string {
 }
 
 // UnsharedVolume returns a volume that two tasks of one slot must never write to at the same time, or "". That is an
-// OwnVolume, or a node's copy of the volume of a global service.
+// OwnVolume, an anonymous one, or a node's copy of the volume of a global service.
 func UnsharedVolume(s *swarmv1.Service) string {
+	for _, v := range s.GetAnonymousVolumes() {
+		if KeepsAnonymous(s) && !IsCovered(s.GetSpec().GetTask(), v.GetTarget()) {
+			return v.GetName()
+		}
+	}
 	if !isGlobal(s) {
 		return OwnVolume(s)
 	}

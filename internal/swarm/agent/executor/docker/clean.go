@@ -88,7 +88,8 @@ func (e *Executor) removeAll(ctx context.Context, all []container.Summary, but m
 		removals.Go(func() error {
 			limited, cancel := context.WithTimeout(ctx, removeTimeout)
 			defer cancel()
-			if err := e.remove(limited, taskID, c.ID); err != nil {
+			mayBeKept := c.Labels[swarmv1.LabelStack] != "" // only the task could tell
+			if err := e.remove(limited, taskID, c.ID, mayBeKept); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				errs = append(errs, fmt.Errorf("remove what was left of task %s: %w", taskID, err))

@@ -121,7 +121,7 @@ func (e *Executor) removeIfRetagged(ctx context.Context, t *swarmv1.Task, image 
 	if err != nil || c == nil || c.Image == image.id || c.State.Status != container.StateCreated {
 		return err
 	}
-	return cmp.Or(e.remove(ctx, t.GetId(), c.ID), errRetagged)
+	return cmp.Or(e.remove(ctx, t.GetId(), c.ID, false), errRetagged)
 }
 
 // getResolved gets exactly the resolved image to this node: from its registry, or else from another node.

@@ -25,8 +25,13 @@ func (e *Executor) Notice(ctx context.Context, t *swarmv1.Task) (string, error) 
 	if paths := e.leftDirectories(ctx, t); len(paths) > 0 {
 		notices = append(notices, extension.LeftDirectoryNotice(paths, extension.NotesOf(t).LeftNode))
 	}
-	if targets := imageVolumes(t, c); len(targets) > 0 {
+	if targets := imageVolumes(t, c); len(targets) > 0 && !localvolume.TaskKeepsAnonymous(t) {
 		notices = append(notices, extension.ImageVolumeNotice(targets))
+	}
+	for target, name := range extension.NotesOf(t).Anonymous.All {
+		if !slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.Name == name }) {
+			notices = append(notices, extension.UnmountedNotice(name, target))
+		}
 	}
 	return extension.JoinNotices(notices...), nil
 }

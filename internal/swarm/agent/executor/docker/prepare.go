@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // Prepare creates the task's container and everything that it needs. If the task replaces a running one, it
@@ -76,6 +77,9 @@ func (e *Executor) tryCreate(
 	ctx context.Context, t *swarmv1.Task, spec *containerspec.Spec, image taskImage, mounts []mount.Mount,
 ) error {
 	mounts, err := e.resolveVolumes(ctx, t, mounts)
+	if err == nil && localvolume.TaskKeepsAnonymous(t) {
+		mounts, err = e.nameAnonymous(ctx, t, image.ref, mounts)
+	}
 	if err != nil {
 		return err
 	}
@@ -112,7 +116,7 @@ func (e *Executor) createAndConnect(
 			joined := func(ep containerspec.Endpoint) bool { return found.NetworkSettings.Networks[ep.Network] != nil }
 			return e.connect(ctx, t, found.ID, slices.DeleteFunc(endpoints, joined))
 		}
-		if err := e.remove(ctx, t.GetId(), found.ID); err != nil {
+		if err := e.remove(ctx, t.GetId(), found.ID, localvolume.TaskKeepsAnonymous(t)); err != nil {
 			return err
 		}
 		made, err = e.engine.api().ContainerCreate(ctx, request)

@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -265,7 +266,7 @@ func (e *Executor) stop(ctx context.Context, t *swarmv1.Task, id string) error {
 	return engineError(ctx, err)
 }
 
-// Remove removes the task's container, its anonymous volumes, its files, and networks and
+// Remove removes the task's container, its anonymous volumes unless they are kept, its files, and networks and
 // substitute volumes that are no longer used.
 func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 	if t.GetSpec().GetAttachment() != nil {
@@ -277,7 +278,7 @@ func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 		return err
 	}
 	if c != nil {
-		if err := e.remove(ctx, t.GetId(), c.ID); err != nil {
+		if err := e.remove(ctx, t.GetId(), c.ID, localvolume.TaskKeepsAnonymous(t)); err != nil {
 			return err
 		}
 		e.removeSubstitutes(ctx, c.Mounts)
@@ -289,13 +290,14 @@ func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
 }
 
 // remove blocks until a container is removed, even if another client is removing it.
-func (e *Executor) remove(ctx context.Context, taskID, id string) error {
+func (e *Executor) remove(ctx context.Context, taskID, id string, keepVolumes bool) error {
 	e.ingress.RemoveTask(taskID)
 	e.snapshots.drop(taskID)
 	wake, forget := e.watch.on(taskID)
 	defer forget()
 	for {
-		_, err := e.engine.api().ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+		options := client.ContainerRemoveOptions{Force: true, RemoveVolumes: !keepVolumes}
+		_, err := e.engine.api().ContainerRemove(ctx, id, options)
 		if err == nil || errdefs.IsNotFound(err) {
 			e.containerIDs.CompareAndDelete(taskID, id)
 			e.ended.Delete(id)
@@ -326,5 +328,6 @@ func (e *Executor) Status(ctx context.Context, t *swarmv1.Task) (*swarmv1.Contai
 		e.snapshots.drop(t.GetId())
 	}
 	status := &swarmv1.ContainerStatus{ContainerId: c.ID, Pid: int32(c.State.Pid), ExitCode: int32(c.State.ExitCode)}
+	status.AnonymousVolumes = anonymousVolumes(t, c)
 	return status, containerspec.PortStatus(t, c.NetworkSettings), nil
 }

@@ -50,7 +50,7 @@ func (e *Executor) resolveVolumes(ctx context.Context, t *swarmv1.Task, mounts [
 // checkHomes returns an error unless this node has the data that the managers have sent a task to.
 func (e *Executor) checkHomes(ctx context.Context, t *swarmv1.Task) error {
 	notes := extension.NotesOf(t)
-	for _, m := range t.GetSpec().GetContainer().GetMounts() {
+	for _, m := range localvolume.WithAnonymous(t) {
 		name := path.Clean(m.GetSource())
 		token, _ := notes.Homes.Of(name)
 		if token == "" && !slices.Contains(strings.Split(notes.ExistingVolumes, ","), name) {

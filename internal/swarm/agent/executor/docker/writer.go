@@ -14,13 +14,14 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // ForeignWriter implements [executor.Executor].
 func (e *Executor) ForeignWriter(ctx context.Context, t *swarmv1.Task) (*executor.Writer, error) {
 	var volumes []string
-	for _, m := range t.GetSpec().GetContainer().GetMounts() {
+	for _, m := range localvolume.WithAnonymous(t) {
 		source := path.Clean(m.GetSource())
 		_, hasHome := extension.NotesOf(t).Homes.Of(source)
 		if hasHome || (m.GetType() == swarmv1.Mount_VOLUME && m.GetSource() != "") {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -57,9 +56,6 @@ type catalog struct {
 	inventories map[string]localvolume.Inventory
 }
 
-// anonymousName matches the names that engines generate. Older engines have no label for such volumes.
-var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
-
 // all returns the named volumes that have or had data on a node, sorted by name.
 func (c *catalog) all() []*volumestatus.Volume {
 	holders := map[string][]string{} // node IDs by volume
@@ -70,7 +66,7 @@ func (c *catalog) all() []*volumestatus.Volume {
 	}
 	for nodeID, inventory := range c.inventories {
 		for name, v := range inventory.Volumes {
-			if v.KeepsData && !anonymousName.MatchString(name) {
+			if v.KeepsData && !localvolume.IsEngineName(name) {
 				holders[name] = append(holders[name], nodeID)
 			}
 		}

@@ -1,0 +1,125 @@
+package volumes
+
+import (
+	"maps"
+	"path"
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Limits of the anonymous volumes that nodes can make the managers store.
+const (
+	maxPerTask    = 32
+	maxPerService = 1000
+	maxTarget     = 255 // bytes
+)
+
+// AdoptAll calls Adopt for the last tasks of a service that begins to keep its anonymous volumes. The caller stores s.
+func AdoptAll(tx *store.Tx, s *swarmv1.Service) error {
+	for _, t := range slices.Collect(tx.Tasks.ByService(s.GetId())) {
+		if len(t.GetStatus().GetContainer().GetAnonymousVolumes()) == 0 || isSuperseded(tx.View, t) {
+			continue
+		}
+		t = store.Copy(t)
+		if err := Adopt(tx, s, t); err != nil {
+			return err
+		}
+		if err := tx.Update(t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Adopt gives the anonymous volumes in the status of t to its replica, with their home on its node. s and t must be
+// copies, which the caller stores.
+func Adopt(tx *store.Tx, s *swarmv1.Service, t *swarmv1.Task) error {
+	reported, replica := t.GetStatus().GetContainer().GetAnonymousVolumes(), swarmv1.TaskPlace(t)
+	for _, target := range slices.Sorted(maps.Keys(reported)) {
+		notes, name := extension.NotesOf(t), reported[target]
+		noted, isNoted := notes.Anonymous.Of(target)
+		_, isTaken := localvolume.AnonymousOf(s, replica).Of(target)
+		if isNoted && (isTaken || noted != name) {
+			continue
+		}
+		if !isNoted && !mayAdopt(tx.View, s, t, target, name) {
+			if t.GetStatus().GetErr() == "" {
+				t.Status = swarmv1.Shallow(t.GetStatus())
+				t.Status.Err = extension.NotKeptNotice
+			}
+			continue
+		}
+		notes.Anonymous = notes.Anonymous.With(target, name)
+		if r := Get(tx.View, name); r != nil {
+			notes.Homes = notes.Homes.With(name, r.Token) // it is displaced if another node has reported first
+		} else if !tasks.IsGlobal(s) {
+			r = &localvolume.Record{Name: name}
+			r.Place(localvolume.NodeOf(tx.Nodes.Get(t.GetNodeId())), true)
+			r.SetOwner(s, target)
+			if err := Put(tx, r); err != nil {
+				return err
+			}
+		}
+		extension.SetNotes(t, notes)
+		// The data of a task that has run ranks before the empty volume of its prepared successor.
+		if !isTaken || (HasStarted(t) && localvolume.IsEngineName(name) && !isSuperseded(tx.View, t)) {
+			isReplaced := func(v *swarmv1.AnonymousVolume) bool { return v.Replica == replica && v.Target == target }
+			others := slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), isReplaced)
+			s.AnonymousVolumes = append(others, &swarmv1.AnonymousVolume{Replica: replica, Target: target, Name: name})
+		}
+	}
+	return nil
+}
+
+// mayAdopt reports whether a node's report is within the limits, and cannot be about the volume of another replica.
+func mayAdopt(v *store.View, s *swarmv1.Service, t *swarmv1.Task, target, name string) bool {
+	noted := maps.Collect(extension.NotesOf(t).Anonymous.All)
+	hasRoom := len(noted) < maxPerTask && len(s.GetAnonymousVolumes()) < maxPerService
+	isValid := len(target) <= maxTarget && target == path.Clean("/"+target)
+	isOwn := name == localvolume.AnonymousName(t, target) || (localvolume.IsEngineName(name) && Get(v, name) == nil)
+	return hasRoom && isValid && isOwn
+}
+
+// isSuperseded reports whether a later task of the same replica has started.
+func isSuperseded(v *store.View, t *swarmv1.Task) bool {
+	for other := range v.Tasks.ByService(t.GetServiceId()) {
+		if swarmv1.TaskPlace(other) == swarmv1.TaskPlace(t) && byAge(t, other) < 0 && HasStarted(other) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasOtherAnonymous reports whether a task has another volume at some target than its replica.
+func hasOtherAnonymous(s *swarmv1.Service, t *swarmv1.Task) bool {
+	for target, name := range extension.NotesOf(t).Anonymous.All {
+		if want, found := localvolume.AnonymousOf(s, swarmv1.TaskPlace(t)).Of(target); found && want != name {
+			return true
+		}
+	}
+	return false
+}
+
+// forgetAnonymous takes a removed volume away from its replica, if it is an anonymous one.
+func forgetAnonymous(tx *store.Tx, r *localvolume.Record) error {
+	s := tx.Services.ByName(r.Owner)
+	if !slices.ContainsFunc(s.GetAnonymousVolumes(), hasName(r.Name)) {
+		return nil
+	}
+	s = store.Copy(s)
+	s.AnonymousVolumes = slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), hasName(r.Name))
+	return tx.Update(s)
+}
+
+func hasName(name string) func(*swarmv1.AnonymousVolume) bool {
+	return func(v *swarmv1.AnonymousVolume) bool { return v.GetName() == name }
+}
+
+func keepsAnonymous(n *swarmv1.Node) bool {
+	return extension.CapabilitiesOf(n.GetDescription()).Compose
+}

@@ -1,0 +1,102 @@
+//go:build linux
+
+package upgrade_test
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/lab/labtest"
+)
+
+const unnamedData = `
+x-all: &all {image: "declares:1", command: [tiny, sleep], network_mode: bridge, restart: always}
+services:
+  db: {<<: *all, volumes: [/anonymous, "%s:/absolute", "./data:/relative"]}
+  cache: {<<: *all}
+`
+
+const changingService = `
+services:
+  db: {image: "declares:1", command: [tiny, sleep], network_mode: bridge, environment: {VERSION: "%d"}}
+`
+
+// TestUpgrade_keepsDataWithoutAName upgrades stacks from the last release in which anonymous volumes ended with their
+// task, and directories had no home.
+func TestUpgrade_keepsDataWithoutAName(t *testing.T) {
+	t.Parallel()
+	s := &swarm{testCluster: newCluster(t, "3e63c643")}
+	s.start(t)
+	first, absolute := s.nodes[0], filepath.Join(s.dir, "absolute")
+	for _, n := range s.nodes {
+		base := s.docker(t, n.Host(), "create", image, "tiny", "sleep")
+		s.docker(t, n.Host(), "commit", "-c", "VOLUME /declared", base, "declares:1")
+		s.docker(t, n.Host(), "rm", base)
+	}
+	s.skep(t, first.Name, "mkdir", "-p", absolute, filepath.Join(s.dir, "data"))
+	s.docker(t, first.host, "swarm", "update", "--task-history-limit", "1") // so that the first containers are removed
+	unchanged := fmt.Sprintf(unnamedData, absolute)
+	s.deployText(t, s.released, "shop", unchanged)
+	s.deployText(t, s.released, "blog", fmt.Sprintf(changingService, 1))
+	files := map[string][]string{
+		"shop_db.1":    {"/anonymous/f", "/declared/f", "/absolute/f", "/relative/f"},
+		"shop_cache.1": {"/declared/f"},
+		"blog_db.1":    {"/declared/f"},
+	}
+	for replica, paths := range files {
+		for _, path := range paths {
+			s.docker(t, first.host, "exec", replica, "tiny", "write", path, path)
+		}
+	}
+	services := []string{"shop_db", "shop_cache", "blog_db"}
+	homes, before := s.places(t, 3, services...), s.waitForContainers(t, 3)
+	check := func(from *node) {
+		t.Helper()
+		for replica, paths := range files {
+			s.waitForFiles(t, from, replica, strings.Join(paths, "\n"), paths...)
+		}
+	}
+	for _, n := range s.leaderLast(t) {
+		replace(t, n.Process, s.new)
+		check(n)
+	}
+
+	s.deployText(t, s.new, "shop", unchanged)
+	labtest.Eventually(t, waitTimeout, func() error {
+		got, err := s.tryDocker(first.host, "stack", "ps", "--no-trunc", "shop")
+		if strings.Contains(got, "data warning") {
+			err = fmt.Errorf("docker stack ps shows\n%s", got)
+		}
+		return err
+	})
+	if now := s.containers(t); !maps.Equal(now, before) {
+		t.Fatalf("containers were\n%v\nand are\n%v", before, now)
+	}
+	s.deployText(t, s.new, "blog", fmt.Sprintf(changingService, 2))
+	s.docker(t, first.host, "kill", "shop_db.1", "shop_cache.1")
+	check(first)
+
+	// Now no container refers to the volumes that the engines have named.
+	s.docker(t, first.host, "service", "scale", "--detach", "shop_db=0", "shop_cache=0", "blog_db=0")
+	s.waitForContainers(t, 0)
+	s.docker(t, first.host, "volume", "prune", "--force")
+	s.docker(t, first.host, "service", "scale", "--detach", "shop_db=1", "shop_cache=1", "blog_db=1")
+	check(first)
+	if now := s.places(t, 3, services...); !maps.Equal(now, homes) { // the machines share the directories of the test
+		t.Errorf("replicas run on %v, and have their data on %v", now, homes)
+	}
+}
+
+// deployText runs skep deploy on the first node.
+func (s *swarm) deployText(t *testing.T, exe, stack, text string) {
+	t.Helper()
+	file := filepath.Join(s.dir, stack+".yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Log(s.skep(t, s.nodes[0].Name, exe, "deploy", "--host", s.nodes[0].host, "-f", file, stack))
+}
