@@ -40,6 +40,8 @@ func TestJourney_deploy(t *testing.T) {
 	run("an application gets releases", testApplication)
 	run("a stack of docker stack deploy is taken over", testTakeover)
 	run("an interrupted deploy is finished by the next", testInterruption)
+	run("health checks mean what they do in Compose", testHealth)
+	run("a task keeps its fixed address", testFixedAddress)
 	run("docker runs skep as a plugin", testPlugin)
 }
 

@@ -540,9 +540,11 @@ type Member struct {
 	// With PRESENT: its node is down, so connections to it are ended.
 	Lost bool `protobuf:"varint,10,opt,name=lost,proto3" json:"lost,omitempty"`
 	// The stack of a task, for the time in which it outlives its service. Earlier managers do not set the field.
-	Stack         string `protobuf:"bytes,11,opt,name=stack,proto3" json:"stack,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Stack string `protobuf:"bytes,11,opt,name=stack,proto3" json:"stack,omitempty"`
+	// For this task, the names of its service mean its own addresses, not the virtual ones.
+	ResolvesToSelf bool `protobuf:"varint,12,opt,name=resolves_to_self,json=resolvesToSelf,proto3" json:"resolves_to_self,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
@@ -650,6 +652,13 @@ func (x *Member) GetStack() string {
 		return x.Stack
 	}
 	return ""
+}
+
+func (x *Member) GetResolvesToSelf() bool {
+	if x != nil {
+		return x.ResolvesToSelf
+	}
+	return false
 }
 
 // Balanced is a service in a network.
@@ -1182,7 +1191,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x05stack\x18\a \x01(\tR\x05stack\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf2\x02\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1196,7 +1205,8 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x06closed\x18\t \x01(\bR\x06closed\x12\x12\n" +
 	"\x04lost\x18\n" +
 	" \x01(\bR\x04lost\x12\x14\n" +
-	"\x05stack\x18\v \x01(\tR\x05stack\"\x1f\n" +
+	"\x05stack\x18\v \x01(\tR\x05stack\x12(\n" +
+	"\x10resolves_to_self\x18\f \x01(\bR\x0eresolvesToSelf\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
 	"\x05READY\x10\x01\"\xeb\x02\n" +

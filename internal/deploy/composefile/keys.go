@@ -114,6 +114,8 @@ func effects() []Row {
 		{Keys: "ports.host_ip",
 			Text: "[`skep.publish`](../applications/networks.md#ports-on-one-address). It needs a published port"},
 		{Keys: "networks networks.*.aliases networks.*.driver_opts networks.*.use_service_name_alias", Text: asInCompose},
+		{Keys: "networks.*.ipv4_address networks.*.ipv6_address",
+			Text: "[the address of the task](../applications/networks.md#a-fixed-address), with one replica"},
 		{Keys: "network_mode", Text: "`host` and `bridge`; others are refused"},
 		{Keys: "container_name links", Text: "further names on the networks. Containers have the names of their tasks"},
 		{Keys: "volumes volumes.type volumes.source volumes.target volumes.read_only volumes.consistency " +
@@ -161,7 +163,7 @@ func refusals() []Row {
 		{"blkio_config.device_read_bps blkio_config.device_read_iops blkio_config.device_write_bps " +
 			"blkio_config.device_write_iops blkio_config.weight_device",
 			"tasks of a swarm have no limits for single devices; use blkio_config.weight", true},
-		{"mac_address networks.*.mac_address networks.*.ipv4_address networks.*.ipv6_address networks.*.link_local_ips",
+		{"mac_address networks.*.mac_address networks.*.link_local_ips",
 			"the swarm assigns the addresses of tasks; use the name of the service, which stays", true},
 		{"networks.*.priority networks.*.gw_priority networks.*.interface_name",
 			"the swarm decides the order and the names of a task's interfaces", true},

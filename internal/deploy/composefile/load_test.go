@@ -73,10 +73,11 @@ func TestLoad_namesEachRefusedKeyWithItsFileAndService(t *testing.T) {
 	wantError(t, files{
 		"compose.yaml": "include: [sub/more.yaml]\nservices: {web: {image: a}, db: {image: a, cpu_quota: 5}}\n" +
 			"secrets: {key: {driver: vault, file: x}}",
-		"compose.override.yaml": "services: {web: {networks: {default: {ipv4_address: 10.0.0.5}}}}",
+		"compose.override.yaml": "services: {web: {networks: {default: {link_local_ips: [169.254.0.5]}}}}",
 		"sub/more.yaml":         "services: {cache: {image: a, post_start: [{command: x}]}}",
 	}, "compose.yaml: service db: cpu_quota: tasks", "compose.override.yaml: service web: networks.",
-		"ipv4_address: the swarm assigns", "more.yaml: service cache: post_start:", "compose.yaml: secret key: driver:")
+		"link_local_ips: the swarm assigns",
+		"more.yaml: service cache: post_start:", "compose.yaml: secret key: driver:")
 }
 
 func TestLoad_namesARefusedKeyOfPreStart(t *testing.T) {

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"cmp"
+	"net/netip"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
@@ -28,6 +30,38 @@ func (p *planner) planNetworks() {
 				want.Name, differingKey(want, has))
 		default:
 			p.Networks = append(p.Networks, Network{Name: want.Name, Action: Keep, ID: has.ID})
+		}
+		if !exists {
+			has.Driver, has.IPAM = want.Driver, *cmp.Or(want.IPAM, &network.IPAM{})
+		}
+		p.checkAddresses(want.Name, has.Network)
+	}
+}
+
+// checkAddresses refuses the fixed addresses that tasks would not get in a network.
+func (p *planner) checkAddresses(name string, n network.Network) {
+	owners := map[netip.Addr]string{}
+	for _, pool := range n.IPAM.Config {
+		owners[cmp.Or(pool.Gateway, pool.Subnet.Addr().Next())] = "the gateway"
+	}
+	for _, s := range p.have.Services {
+		for _, virtual := range s.Endpoint.VirtualIPs {
+			owners[virtual.Addr.Addr()] = "the load balancer of " + s.Spec.Name
+		}
+	}
+	for _, s := range p.want.Services {
+		for _, text := range s.FixedAddresses(name) {
+			address, _ := netip.ParseAddr(text) // no subnet has an invalid one
+			isInPool := func(pool network.IPAMConfig) bool { return pool.Subnet.Contains(address) }
+			switch {
+			case n.Driver != "overlay":
+				p.refuse("service %s: a fixed address needs an overlay network, and %s is none", s.Spec.Name, name)
+			case !slices.ContainsFunc(n.IPAM.Config, isInPool):
+				p.refuse("service %s: %s is in no subnet of network %s: see its ipam.config", s.Spec.Name, text, name)
+			case owners[address] != "":
+				p.refuse("service %s: %s is the address of %s: choose another", s.Spec.Name, text, owners[address])
+			}
+			owners[address] = s.Spec.Name
 		}
 	}
 }

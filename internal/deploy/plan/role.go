@@ -102,6 +102,7 @@ func networkSpec(r network.CreateRequest) *swarmv1.NetworkSpec {
 	spec := &swarmv1.NetworkSpec{
 		Annotations:  &swarmv1.Annotations{Name: r.Name, Labels: r.Labels},
 		DriverConfig: &swarmv1.Driver{Name: r.Driver, Options: r.Options},
+		Ipv6Enabled:  r.EnableIPv6 != nil && *r.EnableIPv6,
 	}
 	if ipam := r.IPAM; ipam != nil {
 		spec.Ipam = &swarmv1.IPAMOptions{Driver: &swarmv1.Driver{Name: ipam.Driver, Options: ipam.Options}}

@@ -32,6 +32,8 @@ type Service struct {
 	Manual bool `json:",omitempty"` // the job runs only when a user starts it
 	// Restart is set if an update replaces the tasks, or runs the job again.
 	Restart bool
+	// Stopped is set if the tasks are replaced only because a replica has stopped.
+	Stopped bool     `json:",omitempty"`
 	Fields  []Field  `json:",omitempty"`
 	After   []string `json:",omitempty"`
 	// Spec has the name of a secret or config that is yet to be created in place of its ID.
@@ -222,6 +224,9 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 		return errors.New("it is running, and the update would stop it; deploy again when it has ended")
 	case s.Manual:
 		s.Restart = false
+	case p.have.LikeCompose && !s.Job && !s.Restart && needsStart(s, own):
+		s.Action, s.Restart, s.Stopped = Update, true, true
+		s.Spec.TaskTemplate.ForceUpdate++
 	case hasStalled(s.Old, own) && s.Action == Keep:
 		s.Action, s.Restart = Retry, true
 		s.Spec.Mode = s.Old.Spec.Mode // another number than the autoscaler's would count as scaling
@@ -253,6 +258,19 @@ func checkVolumes(old, spec *swarmv1.ServiceSpec) error {
 		}
 	}
 	return nil
+}
+
+// needsStart reports whether a service has a stopped replica that a deploy starts. That replaces its other tasks too.
+func needsStart(s *Service, own []swarm.Task) bool {
+	lost, complete := progress.Stopped(*s.Old, own)
+	if s.Old.Spec.Labels[skeplabel.Compose] != "true" { // the first deploy after an upgrade disturbs nothing
+		return lost > 0 && complete == 0 && !slices.ContainsFunc(own, progress.IsLive)
+	}
+	// Any other service that has exited with 0 is meant to run once.
+	publishes := len(cmp.Or(s.Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports) > 0
+	condition := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
+	isRestartable := condition == swarm.RestartPolicyConditionOnFailure && s.Spec.Mode.Replicated != nil
+	return lost > 0 || complete > 0 && (publishes || isRestartable)
 }
 
 // hasStalled reports whether the update of a service is paused, or a job has failed.

@@ -81,6 +81,8 @@ func (s *Service) summary() string {
 		return name + ": does not run now"
 	case s.Action == Retry:
 		return name + ": its paused update is resumed"
+	case s.Stopped:
+		return name + ": restarts, because a replica has stopped"
 	case s.Restart:
 		return name + ": restarts"
 	case s.changes("Placement.Constraints"):

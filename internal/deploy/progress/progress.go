@@ -87,6 +87,7 @@ type Tracker struct {
 	ended    map[string]bool // tasks that were counted, or had ended before the deploy
 	failures map[string]int  // by replica
 	culprit  *swarm.Task
+	starting *swarm.Task // of the previous snapshot; a rollback stops an unhealthy task without an error
 	// since says when each condition began to hold without a break.
 	since     map[string]time.Time
 	hasWaited bool
@@ -109,8 +110,9 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 	t.countFailures(s)
 	c := t.count(s, now)
 	if reason := t.failure(s, c, now); reason != "" {
-		return Status{State: Failed, Text: reason, Culprit: cmp.Or(c.abandoned, t.culprit)}
+		return Status{State: Failed, Text: reason, Culprit: cmp.Or(c.abandoned, c.unhealthy, t.culprit, t.starting)}
 	}
+	t.starting = c.starting
 	update := updateState(s.Service)
 	isUpdating := update == swarm.UpdateStateUpdating || update == swarm.UpdateStateRollbackStarted
 	// A global service has no tasks at first, like one that no node suits.
@@ -187,6 +189,8 @@ func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
 		return s.Service.UpdateStatus.Message
 	case isRollback(state) && t.change == Deployed:
 		return "the update has failed, and the swarm rolls it back"
+	case state == swarm.UpdateStateUpdating && c.unhealthy != nil && hasDeadline(s.Service.Spec):
+		return "a new task is unhealthy after its start_period; if it only needs more time, it may still become healthy"
 	case t.holds("abandoned", c.abandoned != nil, now, reactionTime):
 		if wasInterrupted(s.Service, *c.abandoned) {
 			return "a task was stopped for a drain or lost with its node, and its restart policy allows no other"
@@ -213,6 +217,7 @@ type counts struct {
 	warning                 string      // the error of a replica that is ready, such as a port that is in use
 	abandoned               *swarm.Task // has failed, and is needed, but has no successor
 	starting                *swarm.Task
+	unhealthy               *swarm.Task // is starting, and its health check fails
 }
 
 func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
@@ -255,6 +260,9 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 			starting++
 			c.starting = cmp.Or(c.starting, &task)
 			c.cause = cmp.Or(c.cause, task.Status.Err, task.Status.Message)
+			if extension.CauseOf(task.Status.Err) == extension.NotHealthyYet {
+				c.unhealthy = &task
+			}
 		}
 	}
 	c.wanted = wanted(s.Service, len(newest))
@@ -307,6 +315,30 @@ func JobHasFailed(job swarm.Service, tasks []swarm.Task) bool {
 		return false
 	}
 	return NewTracker(Unchanged, nil).count(Snapshot{Service: job, Tasks: tasks}, time.Time{}).abandoned != nil
+}
+
+// Stopped returns how many replicas of a service the swarm does not start again: those that have failed or lost their
+// node, and those that have exited with 0.
+func Stopped(s swarm.Service, tasks []swarm.Task) (lost, complete int) {
+	all, live := map[string]bool{}, map[string]bool{}
+	for _, task := range tasks {
+		all[task.ID] = true
+		if IsLive(task) {
+			live[replicaOf(s, task)] = true
+		}
+	}
+	c := NewTracker(Unchanged, nil).count(Snapshot{Service: s, Tasks: tasks, UpToDate: all}, time.Time{})
+	if mayGiveUp(s) && len(tasks) > 0 {
+		lost = max(c.wanted-len(live)-c.complete, 0)
+	}
+	return lost, c.complete
+}
+
+// hasDeadline reports whether a spec says how long a start may take, and the swarm does not act on that itself.
+func hasDeadline(spec swarm.ServiceSpec) bool {
+	check := cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Healthcheck
+	action := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).FailureAction
+	return check != nil && check.StartPeriod > 0 && action != swarm.UpdateFailureActionRollback
 }
 
 func wanted(s swarm.Service, replicas int) int {

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -26,7 +27,8 @@ func (w *workload) attachments() (all []swarm.NetworkAttachmentConfig) {
 	case mode == "none":
 		w.refuse("a task always has a network; use an internal one", "network_mode")
 	case mode != "":
-		w.refuse(otherContainer+"; use host, bridge, or the key networks", "network_mode")
+		w.refuse(otherContainer+"; remove the key, and use the other service's name in place of localhost",
+			"network_mode")
 	}
 	for _, key := range slices.Sorted(maps.Keys(w.Networks)) {
 		given := cmp.Or(w.Networks[key], &types.ServiceNetworkConfig{})
@@ -34,9 +36,63 @@ func (w *workload) attachments() (all []swarm.NetworkAttachmentConfig) {
 		if !IsPredefined(attachment.Target) {
 			attachment.Aliases = w.aliases(given)
 		}
+		w.fixAddress(&attachment, given.Ipv4Address, "networks", key, "ipv4_address")
+		w.fixAddress(&attachment, given.Ipv6Address, "networks", key, "ipv6_address")
 		all = append(all, attachment)
 	}
 	return all
+}
+
+// fixAddress gives the service's task an address, unless that is empty. The network keeps it free from its creation on.
+func (w *workload) fixAddress(attachment *swarm.NetworkAttachmentConfig, address string, key ...string) {
+	switch {
+	case address == "":
+		return
+	case !w.target.LikeCompose:
+		w.refuse("this needs a swarm of skep 0.3.0 or later; use the name of the service, which stays", key...)
+	case w.GetScale() > 1, strings.HasPrefix(w.deploy().Mode, "global"):
+		w.refuse("only one task can have an address; use one replica, or the name of the service", key...)
+	}
+	attachment.DriverOpts = withAddress(attachment.DriverOpts, address)
+	if ipam := w.networks[attachment.Target].IPAM; ipam != nil {
+		ipam.Driver, ipam.Options = cmp.Or(ipam.Driver, "default"), withAddress(ipam.Options, address)
+	}
+}
+
+// FixedAddresses returns the addresses that the service's task must have in a network.
+func (s *Service) FixedAddresses(networkName string) []string {
+	for _, attachment := range s.Spec.TaskTemplate.Networks {
+		if attachment.Target == networkName {
+			return extension.FixedAddresses(attachment.DriverOpts)
+		}
+	}
+	return nil
+}
+
+// withAddress returns a copy of options with one more fixed address.
+func withAddress(options map[string]string, address string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, options)
+	all[extension.OptionAddress] = strings.TrimSpace(all[extension.OptionAddress] + " " + address)
+	return all
+}
+
+// overlayOptions returns the options of a bridge network that apply to an overlay. It refuses those that would be
+// missed, such as a restriction of traffic.
+func (t *translator) overlayOptions(key string, options map[string]string) map[string]string {
+	kept := maps.Clone(options)
+	for _, name := range slices.Sorted(maps.Keys(options)) {
+		short := strings.TrimPrefix(name, "com.docker.network.bridge.")
+		isDefault := (short == "enable_icc" || short == "enable_ip_masquerade") && options[name] == "true"
+		switch {
+		case short == "name", isDefault:
+			t.note("network %s becomes an overlay, so its option %s has no effect", key, name)
+			delete(kept, name)
+		case name != "com.docker.network.driver.mtu":
+			t.refuse("the network becomes an overlay, which lacks the option "+name, "networks", key, "driver_opts")
+		}
+	}
+	return kept
 }
 
 func (w *workload) aliases(given *types.ServiceNetworkConfig) []string {
@@ -61,15 +117,15 @@ func (w *workload) aliases(given *types.ServiceNetworkConfig) []string {
 // addNetwork adds one of the project's networks to the stack, and returns its name in the swarm.
 func (t *translator) addNetwork(key string) string {
 	given := t.project.Networks[key]
-	if IsPredefined(given.Name) {
+	if IsPredefined(given.Name) || t.networks[given.Name].IPAM != nil { // it may have fixed addresses by now
 		return given.Name
 	}
 	n := Network{External: bool(given.External), CreateRequest: network.CreateRequest{
 		Name: given.Name, Driver: given.Driver, Scope: "swarm", Options: given.DriverOpts, Labels: t.labels(given.Labels),
 		Internal: given.Internal, Attachable: given.Attachable, EnableIPv6: given.EnableIPv6,
 	}}
-	if n.Driver == "bridge" && len(n.Options) > 0 {
-		t.refuse("the network becomes an overlay, which has other options", "networks", key, "driver_opts")
+	if n.Driver == "bridge" {
+		n.Options = t.overlayOptions(key, n.Options)
 	}
 	if n.Driver == "" || n.Driver == "bridge" {
 		n.Driver = "overlay"

@@ -300,6 +300,11 @@ const (
 )
 
 func (w *worker) startTask(ctx context.Context, c *taskState, t *swarmv1.Task) (readiness extension.Readiness, _ error) {
+	ctx = executor.WithWaitReporter(ctx, func(reason string) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.setWaitReason(c, reason)
+	})
 	for retries := 0; ; retries++ {
 		err := retry(ctx, isPermanent, func() (err error) {
 			readiness, err = w.exec.Start(ctx, t)

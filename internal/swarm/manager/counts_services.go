@@ -21,6 +21,8 @@ type ServiceCounts struct {
 	Pending, Failed map[string]int
 	// OutOfRestarts counts the desired tasks that have exited with 0, and have no restart attempts left.
 	OutOfRestarts int
+	// Exited counts the replicas that have exited with 0, and are restarted only after a failure. It is 0 for jobs.
+	Exited int
 	// UpdateState is the state of the last update, as in Docker's API; "" if there was none. The
 	// service has been in this state since UpdateSince.
 	UpdateState string
@@ -142,6 +144,9 @@ func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
 				failed++
 			}
 		}
+	}
+	if !c.job && c.service.GetSpec().GetTask().GetRestart().GetCondition() == swarmv1.RestartPolicy_ON_FAILURE {
+		c.Exited = completed
 	}
 	switch job := c.service.GetSpec().GetReplicatedJob(); {
 	case c.global:

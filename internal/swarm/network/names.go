@@ -115,6 +115,10 @@ func (r *networkView) lookup(name string, winner nameOwner, asker string) (all [
 		case s == nil:
 			members = append(members, r.members[b.member])
 		case !b.tasks && len(s.GetAddresses()) > 0:
+			// A task cannot listen on a virtual IP, and another task would answer its health check there.
+			if self := r.tasks[b.service][asker]; self.GetResolvesToSelf() {
+				return parseAddrs(self.GetAddresses())
+			}
 			all = append(all, parseAddrs(s.GetAddresses())...)
 		default:
 			members, least = slices.AppendSeq(members, maps.Values(r.tasks[b.service])), portsClosed

@@ -30,6 +30,7 @@ var sentences = [extension.NumCauses]string{
 
 	extension.Exited:            "The program ended with an error. Its logs should say why.",
 	extension.OutOfMemory:       "The program was killed because it ran out of memory.",
+	extension.NotHealthyYet:     "The container runs, but gets no requests until its health check passes.",
 	extension.Unhealthy:         "The container was stopped because its health check kept failing.",
 	extension.NoConnections:     "The task was stopped because it accepted no connections on its ports.",
 	extension.DiskFull:          "The disk of the node is full.",

@@ -94,3 +94,17 @@ type ExitError struct {
 }
 
 func (e *ExitError) Error() string { return extension.ExitMessage(e.Code, e.Cause) }
+
+type reporterKey struct{}
+
+// WithWaitReporter returns a copy of ctx with which Start calls report with the reason why its task is not ready.
+func WithWaitReporter(ctx context.Context, report func(reason string)) context.Context {
+	return context.WithValue(ctx, reporterKey{}, report)
+}
+
+// ReportWait calls the function of WithWaitReporter, if ctx has one.
+func ReportWait(ctx context.Context, reason string) {
+	if report, ok := ctx.Value(reporterKey{}).(func(string)); ok {
+		report(reason)
+	}
+}

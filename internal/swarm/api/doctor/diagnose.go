@@ -251,6 +251,11 @@ func (d *diagnosis) checkService(s Service) {
 		d.note(finding.Replicas, "", fmt.Sprintf("The update of service %s is paused.", s.Name),
 			"See why with "+tasks+", and then update the service again or roll it back.")
 	}
+	if s.Exited > 0 {
+		d.note(finding.Replicas, "",
+			fmt.Sprintf("A replica of service %s has exited with 0, and on-failure does not restart it.", s.Name),
+			"If it is meant to keep running, start it with docker service update --force "+s.Name+".")
+	}
 	if s.Running >= s.Desired {
 		if !s.Paused && total(s.Pending) > s.Starting {
 			d.note(finding.Replicas, "",

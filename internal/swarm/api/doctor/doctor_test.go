@@ -452,7 +452,8 @@ func TestExamine_findsServicesThatHaveUsedUpTheirRestartsWithoutFailing(t *testi
 	runScenarios(t, []scenario{
 		{name: "replicated", cause: exited(replicated, swarmv1.RestartPolicy_ANY), faults: faults},
 		{name: "global", cause: exited(global, swarmv1.RestartPolicy_ANY), faults: faults},
-		{name: "restarted only after failures", cause: exited(replicated, swarmv1.RestartPolicy_ON_FAILURE)},
+		{name: "restarted only after failures", cause: exited(replicated, swarmv1.RestartPolicy_ON_FAILURE),
+			notes: []string{"replicas: has exited with 0"}},
 		{name: "a job", cause: exited(job, swarmv1.RestartPolicy_ANY)},
 	})
 }

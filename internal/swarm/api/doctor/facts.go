@@ -66,6 +66,8 @@ type Service struct {
 	Starting int
 	// OutOfRestarts counts the tasks that have exited with 0, and have no restart attempts left.
 	OutOfRestarts int
+	// Exited counts the replicas that have exited with 0, and are restarted only after a failure.
+	Exited int
 	// Pending and Failed count tasks by their reasons, as the metrics do.
 	Pending, Failed map[string]int
 	Job, Paused     bool // Paused is about its update

@@ -156,7 +156,7 @@ func servicesOf(v *store.View, now time.Time) []Service {
 		all = append(all, Service{
 			Name: c.Name, Desired: c.Desired, Running: c.Running, Starting: starting[s.GetId()],
 			Pending: c.Pending, Failed: c.Failed, Job: tasks.IsJob(s),
-			Paused: swarmv1.UpdatePaused(s), OutOfRestarts: c.OutOfRestarts,
+			Paused: swarmv1.UpdatePaused(s), OutOfRestarts: c.OutOfRestarts, Exited: c.Exited,
 		})
 	}
 	slices.SortFunc(all, func(a, b Service) int { return cmp.Compare(a.Name, b.Name) })

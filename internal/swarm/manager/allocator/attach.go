@@ -32,6 +32,9 @@ func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) erro
 	if isInherited && !extension.CapabilitiesOf(tx.Nodes.Get(t.GetNodeId()).GetDescription()).Publish {
 		return fmt.Errorf("node %s does not support the label %s of its service", t.GetNodeId(), skeplabel.Publish)
 	}
+	if err := al.detachLost(tx, t, now); err != nil {
+		return err
+	}
 	l := &lease{node: t.GetNodeId()}
 	endpoint := endpointFor(t, s)
 	networks, err := al.attachNetworks(tx, t, s, endpoint, l)
@@ -172,7 +175,7 @@ func (al *allocations) attachNetworks(
 		if slices.ContainsFunc(joined, func(a *swarmv1.NetworkAttachment) bool { return a.GetNetwork() == n }) {
 			continue
 		}
-		a, err := al.allocateAddresses(tx, n, c.GetAddresses(), l)
+		a, err := al.allocateAddresses(tx, n, requestedBy(t, c), l)
 		if err != nil {
 			return nil, err
 		}
@@ -207,11 +210,14 @@ func (al *allocations) allocateAddresses(tx *store.Tx, n *swarmv1.Network, reque
 		if err != nil {
 			return nil, fmt.Errorf("address %q: %w", text, err)
 		}
-		if pool := in.pool(a); pool != nil && pool.IsBroadcast(a) {
+		if in.pool(a) == nil {
+			return nil, fmt.Errorf("address %s is not in a subnet of network %s", a, in.name)
+		}
+		if in.pool(a).IsBroadcast(a) {
 			return nil, fmt.Errorf("address %s is the broadcast address of network %s", a, in.name)
 		}
 		if !in.hold(a) {
-			return nil, fmt.Errorf("address %s is in use, or not in a subnet of network %s", a, in.name)
+			return nil, extension.AddressTakenError(a.String(), in.name)
 		}
 		in.pool(a).Spare(a) // its container releases it at each restart, and needs it again
 		add(address{in, a})

@@ -72,7 +72,7 @@ func TestAttachNetwork_holdsAnAddressUntilDetachNetwork(t *testing.T) {
 	_, err = attach("open", "10.2.0.255")
 	fails(err, codes.ResourceExhausted, "address 10.2.0.255 is the broadcast address of network open")
 	_, err = attach("open", "10.2.0.77")
-	fails(err, codes.ResourceExhausted, "address 10.2.0.77 is in use, or not in a subnet of network open")
+	fails(err, codes.ResourceExhausted, "address 10.2.0.77 is in use in network open")
 	_, err = attach("small")
 	fails(err, codes.ResourceExhausted, "all addresses of network small are in use")
 	_, err = attach("closed")

@@ -151,7 +151,7 @@ func (al *allocations) readTask(t *swarmv1.Task, last lastAddresses) {
 // hasFixedAddresses reports whether a task has requested its addresses, as for docker run --ip.
 func hasFixedAddresses(t *swarmv1.Task) bool {
 	return slices.ContainsFunc(t.GetSpec().GetNetworks(), func(c *swarmv1.NetworkAttachmentConfig) bool {
-		return len(c.GetAddresses()) > 0
+		return len(requestedBy(t, c)) > 0
 	})
 }
 

@@ -157,6 +157,11 @@ func (al *allocations) register(n *swarmv1.Network, configs []*swarmv1.IPAMConfi
 			return nil, err
 		}
 	}
+	for _, text := range extension.FixedAddresses(n.GetSpec().GetIpam().GetDriver().GetOptions()) {
+		if a, err := parseAddress(text); err == nil && entry.pool(a) != nil {
+			entry.pool(a).Spare(a)
+		}
+	}
 	al.networks[entry.id] = entry
 	if entry.ingress {
 		al.ingress = entry

@@ -104,6 +104,8 @@ func hasFailedEverywhere(view *store.View, s *swarmv1.Service) bool {
 			owes = true
 		case extension.Unschedulable(t.GetStatus()), extension.LacksVolume(t.GetStatus()):
 			owes = true
+		case extension.CheckFails(t.GetStatus()):
+			owes = true
 		case !tasks.Running(t), isBetweenCrashes(t):
 		case tasks.Serves(t):
 			return false
@@ -137,7 +139,7 @@ func hasNeverWorked(view *store.View, s *swarmv1.Service) bool {
 		}
 		endedLate = endedLate || notes.EarlyEnds < notes.Restarts
 		failed = failed || notes.UpdateFailed || notes.Restarts > 0
-		owes = owes || notes.ReadyWithin > 0
+		owes = owes || notes.ReadyWithin > 0 || extension.CheckFails(t.GetStatus())
 		runsClosed = runsClosed || isProven
 	}
 	if runsClosed {

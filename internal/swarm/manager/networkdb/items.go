@@ -73,6 +73,7 @@ func memberOf(t *swarmv1.Task, at endpoint, on *swarmv1.Node) *skepv1.Member {
 	if t.GetSpec().GetAttachment() == nil { // otherwise the aliases are in the service
 		m.Aliases = hostnamesOf(t, on)
 		m.Stack = t.GetServiceAnnotations().GetLabels()[swarmv1.LabelStack]
+		m.ResolvesToSelf = skeplabel.IsCompose(t.GetServiceAnnotations())
 	}
 	switch {
 	case !reachable(on):

@@ -197,7 +197,8 @@ const (
 	unassigned stage = iota
 	unschedulable
 	assigned
-	prepared // successors only
+	prepared  // successors only
+	unhealthy // see extension.CheckFails
 	running
 	ended
 )
@@ -208,6 +209,8 @@ func stageOf(t *swarmv1.Task) stage {
 		return ended
 	case tasks.Running(t):
 		return running
+	case extension.CheckFails(t.GetStatus()):
+		return unhealthy
 	case tasks.Prepared(t) && extension.Predecessor(t) != "":
 		return prepared
 	case tasks.WasAssigned(t):

@@ -31,6 +31,7 @@ const (
 	WaitsForVolume // until its node is back, or a user decides
 	VolumeBusy     // it is being moved, or its previous writer is stopping
 	PortPublished  // by another service
+	NotHealthyYet  // see CheckFails
 
 	Exited // see ExitCode
 	OutOfMemory
@@ -154,6 +155,8 @@ func CauseOf(message string) Cause {
 
 func pendingCause(message string) Cause {
 	switch {
+	case strings.HasPrefix(message, prefixCheckFails):
+		return NotHealthyYet
 	case strings.HasPrefix(message, prefixVolumeWait):
 		return WaitsForVolume
 	case strings.HasPrefix(message, prefixVolumeBusy):

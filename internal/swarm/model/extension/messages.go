@@ -27,6 +27,8 @@ const (
 	prefixVolumeBusy = "waits until "
 	prefixExit       = "task: non-zero exit"
 	prefixFull       = "all addresses of network "
+	prefixTaken      = "address "
+	prefixCheckFails = "its health check has not passed yet"
 
 	phrasePublished     = "is published by service"
 	phraseNoConnections = "accepts no connections on its "
@@ -74,6 +76,27 @@ func FullNetwork(s *swarmv1.TaskStatus) string {
 	}
 	name, _, _ := strings.Cut(rest, " ")
 	return name
+}
+
+// AddressTakenError returns the error of a task that cannot get the address that it requests.
+func AddressTakenError(address, network string) error {
+	return fmt.Errorf("%s%s is in use in network %s", prefixTaken, address, network)
+}
+
+// WaitsForAddress reports whether a task is pending with an AddressTakenError for an address in CIDR notation.
+func WaitsForAddress(s *swarmv1.TaskStatus, address string) bool {
+	address, _, _ = strings.Cut(address, "/")
+	return s.GetState() == swarmv1.TaskState_PENDING && strings.HasPrefix(s.GetErr(), prefixTaken+address+" ")
+}
+
+// CheckFailsMessage returns the error of a starting task that is unhealthy and keeps running.
+func CheckFailsMessage(code int, output string) string {
+	return fmt.Sprintf("%s: status %d, output %.200q", prefixCheckFails, code, strings.Join(strings.Fields(output), " "))
+}
+
+// CheckFails reports whether a task is starting with a CheckFailsMessage.
+func CheckFails(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_STARTING && strings.HasPrefix(s.GetErr(), prefixCheckFails)
 }
 
 // WaitsForMessage returns the error of a task that waits for another service.

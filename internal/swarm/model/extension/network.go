@@ -1,6 +1,10 @@
 package extension
 
-import swarmv1 "github.com/skep/skep/api/swarm/v1"
+import (
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
 
 const (
 	// OptionCarrier is the network option that says which data plane carries the network between nodes.
@@ -16,7 +20,16 @@ const (
 	// OptionSubnet is the network option with the subnet of the tasks on skep's nodes during such a move.
 	// It becomes the network's own subnet when the engines have left.
 	OptionSubnet = "skep.subnet"
+
+	// OptionAddress has IP addresses with spaces between them. As a driver option of a service's attachment, they are
+	// those of its task. As an IPAM option of a network, others get them only when no other address is free.
+	OptionAddress = "skep.address"
 )
+
+// FixedAddresses returns the addresses of OptionAddress.
+func FixedAddresses(options map[string]string) []string {
+	return strings.Fields(options[OptionAddress])
+}
 
 // CarrierOf returns CarrierSkep or CarrierEngines, or "" if the network does not span nodes.
 //

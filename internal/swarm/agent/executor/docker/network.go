@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,6 +113,13 @@ func endpoints(t *swarmv1.Task) ([]containerspec.Endpoint, error) {
 				settings.IPAMConfig.IPv4Address = prefix.Addr()
 			} else {
 				settings.IPAMConfig.IPv6Address = prefix.Addr()
+			}
+		}
+		assigned := cmp.Or(settings.IPAMConfig, &network.EndpointIPAMConfig{})
+		for _, fixed := range extension.FixedAddresses(settings.DriverOpts) {
+			if a, _ := netip.ParseAddr(fixed); a != assigned.IPv4Address && a != assigned.IPv6Address {
+				return nil, errdefs.ErrInvalidArgument.WithMessage(
+					"the fixed address " + fixed + " needs an overlay network, and skep 0.3.0 on all managers")
 			}
 		}
 		all = append(all, containerspec.Endpoint{Network: name, Settings: settings})

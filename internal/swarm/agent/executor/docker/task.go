@@ -105,9 +105,14 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		return e.awaitPorts(ctx, t, probeOf(t, c))
 	}
 	healthy := false
-	err = e.awaitState(ctx, t, func(now *container.InspectResponse) bool {
+	mayBeUnhealthy := skeplabel.IsCompose(t.GetServiceAnnotations())
+	err = e.awaitState(ctx, t, mayBeUnhealthy, func(now *container.InspectResponse) bool {
 		healthy = now.State.Health != nil && now.State.Health.Status == container.Healthy
 		c = now
+		if h := c.State.Health; h != nil && h.Status == container.Unhealthy && len(h.Log) > 0 {
+			last := h.Log[len(h.Log)-1]
+			executor.ReportWait(ctx, extension.CheckFailsMessage(last.ExitCode, last.Output))
+		}
 		return healthy
 	})
 	if err == nil && !healthy {
@@ -158,12 +163,14 @@ func (e *Executor) Wait(ctx context.Context, t *swarmv1.Task) error {
 	// A user may restart the container.
 	forget := e.expect(t)
 	defer forget()
-	return e.awaitState(ctx, t, func(*container.InspectResponse) bool { return false })
+	return e.awaitState(ctx, t, false, func(*container.InspectResponse) bool { return false })
 }
 
 // awaitState blocks until the task has ended, and returns its result. It returns nil early when
-// reached returns true for the running container. An unhealthy container is stopped.
-func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func(*container.InspectResponse) bool) error {
+// reached returns true for the running container. An unhealthy container is stopped, unless mayBeUnhealthy is set.
+func (e *Executor) awaitState(
+	ctx context.Context, t *swarmv1.Task, mayBeUnhealthy bool, reached func(*container.InspectResponse) bool,
+) error {
 	wake, forget := e.watch.on(t.GetId())
 	defer forget()
 	defer e.trackRestartPolicy(t)()
@@ -195,7 +202,7 @@ func (e *Executor) awaitState(ctx context.Context, t *swarmv1.Task, reached func
 				return cmp.Or(err, defect)
 			}
 			again = time.After(unreachablePause)
-		case c.State.Health != nil && c.State.Health.Status == container.Unhealthy:
+		case !mayBeUnhealthy && c.State.Health != nil && c.State.Health.Status == container.Unhealthy:
 			stopped = true
 			if err := e.stop(ctx, t, c.ID); err == nil {
 				continue

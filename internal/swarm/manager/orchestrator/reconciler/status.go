@@ -22,6 +22,8 @@ func (p *planner) culprit() *swarmv1.Task {
 		return nil
 	case s.failures > 0 && float32(s.failures)/float32(s.affected) > p.update.config.GetMaxFailureRatio():
 		return s.failed
+	case s.unhealthy != nil:
+		return s.unhealthy
 	case p.mayBeMigrating(s.readyOld):
 		return nil // a migration has no time limit
 	}
@@ -40,6 +42,9 @@ func (p *planner) failUpdate(culprit *swarmv1.Task) {
 	because := " due to failure or early termination of task " + culprit.GetId()
 	if culprit == p.summary.overdue {
 		because = " because task " + culprit.GetId() + " " + extension.NoConnectionsMessage(extension.NotesOf(culprit).ReadyWithin)
+	}
+	if culprit == p.summary.unhealthy {
+		because = " because task " + culprit.GetId() + " is unhealthy"
 	}
 	pause := func(remark string) { p.setStatus(swarmv1.UpdateStatus_PAUSED, "update paused"+because+remark) }
 	switch {

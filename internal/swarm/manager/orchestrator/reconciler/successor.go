@@ -58,11 +58,14 @@ func (p *planner) handOver(slot *taskSlot) {
 	}
 }
 
-// needsAddressOf reports whether next cannot be prepared because a network is full in which old has an address.
+// needsAddressOf reports whether next cannot be prepared because a network is full in which old has an address,
+// or because old has the fixed address of next.
 func needsAddressOf(next, old *swarmv1.Task) bool {
 	full := extension.FullNetwork(next.GetStatus())
-	return full != "" && slices.ContainsFunc(old.GetNetworks(), func(a *swarmv1.NetworkAttachment) bool {
-		return a.GetNetwork().GetSpec().GetAnnotations().GetName() == full
+	isAwaited := func(address string) bool { return extension.WaitsForAddress(next.GetStatus(), address) }
+	return slices.ContainsFunc(old.GetNetworks(), func(a *swarmv1.NetworkAttachment) bool {
+		isFull := full != "" && a.GetNetwork().GetSpec().GetAnnotations().GetName() == full
+		return isFull || slices.ContainsFunc(a.GetAddresses(), isAwaited)
 	})
 }
 

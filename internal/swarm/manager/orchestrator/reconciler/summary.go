@@ -18,9 +18,10 @@ type summary struct {
 	// interrupted counts the slots that are between the stop of a task and the readiness of its successor.
 	interrupted int
 
-	failed   *swarmv1.Task // a task that has failed the update, or nil
-	overdue  *swarmv1.Task // a new task that has not got ready in time, or nil
-	readyOld *swarmv1.Task // an outdated task that is ready, or nil
+	failed    *swarmv1.Task // a task that has failed the update, or nil
+	unhealthy *swarmv1.Task // a new task whose health check fails, if that is to cause a rollback
+	overdue   *swarmv1.Task // a new task that has not got ready in time, or nil
+	readyOld  *swarmv1.Task // an outdated task that is ready, or nil
 
 	hasOld      bool // a slot has an outdated task, or keeps the previous version
 	handingOver bool // a running task has a successor
@@ -57,6 +58,9 @@ func (p *planner) summarize(slots []taskSlot) (s summary) {
 		if slot.failed != nil {
 			s.failures++
 			s.failed = slot.failed
+		} else if p.wantsRollback() && !p.update.rollback && extension.CheckFails(slot.updated.GetStatus()) {
+			// The task does not end, and would hold up the update before it reaches any ratio of failures.
+			s.unhealthy = slot.updated
 		}
 		if slot.verdict == overdue && (judgesAllTasks || p.isFromUpdate(slot.current)) {
 			s.overdue = slot.current
