@@ -28,6 +28,9 @@ func (d *Deployment) Apply(ctx context.Context) error {
 			return fmt.Errorf("%w; the stack was not changed", err)
 		}
 	}
+	if err := d.provideData(ctx); err != nil {
+		return fmt.Errorf("%w; no service was changed", err)
+	}
 	forward := d.newRollout()
 	err := d.withTimeout(ctx, func(ctx context.Context) error {
 		if err := d.renewLogins(ctx, forward.steps); err != nil {
@@ -43,6 +46,7 @@ func (d *Deployment) Apply(ctx context.Context) error {
 	}
 	switch {
 	case err == nil && d.Plan.Changes:
+		d.reportNewData(ctx)
 		return d.withTimeout(ctx, d.removeObjects)
 	case err == nil:
 		return nil
@@ -53,6 +57,11 @@ func (d *Deployment) Apply(ctx context.Context) error {
 		return err
 	}
 	d.printf("Rolling back")
+	for _, v := range d.Plan.Volumes {
+		if v.Upload != nil && !v.Upload.IsNew && v.Upload.Supplied != "" {
+			d.printf("Warning: %s keeps the files of this deploy; to get the earlier ones, deploy them", v.Path)
+		}
+	}
 	back := forward.reversed()
 	if failure := d.withTimeout(ctx, back.run); failure != nil {
 		back.report(ctx, true)

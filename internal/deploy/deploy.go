@@ -58,6 +58,7 @@ type Deployment struct {
 	cfg     Config
 	api     *client.Client
 	raw     *http.Client
+	project *composefile.Project
 	stack   *stack.Stack
 	state   *plan.State
 	silence time.Duration // holderSilence, except in tests
@@ -70,10 +71,17 @@ func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*De
 	if err != nil {
 		return nil, err
 	}
-	if d.stack, err = stack.New(project, target); err != nil {
+	d.project, d.state = project, &plan.State{Target: target}
+	if err := d.read(ctx, d.readUser, d.readServices, d.readVolumes, d.readSELinux); err != nil {
 		return nil, err
 	}
-	if d.state, err = d.readState(ctx, target); err != nil {
+	if err := d.read(ctx, d.findProject); err != nil {
+		return nil, err
+	}
+	if d.stack, err = stack.New(project, d.state.Target); err != nil {
+		return nil, err
+	}
+	if err := d.read(ctx, d.readTasks, d.readNetworks, d.readContents, d.readImages, d.readPaths); err != nil {
 		return nil, err
 	}
 	if d.Plan, err = plan.New(d.stack, d.state, cfg.Prune); err != nil {
@@ -99,7 +107,7 @@ func (d *Deployment) readTarget(ctx context.Context) (target stack.Target, err e
 		return target, err
 	}
 	nodes, err := d.api.NodeList(ctx, client.NodeListOptions{})
-	target.Nodes = len(nodes.Items)
+	target.Nodes, target.NodeList = len(nodes.Items), nodes.Items
 	return target, err
 }
 
@@ -110,9 +118,20 @@ func (d *Deployment) login(ctx context.Context, image string) (string, error) {
 	return d.cfg.Login(ctx, image)
 }
 
+// send is like ask, and makes the request.
+func (d *Deployment) send(ctx context.Context, method, route string, body io.Reader, into any) error {
+	request, err := http.NewRequestWithContext(ctx, method, "http://skep"+route, body)
+	if err != nil {
+		return err
+	}
+	return d.ask(request, into)
+}
+
 // ask sends a request that skep adds to Docker's API, and decodes the response.
 func (d *Deployment) ask(request *http.Request, into any) error {
-	request.Header.Set("Content-Type", "application/json")
+	if request.Method == http.MethodPost {
+		request.Header.Set("Content-Type", "application/json")
+	}
 	response, err := d.raw.Do(request)
 	if err != nil {
 		return err

@@ -25,36 +25,41 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
-	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// readState reads what a plan needs to know of the swarm.
-func (d *Deployment) readState(ctx context.Context, target stack.Target) (*plan.State, error) {
+// read runs some of the functions below at the same time. Each writes fields of its own in the deployment's state.
+func (d *Deployment) read(ctx context.Context, all ...func(context.Context, *plan.State) error) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	services, err := d.api.ServiceList(ctx, client.ServiceListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	s := &plan.State{Target: target, Services: services.Items}
 	reads, ctx := errgroup.WithContext(ctx)
-	for _, read := range []func(context.Context, *plan.State) error{
-		d.readUser, d.readTasks, d.readNetworks, d.readContents, d.readImages, d.readVolumes,
-	} {
-		reads.Go(func() error { return read(ctx, s) }) // each writes a field of its own
+	for _, read := range all {
+		reads.Go(func() error { return read(ctx, d.state) })
 	}
-	return s, reads.Wait()
+	return reads.Wait()
+}
+
+func (d *Deployment) readServices(ctx context.Context, s *plan.State) error {
+	services, err := d.api.ServiceList(ctx, client.ServiceListOptions{})
+	s.Services, s.Deployed = services.Items, map[string]swarm.ServiceSpec{}
+	for _, service := range s.Services {
+		if service.Spec.Labels[stack.Label] == d.project.Name {
+			s.Deployed[service.Spec.Name] = service.Spec
+		}
+	}
+	return err
+}
+
+func (d *Deployment) readSELinux(ctx context.Context, s *plan.State) error {
+	info, err := d.api.Info(ctx, client.InfoOptions{})
+	s.SELinux = slices.Contains(info.Info.SecurityOptions, "name=selinux")
+	return err
 }
 
 func (d *Deployment) readUser(ctx context.Context, s *plan.State) error {
 	if !s.Skep {
 		return nil
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://skep"+access.SelfPath, http.NoBody)
-	if err != nil {
-		return err
-	}
-	return d.ask(request, &s.User)
+	return d.send(ctx, http.MethodGet, access.SelfPath, http.NoBody, &s.User)
 }
 
 func (d *Deployment) readTasks(ctx context.Context, s *plan.State) error {
@@ -148,13 +153,8 @@ func (d *Deployment) secretHasData(ctx context.Context, t stack.Target, secret p
 	if err != nil {
 		return false, err
 	}
-	address := "http://skep/secrets/" + url.PathEscape(secret.ID) + "/compare"
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
-	if err != nil {
-		return false, err
-	}
 	var answer struct{ Same bool }
-	err = d.ask(request, &answer)
+	err = d.send(ctx, http.MethodPost, "/secrets/"+url.PathEscape(secret.ID)+"/compare", bytes.NewReader(body), &answer)
 	return answer.Same, err
 }
 
@@ -268,31 +268,4 @@ func (d *Deployment) checkImageOfDocker(
 		}
 	}
 	return check, nil
-}
-
-func (d *Deployment) readVolumes(ctx context.Context, s *plan.State) error {
-	if !s.Skep || len(d.stack.Volumes) == 0 {
-		return nil
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://skep"+volumestatus.Path, http.NoBody)
-	if err != nil {
-		return err
-	}
-	var volumes []volumestatus.Volume
-	if err := d.ask(request, &volumes); err != nil {
-		return err
-	}
-	s.Volumes = map[string]plan.Volume{}
-	for _, v := range volumes {
-		copies := slices.Concat(v.Copies, v.Unrecorded)
-		if v.Current != nil {
-			copies = []*volumestatus.Copy{v.Current}
-		}
-		known := plan.Volume{Name: v.Name, State: v.State}
-		for _, c := range copies {
-			known.Nodes = append(known.Nodes, c.Node.String())
-		}
-		s.Volumes[v.Name] = known
-	}
-	return nil
 }

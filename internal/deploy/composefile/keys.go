@@ -37,7 +37,7 @@ func TopKeys() []Row {
 			"secrets.*.template_driver secrets.*.external secrets.*.external.name configs configs.*.name " +
 			"configs.*.file configs.*.environment configs.*.content configs.*.labels configs.*.template_driver " +
 			"configs.*.external configs.*.external.name",
-			Text: "[secrets and configs](../applications/deploy.md#secrets-configs-and-mounted-files) of the swarm"},
+			Text: "[secrets and configs](../applications/deploy.md#secrets-and-configs) of the swarm"},
 
 		{"networks.*.ipam.config.aux_addresses", "a swarm reserves no addresses; narrow ip_range instead", true},
 		{"secrets.*.driver secrets.*.driver_opts", "skep has no secret drivers", true},
@@ -121,11 +121,9 @@ func effects() []Row {
 		{Keys: "volumes volumes.type volumes.source volumes.target volumes.read_only volumes.consistency " +
 			"volumes.volume volumes.volume.nocopy volumes.volume.subpath volumes.volume.labels volumes.tmpfs " +
 			"volumes.tmpfs.size volumes.tmpfs.mode volumes.bind volumes.bind.propagation volumes.bind.recursive",
-			Text: "mounts of the types `volume`, `bind` and `tmpfs`. [Relative paths](../applications/deploy.md#secrets-configs-and-" +
-				"mounted-files) may become configs"},
-		{Keys: "volumes.bind.create_host_path", Text: "the plan says that the path must exist. skep never creates it: " +
-			"on another node, an empty directory would replace the data"},
-		{Keys: "volumes.bind.selinux", Text: "refused, unless the mount becomes a config"},
+			Text: "mounts of the types `volume`, `bind` and `tmpfs`, which [keep their data](../applications/project-data.md)"},
+		{Keys: "volumes.bind.create_host_path", Text: "a path is created only if no node has it. With `false`, that is refused"},
+		{Keys: "volumes.bind.selinux", Text: "refused for a path of a node if the manager's engine uses SELinux"},
 		{Keys: "tmpfs", Text: "with the options `size`, `mode`, `ro` and `exec`. Others that are no default are refused"},
 		{Keys: "use_api_socket",
 			Text: "mounts [the socket](../applications/routers.md#which-socket-a-task-gets), without logins"},

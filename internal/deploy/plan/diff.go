@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -78,7 +79,8 @@ func diff(from, to swarm.ServiceSpec, reveal bool) (fields []Field) {
 
 func isRedundant(path string) bool {
 	isID := strings.HasSuffix(path, ".SecretID") || strings.HasSuffix(path, ".ConfigID")
-	return isID || path == "ForceUpdate" || path == "Labels."+stack.ImageLabel
+	isOwnLabel := path == "Labels."+projectpath.Label || path == "Labels."+pinnedLabel // the plan's data says the same
+	return isID || isOwnLabel || path == "ForceUpdate" || path == "Labels."+stack.ImageLabel
 }
 
 func isConfidential(path string) bool {

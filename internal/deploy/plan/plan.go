@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // Action is what a deploy does with an object.
@@ -51,12 +52,22 @@ type Network struct {
 	Request network.CreateRequest `json:"-"`
 }
 
-// Volume says where the data of a volume is.
+// Volume says where a piece of the stack's data is.
 type Volume struct {
+	// Name is that of a volume, or an absolute path.
 	Name string
-	// Nodes is empty if no node has the volume yet.
-	Nodes []string
-	State localvolume.State `json:",omitempty"`
+	// Path is set for the volume of a path of the project, and Target, a path in the container, for an anonymous one.
+	Path, Target string `json:",omitempty"`
+	// Nodes is empty if no node has the data yet. Planned is then the node that will, unless the scheduler chooses it.
+	Nodes   []string
+	Planned string            `json:",omitempty"`
+	State   localvolume.State `json:",omitempty"`
+	Down    bool              `json:",omitempty"` // its node is down
+	// Services wait if the node fails.
+	Services []string `json:",omitempty"`
+	// ChosenID is the ID of the node that the deploy makes the home before it changes services, or empty.
+	ChosenID string        `json:"-"`
+	Upload   *stack.Upload `json:"-"`
 }
 
 // State is what a swarm has.
@@ -71,6 +82,8 @@ type State struct {
 	Images map[string]serviceimage.Check
 	// Volumes says where the data of each volume is, by name. It is nil if the swarm cannot say that.
 	Volumes map[string]Volume
+	// Paths has the nodes' answers about the paths that the stack mounts.
+	Paths map[string][]volumestatus.Found
 }
 
 // planner collects a plan, and the reasons why it cannot be carried out.
@@ -80,6 +93,8 @@ type planner struct {
 	have     *State
 	prune    bool
 	contents map[string]Content // by kind and the name in the stack
+	homes    map[string]int     // the number of planned pieces of data, by hostname
+	linked   map[string]string  // values of skeplabel.LinkedLabel, by service
 	problems []error
 }
 
@@ -87,17 +102,18 @@ type planner struct {
 // files. The error names all that the swarm would refuse.
 func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p := &planner{want: want, have: have, prune: prune, contents: map[string]Content{}}
+	p.homes, p.linked = map[string]int{}, map[string]string{}
 	p.Plan = &Plan{Stack: want.Name, Warnings: slices.Clone(want.Warnings), Notes: slices.Clone(want.Notes)}
 	p.planNetworks()
 	p.planContents()
+	p.planData()
 	p.planServices()
-	p.linkVolumes()
 	p.checkPorts()
 	p.planBuilds()
-	p.planVolumes()
 	p.planLeftovers()
 	p.checkRole()
 	p.Changes = len(p.Builds) > 0 ||
+		slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.ChosenID != "" }) ||
 		slices.ContainsFunc(p.Networks, func(n Network) bool { return n.Action != Keep }) ||
 		slices.ContainsFunc(p.Contents, func(c Content) bool { return c.Action != Keep }) ||
 		slices.ContainsFunc(p.Services, func(s *Service) bool { return s.Action != Keep })
@@ -109,13 +125,29 @@ func (p *planner) refuse(format string, args ...any) {
 }
 
 func (p *planner) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(p.Notes, text) {
-		p.Notes = append(p.Notes, text)
-	}
+	p.Notes = appendNew(p.Notes, fmt.Sprintf(format, args...))
 }
 
 func (p *planner) warn(format string, args ...any) {
 	p.Warnings = appendNew(p.Warnings, fmt.Sprintf(format, args...))
+}
+
+// appendNew appends the values that a list does not have yet.
+func appendNew[T comparable](list []T, values ...T) []T {
+	for _, v := range values {
+		if !slices.Contains(list, v) {
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+// existing returns the swarm's service with a name, or nil.
+func (p *planner) existing(name string) *swarm.Service {
+	if i := slices.IndexFunc(p.have.Services, func(s swarm.Service) bool { return s.Spec.Name == name }); i >= 0 {
+		return &p.have.Services[i]
+	}
+	return nil
 }
 
 func (p *planner) isOwn(labels map[string]string) bool { return labels[stack.Label] == p.Stack }
@@ -129,27 +161,6 @@ func (p *planner) planBuilds() {
 			p.note("image %s is not built again, since its source is unchanged; "+
 				"pull and no_cache apply to the next build", b.Image)
 		}
-	}
-}
-
-func (p *planner) planVolumes() {
-	for _, v := range p.want.Volumes {
-		if !v.Local {
-			continue
-		}
-		if !p.have.Skep && len(v.Services) > 1 && p.have.Nodes > 1 {
-			p.note("volume %s is a directory of one node: %s share its data only if constraints keep them on that node",
-				v.Name, list(v.Services))
-		}
-		if p.have.Volumes == nil {
-			p.note("volume %s: Docker's swarm mode starts a task on another node with an empty one", v.Name)
-			continue
-		}
-		known := p.have.Volumes[v.Name]
-		if v.External && len(known.Nodes) == 0 {
-			p.refuse("volume %s is external, but no node has it", v.Name)
-		}
-		p.Volumes = append(p.Volumes, Volume{Name: v.Name, Nodes: known.Nodes, State: known.State})
 	}
 }
 

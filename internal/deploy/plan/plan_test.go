@@ -290,13 +290,13 @@ func TestNew_notesOnlyMountsThatMayLackTheirData(t *testing.T) {
 		"volumes: ['one:/v:ro'], scale: 2":                                  "",
 		"volumes: ['one:/v'], scale: 2":                                     "different data in shop_one",
 		"volumes: ['one:/v:ro'], deploy: {mode: global}":                    "different data in shop_one",
-		"volumes: ['/srv:/v']":                                              "add skep.volume-policy=wait",
+		"volumes: ['/srv:/v']":                                              "starts without the data in /srv",
 		"volumes: ['/srv:/v:ro']":                                           "",
 		"volumes: ['/srv:/v'], deploy: {labels: [skep.volume-policy=wait]}": "",
 	} {
 		p := newWorld(t).want(fmt.Sprintf(file, keys), want)
-		if want == "" && strings.Contains(fmt.Sprint(p.Notes), "data") {
-			t.Errorf("%s: got the notes %q", keys, p.Notes)
+		if want == "" && strings.Contains(fmt.Sprint(p.Warnings), "data") {
+			t.Errorf("%s: got the warnings %q", keys, p.Warnings)
 		}
 	}
 	w := newWorld(t)
@@ -311,12 +311,14 @@ func TestNew_tellsAServiceWhatLaterOnesNeedOfItsData(t *testing.T) {
   backup: {image: a, volumes: ['db:/db:ro', 'app:/app:ro'], depends_on: [db, app]}
   other: {image: a, volumes: ['other:/v', '/etc/ssl:/ssl:ro']}
 volumes: {db: , app: , other: }`
-	w := newWorld(t).deploy(fmt.Sprintf(file, "n2"))
+	w := newWorld(t)
+	w.LikeCompose = true
+	w.deploy(fmt.Sprintf(file, "n2"))
 	got := map[string]string{}
 	for _, s := range w.Services {
 		got[s.Spec.Name] = fmt.Sprint(skeplabel.LinkedOf(&swarmv1.Annotations{Labels: s.Spec.Labels}))
 	}
-	if got["shop_db"] != "{[shop_db shop_app] [node.hostname==n2]}" || got["shop_other"] != "{[] []}" {
+	if got["shop_db"] != "{[shop_app shop_db] [node.hostname==n2]}" || got["shop_other"] != "{[] []}" {
 		t.Errorf("got %v", got)
 	}
 	w.want(fmt.Sprintf(file, "n3"), "keep service shop_db")

@@ -71,6 +71,10 @@ func (p *planner) planServices() {
 		}
 		if planned.Action == Create || planned.Action == Update {
 			planned.reserve(p.namesToReserve(s))
+			delete(planned.Spec.Labels, skeplabel.LinkedLabel)
+			if linked := p.linked[planned.Name]; linked != "" {
+				planned.Spec.Labels[skeplabel.LinkedLabel] = linked
+			}
 		}
 		p.Services = append(p.Services, planned)
 	}
@@ -82,10 +86,7 @@ func (p *planner) planServices() {
 func (p *planner) planService(want *stack.Service) (*Service, error) {
 	s := &Service{
 		Name: want.Spec.Name, Action: Create, Job: stack.IsJob(want.Spec), Manual: want.Manual, After: want.After,
-		Spec: clone(want.Spec),
-	}
-	if i := slices.IndexFunc(p.have.Services, func(o swarm.Service) bool { return o.Spec.Name == s.Name }); i >= 0 {
-		s.Old = &p.have.Services[i]
+		Spec: clone(want.Spec), Old: p.existing(want.Spec.Name),
 	}
 	if s.Old != nil && !p.isOwn(s.Old.Spec.Labels) {
 		return s, fmt.Errorf("a service of this name exists, but not in the stack %s", p.Stack)
@@ -124,12 +125,13 @@ func (p *planner) noteMounts(s *swarmv1.Service) {
 	for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
 		isShared := func(v stack.Volume) bool { return v.Name == m.Name && len(v.Services) > 1 }
 		switch {
-		case m.Bound && m.Writes && !m.NeedsHome:
-			p.note("service %s starts without the data in %s if it has to change its node; to make it wait, add %s=%s "+
-				"to deploy.labels", service.GetName(), m.Name, skeplabel.VolumePolicy, skeplabel.VolumeWait)
-		case m.Bound && skeplabel.SharesData(service):
-		case m.WritesAtHome() && !m.Exclusive, !m.Bound && slices.ContainsFunc(p.want.Volumes, isShared):
-			p.note("service %s: its tasks on different nodes have different data in %s", service.GetName(), m.Name)
+		case m.Bound && m.Writes && !m.NeedsHome && !localvolume.IsOfSystem(m.Name):
+			p.warn("service %s starts without the data in %s if it has to change its node", service.GetName(), m.Name)
+		case m.WritesAtHome() && !m.Exclusive && service.GetLabels()[skeplabel.SharedData] == "":
+			p.warn("service %s: its tasks on different nodes have different data in %s; set %s in deploy.labels: "+
+				"true runs all with the data of the first, false accepts it", service.GetName(), m.Name, skeplabel.SharedData)
+		case !m.Bound && slices.ContainsFunc(p.want.Volumes, isShared):
+			p.warn("service %s: its tasks on different nodes have different data in %s", service.GetName(), m.Name)
 		}
 	}
 }

@@ -1,9 +1,13 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/docker/go-units"
 
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -14,6 +18,13 @@ func (p *Plan) String() string {
 	var text strings.Builder
 	line := func(first, format string, args ...any) {
 		fmt.Fprintf(&text, "  %-7s %s\n", first, Printable(fmt.Sprintf(format, args...)))
+	}
+	for _, v := range p.Volumes {
+		kind := "volume"
+		if localvolume.IsDirectory(v.Name) {
+			kind = "path"
+		}
+		line(kind, "%s", v)
 	}
 	for _, image := range p.Builds {
 		line("build", "image %s", image)
@@ -34,9 +45,6 @@ func (p *Plan) String() string {
 			line("", "  %s", f)
 		}
 	}
-	for _, v := range p.Volumes {
-		line("volume", "%s", v)
-	}
 	for _, note := range p.Notes {
 		line("note", "%s", note)
 	}
@@ -46,19 +54,54 @@ func (p *Plan) String() string {
 	return text.String()
 }
 
-// String says what data the tasks of the stack will get.
+// Title returns the name of the data, and what the files call it.
+func (v Volume) Title() string {
+	if other := cmp.Or(v.Path, v.Target); other != "" {
+		return v.Name + " (" + other + ")"
+	}
+	return v.Name
+}
+
+// String says what data the tasks of the stack will get, and which services depend on its node.
 func (v Volume) String() string {
+	const most = 5
+	names, verb := v.Services, "wait"
+	if len(names) == 1 {
+		verb = "waits"
+	} else if len(names) > most {
+		names = append(slices.Clone(names[:most-1]), fmt.Sprintf("%d more", len(names)-most+1))
+	}
+	text, node := v.Title()+" is on "+list(v.Nodes), list(v.Nodes)
 	switch {
 	case v.State == localvolume.GivenUp:
-		return v.Name + " was given up or removed, and starts empty; skep volume ls has its older copies"
+		return v.Title() + " was given up or removed, and " + v.start() + "; skep volume ls has its older copies"
 	case len(v.Nodes) == 0:
-		return v.Name + " is new, and starts empty"
+		text, node = v.Title()+" is new, and "+v.start(), cmp.Or(v.Planned, "its node")
 	case v.State == localvolume.Missing:
-		return v.Name + " has vanished from " + list(v.Nodes) + "; see skep volume ls"
+		return v.Title() + " has vanished from " + node + "; see skep volume ls"
 	case v.State == localvolume.Ambiguous:
-		return v.Name + " has data on " + list(v.Nodes) + "; choose a copy with skep volume use"
+		return v.Title() + " has data on " + node + "; choose a copy with skep volume use"
+	case len(v.Nodes) > 1:
+		return text
+	case v.Down:
+		text += ", which is down"
 	}
-	return v.Name + " is on " + list(v.Nodes)
+	if len(names) == 0 {
+		return text
+	}
+	return fmt.Sprintf("%s; without %s, %s %s", text, node, list(names), verb)
+}
+
+// start says how new data begins.
+func (v Volume) start() string {
+	text := "starts empty"
+	if v.Upload != nil && v.Upload.Count > 0 {
+		text = "gets the files from here (" + units.HumanSize(float64(v.Upload.Bytes)) + ")"
+	}
+	if v.Planned != "" {
+		text += " on " + v.Planned
+	}
+	return text
 }
 
 func (s *Service) summary() string {

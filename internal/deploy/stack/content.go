@@ -2,20 +2,11 @@ package stack
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path"
-	"path/filepath"
-	"regexp"
-	"runtime"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
@@ -39,19 +30,6 @@ type Content struct {
 	Labels     map[string]string
 	Templating string
 }
-
-// The limits of a directory that becomes configs.
-const (
-	maxFiles         = 100
-	maxDirectorySize = 4 << 20 // bytes
-)
-
-// A swarm refuses a config without data. So an empty file becomes a template without output, which Docker Engines
-// and all releases of skep expand.
-const (
-	emptyTemplate  = `{{""}}`
-	templateDriver = "golang"
-)
 
 // addReferences gives the container its secrets and configs.
 func (w *workload) addReferences() {
@@ -120,92 +98,4 @@ func (t *translator) readUpTo(path string, limit int) ([]byte, error) {
 	}
 	defer file.Close()
 	return io.ReadAll(io.LimitReader(file, int64(limit)))
-}
-
-// mountedFile is a file below the source of a bind mount.
-type mountedFile struct {
-	name string // relative to the source, with slashes; "." for the source itself
-	data []byte
-	mode os.FileMode
-}
-
-// bindAsConfigs copies the source of a bind mount into configs. If it cannot, it returns why.
-func (w *workload) bindAsConfigs(m mount.Mount) (why string) {
-	info, err := w.project.Stat(m.Source)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return "it does not exist here"
-	case err != nil:
-		return err.Error()
-	case info.IsDir() && !m.ReadOnly:
-		return "the task may write to it: add :ro to copy it, or use a named volume for data"
-	case info.Mode().IsRegular() && info.Size() == 0 && !m.ReadOnly:
-		return "it is empty, and the task may write to it: add :ro to copy it, or use a named volume for data"
-	}
-	files, err := readMounted(m.Source)
-	if err != nil {
-		return err.Error()
-	}
-	if info.IsDir() {
-		// Like the bind mount, this hides the image's files in that directory.
-		options := &mount.TmpfsOptions{Mode: 0o755}
-		w.addMount(mount.Mount{Type: mount.TypeTmpfs, Target: m.Target, ReadOnly: true, TmpfsOptions: options})
-	} else if !m.ReadOnly {
-		w.note("service %s gets a read-only copy of %s", w.Name, filepath.Base(m.Source))
-	}
-	c := w.spec.TaskTemplate.ContainerSpec
-	for _, f := range files {
-		target := path.Join(m.Target, f.name)
-		name := w.mountedName(target)
-		content := Content{Kind: Config, Name: name, Data: f.data, Labels: w.labels(nil)}
-		if len(f.data) == 0 {
-			content.Data, content.Templating = []byte(emptyTemplate), templateDriver
-		}
-		w.contents[string(Config)+" "+name] = content
-		file := &swarm.ConfigReferenceFileTarget{Name: target, UID: "0", GID: "0", Mode: f.mode}
-		c.Configs = append(c.Configs, &swarm.ConfigReference{ConfigName: name, File: file})
-	}
-	return ""
-}
-
-// mountedName returns the name of the config with a mounted file. It leaves room for a version in 64 characters.
-func (w *workload) mountedName(target string) string {
-	readable := regexp.MustCompile(`[^a-zA-Z0-9_.-]`).ReplaceAllString(w.spec.Name+"-"+path.Base(target), "_")
-	sum := sha256.Sum256([]byte(w.spec.Name + target))
-	return fmt.Sprintf("%.48s-%x", readable, sum[:4])
-}
-
-// readMounted reads a file, or all files of a directory.
-func readMounted(source string) (files []mountedFile, err error) {
-	if source, err = filepath.EvalSymlinks(source); err != nil {
-		return nil, err
-	}
-	size := 0
-	err = filepath.WalkDir(source, func(file string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		info, err := os.Stat(file)
-		switch {
-		case err != nil:
-			return err
-		case !info.Mode().IsRegular():
-			return fmt.Errorf("%s is no regular file", entry.Name())
-		case info.Size() >= validate.MaxConfigSize:
-			return fmt.Errorf("%s has %d KiB or more", entry.Name(), validate.MaxConfigSize>>10)
-		}
-		if size += int(info.Size()); len(files) == maxFiles || size > maxDirectorySize {
-			return fmt.Errorf("it has more than %d files or %d MiB: put them into the image", maxFiles, maxDirectorySize>>20)
-		}
-		f := mountedFile{mode: 0o444}
-		// Windows has no executable bit. As with docker build, all files from there are executable.
-		if info.Mode()&0o100 != 0 || runtime.GOOS == "windows" {
-			f.mode = 0o555
-		}
-		f.name = cmp.Or(filepath.ToSlash(strings.TrimPrefix(file, source)), ".")
-		f.data, err = os.ReadFile(file)
-		files = append(files, f)
-		return err
-	})
-	return files, err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,7 +31,15 @@ func (w *workload) addMounts() {
 		case mount.TypeVolume:
 			w.addVolume(m, cmp.Or(v.Volume, &types.ServiceVolumeVolume{}))
 		case mount.TypeBind:
-			w.addBind(m, cmp.Or(v.Bind, &types.ServiceVolumeBind{}))
+			i := slices.IndexFunc(w.paths, func(p *pathMount) bool { return p.user == w && p.Target == v.Target })
+			switch {
+			case i >= 0 && w.paths[i].isCopy:
+				w.addCopies(w.paths[i])
+			case i >= 0 && w.hasPlaces():
+				w.addPath(w.paths[i], m)
+			default:
+				w.addBind(m, v.Bind, "")
+			}
 		case mount.TypeTmpfs:
 			if v.Tmpfs != nil {
 				m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: int64(v.Tmpfs.Size), Mode: os.FileMode(v.Tmpfs.Mode)}
@@ -53,9 +62,10 @@ func (w *workload) addVolume(m mount.Mount, given *types.ServiceVolumeVolume) {
 	if given.Subpath != "" {
 		w.needsAPI(45, "volumes", "volume", "subpath")
 	}
-	if m.Source == "" {
-		w.note("service %s: each new task starts with an empty %s; to keep its data, name the volume", w.Name, m.Target)
-	} else {
+	if m.Source == "" && w.spec.Labels[skeplabel.Compose] != "true" {
+		w.warn("service %s: each new task starts with an empty %s; to keep its data, name the volume", w.Name, m.Target)
+	}
+	if m.Source != "" {
 		config := w.project.Volumes[m.Source]
 		m.Source = config.Name
 		if !config.External {
@@ -65,41 +75,52 @@ func (w *workload) addVolume(m mount.Mount, given *types.ServiceVolumeVolume) {
 		if config.Driver != "" || len(config.DriverOpts) > 0 {
 			m.VolumeOptions.DriverConfig = &mount.Driver{Name: config.Driver, Options: config.DriverOpts}
 		}
-		users := w.volumes[m.Source].Services
-		if !slices.Contains(users, w.spec.Name) {
-			users = append(users, w.spec.Name)
-		}
 		local := cmp.Or(config.Driver, "local") == "local" && len(config.DriverOpts) == 0
-		w.volumes[m.Source] = Volume{Name: m.Source, External: bool(config.External), Local: local, Services: users}
+		w.useVolume(Volume{Name: m.Source, External: bool(config.External), Local: local})
 	}
 	w.addMount(m)
 }
 
-func (w *workload) addBind(m mount.Mount, given *types.ServiceVolumeBind) {
-	why := ""
-	if w.project.IsRelativeBind(w.path[0], w.path[1], m.Target) {
-		if why = w.bindAsConfigs(m); why == "" {
-			return
-		}
-		why = " It is not copied, because " + why + "."
+// useVolume adds a volume to the stack, and the workload to its services.
+func (w *workload) useVolume(v Volume) {
+	v.Services = slices.Compact(append(w.volumes[v.Name].Services, w.spec.Name))
+	w.volumes[v.Name] = v
+}
+
+// addBind mounts a path of a node. given may be nil. node is that of the project, or empty for any other path.
+func (w *workload) addBind(m mount.Mount, given *types.ServiceVolumeBind, node string) {
+	bind := Bind{Source: path.Clean(m.Source), Node: node, MayCreate: mayCreate(given)}
+	given = cmp.Or(given, &types.ServiceVolumeBind{})
+	if !path.IsAbs(m.Source) {
+		w.refuse(m.Source+" is no path of a node, and cannot be copied; use a named volume", "volumes")
 	}
-	if !strings.HasPrefix(m.Source, "/") {
-		w.refuse(m.Source+" is no path of a node."+why, "volumes")
+	if given.SELinux != "" && w.target.SELinux {
+		w.refuse("a swarm does not relabel files; remove this, and use chcon on the nodes", "volumes", "bind", "selinux")
 	}
-	if given.SELinux != "" {
-		w.refuse("a swarm does not relabel files; use chcon on the nodes", "volumes", "bind", "selinux")
-	}
-	m.BindOptions = &mount.BindOptions{
+	options := mount.BindOptions{
 		Propagation: mount.Propagation(given.Propagation), NonRecursive: given.Recursive == "disabled",
 		ReadOnlyNonRecursive: given.Recursive == "writable", ReadOnlyForceRecursive: given.Recursive == "readonly",
 	}
-	if m.BindOptions.ReadOnlyNonRecursive || m.BindOptions.ReadOnlyForceRecursive {
+	if options.ReadOnlyNonRecursive || options.ReadOnlyForceRecursive {
 		w.needsAPI(44, "volumes", "bind", "recursive")
 	}
-	if !skeplabel.IsDockerSocket(m.Source) {
-		w.note("service %s mounts %s of the node on which a task runs. It must exist there.%s", w.Name, m.Source, why)
+	// With any options, the swarm asks for private propagation, which an engine refuses for its own directory and for /.
+	if options != (mount.BindOptions{}) {
+		m.BindOptions = &options
+	}
+	switch {
+	case skeplabel.IsDockerSocket(m.Source):
+	case w.target.LikeCompose && !strings.Contains(m.Source, "{{"):
+		w.binds = append(w.binds, bind)
+	default:
+		w.note("service %s mounts %s of the node on which a task runs. It must exist there.", w.Name, m.Source)
 	}
 	w.addMount(m)
+}
+
+// mayCreate reports whether Compose would create the missing source of a bind mount. given may be nil.
+func mayCreate(given *types.ServiceVolumeBind) bool {
+	return given == nil || bool(given.CreateHostPath)
 }
 
 // addTmpfs adds an entry of the key tmpfs: a path, and perhaps a colon and options.

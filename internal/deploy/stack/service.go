@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -26,6 +27,9 @@ type workload struct {
 	triggers *types.TriggerConfig
 	// imageOf names the service that builds the image of a job of pre_start.
 	imageOf string
+	binds   []Bind
+	// used is the part of the layout that the workload mounts.
+	used    projectpath.Layout
 	others  map[string]*workload
 	spec    swarm.ServiceSpec
 	runKeys []string
@@ -100,7 +104,8 @@ func (w *workload) service() *Service {
 	}
 	after := w.dependencies()
 	return &Service{
-		Spec: w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
+		Binds: w.binds,
+		Spec:  w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
 		RunKeys: slices.Compact(w.runKeys),
 	}
 }

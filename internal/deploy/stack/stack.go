@@ -15,7 +15,9 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // The labels that docker stack deploy sets too.
@@ -43,6 +45,8 @@ type Stack struct {
 // Service is a service or a job.
 type Service struct {
 	Spec swarm.ServiceSpec
+	// Binds are the paths that the plan looks for on the nodes.
+	Binds []Bind
 	// After has the names of the services that are deployed first.
 	After []string
 	// Built is set if the image comes from one of the stack's builds.
@@ -53,6 +57,14 @@ type Service struct {
 	Manual bool
 	// RunKeys are the keys of the file that have become the label skep.run.
 	RunKeys []string
+}
+
+// Bind is a path of a node that a service mounts.
+type Bind struct {
+	Source string
+	// Node is the hostname of the project's node, if the path belongs to the project.
+	Node      string
+	MayCreate bool
 }
 
 // Network is a network that the stack creates, or an external one.
@@ -69,6 +81,8 @@ type Volume struct {
 	Local bool
 	// Services have a mount of the volume.
 	Services []string
+	// Upload is set for the volume of a path of the project.
+	Upload *Upload
 }
 
 // Target describes the swarm that a stack is for.
@@ -79,6 +93,15 @@ type Target struct {
 	LikeCompose bool
 	API         apiversion.Version
 	Nodes       int
+	NodeList    []swarm.Node
+	// SELinux is set if the manager's engine labels containers.
+	SELinux bool
+	// Deployed has the services that the stack has now, by name, and Data all volumes and recorded directories.
+	Deployed map[string]swarm.ServiceSpec
+	Data     []volumestatus.Volume
+	// Here is the project's directory if it is on a node. Tracked has its files that are in Git.
+	Here    projectpath.Root
+	Tracked map[projectpath.Key]bool
 }
 
 // translator collects a stack, and the refusals on the way.
@@ -89,6 +112,12 @@ type translator struct {
 	networks map[string]Network
 	contents map[string]Content // by kind and name
 	volumes  map[string]Volume
+	// paths are the mounts of the project's paths, outer ones first. written are those paths that hold data, because a
+	// service writes to them or has done so.
+	paths   []*pathMount
+	written []projectpath.Key
+	// before is the layout of earlier deploys, and layout that of this one.
+	before, layout projectpath.Layout
 	// builtFor has the builds by the names of services, and builtAs by the full names in their image and build.tags.
 	builtFor, builtAs map[string]*build.Build
 	refusals          []error
@@ -105,6 +134,7 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 	if len(all) == 0 {
 		return nil, errors.New("the project has no service with an active profile")
 	}
+	t.layOut(all)
 	for _, w := range all {
 		w.addBuild()
 	}

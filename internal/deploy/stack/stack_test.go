@@ -79,7 +79,6 @@ func TestNew_refusesValuesByName(t *testing.T) {
 		`ports: ["8000-8005:80"]`:                            "ports.published: 8000-8005 is not one port",
 		`ports: ["127.0.0.1::80"]`:                           "ports.host_ip: a port with an address needs",
 		`tmpfs: ["/run:uid=5"]`:                              "tmpfs: tasks cannot have the option uid",
-		`volumes: ["/srv:/srv:Z"]`:                           "volumes.bind.selinux:",
 		`dns: resolver`:                                      "dns: resolver is no IP address",
 		`gpus: [{device_ids: ["0"]}]`:                        "gpus: the swarm chooses",
 		`build: https://example.com/a.git`:                   "build: the context https://example.com/a.git is no directory",
@@ -119,8 +118,8 @@ func TestNew_leavesDataAsBindMounts(t *testing.T) {
 			t.Fatal(err)
 		}
 		mounts := s.Services[1].Spec.TaskTemplate.ContainerSpec.Mounts
-		if len(s.Contents) > 0 || mounts[0].Type != "bind" || !strings.Contains(strings.Join(s.Notes, ""), why) {
-			t.Errorf("%s: got %v, %v and the notes %q", volume, s.Contents, mounts, s.Notes)
+		if len(s.Contents) > 0 || mounts[0].Type != "bind" || !strings.Contains(strings.Join(s.Warnings, ""), why) {
+			t.Errorf("%s: got %v, %v and the warnings %q", volume, s.Contents, mounts, s.Warnings)
 		}
 	}
 }

@@ -59,6 +59,9 @@ func (m *Machine) Directory(ctx context.Context, path string) (Data, error) {
 	return m.read(ctx, path, func(context.Context) (Data, error) { return examine(path) })
 }
 
+// Examine describes a path as this process sees it. A client so finds out whether a node has the same directory.
+func Examine(path string) (Data, error) { return examine(path) }
+
 // Volume describes a volume that the engine has.
 func (m *Machine) Volume(ctx context.Context, v *volume.Volume) (Data, error) {
 	if !localvolume.KeepsData(v.Driver, v.Options) {

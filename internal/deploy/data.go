@@ -1,0 +1,177 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/swarm/agent/localdata"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+func (d *Deployment) readVolumes(ctx context.Context, s *plan.State) error {
+	if !s.Skep {
+		return nil
+	}
+	if err := d.send(ctx, http.MethodGet, volumestatus.Path, http.NoBody, &s.Data); err != nil {
+		return err
+	}
+	s.Volumes = map[string]plan.Volume{}
+	for _, v := range s.Data {
+		copies := slices.Concat(v.Copies, v.Unrecorded)
+		if v.Current != nil {
+			copies = []*volumestatus.Copy{v.Current}
+		}
+		known := plan.Volume{Name: v.Name, State: v.State, Target: v.Target, Services: v.Services}
+		for _, c := range copies {
+			known.Nodes, known.Down = append(known.Nodes, c.Node.String()), c.Node.Down || c.Node.Removed
+		}
+		s.Volumes[v.Name] = known
+	}
+	return nil
+}
+
+// findProject finds out whether the directory of a project is on a node, and which of its files Git tracks.
+func (d *Deployment) findProject(ctx context.Context, s *plan.State) error {
+	if d.project.IsPasted || !s.LikeCompose {
+		return nil
+	}
+	dir := d.project.WorkingDir
+	s.Tracked = projectpath.Tracked(ctx, dir)
+	answers, err := d.askNodes(ctx, s, dir)
+	// A value that is not available matches no node.
+	hostname, _ := os.Hostname()
+	home, _ := os.UserHomeDir()
+	local, _ := localdata.Examine(dir)
+	_, statErr := os.Stat(dir)
+	for _, f := range answers[dir] {
+		isThis := f.Node.Hostname == hostname && (f.Error != "" || (f.Exists && f.Token == local.Token))
+		isOnlyThere := f.Exists && errors.Is(statErr, os.ErrNotExist) // --project-directory can name such a directory
+		if !isThis && !isOnlyThere {
+			continue
+		}
+		root := projectpath.Root{Node: f.Node.Hostname, Dir: dir, Home: home}
+		if isShared := f.Exists && !f.KeepsData; isShared || (isOnlyThere && s.Here.Dir != "") {
+			root.Node = ""
+		}
+		s.Here = root
+	}
+	return err
+}
+
+// readPaths looks on the nodes for the paths that the stack mounts, and for those that it copies from here.
+func (d *Deployment) readPaths(ctx context.Context, s *plan.State) (err error) {
+	var paths []string
+	for _, service := range d.stack.Services {
+		for _, b := range service.Binds {
+			paths = append(paths, b.Source)
+		}
+	}
+	for _, v := range d.stack.Volumes {
+		if v.Upload != nil && v.Upload.IsNew {
+			paths = append(paths, v.Upload.Source)
+		}
+	}
+	s.Paths, err = d.askNodes(ctx, s, paths...)
+	return err
+}
+
+// askNodes returns nothing for users that may not mount the paths of nodes.
+func (d *Deployment) askNodes(
+	ctx context.Context, s *plan.State, paths ...string,
+) (answers map[string][]volumestatus.Found, err error) {
+	paths = slices.DeleteFunc(paths, func(p string) bool { return !path.IsAbs(p) }) // those of Windows
+	if !s.LikeCompose || !s.User.IsAdmin() || len(paths) == 0 {
+		return nil, nil
+	}
+	slices.Sort(paths)
+	body, _ := json.Marshal(slices.Compact(paths)) // it has only strings
+	err = d.send(ctx, http.MethodPost, volumestatus.FindPath, bytes.NewReader(body), &answers)
+	return answers, err
+}
+
+// provideData sends the project's files to their volumes, and records the homes that the plan has chosen for directories.
+func (d *Deployment) provideData(ctx context.Context) error {
+	// A path gets its volume before the directory around it does. After an interruption, it would else count as a part of
+	// that directory.
+	volumes := slices.Clone(d.Plan.Volumes)
+	slices.SortStableFunc(volumes, func(a, b plan.Volume) int { return strings.Compare(b.Path, a.Path) })
+	for _, v := range volumes {
+		route := volumestatus.Path + "/" + url.PathEscape(v.Name)
+		query := "?" + url.Values{"stack": {d.stack.Name}, "node": {v.ChosenID}}.Encode()
+		var err error
+		switch {
+		case v.Upload != nil && v.Upload.IsNeeded:
+			err = d.upload(ctx, v, route+volumestatus.FilesSuffix+query)
+		case v.ChosenID != "":
+			err = d.withTimeout(ctx, func(ctx context.Context) error {
+				return d.send(ctx, http.MethodPost, route+"/use"+query, http.NoBody, new(volumestatus.UseResponse))
+			})
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", v.Title(), err)
+		}
+	}
+	return nil
+}
+
+// upload has no time limit of its own: the manager ends a transfer that stalls.
+func (d *Deployment) upload(ctx context.Context, v plan.Volume, route string) error {
+	if v.Upload.Count > 0 && (v.Upload.IsNew || v.Upload.Supplied != "") {
+		d.printf("Sending %s", v.Path)
+	}
+	reader, writer := io.Pipe()
+	var packing errgroup.Group
+	packing.Go(func() error {
+		err := v.Upload.Pack(writer, v.Upload.IsNew, v.Upload.Summary)
+		writer.CloseWithError(err)
+		return err
+	})
+	var answer volumestatus.FilesResponse
+	err := d.send(ctx, http.MethodPut, route, reader, &answer)
+	reader.CloseWithError(io.ErrClosedPipe)
+	if cause := packing.Wait(); cause != nil && !errors.Is(cause, io.ErrClosedPipe) {
+		return cause
+	}
+	if err == nil && v.Upload.IsNew && v.Upload.Seed != "" && !answer.Filled {
+		d.printf("Warning: %s was not filled from here, because it has data on %s", v.Title(), answer.Node)
+	}
+	if len(answer.Kept) > 0 {
+		d.printf("Warning: in %s, these keep what a service has written, which differs from the project: %s",
+			v.Path, strings.Join(answer.Kept, ", "))
+	}
+	return err
+}
+
+// reportNewData prints the homes that the plan could not name, such as those of the volumes that images declare.
+func (d *Deployment) reportNewData(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	now := plan.State{}
+	now.Skep = d.state.LikeCompose
+	if err := d.readVolumes(ctx, &now); err != nil {
+		d.printf("Warning: cannot list the new data: %v", err)
+	}
+	for _, v := range now.Data {
+		isOwn := slices.ContainsFunc(d.Plan.Services, func(s *plan.Service) bool { return slices.Contains(v.Services, s.Name) })
+		isAsPlanned := slices.ContainsFunc(d.Plan.Volumes, func(planned plan.Volume) bool {
+			return planned.Name == v.Name && (len(planned.Nodes) > 0 || slices.Contains(now.Volumes[v.Name].Nodes, planned.Planned))
+		})
+		if isOwn && v.Current != nil && !isAsPlanned {
+			d.printf("%s is on %s", now.Volumes[v.Name].Title(), v.Current.Node)
+		}
+	}
+}

@@ -1,0 +1,234 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// piece is a volume or a path that ties its users to one node.
+type piece struct {
+	Volume
+	users []*user
+	// home is the hostname of the node that has the data or must get it, or empty.
+	home string
+	// projectNode is set for a path of a project that is on a node.
+	projectNode string
+	isWritten   bool
+}
+
+// user is a service of the files, while its data is planned. Its spec is a copy, which gets labels and constraints.
+type user struct {
+	*stack.Service
+	old *swarm.Service // nil if it is created
+}
+
+// planData finds the stack's data, and writes into the wanted services what keeps them with it.
+func (p *planner) planData() {
+	want := *p.want
+	want.Services = nil
+	var users []*user
+	for _, s := range p.want.Services {
+		u := &user{Service: new(*s), old: p.existing(s.Spec.Name)}
+		u.Spec = clone(s.Spec)
+		users, want.Services = append(users, u), append(want.Services, u.Service)
+	}
+	p.want = &want
+	pieces := p.findVolumes(users)
+	if p.have.LikeCompose {
+		for _, u := range users {
+			p.addDataLabels(u)
+			p.warnOfLeftData(u)
+		}
+		pieces = append(pieces, p.findPaths(users)...)
+		for _, g := range groupsOf(pieces) {
+			p.settle(g)
+		}
+		for _, u := range users {
+			p.leaveToAdmin(u)
+		}
+	}
+	for _, d := range pieces {
+		d.Services = nil
+		for _, u := range d.users {
+			d.Services = append(d.Services, u.Spec.Name)
+		}
+		p.Volumes = append(p.Volumes, d.Volume)
+	}
+}
+
+// findVolumes returns the local volumes of the files, and the anonymous ones that the swarm keeps for their services.
+func (p *planner) findVolumes(users []*user) (pieces []*piece) {
+	for _, v := range p.want.Volumes {
+		if !v.Local {
+			continue
+		}
+		if !p.have.Skep && len(v.Services) > 1 && p.have.Nodes > 1 {
+			p.warn("volume %s is a directory of one node: %s share its data only if constraints keep them on that node",
+				v.Name, list(v.Services))
+		}
+		if p.have.Volumes == nil {
+			p.warn("volume %s: Docker's swarm mode starts a task on another node with an empty one", v.Name)
+			continue
+		}
+		d := p.newPiece(v.Name)
+		if v.External && len(d.Nodes) == 0 {
+			p.refuse("volume %s is external, but no node has it", v.Name)
+		}
+		if d.Upload = v.Upload; v.Upload != nil {
+			d.Path = v.Upload.Key.String()
+		}
+		for _, u := range users {
+			isBound := func(m localvolume.Mount) bool { return m.Name == v.Name && m.Bound }
+			if slices.ContainsFunc(p.mountsOf(u), isBound) && (u.waits() || v.Upload != nil) {
+				d.users = append(d.users, u)
+			}
+		}
+		pieces = append(pieces, d)
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.have.Volumes)) {
+		d := p.newPiece(name)
+		for _, u := range users {
+			if d.Target != "" && slices.Contains(d.Services, u.Spec.Name) && u.waits() {
+				d.users, pieces = []*user{u}, append(pieces, d)
+			}
+		}
+	}
+	return pieces
+}
+
+func (p *planner) newPiece(name string) *piece {
+	d := &piece{Volume: p.have.Volumes[name]}
+	if d.Name = name; len(d.Nodes) == 1 && d.State != localvolume.GivenUp {
+		d.home = d.Nodes[0]
+	}
+	return d
+}
+
+func (p *planner) storedService(spec swarm.ServiceSpec) *swarmv1.Service {
+	stored, _ := p.stored(spec) // planService reports the error
+	return &swarmv1.Service{Spec: stored}
+}
+
+func (p *planner) mountsOf(u *user) []localvolume.Mount {
+	s := p.storedService(u.Spec)
+	return localvolume.MountsOfSlot(s, localvolume.FirstSlot(s))
+}
+
+func (u *user) waits() bool {
+	return u.Spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave)
+}
+
+func (u *user) isGlobal() bool { return u.Spec.Mode.Global != nil || u.Spec.Mode.GlobalJob != nil }
+
+// oldMounts returns the mounts of the deployed service.
+func (u *user) oldMounts() []mount.Mount {
+	if u.old == nil || u.old.Spec.TaskTemplate.ContainerSpec == nil {
+		return nil
+	}
+	return u.old.Spec.TaskTemplate.ContainerSpec.Mounts
+}
+
+// had reports whether the deployed service mounts a volume or a path.
+func (u *user) had(source string) bool { return slices.ContainsFunc(u.oldMounts(), hasSource(source)) }
+
+func hasSource(source string) func(mount.Mount) bool {
+	return func(m mount.Mount) bool { return path.Clean(m.Source) == path.Clean(source) }
+}
+
+// addDataLabels gives the directories of a service a home, and keeps its replicas together. The files have priority.
+func (p *planner) addDataLabels(u *user) {
+	labels := u.Spec.Labels
+	for _, m := range p.mountsOf(u) {
+		if !m.Writes || !m.Bound || localvolume.IsOfSystem(m.Name) {
+			continue
+		}
+		if localvolume.IsDirectory(m.Name) {
+			labels[skeplabel.VolumePolicy] = cmp.Or(labels[skeplabel.VolumePolicy], string(skeplabel.VolumeWait))
+		}
+		if !m.Exclusive && u.waits() && !p.isSpread(u) {
+			labels[skeplabel.SharedData] = cmp.Or(labels[skeplabel.SharedData], "true")
+		}
+	}
+}
+
+// leaveToAdmin adds no label to a service of an earlier release that the user may not change. That would refuse a deploy
+// in which the service stays as it is.
+func (p *planner) leaveToAdmin(u *user) {
+	isEarlier := u.old != nil && u.old.Spec.Labels[skeplabel.Compose] == ""
+	if !isEarlier || p.have.User.IsAdmin() || p.checkSpec(u.old.Spec, p.facts()) == nil {
+		return
+	}
+	for _, label := range []string{skeplabel.Compose, skeplabel.VolumePolicy, skeplabel.SharedData, projectpath.Label} {
+		if u.old.Spec.Labels[label] == "" {
+			delete(u.Spec.Labels, label)
+		}
+	}
+	p.warn("service %s does not keep its directories and anonymous volumes until an admin deploys the stack", u.Spec.Name)
+}
+
+// isSpread reports whether the files ask for replicas on several nodes, or replicas have data of their own there already.
+func (p *planner) isSpread(u *user) bool {
+	placement := u.Spec.TaskTemplate.Placement
+	hasHostPort := slices.ContainsFunc(u.Spec.EndpointSpec.Ports, func(port swarm.PortConfig) bool {
+		return port.PublishMode == swarm.PortConfigPublishModeHost && port.PublishedPort != 0
+	})
+	if placement.MaxReplicas > 0 || len(placement.Preferences) > 0 || hasHostPort {
+		return true
+	}
+	if u.old == nil || u.old.Spec.Labels[skeplabel.SharedData] == "true" {
+		return false
+	}
+	return slices.ContainsFunc(p.mountsOf(u), func(m localvolume.Mount) bool {
+		return m.Writes && len(p.nodesThatRan(u, m.Name)) > 1
+	})
+}
+
+// nodesThatRan returns the nodes on which the replicas of a service have last run with a source, in the order of slots.
+func (p *planner) nodesThatRan(u *user, source string) (hostnames []string) {
+	last := map[int]swarm.Task{}
+	for _, t := range p.have.Tasks {
+		hasRun := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
+		isOwn := u.old != nil && t.ServiceID == u.old.ID && t.Spec.ContainerSpec != nil
+		isNewer := !t.CreatedAt.Before(last[t.Slot].CreatedAt)
+		if hasRun && isOwn && isNewer && slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, hasSource(source)) {
+			last[t.Slot] = t
+		}
+	}
+	for _, slot := range slices.Sorted(maps.Keys(last)) {
+		for _, n := range p.have.NodeList {
+			if n.ID == last[slot].NodeID {
+				hostnames = appendNew(hostnames, n.Description.Hostname)
+			}
+		}
+	}
+	return hostnames
+}
+
+// warnOfLeftData warns if a service gets other data at a path in its container.
+func (p *planner) warnOfLeftData(u *user) {
+	mounts := u.Spec.TaskTemplate.ContainerSpec.Mounts
+	for _, old := range u.oldMounts() {
+		isReplaced := slices.ContainsFunc(mounts, func(m mount.Mount) bool { return m.Target == old.Target })
+		if old.Source != "" && isReplaced && !slices.ContainsFunc(mounts, hasSource(old.Source)) {
+			p.warn("service %s no longer gets the files of %s in %s; they stay where they are",
+				u.Spec.Name, old.Source, old.Target)
+		}
+	}
+}
+
+// overlap reports whether two absolute paths are the same, or one is in the other.
+func overlap(a, b string) bool {
+	return strings.HasPrefix(a+"/", b+"/") || strings.HasPrefix(b+"/", a+"/")
+}

@@ -1,0 +1,161 @@
+package stack
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"runtime"
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+)
+
+// The limits of a directory that becomes configs.
+const (
+	maxFiles         = 100
+	maxDirectorySize = 4 << 20 // bytes
+)
+
+// A swarm refuses a config without data. So an empty file becomes a template without output, which Docker Engines
+// and all releases of skep expand.
+const (
+	emptyTemplate  = `{{""}}`
+	templateDriver = "golang"
+)
+
+// mountedFile is a file below the source of a bind mount.
+type mountedFile struct {
+	name string // relative to the source, with slashes; empty for the source itself
+	data []byte
+	mode os.FileMode
+}
+
+// isDataFile reports whether a file that is mounted writable looks like data, such as a database or a store of keys.
+// Many Compose files mount their configuration without :ro.
+func (m *pathMount) isDataFile() bool {
+	if m.wasCopy() || !m.user.hasPlaces() {
+		return m.info.Size() == 0
+	}
+	files, err := m.read()
+	isPrivate := m.info.Mode().Perm()&0o044 == 0
+	return err != nil || isPrivate || m.info.Size() == 0 || bytes.ContainsRune(files[0].data, 0)
+}
+
+// wasCopy reports whether the deployed service has configs in place of the mount.
+func (m *pathMount) wasCopy() bool {
+	c := m.user.deployed()
+	isFile := func(r *swarm.ConfigReference) bool { return r.File != nil && r.File.Name == m.Target }
+	isDirectory := func(o mount.Mount) bool { return o.Target == m.Target && o.Type == mount.TypeTmpfs && o.ReadOnly }
+	return slices.ContainsFunc(c.Configs, isFile) || slices.ContainsFunc(c.Mounts, isDirectory)
+}
+
+// tryCopy reads the source of a mount if it is to become configs, which tie a task to no node. That is so for small
+// files that the project only supplies. isPlaced is set if the path has a place that must not change.
+func (t *translator) tryCopy(m *pathMount, isPlaced bool) bool {
+	w := m.user
+	isShared := w.hasPlaces() && t.touchesData(m.key)
+	var err error
+	switch {
+	case isPlaced && !m.wasCopy():
+		return false
+	case m.info == nil && (m.wasCopy() || t.project.IsPasted && (m.ReadOnly && !isShared || !w.hasPlaces())):
+		w.refuse(m.key.String()+" does not exist here; deploy from a folder that has it", "volumes")
+		return true
+	case m.info == nil:
+		err = errors.New("it does not exist here")
+	case !m.ReadOnly && (!m.isFile() || m.isDataFile()):
+		err = errors.New("the task may write to it: add :ro to copy it, or use a named volume for data")
+	case isShared && !m.wasCopy() && (!m.isFile() || slices.Contains(t.written, m.key)):
+		return false
+	case projectpath.Home.Contains(m.key) && !w.hasPlaces():
+		return false
+	default:
+		m.copies, err = m.read()
+	}
+	switch {
+	case err != nil && !w.hasPlaces():
+		t.warn("service %s: each node has its own %s. It is not copied, because %v", w.Name, m.key, err)
+	case err != nil:
+	case isShared && m.isFile():
+		t.warn("service %s gets a read-only copy of %s, and does not see what others write there; "+
+			"to share the file, mount its directory", w.Name, m.key)
+	case isShared:
+		t.warn("service %s keeps its copy of %s, and does not see what others write there; "+
+			"to share it, first run docker service rm %s", w.Name, m.key, w.scoped(w.Name))
+	case !m.ReadOnly:
+		t.note("service %s gets a read-only copy of %s; to write to it, mount its directory", w.Name, m.key)
+	}
+	return err == nil
+}
+
+// read returns the file, or all files of the directory, if they fit into configs.
+func (m *pathMount) read() (files []mountedFile, err error) {
+	size := 0
+	err = fs.WalkDir(m.files, m.name, func(file string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		info, err := fs.Stat(m.files, file)
+		switch {
+		case err != nil:
+			return err
+		case !info.Mode().IsRegular():
+			return fmt.Errorf("%s is no regular file", entry.Name())
+		case info.Size() >= validate.MaxConfigSize:
+			return fmt.Errorf("%s has %d KiB or more", entry.Name(), validate.MaxConfigSize>>10)
+		}
+		if size += int(info.Size()); len(files) == maxFiles || size > maxDirectorySize {
+			return fmt.Errorf("it has more than %d files or %d MiB: put them into the image", maxFiles, maxDirectorySize>>20)
+		}
+		f := mountedFile{mode: 0o444}
+		// Windows has no executable bit. As with docker build, all files from there are executable.
+		if info.Mode()&0o100 != 0 || runtime.GOOS == "windows" {
+			f.mode = 0o555
+		}
+		f.name, _ = projectpath.Key(file).In(projectpath.Key(m.name))
+		f.data, err = fs.ReadFile(m.files, file)
+		files = append(files, f)
+		return err
+	})
+	return files, err
+}
+
+// addCopies gives the container the files of a mount as configs.
+func (w *workload) addCopies(m *pathMount) {
+	if !m.isFile() {
+		// Like the bind mount, this hides the image's files in that directory.
+		options := &mount.TmpfsOptions{Mode: 0o755}
+		w.addMount(mount.Mount{Type: mount.TypeTmpfs, Target: m.Target, ReadOnly: true, TmpfsOptions: options})
+	}
+	c := w.spec.TaskTemplate.ContainerSpec
+	for _, f := range m.copies {
+		target := path.Join(m.Target, f.name)
+		if w.hidesTarget(m.Target, target) {
+			continue
+		}
+		name := w.mountedName(target)
+		content := Content{Kind: Config, Name: name, Data: f.data, Labels: w.labels(nil)}
+		if len(f.data) == 0 {
+			content.Data, content.Templating = []byte(emptyTemplate), templateDriver
+		}
+		w.contents[string(Config)+" "+name] = content
+		file := &swarm.ConfigReferenceFileTarget{Name: target, UID: "0", GID: "0", Mode: f.mode}
+		c.Configs = append(c.Configs, &swarm.ConfigReference{ConfigName: name, File: file})
+	}
+}
+
+// mountedName returns the name of the config with a mounted file. It leaves room for a version in 64 characters.
+func (w *workload) mountedName(target string) string {
+	readable := regexp.MustCompile(`[^a-zA-Z0-9_.-]`).ReplaceAllString(w.spec.Name+"-"+path.Base(target), "_")
+	sum := sha256.Sum256([]byte(w.spec.Name + target))
+	return fmt.Sprintf("%.48s-%x", readable, sum[:4])
+}

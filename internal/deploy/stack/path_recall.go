@@ -1,0 +1,87 @@
+package stack
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// recall finds the places that earlier deploys have chosen: in the labels of the services, in the mounts of services from
+// before these labels, and in the data that a removed stack has left.
+func (t *translator) recall() {
+	if !t.target.LikeCompose {
+		return
+	}
+	for _, s := range sortedValues(t.target.Deployed) {
+		if err := t.before.Merge(s.Labels[projectpath.Label]); err != nil {
+			t.refuse(err.Error(), "services", strings.TrimPrefix(s.Name, t.scoped("")))
+		}
+	}
+	for _, m := range t.paths {
+		isLabeled := t.target.Deployed[t.scoped(m.user.Name)].Labels[projectpath.Label] != ""
+		for _, old := range m.user.deployed().Mounts {
+			if !isLabeled && old.Target == m.Target && m.key.MayBe(old.Source) {
+				t.before.Add(m.key, projectpath.Place{Source: old.Source})
+			}
+		}
+	}
+	for _, m := range t.paths {
+		for _, v := range t.target.Data {
+			_, isDeployed := t.target.Deployed[v.Owner]
+			isOrphan := v.Owner == t.scoped(m.user.Name) && !isDeployed && v.Current != nil
+			switch {
+			case v.State == localvolume.GivenUp:
+			case v.Name == projectpath.VolumeName(t.stack.Name, m.key):
+				t.before.Add(m.key, m.inOwnVolume(projectpath.Place{Source: v.Name, Written: v.Owner != "" || t.isWritten(m.key)}))
+			case isOrphan && !m.ReadOnly && t.isBestMatch(m, v.Name):
+				t.before.Add(m.key, projectpath.Place{Source: v.Name, Node: v.Current.Node.Hostname, Written: true})
+			}
+		}
+	}
+	t.followHomes()
+}
+
+// followHomes applies the user's word on directories. One that was given up gets a new place. If skep volume use has taken
+// all directories away from the project's node, the other paths go along.
+func (t *translator) followHomes() {
+	var homes []string
+	for _, v := range t.target.Data {
+		for key, place := range t.before.Places {
+			switch {
+			case place.Node == "" || place.Source != v.Name:
+			case v.State == localvolume.GivenUp:
+				delete(t.before.Places, key)
+			case v.Current != nil:
+				place.Node = v.Current.Node.Hostname
+				t.before.Places[key], homes = place, append(homes, place.Node)
+			}
+		}
+	}
+	root := t.before.Root
+	isRoot := func(n swarm.Node) bool { return n.Description.Hostname == root.Node }
+	switch {
+	case root == nil || root.Node == "" || slices.Contains(homes, root.Node):
+	case len(homes) > 0:
+		for key, place := range t.before.Places {
+			if place.Node == root.Node {
+				place.Node = homes[0]
+				t.before.Places[key] = place
+			}
+		}
+		root.Node = homes[0]
+	case !slices.ContainsFunc(t.target.NodeList, isRoot):
+		t.before.Root = nil
+	}
+}
+
+// isBestMatch reports whether a directory of a node may be the source of m, and of no mount with a longer path.
+func (t *translator) isBestMatch(m *pathMount, directory string) bool {
+	isLonger := func(o *pathMount) bool { return len(o.key) > len(m.key) && o.key.MayBe(directory) }
+	isAbsolute := func(v types.ServiceVolumeConfig) bool { return v.Source == directory && v.Target != m.Target }
+	return m.key.MayBe(directory) && !slices.ContainsFunc(t.paths, isLonger) && !slices.ContainsFunc(m.user.Volumes, isAbsolute)
+}

@@ -1,0 +1,132 @@
+package stack
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// FilesLabel, on a container, has a hash of the files that the project supplies to its volumes. New files so replace the
+// task.
+const FilesLabel = "skep-deploy.files"
+
+// Upload is what a deploy sends to the volume of a path.
+type Upload struct {
+	*projectpath.Files
+	projectpath.Summary
+	// Source is the path on this machine.
+	Source string
+	// IsNew is set if the swarm has no data for the volume, which then gets the seed too.
+	IsNew bool
+	// IsNeeded is false if there is nothing to send.
+	IsNeeded bool
+}
+
+// addFiles adds the volumes of the project's paths, with their files.
+func (t *translator) addFiles() {
+	for _, m := range t.paths {
+		place := t.layout.Places[m.key]
+		if m.isCopy || place.Source != projectpath.VolumeName(t.stack.Name, m.key) || t.volumes[place.Source].Upload != nil {
+			continue
+		}
+		u := &Upload{Files: t.filesOf(m), Source: m.Source}
+		u.IsNew = !slices.ContainsFunc(t.target.Data, func(v volumestatus.Volume) bool {
+			return v.Name == place.Source && v.State != localvolume.GivenUp && v.State != localvolume.New
+		})
+		var err error
+		if u.Summary, err = u.Scan(); err == nil && u.IsNew {
+			err = cmp.Or(u.Unreadable, m.checkSeed())
+		}
+		if err != nil {
+			m.user.refuse(fmt.Sprintf("%s cannot be copied into a volume: %v", m.key, err), "volumes")
+		}
+		if u.IsNew {
+			place.Seed = u.Seed
+		} else if u.Seed != "" && u.Seed != place.Seed {
+			t.warn("%s has new or changed files here, which are not sent: its volume is data, and was filled once. "+
+				"Files follow each deploy if Git tracks them, or if they were only ever mounted with :ro", m.key)
+		}
+		// A folder without any of the supplied files, as without Git, leaves those in the volume alone.
+		place.Supplied = cmp.Or(u.Supplied, place.Supplied)
+		u.IsNeeded = u.IsNew || u.Supplied != "" || (place.Supplied == "" && len(t.mountedIn(m.key)) > 0)
+		for key, part := range t.layout.Places {
+			if part.Source == place.Source {
+				part.Supplied, part.Seed = place.Supplied, place.Seed
+				t.layout.Places[key] = part
+			}
+		}
+		t.volumes[place.Source] = Volume{Name: place.Source, Local: true, Upload: u}
+	}
+}
+
+// checkSeed returns an error if a new volume cannot take the place of the mount's source.
+func (m *pathMount) checkSeed() error {
+	switch {
+	case m.info == nil && !mayCreate(m.Bind):
+		return errors.New("it does not exist, and create_host_path is false")
+	case m.isFile() && !m.info.Mode().IsRegular():
+		return errors.New("it is neither a file nor a directory")
+	}
+	return nil
+}
+
+// mountedIn returns the paths below a directory that have a place, and the directories that lead to them.
+func (t *translator) mountedIn(outer projectpath.Key) (keys []projectpath.Key) {
+	for key := range t.layout.Places {
+		for ; key != outer && outer.Contains(key); key = key.Join("..") {
+			keys = append(keys, key)
+		}
+	}
+	slices.SortFunc(keys, projectpath.Compare)
+	return slices.Compact(keys)
+}
+
+// filesOf returns the files for the volume of a mount.
+func (t *translator) filesOf(m *pathMount) *projectpath.Files {
+	f := &projectpath.Files{Key: m.key, FS: m.files, Name: m.name}
+	var mountPoints []projectpath.Key
+	for _, key := range t.mountedIn(m.key) {
+		rest, _ := key.In(m.key)
+		info, err := fs.FileInfo(nil), fs.ErrNotExist
+		if m.files != nil {
+			info, err = fs.Stat(m.files, path.Join(m.name, rest))
+		}
+		if err != nil {
+			f.Missing = append(f.Missing, key)
+		} else if info.IsDir() {
+			mountPoints = append(mountPoints, key)
+		}
+	}
+	f.IsSupplied = func(key projectpath.Key) bool {
+		return !t.isWritten(key) || t.target.Tracked[key] || slices.Contains(mountPoints, key)
+	}
+	f.IsApart = func(key projectpath.Key) bool {
+		place, hasPlace := t.layout.Places[key]
+		return key == ".git" || (hasPlace && place.Source != t.layout.Places[m.key].Source)
+	}
+	return f
+}
+
+// addPathVolume mounts the volume of a path. Like a bind mount, it does not get the files of the image.
+func (w *workload) addPathVolume(m mount.Mount, place projectpath.Place) {
+	m.Type = mount.TypeVolume
+	m.VolumeOptions = &mount.VolumeOptions{NoCopy: true, Subpath: place.Subpath, Labels: w.labels(nil)}
+	w.useVolume(Volume{Name: m.Source, Local: true, Upload: w.volumes[m.Source].Upload})
+	w.addMount(m)
+	if w.volumes[m.Source].Upload == nil && place.Supplied != "" {
+		w.warn("volume %s no longer follows the project, because no service mounts the path that it was made for", m.Source)
+	}
+	if labels := w.spec.TaskTemplate.ContainerSpec.Labels; place.Supplied != "" {
+		labels[FilesLabel] = fmt.Sprintf("%.8x", sha256.Sum256([]byte(labels[FilesLabel]+place.Supplied)))
+	}
+}
