@@ -93,7 +93,7 @@ func (s *swarm) testService(t *testing.T) {
 func (s *swarm) testDeploy(t *testing.T) {
 	ci := s.deployer
 	s.docker(t, "service rm shop_agent shop_plain shop_demoted shop_idle shop_last bank_db")
-	changed := writeProject(t, `"1"`, `"2"`, "first-", "second-")
+	changed := writeProject(t, `"1"`, `"2"`, "first-", "second-", "/anonymous,", `/anonymous, ".:/project",`)
 	if _, err := ci.Skep("deploy", "--dry-run", "-f", changed, "shop"); err == nil ||
 		!strings.Contains(err.Error(), "exit status 2") || !strings.Contains(err.Error(), "VERSION") {
 		t.Errorf("got %v, want a plan with changes", err)
@@ -102,6 +102,7 @@ func (s *swarm) testDeploy(t *testing.T) {
 	must(t, err)
 	const show = " /bin/tiny cat /conf /run/secrets/key /data/upload"
 	ci.run(t, "exec "+s.container(t, "shop_web")+show, "second-confsecond-keyuploaded")
+	ci.run(t, "exec "+s.container(t, "shop_web")+" /bin/tiny cat /project/conf", "second-conf")
 	_, err = ci.Skep("deploy", "--dry-run", "-f", changed, "shop")
 	must(t, err)
 

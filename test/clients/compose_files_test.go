@@ -174,7 +174,7 @@ func (c container) fields(t *testing.T, root string) map[string]any {
 }
 
 // anonymous matches the name of an anonymous volume.
-var anonymous = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var anonymous = regexp.MustCompile(`^([0-9a-f]{64}|.+\.1-[0-9a-f]{10})$`)
 
 // mounts describes each mount by its target, whether it is in Binds, Mounts or Tmpfs. Files of the project have no
 // source, because skep mounts copies of them.

@@ -243,6 +243,8 @@ func TestNew_restartsAServiceForTheFilesThatTheProjectSupplies(t *testing.T) {
 	m.write("site/page", "new")
 	m.write("src/main.py", "2")
 	m.want(file, "shop_a: restarts", "shop_b: restarts", "!WARNING").apply("n1")
+	m.Tracked["site/page"] = true
+	m.want(mounting("./site:/site"), "refused", "would lose the files")
 	m.Tracked = nil
 	m.want(file, "!update", "WARNING ./src has new or changed files")
 }

@@ -62,7 +62,7 @@ func (w *workload) addVolume(m mount.Mount, given *types.ServiceVolumeVolume) {
 	if given.Subpath != "" {
 		w.needsAPI(45, "volumes", "volume", "subpath")
 	}
-	if m.Source == "" && w.spec.Labels[skeplabel.Compose] != "true" {
+	if m.Source == "" && (w.spec.Labels[skeplabel.Compose] != "true" || IsJob(w.spec)) {
 		w.warn("service %s: each new task starts with an empty %s; to keep its data, name the volume", w.Name, m.Target)
 	}
 	if m.Source != "" {

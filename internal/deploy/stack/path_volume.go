@@ -50,9 +50,14 @@ func (t *translator) addFiles() {
 		if err != nil {
 			m.user.refuse(fmt.Sprintf("%s cannot be copied into a volume: %v", m.key, err), "volumes")
 		}
-		if u.IsNew {
+		switch {
+		case u.IsNew:
 			place.Seed = u.Seed
-		} else if u.Seed != "" && u.Seed != place.Seed {
+		case u.Seed == "", u.Seed == place.Seed:
+		case u.Supplied != "" && place.Written && !t.before.Places[m.key].Written:
+			m.user.refuse(m.key.String()+" was read-only so far, and its volume would lose the files that Git does not track; "+
+				"give the directory another name", "volumes")
+		default:
 			t.warn("%s has new or changed files here, which are not sent: its volume is data, and was filled once. "+
 				"Files follow each deploy if Git tracks them, or if they were only ever mounted with :ro", m.key)
 		}

@@ -75,6 +75,7 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 	if localvolume.StartsFirst(s) {
 		volume, bind := localvolume.UnsharedVolume(s), writableBind(s)
 		switch {
+		case volume != "" && len(s.GetAnonymousVolumes()) > 0: // skep deploy chose the order before it knew of them
 		case volume != "":
 			all = append(all, fmt.Sprintf("start-first does not apply to this service: its old task is stopped first, "+
 				"so that two tasks never write to the volume %s", volume))
