@@ -84,6 +84,7 @@ func TestUI(t *testing.T) {
 			return running.length === 4 && running.every(r => r.includes('n1'));
 		})()`)
 	})
+	step("deploy a folder", func(t *testing.T) { deployFolder(t, b) })
 }
 
 // TestUI_dockerSwarm uses a swarm of Docker Engines, whose API reaches the containers of one machine.

@@ -2,9 +2,12 @@ package composefile
 
 import (
 	"cmp"
+	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
 )
 
 // Files returns a file system with a file or directory of the project, and its name there. source is a path of the
@@ -12,11 +15,52 @@ import (
 // keeps "./data" and "~/x". The error is [fs.ErrNotExist] if the project has nothing at that path.
 func (p *Project) Files(source string) (fsys fs.FS, name string, err error) {
 	if p.IsPasted {
-		return nil, "", &fs.PathError{Op: "open", Path: source, Err: fs.ErrNotExist}
+		name, err = p.findUploaded(source)
+		return p.folder, name, err
 	}
 	if source, err = filepath.EvalSymlinks(source); err != nil {
 		return nil, "", err
 	}
 	_, name = filepath.Split(source)
 	return os.DirFS(filepath.Dir(source)), cmp.Or(name, "."), nil
+}
+
+// Open opens a file that the project names.
+func (p *Project) Open(source string) (fs.File, error) {
+	if !p.IsPasted {
+		return os.Open(source)
+	}
+	name, err := p.findUploaded(source)
+	if err != nil {
+		return nil, err
+	}
+	return p.folder.Open(name)
+}
+
+// findUploaded returns the name of a path in the folder, and charges its size.
+func (p *Project) findUploaded(source string) (name string, err error) {
+	name = path.Clean(source)
+	if p.folder[name] == nil {
+		return "", notUploadedError(source)
+	}
+	size := 0
+	for other, file := range p.folder {
+		if name == "." || strings.HasPrefix(other+"/", name+"/") {
+			size += valueSize + len(file.Data)
+		}
+	}
+	return name, p.charge(size)
+}
+
+func notUploadedError(source string) error {
+	return fmt.Errorf("%s: %w in the form; choose a folder that has it", source, fs.ErrNotExist)
+}
+
+// charge counts bytes that are read or expanded. It fails when a pasted project has used too many.
+func (p *Project) charge(size int) error {
+	const limit = 4 * MaxFolderSize
+	if p.used += int64(size); p.IsPasted && p.used > limit {
+		return fmt.Errorf("the files and variables have more than %d MiB when each use is counted", limit>>20)
+	}
+	return nil
 }

@@ -7,11 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"testing/fstest"
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
@@ -37,14 +36,19 @@ type Project struct {
 	IsPasted bool
 	// Unset has the variables that a pasted project uses without a value or a default.
 	Unset []string
+	// IsRenamed is set if [Options] has another name than the project would have without it.
+	IsRenamed bool
 	// model has the merged files, with paths as they were written.
 	model     map[string]any
 	documents []document
+	folder    fstest.MapFS // all files of a pasted project
+	used      int64        // see charge
 }
 
 // Load reads a project. Its error names all refused keys.
 func Load(ctx context.Context, o Options) (*Project, error) {
-	found, err := discover(o)
+	p := &Project{}
+	found, err := p.discover(o)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +56,6 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Project{}
 	details := types.ConfigDetails{WorkingDir: dir, Environment: found.Environment}
 	for _, path := range found.ConfigPaths {
 		content, err := p.scan(path, dir, o.Stdin)
@@ -65,18 +68,17 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	if len(profiles) == 0 {
 		profiles = strings.Split(strings.ReplaceAll(found.Environment[consts.ComposeProfiles], " ", ""), ",")
 	}
+	p.IsRenamed = o.Name != "" && o.Name != p.ownName(found.Environment, filepath.Base(dir))
 	common := func(l *loader.Options) {
 		name := cmp.Or(o.Name, found.Environment[consts.ComposeProjectName])
 		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(dir))), name != "")
 		l.Profiles = profiles
+		l.SkipResolveEnvironment, l.SkipResolveLabels = true, true
 	}
 	unresolved := func(l *loader.Options) { l.ResolvePaths = false }
 	if p.model, err = loader.LoadModelWithContext(ctx, details, common, unresolved); err != nil {
 		// The library has no type for this error, and its words are those of JSON Schema.
 		return nil, errors.New(strings.Replace(err.Error(), " false schema", " is no key of Compose files", 1))
-	}
-	if err := p.checkEnvFiles(dir); err != nil {
-		return nil, err
 	}
 	if err := p.checkDependencies(profiles); err != nil {
 		return nil, err
@@ -85,17 +87,17 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 		return nil, err
 	}
 	p.ComposeFiles = found.ConfigPaths
-	return p, p.checkKeys()
+	return p, errors.Join(p.checkKeys(), p.eachContainer(p.resolveFiles))
 }
 
 // discover finds the files and the variables of a project.
-func discover(o Options) (*cli.ProjectOptions, error) {
+func (p *Project) discover(o Options) (*cli.ProjectOptions, error) {
 	// As in Compose, .env of the current directory may name the files, and that of the project is read afterwards.
 	found, err := cli.NewProjectOptions(o.Files,
 		cli.WithWorkingDirectory(o.Directory), cli.WithEnv(o.Environ),
-		cli.WithEnvFiles(o.EnvFiles...), readEnvFiles,
+		cli.WithEnvFiles(o.EnvFiles...), p.readDotEnv,
 		cli.WithConfigFileEnv, cli.WithDefaultConfigPath,
-		cli.WithEnvFiles(o.EnvFiles...), readEnvFiles)
+		cli.WithEnvFiles(o.EnvFiles...), p.readDotEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -103,42 +105,6 @@ func discover(o Options) (*cli.ProjectOptions, error) {
 		return nil, errors.New("there is no compose.yaml in this directory or above it: name a file with -f")
 	}
 	return found, nil
-}
-
-func readEnvFiles(o *cli.ProjectOptions) error {
-	for _, path := range o.EnvFiles {
-		if err := checkEnvFile(path); err != nil {
-			return err
-		}
-	}
-	return cli.WithDotEnv(o)
-}
-
-// checkEnvFiles checks the env_file and label_file of all services and jobs.
-func (p *Project) checkEnvFiles(dir string) error {
-	for _, section := range []string{"services", "jobs"} {
-		for _, name := range slices.Sorted(maps.Keys(asMap(p.model[section]))) {
-			workload := asMap(p.model[section])[name]
-			for _, entry := range append(asList(asMap(workload)["env_file"]), asList(asMap(workload)["label_file"])...) {
-				if err := checkEnvFile(absolute(dir, pathOf(entry, "path"))); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// checkEnvFile refuses a file that is too large or in UTF-16. The loader reports a missing one.
-func checkEnvFile(path string) error {
-	content, err := readFile(path)
-	switch {
-	case errors.Is(err, errTooLarge):
-		return err
-	case err == nil && isUTF16(content):
-		return fmt.Errorf("%s is saved as UTF-16: save it as UTF-8", path)
-	}
-	return nil
 }
 
 // Has reports whether the files set the key at a path, such as services, web, dns.
@@ -171,7 +137,7 @@ func (p *Project) Refusal(reason string, path ...string) error {
 		where += ": " + strings.Join(path[2:], ".")
 	}
 	if p.IsPasted {
-		return fmt.Errorf("line %d: %s: %s", p.lineOf(path), where, reason)
+		return fmt.Errorf("%s: %s: %s", p.lineOf(path), where, reason)
 	}
 	return fmt.Errorf("%s: %s: %s", relative(p.fileWith(path)), where, reason)
 }

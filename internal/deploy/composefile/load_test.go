@@ -3,10 +3,12 @@ package composefile_test
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/schema"
 	"golang.org/x/text/encoding/unicode"
 
@@ -112,11 +114,48 @@ func TestLoad_readsFilesAsWindowsSavesThem(t *testing.T) {
 	}
 }
 
-func TestLoad_namesUTF16InFilesWithVariables(t *testing.T) {
-	for _, name := range []string{".env", "web.env"} {
-		given := files{"compose.yaml": "services: {web: {image: a, env_file: web.env}}", "web.env": ""}
-		given[name] = utf16(t, "A=1\r\n")
-		wantError(t, given, name+" is saved as UTF-16")
+func TestLoad_readsVariablesInEachFormOrNamesTheCause(t *testing.T) {
+	const compose = "services: {web: {image: $B, env_file: web.env}}\n" +
+		"jobs: {job: {image: a, env_file: web.env, triggers: {manual: true}}}"
+	for _, text := range []string{"# a\rA=x\rB=${A}y\r", utf16(t, "A=x\r\nB=${A}y\r\n")} {
+		p, err := composetest.Load(t, files{"compose.yaml": compose, ".env": text, "web.env": text})
+		if err != nil {
+			t.Fatal(err)
+		}
+		web, job := p.Services["web"], p.Jobs["job"]
+		if web.Image != "xy" || web.Environment.ToMapping()["B"] != "xy" || job.Environment.ToMapping()["B"] != "xy" {
+			t.Errorf("%q gives %v and %v", text, web, job)
+		}
+		included := files{"compose.yaml": "include: [sub/a.yaml]", "sub/a.yaml": compose, "sub/.env": text}
+		wantError(t, included, ".env is saved as UTF-16, or has lines that end with CR alone")
+	}
+	for _, text := range []string{"A=1\nC=2\rB=3\n", "B\x00=\x001\x00"} {
+		wantError(t, files{"compose.yaml": compose, ".env": text}, "save it as UTF-8, with LF")
+	}
+}
+
+// Another result would restart the services that earlier releases have deployed.
+func TestLoad_resolvesFilesWithVariablesAsComposeGoDoes(t *testing.T) {
+	p, err := composetest.Load(t, files{
+		"compose.yaml": "services: {web: {image: a, environment: [OWN=own, TOP, NONE], labels: [A=own], " +
+			"env_file: [a, {path: none, required: false}, b], label_file: [a, b]}}",
+		".env": "TOP=top\nOTHER=other",
+		"a":    "A=1\r\nOWN=a\r\nTOP=a\r\nNONE=a\r\nOTHER\r\nLINES='1\r\n2'\r\n",
+		"b":    "B=$A\nA=2\nC=$A $OWN $TOP $NONE",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	options, err := cli.NewProjectOptions(p.ComposeFiles, cli.WithName("shop"), cli.WithEnvFiles(), cli.WithDotEnv)
+	if err != nil {
+		t.Fatal(err)
+	}
+	theirs, err := options.LoadProject(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := p.Services["web"], theirs.Services["web"]; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v, want %v, %v", got.Environment.ToMapping(), got.Labels, want.Environment.ToMapping(), want.Labels)
 	}
 }
 

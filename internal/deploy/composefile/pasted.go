@@ -16,7 +16,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/consts"
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
@@ -30,14 +29,15 @@ const MaxPastedSize = 512 << 10
 // pastedName is the name of a pasted file for compose-go, which never opens it.
 const pastedName = "compose.yaml"
 
-// ErrNoFiles is the error of each attempt to read a file for a pasted project.
-var ErrNoFiles = errors.New("a pasted Compose file cannot read other files")
+// ErrNoFiles is the error for the keys that need a project on a disk.
+var ErrNoFiles = errors.New("the form cannot read files for this")
 
 // Pasted is a project that someone else than the user of this process may have written.
 type Pasted struct {
 	Name      string // of the stack; "" for the name in the file
-	Compose   string
-	Variables string // in the form of .env
+	Compose   string // replaces the Compose files of Folder
+	Variables string // in the form of .env; they follow those of Folder
+	Folder    Folder // may be empty
 }
 
 // ReadText returns an uploaded file in UTF-8, with \n at the end of its lines.
@@ -55,7 +55,7 @@ func ReadText(r io.Reader) (string, error) {
 // LoadPasted reads a project without any access to this machine's files and environment. Its errors name lines.
 //
 // Three mechanisms ensure that. compose-go gets no text, only trees with allowed keys. It runs without the steps
-// that open files. And the methods through which other packages read for the project return [ErrNoFiles].
+// that open files. And the methods through which other packages read for the project see only its [Folder].
 //
 // compose-go writes warnings with parts of the text to the standard logger of logrus. The caller should discard them.
 func LoadPasted(ctx context.Context, pasted Pasted) (p *Project, err error) {
@@ -64,17 +64,23 @@ func LoadPasted(ctx context.Context, pasted Pasted) (p *Project, err error) {
 			p, err = nil, errors.New("the Compose file has a value of the wrong type")
 		}
 	}()
-	variables, err := parseVariables(pasted.Variables)
-	if err != nil {
+	p = &Project{IsPasted: true}
+	if p.folder, err = pasted.Folder.fileSystem(pasted.Variables); err != nil {
+		return nil, err
+	}
+	variables := types.Mapping{}
+	if err := p.readVariables(".env", "", variables, nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("variables: %w", err)
 	}
-	p = &Project{IsPasted: true}
-	if err := p.parsePasted(pasted.Compose, variables); err != nil {
+	if err := p.parsePasted(pasted, variables); err != nil {
 		return nil, err
 	}
-	name, err := p.pastedStack(pasted.Name, variables)
-	if err != nil {
-		return nil, err
+	name := cmp.Or(pasted.Name, p.ownName(variables, pasted.Folder.Name))
+	switch {
+	case name == "":
+		return nil, errors.New("the stack needs a name")
+	case name != loader.NormalizeProjectName(name):
+		return nil, errors.New("the name of a stack has only a-z, 0-9, - and _, and begins with a letter or digit")
 	}
 	details := types.ConfigDetails{Environment: variables}
 	for _, d := range p.documents {
@@ -95,24 +101,15 @@ func LoadPasted(ctx context.Context, pasted Pasted) (p *Project, err error) {
 	if err := p.checkDependencies(profiles); err != nil {
 		return nil, err
 	}
-	if p.Project, err = loader.LoadWithContext(ctx, details, isolated); err != nil {
+	if _, err := p.resolvePaths(p.model, nil); err != nil {
+		return nil, err
+	}
+	options := loader.ToOptions(&details, []func(*loader.Options){isolated})
+	if p.Project, err = loader.ModelToProject(p.model, options, details); err != nil {
 		return nil, p.withLines(err)
 	}
-	for _, service := range p.Services {
-		for _, job := range service.PreStart {
-			job.Environment.Resolve(variables.Resolve) // compose-go does that in a step that opens files
-		}
-	}
 	p.findUnset()
-	return p, p.checkKeys()
-}
-
-// Open opens a file that the project names.
-func (p *Project) Open(path string) (*os.File, error) {
-	if p.IsPasted {
-		return nil, ErrNoFiles
-	}
-	return os.Open(path)
+	return p, errors.Join(p.checkKeys(), p.eachContainer(p.resolveFiles))
 }
 
 // Stat describes a file that the project names.
@@ -134,45 +131,14 @@ func substitute(text string, lookup template.Mapping) (string, error) {
 	return template.SubstituteWithOptions(text, lookup, template.WithoutLogging)
 }
 
-// parseVariables parses the text of a .env file. Its variables may use each other, up to a total size.
-func parseVariables(text string) (types.Mapping, error) {
-	text, err := ReadText(strings.NewReader(text))
-	if err != nil {
-		return nil, err
-	}
-	variables := types.Mapping{}
-	budget := MaxPastedSize
-	lookup := func(name string) (string, bool) {
-		value, ok := variables[name]
-		if budget -= len(value); budget < 0 {
-			return "", true
-		}
-		return value, ok
-	}
-	if err := dotenv.ParseWithFormat(strings.NewReader(text), ".env", variables, lookup, ""); err != nil {
-		return nil, errors.New(strings.TrimPrefix(err.Error(), "failed to read .env: "))
-	}
-	if budget < 0 {
-		return nil, fmt.Errorf("larger than %d KiB when they are expanded", MaxPastedSize>>10)
-	}
-	return variables, nil
-}
-
-// pastedStack returns the name of the stack.
-func (p *Project) pastedStack(given string, variables types.Mapping) (string, error) {
+// ownName returns the name that the project has unless the user gives one. directory is the name of its directory.
+func (p *Project) ownName(variables types.Mapping, directory string) string {
 	inFile := ""
 	for _, d := range p.documents {
 		inFile = cmp.Or(pathOf(asMap(d.tree)["name"], ""), inFile)
 	}
 	inFile, _ = substitute(inFile, variables.Resolve) // the loader reports the error
-	name := cmp.Or(given, variables[consts.ComposeProjectName], loader.NormalizeProjectName(inFile))
-	switch {
-	case name == "":
-		return "", errors.New("the stack needs a name")
-	case name != loader.NormalizeProjectName(name):
-		return "", errors.New("the name of a stack has only a-z, 0-9, - and _, and begins with a letter or digit")
-	}
-	return name, nil
+	return cmp.Or(variables[consts.ComposeProjectName], loader.NormalizeProjectName(cmp.Or(inFile, directory)))
 }
 
 func (p *Project) findUnset() {
@@ -194,7 +160,7 @@ func (p *Project) withLines(err error) error {
 	var all []error
 	for text := range strings.SplitSeq(words.Replace(err.Error()), "\n") {
 		if path := key.FindString(text); path != "" {
-			text = fmt.Sprintf("line %d: %s", p.lineOf(strings.Split(path, ".")), text)
+			text = fmt.Sprintf("%s: %s", p.lineOf(strings.Split(path, ".")), text)
 		}
 		all = append(all, errors.New(text))
 	}

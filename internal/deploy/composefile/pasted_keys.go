@@ -16,7 +16,7 @@ import (
 
 // The limits of a pasted file, with its aliases, variables and extends expanded.
 const (
-	maxPastedDocuments = 10
+	maxPastedDocuments = 20
 	maxPastedServices  = 200
 	maxPastedPorts     = 5000
 	maxExpandedSize    = 16 << 20 // bytes
@@ -28,28 +28,19 @@ const (
 // The keys that a pasted file may have, apart from extensions. A new key of Compose is refused until it is here.
 const (
 	pastedTopKeys     = "name version services jobs networks volumes secrets configs"
-	pastedContentKeys = "name environment content labels template_driver external driver driver_opts"
+	pastedContentKeys = "name file environment content labels template_driver external driver driver_opts"
 	pastedServiceKeys = "attach blkio_config cap_add cap_drop cgroup cgroup_parent command configs container_name " +
 		"cpu_shares cpus cpuset depends_on deploy develop device_cgroup_rules devices dns dns_opt dns_search " +
 		"entrypoint environment expose extends extra_hosts gpus group_add healthcheck hostname image init ipc " +
 		"isolation labels links logging mem_limit mem_reservation mem_swappiness memswap_limit network_mode networks " +
 		"oom_score_adj per_replica pid pids_limit platform ports pre_start privileged profiles pull_policy read_only " +
 		"restart runtime scale secrets security_opt shm_size stdin_open stop_grace_period stop_signal storage_opt " +
-		"sysctls tmpfs triggers tty ulimits use_api_socket user userns_mode uts volumes working_dir"
+		"sysctls tmpfs triggers tty ulimits use_api_socket user userns_mode uts volumes working_dir " +
+		"build env_file label_file pull_refresh_after"
 )
 
 // whyNotPasted returns why a pasted file may not have a key.
 func whyNotPasted(key string) string {
-	instead := map[string]string{
-		"include":    "paste their services too",
-		"env_file":   "use environment, with values from the variables",
-		"label_file": "use labels",
-		"file":       "use environment with one of the variables, or content for a config",
-		"build":      "push the image to a registry, and name it in image",
-	}
-	if advice, ok := instead[key]; ok {
-		return ErrNoFiles.Error() + "; " + advice
-	}
 	for _, row := range refusals() {
 		if slices.Contains(strings.Fields(row.Keys), key) {
 			return row.Text
@@ -58,21 +49,40 @@ func whyNotPasted(key string) string {
 	return "Compose files have no such key here"
 }
 
-// parsePasted records the documents of a text, and checks their keys and limits.
-func (p *Project) parsePasted(text string, variables types.Mapping) error {
+// parsePasted records the documents of a project, and checks their keys and limits.
+func (p *Project) parsePasted(pasted Pasted, variables types.Mapping) (err error) {
+	c := &pastedCheck{project: p, variables: variables, values: MaxValues}
+	if strings.TrimSpace(pasted.Compose) == "" && len(pasted.Folder.Files) > 0 {
+		err = c.parseFolder()
+	} else {
+		err = c.parse(document{dir: "."}, pasted.Compose)
+	}
+	if err != nil {
+		return err
+	}
+	if len(p.documents) == 0 {
+		return errors.New("the Compose file is empty")
+	}
+	for _, d := range p.documents {
+		c.document(asMap(d.tree))
+	}
+	return c.result()
+}
+
+// parse records the documents of a text, with the path and directory of d.
+func (c *pastedCheck) parse(d document, text string) error {
 	text, err := ReadText(strings.NewReader(text))
 	if err != nil {
 		return fmt.Errorf("the Compose file: %w", err)
 	}
-	budget := MaxValues
 	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
 		root := &yaml.Node{}
 		if err := decoder.Decode(root); errors.Is(err, io.EOF) {
-			break
+			return nil
 		} else if err != nil {
 			return errors.Join(err, pastingMistake(text))
 		}
-		if !fits(root, &budget) {
+		if !fits(root, &c.values) {
 			return fmt.Errorf("the file has more than %d keys and values when its aliases are expanded", MaxValues)
 		}
 		tree, err := decodePasted(root)
@@ -83,19 +93,16 @@ func (p *Project) parsePasted(text string, variables types.Mapping) error {
 			continue
 		case asMap(tree) == nil:
 			return fmt.Errorf("line %d: a Compose file begins with a key, such as services", root.Line)
-		case len(p.documents) == maxPastedDocuments:
-			return fmt.Errorf("the file has more than %d documents", maxPastedDocuments)
 		}
-		p.documents = append(p.documents, document{path: pastedName, tree: tree, root: root})
+		d.tree, d.root = tree, root
+		if err := c.parseIncludes(d); err != nil {
+			return err
+		}
+		if len(c.project.documents) == maxPastedDocuments {
+			return fmt.Errorf("the project has more than %d Compose files and documents", maxPastedDocuments)
+		}
+		c.project.documents = append(c.project.documents, d)
 	}
-	if len(p.documents) == 0 {
-		return errors.New("the Compose file is empty")
-	}
-	c := &pastedCheck{project: p, variables: variables}
-	for _, d := range p.documents {
-		c.document(asMap(d.tree))
-	}
-	return c.result()
 }
 
 // pastingMistake returns the first line with something that breaks YAML and is easy to overlook, or nil.
@@ -170,6 +177,8 @@ type pastedCheck struct {
 	variables                      types.Mapping
 	refusals                       []error
 	size, services, extends, ports int
+	values                         int      // that the files may still have
+	files                          []string // that were parsed
 }
 
 func (c *pastedCheck) result() error {
@@ -213,7 +222,7 @@ func (c *pastedCheck) service(service map[string]any, path ...string) {
 		c.extends++
 	}
 	if _, hasFile := asMap(service["extends"])["file"]; hasFile {
-		c.refuse(ErrNoFiles.Error()+"; paste that service too", slices.Concat(path, []string{"extends", "file"}))
+		c.refuse(ErrNoFiles.Error()+"; use skep deploy", slices.Concat(path, []string{"extends", "file"}))
 	}
 	for _, entry := range asList(service["ports"]) {
 		text, _ := substitute(pathOf(entry, ""), c.variables.Resolve) // the loader reports the error
@@ -276,15 +285,15 @@ func (c *pastedCheck) measure(tree any) {
 	}
 }
 
-// lineOf returns the line of the longest part of a path in a pasted file.
-func (p *Project) lineOf(path []string) int {
-	line, longest := 1, 0
+// lineOf returns the line with the longest part of a path in a pasted project, after the name of an uploaded file.
+func (p *Project) lineOf(path []string) string {
+	file, line, longest := "", 1, 0
 	for _, d := range p.documents {
 		if at, n := locate(d.root, path); n > 0 && n >= longest {
-			line, longest = at, n
+			file, line, longest = d.path, at, n
 		}
 	}
-	return line
+	return strings.TrimPrefix(fmt.Sprintf("%s: line %d", file, line), ": ")
 }
 
 // locate returns how many keys of a path a node has, and the line of the last one.

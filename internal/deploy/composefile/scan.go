@@ -29,6 +29,7 @@ type document struct {
 	path string
 	tree any
 	root *yaml.Node // only of a pasted file
+	dir  string     // to which the paths of a pasted file are relative
 }
 
 // scan checks the limits of a file and of those that it includes or extends, and records their documents. It
@@ -51,6 +52,9 @@ func (p *Project) scan(path, dir string, stdin io.Reader) (content []byte, err e
 	}
 	for _, tree := range trees {
 		p.documents = append(p.documents, document{path: path, tree: tree})
+		if err := checkIncludedVariables(tree, dir); err != nil {
+			return nil, err
+		}
 	}
 	for _, other := range references(trees) {
 		other = absolute(dir, other)
@@ -83,10 +87,6 @@ func readAll(path string, r io.Reader) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", relative(path), errTooLarge)
 	}
 	return content, err
-}
-
-func isUTF16(content []byte) bool {
-	return bytes.HasPrefix(content, []byte{0xff, 0xfe}) || bytes.HasPrefix(content, []byte{0xfe, 0xff})
 }
 
 // parse returns the documents of a file.
@@ -125,16 +125,22 @@ func fits(node *yaml.Node, budget *int) bool {
 func references(trees []any) (paths []string) {
 	for _, tree := range trees {
 		for _, entry := range asList(asMap(tree)["include"]) {
-			if long := asMap(entry); long != nil {
-				entry = long["path"]
-			}
-			for _, path := range asList(entry) {
-				paths = append(paths, pathOf(path, ""))
-			}
+			paths = append(paths, includedPaths(entry)...)
 		}
 		for _, service := range asMap(asMap(tree)["services"]) {
 			paths = append(paths, pathOf(asMap(asMap(service)["extends"])["file"], ""))
 		}
 	}
 	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
+}
+
+// includedPaths returns the files of an entry of include.
+func includedPaths(entry any) (paths []string) {
+	if long := asMap(entry); long != nil {
+		entry = long["path"]
+	}
+	for _, path := range asList(entry) {
+		paths = append(paths, pathOf(path, ""))
+	}
+	return paths
 }

@@ -56,18 +56,18 @@ func paste(tb testing.TB, compose, variables string) string {
 
 // attempts returns files that would read something, with a part of the expected result.
 func attempts() [][2]string {
-	const noFiles = ": a pasted Compose file cannot read other files"
+	const noFiles, needsDisk = ": vars: file does not exist in the form", ": the form cannot read files"
 	return [][2]string{
 		{web + "    env_file: vars", "line 4: service web: env_file" + noFiles},
-		{web + "    env_file: [{path: vars, required: false}]", "line 4: service web: env_file" + noFiles},
+		{web + "    env_file: [{path: vars, required: false}]", `"Name":"shop_web"`},
 		{web + "    label_file: vars", "line 4: service web: label_file" + noFiles},
-		{web + "    build: .", "line 4: service web: build" + noFiles},
-		{web + "    extends: {file: other.yaml, service: base}", "line 4: service web: extends.file" + noFiles},
+		{web + "    build: .", "line 4: service web: build" + needsDisk},
+		{web + "    extends: {file: other.yaml, service: base}", "line 4: service web: extends.file" + needsDisk},
 		{web + "    pre_start: [{command: x, env_file: vars}]", "pre_start.env_file" + noFiles},
-		{web + "    secrets: [s]\nsecrets:\n  s: {file: vars}", "line 6: secret s: file" + noFiles},
-		{web + "    configs: [c]\nconfigs:\n  c: {file: '${NONE:-vars}'}", "line 6: config c: file" + noFiles},
-		{web + "include: [other.yaml]", "line 4: include" + noFiles},
-		{web + "jobs:\n  j: {image: j, env_file: vars}", "line 5: job j: env_file" + noFiles},
+		{web + "    secrets: [s]\nsecrets:\n  s: {file: vars}", "line 6: secret s" + noFiles},
+		{web + "    configs: [c]\nconfigs:\n  c: {file: '${NONE:-vars}'}", "line 6: config c" + noFiles},
+		{web + "include: [other.yaml]", "other.yaml: file does not exist"},
+		{web + "jobs:\n  j: {image: j, env_file: vars, triggers: {manual: true}}", "line 5: job j: env_file" + noFiles},
 		{web + "    volumes: ['./site:/site:ro']", "line 4: service web: volumes: ./site does not exist here"},
 		{web + "    volumes: ['${NONE:-.}/vars:/vars']", "./vars does not exist here"},
 		{web + "    volumes: [{type: bind, source: vars, target: /vars}]", "vars does not exist here"},
@@ -78,7 +78,7 @@ func attempts() [][2]string {
 		{web + "models: {m: {model: x}}", "line 4: models: skep runs no models"},
 		{web + "    develop: {watch: [{action: sync, path: site, target: /x}]}", `"Name":"shop_web"`},
 		{"x-a: &a\n  env_file: vars\n" + web + "    <<: *a", "line 2: service web: env_file" + noFiles},
-		{"x-a: &a {include: [other.yaml]}\n<<: [*a]\n" + web, "line 1: include" + noFiles},
+		{"x-a: &a {include: [other.yaml]}\n<<: [*a]\n" + web, "other.yaml: file does not exist"},
 		{"x-k: &k env_file\n" + web + "    *k : vars", "env_file" + noFiles},
 		{web + "    !!binary ZW52X2ZpbGU= : vars", "env_file" + noFiles},
 		{web + "    ${NONE:-env_file}: vars", "no such key"},
@@ -123,7 +123,7 @@ func TestPasted_translationOpensNoFiles(t *testing.T) {
 	}
 	project.IsPasted = true
 	got := outcomeOf(project, nil)
-	if strings.Count(got, composefile.ErrNoFiles.Error()) != 2 || strings.Contains(got, canary) {
+	if !strings.Contains(got, "build: the form") || !strings.Contains(got, "in the form") || strings.Contains(got, canary) {
 		t.Errorf("got %s", got)
 	}
 }
@@ -184,7 +184,7 @@ func TestPasted_refusesWhatExpandsTooFar(t *testing.T) {
 	for _, c := range []struct{ compose, variables, want string }{
 		{aliases + web, "", "when its aliases are expanded"},
 		{"x-a: &a [*a]\n" + web, "", "refused"},
-		{web, doubling, "variables: larger than 512 KiB"},
+		{web, doubling, "more than 32 MiB"},
 		{web + "    command: " + strings.Repeat("$A", 1000), "A=" + long, "too large"},
 		{"x-a: &a " + long + "\nx-b: [" + strings.Repeat("*a,", 1000) + "]\n" + web, "", "too large"},
 		{web + "    command: " + long + long + "\n" + extending, "", "too large"},

@@ -1,6 +1,8 @@
 package pages
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"html/template"
@@ -13,8 +15,8 @@ import (
 	"github.com/skep/skep/internal/ui/model"
 )
 
-// maxDeployForm is the limit of the form, in bytes. It has room for both texts and both files.
-const maxDeployForm = 5 * composefile.MaxPastedSize
+// maxDeployForm is the limit of the form, in bytes. It has room for both texts, both files, and a folder in Base64.
+const maxDeployForm = 5*composefile.MaxPastedSize + composefile.MaxFolderSize*3/2
 
 // maxRefusals is how many reasons the form lists.
 const maxRefusals = 50
@@ -23,9 +25,21 @@ const maxRefusals = 50
 type deployForm struct {
 	deployments.Request
 	Stacks   []string // that the user may deploy; none for all
+	Uploaded string   // the folder as JSON, which the browser sends again with each request
 	Refusals []string
 	Prepared *deployments.Prepared // nil if there is no plan
 	Outdated bool                  // the user has applied another plan
+}
+
+// FolderMiB and FolderEntries return the limits of a folder.
+func (*deployForm) FolderMiB() int     { return composefile.MaxFolderSize >> 20 }
+func (*deployForm) FolderEntries() int { return composefile.MaxFolderEntries }
+
+// Steps returns the text of the plan, without the parts that the page shows apart.
+func (f *deployForm) Steps() string {
+	steps := *f.Prepared.Plan
+	steps.Volumes, steps.Warnings, steps.Notes = nil, nil, nil
+	return steps.String()
 }
 
 // refuseDeploying returns why the user cannot deploy, or "".
@@ -107,6 +121,10 @@ func (f *deployForm) read(w http.ResponseWriter, r *http.Request) error {
 	}
 	f.Name = strings.TrimSpace(r.PostForm.Get("stack"))
 	f.Prune, f.Rollback = r.PostForm.Has("prune"), r.PostForm.Has("rollback")
+	f.Uploaded = r.PostForm.Get("folder")
+	if err := json.Unmarshal([]byte(cmp.Or(f.Uploaded, "{}")), &f.Folder); err != nil {
+		return fmt.Errorf("the folder cannot be read; choose it again: %w", err)
+	}
 	return errors.Join(readField(r, "compose", &f.Compose), readField(r, "variables", &f.Variables))
 }
 

@@ -126,6 +126,33 @@ document.addEventListener('change', ({ target }) => {
   if (largest) target.setCustomValidity(target.files[0]?.size > largest ? `The file has more than ${largest} bytes.` : '');
 });
 
+// A project's folder goes into a hidden field as a composefile.Folder. Unlike a chosen file, that outlasts the plan.
+async function encodeFolder({ files, dataset }) {
+  const wanted = [...files].filter((file) => !file.webkitRelativePath.includes('/.git/'));
+  const size = wanted.reduce((sum, file) => sum + file.size, 0);
+  if (size > dataset.mib * 2 ** 20 || wanted.length > dataset.entries) throw new Error('The folder is too large.');
+  const folder = { Files: Object.create(null) };
+  for (const file of wanted) {
+    const [name, ...path] = file.webkitRelativePath.split('/');
+    const bytes = Array.from(new Uint8Array(await file.arrayBuffer()), (byte) => String.fromCharCode(byte));
+    folder.Name = name;
+    folder.Files[path.join('/')] = { Data: btoa(bytes.join('')), ModTime: new Date(file.lastModified) };
+  }
+  return JSON.stringify(folder);
+}
+
+document.getElementById('folder')?.addEventListener('change', async ({ target }) => {
+  const state = document.getElementById('folder-state');
+  target.setCustomValidity('The folder is being read.');
+  try {
+    target.form.querySelector('[name=folder]').value = await encodeFolder(target);
+    state.value = '';
+  } catch (problem) {
+    state.value = problem.message;
+  }
+  target.setCustomValidity(state.value);
+});
+
 async function send(form, button) {
   const fields = new FormData(form, button);
   const body = form.enctype === 'multipart/form-data' ? fields : new URLSearchParams(fields);

@@ -1,0 +1,128 @@
+package composefile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/skep/skep/internal/lib/textfile"
+)
+
+// afterLoneCR matches a variable that compose-go would take for a part of the line before it.
+var afterLoneCR = regexp.MustCompile(`\r[^\r\n]*=`)
+
+// readDotEnv adds the variables of .env, or of the files that replace it, to those of the process.
+func (p *Project) readDotEnv(o *cli.ProjectOptions) error {
+	variables := types.Mapping{}
+	for _, path := range o.EnvFiles {
+		if err := p.readVariables(path, "", variables, o.Environment); err != nil {
+			return err
+		}
+	}
+	o.Environment.Merge(variables)
+	return nil
+}
+
+// resolveFiles adds what env_file and label_file have to a container. compose-go would read them only from the disk,
+// only in UTF-8, and not for jobs.
+func (p *Project) resolveFiles(c *types.ContainerSpec, key ...string) error {
+	variables, labels := c.Environment.Resolve(p.Environment.Resolve).ToMapping(), types.Mapping{}
+	known := p.Environment.Clone().Merge(variables)
+	for _, file := range c.EnvFiles {
+		err := p.readVariables(file.Path, file.Format, variables, known)
+		if err != nil && (bool(file.Required) || !errors.Is(err, fs.ErrNotExist)) {
+			return p.Refusal(err.Error(), append(key, "env_file")...)
+		}
+	}
+	for _, path := range c.LabelFiles {
+		if err := p.readVariables(path, "", labels, labels.Clone()); err != nil {
+			return p.Refusal(err.Error(), append(key, "label_file")...)
+		}
+	}
+	c.Environment = variables.ToMappingWithEquals().OverrideBy(c.Environment)
+	c.Labels = types.Labels(types.Mapping(c.Labels).Clone().Merge(labels))
+	return nil
+}
+
+// readVariables parses a file in the form of .env. Its values may use those that are known, and else each other.
+func (p *Project) readVariables(path, format string, into, known types.Mapping) error {
+	file, err := p.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	content, err := textfile.Read(file, MaxFileSize)
+	text := string(content)
+	if !strings.Contains(strings.TrimSpace(text), "\n") {
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", path, err)
+	case isMisread(text):
+		return misreadError(path)
+	}
+	lookup := func(name string) (string, bool) {
+		value, ok := known[name]
+		if !ok {
+			value, ok = into[name]
+		}
+		if p.charge(len(value)) != nil {
+			return "", true
+		}
+		return value, ok
+	}
+	return errors.Join(dotenv.ParseWithFormat(strings.NewReader(text), path, into, lookup, format), p.charge(0))
+}
+
+func isMisread(text string) bool {
+	return strings.Contains(text, "\x00") || afterLoneCR.MatchString(text)
+}
+
+func misreadError(path string) error {
+	return fmt.Errorf("%s is saved as UTF-16, or has lines that end with CR alone: save it as UTF-8, with LF", path)
+}
+
+// checkIncludedVariables checks the files with the variables of a document's includes, which compose-go reads itself.
+func checkIncludedVariables(tree any, dir string) error {
+	for _, entry := range asList(asMap(tree)["include"]) {
+		files := asList(asMap(entry)["env_file"])
+		if paths := includedPaths(entry); len(files) == 0 && len(paths) > 0 {
+			own := cmp.Or(pathOf(asMap(entry), "project_directory"), filepath.Dir(paths[0]))
+			files = []any{filepath.Join(own, ".env")}
+		}
+		for _, file := range files {
+			path := absolute(dir, pathOf(file, ""))
+			if content, _ := readFile(path); isMisread(string(content)) { // the loader reports the error
+				return misreadError(path)
+			}
+		}
+	}
+	return nil
+}
+
+// eachContainer lets change edit all services, jobs and entries of pre_start. It gets their section and name.
+func (p *Project) eachContainer(change func(c *types.ContainerSpec, key ...string) error) error {
+	var all []error
+	for _, name := range p.ServiceNames() {
+		service := p.Services[name]
+		all = append(all, change(&service.ContainerSpec, "services", name))
+		for i := range service.PreStart {
+			all = append(all, change(&service.PreStart[i].ContainerSpec, "services", name, "pre_start"))
+		}
+		p.Services[name] = service
+	}
+	for name, job := range p.Jobs {
+		all = append(all, change(&job.ContainerSpec, "jobs", name))
+		p.Jobs[name] = job
+	}
+	return errors.Join(all...)
+}
