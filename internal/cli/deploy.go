@@ -129,10 +129,11 @@ func (f *deployFlags) connect(out io.Writer, project *composefile.Project) (*doc
 	}
 	if f.withLogin {
 		logins, err := registrylogin.Open(endpoint.ConfigDir)
-		if err != nil {
+		if err == nil {
+			f.config.Login = logins.Login
+		} else if !errors.Is(err, os.ErrNotExist) { // without the file, the user has no logins
 			return nil, fmt.Errorf("--with-registry-auth: %w", err)
 		}
-		f.config.Login = logins.Login
 	}
 	f.config.Progress = out
 	f.config.Build = func(ctx context.Context, b *build.Build) error {

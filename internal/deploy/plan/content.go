@@ -80,8 +80,7 @@ func (p *planner) planContent(want stack.Content) Content {
 		c.Name = fmt.Sprintf("%s.v%d", want.Name, latest+1)
 	}
 	if want.External {
-		p.refuse("%s %s is external, but does not exist: docker %[1]s create %[3]s%[2]s FILE",
-			want.Kind, want.Name, p.stackFlag())
+		p.refuseMissing(want)
 	} else if err := c.check(); err != nil {
 		p.refuse("%s %s: %s", c.Kind, c.Name, message(err))
 	}

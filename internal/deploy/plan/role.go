@@ -113,12 +113,15 @@ func networkSpec(r network.CreateRequest) *swarmv1.NetworkSpec {
 	return spec
 }
 
-// stackFlag returns the flag without which a deployer neither creates nor sees a secret or config, or "".
-func (p *planner) stackFlag() string {
+// refuseMissing refuses an external secret or config that the user does not see.
+func (p *planner) refuseMissing(c stack.Content) {
 	if p.have.User.IsAdmin() {
-		return ""
+		p.refuse("%s %s is external, but does not exist: docker %[1]s create %[2]s FILE", c.Kind, c.Name)
+		return
 	}
-	return "--label " + stack.Label + "=" + p.Stack + " "
+	name := p.Stack + "_" + strings.TrimPrefix(c.Name, p.Stack+"_")
+	p.refuse("%s %s is external, but not in your stacks, and a deployer can use no other. Set name: %s, and run: "+
+		"docker %[1]s create --label %[4]s=%[5]s %[3]s FILE", c.Kind, c.Name, name, stack.Label, p.Stack)
 }
 
 // grantAdvice returns the end of a sentence about a network that a deployer does not see, or "".

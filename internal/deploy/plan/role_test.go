@@ -14,7 +14,7 @@ func TestNew_refusesWhatTheRoleWould(t *testing.T) {
 	for file, want := range map[string]string{
 		web("ports: ['80:80'], volumes: ['data:/data']") + "\nvolumes: {data: {}}": "create service shop_web",
 
-		web("secrets: [a]") + "\nsecrets: {a: {external: true}}":   "create --label com.docker.stack.namespace=shop a FILE",
+		web("secrets: [a]") + "\nsecrets: {a: {external: true}}":   "create --label com.docker.stack.namespace=shop shop_a FILE",
 		web("networks: [a]") + "\nnetworks: {a: {external: true}}": "the grant lacks it",
 
 		web(bind):               "refused: service shop_web: user ci with the role deployer may not use the type bind",
@@ -25,6 +25,12 @@ func TestNew_refusesWhatTheRoleWould(t *testing.T) {
 	} {
 		w.want(file, want)
 	}
+
+	w.want(web("networks: [a]")+"\nnetworks: {a: {enable_ipv6: true}}", "EnableIPv6")
+	w.want(web("shm_size: 1g"), "may not use shm_size") // as older managers decide
+	w.LikeCompose = true
+	w.want(web("shm_size: 1g, cpu_shares: 512, cpuset: '0'"), "create service shop_web")
+	w.want(web("shm_size: 1g, pid: host"), "may not use pid (")
 
 	w = newWorld(t).deploy(web(bind))
 	w.User = ci

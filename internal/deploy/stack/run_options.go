@@ -71,7 +71,7 @@ func (w *workload) addRunOption(key, option string, values ...string) {
 			continue
 		}
 		word := "--" + option + "=" + quote(value)
-		_, err := runoptions.Parse(word)
+		parsed, err := runoptions.Parse(word)
 		switch {
 		case strings.HasPrefix(value, types.ServicePrefix), strings.HasPrefix(value, types.ContainerPrefix):
 			w.refuse(otherContainer, path...)
@@ -80,7 +80,9 @@ func (w *workload) addRunOption(key, option string, values ...string) {
 		default:
 			w.needsSkep(path...)
 			w.addToLabel(skeplabel.Run, " ", word)
-			w.runKeys = append(w.runKeys, key)
+			if !w.target.LikeCompose || len(parsed.NeedingAdmin()) > 0 {
+				w.runKeys = append(w.runKeys, key)
+			}
 		}
 	}
 }

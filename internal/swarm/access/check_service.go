@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/runoptions"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -40,6 +41,7 @@ func CheckService(u *User, spec *swarmv1.ServiceSpec, facts Facts) error {
 	}
 	return cmp.Or(
 		u.checkLabels(skeplabel.OnService, "Labels", a.GetLabels()),
+		u.checkRunOptions(a.GetLabels()[skeplabel.Run]),
 		u.checkContainerLabels(task.GetContainer().GetLabels(), a.GetLabels()[swarmv1.LabelStack]),
 		u.checkMounts(task.GetContainer().GetMounts(), facts.ForeignVolumes),
 		u.checkFields(spec, serviceFields),
@@ -51,6 +53,17 @@ func CheckService(u *User, spec *swarmv1.ServiceSpec, facts Facts) error {
 		u.checkPorts(spec),
 		u.checkAfter(a, facts.Services),
 	)
+}
+
+func (u *User) checkRunOptions(label string) error {
+	options, err := runoptions.Parse(label)
+	if err != nil {
+		return u.deny("set an invalid label %q in Labels: %v", skeplabel.Run, err)
+	}
+	if names := options.NeedingAdmin(); len(names) > 0 {
+		return u.deny("set this --%s by the label %q in Labels: remove it, or ask an admin", names[0], skeplabel.Run)
+	}
+	return nil
 }
 
 func (u *User) checkContainerLabels(labels map[string]string, stack string) error {

@@ -130,6 +130,10 @@ func TestCheckService_namesTheFieldAndTheRole(t *testing.T) {
 
 		{labelled("skep.drain", "5"), ""},
 		{labelled("com.docker.stack.image", "nginx"), ""},
+		{labelled("skep.run", "--shm-size 1g --pid host"), "--pid"},
+		{labelled("skep.run", "--ipc host"), "--ipc"},
+		{labelled("skep.run", "--ipc host --ipc private"), "given twice"},
+		{labelled("skep.run", "--cpu-shares 1025"), "--cpu-shares"},
 		{labelled("skep.run", "--privileged"), `label "skep.run" in Labels`},
 		{labelled("skep.shedule", "@daily"), "the nearest known name is skep.schedule"},
 		{labelled("Skep.Drain", "5"), "Skep.Drain"},

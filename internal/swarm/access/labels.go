@@ -33,8 +33,9 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.VolumePolicy, skeplabel.OnService}: true,
 	{skeplabel.SharedData, skeplabel.OnService}:   true,
 	{skeplabel.Compose, skeplabel.OnService}:      true,
+	{skeplabel.LocalImage, skeplabel.OnService}:   true,
+	{skeplabel.Run, skeplabel.OnService}:          true, // with harmless options
 
-	{skeplabel.Run, skeplabel.OnService}:           false,
 	{skeplabel.Socket, skeplabel.OnContainer}:      false,
 	{skeplabel.Task, skeplabel.OnContainer}:        false,
 	{skeplabel.ImageNotice, skeplabel.OnContainer}: false,

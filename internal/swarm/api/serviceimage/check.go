@@ -2,6 +2,7 @@ package serviceimage
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -9,7 +10,7 @@ import (
 )
 
 // CheckPath is the route that returns a [Check]. Its parameters are name, and service once for each service to
-// compare.
+// compare. With local=1, no registry is asked.
 const CheckPath = "/skep/service-image"
 
 // Check says which image a name would mean in an update. Fields are only added.
@@ -57,6 +58,17 @@ func (r *Resolver) Check(ctx context.Context, name, login string, services []*sw
 		}
 	}
 	return check
+}
+
+// Offline returns a resolver that finds only the images of the swarm.
+func (r *Resolver) Offline() *Resolver {
+	return &Resolver{Registry: noRegistry{}, Engines: r.Engines, PreferLocal: true}
+}
+
+type noRegistry struct{}
+
+func (noRegistry) Digest(context.Context, string, string) (string, error) {
+	return "", errors.New("the swarm does not have it, and it is never pulled: pull, load or build it on a manager")
 }
 
 // imageOf returns the image of a stored spec, or nil if its name was never resolved.

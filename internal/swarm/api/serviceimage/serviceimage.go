@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -210,7 +211,7 @@ func (r *Resolver) lookUp(ctx context.Context, req Request) (*swarmv1.ResolvedIm
 func (r *Resolver) lookUpWith(ctx context.Context, req Request, held images.Resolved) (*swarmv1.ResolvedImage, error) {
 	name := req.Spec.GetTask().GetContainer().GetImage()
 	local := &swarmv1.ResolvedImage{Digest: held.Digest, Ids: held.IDs}
-	if held.Local || r.PreferLocal && len(held.IDs) > 0 {
+	if held.Local || r.prefersLocal(req.Spec) && len(held.IDs) > 0 {
 		return local, nil
 	}
 	digest, err := r.Registry.Digest(ctx, name, loginOf(req.Spec))
@@ -227,6 +228,10 @@ func (r *Resolver) lookUpWith(ctx context.Context, req Request, held images.Reso
 	}
 	local.RegistryError = err.Error()
 	return local, err
+}
+
+func (r *Resolver) prefersLocal(spec *swarmv1.ServiceSpec) bool {
+	return r.PreferLocal || spec.GetAnnotations().GetLabels()[skeplabel.LocalImage] == "true"
 }
 
 // inSwarm returns the image that a spec's name means in the swarm, without IDs if there is none.

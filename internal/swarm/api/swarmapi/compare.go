@@ -32,6 +32,9 @@ func checkImage(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	check := serviceimage.Check{Found: true} // without a resolver, that is up to each node
 	if c.images != nil {
+		if r.URL.Query().Get("local") == "1" {
+			c.images = c.images.Offline()
+		}
 		check = c.images.Check(r.Context(), name, r.Header.Get(registryAuth), services)
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, check)

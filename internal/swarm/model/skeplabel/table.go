@@ -23,6 +23,7 @@ const (
 	Expose       = "skep.expose"
 	FormerOf     = "skep.former-of"
 	Ingress      = "skep.ingress"
+	LocalImage   = "skep.local-image"
 	Network      = "skep.network"
 	PlainEngine  = "skep.plain-engine"
 	Publish      = "skep.publish"
@@ -98,6 +99,9 @@ var table = []Label{
 	{Autoscale, OnService, "a range and a target, such as `2-10 cpu=70%`",
 		"[how many replicas](../applications/services.md#replicas-that-follow-the-load) it has",
 		checkBy(parseAutoscale, checkAutoscale)},
+	{LocalImage, OnService, "`true`, `false`",
+		"if the swarm has an image of that name, the managers do not ask the registry for a newer one",
+		checkBy(oneOf("true", "false"), nil)},
 	{Rebalance, OnService, "1 to 1000; `true` is 1, `false` is none",
 		"how many of its tasks at a time [move to a new node](../applications/services.md#moving-to-new-nodes)",
 		checkBy(parseRebalance, checkRebalance)},
