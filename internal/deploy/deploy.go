@@ -75,7 +75,7 @@ func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*De
 	if err := d.read(ctx, d.readUser, d.readServices, d.readVolumes, d.readSELinux); err != nil {
 		return nil, err
 	}
-	if err := d.read(ctx, d.findProject); err != nil {
+	if err := d.read(ctx, d.findProject, d.findPublished); err != nil {
 		return nil, err
 	}
 	if d.stack, err = stack.New(project, d.state.Target); err != nil {
@@ -87,7 +87,12 @@ func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*De
 	if d.Plan, err = plan.New(d.stack, d.state, cfg.Prune); err != nil {
 		return nil, err
 	}
-	return d, nil
+	// Some images matter only if their services restart; see needsLookup.
+	if err := d.read(ctx, d.readImages); err != nil {
+		return nil, err
+	}
+	d.Plan, err = plan.New(d.stack, d.state, cfg.Prune)
+	return d, err
 }
 
 func (d *Deployment) readTarget(ctx context.Context) (target stack.Target, err error) {

@@ -158,30 +158,32 @@ func (d *Deployment) secretHasData(ctx context.Context, t stack.Target, secret p
 	return answer.Same, err
 }
 
+// readImages looks up the images that the plan needs and the state lacks.
 func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
 	users := map[string][]swarm.Service{}
-	isBuilt := map[string]bool{}
+	wanted := map[string]*stack.Service{}
 	for _, want := range d.stack.Services {
 		name := want.Spec.TaskTemplate.ContainerSpec.Image
-		isBuilt[name] = want.Built
+		if _, isKnown := s.Images[name]; !isKnown && d.needsLookup(want) {
+			wanted[name] = want
+		}
 		if i := slices.IndexFunc(s.Services, func(o swarm.Service) bool { return o.Spec.Name == want.Spec.Name }); i >= 0 {
 			users[name] = append(users[name], s.Services[i])
 		}
 	}
-	s.Images = map[string]serviceimage.Check{}
 	var mu sync.Mutex // guards s.Images
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(maxRequests)
-	for name, built := range isBuilt {
+	for name, want := range wanted {
 		checks.Go(func() (err error) {
 			var check serviceimage.Check
 			switch {
-			case built:
+			case want.Built:
 				check, err = d.checkBuild(ctx, name, users[name])
 			case strings.Contains(name, "@"), strings.HasPrefix(name, "sha256:"):
 				check.Found = true // it cannot mean another image
 			case s.Skep:
-				check, err = d.checkImage(ctx, name, users[name])
+				check, err = d.checkImage(ctx, name, users[name], want.NeverPulls)
 			default:
 				check, err = d.checkImageOfDocker(ctx, name, users[name])
 			}
@@ -225,9 +227,13 @@ func (d *Deployment) hasImage(ctx context.Context, name string) (bool, error) {
 	return err == nil, err
 }
 
-func (d *Deployment) checkImage(ctx context.Context, name string, users []swarm.Service) (serviceimage.Check, error) {
-	var check serviceimage.Check
+func (d *Deployment) checkImage(
+	ctx context.Context, name string, users []swarm.Service, onlyLocal bool,
+) (check serviceimage.Check, err error) {
 	query := url.Values{"name": {name}}
+	if onlyLocal {
+		query.Set("local", "1")
+	}
 	for _, s := range users {
 		query.Add("service", s.ID)
 	}

@@ -39,6 +39,7 @@ func TestJourney_deploy(t *testing.T) {
 	}
 	run("an application gets releases", testApplication)
 	run("a stack of docker stack deploy is taken over", testTakeover)
+	run("images are pulled or built as their policies say", testPullPolicies)
 	run("an interrupted deploy is finished by the next", testInterruption)
 	run("health checks mean what they do in Compose", testHealth)
 	run("a task keeps its fixed address", testFixedAddress)

@@ -53,6 +53,15 @@ func New(repository string, config types.BuildConfig) (*Build, error) {
 	return b, nil
 }
 
+// IsResult reports whether an image has the name of a build.
+func IsResult(image string) bool { return regexp.MustCompile(`:skep-[0-9a-f]{16}$`).MatchString(image) }
+
+// HasSource reports whether the Dockerfile of a config is on this machine.
+func HasSource(config types.BuildConfig) bool {
+	_, err := os.Stat((&Build{Config: config}).dockerfile())
+	return err == nil || config.DockerfileInline != ""
+}
+
 // basesOf returns what follows FROM and --from= in a Dockerfile, without the names of its own stages.
 func basesOf(dockerfile string) (images []string) {
 	stages := map[string]bool{}

@@ -64,9 +64,11 @@ func effects() []Row {
 		{Keys: "environment hostname", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},
-		{Keys: "image pull_policy",
-			Text: "[looked up at each deploy](../applications/deploy.md#images). With `missing`, a service keeps " +
-				"its image until it restarts for another change. Without `build`, policies other than that and `always` are refused"},
+		{Keys: "image pull_policy pull_refresh_after",
+			Text: "[looked up at each deploy](../applications/deploy.md#images), also with `daily` and the like. With " +
+				"`missing`, only when the service restarts for another change. With `never`, the swarm must have " +
+				"the image. Beside `build`, a published image is pulled, unless the policy is `build` or `never`, " +
+				"or the service runs a build already"},
 		{Keys: "platform", Text: "tasks run on nodes of that platform"},
 		{Keys: "build build.context build.dockerfile build.dockerfile_inline build.args build.target build.labels " +
 			"build.tags build.network build.extra_hosts build.shm_size build.ulimits build.ulimits.*.soft " +
@@ -169,7 +171,6 @@ func refusals() []Row {
 		{"volumes_from", "the other container may be on another node; mount a named volume in both", true},
 		{"external_links", "the other container may be on another node; join an external network", true},
 		{"post_start pre_stop", "tasks have no hooks; use the entrypoint, or a job", true},
-		{"pull_refresh_after", "images are looked up at each deploy", true},
 		{"provider", "skep runs no providers; create the resource first, and name it in environment", true},
 		{"models", noModels, true},
 		{"build.privileged build.entitlements build.provenance build.sbom build.secrets.uid build.secrets.gid " +

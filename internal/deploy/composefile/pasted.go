@@ -9,7 +9,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -110,14 +109,6 @@ func LoadPasted(ctx context.Context, pasted Pasted) (p *Project, err error) {
 	}
 	p.findUnset()
 	return p, errors.Join(p.checkKeys(), p.eachContainer(p.resolveFiles))
-}
-
-// Stat describes a file that the project names.
-func (p *Project) Stat(path string) (fs.FileInfo, error) {
-	if p.IsPasted {
-		return nil, ErrNoFiles
-	}
-	return os.Stat(path)
 }
 
 // noResources takes all files that compose-go would load, and loads none.

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/cli"
@@ -80,6 +82,7 @@ func (p *Project) readVariables(path, format string, into, known types.Mapping) 
 		}
 		return value, ok
 	}
+	text += "\n" // compose-go misreads a name without a value at the very end
 	return errors.Join(dotenv.ParseWithFormat(strings.NewReader(text), path, into, lookup, format), p.charge(0))
 }
 
@@ -120,7 +123,8 @@ func (p *Project) eachContainer(change func(c *types.ContainerSpec, key ...strin
 		}
 		p.Services[name] = service
 	}
-	for name, job := range p.Jobs {
+	for _, name := range slices.Sorted(maps.Keys(p.Jobs)) {
+		job := p.Jobs[name]
 		all = append(all, change(&job.ContainerSpec, "jobs", name))
 		p.Jobs[name] = job
 	}

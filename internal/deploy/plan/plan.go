@@ -78,7 +78,7 @@ type State struct {
 	Tasks    []swarm.Task    // of this stack
 	Networks []network.Summary
 	Contents []Stored
-	// Images has an entry for each image that the stack names or builds.
+	// Images has an entry for each image that the stack names or builds, except those that services keep.
 	Images map[string]serviceimage.Check
 	// Volumes says where the data of each volume is, by name. It is nil if the swarm cannot say that.
 	Volumes map[string]Volume
@@ -112,6 +112,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p.planBuilds()
 	p.planLeftovers()
 	p.checkRole()
+	p.checkName()
 	p.Changes = len(p.Builds) > 0 ||
 		slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.ChosenID != "" }) ||
 		slices.ContainsFunc(p.Networks, func(n Network) bool { return n.Action != Keep }) ||
@@ -151,6 +152,19 @@ func (p *planner) existing(name string) *swarm.Service {
 }
 
 func (p *planner) isOwn(labels map[string]string) bool { return labels[stack.Label] == p.Stack }
+
+// checkName points out skep deploy SERVICE, typed like docker compose up SERVICE.
+func (p *planner) checkName() {
+	if !p.want.NamedAfterService || len(p.have.Deployed) > 0 {
+		return
+	}
+	const text = "%s is a service of the files, but here it names a new stack with all their services; " +
+		"to update that service, run skep deploy without it"
+	p.warn(text, p.Stack)
+	if len(p.problems) > 0 { // they may follow from it
+		p.refuse(text, p.Stack)
+	}
+}
 
 func (p *planner) planBuilds() {
 	for _, b := range p.want.Builds {

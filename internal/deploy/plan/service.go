@@ -107,7 +107,7 @@ func (p *planner) planService(want *stack.Service) (*Service, error) {
 		return s, err
 	}
 	for _, warning := range skeplabel.ServiceWarnings(spec) {
-		p.note("service %s: %s", s.Name, warning)
+		p.warn("service %s: %s", s.Name, warning)
 	}
 	p.noteMounts(&swarmv1.Service{Spec: spec})
 	if s.Old == nil {
@@ -169,8 +169,8 @@ func (p *planner) setImage(s *Service, want *stack.Service) error {
 		if len(task.Placement.Platforms) == 0 && old.Placement != nil && oldName != name {
 			task.Placement.Platforms = old.Placement.Platforms
 		}
-		if check.Error != "" && !isBuilt {
-			p.note("service %s keeps the image that %s has meant so far: %s", s.Name, name, check.Error)
+		if check.Error != "" && !isBuilt && !want.KeepsImage {
+			p.warn("service %s keeps the image that %s has meant so far: %s", s.Name, name, check.Error)
 		}
 	case !check.Found && !isBuilt:
 		return fmt.Errorf("image %s: %s", name, check.Error)

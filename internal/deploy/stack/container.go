@@ -26,8 +26,12 @@ func (w *workload) addBuild() {
 	if w.Build == nil {
 		return
 	}
+	if w.target.Published[w.Image] {
+		w.note("image %s exists, and is not built; pull_policy: build builds it from your source", w.Image)
+		return
+	}
 	if w.project.IsPasted {
-		w.refuse(composefile.ErrNoFiles.Error(), "build")
+		w.refuse(composefile.ErrNoFiles.Error()+"; use skep deploy", "build")
 		return
 	}
 	if !w.target.Skep && w.target.Nodes > 1 {
@@ -89,10 +93,6 @@ func (w *workload) checkBases() {
 
 // image returns the workload's image. A service without a build may name the image that another one builds.
 func (w *workload) image() (name string, built bool) {
-	policies := []string{"", types.PullPolicyAlways, types.PullPolicyMissing, types.PullPolicyBuild}
-	if !slices.Contains(policies, w.PullPolicy) && w.Build == nil {
-		w.refuse("use always or missing. An image that was built or loaded in the swarm is never pulled", "pull_policy")
-	}
 	if b := cmp.Or(w.builtFor[cmp.Or(w.imageOf, w.Name)], w.builtAs[fullName(w.Image)]); b != nil {
 		return b.Image, true
 	}
@@ -100,6 +100,32 @@ func (w *workload) image() (name string, built bool) {
 		w.refuse(err.Error(), "image")
 	}
 	return w.Image, false
+}
+
+// neverPulls reports whether all services with the workload's image have pull_policy: never.
+func (w *workload) neverPulls() bool {
+	for _, other := range w.others {
+		if other.Image == w.Image && other.PullPolicy != types.PullPolicyNever {
+			return false
+		}
+	}
+	if !w.target.LikeCompose {
+		w.refuse("never needs a swarm of skep 0.3.0 or later; use missing", "pull_policy")
+	}
+	return true
+}
+
+// logDriver leaves a driver without a name to each engine. Release 0.2.0 chose json-file, which its services keep.
+func (w *workload) logDriver() *swarm.Driver {
+	if w.Logging == nil {
+		return nil
+	}
+	name := w.Logging.Driver
+	deployed := w.target.Deployed[w.spec.Name].TaskTemplate.LogDriver
+	if !w.target.LikeCompose || deployed != nil && deployed.Name == "json-file" {
+		name = cmp.Or(name, "json-file")
+	}
+	return &swarm.Driver{Name: name, Options: w.Logging.Options}
 }
 
 // checkTemplate refuses a variable that the swarm cannot expand. Its own message would show the value.
@@ -131,9 +157,8 @@ func (w *workload) container(image string) *swarm.ContainerSpec {
 	if socket := w.Labels[skeplabel.Socket]; socket == skeplabel.SocketCluster || socket == skeplabel.SocketRead {
 		w.needsSkep("labels", skeplabel.Socket)
 	}
-	if w.Labels["traefik.enable"] == "true" && w.deploy().Labels["traefik.enable"] == "" {
-		w.note("service %s: Traefik's swarm provider reads deploy.labels, not labels", w.Name)
-	}
+	w.checkSocket()
+	w.checkRouterLabels()
 	for _, name := range slices.Sorted(maps.Keys(w.Environment)) {
 		if value := w.Environment[name]; value != nil {
 			w.checkTemplate(name, *value)

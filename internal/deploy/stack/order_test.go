@@ -56,7 +56,7 @@ func TestNew_givesTheSameResultEachTime(t *testing.T) {
 	} {
 		files := map[string]string{"compose.yaml": "services: " + services, "Dockerfile": "FROM a"}
 		for i := range 8 {
-			files[fmt.Sprint(i, ".env")] = "\xff\xfeA\x00"
+			files[fmt.Sprint(i, ".env")] = "A\x00"
 		}
 		dir := composetest.Write(t, files)
 		first := outcome(t, dir)

@@ -82,14 +82,14 @@ func (w *workload) service() *Service {
 	}
 	image, built := w.image()
 	w.spec.Labels[ImageLabel] = image
+	neverPulls := !built && w.neverPulls()
+	if neverPulls {
+		w.spec.Labels[skeplabel.LocalImage] = "true"
+	}
 	w.spec.Mode = w.mode()
 	w.spec.TaskTemplate = swarm.TaskSpec{
 		ContainerSpec: w.container(image), Resources: w.resources(), RestartPolicy: w.restartPolicy(),
-		Placement: w.placement(), Networks: w.attachments(),
-	}
-	if l := w.Logging; l != nil {
-		// The swarm takes options only with a driver.
-		w.spec.TaskTemplate.LogDriver = &swarm.Driver{Name: cmp.Or(l.Driver, "json-file"), Options: l.Options}
+		Placement: w.placement(), Networks: w.attachments(), LogDriver: w.logDriver(),
 	}
 	w.addMounts()
 	w.addReferences()
@@ -106,7 +106,7 @@ func (w *workload) service() *Service {
 	return &Service{
 		Binds: w.binds,
 		Spec:  w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
-		RunKeys: slices.Compact(w.runKeys),
+		RunKeys: slices.Compact(w.runKeys), NeverPulls: neverPulls,
 	}
 }
 

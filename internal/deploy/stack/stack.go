@@ -36,6 +36,8 @@ type Stack struct {
 	Builds   []*build.Build
 	// Inactive has the names of the services of other profiles.
 	Inactive []string
+	// NamedAfterService is set if the user has given the name of one of the services as that of the stack.
+	NamedAfterService bool `json:",omitempty"`
 	// Notes say where the result differs from Compose's.
 	Notes []string
 	// Warnings say what may lose data or not work, and what mends that.
@@ -53,9 +55,11 @@ type Service struct {
 	Built bool
 	// KeepsImage is set if a newer image of the same name is no reason for an update.
 	KeepsImage bool
+	// NeverPulls is set if the swarm must have the image.
+	NeverPulls bool `json:",omitempty"`
 	// Manual is set for a job that only users start.
 	Manual bool
-	// RunKeys are the keys of the file that have become the label skep.run.
+	// RunKeys are the keys of the file that have become the label skep.run, and need an admin.
 	RunKeys []string
 }
 
@@ -99,6 +103,8 @@ type Target struct {
 	// Deployed has the services that the stack has now, by name, and Data all volumes and recorded directories.
 	Deployed map[string]swarm.ServiceSpec
 	Data     []volumestatus.Volume
+	// Published has the images that are used as they are, although the project can build them.
+	Published map[string]bool
 	// Here is the project's directory if it is on a node. Tracked has its files that are in Git.
 	Here    projectpath.Root
 	Tracked map[projectpath.Key]bool
@@ -146,6 +152,8 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 	for _, name := range slices.Sorted(slices.Values(inactive)) {
 		t.stack.Inactive = append(t.stack.Inactive, t.scoped(name))
 	}
+	hasService := project.Has("services", project.Name) || project.Has("jobs", project.Name)
+	t.stack.NamedAfterService = project.IsRenamed && hasService
 	t.stack.Networks = sortedValues(t.networks)
 	t.stack.Contents = sortedValues(t.contents)
 	t.stack.Volumes = sortedValues(t.volumes)

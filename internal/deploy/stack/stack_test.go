@@ -73,7 +73,6 @@ func TestNew_refusesValuesByName(t *testing.T) {
 		`network_mode: "service:db"`:                         "network_mode: a task cannot share",
 		`network_mode: none`:                                 "network_mode: a task always has",
 		`pid: "service:db"`:                                  "pid: a task cannot share",
-		`pull_policy: never`:                                 "pull_policy: use always",
 		`environment: {PW: "hunter2{{x"}`:                    "environment.PW: the swarm reads {{",
 		`restart: sometimes`:                                 "restart: use",
 		`ports: ["8000-8005:80"]`:                            "ports.published: 8000-8005 is not one port",
