@@ -36,7 +36,7 @@ func (d *Deployment) findPublished(ctx context.Context, s *plan.State) (err erro
 func (d *Deployment) isPublished(ctx context.Context, image string, users []types.ServiceConfig) (bool, error) {
 	var hasBuild, hasSource, isInUse bool
 	for _, c := range users {
-		deployed := d.state.Deployed[d.project.Name+"_"+c.Name].Labels[stack.ImageLabel]
+		deployed := d.state.Deployed[stack.ServiceName(d.project.Name, c.Name)].Labels[stack.ImageLabel]
 		isInUse = isInUse || deployed == image
 		if c.Build == nil {
 			continue

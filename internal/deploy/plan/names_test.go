@@ -30,3 +30,12 @@ func TestNew_reservesTheNamesOfTheStackInSharedNetworks(t *testing.T) {
 	}
 	w.want(file(db), "keep service shop_web")
 }
+
+func TestNew_takesAServiceWithADotInItsName(t *testing.T) {
+	const file = "services: {my.db: {image: a}, web: {image: a, depends_on: {my.db: {condition: service_healthy}}}}"
+	p := newWorld(t).want(file, "create service shop_web (a), after shop_my-db")
+	alias, after := p.Services[0].Spec.TaskTemplate.Networks[0].Aliases[0], p.Services[1].Spec.Labels["skep.after"]
+	if alias != "my.db" || after != "my-db" {
+		t.Errorf("got the alias %q, and skep.after=%s", alias, after)
+	}
+}

@@ -264,7 +264,7 @@ func (w *workload) dependencies() (after []string) {
 		after = append(after, w.scoped(name))
 		lasts := dependency.Required && dependency.Condition != types.ServiceConditionStarted && other.GetScale() > 0
 		if lasts && w.target.Skep {
-			w.addToLabel(skeplabel.After, ",", name)
+			w.addToLabel(skeplabel.After, ",", strings.TrimPrefix(w.scoped(name), w.scoped("")))
 		}
 	}
 	// The services that the file names in the label itself may belong to other stacks.

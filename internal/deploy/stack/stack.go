@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/network"
@@ -161,7 +162,10 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 }
 
 // scoped returns the name in the swarm of one of the project's services.
-func (t *translator) scoped(name string) string { return t.stack.Name + "_" + name }
+func (t *translator) scoped(name string) string { return ServiceName(t.stack.Name, name) }
+
+// ServiceName returns the name in the swarm of a project's service. That cannot have dots, unlike its alias.
+func ServiceName(stack, name string) string { return stack + "_" + strings.ReplaceAll(name, ".", "-") }
 
 // labels returns a copy of labels with that of the stack.
 func (t *translator) labels(own map[string]string) map[string]string {
@@ -193,11 +197,13 @@ func (t *translator) warn(format string, args ...any) {
 // workloads returns the services, the jobs, and the jobs of pre_start.
 func (t *translator) workloads() []*workload {
 	all := map[string]*workload{}
+	isTaken := map[string]bool{}
 	add := func(w *workload) {
-		if all[w.Name] != nil {
-			w.refuse("another service or job has the name " + w.Name)
+		name := t.scoped(w.Name)
+		if isTaken[name] {
+			w.refuse("another service or job has the name " + name)
 		}
-		all[w.Name] = w
+		all[w.Name], isTaken[name] = w, true
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.project.Services)) {
 		config := t.project.Services[name]
