@@ -155,7 +155,8 @@ func TestLoad_resolvesFilesWithVariablesAsComposeGoDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := p.Services["web"], theirs.Services["web"]; !reflect.DeepEqual(got, want) {
-		t.Errorf("got %v, %v, want %v, %v", got.Environment.ToMapping(), got.Labels, want.Environment.ToMapping(), want.Labels)
+		t.Errorf("got %v, %v, want %v, %v",
+			got.Environment.ToMapping(), got.Labels, want.Environment.ToMapping(), want.Labels)
 	}
 }
 

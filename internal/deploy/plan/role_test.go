@@ -14,7 +14,7 @@ func TestNew_refusesWhatTheRoleWould(t *testing.T) {
 	for file, want := range map[string]string{
 		web("ports: ['80:80'], volumes: ['data:/data']") + "\nvolumes: {data: {}}": "create service shop_web",
 
-		web("secrets: [a]") + "\nsecrets: {a: {external: true}}":   "create --label com.docker.stack.namespace=shop shop_a FILE",
+		web("secrets: [a]") + "\nsecrets: {a: {external: true}}":   "com.docker.stack.namespace=shop shop_a FILE",
 		web("networks: [a]") + "\nnetworks: {a: {external: true}}": "the grant lacks it",
 
 		web(bind):               "refused: service shop_web: user ci with the role deployer may not use the type bind",

@@ -123,7 +123,8 @@ func TestPasted_translationOpensNoFiles(t *testing.T) {
 	}
 	project.IsPasted = true
 	got := outcomeOf(project, nil)
-	if !strings.Contains(got, "build: the form") || !strings.Contains(got, "in the form") || strings.Contains(got, canary) {
+	if !strings.Contains(got, "build: the form") || !strings.Contains(got, "in the form") ||
+		strings.Contains(got, canary) {
 		t.Errorf("got %s", got)
 	}
 }

@@ -39,8 +39,6 @@ func abilitiesOf(spec *swarmv1.ServiceSpec, hasSkepManagers bool) (all []Ability
 func explainLabel(name, value string, spec *swarmv1.ServiceSpec) string {
 	a := spec.GetAnnotations()
 	switch name {
-	case skeplabel.Strategy, skeplabel.Ingress, skeplabel.VolumePolicy, skeplabel.Socket:
-		return choices[name+"="+value]
 	case skeplabel.Publish:
 		bindings, err := skeplabel.PublishOf(a)
 		if err != nil {
@@ -67,7 +65,7 @@ func explainLabel(name, value string, spec *swarmv1.ServiceSpec) string {
 			return "Before a task stops, it keeps running for " + d.String() + " without new connections."
 		}
 	}
-	return ""
+	return choices[name+"="+value]
 }
 
 // choices explains the labels with a fixed set of values. It is never changed.
@@ -82,6 +80,15 @@ var choices = map[string]string{
 
 	skeplabel.VolumePolicy + "=wait":  "A replica waits for the data of its volume, or takes it along.",
 	skeplabel.VolumePolicy + "=leave": "A replica that cannot get to its volume starts without the data.",
+
+	skeplabel.SharedData + "=true":  "All replicas run on the node with their data.",
+	skeplabel.SharedData + "=false": "Replicas on different nodes have different data.",
+
+	skeplabel.Compose + "=true":  "Anonymous volumes keep their data, and a slow first start is not stopped.",
+	skeplabel.Compose + "=false": "Anonymous volumes and health checks work as in Docker's swarm mode.",
+
+	skeplabel.LocalImage + "=true":  "If the swarm has the image, the registry is not asked for a newer one.",
+	skeplabel.LocalImage + "=false": "The registry is asked for the image, unless that was built or loaded here.",
 
 	skeplabel.Socket + "=read":    "A mount of docker.sock leads to a socket that only reads.",
 	skeplabel.Socket + "=cluster": "A mount of docker.sock reaches all nodes, so tasks run only on managers.",

@@ -113,6 +113,8 @@ func (s *emptySwarm) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case strings.HasSuffix(r.URL.Path, "/version"), strings.HasSuffix(r.URL.Path, "/json"):
 		answer = "{}"
+	case strings.HasSuffix(r.URL.Path, "/info"):
+		answer = "{}"
 	case strings.HasSuffix(r.URL.Path, "/networks"):
 		answer = "[" + s.networks + "]"
 	}
