@@ -22,7 +22,7 @@ func TopKeys() []Row {
 		{Keys: "services jobs", Text: "services of the swarm, named `STACK_NAME`, with `-` for a dot"},
 		{Keys: "version", Text: "none, as in Compose"},
 		{Keys: "include include.path include.env_file include.project_directory", Text: asInCompose + ", for local files"},
-		{Keys: "networks networks.*.driver", Text: "networks of the swarm. `bridge`, the default, becomes `overlay`"},
+		{Keys: "networks networks.*.driver", Text: "networks of the swarm, with `-` for a dot. `bridge`, the default, becomes `overlay`"},
 		{Keys: "networks.*.name networks.*.external networks.*.external.name networks.*.attachable " +
 			"networks.*.internal networks.*.labels networks.*.driver_opts networks.*.enable_ipv6 networks.*.ipam " +
 			"networks.*.ipam.driver networks.*.ipam.options networks.*.ipam.config networks.*.ipam.config.subnet " +

@@ -121,12 +121,6 @@ func (p *Project) BindSource(section, name, target string) string {
 	return ""
 }
 
-// IsRelativeBind reports whether the files give the mount at target a relative source.
-func (p *Project) IsRelativeBind(section, name, target string) bool {
-	source := p.BindSource(section, name, target)
-	return source != "" && !filepath.IsAbs(source) && !strings.HasPrefix(source, "/") && !strings.HasPrefix(source, "~")
-}
-
 // Refusal returns an error about the key at a path, such as services, web, dns. It names the file with that key.
 func (p *Project) Refusal(reason string, path ...string) error {
 	where := path[0]

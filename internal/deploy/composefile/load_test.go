@@ -173,7 +173,7 @@ func TestLoad_limitsSizesAndAliases(t *testing.T) {
 	}
 }
 
-func TestIsRelativeBind_goesByWhatTheFileSays(t *testing.T) {
+func TestBindSource_goesByWhatTheFileSays(t *testing.T) {
 	p, err := composetest.Load(t, files{
 		"compose.yaml":  "include: [sub/more.yaml]\nservices: {web: {image: a, volumes: ['../up:/a', '/srv:/b/', './c:/c/']}}",
 		"sub/more.yaml": "services: {db: {image: a, volumes: ['./d:/a', '/srv:/b']}}",
@@ -183,7 +183,7 @@ func TestIsRelativeBind_goesByWhatTheFileSays(t *testing.T) {
 	}
 	for mount, want := range map[string]bool{"web /a": true, "web /b": false, "web /c": true, "db /a": true, "db /b": false} {
 		service, target, _ := strings.Cut(mount, " ")
-		if got := p.IsRelativeBind("services", service, target); got != want {
+		if got := !strings.HasPrefix(p.BindSource("services", service, target), "/"); got != want {
 			t.Errorf("%s: got %v", mount, got)
 		}
 	}

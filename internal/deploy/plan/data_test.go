@@ -175,7 +175,7 @@ func TestNew_keepsAProjectOnItsNode(t *testing.T) {
 		"shop_b has /srv/shop/data/dump:/dump [node.hostname==n2]"
 	m := newMachines(t, map[string]string{"data/dump/1": "x"}).onNode("n2")
 	m.withData("n2/srv/shop/data", "n2/srv/shop/data/dump", "n3/srv/shop/data")
-	m.want(file, mounts, "/srv/shop/data is on n2; without n2, shop_a waits", "/home/me/keys is new, and starts empty on n2",
+	m.want(file, mounts, "/srv/shop/data is on n2", "without n2, shop_a waits", "/home/me/keys is new, and starts empty on n2",
 		"shop_named is new, and starts empty on n2", "!WARNING").apply("n2")
 	m.want(file, "!update", "!WARNING")
 

@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
 )
 
 func (p *planner) planNetworks() {
@@ -22,6 +23,9 @@ func (p *planner) planNetworks() {
 				want.Name, p.grantAdvice())
 		case want.External:
 		case !exists:
+			if err := validate.DNSName(want.Name); err != nil {
+				p.refuse("network %s: %s", want.Name, message(err))
+			}
 			p.Networks = append(p.Networks, Network{Name: want.Name, Action: Create, Request: want.CreateRequest})
 		case !p.isOwn(has.Labels):
 			p.refuse("network %s exists, but not in this stack: set external: true to use it", want.Name)

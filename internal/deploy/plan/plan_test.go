@@ -323,3 +323,9 @@ volumes: {db: , app: , other: }`
 	}
 	w.want(fmt.Sprintf(file, "n3"), "keep service shop_db")
 }
+
+func TestNew_givesNetworksNamesThatTheSwarmAccepts(t *testing.T) {
+	file := func(name string) string { return web("networks: ["+name+"]") + "\nnetworks: {" + name + ": }" }
+	newWorld(t).want(file("meet.example"), "create network shop_meet-example")
+	newWorld(t).want(file(strings.Repeat("n", 60)), "refused", "63 characters")
+}

@@ -19,7 +19,11 @@ func (p *Plan) String() string {
 	line := func(first, format string, args ...any) {
 		fmt.Fprintf(&text, "  %-7s %s\n", first, Printable(fmt.Sprintf(format, args...)))
 	}
+	waiting := map[string][]string{} // the services that are named already, by node
 	for _, v := range p.Volumes {
+		node := v.Planned + list(v.Nodes)
+		v.Services = slices.DeleteFunc(slices.Clone(v.Services), func(s string) bool { return slices.Contains(waiting[node], s) })
+		waiting[node] = append(waiting[node], v.Services...)
 		kind := "volume"
 		if localvolume.IsDirectory(v.Name) {
 			kind = "path"

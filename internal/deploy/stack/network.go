@@ -117,6 +117,14 @@ func (w *workload) aliases(given *types.ServiceNetworkConfig) []string {
 // addNetwork adds one of the project's networks to the stack, and returns its name in the swarm.
 func (t *translator) addNetwork(key string) string {
 	given := t.project.Networks[key]
+	if name := strings.ReplaceAll(given.Name, ".", "-"); name != given.Name { // a swarm allows no dots
+		for _, other := range t.project.Networks {
+			if other.Name != given.Name && strings.ReplaceAll(other.Name, ".", "-") == name {
+				t.refuse("another network gets the name "+name+" too", "networks", key)
+			}
+		}
+		given.Name = name
+	}
 	if IsPredefined(given.Name) || t.networks[given.Name].IPAM != nil { // it may have fixed addresses by now
 		return given.Name
 	}
