@@ -29,6 +29,7 @@ type invariants struct {
 	breaches      []string
 	unreachable   map[string]bool         // tasks that others need not wait for: their node was down or removed, or they were evicted
 	stopRequested map[string]time.Time    // when tasks got a stop request
+	displaced     map[string]time.Time    // when a record that made a task stop was last in force
 	changed       map[string]time.Time    // when a node was last changed
 	excluded      map[string]time.Time    // when a node was last drained or down
 	allocated     map[string]string       // which task has an address or port
@@ -51,6 +52,7 @@ type invariants struct {
 func newInvariants(t *transcript) *invariants {
 	return &invariants{
 		transcript: t, engines: map[string]*engine{}, unreachable: map[string]bool{},
+		displaced:     map[string]time.Time{},
 		stopRequested: map[string]time.Time{}, changed: map[string]time.Time{}, excluded: map[string]time.Time{},
 		prepared: map[string]bool{}, unstarted: map[string]bool{}, served: map[string]bool{},
 		allocated: map[string]string{}, restarts: map[slotKey]uint64{}, followed: map[string]bool{},
@@ -87,9 +89,16 @@ func (r *invariants) onCommit(c *store.Commit) {
 	r.mu.Lock()
 	r.order.noteReady(cmp.Or(r.before, view))
 	r.order.noteReady(view)
+	before := cmp.Or(r.before, view)
 	r.before = view
 	for _, e := range c.Events {
 		switch o := e.Object.(type) {
+		case *swarmv1.Resource:
+			for t := range before.Tasks.All() {
+				if tasks.Running(t) && isDisplaced(before, t) {
+					r.displaced[t.GetId()] = time.Now()
+				}
+			}
 		case *swarmv1.Node:
 			r.changed[o.GetId()] = time.Now()
 			if old, _ := e.Old.(*swarmv1.Node); old.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN || old.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {

@@ -33,6 +33,9 @@ func (r *invariants) checkUpdates(view *store.View, c *store.Commit) (broken []s
 			if !tasks.Ended(old) {
 				r.followed[t.GetId()] = true // the plan for its replacement need not know that it has failed since
 			}
+			if time.Since(r.displaced[t.GetId()]) < 100*time.Millisecond {
+				continue // the stop was planned while a volume required it
+			}
 			broken = append(broken, r.checkOrder(view, old)...)
 			broken = append(broken, r.checkPrepared(view, old)...)
 			broken = append(broken, r.checkAnswers(view, old)...)
