@@ -26,6 +26,8 @@ type piece struct {
 	// projectNode is set for a path of a project that is on a node.
 	projectNode string
 	isWritten   bool
+	// isPerReplica is set for the anonymous volume of one of several replicas, which may be on different nodes.
+	isPerReplica bool
 }
 
 // user is a service of the files, while its data is planned. Its spec is a copy, which gets labels and constraints.
@@ -60,6 +62,10 @@ func (p *planner) planData() {
 		}
 	}
 	for _, d := range pieces {
+		others := slices.DeleteFunc(slices.Clone(d.Services), func(name string) bool { return p.have.Deployed[name].Name != "" })
+		if len(others) > 0 && d.isWritten && d.hasNewUser() {
+			p.warn("%s is in use outside this stack, by %s; if that is a database, remove it first", d.Name, list(others))
+		}
 		d.Services = nil
 		for _, u := range d.users {
 			d.Services = append(d.Services, u.Spec.Name)
@@ -100,8 +106,20 @@ func (p *planner) findVolumes(users []*user) (pieces []*piece) {
 	for _, name := range slices.Sorted(maps.Keys(p.have.Volumes)) {
 		d := p.newPiece(name)
 		for _, u := range users {
-			if d.Target != "" && slices.Contains(d.Services, u.Spec.Name) && u.waits() {
-				d.users, pieces = []*user{u}, append(pieces, d)
+			if d.Target == "" || !slices.Contains(d.Services, u.Spec.Name) {
+				continue
+			}
+			s := p.storedService(u.Spec)
+			isAtTarget := func(m mount.Mount) bool { return path.Clean(m.Target) == d.Target }
+			isListed := slices.ContainsFunc(u.Spec.TaskTemplate.ContainerSpec.Mounts, isAtTarget)
+			switch {
+			case localvolume.IsCovered(s.GetSpec().GetTask(), d.Target):
+				p.warn("service %s no longer gets the files of the anonymous volume %s; they stay there", u.Spec.Name, d.Title())
+			case !isListed && slices.ContainsFunc(u.oldMounts(), isAtTarget):
+				p.warn("service %s keeps the files of %s only if its image declares that volume", u.Spec.Name, d.Title())
+			case u.waits():
+				d.users, d.isPerReplica = []*user{u}, !localvolume.HasOneReplica(s)
+				pieces = append(pieces, d)
 			}
 		}
 	}
@@ -221,11 +239,16 @@ func (p *planner) warnOfLeftData(u *user) {
 	mounts := u.Spec.TaskTemplate.ContainerSpec.Mounts
 	for _, old := range u.oldMounts() {
 		isReplaced := slices.ContainsFunc(mounts, func(m mount.Mount) bool { return m.Target == old.Target })
-		if old.Source != "" && isReplaced && !slices.ContainsFunc(mounts, hasSource(old.Source)) {
+		isKept := slices.ContainsFunc(mounts, func(m mount.Mount) bool { return fullSource(m) == fullSource(old) })
+		if old.Source != "" && isReplaced && !isKept {
 			p.warn("service %s no longer gets the files of %s in %s; they stay where they are",
-				u.Spec.Name, old.Source, old.Target)
+				u.Spec.Name, fullSource(old), old.Target)
 		}
 	}
+}
+
+func fullSource(m mount.Mount) string {
+	return path.Join(m.Source, cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).Subpath)
 }
 
 // overlap reports whether two absolute paths are the same, or one is in the other.

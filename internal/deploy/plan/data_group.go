@@ -22,12 +22,11 @@ type group struct {
 	users  []*user
 }
 
-// groupsOf joins the pieces that one service mounts, and directories that contain each other. Anonymous volumes are in no
-// group, because each replica has its own.
+// groupsOf joins the pieces that one service mounts, and directories that contain each other.
 func groupsOf(pieces []*piece) (groups []*group) {
 	grouped := map[*piece]bool{}
 	for _, first := range pieces {
-		if grouped[first] || first.Target != "" {
+		if grouped[first] || first.isPerReplica {
 			continue
 		}
 		g := &group{pieces: []*piece{first}}
@@ -36,7 +35,7 @@ func groupsOf(pieces []*piece) (groups []*group) {
 			grouped[d], g.users = true, appendNew(g.users, d.users...)
 			for _, other := range pieces {
 				hasSameUser := slices.ContainsFunc(other.users, func(u *user) bool { return slices.Contains(d.users, u) })
-				if (hasSameUser && other.Target == "") || overlap(d.Name, other.Name) {
+				if (hasSameUser && !other.isPerReplica) || overlap(d.Name, other.Name) {
 					g.pieces = appendNew(g.pieces, other)
 				}
 			}
@@ -51,7 +50,7 @@ func (d *piece) isPath() bool { return localvolume.IsDirectory(d.Name) }
 func (d *piece) isNewUpload() bool { return d.Upload != nil && d.Upload.IsNew }
 
 func (d *piece) hasNewUser() bool {
-	return slices.ContainsFunc(d.users, func(u *user) bool { return !u.had(d.Name) })
+	return d.Target == "" && slices.ContainsFunc(d.users, func(u *user) bool { return !u.had(d.Name) })
 }
 
 // settle finds the node of a group, and plans its new data there. It leaves a group of new named volumes to the scheduler.
@@ -91,7 +90,8 @@ func (p *planner) settle(g *group) {
 	p.link(g, node)
 }
 
-// homeOf returns the hostname of the node that has data of a group, or "". It refuses new mounts of data on two nodes.
+// homeOf returns the hostname of the node that has data of a group, or "". It refuses data on two nodes, except
+// where services of an earlier release may run with it.
 func (p *planner) homeOf(g *group, eligible []string) string {
 	var first *piece
 	for _, d := range slices.Backward(g.pieces) {
@@ -102,7 +102,8 @@ func (p *planner) homeOf(g *group, eligible []string) string {
 		default:
 			p.locate(d, eligible)
 		}
-		if d.home != "" && (first == nil || d.isPath()) {
+		// Directories do not move, and one that a user has taken to another node shows where the rest belongs.
+		if d.home != "" && (first == nil || (d.isPath() && (!first.isPath() || len(g.pinnedTo(first.home)) > 0))) {
 			first = d
 		}
 	}
@@ -110,19 +111,32 @@ func (p *planner) homeOf(g *group, eligible []string) string {
 		return ""
 	}
 	report := p.warn
-	if slices.ContainsFunc(g.pieces, (*piece).hasNewUser) {
+	if slices.ContainsFunc(g.pieces, func(d *piece) bool { return d.hasNewUser() || d.projectNode != "" }) {
 		report = p.refuse
 	}
 	for _, d := range g.pieces {
 		remedy := "run skep volume move"
 		if d.isPath() {
 			remedy = "copy it, and run skep volume use"
+		} else if pinned := g.pinnedTo(d.home); len(pinned) > 0 {
+			remedy = "run docker service update -d --constraint-rm node.hostname==" + d.home + " for " + list(pinned) +
+				", and then skep volume move"
 		}
 		if d.home != "" && d.home != first.home {
 			report("%s is on %s, but is needed together with %s on %s; %s %[1]s %[4]s", d.Name, d.home, first.Name, first.home, remedy)
 		}
 	}
 	return first.home
+}
+
+// pinnedTo returns the services of the group that are constrained to a node so far.
+func (g *group) pinnedTo(node string) (names []string) {
+	for _, u := range g.users {
+		if u.hadConstraint("node.hostname==" + node) {
+			names = append(names, u.Spec.Name)
+		}
+	}
+	return names
 }
 
 // rank sorts the nodes for new data, the best first: those that can take it, those on which a user has prepared its

@@ -174,7 +174,8 @@ func (p *planner) settlePath(d *piece, node string) {
 	case found.Writer != "" && d.isWritten && d.hasNewUser() && d.State != localvolume.Placed:
 		p.refuse("the container %s on %s writes to %s; stop it first, as with docker compose down", found.Writer, node, d.Name)
 	case isKnown && i >= 0 && !found.Exists && d.hasNewUser():
-		p.refuse("%s has vanished from %s; mount its disk, or start with an empty one: skep volume give-up %[1]s", d.Name, node)
+		p.refuse("%s has vanished from %s; mount its disk, or, if you have deleted it or moved the project, "+
+			"run skep volume give-up %[1]s", d.Name, node)
 	case isKnown:
 	case found.Exists:
 		d.Nodes, d.State = []string{node}, ""

@@ -243,10 +243,14 @@ func TestNew_restartsAServiceForTheFilesThatTheProjectSupplies(t *testing.T) {
 	m.write("site/page", "new")
 	m.write("src/main.py", "2")
 	m.want(file, "shop_a: restarts", "shop_b: restarts", "!WARNING").apply("n1")
+	m.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
+	m.want(file, "shop_a: restarts ~ Files", "keep service shop_b").apply("n1")
 	m.Tracked["site/page"] = true
 	m.want(mounting("./site:/site"), "refused", "would lose the files")
 	m.Tracked = nil
 	m.want(file, "!update", "WARNING ./src has new or changed files")
+	m.fromElsewhere(nil)
+	m.want(file, "!update", "WARNING ./site has no files here", "WARNING ./src has no files here")
 }
 
 func TestNew_tellsConfigurationFromDataInSingleFiles(t *testing.T) {
@@ -303,4 +307,41 @@ func TestNew_leavesTheMountsOfAnEarlierReleaseAsTheyAre(t *testing.T) {
 	m.want(file, "shop_a: keeps running", "shop_b: keeps running", "+ Labels.skep.volume-policy: wait",
 		data+" is on n2", "/srv/x is on n2", "shop_a has "+data+":/data /srv/x:/x []", "keeps its copy of ./data")
 	m.apply("n2").want(file, "!update")
+}
+
+func TestNew_keepsADirectoryThatItHasCreatedForAReader(t *testing.T) {
+	file := mounting("./inbox:/in:ro")
+	m := newMachines(t, nil).onNode("n1").want(file, "create=true").apply("n1")
+	m.dir = composetest.Write(t, map[string]string{"inbox/letter": "x"})
+	m.want(file, "!update")
+	if err := os.Mkdir(filepath.Join(m.dir, "empty"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	m.want(mounting("./empty:/in:ro"), "has /srv/shop/empty:/in")
+}
+
+func TestNew_namesTheRestOfAMoveOfAProject(t *testing.T) {
+	file := mounting("./a:/a ./b:/b ./c:/c named:/n /cache")
+	m := newMachines(t, nil).onNode("n1").want(file).apply("n1")
+	m.Volumes["shop_a.1-0"] = plan.Volume{Target: "/cache", Nodes: []string{"n1"}, Services: []string{"shop_a"}}
+	m.want(mounting("./cache:/cache"), "no longer gets the files of the anonymous volume shop_a.1-0")
+	m.want(web(""), "no other service gets the anonymous volume shop_a.1-0")
+	m.record("/srv/shop/b", "n2", "shop_a")
+	m.want(file, "refused", "use /srv/shop/a n2", "use /srv/shop/c n2", "move shop_a.1-0 n2",
+		"--constraint-rm node.hostname==n1 for shop_a, and then skep volume move shop_named n2")
+}
+
+func TestNew_createsANewPartOfAVolumeAndLeavesTheRestAlone(t *testing.T) {
+	m := newMachines(t, map[string]string{"data/rows": "1"}).want(mounting("./data:/d")).apply("n1")
+	file := mounting("./data/sub:/d")
+	m.want(file, "no longer gets the files").apply("n1").want(file, "!update")
+	if u := m.last.Volumes[0].Upload; u == nil || !u.IsNeeded || u.Supplied != "" || len(u.Missing) != 1 {
+		t.Errorf("got the upload %+v", u)
+	}
+}
+
+func TestNew_warnsOfASecondStackOnOneDirectory(t *testing.T) {
+	m := newMachines(t, nil).onNode("n1").withData("n1/srv/shop/data")
+	m.Volumes["/srv/shop/data"] = plan.Volume{Nodes: []string{"n1"}, State: localvolume.Placed, Services: []string{"old_db"}}
+	m.want(mounting("./data:/d"), "WARNING /srv/shop/data is in use outside this stack, by old_db")
 }

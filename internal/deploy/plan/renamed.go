@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -10,8 +11,14 @@ import (
 )
 
 // checkRenamed refuses a new service that would write to the data of one which has left the files and still runs. That
-// is how a renamed database looks, and two of them would damage their files.
+// is how a renamed database looks, and two of them would damage their files. It also warns of data without a name.
 func (p *planner) checkRenamed(leftover swarm.Service) {
+	for _, name := range slices.Sorted(maps.Keys(p.have.Volumes)) {
+		if v := p.newPiece(name); v.Target != "" && slices.Contains(v.Services, leftover.Spec.Name) {
+			p.warn("no other service gets the anonymous volume %s of %s; to use its files, mount it as an external volume",
+				v.Title(), leftover.Spec.Name)
+		}
+	}
 	inUse := p.writtenAlone(leftover.Spec)
 	for _, s := range p.Services {
 		if s.Action != Create {

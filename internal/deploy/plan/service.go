@@ -229,6 +229,10 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	case p.have.LikeCompose && !s.Job && !s.Restart && needsStart(s, own):
 		s.Action, s.Restart, s.Stopped = Update, true, true
 		s.Spec.TaskTemplate.ForceUpdate++
+	case !s.Job && !s.Restart && startedWithOtherFiles(s.Old):
+		s.Action, s.Restart = Update, true
+		s.Fields = append(s.Fields, Field{Path: "Files", From: "those of the version that was rolled back", To: "these"})
+		s.Spec.TaskTemplate.ForceUpdate++
 	case hasStalled(s.Old, own) && s.Action == Keep:
 		s.Action, s.Restart = Retry, true
 		s.Spec.Mode = s.Old.Spec.Mode // another number than the autoscaler's would count as scaling
@@ -273,6 +277,17 @@ func needsStart(s *Service, own []swarm.Task) bool {
 	condition := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
 	isRestartable := condition == swarm.RestartPolicyConditionOnFailure && s.Spec.Mode.Replicated != nil
 	return lost > 0 || complete > 0 && (publishes || isRestartable)
+}
+
+// startedWithOtherFiles reports whether a rollback may have started a service with the files of a later version.
+func startedWithOtherFiles(s *swarm.Service) bool {
+	files := func(spec swarm.ServiceSpec) string {
+		return cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Labels[stack.FilesLabel]
+	}
+	isRolledBack := slices.Contains([]swarm.UpdateState{
+		swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, swarm.UpdateStateRollbackCompleted,
+	}, cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State)
+	return isRolledBack && files(s.Spec) != "" && (s.PreviousSpec == nil || files(*s.PreviousSpec) != files(s.Spec))
 }
 
 // hasStalled reports whether the update of a service is paused, or a job has failed.

@@ -17,6 +17,9 @@ import (
 )
 
 func (w *workload) addMount(m mount.Mount) {
+	if w.target.LikeCompose && !path.IsAbs(m.Target) && !strings.HasPrefix(m.Target, "{{") {
+		w.refuse("the target "+m.Target+" is no absolute path", "volumes")
+	}
 	c := w.spec.TaskTemplate.ContainerSpec
 	c.Mounts = append(c.Mounts, m)
 }

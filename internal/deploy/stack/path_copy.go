@@ -63,11 +63,12 @@ func (m *pathMount) wasCopy() bool {
 func (t *translator) tryCopy(m *pathMount, isPlaced bool) bool {
 	w := m.user
 	isShared := w.hasPlaces() && t.touchesData(m.key)
+	needsFolder := (m.ReadOnly && !isShared) || !w.hasPlaces()
 	var err error
 	switch {
 	case isPlaced && !m.wasCopy():
 		return false
-	case m.info == nil && (m.wasCopy() || t.project.IsPasted && (m.ReadOnly && !isShared || !w.hasPlaces())):
+	case m.info == nil && (m.wasCopy() || t.project.IsPasted && needsFolder):
 		w.refuse(m.key.String()+" does not exist here; deploy from a folder that has it", "volumes")
 		return true
 	case m.info == nil:
@@ -85,6 +86,8 @@ func (t *translator) tryCopy(m *pathMount, isPlaced bool) bool {
 	case err != nil && !w.hasPlaces():
 		t.warn("service %s: each node has its own %s. It is not copied, because %v", w.Name, m.key, err)
 	case err != nil:
+	case len(m.copies) == 0 && w.hasPlaces() && t.target.Here.Dir != "" && !m.wasCopy():
+		return false // a program of the node is meant to fill it
 	case isShared && m.isFile():
 		t.warn("service %s gets a read-only copy of %s, and does not see what others write there; "+
 			"to share the file, mount its directory", w.Name, m.key)

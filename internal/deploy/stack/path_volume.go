@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 
@@ -35,6 +37,7 @@ type Upload struct {
 // addFiles adds the volumes of the project's paths, with their files.
 func (t *translator) addFiles() {
 	for _, m := range t.paths {
+		m = t.wholeOf(m)
 		place := t.layout.Places[m.key]
 		if m.isCopy || place.Source != projectpath.VolumeName(t.stack.Name, m.key) || t.volumes[place.Source].Upload != nil {
 			continue
@@ -53,13 +56,15 @@ func (t *translator) addFiles() {
 		switch {
 		case u.IsNew:
 			place.Seed = u.Seed
+		case u.Count == 0 && place.Supplied != "":
+			t.warn("%s has no files here, so its volume keeps those of the last deploy", m.key)
 		case u.Seed == "", u.Seed == place.Seed:
 		case u.Supplied != "" && place.Written && !t.before.Places[m.key].Written:
 			m.user.refuse(m.key.String()+" was read-only so far, and its volume would lose the files that Git does not track; "+
 				"give the directory another name", "volumes")
 		default:
 			t.warn("%s has new or changed files here, which are not sent: its volume is data, and was filled once. "+
-				"Files follow each deploy if Git tracks them, or if they were only ever mounted with :ro", m.key)
+				"To make files follow each deploy, add them to Git, or rename the directory and mount it with :ro", m.key)
 		}
 		// A folder without any of the supplied files, as without Git, leaves those in the volume alone.
 		place.Supplied = cmp.Or(u.Supplied, place.Supplied)
@@ -72,6 +77,19 @@ func (t *translator) addFiles() {
 		}
 		t.volumes[place.Source] = Volume{Name: place.Source, Local: true, Upload: u}
 	}
+}
+
+// wholeOf returns a mount of the whole volume if m mounts a part of one, and else m.
+func (t *translator) wholeOf(m *pathMount) *pathMount {
+	for key := range t.layout.Places {
+		rest, isInside := m.key.In(key)
+		if isInside && rest != "" && t.layout.Places[m.key].Source == projectpath.VolumeName(t.stack.Name, key) {
+			whole := &pathMount{user: m.user, key: key}
+			whole.Source = filepath.Join(m.Source, strings.Repeat("../", strings.Count(rest, "/")+1))
+			return whole.open()
+		}
+	}
+	return m
 }
 
 // checkSeed returns an error if a new volume cannot take the place of the mount's source.

@@ -44,7 +44,13 @@ func (w *workload) findPath(v types.ServiceVolumeConfig) *pathMount {
 	if relative, err := filepath.Rel(w.project.WorkingDir, v.Source); err == nil && !projectpath.Home.Contains(m.key) {
 		m.key = projectpath.Key(filepath.ToSlash(relative))
 	}
-	files, name, err := w.project.Files(v.Source)
+	return m.open()
+}
+
+// open looks for the source on this machine, and returns m.
+func (m *pathMount) open() *pathMount {
+	w := m.user
+	files, name, err := w.project.Files(m.Source)
 	if err == nil {
 		m.files, m.name = files, name
 		m.info, err = fs.Stat(files, name)
@@ -84,7 +90,7 @@ func (t *translator) layOut(all []*workload) {
 	}
 	lasting := projectpath.Layout{Places: maps.Clone(t.layout.Places)}
 	for _, m := range t.paths {
-		m.isCopy = t.tryCopy(m, lasting.Places[m.key].Source != "")
+		m.isCopy = t.tryCopy(m, lasting.Places[m.key].Source != "" || t.isHere(m.key, t.before.Places[m.key]))
 		if !m.isCopy && m.user.hasPlaces() {
 			t.addPlace(m, &lasting)
 		}
@@ -132,12 +138,16 @@ func (t *translator) addPlace(m *pathMount, lasting *projectpath.Layout) {
 	}
 	place.Written = t.isWritten(m.key)
 	t.layout.Places[m.key] = place
-	local := here.Place(t.stack.Name, m.key)
-	isElsewhere := place.Source != local.Source || (place.Node != "" && place.Node != local.Node)
-	if m.info != nil && !place.IsVolume() && isElsewhere {
+	if m.info != nil && !place.IsVolume() && !t.isHere(m.key, place) {
 		t.warn("%s stays %s on its node, as at the first deploy. Its files in this folder are not used: change them there",
 			m.key, place.Source)
 	}
+}
+
+// isHere reports whether a place is the path itself, in the folder from which this deploy runs.
+func (t *translator) isHere(key projectpath.Key, place projectpath.Place) bool {
+	local := t.target.Here.Place(t.stack.Name, key)
+	return !local.IsVolume() && place.Source == local.Source && cmp.Or(place.Node, local.Node) == local.Node
 }
 
 // inOwnVolume completes the place of a single file that has a volume for itself.
@@ -154,6 +164,9 @@ func (w *workload) addPath(m *pathMount, base mount.Mount) {
 		rest, isInside := key.In(m.key)
 		inner, place := base, w.layout.Places[key]
 		if !isInside {
+			if place.IsVolume() && key.Contains(m.key) && place.Source == w.layout.Places[m.key].Source {
+				w.used.Add(key, place) // the mount is a part of this path's volume
+			}
 			continue
 		}
 		if rest != "" {

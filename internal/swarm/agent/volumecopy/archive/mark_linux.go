@@ -18,6 +18,8 @@ type mark struct {
 	Mode uint32
 	Size int64
 	Sum  [sha256.Size]byte // of the path in the volume, and the content or target
+	// Seed is set for a file that has only filled the volume. A supplied file may replace it, but it is never removed.
+	Seed bool
 }
 
 // entry is a file with its path in the volume. st is zero if the file does not exist.
@@ -50,13 +52,13 @@ func (e *entry) markName() string {
 	return "user.skep.supplied"
 }
 
-func markSupplied(ctx context.Context, f file, inVolume string) error {
+func markFile(ctx context.Context, f file, inVolume string, isSeed bool) error {
 	e, err := readEntry(f, inVolume)
 	if err != nil {
 		return err
 	}
 	sum, err := e.checksum(ctx)
-	return cmp.Or(err, e.setMark(mark{e.st.Mode, e.st.Size, sum}))
+	return cmp.Or(err, e.setMark(mark{e.st.Mode, e.st.Size, sum, isSeed}))
 }
 
 func (e *entry) setMark(m mark) error {

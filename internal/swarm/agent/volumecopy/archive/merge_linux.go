@@ -52,7 +52,7 @@ func (m *merger) mergeEntry(ctx context.Context, staged, live *entry) error {
 		return m.addDir(ctx, staged, live)
 	case isDir && live.kind() == unix.S_IFDIR:
 		return m.mergeDir(ctx, staged, live)
-	case staged.mark == mark{}:
+	case staged.mark == mark{}, staged.mark.Seed:
 	case live.kind() == 0:
 		return unix.Linkat(staged.dir, staged.name, live.dir, live.name, 0) // unlike a rename, it replaces nothing
 	case live.mark != staged.mark && live.matches(ctx, live.mark):
@@ -86,7 +86,7 @@ func (m *merger) addDir(ctx context.Context, staged, live *entry) error {
 
 // removeSupplied removes all that is still as it was supplied, at or below e.
 func removeSupplied(ctx context.Context, e *entry) (err error) {
-	isUntouched, flags := e.matches(ctx, e.mark), 0
+	isUntouched, flags := !e.mark.Seed && e.matches(ctx, e.mark), 0
 	if e.kind() == unix.S_IFDIR && len(e.inVolume) <= unix.PathMax {
 		flags = unix.AT_REMOVEDIR
 		err = eachPair(ctx, e, e, func(child, _ *entry) error { return removeSupplied(ctx, child) })

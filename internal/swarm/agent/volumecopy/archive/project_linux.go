@@ -100,7 +100,9 @@ func (p Project) stageEntry(ctx context.Context, x *extractor, root *os.Root, h 
 		return err
 	}
 	if isSupplied {
-		err = markSupplied(ctx, f, path.Clean(h.Name))
+		err = markFile(ctx, f, path.Clean(h.Name), false)
+	} else if !p.OnlySupplied && kind == unix.S_IFREG {
+		_ = markFile(ctx, f, path.Clean(h.Name), true) // without a mark, it is never replaced
 	}
 	return errors.Join(err, unix.UtimesNanoAt(f.dir, ".", []unix.Timespec{before.Atim, before.Mtim}, 0))
 }

@@ -76,6 +76,12 @@ func TestMerge_followsTheProject(t *testing.T) {
 		"a=2 c=2 d/ d/x=2 data=1 l>c later=1 n/ n/x=2", "")
 }
 
+func TestMerge_replacesAnUntouchedSeedOnlyByASuppliedFile(t *testing.T) {
+	enterVolume(t, "-conf=1 -photo=1 -rows=1")
+	must(t, os.WriteFile("rows", []byte("w"), 0o600))
+	wantMerge(t, "conf=2 rows=2", "conf=2 photo=1 rows=w", "rows")
+}
+
 func TestMerge_keepsWhatContainersHaveWritten(t *testing.T) {
 	enterVolume(t, "a=1 b=1 c=1 d/ d/x=1 e=1 f/ same=1")
 	write := func(name string) error { return os.WriteFile(name, []byte("w"), 0o600) }
