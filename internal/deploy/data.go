@@ -50,7 +50,7 @@ func (d *Deployment) findProject(ctx context.Context, s *plan.State) error {
 		return nil
 	}
 	dir := d.project.WorkingDir
-	s.Tracked = projectpath.Tracked(ctx, dir)
+	s.Tracked, s.GitError = projectpath.Tracked(ctx, dir)
 	answers, err := d.askNodes(ctx, s, dir)
 	// A value that is not available matches no node.
 	hostname, _ := os.Hostname()
@@ -113,7 +113,9 @@ func (d *Deployment) provideData(ctx context.Context) error {
 		route := volumestatus.Path + "/" + url.PathEscape(v.Name)
 		query := "?" + url.Values{"stack": {d.stack.Name}, "node": {v.ChosenID}}.Encode()
 		var err error
+		isChanged := func(s *plan.Service) bool { return s.Action != plan.Keep && slices.Contains(v.Services, s.Name) }
 		switch {
+		case v.Down && v.ChosenID == "" && !slices.ContainsFunc(d.Plan.Services, isChanged): // it has the files already
 		case v.Upload != nil && v.Upload.IsNeeded:
 			err = d.upload(ctx, v, route+volumestatus.FilesSuffix+query)
 		case v.ChosenID != "":

@@ -19,7 +19,7 @@ const (
 func TopKeys() []Row {
 	return []Row{
 		{Keys: "name", Text: "the name of the stack, unless the command has one"},
-		{Keys: "services jobs", Text: "services of the swarm, named `STACK_NAME`, with `-` for a dot"},
+		{Keys: "services jobs", Text: "services of the swarm, named `STACK_NAME`, with `-` for a dot, cut to 63 characters"},
 		{Keys: "version", Text: "none, as in Compose"},
 		{Keys: "include include.path include.env_file include.project_directory", Text: asInCompose + ", for local files"},
 		{Keys: "networks networks.*.driver", Text: "networks of the swarm, with `-` for a dot. `bridge`, the default, becomes `overlay`"},

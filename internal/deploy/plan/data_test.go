@@ -247,7 +247,9 @@ func TestNew_restartsAServiceForTheFilesThatTheProjectSupplies(t *testing.T) {
 	m.want(file, "shop_a: restarts ~ Files", "keep service shop_b").apply("n1")
 	m.Tracked["site/page"] = true
 	m.want(mounting("./site:/site"), "refused", "would lose the files")
-	m.Tracked = nil
+	m.Tracked, m.GitError = nil, os.ErrPermission
+	m.want(file, "refused", "cannot tell which files of ./src")
+	m.GitError = nil
 	m.want(file, "!update", "WARNING ./src has new or changed files")
 	m.fromElsewhere(nil)
 	m.want(file, "!update", "WARNING ./site has no files here", "WARNING ./src has no files here")
@@ -344,4 +346,17 @@ func TestNew_warnsOfASecondStackOnOneDirectory(t *testing.T) {
 	m := newMachines(t, nil).onNode("n1").withData("n1/srv/shop/data")
 	m.Volumes["/srv/shop/data"] = plan.Volume{Nodes: []string{"n1"}, State: localvolume.Placed, Services: []string{"old_db"}}
 	m.want(mounting("./data:/d"), "WARNING /srv/shop/data is in use outside this stack, by old_db")
+}
+
+func TestNew_sharesAFileOfADirectoryThatIsWritten(t *testing.T) {
+	file, files := mounting("./conf:/conf", "./conf/rules:/rules:ro"), map[string]string{"conf/rules": "text"}
+	newMachines(t, files).onNode("n1").want(file, "shop_b has /srv/shop/conf/rules:/rules")
+	newMachines(t, files).want(file, "shop_b has "+volumeOf("conf")+":/rules,rules").apply("n1").want(file, "!update", "!WARNING")
+}
+
+func TestNew_warnsOfADirectoryThatAVolumeHasReplaced(t *testing.T) {
+	file := mounting("./data:/d")
+	m := newMachines(t, nil).want(file).apply("n1")
+	m.record("/srv/shop/data", "n2", "shop_a")
+	m.want(file, "!update", "and not /srv/shop/data on n2")
 }

@@ -329,3 +329,11 @@ func TestNew_givesNetworksNamesThatTheSwarmAccepts(t *testing.T) {
 	newWorld(t).want(file("meet.example"), "create network shop_meet-example")
 	newWorld(t).want(file(strings.Repeat("n", 60)), "refused", "63 characters")
 }
+
+func TestNew_shortensLongNamesOfServices(t *testing.T) {
+	const file = "services: {%s1: {image: a}, %[1]s2: {image: a, depends_on: {%[1]s1: {condition: service_healthy}}}}"
+	p := newWorld(t).want(fmt.Sprintf(file, strings.Repeat("s", 60)), "create service")
+	if first, after := p.Services[0].Name, p.Services[1].Spec.Labels[skeplabel.After]; len(first) != 63 || first != "shop_"+after {
+		t.Errorf("the second service waits for %s, and the first is %s", after, first)
+	}
+}

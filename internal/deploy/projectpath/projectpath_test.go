@@ -80,8 +80,11 @@ func TestTracked_hasTheFilesOfTheWholeRepository(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	got := projectpath.Tracked(t.Context(), filepath.Join(dir, "ops"))
+	got, err := projectpath.Tracked(t.Context(), filepath.Join(dir, "ops"))
 	if !got["../src/main.py"] || !got["conf"] || !got["conf/a b"] || got["data"] {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := projectpath.Tracked(t.Context(), composetest.Write(t, map[string]string{".git": "broken"})); err == nil {
+		t.Error("a repository that Git cannot read counts as none")
 	}
 }

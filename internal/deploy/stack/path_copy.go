@@ -63,6 +63,7 @@ func (m *pathMount) wasCopy() bool {
 func (t *translator) tryCopy(m *pathMount, isPlaced bool) bool {
 	w := m.user
 	isShared := w.hasPlaces() && t.touchesData(m.key)
+	around, _ := t.before.Find(m.key) // a volume that is filled already may lack a file
 	needsFolder := (m.ReadOnly && !isShared) || !w.hasPlaces()
 	var err error
 	switch {
@@ -75,7 +76,7 @@ func (t *translator) tryCopy(m *pathMount, isPlaced bool) bool {
 		err = errors.New("it does not exist here")
 	case !m.ReadOnly && (!m.isFile() || m.isDataFile()):
 		err = errors.New("the task may write to it: add :ro to copy it, or use a named volume for data")
-	case isShared && !m.wasCopy() && (!m.isFile() || slices.Contains(t.written, m.key)):
+	case isShared && !m.wasCopy() && (!m.isFile() || slices.Contains(t.written, m.key) || !around.IsVolume()):
 		return false
 	case projectpath.Home.Contains(m.key) && !w.hasPlaces():
 		return false

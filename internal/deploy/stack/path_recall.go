@@ -33,13 +33,16 @@ func (t *translator) recall() {
 	for _, m := range t.paths {
 		for _, v := range t.target.Data {
 			_, isDeployed := t.target.Deployed[v.Owner]
-			isOrphan := v.Owner == t.scoped(m.user.Name) && !isDeployed && v.Current != nil
+			isUnused := v.Owner == t.scoped(m.user.Name) && v.Current != nil && (!isDeployed || len(v.Services) == 0)
 			switch {
 			case v.State == localvolume.GivenUp:
 			case v.Name == projectpath.VolumeName(t.stack.Name, m.key):
 				t.before.Add(m.key, m.inOwnVolume(projectpath.Place{Source: v.Name, Written: v.Owner != "" || t.isWritten(m.key)}))
-			case isOrphan && !m.ReadOnly && t.isBestMatch(m, v.Name):
+			case isUnused && !isDeployed && !m.ReadOnly && t.isBestMatch(m, v.Name):
 				t.before.Add(m.key, projectpath.Place{Source: v.Name, Node: v.Current.Node.Hostname, Written: true})
+			case isUnused && t.before.Places[m.key].IsVolume() && !m.ReadOnly && t.isBestMatch(m, v.Name):
+				t.warn("%s stays the volume %s, and not %s on %s; to use that directory, mount it by its absolute path",
+					m.key, t.before.Places[m.key].Source, v.Name, v.Current.Node)
 			}
 		}
 	}

@@ -54,6 +54,8 @@ func (t *translator) addFiles() {
 			m.user.refuse(fmt.Sprintf("%s cannot be copied into a volume: %v", m.key, err), "volumes")
 		}
 		switch {
+		case u.Seed != "" && t.target.GitError != nil:
+			m.user.refuse(fmt.Sprintf("cannot tell which files of %s follow the deploy: %v", m.key, t.target.GitError), "volumes")
 		case u.IsNew:
 			place.Seed = u.Seed
 		case u.Count == 0 && place.Supplied != "":

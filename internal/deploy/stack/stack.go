@@ -3,6 +3,7 @@
 package stack
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -109,6 +110,8 @@ type Target struct {
 	// Here is the project's directory if it is on a node. Tracked has its files that are in Git.
 	Here    projectpath.Root
 	Tracked map[projectpath.Key]bool
+	// GitError is set if the project is in a repository that Git cannot read.
+	GitError error
 }
 
 // translator collects a stack, and the refusals on the way.
@@ -164,8 +167,16 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 // scoped returns the name in the swarm of one of the project's services.
 func (t *translator) scoped(name string) string { return ServiceName(t.stack.Name, name) }
 
-// ServiceName returns the name in the swarm of a project's service. That cannot have dots, unlike its alias.
-func ServiceName(stack, name string) string { return stack + "_" + strings.ReplaceAll(name, ".", "-") }
+// ServiceName returns the name in the swarm of a project's service. Unlike its alias, that has no dots, and at most 63
+// characters.
+func ServiceName(stack, name string) string {
+	const maxLength, sumLength = 63, 7
+	full := stack + "_" + strings.ReplaceAll(name, ".", "-")
+	if len(full) <= maxLength || len(stack) >= maxLength-sumLength {
+		return full
+	}
+	return fmt.Sprintf("%s-%.3x", full[:maxLength-sumLength], sha256.Sum256([]byte(name)))
+}
 
 // labels returns a copy of labels with that of the stack.
 func (t *translator) labels(own map[string]string) map[string]string {
