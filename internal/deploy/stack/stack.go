@@ -88,7 +88,7 @@ type Volume struct {
 	// Services have a mount of the volume.
 	Services []string
 	// Upload is set for the volume of a path of the project.
-	Upload *Upload
+	Upload *Upload `json:"-"`
 }
 
 // Target describes the swarm that a stack is for.
