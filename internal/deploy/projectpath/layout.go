@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// Label, on a service, has the part of its stack's [Layout] that the service uses, as JSON. Fields are only added.
+// Label of a service has the part of its stack's [Layout] that the service uses, as JSON. Fields are only added.
 const Label = "skep-deploy.paths"
 
 // Layout says where the paths of a project are. A stack keeps it from one deploy to the next.

@@ -18,8 +18,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// FilesLabel, on a container, has a hash of the files that the project supplies to its volumes. New files so replace the
-// task.
+// FilesLabel of a container has a hash of the files that the project supplies to its volumes, so that a change of those
+// files replaces the task.
 const FilesLabel = "skep-deploy.files"
 
 // Upload is what a deploy sends to the volume of a path.

@@ -69,8 +69,9 @@ func Adopt(tx *store.Tx, s *swarmv1.Service, t *swarmv1.Task) error {
 		// The data of a task that has run ranks before the empty volume of its prepared successor.
 		if !isTaken || (HasStarted(t) && localvolume.IsEngineName(name) && !isSuperseded(tx.View, t)) {
 			isReplaced := func(v *swarmv1.AnonymousVolume) bool { return v.Replica == replica && v.Target == target }
-			others := slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), isReplaced)
-			s.AnonymousVolumes = append(others, &swarmv1.AnonymousVolume{Replica: replica, Target: target, Name: name})
+			s.AnonymousVolumes = slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), isReplaced)
+			s.AnonymousVolumes = append(s.AnonymousVolumes,
+				&swarmv1.AnonymousVolume{Replica: replica, Target: target, Name: name})
 		}
 	}
 	return nil

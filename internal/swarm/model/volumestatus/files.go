@@ -17,7 +17,7 @@ type Found struct {
 	Empty bool
 }
 
-// FilesSuffix, after the route of a volume, takes a PUT of a tar archive with files of a project, and returns
+// FilesSuffix follows the route of a volume. It takes a PUT of a tar archive with files of a project, and returns
 // [FilesResponse]. The query has "stack", and "node": the ID of the node that becomes the home if there is no data yet.
 //
 // A volume without data gets all entries, or none. In any other volume, only the supplied entries count: they replace
