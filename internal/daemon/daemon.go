@@ -132,7 +132,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 		return err
 	}
 	d.restorePorts()
-	d.checkEngine = describer.AwaitVersion
+	d.describer = describer
 	return d.run(ctx, server, d.withImageGC(node.Components{
 		Describe:           withPlugins(describer.Describe, d.plugins),
 		DescriptionChanged: d.ports.ConflictsChanged(), PortConflicts: d.portConflicts,
@@ -175,8 +175,7 @@ type nodeDaemon struct {
 	// readHandler is like taskHandler, with readNode as its node. It must only be served through readNode.Handler.
 	readHandler *engineproxy.Proxy
 	readNode    *readsocket.Node
-	// checkEngine returns an error if an engine that starts after skep is not supported.
-	checkEngine func(context.Context) error
+	describer   *engineinfo.Describer
 }
 
 // assemble creates each component from those before it. The node comes first, and gets the others
@@ -347,7 +346,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	runNode := func(ctx context.Context) error { return d.node.Run(ctx, components) }
 	parts := []func(context.Context) error{
 		runNode, d.handler.Run, d.taskHandler.Run, d.clusterHandler.Run, d.readHandler.Run,
-		d.executor.Run, d.checkEngine,
+		d.executor.Run, d.describer.AwaitVersion,
 	}
 	for _, run := range parts {
 		running.Go(func() {
@@ -356,6 +355,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 			}
 		})
 	}
+	running.Go(func() { d.describer.Run(serving) })
 	running.Go(func() { d.engines.Run(serving) })
 	running.Go(func() { d.volumes.Run(serving) })
 	running.Go(func() { d.serveOwnManager(serving) })

@@ -24,41 +24,93 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// Describer reads the description of this machine from the local engine. While the engine is down,
+// Describer reads the description of this machine from the local engine. While the engine is down or slow,
 // the last description is used.
 type Describer struct {
 	engine *engine.Engine // only sends requests: it is never run
+	// questions asks Run to read /info. Run sends the answer, or nil, to the channel that it receives.
+	questions chan chan<- *engineInfo
 
 	mu      sync.Mutex
 	info    *engineInfo     // nil before the engine has answered; guarded by mu
 	plugins []managedPlugin // guarded by mu
 }
 
-// requestTimeout is short, because a node registers with its managers only after Describe.
-const requestTimeout = 2 * time.Second
+const (
+	// patience is how long Describe and CheckVersion wait. It is short, because the node's start waits for them.
+	patience = 2 * time.Second
+	// requestTimeout is long, because the engine runs programs for /info and /version. A request that is
+	// canceled and repeated only makes a slow engine slower.
+	requestTimeout = 2 * time.Minute
+)
 
 // New returns a Describer for the engine at address. It does not connect.
 func New(address string, dial engine.DialFunc) (*Describer, error) {
 	var unused struct{ engine.Observer } // only a running engine calls its observer
 	e, err := engine.New(engine.Config{Address: address, Dial: dial, Observer: unused})
-	return &Describer{engine: e}, err
+	return &Describer{engine: e, questions: make(chan chan<- *engineInfo)}, err
+}
+
+// Run reads the engine's /info for Describe and Examine until ctx is done. It sends one request at a time, lets it
+// finish after its caller has left, and backs off while the answers are slow.
+func (d *Describer) Run(ctx context.Context) {
+	pause := backoff.Backoff{Min: time.Second, Max: time.Minute}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case answer := <-d.questions:
+			asked := time.Now()
+			answer <- d.read(ctx)
+			if time.Since(asked) < patience {
+				pause.Reset()
+			} else if pause.Wait(ctx) != nil {
+				return
+			}
+		}
+	}
+}
+
+// read stores the engine's info and plugins. It returns the info, or nil if the engine did not answer.
+func (d *Describer) read(ctx context.Context) *engineInfo {
+	var info engineInfo
+	if d.get(ctx, "/info", &info) != nil {
+		return nil
+	}
+	var plugins []managedPlugin
+	listed := d.get(ctx, "/plugins", &plugins) == nil
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.info = &info
+	if listed {
+		d.plugins = plugins
+	}
+	return &info
+}
+
+// refresh returns the result of a new read by Run, or nil if ctx ends first.
+func (d *Describer) refresh(ctx context.Context) *engineInfo {
+	answer := make(chan *engineInfo, 1)
+	select {
+	case d.questions <- answer:
+	case <-ctx.Done():
+	}
+	select {
+	case info := <-answer:
+		return info
+	case <-ctx.Done():
+		return nil
+	}
 }
 
 // Describe returns the description of this machine. It never fails: a node with a stopped engine
 // is still a node.
 func (d *Describer) Describe(ctx context.Context) (*swarmv1.NodeDescription, error) {
-	var info engineInfo
-	var plugins []managedPlugin
-	answered := d.get(ctx, "/info", &info) == nil
-	listed := answered && d.get(ctx, "/plugins", &plugins) == nil
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	d.refresh(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if answered {
-		d.info = &info
-	}
-	if listed {
-		d.plugins = plugins
-	}
 	if d.info == nil {
 		return fallbackDescription(), nil
 	}
@@ -86,7 +138,7 @@ func driversOf(plugins []managedPlugin, wanted string) (names []string) {
 	return names
 }
 
-// engineInfo contains the fields of the engine's /info that managers need.
+// engineInfo contains the fields of the engine's /info that managers and the doctor need.
 type engineInfo struct {
 	Name, OSType, Architecture string
 	ServerVersion              string
@@ -101,23 +153,27 @@ type engineInfo struct {
 		}
 	}
 	DiscoveredDevices []struct{ Source, ID string }
+	Swarm             struct {
+		LocalNodeState string
+		RemoteManagers []struct{ NodeID string }
+	}
 }
 
 // CheckVersion returns an error if the engine answers and is too old, or is Podman. An engine that
 // does not answer is accepted, because it may start later.
 func (d *Describer) CheckVersion(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	_, err := d.checkVersion(ctx)
 	return err
 }
 
-// versionInterval is the pause between the requests of AwaitVersion.
-const versionInterval = time.Second
-
 // AwaitVersion is like CheckVersion, but blocks until the engine answers. It returns nil when ctx is done.
 func (d *Describer) AwaitVersion(ctx context.Context) error {
+	pause := backoff.Backoff{Min: time.Second, Max: time.Minute}
 	for {
 		answered, err := d.checkVersion(ctx)
-		if answered || backoff.Sleep(ctx, versionInterval) != nil {
+		if answered || pause.Wait(ctx) != nil {
 			return err
 		}
 	}

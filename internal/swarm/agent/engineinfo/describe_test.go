@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -19,6 +20,9 @@ func describerOf(t *testing.T, server *httptest.Server) *Describer {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var running sync.WaitGroup
+	running.Go(func() { describer.Run(t.Context()) })
+	t.Cleanup(running.Wait)
 	return describer
 }
 

@@ -26,23 +26,14 @@ func (d *Describer) Examine(ctx context.Context) (s Status) {
 		s.Hostname = d.info.Name
 	}
 	d.mu.Unlock()
-	get := func(path string, answer any) error {
-		return d.engine.Call(ctx, engine.Request{Method: http.MethodGet, Path: path, Unversioned: true}, nil, answer)
-	}
-	if s.Err = get("/_ping", nil); s.Err != nil {
+	if s.Err = d.get(ctx, "/_ping", nil); s.Err != nil {
 		if ctx.Err() != nil {
 			s.Err = errors.New("a ping timed out")
 		}
 		return s
 	}
-	var info struct {
-		Name, ServerVersion string
-		Swarm               struct {
-			LocalNodeState string
-			RemoteManagers []struct{ NodeID string }
-		}
-	}
-	if get("/info", &info) != nil {
+	info := d.refresh(ctx)
+	if info == nil {
 		return s
 	}
 	s.Hostname, s.Version = info.Name, info.ServerVersion

@@ -31,6 +31,7 @@ func TestExamine_tellsAFrozenEngineFromASlowOne(t *testing.T) {
 		}))
 		got := describerOf(t, server).Examine(ctx)
 		giveUp()
+		server.CloseClientConnections() // a request for /info outlasts its caller
 		server.Close()
 		if (got.Err != nil) != (c.hangsAt == "/_ping") {
 			t.Errorf("%s: got the error %v", name, got.Err)
