@@ -70,7 +70,7 @@ func (w *firewallWatch) check(changed bool) (repaired bool) {
 			found = append(found, finding.Finding{
 				Check:  finding.Firewall,
 				Cause:  fmt.Sprintf("The firewall rules for %s cannot be written: %v.", rules, err),
-				Remedy: "Check that iptables and nft work on this machine, and stop programs that remove skep's rules.",
+				Remedy: "Check that this machine is not overloaded, and that iptables and nft work there.",
 			})
 		case damaged:
 			p.log.Warn("another program has changed skep's firewall rules; restored them", "rules", rules)

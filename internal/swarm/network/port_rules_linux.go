@@ -26,6 +26,8 @@ type portRules struct {
 	err     error // why the kernel does not forward them; nil if it does
 	left    bool  // this node has left its swarm, and has no rules
 	verdict firewallVerdict
+	// repairFailed is set if the last repair has ended with an error.
+	repairFailed bool
 }
 
 // firewallVerdict is whether the engine's firewall lets connections to published ports pass.
@@ -211,6 +213,10 @@ func (p *DataPlane) repairPortRules(ctx context.Context, thorough bool) (repaire
 		damaged, failed := g.table.Verify(thorough)
 		repaired, err = repaired || damaged, errors.Join(err, failed)
 	}
+	if err == nil && (g.err != nil || g.repairFailed) {
+		repaired = false // skep has only finished its own work
+	}
+	g.repairFailed = err != nil
 	if g.ports != nil { // nil until they are known
 		p.setPortRules()
 	}

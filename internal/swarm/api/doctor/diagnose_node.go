@@ -80,7 +80,7 @@ func (d *diagnosis) checkPresence(m Member) {
 	case m.Outcome == Silent:
 		d.fault(finding.Node, name,
 			fmt.Sprintf("Node %s at %s does not answer the manager %s.", name, m.Address, d.Swarm.Examiner),
-			"Run skep doctor there: its skep may be stopped, locked or frozen, or cut off from this manager.")
+			"Run skep doctor there: its skep may be stopped, locked, frozen or overloaded, or cut off from this manager.")
 	case m.Outcome == Garbled:
 		d.fault(finding.Node, name, fmt.Sprintf("Node %s has sent an invalid report.", name),
 			"Run skep doctor there, and read the log of its skep.")

@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,7 +122,7 @@ func withUserChain(ctx context.Context, listing string) string {
 func iptables(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, "iptables", append([]string{"-w"}, args...)...).CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("iptables %s: %w: %s", args[0], err, strings.TrimSpace(string(out)))
+		return "", fmt.Errorf("iptables %s: %w: %s", args[0], cmp.Or(ctx.Err(), err), strings.TrimSpace(string(out)))
 	}
 	return string(out), nil
 }

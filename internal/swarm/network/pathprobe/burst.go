@@ -1,5 +1,7 @@
 package pathprobe
 
+import "time"
+
 // burst is a series of probes on one path. It has no side effects.
 //
 // Only the probes between the first and the last answered one count. Earlier ones may have met a tunnel that was
@@ -11,6 +13,8 @@ type burst struct {
 	waited   int // ticks since the last probe of a complete burst
 	probes   []outcome
 	heard    bool
+	ended    time.Time // zero while it runs
+	verdict  State     // at its end
 }
 
 // outcome says which probes with a sequence number were answered.

@@ -35,6 +35,8 @@ type Path struct {
 	LargeSent, LargeAnswered, MTU int `json:",omitempty"`
 	// Heard is set if probes of the peer arrived meanwhile.
 	Heard bool `json:",omitempty"`
+	// Late is set if recent probes were answered after their time. A firewall would have dropped them.
+	Late bool `json:",omitempty"`
 	// Refused is set if the peer's machine refused the connection.
 	Refused bool `json:",omitempty"`
 }
@@ -93,13 +95,16 @@ func (p Path) Finding(from string) (finding.Finding, bool) {
 	case state == Dead && p.Refused:
 		f.Cause = fmt.Sprintf("The manager %s refuses connections from %s at %s, port %s.", peer, from, p.Address, port)
 		f.Remedy = fmt.Sprintf("Start or unlock skep on %s. If it runs, check its address and its firewall.", peer)
+	case p.Late && (state == Dead || state == Lossy):
+		f.Cause = fmt.Sprintf("Packets from %s reach %s on port %s, but the answers take seconds.", from, peer, port)
+		f.Remedy = "One of the machines, or the link between them, is overloaded: check both with top."
 	case state == Dead && p.Heard:
 		f.Cause = fmt.Sprintf("Packets from %s do not reach %s at %s, port %s. The other direction works.",
 			from, peer, p.Address, port)
 		f.Remedy = open
 	case state == Dead:
 		f.Cause = fmt.Sprintf("Packets from %s to %s at %s, port %s, get no answer.", from, peer, p.Address, port)
-		f.Remedy = fmt.Sprintf("Check that skep runs on %s, at that address. %s", peer, open)
+		f.Remedy = fmt.Sprintf("Check that skep runs on %s, at that address, and is not overloaded. %s", peer, open)
 	case state == Lossy:
 		f.Cause = fmt.Sprintf("Between %s and %s, %d of %d packets to port %s were lost.",
 			from, peer, p.Sent-p.Answered, p.Sent, port)

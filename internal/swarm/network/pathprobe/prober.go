@@ -56,6 +56,8 @@ const (
 	interval = 10 * time.Millisecond // between the probes of a path
 	// reorderGrace is how long a probe may be overtaken by later ones until it counts as lost.
 	reorderGrace = 300 * time.Millisecond
+	// lateWindow is how long a burst that has found a fault still records answers.
+	lateWindow = 30 * time.Second
 	// maxAnswers limits the answers to a node in each second. Further probes are dropped.
 	maxAnswers = 500
 )
@@ -126,8 +128,28 @@ func (p *Prober) probe(ctx context.Context, b *burst) Path {
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.bursts, id)
-	return b.result()
+	path := b.result()
+	b.ended, b.verdict = time.Now(), path.State()
+	if b.verdict != Dead && b.verdict != Lossy {
+		delete(p.bursts, id)
+	}
+	path.Late = p.hadLateAnswers(b.target)
+	return path
+}
+
+// hadLateAnswers reports whether late answers have refuted a recent fault of a path. It drops the bursts that are
+// older than lateWindow. p.mu is held.
+func (p *Prober) hadLateAnswers(t Target) (late bool) {
+	for id, b := range p.bursts {
+		switch {
+		case b.ended.IsZero():
+		case time.Since(b.ended) > lateWindow:
+			delete(p.bursts, id)
+		case b.target.ID == t.ID && b.target.Kind == t.Kind:
+			late = late || b.result().State() != b.verdict
+		}
+	}
+	return late
 }
 
 func (p *Prober) send(to Peer, kind Kind, m message, size int) {

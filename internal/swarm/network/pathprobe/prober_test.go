@@ -313,3 +313,27 @@ func TestNeighbours_probeEachOtherAndCoverAllNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestProbe_tellsOverloadFromAFirewall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPair()
+		// The doctor's background probes precede each examination.
+		remedy := func() string {
+			a.probePeer(t, false)
+			time.Sleep(10 * time.Second)
+			f, _ := a.probePeer(t, true).Finding("a")
+			return f.Remedy
+		}
+		a.send = func(kind Kind, _ netip.Addr, packet []byte) {
+			time.AfterFunc(2*Timeout, func() { b.Receive(kind, packet) })
+		}
+		if got := remedy(); !strings.Contains(got, "is overloaded") || strings.Contains(got, "firewall") {
+			t.Errorf("with late answers: got %q", got)
+		}
+		a.send = func(Kind, netip.Addr, []byte) {}
+		time.Sleep(lateWindow)
+		if got := remedy(); !strings.Contains(got, "Allow 4799/udp") {
+			t.Errorf("without answers: got %q", got)
+		}
+	})
+}
