@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/daemon"
 )
@@ -132,4 +133,22 @@ func TestDaemon_takesRunHereFromTheFlagOrElseTheEnvironment(t *testing.T) {
 	if _, err := daemonConfig(t, map[string]string{"SKEP_RUN_HERE": "perhaps"}); err == nil {
 		t.Error("accepted SKEP_RUN_HERE=perhaps")
 	}
+}
+
+func TestDaemon_reportsExactlyTheFlagsThatManagersMustShare(t *testing.T) {
+	cfg, err := daemonConfig(t, nil, "--allow-run-options=gpus, device,gpus", "--heartbeat-tick=0.2s",
+		"--volume-move-limit=1k", "--unlock-key=secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := map[string]string{
+		"allow-run-options": "device,gpus", "election-tick": "10", "heartbeat-tick": "200ms",
+		"strategy": "spread", "volume-move-limit": "1024", "volume-policy": "wait",
+	}
+	newDaemonCommand().Flags().VisitAll(func(f *pflag.Flag) {
+		got, reported := cfg.SharedFlags()[f.Name]
+		if got != want[f.Name] || reported != strings.Contains(f.Usage, "same on all managers") {
+			t.Errorf("--%s (%s): got %q, want %q", f.Name, f.Usage, got, want[f.Name])
+		}
+	})
 }

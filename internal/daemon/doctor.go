@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"strconv"
 	"strings"
 
 	"github.com/skep/skep/internal/daemon/metrics"
@@ -17,8 +18,8 @@ import (
 
 func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 	cfg := doctor.Config{
-		Volumes: d.cfg.Node.Volumes,
-		Node:    d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
+		Volumes: d.cfg.Node.Volumes, SharedFlags: d.cfg.SharedFlags(),
+		Node: d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
 		Dial:   new(net.Dialer).DialContext,
 		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
 
@@ -28,6 +29,19 @@ func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 		cfg.Tunnels = d.dataPlane
 	}
 	return doctor.New(cfg)
+}
+
+// SharedFlags returns the flags that must be the same on all managers, by name. None is secret. Other releases
+// compare the values as text, so their format must not change.
+func (cfg DaemonConfig) SharedFlags() map[string]string {
+	return map[string]string{
+		"allow-run-options": cfg.Node.RunOptions.String(),
+		"election-tick":     strconv.Itoa(cfg.Node.ElectionTicks),
+		"heartbeat-tick":    cfg.Node.Tick.String(),
+		"strategy":          cfg.Node.Strategy,
+		"volume-move-limit": strconv.FormatInt(cfg.Node.Volumes.MoveLimit, 10),
+		"volume-policy":     string(cfg.Node.Volumes.Policy),
+	}
 }
 
 // findings returns the problems that the node's components know of.

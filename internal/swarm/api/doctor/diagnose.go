@@ -21,6 +21,9 @@ const (
 	repeatedFailures = 3
 )
 
+// flagsCheck is the kind of findings about flags that differ between managers.
+const flagsCheck finding.Check = "flags"
+
 // diagnosis is a Report in the making.
 type diagnosis struct {
 	Facts
@@ -73,6 +76,7 @@ func Diagnose(facts Facts) Report {
 		return d.report
 	}
 	d.checkVersions()
+	d.checkFlags()
 	for _, s := range d.Swarm.Services {
 		d.checkService(s)
 	}
@@ -243,6 +247,27 @@ func (d *diagnosis) checkVersions() {
 	}
 	d.note(finding.Version, "", "The nodes run different versions of skep: "+strings.Join(parts, "; ")+".",
 		"Finish the upgrade: some features need the same release on all nodes.")
+}
+
+// checkFlags compares each shared flag among the managers that report it.
+func (d *diagnosis) checkFlags() {
+	values, described := map[string][]string{}, map[string][]string{} // by flag
+	for _, m := range d.Nodes {
+		if !m.Manager || m.Facts == nil {
+			continue
+		}
+		for flag, value := range m.Facts.SharedFlags {
+			values[flag] = append(values[flag], value)
+			described[flag] = append(described[flag], value+" on "+m.Hostname)
+		}
+	}
+	for _, flag := range slices.Sorted(maps.Keys(values)) {
+		if len(slices.Compact(values[flag])) > 1 {
+			cause := fmt.Sprintf("The managers differ in --%s: %s.", flag, strings.Join(described[flag], "; "))
+			d.fault(flagsCheck, "", printable(cause),
+				"Give all managers the same value in /etc/skep/daemon.json, and restart skep on one at a time.")
+		}
+	}
 }
 
 func (d *diagnosis) checkService(s Service) {

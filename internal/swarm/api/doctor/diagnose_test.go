@@ -124,3 +124,20 @@ func TestDiagnose_namesAnExternalCAThatDoesNotSignAndOverlappingStacks(t *testin
 		t.Errorf("got the remedy %q", remedy)
 	}
 }
+
+func TestDiagnose_comparesTheFlagsThatManagersReport(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	member := func(name string, manager bool, flags map[string]string) doctor.Member {
+		facts := &doctor.NodeFacts{
+			State: node.Active, Began: now, Ended: now, Raft: &doctor.RaftFacts{Leader: "n1"}, SharedFlags: flags,
+		}
+		return doctor.Member{ID: name, Hostname: name, Manager: manager, Asked: now, Received: now, Facts: facts}
+	}
+	report := doctor.Diagnose(doctor.Facts{Now: now, Swarm: &doctor.SwarmFacts{}, Nodes: []doctor.Member{
+		member("n1", true, map[string]string{"strategy": "spread", "election-tick": "10"}),
+		member("n2", true, map[string]string{"strategy": "binpack", "election-tick": "10", "newer": "1"}),
+		member("older", true, nil),
+		member("worker", false, map[string]string{"election-tick": "20"}),
+	}})
+	want(t, "faults", report.Findings, "flags: differ in --strategy: spread on n1; binpack on n2.")
+}

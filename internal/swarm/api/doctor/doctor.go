@@ -25,6 +25,8 @@ type Config struct {
 	Node    Node
 	Version string
 	Volumes localvolume.Settings
+	// SharedFlags has the flags that must be the same on all managers, by name.
+	SharedFlags map[string]string
 	// Engine examines the node's engine until ctx is done.
 	Engine func(ctx context.Context) EngineStatus
 	// SwarmModeIsOff saves calls of Engine in the background. False means on or unknown. It may be nil.
@@ -109,7 +111,7 @@ func (d *Doctor) NodeFacts(ctx context.Context) NodeFacts {
 func (d *Doctor) ownFacts(ctx context.Context) NodeFacts {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
-	f := NodeFacts{Version: d.cfg.Version, Began: time.Now()}
+	f := NodeFacts{Version: d.cfg.Version, SharedFlags: d.cfg.SharedFlags, Began: time.Now()}
 	surveyed := d.surveys.DoChan("", func() (any, error) {
 		survey := d.survey(context.WithoutCancel(ctx), true) // ends after pathprobe.Timeout
 		d.remember(survey.Paths, false)

@@ -115,6 +115,8 @@ type NodeFacts struct {
 	Survey                         pathprobe.Survey
 	// Findings are those that the node's components have posted.
 	Findings []finding.Finding
+	// SharedFlags has the flags that must be the same on all managers, by name. Earlier releases send none.
+	SharedFlags map[string]string `json:",omitempty"`
 	// Notes are about errors that the node has logged recently. Earlier releases send none.
 	Notes []finding.Finding `json:",omitempty"`
 }
