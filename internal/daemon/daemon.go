@@ -330,14 +330,14 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 
-	serveTasks := func(open func(string) (net.Listener, bool), name string, handler http.Handler) docker.Socket {
+	serveTasks := func(open func(string) net.Listener, name string, handler http.Handler) string {
 		path := filepath.Join(d.cfg.RunDir, name)
-		listener, kept := open(path)
+		listener := open(path)
 		if listener == nil {
-			return docker.Socket{}
+			return ""
 		}
 		answering.Go(func() { server.ServeTasks(ctx, handler, listener) })
-		return docker.Socket{Path: path, Recreated: !kept}
+		return path
 	}
 	d.executor.ServeSockets(serveTasks(server.OpenTaskSocket, taskSocket, d.taskHandler),
 		serveTasks(server.OpenTaskSocket, clusterSocket, d.clusterHandler))

@@ -13,14 +13,13 @@ import (
 	"github.com/skep/skep/internal/lib/faultlog"
 )
 
-// OpenTaskSocket opens a socket for tasks. kept reports that a service manager has opened it,
-// so that it stays the same across restarts. It returns nil after an error.
-func (s *Server) OpenTaskSocket(path string) (l net.Listener, kept bool) {
+// OpenTaskSocket opens a socket for tasks, or takes it from the service manager. It returns nil after an error.
+func (s *Server) OpenTaskSocket(path string) (l net.Listener) {
 	if len(s.cfg.Inherited) > 0 {
 		for i, l := range s.listeners {
 			if l.Addr().Network() == "unix" && l.Addr().String() == path {
 				s.listeners = append(s.listeners[:i:i], s.listeners[i+1:]...)
-				return l, true
+				return l
 			}
 		}
 	}
@@ -32,17 +31,17 @@ func (s *Server) OpenTaskSocket(path string) (l net.Listener, kept bool) {
 		s.logger.Warn("cannot open an API socket for tasks; tasks that need it do not reach the swarm API",
 			"path", path, "err", err,
 			faultlog.UntilRestart(path))
-		return nil, false
+		return nil
 	}
 	// Containers that mount the socket can be started while skep is not running.
 	l.(*net.UnixListener).SetUnlinkOnClose(false)
-	return l, false
+	return l
 }
 
 // OpenReadSocket is like OpenTaskSocket, for a socket that every user in a container may use. Its directory keeps
 // the users of the machine out.
-func (s *Server) OpenReadSocket(path string) (l net.Listener, kept bool) {
-	l, kept = s.OpenTaskSocket(path)
+func (s *Server) OpenReadSocket(path string) (l net.Listener) {
+	l = s.OpenTaskSocket(path)
 	// After a change of the run directory, the service manager still passes the former socket, which tasks may have
 	// mounted. Serve must not offer the whole API there.
 	name := "/" + filepath.Base(filepath.Dir(path)) + "/" + filepath.Base(path)
@@ -54,7 +53,7 @@ func (s *Server) OpenReadSocket(path string) (l net.Listener, kept bool) {
 		return isFormer
 	})
 	if l == nil {
-		return nil, false
+		return nil
 	}
 	err := os.Chmod(filepath.Dir(path), 0o700)
 	if err == nil {
@@ -64,7 +63,7 @@ func (s *Server) OpenReadSocket(path string) (l net.Listener, kept bool) {
 		s.logger.Warn("cannot change the mode of the socket for skep.socket=read; only root can use it", "err", err,
 			faultlog.UntilRestart(path))
 	}
-	return l, kept
+	return l
 }
 
 // ServeTasks serves API requests of tasks until ctx is done and the requests in progress have

@@ -28,9 +28,9 @@ func TestOpenTaskSocket_usesTheInheritedSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { closeAll(p.listeners) }()
-	l, kept := p.OpenTaskSocket(filepath.Join(dir, "docker.sock"))
-	if l == nil || !kept {
-		t.Fatalf("OpenTaskSocket = %v, %v; want the inherited listener and true", l, kept)
+	l := p.OpenTaskSocket(filepath.Join(dir, "docker.sock"))
+	if l == nil {
+		t.Fatalf("OpenTaskSocket = %v; want the inherited listener", l)
 	}
 	defer l.Close()
 	if len(p.listeners) != 1 || filepath.Base(p.listeners[0].Addr().String()) != "skep.sock" {
@@ -52,7 +52,7 @@ func TestOpenReadSocket_neverServesTheWholeAPIOnAFormerOne(t *testing.T) {
 		logger: slog.New(slog.DiscardHandler),
 	}
 	path := filepath.Join(t.TempDir(), "read", "api.sock")
-	l, _ := p.OpenReadSocket(path)
+	l := p.OpenReadSocket(path)
 	if l == nil || len(p.listeners) != 0 {
 		t.Fatalf("got %v, and the other listeners %v", l, p.listeners)
 	}
@@ -68,9 +68,9 @@ func TestOpenTaskSocket_replacesAnUnusedSocket(t *testing.T) {
 	p := &Server{logger: slog.New(slog.DiscardHandler)}
 	path := filepath.Join(t.TempDir(), "skep", "docker.sock")
 	for range 2 {
-		l, kept := p.OpenTaskSocket(path)
-		if l == nil || kept {
-			t.Fatalf("OpenTaskSocket = %v, %v; want a new listener and false", l, kept)
+		l := p.OpenTaskSocket(path)
+		if l == nil {
+			t.Fatalf("OpenTaskSocket = %v; want a new listener", l)
 		}
 		_ = l.Close()
 		if _, err := os.Lstat(path); err != nil {

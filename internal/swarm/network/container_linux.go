@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/network/dns"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
@@ -29,7 +32,7 @@ type container struct {
 	rulesMu  sync.Mutex             // held while its rules are set; locked before DataPlane.mu
 	balancer *loadbalancer.Balancer // nil before the namespace exists, and after the container has left
 	synced   bool                   // the kernel has the current backends of all services in its networks
-	dnsPort  uint16                 // port of the DNS server in the container's namespace
+	dnsPort  uint16                 // port of the DNS server in the container's namespace; 0 until setup has succeeded
 	moving   int                    // number of its networks that reachEngines has set up
 
 	// Guarded by DataPlane.mu.
@@ -62,45 +65,70 @@ func (p *DataPlane) attach(is driver.Container, inherited bool) {
 		return
 	}
 	p.background.Go(func() {
-		ns, err := awaitNamespace(c.ctx, c.sandbox)
+		awaitNamespace(c.ctx, c.sandbox)
+		err := p.setup(c)
+		const failed = "cannot set up DNS and load balancing for a container; retrying"
+		p.reportOf(c, "setup", err, failed)
+		for err != nil {
+			_ = backoff.Sleep(c.ctx, setupRetryPause) // setup returns nil once the container has left
+			err = p.setup(c)
+		}
+		p.reportOf(c, "setup", nil, failed)
+		p.syncServices(c)
+	})
+}
+
+// FinishSetup sets up DNS and load balancing for a started task's container, if that is not done yet. It returns
+// the errors by network namespace, because a container that has ended unnoticed may have had the same address.
+func (p *DataPlane) FinishSetup(t *swarmv1.Task) map[string]error {
+	p.mu.RLock()
+	all := slices.Collect(maps.Values(p.containers))
+	all = slices.DeleteFunc(all, func(c *container) bool { return !slices.ContainsFunc(t.GetNetworks(), c.hasAddress) })
+	p.mu.RUnlock()
+	failed := map[string]error{}
+	for _, c := range all {
+		err := p.setup(c)
 		if err == nil {
-			err = p.setup(c, ns)
+			err = p.applyChanges(c, nil) // writes all backends, if the kernel lacks them
 		}
-		switch {
-		case c.ctx.Err() != nil:
-		case err != nil:
-			p.reportOf(c, "dns", err, "cannot set up DNS and load balancing for a container")
-		default:
-			p.syncServices(c)
+		if err != nil {
+			failed[c.sandbox] = err
 		}
+	}
+	return failed
+}
+
+// hasAddress reports whether the container has an address of the attachment. DataPlane.mu is held.
+func (c *container) hasAddress(a *swarmv1.NetworkAttachment) bool {
+	return slices.ContainsFunc(a.GetAddresses(), func(text string) bool {
+		prefix, err := netip.ParsePrefix(text)
+		return err == nil && prefix.Addr() == c.addresses[a.GetNetwork().GetId()]
 	})
 }
 
 func (p *DataPlane) syncServices(c *container) { p.reportBackends(c, p.syncBackends(c)) }
 
 const (
-	namespacePoll    = time.Millisecond
+	namespacePoll = time.Millisecond
+	// namespaceTimeout is how long a missing namespace is not reported as a fault.
 	namespaceTimeout = 2 * time.Minute
+	setupRetryPause  = time.Second
 )
 
-// awaitNamespace blocks until the engine has created the container's network namespace, and
-// opens it.
-func awaitNamespace(ctx context.Context, path string) (netns.NsHandle, error) {
-	ctx, cancel := context.WithTimeout(ctx, namespaceTimeout)
-	defer cancel()
-	look := time.NewTicker(namespacePoll)
-	defer look.Stop()
-	for {
-		var fs unix.Statfs_t
-		if err := unix.Statfs(path, &fs); err == nil && fs.Type == unix.NSFS_MAGIC {
-			return netns.GetFromPath(path)
-		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return netns.None(), fmt.Errorf("the engine has not created network namespace %s: %w", path, ctx.Err())
+// awaitNamespace blocks until the engine has created the container's network namespace, at most for
+// namespaceTimeout. Its pauses grow with the time that it has waited: an engine that is slow to create the
+// namespace is also slow to start the container's program.
+func awaitNamespace(ctx context.Context, path string) {
+	for began := time.Now(); !isNamespace(path) && time.Since(began) < namespaceTimeout; {
+		if backoff.Sleep(ctx, max(namespacePoll, time.Since(began)/500)) != nil {
+			return
 		}
 	}
+}
+
+func isNamespace(path string) bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(path, &fs) == nil && fs.Type == unix.NSFS_MAGIC
 }
 
 func networksOf(is driver.Container) []string {
@@ -152,36 +180,43 @@ func (p *DataPlane) onLeave(is driver.Container) {
 	}
 }
 
-// setup starts the DNS server and opens the load balancer in a container's namespace. It takes
-// ownership of ns.
-func (p *DataPlane) setup(c *container, ns netns.NsHandle) error {
+// setup starts the DNS server and opens the load balancer in a container's namespace. It does nothing if it has
+// succeeded before, or if the container has left.
+func (p *DataPlane) setup(c *container) error {
 	c.rulesMu.Lock()
 	defer c.rulesMu.Unlock()
-	keep := false
-	defer func() {
-		if !keep {
-			_ = ns.Close()
-		}
-	}()
-	if c.ctx.Err() != nil {
-		return c.ctx.Err()
+	if c.dnsPort != 0 || c.ctx.Err() != nil {
+		return nil
 	}
-	balancer, err := loadbalancer.OpenBalancer(ns)
+	if !isNamespace(c.sandbox) {
+		return fmt.Errorf("the engine's network namespace %s is missing", c.sandbox)
+	}
+	ns, err := netns.GetFromPath(c.sandbox)
 	if err != nil {
 		return err
 	}
-	c.balancer = balancer
+	defer func() {
+		if c.dnsPort == 0 { // otherwise the DNS server owns it
+			_ = ns.Close()
+		}
+	}()
+	if c.balancer == nil {
+		c.balancer, err = loadbalancer.OpenBalancer(ns)
+		if err != nil {
+			return err
+		}
+	}
 	udp, tcp, err := listenDNS(ns)
 	if err != nil {
 		return wrap("start the DNS server", err)
 	}
-	c.dnsPort = uint16(udp.LocalAddr().(*net.UDPAddr).Port)
-	if err := balancer.RedirectDNS(c.dnsPort); err != nil {
+	port := uint16(udp.LocalAddr().(*net.UDPAddr).Port)
+	if err := c.balancer.RedirectDNS(port); err != nil {
 		udp.Close()
 		tcp.Close()
 		return err
 	}
-	keep = true
+	c.dnsPort = port
 	p.background.Go(func() {
 		defer ns.Close()
 		client := dns.Client{

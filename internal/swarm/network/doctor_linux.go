@@ -171,8 +171,8 @@ func (p *DataPlane) checkContainer(c *container, mend bool) string {
 	if c.ctx.Err() != nil {
 		return ""
 	}
-	if c.balancer == nil {
-		return "it has no DNS and load balancing for services: restart it"
+	if c.dnsPort == 0 {
+		return "it has no DNS and load balancing for services yet; skep keeps trying"
 	}
 	ns, err := netns.GetFromPath(c.sandbox)
 	if err != nil {

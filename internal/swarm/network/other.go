@@ -33,6 +33,7 @@ func (*DataPlane) Warnings() []string                                   { return
 func (*DataPlane) AwaitTasks(context.Context)                           {}
 func (*DataPlane) Examine(context.Context, bool) Report                 { return Report{} }
 func (*DataPlane) AwaitNetworks(context.Context, *swarmv1.Task)         {}
+func (*DataPlane) FinishSetup(*swarmv1.Task) map[string]error           { return nil }
 func (*DataPlane) Drain(context.Context, *swarmv1.Task)                 {}
 func (*DataPlane) Keys() (now, other string)                            { return "", "" }
 func (*DataPlane) Expect(*swarmv1.Task)                                 {}

@@ -70,6 +70,9 @@ type Carrier interface {
 	Forget(taskID string)
 	// AwaitNetworks blocks until the names in a task's networks can be resolved.
 	AwaitNetworks(context.Context, *swarmv1.Task)
+	// FinishSetup completes DNS and load balancing for the containers with a started task's addresses. It returns
+	// the errors by network namespace.
+	FinishSetup(*swarmv1.Task) map[string]error
 	// Drain blocks until a stopping task has had no new connections for the time that its service
 	// configures.
 	Drain(context.Context, *swarmv1.Task)
@@ -110,9 +113,9 @@ type Executor struct {
 	architecture  atomic.Pointer[string] // of the engine; nil until it is needed
 	imageReads    coalesce.Group[*client.ImageInspectResult]
 	versionReads  coalesce.Group[string]
-	localSocket   Socket
-	clusterSocket Socket
-	readSocket    Socket
+	localSocket   string
+	clusterSocket string
+	readSocket    string
 	fullSockets   []string // see ServeReadSocket
 }
 
@@ -159,9 +162,9 @@ func (e *Executor) Run(ctx context.Context) error {
 	if e.recovery != nil {
 		parts.Go(func() { e.recovery.run(ctx) })
 	}
-	for _, socket := range []Socket{e.localSocket, e.clusterSocket, e.readSocket} {
-		if socket.Recreated {
-			parts.Go(func() { e.renewSockets(ctx, socket.Path) })
+	for _, socket := range []string{e.localSocket, e.clusterSocket, e.readSocket} {
+		if socket != "" {
+			parts.Go(func() { e.renewSockets(ctx, socket) })
 		}
 	}
 	parts.Go(func() { _ = e.ingress.Run(ctx) }) // always returns nil

@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 )
 
 func TestStart_needsANewContainerAfterAPortWasTaken(t *testing.T) {
@@ -50,5 +51,21 @@ func TestStart_needsANewContainerAfterAPortWasTaken(t *testing.T) {
 	}
 	if now := slices.Collect(maps.Values(engine.Containers())); len(now) != 1 || now[0].ID == first {
 		t.Errorf("got the containers %v, want only a new one", now)
+	}
+}
+
+func TestStart_failsIfItsContainerLacksDNSAndLoadBalancing(t *testing.T) {
+	cause := errors.New("no memory for the table")
+	for sandbox, want := range map[string]error{"own": cause, "of a former container": nil} {
+		engine := newFake(t, "app@"+digest)
+		engine.inspects(func(c *container.InspectResponse) { c.NetworkSettings.SandboxKey = "own" })
+		e := run(t, engine, func(cfg *docker.Config) { cfg.Carrier = carrier{failed: map[string]error{sandbox: cause}} })
+		web := task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
+		if err := e.Prepare(t.Context(), web, nil); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := e.Start(t.Context(), web); !errors.Is(err, want) {
+			t.Errorf("with an error in the namespace %q: got %v, want %v", sandbox, err, want)
+		}
 	}
 }

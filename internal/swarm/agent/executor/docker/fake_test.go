@@ -155,9 +155,10 @@ func task(id string, spec *swarmv1.ContainerSpec) *swarmv1.Task {
 
 // carrier provides fake overlay networks.
 type carrier struct {
-	held  map[string]bool
-	open  func(protocol string) map[uint16]bool
-	named chan string // receives the names of attached containers, unless it is nil
+	held   map[string]bool
+	open   func(protocol string) map[uint16]bool
+	named  chan string      // receives the names of attached containers, unless it is nil
+	failed map[string]error // the result of FinishSetup
 }
 
 var _ docker.Carrier = carrier{}
@@ -170,6 +171,8 @@ func (carrier) SetEngineRoot(string) error                   { return nil }
 func (carrier) Expect(*swarmv1.Task)                         {}
 func (carrier) Forget(string)                                {}
 func (carrier) AwaitNetworks(context.Context, *swarmv1.Task) {}
+
+func (c carrier) FinishSetup(*swarmv1.Task) map[string]error { return c.failed }
 
 func (carrier) Drain(context.Context, *swarmv1.Task) {}
 func (carrier) Reach(string) netip.Addr              { return netip.Addr{} }

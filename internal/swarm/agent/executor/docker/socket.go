@@ -2,8 +2,8 @@ package docker
 
 import (
 	"context"
-	"errors"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -17,16 +17,9 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// Socket is a socket of skep that tasks get when they mount the engine's socket.
-type Socket struct {
-	Path string // "" if skep does not serve it
-	// Recreated is set if running containers still mount a dead socket at Path. Run replaces it.
-	Recreated bool
-}
-
 // ServeSockets sets the socket that shows this machine's containers, and the one that shows those of all nodes.
-// It must be called before Run.
-func (e *Executor) ServeSockets(local, cluster Socket) {
+// A path is empty if skep does not serve it. It must be called before Run.
+func (e *Executor) ServeSockets(local, cluster string) {
 	e.localSocket, e.clusterSocket = local, cluster
 }
 
@@ -36,42 +29,34 @@ func (e *Executor) socketFor(t *swarmv1.Task) (string, error) {
 		return e.readSocketFor(t)
 	}
 	if !skeplabel.WantsClusterSocket(t.GetSpec()) {
-		return e.localSocket.Path, nil
+		return e.localSocket, nil
 	}
-	if e.clusterSocket.Path == "" {
+	if e.clusterSocket == "" {
 		return "", errdefs.ErrFailedPrecondition.WithMessage(
 			"this node could not open the socket for the label skep.socket=cluster; see the log of its skep daemon")
 	}
-	return e.clusterSocket.Path, nil
+	return e.clusterSocket, nil
 }
 
-// renewSockets replaces the socket at path in all running containers that have mounted an earlier one.
+// renewSockets replaces the socket at path in all running containers that have mounted an earlier one. Even a socket
+// of systemd may be new: it creates the file at each start of the socket unit. The package's service may not enter
+// the mounts of containers, so there skep doctor names them.
 func (e *Executor) renewSockets(ctx context.Context, path string) {
-	var running client.ContainerListResult
 	pause := backoff.Backoff{Min: firstPause, Max: unreachablePause}
-	for {
-		var err error
+	running, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{})
+	for err != nil && pause.Wait(ctx) == nil {
 		running, err = e.engine.api().ContainerList(ctx, client.ContainerListOptions{})
-		if err == nil {
-			break
-		}
-		if pause.Wait(ctx) != nil {
-			return
-		}
 	}
 	for _, c := range running.Items {
-		if !mountsPath(c, path) {
+		if !slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.Source == path }) {
 			continue
 		}
 		if err := e.renewSocket(ctx, c.ID, path); err != nil && ctx.Err() == nil {
-			e.log.Warn("cannot replace skep's socket in a container; the container must be restarted to use it", "container", c.ID, "err", err,
+			e.log.Warn("a container has a dead Docker socket, and skep cannot replace it",
+				"container", strings.TrimPrefix(strings.Join(c.Names, " "), "/"), "err", err,
 				faultlog.Lasting(c.ID, "Replace its task with docker service update --force."))
 		}
 	}
-}
-
-func mountsPath(c container.Summary, path string) bool {
-	return slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.Source == path })
 }
 
 func (e *Executor) renewSocket(ctx context.Context, id, path string) error {
@@ -87,14 +72,8 @@ func (e *Executor) renewSocket(ctx context.Context, id, path string) error {
 	// with the goroutine.
 	done := make(chan error, 1)
 	go func() { done <- remountSocket(state.Pid, path) }()
-	if err := <-done; err != nil && !errors.Is(err, errEnded) {
-		return err
-	}
-	return nil
+	return <-done
 }
-
-// errEnded is returned if a container ended in the meantime.
-var errEnded = errors.New("the container has ended")
 
 // serveSwarm replaces mounts of the engine's socket by skep's socket, whose API includes the
 // swarm.

@@ -24,7 +24,7 @@ func remountSocket(pid int, path string) error {
 	// The engine may use other process IDs. A process without such mounts is left alone.
 	mounted, err := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
 	if errors.Is(err, fs.ErrNotExist) {
-		return errEnded
+		return nil // the container has ended
 	}
 	if err != nil {
 		return err

@@ -14,14 +14,14 @@ import (
 
 // ServeReadSocket sets the socket for tasks with the label skep.socket=read. full are the paths of this node's
 // other sockets, which these tasks must not mount. It must be called before Run.
-func (e *Executor) ServeReadSocket(read Socket, full []string) {
+func (e *Executor) ServeReadSocket(read string, full []string) {
 	e.readSocket, e.fullSockets = read, full
 }
 
 // readSocketFor returns the path of the socket that only reads, or an error if the task could reach another one.
 // Managers have checked the mounts, but not the results of templates, links, and this node's own paths.
 func (e *Executor) readSocketFor(t *swarmv1.Task) (string, error) {
-	if e.readSocket.Path == "" {
+	if e.readSocket == "" {
 		return "", errdefs.ErrFailedPrecondition.WithMessage(
 			"this node could not open the socket for the label skep.socket=read; see the log of its skep daemon")
 	}
@@ -30,7 +30,7 @@ func (e *Executor) readSocketFor(t *swarmv1.Task) (string, error) {
 			return "", errdefs.ErrInvalidArgument.WithMessage(err.Error())
 		}
 	}
-	return e.readSocket.Path, nil
+	return e.readSocket, nil
 }
 
 func (e *Executor) checkReadMount(source string) error {

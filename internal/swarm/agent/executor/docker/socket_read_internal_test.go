@@ -29,11 +29,11 @@ func TestSocketFor_givesAReadingTaskNoOtherSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := &Executor{}
-	e.ServeSockets(Socket{Path: full}, Socket{})
+	e.ServeSockets(full, "")
 	if got, err := e.socketFor(readingTask("/run/docker.sock")); err == nil {
 		t.Errorf("without the socket that reads: got %q", got)
 	}
-	e.ServeReadSocket(Socket{Path: read}, []string{full})
+	e.ServeReadSocket(read, []string{full})
 	task := readingTask("/run/docker.sock")
 	if got, err := e.socketFor(task); got != read || err != nil {
 		t.Errorf("got %q, %v; want %q", got, err, read)

@@ -101,6 +101,9 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 			return extension.Started, startFailure(ctx, e.networks.explain(ctx, t, created, err))
 		}
 	}
+	if err := e.finishNetworks(ctx, t); err != nil {
+		return extension.Started, err
+	}
 	if !hasHealthcheck(c.Config) {
 		return e.awaitPorts(ctx, t, probeOf(t, c))
 	}
@@ -122,6 +125,23 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		e.announceToEngines(ctx, t, c)
 	}
 	return extension.Ready, err
+}
+
+// finishNetworks returns an error if a task's container runs without DNS or load balancing.
+func (e *Executor) finishNetworks(ctx context.Context, t *swarmv1.Task) error {
+	if e.networks.carrier == nil {
+		return nil
+	}
+	for sandbox, cause := range e.networks.carrier.FinishSetup(t) {
+		c, err := e.find(ctx, t)
+		if err != nil {
+			return err
+		}
+		if c != nil && c.State.Running && c.NetworkSettings.SandboxKey == sandbox {
+			return fmt.Errorf("cannot set up DNS and load balancing for the container: %w", cause)
+		}
+	}
+	return nil
 }
 
 // hasFailedToStart reports whether a container must not be started again: after a start has failed because of a port,
