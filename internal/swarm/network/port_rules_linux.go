@@ -178,7 +178,7 @@ func (p *DataPlane) openPortRules(needed bool) error {
 	if p.portRules.table != nil || !needed {
 		return nil
 	}
-	here, err := netns.Get()
+	here, err := netns.GetFromPath("/proc/thread-self/ns/net") // netns.Get needs a locked thread
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func OpenTunnel(local netip.Addr, port uint16) (_ *Tunnel, err error) {
 
 // openNamespace creates the namespace, and the sockets in it.
 func (t *Tunnel) openNamespace() (netns.NsHandle, error) {
-	host, err := netns.Get()
+	host, err := netns.GetFromPath("/proc/thread-self/ns/net") // netns.Get needs a locked thread
 	if err != nil {
 		return netns.None(), err
 	}
