@@ -31,6 +31,7 @@ find_traefik() {
 }
 
 start_internet() {
+	[ ! -d "$internet" ] || return 0
 	echo "== the internet"
 	need busybox-static curl dnsmasq-base docker-registry openssl pebble postgresql prometheus prometheus-alertmanager
 	find_traefik

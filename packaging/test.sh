@@ -1,6 +1,6 @@
 #!/bin/sh
 # Tests packages and the container image on machines with systemd and Docker Engine, and without
-# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine] [tutorial]
+# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine] [reboots] [tutorial]
 #
 # The machines are Debian in containers of systemd-nspawn, with a network only between them.
 # $SKEP_SUITE is their release of Debian (default bookworm). Their disk is made once, in $SKEP_MACHINE
@@ -8,7 +8,7 @@
 set -eu
 packages=$(realpath "$1")
 shift
-parts=${*:-swarm takeover machine tutorial}
+parts=${*:-swarm takeover machine reboots tutorial}
 suite=${SKEP_SUITE:-bookworm}
 disk=${SKEP_MACHINE:-/var/cache/skep/machine-$suite}
 here=$(realpath "$(dirname "$0")")
@@ -123,7 +123,7 @@ remove_machines() {
 
 end() {
 	set +e
-	[ -z "${job:-}" ] || kill "$job" # a section of the tutorial
+	[ -z "${job:-}" ] || kill "$job" # a client, or a section of the tutorial
 	remove_machines
 	ip netns pids "$name" | xargs -r kill -KILL # the servers of test-internet.sh
 	ip netns delete "$name"
@@ -176,6 +176,14 @@ swarm() {
 	part 2 refusals
 	halt 1 KILL
 	halt 2 KILL
+}
+
+reboots() {
+	. "$here/test-internet.sh"
+	. "$here/test-tutorial.sh" # for fail, await, prints and run
+	. "$here/test-reboots.sh"
+	start_internet
+	run_reboots
 }
 
 takeover() {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/moby/moby/client"
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/docker/dockerhost"
@@ -38,6 +39,7 @@ func (f *apiFlags) find(getenv func(string) string) (*dockerhost.Endpoint, error
 // extensionClient sends the requests that skep adds to Docker's API.
 type extensionClient struct {
 	endpoint *dockerhost.Endpoint
+	docker   *client.Client
 	http     *http.Client
 }
 
@@ -57,7 +59,7 @@ func (f *apiFlags) extensions() (*extensionClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &extensionClient{endpoint, dockerhost.RawClient(api)}, nil
+	return &extensionClient{endpoint, api, dockerhost.RawClient(api)}, nil
 }
 
 // send sends a request without a body, on a connection of its own.

@@ -118,7 +118,7 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 	addLogFlags(root, getenv)
 	root.PersistentFlags().Bool(experimentalFlag, false, "report experimental mode in docker info and docker version (manage and daemon only)")
 	addGroup(root, "swarm", "Run a swarm", newSocketCommand(), newDaemonCommand(), newDeployCommand(),
-		newTakeoverCommand(), newUICommand(), newImageCommand(), newVolumeCommand(), newUserCommand())
+		newTakeoverCommand(), newUICommand(), newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand())
 	addGroup(root, "repair", "Examine, back up and repair a swarm",
 		newSwarmDoctorCommand(), newNetCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand(),
 		newReconnectCommand())

@@ -133,12 +133,17 @@ func (c volumeClient) post(ctx context.Context, name, command string, query url.
 	return c.call(ctx, http.MethodPost, "/"+name+"/"+command, query, result)
 }
 
-// call sends a request, and decodes the response into result unless that is nil. If the server refuses,
-// the error is a *refusalError.
+// call is request for a route below those of volumes.
 func (c volumeClient) call(ctx context.Context, method, path string, query url.Values, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 	defer cancel()
-	resp, err := c.send(ctx, method, volumestatus.Path+path, query)
+	return c.request(ctx, method, volumestatus.Path+path, query, result)
+}
+
+// request sends a request, and decodes the response into result unless that is nil. If the server refuses,
+// the error is a *refusalError.
+func (c *extensionClient) request(ctx context.Context, method, path string, query url.Values, result any) error {
+	resp, err := c.send(ctx, method, path, query)
 	if err != nil {
 		return fmt.Errorf("request to the manager at %s: %w", c.endpoint, err)
 	}

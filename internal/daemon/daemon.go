@@ -27,6 +27,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/imagegc"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/api/drainapi"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
 	"github.com/skep/skep/internal/swarm/api/readsocket"
 	"github.com/skep/skep/internal/swarm/api/swarmengine"
@@ -234,7 +235,10 @@ func assemble(
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
 		CheckStart: d.executor.CheckStart, Managers: d.node,
-		Routers: []dockerapi.Router{volumefiles.Router{Node: d.node, Engines: d.engines}},
+		Routers: []dockerapi.Router{
+			volumefiles.Router{Node: d.node, Engines: d.engines},
+			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes},
+		},
 	}
 	forTasks := forUsers
 	forTasks.SwarmEngine, forTasks.Options.Audit.Via = nil, audit.ViaTasks

@@ -24,4 +24,4 @@ give_socket_back
 [ -d /run/systemd/system ] || exit 0
 systemctl disable --now skep.service skep.socket skep-daemon.service skep-daemon.socket
 systemctl disable --now skep-backup.timer
-systemctl stop skep-backup.service
+systemctl stop skep-backup.service skep-shutdown.service

@@ -19,6 +19,7 @@ func TestPolicies(t *testing.T) {
 	step(t, "each slot finds its volume after scaling down and up", s.testSlots)
 	step(t, "a constraint takes the data along", s.testConstraint)
 	step(t, "a volume above the limit waits for the command", s.testLimit)
+	step(t, "skep drain keeps or moves the data, and a shutdown keeps it", s.testDrainCommand)
 	step(t, "the label and give-up start without the data", s.testLeaving)
 	step(t, "replicas wait after node rm", s.testNodeRemoval)
 }
@@ -72,8 +73,13 @@ func (s *swarm) testConstraint(t *testing.T) {
 func (s *swarm) testLimit(t *testing.T) {
 	s.createOn(t, s.n2, "large", "large")
 	writePayload(t, s.n2.volumeDir("large"), 2, 1<<20)
+	old := s.running(t, "large.1")
+	s.drain(t, s.n1, []string{"n2"}, 1, "nothing was changed", "large of large.1 cannot move", "--keep-data")
 	s.docker(t, "node", "update", "--availability", "drain", "n2")
 	s.waitForReason(t, "large", "volume large on n2", "--volume-move-limit", "skep volume move large")
+	if now, err := s.runningTask("large.1"); now != old {
+		t.Errorf("%v has not run on: %v, %v", old, now, err)
+	}
 	s.skepVolume(t, "move", "large", "n3")
 	s.wantOn(t, "large.1", s.n3)
 	s.wantNote(t, "large.1", note)

@@ -52,15 +52,13 @@ func ServiceKeys() []Row {
 
 func effects() []Row {
 	return []Row{
-		{Keys: "command entrypoint user working_dir init read_only tty stdin_open stop_signal " +
+		{Keys: "command entrypoint user working_dir init read_only tty stdin_open stop_signal stop_grace_period " +
 			"cap_add cap_drop sysctls ulimits ulimits.*.soft ulimits.*.hard dns dns_opt dns_search extra_hosts " +
 			"group_add oom_score_adj mem_swappiness isolation logging logging.driver logging.options profiles " +
 			"extends extends.file extends.service env_file env_file.path env_file.required " +
 			"healthcheck healthcheck.test healthcheck.disable healthcheck.interval healthcheck.timeout " +
 			"healthcheck.retries healthcheck.start_period healthcheck.start_interval", Text: asInCompose},
 		{Keys: "env_file.format", Text: "`raw` is refused"},
-		{Keys: "stop_grace_period",
-			Text: asInCompose + " when the swarm stops the task. `docker stop` does not use it"},
 		{Keys: "environment hostname", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},

@@ -47,6 +47,7 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.FormerOf, skeplabel.OnContent}:      false,
 	{skeplabel.Engine, skeplabel.OnNode}:           false,
 	{skeplabel.PlainEngine, skeplabel.OnNode}:      false,
+	{skeplabel.KeepData, skeplabel.OnNode}:         false,
 	{skeplabel.EngineLeaves, skeplabel.OnNode}:     false,
 	{skeplabel.Takeover, skeplabel.OnNode}:         false,
 	{skeplabel.Takeover, skeplabel.OnSwarm}:        false,

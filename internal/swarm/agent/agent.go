@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -87,6 +88,9 @@ type Agent struct {
 	worker  *worker // nil without an executor
 	contact lastContact
 
+	redescribe wake.Signal // like Config.DescriptionChanged
+	inOutage   atomic.Bool // see Config.Outage
+
 	// The fields below are used only by Run.
 	sessionID        string
 	sessionTimeout   time.Duration            // how long to wait for a session to begin
@@ -98,11 +102,14 @@ type Agent struct {
 // New returns an agent. It does nothing until Run is called.
 func New(cfg Config) *Agent {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	if cfg.Outage == nil {
-		cfg.Outage = func(error) {}
-	}
 	a := &Agent{cfg: cfg, refresh: wake.New(), sessionTimeout: initialSessionTimeout, heartbeatTimeout: minHeartbeatTimeout}
-	a.contact.changed = wake.New()
+	a.contact.changed, a.redescribe = wake.New(), wake.New()
+	a.cfg.Outage = func(err error) {
+		a.inOutage.Store(err != nil)
+		if cfg.Outage != nil {
+			cfg.Outage(err)
+		}
+	}
 	if cfg.Executor != nil {
 		a.worker = newWorker(cfg)
 	}

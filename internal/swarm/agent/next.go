@@ -31,6 +31,8 @@ type taskProgress struct {
 	stopped   bool
 	// checkWriters: a task of another node may still write to the prepared task's volumes.
 	checkWriters bool
+	// halted: the machine shuts down, and no longer waits for the managers.
+	halted bool
 }
 
 // nextStep returns the next operation on a task.
@@ -42,11 +44,11 @@ func nextStep(p taskProgress) step {
 		return stepRemove
 	case p.state > swarmv1.TaskState_RUNNING:
 		return stepNone
-	case p.desired > swarmv1.TaskState_COMPLETE:
+	case p.desired > swarmv1.TaskState_COMPLETE, p.halted && p.state >= swarmv1.TaskState_STARTING:
 		return stepStop
 	case p.state == swarmv1.TaskState_RUNNING:
 		return stepWait
-	case !p.mayCreate:
+	case !p.mayCreate, p.halted:
 		return stepNone
 	case !p.prepared && p.desired >= swarmv1.TaskState_READY:
 		return stepPrepare

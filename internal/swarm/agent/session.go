@@ -168,6 +168,7 @@ func (a *Agent) watchDescription(ctx context.Context) error {
 		select {
 		case <-time.After(interval):
 		case <-a.cfg.DescriptionChanged:
+		case <-a.redescribe:
 		case <-a.refresh:
 			return errRefresh
 		case <-ctx.Done():
@@ -190,6 +191,9 @@ func (a *Agent) describe(ctx context.Context) error {
 	now, err := a.cfg.Describe(ctx)
 	if err != nil {
 		return fmt.Errorf("describe this node: %w", err)
+	}
+	if a.worker != nil {
+		now = a.worker.withShutdown(now)
 	}
 	if !proto.Equal(now, a.description) {
 		a.description = now

@@ -64,7 +64,7 @@ func (w *worker) progress(c *taskState) taskProgress {
 		state: c.status.GetState(), desired: c.task.GetDesiredState(),
 		unassigned: c.unassigned, managerEnded: c.managerEnded,
 		mayCreate: w.orphansRemoved || c.notOrphan, prepared: c.prepared, stopped: c.stopped,
-		checkWriters: c.checkWriters,
+		checkWriters: c.checkWriters, halted: w.shutdown.stops(c.task),
 	}
 }
 

@@ -46,6 +46,7 @@ type worker struct {
 	pendingSaves   []*taskState // with changes for the task database
 	savedNode      *swarmv1.Node
 	stopping       stoppingWriters
+	shutdown       shutdownStage
 	subscriptions  map[*logSubscription]bool // notified when another task starts
 }
 

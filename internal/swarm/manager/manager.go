@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/runoptions"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
@@ -154,7 +155,7 @@ func (m *Manager) OthersAcceptTasks() bool {
 func othersAcceptTasks(v *store.View, own string) bool {
 	for n := range v.Nodes.All() {
 		if n.GetId() != own && n.GetStatus().GetState() == swarmv1.NodeStatus_READY &&
-			n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE {
+			tasks.Availability(n) == swarmv1.NodeSpec_ACTIVE {
 			return true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -37,6 +38,7 @@ type membership struct {
 	renewer *enroll.Renewer
 	remotes *remotes.Remotes
 
+	agent          atomic.Pointer[agent.Agent] // nil before it runs
 	conns          managerConns
 	managerChanged wake.Signal   // wakes the manager loop
 	addressChanged wake.Signal   // restarts the manager
@@ -137,6 +139,7 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
 		Instance: m.node.instance, Outage: m.reportOutage, DescriptionChanged: m.node.components.DescriptionChanged,
 	})
+	m.agent.Store(worker)
 
 	var wg sync.WaitGroup
 	for what, run := range map[string]func(context.Context) error{

@@ -28,6 +28,7 @@ import (
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/standalone/hub"
+	"github.com/skep/skep/internal/swarm/api/drainapi"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/manager"
@@ -108,7 +109,7 @@ func routes() []string {
 			lines = append(lines, "route of skep manage: "+r.Method+" "+r.Path)
 		}
 	}
-	for _, r := range append(swarmapi.New(nil, nil).Routes(), volumefiles.Router{}.Routes()...) {
+	for _, r := range slices.Concat(swarmapi.New(nil, nil).Routes(), volumefiles.Router{}.Routes(), drainapi.Router{}.Routes()) {
 		lines = append(lines, "route of skep daemon: "+r.Method+" "+r.Path)
 	}
 	return lines

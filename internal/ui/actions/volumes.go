@@ -74,14 +74,14 @@ func drainedVolumes(view *model.View, n *model.Node, services []swarm.Service) (
 	case len(awaited) == 0:
 	case n.Skep && n.Health() == model.Healthy:
 		warn = append(warn, "Volumes move along with their replicas, which are down during the copy: "+list(awaited)+".",
-			"If a volume is larger than the managers' --volume-move-limit, or cannot be copied, its replica waits: "+
+			"If a volume is larger than the managers' --volume-move-limit, or cannot be copied, its replica runs on: "+
 				"move it on the page Volumes, or activate "+n.Name+" again."+leaveNote)
 	default:
 		warn = append(warn, "Volumes cannot be copied from "+n.Name+", so their replicas wait for it: "+
 			list(awaited)+"."+leaveNote)
 	}
 	if len(fixed) > 0 {
-		warn = append(warn, "Directories do not move, and readers take no volume along. These tasks wait while their "+
+		warn = append(warn, "Directories do not move, and readers take no volume along. These tasks cannot leave while their "+
 			"data is on "+n.Name+": "+list(fixed)+".")
 	}
 	if len(left) > 0 {

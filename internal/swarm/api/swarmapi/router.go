@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -43,7 +44,8 @@ func Owns(path string) bool {
 	case "swarm", "nodes", "secrets", "configs", "services", "tasks":
 		return true
 	}
-	if strings.HasPrefix(path+"/", users.Path+"/") || path == volumestatus.FindPath {
+	if strings.HasPrefix(path+"/", users.Path+"/") || strings.HasPrefix(path+"/", drain.Path+"/") ||
+		path == volumestatus.FindPath {
 		return true
 	}
 	return path == WatchPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")

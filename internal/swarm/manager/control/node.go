@@ -101,6 +101,9 @@ func (s *Server) UpdateNode(ctx context.Context, req *swarmv1.UpdateNodeRequest)
 			// Docker's API has no such field, and a node is accepted only once.
 			node.Spec.Membership = swarmv1.NodeSpec_ACCEPTED
 		}
+		if node.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN {
+			delete(node.GetSpec().GetAnnotations().GetLabels(), skeplabel.KeepData) // it holds for one drain
+		}
 		if wantsManager(old) && !wantsManager(node) {
 			if isLastManager(tx.View, node.GetId(), managers) {
 				return unmet("attempting to demote the last manager of the swarm")

@@ -216,7 +216,7 @@ func machineOf(n *swarmv1.Node) Node {
 		Skep: can.Skep, EngineAPI: can.EngineAPI, Multiplexes: can.Multiplexes,
 		ID: n.GetId(), Name: n.GetDescription().GetHostname(), Addr: n.GetStatus().GetAddr(),
 		Labels:  n.GetSpec().GetAnnotations().GetLabels(),
-		Active:  n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE,
+		Active:  tasks.Availability(n) == swarmv1.NodeSpec_ACTIVE,
 		Down:    tasks.NodeDown(n),
 		Generic: n.GetDescription().GetResources().GetGeneric(),
 		Plugins: n.GetDescription().GetEngine().GetPlugins(),

@@ -6,6 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // Set records the resources and allocations of all nodes. It is not safe for concurrent use.
@@ -54,7 +55,7 @@ func (s *Set) Update(object *swarmv1.Node) {
 	}
 	n.object = object
 	n.ready = object.GetStatus().GetState() == swarmv1.NodeStatus_READY
-	n.open = n.ready && object.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+	n.open = n.ready && tasks.Availability(object) == swarmv1.NodeSpec_ACTIVE
 	has := object.GetDescription().GetResources()
 	n.cpu, n.memory = has.GetNanoCpus(), has.GetMemoryBytes()
 	n.weigh()

@@ -4,7 +4,9 @@ import (
 	"iter"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -19,6 +21,17 @@ type nodeSnapshot struct {
 func (s *nodeSnapshot) Get(id string) *swarmv1.Node { return s.view.Nodes.Get(id) }
 
 func (s *nodeSnapshot) All() iter.Seq[*swarmv1.Node] { return s.view.Nodes.All() }
+
+// HasReplicas implements reconciler.Nodes.
+func (s *nodeSnapshot) HasReplicas(id string) bool { return len(drain.Replicas(s.view, id)) > 0 }
+
+// HasMovingReplicas implements reconciler.Nodes.
+func (s *nodeSnapshot) HasMovingReplicas(id string) bool {
+	return drain.HasMovingReplicas(s.view, s.Get(id))
+}
+
+// Stranded implements reconciler.Nodes.
+func (s *nodeSnapshot) Stranded(t *swarmv1.Task) bool { return startorder.Stranded(s.view, t) }
 
 // Blocks implements reconciler.Nodes.
 func (s *nodeSnapshot) Blocks(old, next *swarmv1.Task) bool {

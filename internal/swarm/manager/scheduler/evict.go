@@ -18,7 +18,7 @@ func (cs *clusterState) planEvictions(r *round) {
 	constraints := constraintCache{}
 	for id, before := range cs.changedNodes {
 		n := r.view.Nodes.Get(id)
-		if n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE {
+		if tasks.Availability(n) != swarmv1.NodeSpec_ACTIVE {
 			continue // the orchestrator moves tasks from drained nodes; tasks on paused nodes stay
 		}
 		disallowed := func(t *swarmv1.Task) bool {

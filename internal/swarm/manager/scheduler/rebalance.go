@@ -36,7 +36,7 @@ type move struct {
 
 // isOpen reports whether a node accepts new tasks.
 func isOpen(n *swarmv1.Node) bool {
-	return n.GetStatus().GetState() == swarmv1.NodeStatus_READY && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+	return n.GetStatus().GetState() == swarmv1.NodeStatus_READY && tasks.Availability(n) == swarmv1.NodeSpec_ACTIVE
 }
 
 func hasFullDisk(n *swarmv1.Node) bool {
@@ -209,7 +209,7 @@ func (s *Scheduler) startMoves(ctx context.Context, moves []move) error {
 			}
 			t := tasks.New(tx.Cluster(), service, from.GetSlot(), m.to, time.Now())
 			notes := extension.NotesOf(from) // the slot keeps its restart counts
-			notes.Replaces, notes.Succeeds, notes.NeedsRoom = from.GetId(), "", false
+			notes.Replaces, notes.Succeeds, notes.NeedsRoom, notes.DrainedNode = from.GetId(), "", false, ""
 			notes.ReadyWithin = tasks.ReadyTimeout(t, from, service.GetSpec().GetUpdate())
 			notes.MustGetReady = notes.ReadyWithin > 0
 			extension.SetNotes(t, notes)

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -180,6 +181,8 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 		problem, remedy = "is down", "bring the node back, or "+leave
 	case !isReady:
 		problem, remedy = "is not connected", "bring the node back, or "+leave
+	case extension.ShutdownOf(n) != extension.NoShutdown:
+		problem, remedy = "is shutting down", "the task starts when the node is back"
 	case site.Apart != nil:
 		problem = fmt.Sprintf("lacks the volume %s: that is on %s", site.Apart.Name, site.Apart.Node)
 		remedy = "bring them together: "
@@ -203,6 +206,10 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	}
 	if obstacle != "" {
 		problem += "; it was not moved: " + obstacle
+	}
+	notes := extension.NotesOf(t)
+	if notes.DrainedNode != "" && tasks.Running(view.Tasks.Get(cmp.Or(notes.Succeeds, notes.Replaces))) {
+		problem += "; its earlier task runs on"
 	}
 	return extension.VolumeWaitMessage(fmt.Sprintf("%s on %s, which %s; %s", record.Name, home, problem, remedy))
 }

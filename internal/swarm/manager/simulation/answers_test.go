@@ -99,10 +99,11 @@ func (r *invariants) checkAnswers(view *store.View, t *swarmv1.Task) []string {
 func (r *invariants) mayStay(view *store.View, s *swarmv1.Service, t *swarmv1.Task) bool {
 	n := view.Nodes.Get(t.GetNodeId())
 	justChanged := time.Since(r.changed[t.GetNodeId()]) < time.Second
-	if tasks.NodeDown(n) || justChanged || len(mountsOf(t)) > 0 || tasks.IsJob(s) {
+	isLeaving := tasks.NodeDown(n) || extension.ShutdownOf(n) == extension.ShutdownStopping
+	if isLeaving || justChanged || len(mountsOf(t)) > 0 || tasks.IsJob(s) {
 		return false
 	}
-	if n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN {
+	if tasks.Availability(n) == swarmv1.NodeSpec_DRAIN {
 		return !global(t) && configOf(s).GetOrder() == swarmv1.UpdateConfig_START_FIRST
 	}
 	return meetsConstraints(&swarmv1.Task{Spec: s.GetSpec().GetTask()}, n)

@@ -381,7 +381,17 @@ func (w *simulatedSwarm) startAgent() {
 	}
 }
 
-func (w *simulatedSwarm) switchOff() { w.cutPower(w.node()) }
+// switchOff cuts the power of a machine: at once, or during its shutdown, or after that.
+func (w *simulatedSwarm) switchOff() {
+	n := w.node()
+	if patience := pick(w, 0, 0, time.Second, 20*time.Second); patience > 0 && n.stop != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		w.transcript.logf("%s shuts down", n.id)
+		w.transcript.logf("the shutdown of %s has ended: %v", n.id, n.agent.ShutDown(ctx))
+	}
+	w.cutPower(n)
+}
 
 // cutPower stops the agent and all containers of a machine.
 func (w *simulatedSwarm) cutPower(n *node) {

@@ -101,7 +101,7 @@ func (r *invariants) onCommit(c *store.Commit) {
 			}
 		case *swarmv1.Node:
 			r.changed[o.GetId()] = time.Now()
-			if old, _ := e.Old.(*swarmv1.Node); old.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN || old.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {
+			if old, _ := e.Old.(*swarmv1.Node); tasks.Availability(old) == swarmv1.NodeSpec_DRAIN || old.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {
 				r.excluded[o.GetId()] = time.Now()
 			}
 			if e.Action == store.Remove || o.GetStatus().GetState() == swarmv1.NodeStatus_DOWN {

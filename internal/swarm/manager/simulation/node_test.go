@@ -295,6 +295,7 @@ type node struct {
 	removed atomic.Bool        // from the swarm
 	stop    context.CancelFunc // nil if there is no agent
 	running sync.WaitGroup
+	agent   *agent.Agent // the last one
 }
 
 // startAgent starts an agent.
@@ -309,7 +310,7 @@ func (n *node) startAgent() {
 		Executor: n.engine, Dir: n.dir, Logger: n.log,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
-	n.stop = cancel
+	n.stop, n.agent = cancel, a
 	n.swarm.storage.setOnline(n.id, true)
 	n.running.Go(func() {
 		if err := n.leave(ctx, a.Run(ctx)); err != nil && ctx.Err() == nil {

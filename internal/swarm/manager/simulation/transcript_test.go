@@ -85,8 +85,8 @@ func change(e store.Event) string {
 		return fmt.Sprintf("record %s: %s", verb(e.Action), o.GetPayload().GetValue())
 	case *swarmv1.Node:
 		old, _ := e.Old.(*swarmv1.Node)
-		if e.Action != store.Update || old.GetStatus().GetState() != o.GetStatus().GetState() || old.GetSpec().GetAvailability() != o.GetSpec().GetAvailability() {
-			return fmt.Sprintf("%s %s: %v %v", o.GetId(), verb(e.Action), o.GetStatus().GetState(), o.GetSpec().GetAvailability())
+		if e.Action != store.Update || old.GetStatus().GetState() != o.GetStatus().GetState() || tasks.Availability(old) != tasks.Availability(o) {
+			return fmt.Sprintf("%s %s: %v %v", o.GetId(), verb(e.Action), o.GetStatus().GetState(), tasks.Availability(o))
 		}
 	}
 	return ""

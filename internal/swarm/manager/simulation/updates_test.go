@@ -132,7 +132,7 @@ func successorOf(view *store.View, t *swarmv1.Task) *swarmv1.Task {
 
 // wantsNode reports whether a global service should have a task on a node, and may start one there.
 func wantsNode(constraints constraint.Set, n *swarmv1.Node) bool {
-	return constraints.Match(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+	return constraints.Match(n) && tasks.Availability(n) == swarmv1.NodeSpec_ACTIVE
 }
 
 func configOf(s *swarmv1.Service) *swarmv1.UpdateConfig {
@@ -147,7 +147,7 @@ func configOf(s *swarmv1.Service) *swarmv1.UpdateConfig {
 func serves(view *store.View, t *swarmv1.Task) bool {
 	n := view.Nodes.Get(t.GetNodeId())
 	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && n.GetStatus().GetState() == swarmv1.NodeStatus_READY &&
-		n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN && !isDisplaced(view, t)
+		tasks.Availability(n) != swarmv1.NodeSpec_DRAIN && !isDisplaced(view, t)
 }
 
 // checkOrder checks that with start-first the new task has been running before the old one is asked
@@ -249,7 +249,7 @@ func (r *invariants) checkRestarts(view *store.View, s *swarmv1.Service, t *swar
 	}
 	// If a user removes the replacement, another one replaces the same failed task.
 	// The plan for a drain may be from just before the task failed.
-	justDrained := view.Nodes.Get(before.GetNodeId()).GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN &&
+	justDrained := tasks.Availability(view.Nodes.Get(before.GetNodeId())) == swarmv1.NodeSpec_DRAIN &&
 		time.Since(r.changed[before.GetNodeId()]) < time.Second
 	if tasks.EndedItself(before) && !r.followed[before.GetId()] && !justDrained {
 		r.followed[before.GetId()] = true

@@ -118,6 +118,27 @@ func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
 	return ""
 }
 
+// Stranded reports whether no node can take a task, which may be nil, or a service that the task waits for.
+func Stranded(view *store.View, t *swarmv1.Task) bool { return isStranded(view, t, map[string]bool{}) }
+
+// isStranded is Stranded. seen has the IDs of the services that it has followed.
+func isStranded(view *store.View, t *swarmv1.Task, seen map[string]bool) bool {
+	if !extension.WaitsForOthers(t.GetStatus()) || seen[t.GetServiceId()] {
+		return extension.Stranded(t.GetStatus())
+	}
+	seen[t.GetServiceId()] = true
+	s := view.Services.Get(t.GetServiceId())
+	for _, name := range namesOf(s) {
+		before := find(view, s, name)
+		for other := range view.Tasks.ByService(before.GetId()) {
+			if isStranded(view, other, seen) && !hasReadyTask(view, before, anyVersion) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func anyVersion(*swarmv1.Service, *swarmv1.Task) bool { return true }
 
 // hasReadyTask reports whether a task of a service serves, and counts. One is enough: if a node fails, the
@@ -135,7 +156,7 @@ func hasReadyTask(view *store.View, s *swarmv1.Service, counts func(*swarmv1.Ser
 
 func hasSuccessor(view *store.View, t *swarmv1.Task) bool {
 	for next := range view.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
-		if extension.Predecessor(next) == t.GetId() {
+		if extension.Predecessor(next) == t.GetId() && !extension.Stranded(next.GetStatus()) {
 			return true
 		}
 	}

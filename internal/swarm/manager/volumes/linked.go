@@ -96,6 +96,8 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 		return false
 	case site.Record.SeparateCopy(nameOf(service)) != nil, localvolume.IsDirectory(site.Record.Name):
 		return false
+	case tasks.NodeKeepsData(home):
+		return false
 	case home.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN:
 		return !stays(site.Record.Name)
 	case MeetsConstraints(t.GetSpec(), home), site.Apart != nil, slices.ContainsFunc(site.Volumes, stays):

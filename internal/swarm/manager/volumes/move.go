@@ -212,6 +212,8 @@ func checkEnd(n *swarmv1.Node, name localvolume.Node) error {
 	switch {
 	case tasks.NodeDown(n):
 		return unmet("node %s is down", name)
+	case extension.ShutdownOf(n) != extension.NoShutdown:
+		return unmet("node %s is shutting down", name)
 	case !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes:
 		return unmet("node %s cannot copy volumes: that needs skep 0.2.0 or later with --engine-api full, "+
 			"on the same machine as its engine, and with the right to write all files; its log says what it lacks", name)

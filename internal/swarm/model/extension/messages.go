@@ -111,6 +111,9 @@ func LacksVolume(s *swarmv1.TaskStatus) bool {
 	return s.GetState() == swarmv1.TaskState_PENDING && strings.HasPrefix(s.GetErr(), prefixVolumeWait)
 }
 
+// Stranded reports whether a task is pending because no node can take it, or none that has its data.
+func Stranded(s *swarmv1.TaskStatus) bool { return Unschedulable(s) || LacksVolume(s) }
+
 // VolumeBusyMessage returns the error of a task that starts by itself once a volume is free. text is the
 // event that it waits for.
 func VolumeBusyMessage(text string) string { return prefixVolumeBusy + text }

@@ -26,6 +26,8 @@ type TaskNotes struct {
 	// Succeeds is the ID of the running task that an update replaces with this one. That task stops when this
 	// one is prepared, and this one starts when that has ended, so both may reserve the same resources.
 	Succeeds string
+	// DrainedNode is the ID of the node of the task that this one replaces or succeeds, if that node is drained.
+	DrainedNode string
 	// NeedsRoom is set if a task is a successor only because it fits on no node while its predecessor runs.
 	NeedsRoom bool
 	// StoppedAt is when a task that has a successor was told to stop, in UTC.
@@ -102,6 +104,7 @@ const (
 	indexVolumes      = "skep.volumes"
 	indexHomes        = "skep.homes"
 	indexAnonymous    = "skep.anonymous"
+	indexDrainedNode  = "skep.drained"
 	indexLeftNode     = "skep.left"
 )
 
@@ -156,6 +159,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.Homes = Tokens(e.GetVal())
 	case indexAnonymous:
 		n.Anonymous = Tokens(e.GetVal())
+	case indexDrainedNode:
+		n.DrainedNode = e.GetVal()
 	case indexLeftNode:
 		n.LeftNode = e.GetVal()
 	default:
@@ -199,6 +204,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.ExistingVolumes != "", indexVolumes, n.ExistingVolumes)
 	add(n.Homes != "", indexHomes, string(n.Homes))
 	add(n.Anonymous != "", indexAnonymous, string(n.Anonymous))
+	add(n.DrainedNode != "", indexDrainedNode, n.DrainedNode)
 	add(n.LeftNode != "", indexLeftNode, n.LeftNode)
 	old := t.GetAnnotations()
 	t.Annotations = &swarmv1.Annotations{Name: old.GetName(), Labels: old.GetLabels(), Indices: entries}

@@ -23,6 +23,7 @@ const (
 	Expose       = "skep.expose"
 	FormerOf     = "skep.former-of"
 	Ingress      = "skep.ingress"
+	KeepData     = "skep.keep-data"
 	LocalImage   = "skep.local-image"
 	Network      = "skep.network"
 	PlainEngine  = "skep.plain-engine"
@@ -124,6 +125,10 @@ var table = []Label{
 			"the containers of all nodes, or to the plain engine. Only for the tasks of services: " +
 			"`docker run` ignores it, and refuses `read`",
 		checkBy(parseSocket, nil)},
+	{KeepData, OnNode, "`true`, `false`",
+		"its [drain](../operating/machines.md#drain-a-machine) moves no data. The label is removed when the node is " +
+			"not drained",
+		checkBy(oneOf("true", "false"), nil)},
 	{Engine, OnNode, "`tcp://HOST:PORT`",
 		"where managers reach the engine of [a node without skep](limits.md#docker-engines-without-skep)",
 		checkBy(ParseEngine, nil)},

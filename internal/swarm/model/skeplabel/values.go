@@ -89,6 +89,9 @@ func SharesData(service *swarmv1.Annotations) bool { return service.GetLabels()[
 // IsCompose reports whether the anonymous volumes and the health check of a service mean what they do in Compose.
 func IsCompose(service *swarmv1.Annotations) bool { return service.GetLabels()[Compose] == "true" }
 
+// KeepsData reports whether the drain of a node is to move no data.
+func KeepsData(node *swarmv1.Annotations) bool { return node.GetLabels()[KeepData] == "true" }
+
 // ExpectsPlainEngine reports whether the labels of a node say that it is meant to be an engine without skep.
 func ExpectsPlainEngine(node map[string]string) bool {
 	return node[PlainEngine] == "true" || node[Engine] != ""

@@ -6,6 +6,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // NodeDown reports whether a node is down, or nil because it was removed.
@@ -22,7 +23,21 @@ func SameHost(a, b *swarmv1.Node) bool {
 
 // NodeKeepsTasks reports whether replicated tasks may stay on a node: it is neither down nor drained.
 func NodeKeepsTasks(n *swarmv1.Node) bool {
-	return !NodeDown(n) && n.GetSpec().GetAvailability() != swarmv1.NodeSpec_DRAIN
+	return !NodeDown(n) && Availability(n) != swarmv1.NodeSpec_DRAIN
+}
+
+// Availability returns the availability in a node's spec, or DRAIN from the shutdown of its machine until its return.
+func Availability(n *swarmv1.Node) swarmv1.NodeSpec_Availability {
+	if extension.ShutdownOf(n) != extension.NoShutdown {
+		return swarmv1.NodeSpec_DRAIN
+	}
+	return n.GetSpec().GetAvailability()
+}
+
+// NodeKeepsData reports whether a node is drained only for a short time, so that replicas wait for their data there.
+func NodeKeepsData(n *swarmv1.Node) bool {
+	isAsked := Availability(n) == swarmv1.NodeSpec_DRAIN && skeplabel.KeepsData(n.GetSpec().GetAnnotations())
+	return isAsked || extension.ShutdownOf(n) != extension.NoShutdown
 }
 
 // NodeSuits reports whether a node keeps tasks, and meets the constraints of a service.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
@@ -279,10 +278,7 @@ func (e *Executor) Stop(ctx context.Context, t *swarmv1.Task) error {
 
 func (e *Executor) stop(ctx context.Context, t *swarmv1.Task, id string) error {
 	e.ingress.BlockTask(t.GetId())
-	var options client.ContainerStopOptions // the engine's default is 10 s
-	if grace := t.GetSpec().GetContainer().GetStopGracePeriod(); grace != nil {
-		options.Timeout = new(int(math.Ceil(grace.AsDuration().Seconds())))
-	}
+	options := client.ContainerStopOptions{Timeout: containerspec.StopTimeout(t)} // older containers lack it
 	_, err := e.engine.api().ContainerStop(ctx, id, options)
 	if errdefs.IsNotFound(err) {
 		return nil

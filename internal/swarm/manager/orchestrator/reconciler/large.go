@@ -12,7 +12,7 @@ import (
 
 // Hints let the caller skip plans, or plan only some slots.
 type Hints struct {
-	// Updating is set if an update is in progress or about to begin. If it is set, every start of a task needs
+	// Updating is set during an update or a drain, or before one begins. If it is set, every start of a task needs
 	// a new plan. If not, only a start in a slot with other tasks does.
 	Updating bool
 	// Independent is set if the slots do not affect each other. Until the service changes, a plan then
@@ -32,7 +32,7 @@ type Omitted struct {
 // hints derives the hints from the planned slots. A new rule that compares slots with each other must
 // clear Independent; checkHints in the tests finds a rule that does not.
 func (p *planner) hints(slots []taskSlot) Hints {
-	h := Hints{Updating: p.isUpdating() || p.HeldBack}
+	h := Hints{Updating: p.isUpdating() || p.HeldBack || p.draining}
 	replicated := !p.job && !p.global
 	readsOtherSlots := h.Updating || p.update.stage == paused || p.summary.hasOld
 	h.Independent = replicated && !readsOtherSlots && !p.needsMoreSlots

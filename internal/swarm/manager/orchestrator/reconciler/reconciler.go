@@ -54,6 +54,13 @@ type Nodes interface {
 	// BlocksZone is like Blocks, if next fits meanwhile only in zones that have more tasks of its service than
 	// the zone of old. The zones are those of the first placement preference.
 	BlocksZone(old, next *swarmv1.Task) bool
+	// HasReplicas reports whether a node has a task of any replicated service or job that has not ended.
+	HasReplicas(id string) bool
+	// HasMovingReplicas is like HasReplicas, but ignores the replicas that can only stop. One with data that the
+	// drain is to move counts, even if that move is blocked.
+	HasMovingReplicas(id string) bool
+	// Stranded reports whether no node can take a task, or a service that the task waits for.
+	Stranded(t *swarmv1.Task) bool
 }
 
 // Plan has the changes that move a service toward its spec.
@@ -120,6 +127,8 @@ type planner struct {
 	constraints constraint.Set
 	update      update
 	summary     summary
+	// draining is set if a replica runs on a drained node.
+	draining bool
 	// handOvers counts the running tasks that this plan stops for their successors.
 	handOvers int
 	// needsMoreSlots is set if the service lacks more slots than one plan may add.
@@ -179,6 +188,7 @@ func (p *planner) reconcileService(slots []taskSlot) (superseded bool) {
 		p.requeueNow()
 		return true
 	}
+	p.takeTurns(slots)
 	previous := p.previousPlanner()
 	for i := range slots {
 		slots[i].progress = p.progressOf(&slots[i], previous)

@@ -54,11 +54,13 @@ func TestRestart_waitsUntilTheOldTaskHasStoppedButNotForEver(t *testing.T) {
 	w.work()
 	w.changeNode("a", drain)
 	w.settle()
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - READY/NEW")
+	w.advance(w.of(1))
+	w.settle()
+	w.expect("1 a SHUTDOWN/RUNNING", "1 b READY/READY")
 	w.pass(59 * time.Second)
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - READY/NEW")
+	w.expect("1 a SHUTDOWN/RUNNING", "1 b READY/READY")
 	w.pass(time.Second)
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - RUNNING/NEW")
+	w.expect("1 a SHUTDOWN/RUNNING", "1 b RUNNING/READY")
 }
 
 func TestRestart_startsAsSoonAsADrainedTaskHasStopped(t *testing.T) {
@@ -66,9 +68,11 @@ func TestRestart_startsAsSoonAsADrainedTaskHasStopped(t *testing.T) {
 	w.work()
 	w.changeNode("a", drain)
 	w.settle()
+	w.advance(w.of(1))
+	w.settle()
 	w.report(w.tasks[0], stateShutdown)
 	w.settle()
-	w.expect("1 a SHUTDOWN/SHUTDOWN", "1 - RUNNING/NEW")
+	w.expect("1 a SHUTDOWN/SHUTDOWN", "1 b RUNNING/READY")
 }
 
 func TestRestart_doesNotWaitForANodeThatGoesDownMeanwhile(t *testing.T) {
@@ -76,9 +80,11 @@ func TestRestart_doesNotWaitForANodeThatGoesDownMeanwhile(t *testing.T) {
 	w.work()
 	w.changeNode("a", drain)
 	w.settle()
+	w.advance(w.of(1))
+	w.settle()
 	w.changeNode("a", down)
 	w.settle()
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - RUNNING/NEW")
+	w.expect("1 a SHUTDOWN/RUNNING", "1 b RUNNING/READY")
 }
 
 func TestRestart_movesFailedTasksFromADrainedNodeAtOnce(t *testing.T) {
@@ -334,10 +340,12 @@ func TestRestart_waitsForTheStopGracePeriod(t *testing.T) {
 	w := newSwarm(t, spec, "a", "b")
 	w.work()
 	w.changeNode("a", drain)
+	w.settle()
+	w.advance(w.of(1))
 	w.pass(10 * time.Minute)
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - READY/NEW")
+	w.expect("1 a SHUTDOWN/RUNNING", "1 b READY/READY")
 	w.pass(time.Minute)
-	w.expect("1 a SHUTDOWN/RUNNING", "1 - RUNNING/NEW")
+	w.expect("1 a SHUTDOWN/RUNNING", "1 b RUNNING/READY")
 }
 
 func TestRestart_countsAnewWhenASpecComesBack(t *testing.T) {

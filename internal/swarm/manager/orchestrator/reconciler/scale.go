@@ -207,7 +207,7 @@ func (p *planner) nodeSlots(kept []*swarmv1.Task) []taskSlot {
 			end++
 		}
 		slot := taskSlot{node: n, tasks: kept[begin:end:end]}
-		if n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN || !p.constraints.Match(n) {
+		if tasks.Availability(n) == swarmv1.NodeSpec_DRAIN || !p.constraints.Match(n) {
 			p.vacate(&slot)
 			continue
 		}
@@ -225,7 +225,11 @@ func (p *planner) nodeSlots(kept []*swarmv1.Task) []taskSlot {
 // vacate stops the tasks on a node that a global service no longer uses.
 func (p *planner) vacate(slot *taskSlot) {
 	for _, t := range slot.tasks {
-		if tasks.Wanted(t) && !p.completesSlot(t) {
+		switch {
+		case !tasks.Wanted(t), p.completesSlot(t):
+		case p.awaitsReplicas(slot.node, t):
+			p.requeueAt(p.Now.Add(recheckDrain))
+		default:
 			p.stop(slot, t)
 		}
 	}

@@ -19,12 +19,15 @@ type taskSlot struct {
 	current *swarmv1.Task // the active task with the service's current spec
 	old     *swarmv1.Task // the active task with an earlier spec
 	last    *swarmv1.Task // the newest inactive task, preferring those not yet marked for shutdown
+	leaving *swarmv1.Task // the oldest running task, if its node is drained; see drain.go
 	updated *swarmv1.Task // the first task that the latest update created here; nil while it is paused
 	failed  *swarmv1.Task // that first task, if it has failed an unfinished update
 
 	verdict  verdict // on current
 	phase    phase
 	progress progress
+	// awaitsTurn is set if leaving gets no replacement yet.
+	awaitsTurn bool
 
 	planner *planner // nil unless the slot keeps the previous version; see previous.go
 	change  *Change  // nil if the plan leaves the slot as it is
@@ -65,7 +68,7 @@ func (p *planner) reconcileSlot(slot *taskSlot) {
 	case empty:
 		p.place(slot)
 	case ended, endedOutdated:
-		if p.mayRestart(slot, slot.last) {
+		if !slot.awaitsTurn && p.mayRestart(slot, slot.last) {
 			p.restart(slot)
 		}
 	case unavailable:
@@ -112,9 +115,9 @@ func (p *planner) classify(slot *taskSlot) {
 	p.assignRoles(slot)
 }
 
-// assignRoles sets slot.current, old and last, and derives the verdict and the phase from them.
+// assignRoles sets slot.current, old, last and leaving, and derives the verdict and the phase from them.
 func (p *planner) assignRoles(slot *taskSlot) {
-	slot.current, slot.old, slot.last = nil, nil, nil
+	slot.current, slot.old, slot.last, slot.leaving = nil, nil, nil, nil
 	for _, t := range slot.tasks {
 		switch {
 		case !tasks.Wanted(t):
@@ -126,6 +129,9 @@ func (p *planner) assignRoles(slot *taskSlot) {
 			}
 		case tasks.Ended(t) || p.mustMove(t):
 			slot.last = t
+			if slot.leaving == nil && !slot.hasRunningTask() && p.mayOutlastDrain(t) {
+				slot.leaving = t
+			}
 		case p.isCurrent(t):
 			slot.current = p.furtherAlong(slot, slot.current, t)
 		default:
@@ -189,7 +195,7 @@ func (p *planner) stopSurplus(slot *taskSlot) {
 		switch {
 		case !tasks.Wanted(t), t == slot.current:
 		case t == slot.old && p.keepsOldTask(slot):
-		case p.isRebalancing(slot, t), p.staysWhileDraining(slot, t):
+		case p.isRebalancing(slot, t), t == slot.leaving && p.keepsLeavingTask(slot):
 		default:
 			p.stop(slot, t)
 		}
@@ -225,8 +231,12 @@ func (p *planner) place(slot *taskSlot) {
 	}
 	// Not for MustGetReady: while no task is ready, nothing is gained by failing this one.
 	notes.ReadyWithin = max(notes.ReadyWithin, p.inheritedReadyTimeout(slot, t))
-	if !overlaps && tasks.Running(slot.old) {
-		slot.succeed(t, notes)
+	old := slot.old
+	if slot.outlastsDrain() {
+		old, notes.DrainedNode = slot.leaving, slot.leaving.GetNodeId()
+	}
+	if !overlaps && tasks.Running(old) {
+		slot.succeed(old, t, notes)
 		return
 	}
 	extension.SetNotes(t, notes)
@@ -249,7 +259,7 @@ func (p *planner) startIfDue(slot *taskSlot, t *swarmv1.Task) {
 	if p.global && tasks.NodeDown(slot.node) {
 		return // the node may return with the slot's earlier task still running
 	}
-	if t.GetDesiredState() >= swarmv1.TaskState_RUNNING {
+	if t.GetDesiredState() >= swarmv1.TaskState_RUNNING || (slot.outlastsDrain() && succeeds(t, slot.leaving)) {
 		return
 	}
 	if start := p.startTime(slot, t); start.After(p.Now) {
@@ -281,7 +291,7 @@ func (slot *taskSlot) acceptsTasks() bool {
 	if slot.node == nil {
 		return true
 	}
-	return !tasks.NodeDown(slot.node) && slot.node.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+	return !tasks.NodeDown(slot.node) && tasks.Availability(slot.node) == swarmv1.NodeSpec_ACTIVE
 }
 
 func (slot *taskSlot) key() slotKey { return slotKey{slot.number, slot.node.GetId()} }

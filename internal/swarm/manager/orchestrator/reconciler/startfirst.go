@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -11,8 +10,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// This file has the rules for two tasks that overlap in a slot: in a start-first update, while a node is
-// drained, and while a task is rebalanced.
+// This file has the rules for two tasks that overlap in a slot: in a start-first update, and while a task is
+// rebalanced.
 
 // mustStopFirst reports whether a replica has a volume of its own, or has had one until this update. A new task beside
 // the old one would write to the same files.
@@ -73,7 +72,7 @@ func (p *planner) startFirst(slot *taskSlot) {
 	}
 	notes := extension.NotesOf(slot.current)
 	notes.Replaces, notes.MustGetReady, notes.NeedsRoom = "", false, p.update.startFirst
-	slot.succeed(p.newTask(slot), notes)
+	slot.succeed(slot.old, p.newTask(slot), notes)
 }
 
 // retryIfOverdue stops an overtaken task that has not got ready in time. Its agent does not know of that limit. The next
@@ -139,33 +138,4 @@ func (p *planner) isRebalancing(slot *taskSlot, t *swarmv1.Task) bool {
 	// A task that is only prepared was meant for a drain that has ended since.
 	canStart := t.GetDesiredState() == swarmv1.TaskState_RUNNING && !tasks.Ended(t) && !isPending(t)
 	return canStart && !p.mustMove(t) && p.isCurrent(t)
-}
-
-// staysWhileDraining reports whether t keeps running on a drained node until its replacement is ready.
-// This applies to start-first services. A drained node must become empty, so t is stopped anyway if the
-// replacement fits on no node. If the replacement fails, t stays only if it is ready and there is another attempt.
-func (p *planner) staysWhileDraining(slot *taskSlot, t *swarmv1.Task) bool {
-	if !p.mayOutlastDrain(t) {
-		return false
-	}
-	oldestRunning := slot.tasks[slices.IndexFunc(slot.tasks, func(t *swarmv1.Task) bool {
-		return tasks.Wanted(t) && tasks.Running(t)
-	})]
-	if t != oldestRunning || p.canTakeOver(slot, slot.old) {
-		return false // another task of the slot serves meanwhile
-	}
-	if next := cmp.Or(slot.current, slot.old); next != nil {
-		isStuck := isPending(next) && !extension.WaitsForOthers(next.GetStatus()) && !p.mayGetRoom(next)
-		return !isStuck && !succeeds(next, t) && !p.canTakeOver(slot, next)
-	}
-	replacementFailed := tasks.EndedItself(slot.last)
-	return (!replacementFailed || tasks.Ready(t)) && p.mayRestart(slot, slot.last)
-}
-
-// mayOutlastDrain reports whether t is a task of a start-first service that still runs on a drained node.
-func (p *planner) mayOutlastDrain(t *swarmv1.Task) bool {
-	if !p.update.startFirst || !tasks.Running(t) || p.isDisplaced(t) {
-		return false
-	}
-	return p.mustMove(t) && !tasks.NodeDown(p.Nodes.Get(t.GetNodeId()))
 }

@@ -227,9 +227,11 @@ func TestDrain_startsTheNextTaskFirstIfUpdatesDo(t *testing.T) {
 		{"it waits for another service", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) {
 			w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.WaitsForMessage("job migrate to complete")
 		}, false},
-		{"it finds no node", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), swarmv1.TaskState_PENDING) }, true},
+		{"it finds no node", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) {
+			unschedulable(w, w.of(1), extension.NoSuitableNodeMessage(""))
+		}, true},
 		{"the node fails", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.changeNode("a", down) }, true},
-		{"updates stop the old task first", swarmv1.UpdateConfig_STOP_FIRST, func(*swarm) {}, true},
+		{"updates stop the old task first", swarmv1.UpdateConfig_STOP_FIRST, func(w *swarm) { w.advance(w.of(1)) }, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			spec := startFirst(1)
@@ -239,8 +241,8 @@ func TestDrain_startsTheNextTaskFirstIfUpdatesDo(t *testing.T) {
 			good := w.tasks[0]
 			w.changeNode("a", drain)
 			w.settle()
-			if got := w.stopped(good); got != (c.order == swarmv1.UpdateConfig_STOP_FIRST) {
-				t.Fatalf("the task on the drained node was stopped immediately: %v, want %v\n%s", got, !got, w)
+			if w.stopped(good) {
+				t.Fatalf("the task on the drained node was stopped immediately:\n%s", w)
 			}
 			c.next(w)
 			w.settle()

@@ -18,9 +18,9 @@ import (
 //
 // A successor that is rejected or fits on no node never gets to step 3.
 
-// succeed makes a task that this plan creates the successor of the slot's old task.
-func (slot *taskSlot) succeed(t *swarmv1.Task, notes extension.TaskNotes) {
-	notes.Succeeds = slot.old.GetId()
+// succeed makes a task that this plan creates the successor of a running task.
+func (slot *taskSlot) succeed(old, t *swarmv1.Task, notes extension.TaskNotes) {
+	notes.Succeeds = old.GetId()
 	extension.SetNotes(t, notes)
 	t.DesiredState = swarmv1.TaskState_READY
 	slot.edit().Place = t

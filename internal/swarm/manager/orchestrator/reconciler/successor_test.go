@@ -93,7 +93,7 @@ func TestSuccessor_whileItIsPrepared(t *testing.T) {
 		},
 		"the old task's node is drained": {
 			func(w *swarm) { w.changeNode("a", drain) },
-			[]string{"1 a SHUTDOWN/RUNNING", "1 b READY/PREPARING"},
+			[]string{"1 a RUNNING/RUNNING", "1 b READY/PREPARING"},
 		},
 		"a user removes the old task": {
 			func(w *swarm) {

@@ -139,7 +139,7 @@ func (p *planner) isBeingReplaced(slot *taskSlot) bool {
 	case empty:
 		return true
 	case ended, endedOutdated, retrying:
-		return !tasks.EndedItself(slot.updated) && p.mayRestart(slot, slot.last)
+		return !slot.awaitsTurn && !tasks.EndedItself(slot.updated) && p.mayRestart(slot, slot.last)
 	case outdated:
 		return p.isRolledBackSuccessor(slot.old)
 	case upToDate, startingFirst, preparing:
@@ -169,7 +169,7 @@ func (p *planner) holdsTurnUntil(slot *taskSlot) (until time.Time) {
 
 // beginsUpdate reports whether the service has no update, and needs one to replace or to judge the task of a slot.
 func (p *planner) beginsUpdate(slot *taskSlot, readyOld *swarmv1.Task) bool {
-	switch {
+	switch notes := extension.NotesOf(slot.current); {
 	case p.update.stage != noUpdate:
 		return false
 	case slot.progress == queued, slot.progress == keptBack:
@@ -178,7 +178,7 @@ func (p *planner) beginsUpdate(slot *taskSlot, readyOld *swarmv1.Task) bool {
 		return tasks.EndedItself(slot.last)
 	case slot.verdict != gettingReady && slot.verdict != overdue:
 		return false
-	case slot.old != nil, extension.NotesOf(slot.current).Succeeds != "":
+	case slot.old != nil, notes.Succeeds != "" && notes.DrainedNode == "":
 		return true
 	case p.wantsRollback() && p.mayBeMigrating(readyOld):
 		return false

@@ -53,6 +53,8 @@ type swarm struct {
 	unschedulable func(*swarmv1.Task) bool
 	// pendingReason is the error of those tasks, if it is not the usual one.
 	pendingReason string
+	// otherReplicas is whether drained nodes have replicas of other services that are to move.
+	otherReplicas bool
 	// heldBack is whether the start order keeps the new version from starting.
 	heldBack bool
 	// obstacle is why the service cannot have its previous spec.
@@ -114,6 +116,11 @@ func (w *swarm) All() iter.Seq[*swarmv1.Node]   { return slices.Values(w.nodes) 
 func (w *swarm) Blocks(_, _ *swarmv1.Task) bool { return w.blocked }
 
 func (w *swarm) BlocksZone(_, _ *swarmv1.Task) bool { return w.zoneBlocked }
+
+func (w *swarm) HasReplicas(string) bool       { return w.otherReplicas }
+func (w *swarm) HasMovingReplicas(string) bool { return w.otherReplicas }
+
+func (w *swarm) Stranded(t *swarmv1.Task) bool { return extension.Stranded(t.GetStatus()) }
 
 func (w *swarm) input() Input {
 	return Input{

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -139,7 +140,7 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 			p.requeueAt(p.awaitsProofUntil(slot))
 		}
 	}
-	slices.SortStableFunc(queue, func(a, b *taskSlot) int { return costOfReplacing(a) - costOfReplacing(b) })
+	slices.SortStableFunc(queue, byCostOfReplacing)
 	busy := p.summary.count[inFlight] + p.summary.count[inRetry]
 	for i, slot := range queue {
 		if p.update.allowsAnother(busy + i) {
@@ -150,12 +151,14 @@ func (p *planner) continueUpdate(slots []taskSlot) {
 	}
 }
 
+func byCostOfReplacing(a, b *taskSlot) int { return costOfReplacing(a) - costOfReplacing(b) }
+
 // costOfReplacing ranks a queued slot. Slots that do not serve come first: replacing them interrupts nothing.
 func costOfReplacing(slot *taskSlot) int {
-	switch {
-	case !tasks.Running(slot.old):
+	switch t := cmp.Or(slot.old, slot.leaving); {
+	case !tasks.Running(t):
 		return 0
-	case !tasks.Ready(slot.old):
+	case !tasks.Ready(t):
 		return 1
 	}
 	return 2
@@ -164,8 +167,7 @@ func costOfReplacing(slot *taskSlot) int {
 // replace creates a task with the current spec in an outdated slot. A running task is stopped later.
 func (p *planner) replace(slot *taskSlot) {
 	// If a task on a drained node still runs, slot.old is a replacement that has not got ready.
-	outlastsDrain := func(t *swarmv1.Task) bool { return !slot.isStopping(t) && p.mayOutlastDrain(t) }
-	if slot.old != nil && (!tasks.Running(slot.old) || slices.ContainsFunc(slot.tasks, outlastsDrain)) {
+	if slot.old != nil && (!tasks.Running(slot.old) || slot.outlastsDrain()) {
 		p.stop(slot, slot.old)
 	}
 	p.place(slot)

@@ -24,8 +24,11 @@ func TestDirectory_hasAHomeWhileALabeledServiceWritesToIt(t *testing.T) {
 		s.setAvailability("n2", swarmv1.NodeSpec_DRAIN)
 		s.wantWaiting("db", "which is drained", "copy the directory, and run skep volume use /srv/db NODE")
 		s.wantWaiting("backup", "which is drained")
+		s.deploy("db", mounting(directory+"/", "data"), waiting(), replicas(0))
+		s.wantRunning("db")
 		s.fill("n1", directory, "rows")
 		s.use(directory, "n1")
+		s.deploy("db", mounting(directory+"/", "data"), waiting())
 		s.wantRunning("backup", "n1")
 		s.wantRunning("db", "n1") // the drain has taken its volume there
 

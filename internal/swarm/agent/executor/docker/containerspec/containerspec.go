@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -77,10 +78,19 @@ func Of(t *swarmv1.Task) (*Spec, error) {
 		Entrypoint: spec.GetCommand(), Cmd: spec.GetArgs(),
 		Env:    slices.Concat(spec.GetEnv(), resourceEnv(t.GetAssignedGenericResources())),
 		Labels: Labels(t), Tty: spec.GetTty(), OpenStdin: spec.GetOpenStdin(),
-		StopSignal: spec.GetStopSignal(), Healthcheck: healthcheck(spec.GetHealthcheck()),
+		StopSignal: spec.GetStopSignal(), StopTimeout: StopTimeout(t), Healthcheck: healthcheck(spec.GetHealthcheck()),
 		ExposedPorts: exposed(ports, skeplabel.ExposeOf(t.GetServiceAnnotations())),
 	}
 	return &Spec{Config: config, Host: *host}, nil
+}
+
+// StopTimeout returns the task's grace period in seconds, or nil for the engine's default of 10.
+func StopTimeout(t *swarmv1.Task) *int {
+	grace := t.GetSpec().GetContainer().GetStopGracePeriod()
+	if grace == nil {
+		return nil
+	}
+	return new(int(math.Ceil(grace.AsDuration().Seconds())))
 }
 
 // Request returns the complete request that creates the container, with the image, mounts and endpoints that the
