@@ -72,7 +72,7 @@ func (s *encryption) openLocked() error {
 	if s.link != nil {
 		return nil
 	}
-	here, err := netns.Get()
+	here, err := netns.GetFromPath("/proc/thread-self/ns/net") // netns.Get needs a locked thread
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (s *encryption) repairGuard() (damaged bool, err error) {
 	if s.link == nil {
 		return false, nil
 	}
-	here, err := netns.Get()
+	here, err := netns.GetFromPath("/proc/thread-self/ns/net") // netns.Get needs a locked thread
 	if err != nil {
 		return false, err
 	}
@@ -158,7 +158,7 @@ func (s *encryption) repairGuard() (damaged bool, err error) {
 func (s *encryption) remove() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	here, err := netns.Get()
+	here, err := netns.GetFromPath("/proc/thread-self/ns/net") // netns.Get needs a locked thread
 	if err != nil {
 		return err
 	}

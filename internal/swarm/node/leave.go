@@ -84,6 +84,8 @@ func (m *membership) checkLeave() error {
 		}
 	}
 	switch {
+	case reachable == 0:
+		return errLeave("This node's role is changing. Try again in a few seconds.")
 	case all == 1:
 		return errLeaveLast()
 	case reachable-1 <= all/2: // the other reachable managers do not have a majority of all

@@ -53,7 +53,7 @@ var swarmFolders = map[string][]string{
 
 // managerLibraries contains the packages of internal/swarm/manager that all its components may import.
 // The components themselves never call each other: each one watches the store.
-var managerLibraries = []string{"store", "nodeset", "volumes", "startorder", "reported", "leaderstate", "allocator/ipam", "allocator/idset"}
+var managerLibraries = []string{"store", "nodeset", "volumes", "startorder", "drain", "reported", "leaderstate", "allocator/ipam", "allocator/idset"}
 
 // foreign contains modules that must not be imported: skep replaces them, or they are
 // internals of Docker Engine.

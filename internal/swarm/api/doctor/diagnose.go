@@ -21,9 +21,6 @@ const (
 	repeatedFailures = 3
 )
 
-// flagsCheck is the kind of findings about flags that differ between managers.
-const flagsCheck finding.Check = "flags"
-
 // diagnosis is a Report in the making.
 type diagnosis struct {
 	Facts
@@ -264,7 +261,7 @@ func (d *diagnosis) checkFlags() {
 	for _, flag := range slices.Sorted(maps.Keys(values)) {
 		if len(slices.Compact(values[flag])) > 1 {
 			cause := fmt.Sprintf("The managers differ in --%s: %s.", flag, strings.Join(described[flag], "; "))
-			d.fault(flagsCheck, "", printable(cause),
+			d.fault(finding.Flags, "", printable(cause),
 				"Give all managers the same value in /etc/skep/daemon.json, and restart skep on one at a time.")
 		}
 	}

@@ -36,6 +36,7 @@ const (
 	Disk        Check = "disk"        // a disk is full, or nearly so
 	Engine      Check = "engine"      // an engine does not answer, or has joined without its skep
 	Firewall    Check = "firewall"    // rules are missing, or block the swarm's traffic
+	Flags       Check = "flags"       // managers differ in a flag that must be the same
 	Identity    Check = "identity"    // two machines claim to be the same node
 	Label       Check = "label"       // a label of skep is misspelled, or has no effect
 	Log         Check = "log"         // skep has logged that it cannot do what was asked
