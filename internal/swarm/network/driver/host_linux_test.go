@@ -161,3 +161,29 @@ func TestSetIngress_keepsAndNamesARouteThatTheMachineHadFirst(t *testing.T) {
 		t.Errorf("without the route: got %q", wrong)
 	}
 }
+
+// udev replaces a MAC address that the kernel has chosen, at a time of its own.
+func TestSetIngress_neverShowsTheMachineALinkWithARandomMAC(t *testing.T) {
+	a, _ := newNodePair(t, 1500)
+	uplinks, err := a.links.LinkList()
+	must(t, err)
+	updates, done := make(chan netlink.LinkUpdate, 100), make(chan struct{})
+	must(t, netlink.LinkSubscribeAt(a.ns, updates, done))
+	defer close(done)
+
+	own := netip.MustParsePrefix("10.255.0.2/16")
+	must(t, a.SetIngress(Network{ID: "ingress", VNI: 4096}, own))
+	for update := range updates {
+		link := update.Attrs()
+		if slices.ContainsFunc(uplinks, func(l netlink.Link) bool { return l.Attrs().Name == link.Name }) {
+			continue
+		}
+		if !hasMAC(update.Link, own.Addr()) {
+			t.Errorf("%s has appeared with the address %s", link.Name, link.HardwareAddr)
+		}
+		if link.Name == HostInterface {
+			return
+		}
+	}
+	t.Fatalf("%s has not appeared", HostInterface)
+}

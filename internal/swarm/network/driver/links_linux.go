@@ -185,15 +185,15 @@ func (w *links) bridge(n *Network, mtu int) (netlink.Link, error) {
 	return there, nil
 }
 
-// tunnel creates the VXLAN device. It sends its packets from the namespace in which it was
-// created, the host's, and is then moved into skep's.
+// tunnel creates the VXLAN device. It is in skep's namespace from the start, where udev does not see it, but sends
+// its packets from the namespace of the request, the host's.
 func (w *links) tunnel(n *Network, local netip.Addr, bridge netlink.Link) error {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU = "sk"+tunnelName(n.VNI), w.mtu(n, local)
+	attrs.Name, attrs.MTU, attrs.Namespace = tunnelName(n.VNI), w.mtu(n, local), netlink.NsFd(w.ns)
 	for _, h := range []*netlink.Handle{w.host, w.inner} {
-		if old, err := find(h, attrs.Name); err != nil {
+		if old, err := find(h, "sk"+attrs.Name); err != nil {
 			return err
-		} else if old != nil { // left by a process that ended before it was done
+		} else if old != nil { // left by an earlier release that ended before it was done
 			_ = h.LinkDel(old)
 		}
 	}
@@ -207,18 +207,11 @@ func (w *links) tunnel(n *Network, local netip.Addr, bridge netlink.Link) error 
 		}
 		return err
 	}
-	if err := w.host.LinkSetNsFd(made, int(w.ns)); err != nil {
-		_ = w.host.LinkDel(made)
-		return err
-	}
-	moved, err := w.inner.LinkByName(attrs.Name)
+	link, err := w.inner.LinkByName(attrs.Name)
 	if err != nil {
 		return err
 	}
-	if err := w.inner.LinkSetName(moved, tunnelName(n.VNI)); err != nil {
-		return err
-	}
-	return errors.Join(w.inner.LinkSetMaster(moved, bridge), w.inner.LinkSetLearning(moved, false), w.inner.LinkSetUp(moved))
+	return errors.Join(w.inner.LinkSetMaster(link, bridge), w.inner.LinkSetLearning(link, false), w.inner.LinkSetUp(link))
 }
 
 // remove removes a network's links.
@@ -253,8 +246,10 @@ func (w *links) addVeth(n *Network, name, portName string, addresses []netip.Add
 	if err != nil {
 		return fmt.Errorf("find the bridge: %w", err)
 	}
+	mac := MACOf(addresses)
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU = name, bridge.Attrs().MTU
+	attrs.HardwareAddr = mac[:] // udev would replace a random one, possibly after skep or the engine has set theirs
 	pair := &netlink.Veth{LinkAttrs: attrs, PeerName: portName, PeerNamespace: netlink.NsFd(int(w.ns)), PeerMTU: uint32(attrs.MTU)}
 	if err := w.host.LinkAdd(pair); err != nil {
 		return fmt.Errorf("create an interface: %w", err)
@@ -264,7 +259,6 @@ func (w *links) addVeth(n *Network, name, portName string, addresses []netip.Add
 		err = errors.Join(w.inner.LinkSetMaster(port, bridge), w.inner.LinkSetLearning(port, false), w.inner.LinkSetFlood(port, false))
 	}
 	if err == nil {
-		mac := MACOf(addresses)
 		err = w.inner.NeighSet(&netlink.Neigh{
 			LinkIndex: port.Attrs().Index, Family: unix.AF_BRIDGE, State: netlink.NUD_NOARP, Flags: netlink.NTF_MASTER, HardwareAddr: mac[:],
 		})

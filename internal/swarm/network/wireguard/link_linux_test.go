@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -213,5 +214,18 @@ func TestRemove_leavesNothing(t *testing.T) {
 	}
 	if routes := h.innerRoutes(t); routes != 0 {
 		t.Errorf("%d routes remain", routes)
+	}
+}
+
+func TestOpen_replacesTheUnreachableRouteByOneThatNetworkdKeeps(t *testing.T) {
+	h := connect(t, "10.96.1.1")[0]
+	earlier := unreachable()
+	earlier.Protocol = unix.RTPROT_BOOT
+	must(t, h.links.RouteAdd(earlier))
+	h.open(t)
+	routes, err := h.links.RouteListFiltered(netlink.FAMILY_V6, earlier, netlink.RT_FILTER_DST|netlink.RT_FILTER_TYPE)
+	must(t, err)
+	if len(routes) != 1 || routes[0].Protocol != unix.RTPROT_KERNEL {
+		t.Errorf("got %v, want one route with the protocol kernel", routes)
 	}
 }

@@ -79,8 +79,12 @@ func (l *Link) removeUnreachableRoute() error {
 	return nil
 }
 
+// unreachable returns the route with the kernel's protocol. systemd-networkd deletes all other routes that have no
+// interface and are not in its configuration.
 func unreachable() *netlink.Route {
-	return &netlink.Route{Dst: innerNet(), Type: unix.RTN_UNREACHABLE, Priority: metricUnreachable}
+	return &netlink.Route{
+		Dst: innerNet(), Type: unix.RTN_UNREACHABLE, Priority: metricUnreachable, Protocol: unix.RTPROT_KERNEL,
+	}
 }
 
 func innerNet() *net.IPNet {
