@@ -107,6 +107,7 @@ type Executor struct {
 	pulls         *pulls
 	starts        startLimit
 	networks      *networks
+	engineSwarm   engineSwarm
 	ingress       *ingress.Ingress
 	recovery      *recovery              // nil without Config.Recovery
 	node          atomic.Pointer[string] // ID of this node; nil before Configure

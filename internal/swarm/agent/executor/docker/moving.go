@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -33,6 +34,36 @@ const announceTimeout = 30 * time.Second
 // removalTimeout limits the time that an engine gets to remove its networks before it leaves the swarm.
 const removalTimeout = 20 * time.Second
 
+// engineSwarm keeps containers from joining the engine's networks while the engine leaves its swarm, and afterwards.
+// Each side writes its own field before it reads the other, so at least one of them sees the other.
+type engineSwarm struct {
+	leaving atomic.Pointer[string] // node ID of the engine that was told to leave; nil before
+	joining atomic.Int32           // number of containers that are being attached
+}
+
+// holdEngineNetworks returns the networks in which a task is to join the engines' part: none once the engine has
+// been told to leave its swarm. The engine stays in the swarm until release is called.
+func (e *Executor) holdEngineNetworks(ctx context.Context, t *swarmv1.Task) (moving []*swarmv1.NetworkAttachment, release func()) {
+	release = func() { e.engineSwarm.joining.Add(-1) }
+	e.engineSwarm.joining.Add(1)
+	moving = movingNetworks(t)
+	if len(moving) == 0 || e.isEngineLeaving(ctx) {
+		release()
+		return nil, func() {}
+	}
+	return moving, release
+}
+
+// isEngineLeaving reports whether the engine was told to leave its swarm, and has not joined again as a new node.
+func (e *Executor) isEngineLeaving(ctx context.Context) bool {
+	leaving := e.engineSwarm.leaving.Load()
+	if leaving == nil {
+		return false
+	}
+	found, err := e.engine.api().Info(ctx, client.InfoOptions{})
+	return err != nil || found.Info.Swarm.NodeID == "" || found.Info.Swarm.NodeID == *leaving
+}
+
 // engineNetworkName returns the name with which a network is created in the engine, which has the given
 // networks. An engine may keep its own part of a network after it has left the swarm.
 func engineNetworkName(nw *swarmv1.Network, existing []network.Summary) string {
@@ -43,27 +74,19 @@ func engineNetworkName(nw *swarmv1.Network, existing []network.Summary) string {
 	return name
 }
 
-// joinEngines attaches a container that has not started to the engines' part of the task's networks.
+// joinEngines attaches a container that is about to start to the engines' part of the moving networks.
 // The engines resolve names as soon as the container runs. So a container with a health check gets its
 // names only when it is healthy; see announceToEngines.
-func (e *Executor) joinEngines(ctx context.Context, t *swarmv1.Task, containerID string) error {
-	moving := movingNetworks(t)
-	if len(moving) == 0 {
-		return nil
-	}
-	found, err := e.engine.api().ContainerInspect(ctx, containerID, client.ContainerInspectOptions{})
-	if err != nil {
-		return engineError(ctx, err)
-	}
+func (e *Executor) joinEngines(ctx context.Context, t *swarmv1.Task, c *container.InspectResponse, moving []*swarmv1.NetworkAttachment) error {
 	for _, a := range moving {
-		if c := found.Container; c.NetworkSettings != nil && c.NetworkSettings.Networks[a.GetNetwork().GetSpec().GetAnnotations().GetName()] != nil {
+		if c.NetworkSettings != nil && c.NetworkSettings.Networks[a.GetNetwork().GetSpec().GetAnnotations().GetName()] != nil {
 			continue // by an earlier call
 		}
 		settings := &network.EndpointSettings{}
-		if !hasHealthcheck(found.Container.Config) {
+		if !hasHealthcheck(c.Config) {
 			settings.Aliases = aliases(t, a)
 		}
-		if err := e.joinEngineNetwork(ctx, a, containerID, settings); err != nil {
+		if err := e.joinEngineNetwork(ctx, a, c.ID, settings); err != nil {
 			return err
 		}
 	}
@@ -88,7 +111,9 @@ func (e *Executor) joinEngineNetwork(ctx context.Context, a *swarmv1.NetworkAtta
 // the same address: for about a second it does not reach tasks on engines, but keeps its connections. A
 // failure does not end the task, which all tasks on skep's nodes find.
 func (e *Executor) announceToEngines(ctx context.Context, t *swarmv1.Task, c *container.InspectResponse) {
-	for _, a := range movingNetworks(t) {
+	moving, release := e.holdEngineNetworks(ctx, t)
+	defer release()
+	for _, a := range moving {
 		at := c.NetworkSettings.Networks[a.GetNetwork().GetSpec().GetAnnotations().GetName()]
 		if at == nil || len(at.Aliases) > 1 { // engines before version 25 list the container's ID
 			continue
@@ -143,12 +168,20 @@ func (e *Executor) leaveEngineSwarm(ctx context.Context, engineNodeID string) er
 	if engineNodeID == "" {
 		return nil
 	}
+	e.engineSwarm.leaving.Store(&engineNodeID)
 	found, err := e.engine.api().Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return engineError(ctx, err)
 	}
 	if is := found.Info.Swarm; is.NodeID != engineNodeID || is.LocalNodeState == swarm.LocalNodeStateInactive {
 		return nil
+	}
+	// The engine does not list a container that is still starting. It would stay attached, and keep the network in use.
+	pause := backoff.Backoff{Min: firstReplacePause, Max: maxReplacePause}
+	for e.engineSwarm.joining.Load() > 0 {
+		if err := pause.Wait(ctx); err != nil {
+			return err
+		}
 	}
 	if err := e.leaveEngineNetworks(ctx); err != nil {
 		return err
@@ -209,7 +242,8 @@ func (e *Executor) awaitEngineNetworksRemoved(ctx context.Context) {
 			return
 		}
 		if pause.Wait(ctx) != nil {
-			e.log.Warn("the engine leaves the swarm, but has not removed its networks", "networks", left, "err", err)
+			e.log.Error("the engine leaves the swarm, but has not removed its networks; if it still lists them, restart it",
+				"networks", left, "err", err)
 			return
 		}
 	}

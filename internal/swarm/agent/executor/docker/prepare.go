@@ -114,7 +114,7 @@ func (e *Executor) createAndConnect(
 			return cmp.Or(findErr, engineError(ctx, err))
 		case !hasFailedToStart(found):
 			joined := func(ep containerspec.Endpoint) bool { return found.NetworkSettings.Networks[ep.Network] != nil }
-			return e.connect(ctx, t, found.ID, slices.DeleteFunc(endpoints, joined))
+			return e.connect(ctx, found.ID, slices.DeleteFunc(endpoints, joined))
 		}
 		if err := e.remove(ctx, t.GetId(), found.ID, localvolume.TaskKeepsAnonymous(t)); err != nil {
 			return err
@@ -124,16 +124,16 @@ func (e *Executor) createAndConnect(
 	if err != nil {
 		return engineError(ctx, err)
 	}
-	return e.connect(ctx, t, made.ID, endpoints[min(1, len(endpoints)):]) // the request has the first endpoint
+	return e.connect(ctx, made.ID, endpoints[min(1, len(endpoints)):]) // the request has the first endpoint
 }
 
-// connect adds endpoints to the task's container, which has the given ID.
-func (e *Executor) connect(ctx context.Context, t *swarmv1.Task, id string, endpoints []containerspec.Endpoint) error {
+// connect adds endpoints to the container with the given ID.
+func (e *Executor) connect(ctx context.Context, id string, endpoints []containerspec.Endpoint) error {
 	for _, ep := range endpoints {
 		options := client.NetworkConnectOptions{Container: id, EndpointConfig: ep.Settings}
 		if _, err := e.engine.api().NetworkConnect(ctx, ep.Network, options); err != nil {
 			return fmt.Errorf("network %s: %w", ep.Network, engineError(ctx, err))
 		}
 	}
-	return e.joinEngines(ctx, t, id)
+	return nil
 }

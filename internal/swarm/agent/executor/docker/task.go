@@ -92,7 +92,7 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		if err := e.checkHomes(ctx, t); err != nil {
 			return extension.Started, err
 		}
-		if err := e.startContainer(ctx, c); err != nil {
+		if err := e.startContainer(ctx, t, c); err != nil {
 			if e.isPruned(ctx, t) {
 				return extension.Started, prunedError(t)
 			}
@@ -150,7 +150,7 @@ func hasFailedToStart(c *container.InspectResponse) bool {
 	return c.State.Status == container.StateCreated && c.State.Error != "" && !isContainerdError(c.State.Error)
 }
 
-func (e *Executor) startContainer(ctx context.Context, c *container.InspectResponse) error {
+func (e *Executor) startContainer(ctx context.Context, t *swarmv1.Task, c *container.InspectResponse) error {
 	if hasFailedToStart(c) {
 		return errors.New(c.State.Error)
 	}
@@ -159,6 +159,11 @@ func (e *Executor) startContainer(ctx context.Context, c *container.InspectRespo
 		return err
 	}
 	defer release()
+	moving, releaseNetworks := e.holdEngineNetworks(ctx, t)
+	defer releaseNetworks()
+	if err := e.joinEngines(ctx, t, c, moving); err != nil {
+		return err
+	}
 	_, err = e.engine.api().ContainerStart(ctx, c.ID, client.ContainerStartOptions{})
 	return engineError(ctx, err)
 }
