@@ -156,3 +156,20 @@ func TestAttachNetwork_allowsEnginesToAttachTasksThatHaveMoved(t *testing.T) {
 		}
 	})
 }
+
+// An engine without an address of its own in a network rejects the containers of skep's tasks there.
+func TestAttach_givesAnAddressToAnEngineWithTheDriverOfSkep(t *testing.T) {
+	lead(t, func(s *swarm) {
+		engine := stockNode("engine")
+		engine.Description.Engine.Plugins[0].Name = extension.CarrierSkep
+		s.create(&swarmv1.Cluster{Id: "c"}, engine)
+		s.create(network("a", nil), web("web", nil, "a"))
+		s.label(skeplabel.TakeoverTasks)
+		if _, err := s.run("web", "engine"); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.store.View().Nodes.Get("engine").GetAttachments(); len(got) != 1 {
+			t.Errorf("the engine has the addresses %v, want one", got)
+		}
+	})
+}

@@ -63,6 +63,9 @@ func (al *allocations) attachNode(tx *store.Tx, l *lease) error {
 // needsAddress reports whether a node needs an address of its own to run tasks in a network. Engines do, and skep
 // does in the ingress network. Each address is a write of the whole node, which grows with it.
 func needsAddress(node *swarmv1.Node, n *swarmv1.Network) bool {
+	if extension.Moving(n) && extension.Stock(node) {
+		return true // it reports skep's network driver if skep runs on its machine, but uses its own
+	}
 	return n.GetSpec().GetIngress() || extension.CarrierOf(n) != extension.CarrierSkep ||
 		!extension.CapabilitiesOf(node.GetDescription()).Networks
 }
