@@ -181,6 +181,10 @@ packages: ## .deb, .rpm and container images of the last commit, in bin/packages
 test-packages: packages ## the packages, skep socket and the tutorial on machines with systemd; needs root, Debian, Traefik
 	packaging/test.sh bin/packages
 
+test-machines: setup ## the package on virtual machines with Debian's kernel; needs root and Debian; JOURNEYS=reboot
+	ARCHS=amd64 packaging/build.sh bin/machines
+	packaging/machines/test.sh bin/machines $(JOURNEYS)
+
 release: ## packages, archives of the client and checksums of a tag, in bin/release: TAG=v0.3.0
 	packaging/release.sh "$(TAG)" bin/release
 
