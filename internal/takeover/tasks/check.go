@@ -130,7 +130,7 @@ func describeService(s swarm.Service, tasks int) string {
 		text += "; its work is interrupted, and begins again"
 	}
 	if len(s.Endpoint.Ports) > 0 {
-		text += "; its published ports refuse connections for a moment"
+		text += "; its published ports refuse connections while its last old task stops"
 	}
 	return text
 }

@@ -20,7 +20,7 @@ func TestCheck_describesTheWholeMove(t *testing.T) {
   2. pause the engines of m0, m1, and let skep's nodes there take tasks
   3. replace the tasks of these services in this order, 1 service at a time:
        worker: 2 tasks; it is down until a new task runs
-       web: 2 tasks; its published ports refuse connections for a moment
+       web: 2 tasks; its published ports refuse connections while its last old task stops
        api: 2 tasks
        db: 1 task; it is down until a new task runs
   4. end the engines' tasks of these global services, which run twice on each machine until then: agent
