@@ -33,9 +33,10 @@ func newDrainCommand() *cobra.Command {
 		Short: "Drain a node, and wait until its machine may be switched off",
 		Long: `Drain a node, and wait until its machine may be switched off; the exit status is 0 then.
 
-It changes nothing if the managers need the node for their majority, or if the data of
-a replica cannot move. The managers carry the drain out, so it continues if this command
-ends. Containers that are not tasks keep running. A reboot needs no drain.
+It changes nothing if the managers need the node for their majority, if the data of a
+replica cannot move, or if a task would not start again. The managers carry the drain
+out, so it continues if this command ends. Containers that are not tasks keep running.
+A reboot needs no drain.
 
 ` + APIHelp,
 		Example: `  skep drain n2
@@ -62,7 +63,7 @@ ends. Containers that are not tasks keep running. A reboot needs no drain.
 	flags := cmd.Flags()
 	api.add(flags)
 	flags.BoolVar(&d.keepData, "keep-data", false, "move no data: its replicas stop, and wait until the node is active")
-	flags.BoolVar(&d.force, "force", false, "drain a manager although the others have no majority")
+	flags.BoolVar(&d.force, "force", false, "accept the loss of the majority, of a task, or of a task's directory")
 	flags.DurationVar(&timeout, "timeout", 30*time.Minute, "`DURATION` after which the command fails")
 	flags.BoolVar(&shutdown, "shutdown", false,
 		"for init systems, without NODE: end all tasks of the node at --host until its skep restarts")
@@ -90,7 +91,7 @@ func (d *nodeDrain) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if problems := d.problems(status.Quorum, status.Blocked); problems != "" {
+	if problems := d.problems(status.Risks, status.Blocked); problems != "" {
 		return fmt.Errorf("%s must stay on:%s", d.name, problems)
 	}
 	if len(status.Left) > 0 {
@@ -108,11 +109,11 @@ func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
 	}
 	n := found.Node
 	var status drain.Status
-	query := url.Values{"volumes": {strconv.FormatBool(!d.keepData)}}
+	query := url.Values{"losses": {"true"}, "volumes": {strconv.FormatBool(!d.keepData)}}
 	if err := d.daemon.request(ctx, http.MethodGet, drain.Path+"/"+n.ID, query, &status); err != nil {
 		return "", err
 	}
-	if problems := d.problems(status.Quorum, status.Immovable); problems != "" {
+	if problems := d.problems(status.Risks, status.Immovable); problems != "" {
 		return "", fmt.Errorf("cannot drain %s, and nothing was changed:%s", d.name, problems)
 	}
 	labels := map[string]string{}
@@ -141,7 +142,7 @@ func (d *nodeDrain) follow(ctx context.Context, id string) (drain.Status, error)
 		case err != nil:
 			status.Moving = []string{err.Error()}
 		case !status.Drained:
-			return status, fmt.Errorf("the availability of %s has been changed meanwhile", d.name)
+			return status, fmt.Errorf("%s is no longer drained; moves of volumes that have begun go on", d.name)
 		case len(status.Moving) == 0 && reflect.DeepEqual(status, last):
 			return status, nil
 		}
@@ -158,9 +159,9 @@ func (d *nodeDrain) follow(ctx context.Context, id string) (drain.Status, error)
 }
 
 // problems returns the lines of an error with the ways out, or "" if nothing blocks the drain.
-func (d *nodeDrain) problems(quorum string, data []string) (text string) {
-	if quorum != "" && !d.force {
-		text = bullets([]string{quorum}) + "\nStart or promote other managers, or accept that with --force."
+func (d *nodeDrain) problems(risks, data []string) (text string) {
+	if len(risks) > 0 && !d.force {
+		text = bullets(risks) + "\nTo accept that, add --force."
 	}
 	if len(data) > 0 {
 		text += bullets(data) + "\nWith --keep-data, such replicas stop and wait for the node."

@@ -63,8 +63,11 @@ func (s Router) status(w http.ResponseWriter, r *http.Request, vars map[string]s
 	if n == nil {
 		return errdefs.ErrNotFound.WithMessage("no node has the ID " + vars["id"])
 	}
-	status := drain.Progress(view, n)
-	status.Quorum = drain.Quorum(nodes.GetNodes(), n.GetId())
+	status := drain.Progress(view, n, time.Now())
+	status.Risks = drain.Quorum(nodes.GetNodes(), n.GetId())
+	if r.URL.Query().Get("losses") == "true" {
+		status.Risks = append(status.Risks, drain.Losses(ctx, view, s.Engines, n.GetId())...)
+	}
 	if r.URL.Query().Get("volumes") == "true" {
 		status.Immovable = drain.Immovable(ctx, view, s.Settings, s.Engines, n.GetId())
 	}

@@ -13,11 +13,13 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// Quorum returns Status.Quorum. nodes are all nodes, with their statuses as managers.
-func Quorum(nodes []*swarmv1.Node, nodeID string) string {
+// Quorum returns a risk if the managers would have no majority without a node. nodes must have their statuses as
+// managers.
+func Quorum(nodes []*swarmv1.Node, nodeID string) (risks []string) {
 	all, left, isManager := 0, 0, false
 	for _, n := range nodes {
 		isReachable := n.GetManagerStatus().GetReachability() == swarmv1.RaftMemberStatus_REACHABLE
@@ -32,9 +34,36 @@ func Quorum(nodes []*swarmv1.Node, nodeID string) string {
 		all++
 	}
 	if !isManager || left > all/2 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("without it, %d of %d managers are up: the swarm could neither change nor replace tasks", left, all)
+	return []string{fmt.Sprintf("without it, %d of %d managers are up, so the swarm could neither change nor replace "+
+		"tasks; start or promote others", left, all)}
+}
+
+// Losses returns a risk for each replica that a drain would end for good, or start elsewhere without its directory.
+func Losses(ctx context.Context, v *store.View, engines localvolume.Engines, nodeID string) (risks []string) {
+	for _, t := range Replicas(v, nodeID) {
+		s := v.Services.Get(t.GetServiceId())
+		if policy := s.GetSpec().GetTask().GetRestart(); policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE {
+			risks = append(risks, nameOf(t)+" would not start again, because its restart condition is none")
+		}
+		isOtherPlace := func(n *swarmv1.Node) bool { return n.GetId() != nodeID && tasks.NodeSuits(n, s) }
+		hasPolicy := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) != ""
+		if hasPolicy || !slices.ContainsFunc(slices.Collect(v.Nodes.All()), isOtherPlace) {
+			continue
+		}
+		for _, m := range localvolume.MountsOf(s, t) {
+			if _, hasHome := volumes.RecordFor(v, m); hasHome || !m.Writes {
+				continue
+			}
+			if found, err := engines.Inspect(ctx, nodeID, m.Name); err != nil || found.KeepsData {
+				risks = append(risks, fmt.Sprintf("%s would leave %s behind; give its service the label %s=wait, or =leave",
+					nameOf(t), m.Name, skeplabel.VolumePolicy))
+			}
+		}
+	}
+	slices.Sort(risks)
+	return risks
 }
 
 // Immovable returns Status.Immovable.

@@ -29,7 +29,7 @@ func TestQuorum_needsAMajorityWithoutTheNode(t *testing.T) {
 			}
 			nodes = append(nodes, n)
 		}
-		if got := drain.Quorum(nodes, "0"); (got != "") != blocks {
+		if got := drain.Quorum(nodes, "0"); (len(got) > 0) != blocks {
 			t.Errorf("%s: got %q, want a refusal: %v", swarm, got, blocks)
 		}
 	}

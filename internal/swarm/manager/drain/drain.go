@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -24,10 +26,9 @@ const Path = "/skep/drain"
 type Status struct {
 	// Drained is set if the node's availability is drain.
 	Drained bool
-	// Quorum, unless empty, says that the managers would have no majority without the node.
-	Quorum string
-	// Immovable has the data that a drain could not move. It is filled only on request, because nodes measure for it.
-	Immovable []string
+	// Risks has the harm that a user may accept, and Immovable the data that a drain could not move. A risk to the
+	// quorum is in each status. The rest is there only on request, because the node is asked about its data.
+	Risks, Immovable []string
 	// Moving has all that is under way.
 	Moving []string
 	// Blocked has the replicas with data that was to move, and does not.
@@ -68,16 +69,16 @@ func replacement(v *store.View, t *swarmv1.Task) (next *swarmv1.Task) {
 	return next
 }
 
-// Progress returns the status of a node, without the results of Quorum and Immovable.
-func Progress(v *store.View, n *swarmv1.Node) *Status {
+// Progress returns the status of a node, without its risks and its immovable data.
+func Progress(v *store.View, n *swarmv1.Node, now time.Time) *Status {
 	s := &Status{Drained: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN}
 	replicas := Replicas(v, n.GetId())
 	for t := range v.Tasks.All() {
 		// An update may have created the replacement before the drain began.
 		notes := extension.NotesOf(t)
 		isAwaited := slices.Contains(replicas, v.Tasks.Get(cmp.Or(notes.Succeeds, notes.Replaces)))
-		if (isAwaited || notes.DrainedNode == n.GetId()) && tasks.Active(t) && t.GetNodeId() != n.GetId() {
-			s.addReplacement(v, n, t)
+		if (isAwaited || notes.DrainedNode == n.GetId()) && t.GetNodeId() != n.GetId() && replacement(v, t) == nil {
+			s.addReplacement(v, n, t, now)
 		}
 	}
 	for _, t := range replicas {
@@ -85,7 +86,7 @@ func Progress(v *store.View, n *swarmv1.Node) *Status {
 		case !tasks.Wanted(t):
 			s.Moving = append(s.Moving, nameOf(t)+" stops")
 		case tasks.EndedItself(next):
-			s.Moving = append(s.Moving, nameOf(t)+" runs on, because its replacement has failed: "+next.GetStatus().GetErr())
+			s.Moving = append(s.Moving, nameOf(t)+" runs on, because its replacement has failed")
 		case next == nil || !tasks.Active(next):
 			s.Moving = append(s.Moving, nameOf(t)+" runs on until the other replicas are ready")
 		case len(s.Blocked) == 0 && len(s.Moving) == 0:
@@ -95,30 +96,63 @@ func Progress(v *store.View, n *swarmv1.Node) *Status {
 	if len(replicas) == 0 && len(occupants(v, n.GetId())) > 0 {
 		s.Moving = append(s.Moving, "global services stop")
 	}
+	s.addData(v, n)
+	return s
+}
+
+// addData describes the data that moves from or to a node, and that which stays.
+func (s *Status) addData(v *store.View, n *swarmv1.Node) {
+	var staying []string
+	for t := range v.Tasks.ByNode(n.GetId()) {
+		service := v.Services.Get(t.GetServiceId())
+		for _, m := range localvolume.MountsOf(service, t) {
+			if tasks.IsGlobal(service) && m.Writes && !localvolume.IsDirectory(m.Name) {
+				staying = append(staying, m.Name)
+			}
+		}
+	}
 	for r := range volumes.All(v) {
 		switch {
 		case r.Move != nil && (r.Node.ID == n.GetId() || r.Move.To.ID == n.GetId()):
 			tenths := min(10, 10*r.Move.Copied/max(r.Move.Size, 1))
 			s.Moving = append(s.Moving, fmt.Sprintf("volume %s moves to %s: %d%%", r.Name, r.Move.To, 10*tenths))
 		case r.Node.ID == n.GetId():
-			s.Left = append(s.Left, fmt.Sprintf("the data of %s stays on %s", r.Name, r.Node))
+			staying = append(staying, r.Name)
 		}
 	}
-	return s
+	slices.Sort(staying)
+	for _, name := range slices.Compact(staying) {
+		s.Left = append(s.Left, fmt.Sprintf("the data of %s stays on %s", name, localvolume.NodeOf(n)))
+	}
 }
 
+const (
+	// proofTime is how long a replacement must run if it has no other way to show that it is ready.
+	proofTime = 5 * time.Second
+	// retryTime is how long another attempt is expected after a replacement has failed.
+	retryTime = time.Minute
+)
+
 // addReplacement describes a task that replaces a replica of node n.
-func (s *Status) addReplacement(v *store.View, n *swarmv1.Node, t *swarmv1.Task) {
+func (s *Status) addReplacement(v *store.View, n *swarmv1.Node, t *swarmv1.Task, now time.Time) {
 	status, name := t.GetStatus(), nameOf(t)
 	withError := strings.TrimSuffix(": "+status.GetErr(), ": ")
+	age := now.Sub(status.GetAppliedAt().AsTime()).Abs()
+	hasFailed := tasks.EndedItself(t) && status.GetState() != swarmv1.TaskState_COMPLETE
 	switch {
+	case hasFailed && age < retryTime:
+		s.Moving = append(s.Moving, name+" has failed on its new node"+withError)
+	case !hasFailed && !tasks.Active(t):
 	case isBlocked(n, t):
 		s.Blocked = append(s.Blocked, name+withError)
-	case startorder.Stranded(v, t):
+	case hasFailed, startorder.Stranded(v, t):
 		s.Left = append(s.Left, name+" does not run"+withError)
 	case !tasks.WasAssigned(t):
 		s.Moving = append(s.Moving, name+" has no new node yet"+withError)
-	case !tasks.Running(t) || tasks.OwesReadiness(t):
+	case !tasks.Running(t), tasks.OwesReadiness(t), !tasks.Ready(t) && age < proofTime:
+		if extension.NotesOf(t).EarlyEnds > 0 {
+			withError = ", after a failed start; see docker service ps " + t.GetServiceAnnotations().GetName()
+		}
 		target := v.Nodes.Get(t.GetNodeId()).GetDescription().GetHostname()
 		s.Moving = append(s.Moving, name+" moves to "+target+withError)
 	case status.GetErr() != "": // a notice, such as that of a directory that was left behind

@@ -387,6 +387,8 @@ func (w *simulatedSwarm) switchOff() {
 	if patience := pick(w, 0, 0, time.Second, 20*time.Second); patience > 0 && n.stop != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
+		n.engine.shutsDown.Store(true)
+		defer n.engine.shutsDown.Store(false)
 		w.transcript.logf("%s shuts down", n.id)
 		w.transcript.logf("the shutdown of %s has ended: %v", n.id, n.agent.ShutDown(ctx))
 	}

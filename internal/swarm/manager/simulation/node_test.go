@@ -35,6 +35,8 @@ type engine struct {
 	created map[string]*swarmv1.Task   // tasks with a container
 	files   map[string][]executor.File // that tasks have got
 	opens   map[string]time.Time       // when the containers of tasks open their ports
+
+	shutsDown atomic.Bool // the agent may then stop tasks by itself
 }
 
 // Behaviors of images.
@@ -223,7 +225,9 @@ func (e *engine) Stop(ctx context.Context, t *swarmv1.Task) error {
 	if err := e.answers(); err != nil {
 		return err
 	}
-	e.rules.onStop(e, t.GetId(), "stopped")
+	if !e.shutsDown.Load() {
+		e.rules.onStop(e, t.GetId(), "stopped")
+	}
 	return e.Executor.Stop(ctx, t)
 }
 

@@ -96,6 +96,7 @@ func (p *planner) restartNotes(slot *taskSlot) (notes extension.TaskNotes) {
 	notes.Restarts = extension.NotesOf(newest).Restarts
 	if tasks.EndedItself(newest) {
 		notes.Restarts++
+		notes.DrainedNode = extension.NotesOf(newest).DrainedNode // skep drain waits for the next attempt too
 		if p.endedEarly(newest) {
 			notes.EarlyEnds = extension.NotesOf(newest).EarlyEnds + 1
 		}

@@ -4,11 +4,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -41,7 +44,7 @@ func (s *swarm) wantOnFirstNode(services ...string) *drain.Status {
 			got = append(got, t.GetServiceId())
 		}
 	}
-	status := drain.Progress(view, view.Nodes.Get("n1"))
+	status := drain.Progress(view, view.Nodes.Get("n1"), time.Now())
 	if slices.Sort(got); !slices.Equal(got, services) {
 		s.Fatalf("n1 runs %v, want %v: %+v", got, services, status)
 	}
@@ -96,4 +99,48 @@ func TestDrain_copiesNothingForAShortAbsence(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDrain_namesWhatItWouldLose(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.setAvailability("n2", swarmv1.NodeSpec_PAUSE)
+		s.setAvailability("n3", swarmv1.NodeSpec_PAUSE)
+		s.fill("n1", directory, "rows")
+		s.deploy("bound", mounting(directory))
+		s.deploy("pinned", mounting(directory), constrained("node.id==n1"))
+		s.deploy("cache", mounting(directory), leaving())
+		s.deploy("once", func(spec *swarmv1.ServiceSpec) { spec.Task.Restart = &swarmv1.RestartPolicy{} })
+		s.deploy("shipper", mounting("queue"), func(spec *swarmv1.ServiceSpec) {
+			spec.Mode = &swarmv1.ServiceSpec_Global{Global: &swarmv1.GlobalService{}}
+		})
+		status := s.wantOnFirstNode("bound", "cache", "once", "pinned", "shipper")
+		if want := []string{"the data of queue stays on n1"}; !slices.Equal(status.Left, want) {
+			s.Errorf("got %q, want %q", status.Left, want)
+		}
+		got := drain.Losses(s.Context(), s.store.View(), s.engines, "n1")
+		if len(got) != 2 || !strings.HasPrefix(got[0], "bound.1 would leave") || !strings.HasPrefix(got[1], "once.1 would not") {
+			s.Errorf("the losses are %q", got)
+		}
+	})
+}
+
+func TestDrain_doesNotEndWhileAReplacementFails(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1")
+		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
+		for range 3 {
+			for t := s.wanted("db"); len(t) == 0 || !tasks.Running(t[0]) || t[0].GetNodeId() == "n1"; t = s.wanted("db") {
+				s.pass(100 * time.Millisecond)
+			}
+			crashed := store.Copy(s.wanted("db")[0])
+			crashed.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED, AppliedAt: timestamppb.Now()}
+			s.do(func(tx *store.Tx) error { return tx.Update(crashed) })
+			s.pass(time.Second)
+			view := s.store.View()
+			status := drain.Progress(view, view.Nodes.Get("n1"), time.Now())
+			if len(status.Moving) != 1 || !strings.Contains(status.Moving[0], "failed") {
+				s.Fatalf("after a crash, the status is %+v", status)
+			}
+		}
+	})
 }
