@@ -92,7 +92,7 @@ func (d *nodeDrain) run(ctx context.Context) error {
 		return err
 	}
 	if problems := d.problems(status.Risks, status.Blocked); problems != "" {
-		return fmt.Errorf("%s must stay on:%s", d.name, problems)
+		return fmt.Errorf("%s is not ready to be switched off:%s", d.name, problems)
 	}
 	if len(status.Left) > 0 {
 		fmt.Fprintf(d.out, "Note:%s\n", bullets(status.Left))

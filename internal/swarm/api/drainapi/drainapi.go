@@ -64,7 +64,7 @@ func (s Router) status(w http.ResponseWriter, r *http.Request, vars map[string]s
 		return errdefs.ErrNotFound.WithMessage("no node has the ID " + vars["id"])
 	}
 	status := drain.Progress(view, n, time.Now())
-	status.Risks = drain.Quorum(nodes.GetNodes(), n.GetId())
+	status.Risks = append(status.Risks, drain.Quorum(nodes.GetNodes(), n.GetId())...)
 	if r.URL.Query().Get("losses") == "true" {
 		status.Risks = append(status.Risks, drain.Losses(ctx, view, s.Engines, n.GetId())...)
 	}

@@ -26,14 +26,14 @@ const Path = "/skep/drain"
 type Status struct {
 	// Drained is set if the node's availability is drain.
 	Drained bool
-	// Risks has the harm that a user may accept, and Immovable the data that a drain could not move. A risk to the
-	// quorum is in each status. The rest is there only on request, because the node is asked about its data.
+	// Risks has the harm that a user may accept, and Immovable the data that a drain could not move. What needs
+	// the node's answers about its data is there only on request.
 	Risks, Immovable []string
 	// Moving has all that is under way.
 	Moving []string
 	// Blocked has the replicas with data that was to move, and does not.
 	Blocked []string
-	// Left has the replicas that wait for the node's return, and the data that stays on it.
+	// Left has notes for the end, such as the replicas that wait for the node's return and the data that stays on it.
 	Left []string
 }
 
@@ -69,7 +69,7 @@ func replacement(v *store.View, t *swarmv1.Task) (next *swarmv1.Task) {
 	return next
 }
 
-// Progress returns the status of a node, without its risks and its immovable data.
+// Progress returns the status of a node, without the results of Quorum, Losses and Immovable.
 func Progress(v *store.View, n *swarmv1.Node, now time.Time) *Status {
 	s := &Status{Drained: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN}
 	replicas := Replicas(v, n.GetId())
@@ -95,6 +95,14 @@ func Progress(v *store.View, n *swarmv1.Node, now time.Time) *Status {
 	}
 	if len(replicas) == 0 && len(occupants(v, n.GetId())) > 0 {
 		s.Moving = append(s.Moving, "global services stop")
+	}
+	if tasks.NodeDown(n) {
+		s.Risks = []string{"the node is down: its tasks may still be running, and its data cannot move"}
+	}
+	for other := range v.Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
+		if other != n && other.GetRole() == n.GetRole() && tasks.Availability(other) == swarmv1.NodeSpec_DRAIN {
+			s.Left = append(s.Left, fmt.Sprintf("manager %s is drained too; keep most managers on", localvolume.NodeOf(other)))
+		}
 	}
 	s.addData(v, n)
 	return s

@@ -118,7 +118,8 @@ func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
 	return ""
 }
 
-// Stranded reports whether no node can take a task, which may be nil, or a service that the task waits for.
+// Stranded reports whether no node can take a task, which may be nil. That includes a task that waits for a service
+// which the same drain has stranded.
 func Stranded(view *store.View, t *swarmv1.Task) bool { return isStranded(view, t, map[string]bool{}) }
 
 // isStranded is Stranded. seen has the IDs of the services that it has followed.
@@ -131,7 +132,8 @@ func isStranded(view *store.View, t *swarmv1.Task, seen map[string]bool) bool {
 	for _, name := range namesOf(s) {
 		before := find(view, s, name)
 		for other := range view.Tasks.ByService(before.GetId()) {
-			if isStranded(view, other, seen) && !hasReadyTask(view, before, anyVersion) {
+			sameDrain := extension.NotesOf(other).DrainedNode == extension.NotesOf(t).DrainedNode
+			if sameDrain && isStranded(view, other, seen) && !hasReadyTask(view, before, anyVersion) {
 				return true
 			}
 		}

@@ -59,7 +59,7 @@ type Nodes interface {
 	// HasMovingReplicas is like HasReplicas, but ignores the replicas that can only stop. One with data that the
 	// drain is to move counts, even if that move is blocked.
 	HasMovingReplicas(id string) bool
-	// Stranded reports whether no node can take a task, or a service that the task waits for.
+	// Stranded reports whether no node can take a task; see startorder.Stranded.
 	Stranded(t *swarmv1.Task) bool
 }
 

@@ -144,3 +144,22 @@ func TestDrain_doesNotEndWhileAReplacementFails(t *testing.T) {
 		}
 	})
 }
+
+func TestDrain_keepsAReplicaThatWaitsForADatabaseOnAnotherNode(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2")
+		s.deploy("web", labeled(skeplabel.After, "db"), constrained("node.id==n1"))
+		s.wantRunning("web", "n1")
+		s.deploy("web", labeled(skeplabel.After, "db"))
+		s.setUp("n2", false)
+		s.wantWaiting("db", "is down")
+		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
+		s.wantOnFirstNode("web")
+		view := s.store.View()
+		if status := drain.Progress(view, view.Nodes.Get("n2"), time.Now()); len(status.Risks) != 1 {
+			s.Errorf("a node that is down counts as empty: %+v", status)
+		}
+		s.setUp("n2", true)
+		s.wantOnFirstNode()
+	})
+}
