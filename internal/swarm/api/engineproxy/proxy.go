@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/userapi"
+	"github.com/skep/skep/internal/swarm/manager/drain"
 )
 
 // Config configures a Proxy.
@@ -158,9 +159,10 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 	switch {
 	case swarmapi.Owns(path):
 		return func(w http.ResponseWriter, r *http.Request) error {
-			p.routes.ServeHTTP(w, r)
-			return nil
-		}, strings.HasSuffix(path, "/logs") || path == swarmapi.WatchPath || method == http.MethodPut
+				p.routes.ServeHTTP(w, r)
+				return nil
+			}, strings.HasSuffix(path, "/logs") || path == swarmapi.WatchPath || method == http.MethodPut ||
+				strings.HasPrefix(path, drain.Path)
 	case path == "/_ping" && (method == http.MethodGet || method == http.MethodHead):
 		return p.ping, false
 	case method == http.MethodGet && path == "/version":
