@@ -27,7 +27,7 @@ func addScripted(t *testing.T, script *scriptedManager, stdout io.Writer, path s
 	cmd.SetContext(t.Context())
 	cmd.SetOut(stdout)
 	cmd.SetErr(io.Discard)
-	manager := userClient{&extensionClient{&dockerhost.Endpoint{}, &http.Client{Transport: script}}}
+	manager := userClient{&extensionClient{endpoint: &dockerhost.Endpoint{}, http: &http.Client{Transport: script}}}
 	return addWithCertificate(cmd, manager, &users.AddRequest{User: access.User{Name: "ci"}}, path)
 }
 

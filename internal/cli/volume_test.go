@@ -73,7 +73,7 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 				ctx, interrupt := context.WithTimeout(t.Context(), time.Hour)
 				defer interrupt()
 				var out strings.Builder
-				client := &extensionClient{&dockerhost.Endpoint{}, &http.Client{Transport: &c.script}}
+				client := &extensionClient{endpoint: &dockerhost.Endpoint{}, http: &http.Client{Transport: &c.script}}
 				move := volumeMove{manager: volumeClient{client}, name: "db", node: "n2", detach: c.detach, out: &out}
 				err := move.run(ctx)
 				if (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {

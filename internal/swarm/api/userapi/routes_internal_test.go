@@ -60,7 +60,7 @@ POST /session
 GET /skep/engines
 POST /skep/paths
 POST /skep/drain
-GET /skep/drain/{id}
+GET /skep/drain/{}
 GET /skep/users
 POST /skep/users
 DELETE /skep/users/{}
