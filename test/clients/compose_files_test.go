@@ -24,7 +24,6 @@ import (
 var differences = map[string]string{
 	"Config.AttachStdout":          "none, as in `docker compose up -d`",
 	"Config.AttachStderr":          "none, as in `docker compose up -d`",
-	"Config.StopTimeout":           "the swarm stops the task",
 	"HostConfig.MemoryReservation": "They are no soft limits",
 	"HostConfig.PortBindings":      "only then does the container list them",
 	"HostConfig.RestartPolicy":     "The swarm replaces the container",
