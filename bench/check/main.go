@@ -29,15 +29,13 @@ var suites = []struct{ pkg, pattern, times string }{
 	{"swarm/agent", "Heartbeat$", "1000x"},
 	{"swarm/agent/executor/docker", "Requests", "20x"},
 	{"swarm/manager/networkdb", "NetworkState", "10x"},
-	{"docker/engine", "TaskContainers|TaskEvents", "3x"},
-	{"multiengine/state", "TaskIndex", "3x"},
 	{"swarm/api/swarmapi", "Lists/(service_ls|nodes|node_ps)", "1000x"},
 	{"swarm/api/swarmapi", "Lists/(service_ps|progress)", "10x"},
 }
 
 // virtualTimeSuites are packages that measure in virtual time. Only tests can do that, so with -figures their
 // tests named TestFigures_ print the lines that benchmarks would.
-var virtualTimeSuites = []string{"docker/engine", "swarm/manager/simulation"}
+var virtualTimeSuites = []string{"swarm/manager/simulation"}
 
 func main() {
 	file := flag.String("file", "bench/check/recorded.txt", "file with the recorded figures")

@@ -13,6 +13,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
@@ -54,7 +55,7 @@ func newShownEngine(tasks *sim.Executor, name string, containers int) *shownEngi
 // engineAPI makes the engine available to the managers.
 func (e *shownEngine) engineAPI() node.EngineAPI {
 	return node.EngineAPI{Access: "full", Multiplexes: true, Serve: func(ctx context.Context, managers net.Listener) {
-		server := dockerapi.NewServer(e.api, slog.New(slog.DiscardHandler))
+		server := dockerapi.NewServer(taskfilter.Wrap(e.api), slog.New(slog.DiscardHandler))
 		server.Multiplexes, server.Grace = true, 0
 		_ = server.Serve(ctx, managers) // the listener fails only when the node stops
 	}}

@@ -13,7 +13,7 @@ import (
 
 // Rename renames a container. It fails if another container on any engine has the name.
 func (c *Cluster) Rename(ctx context.Context, ref, name string) error {
-	found, err := c.Reachable(ref)
+	found, err := c.Reachable(ctx, ref)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (c *Cluster) Update(ctx context.Context, found *state.Container, body []byt
 
 // Remove removes a container.
 func (c *Cluster) Remove(ctx context.Context, ref string, query url.Values) error {
-	found, err := c.Reachable(ref)
+	found, err := c.Reachable(ctx, ref)
 	if err != nil {
 		return err
 	}

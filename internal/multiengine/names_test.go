@@ -96,7 +96,7 @@ func TestNames_aBuiltInNetworkHasOneIDEverywhere(t *testing.T) {
 		e.Handle("GET", "/networks/bridge", clustertest.Respond(`{"Id":"`+id+`","Name":"bridge","Containers":{"`+web.ID+`":{"EndpointID":"`+e.Name()+`"}}}`))
 	}
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	list, err := c.Networks.ListNetworks(apifilter.New("name=bridge"))
+	list, err := c.Networks.ListNetworks(t.Context(), apifilter.New("name=bridge"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestNames_volumesAreListedOnce(t *testing.T) {
 			}
 		})
 	}
-	body, err := c.Volumes.ListVolumes(apifilter.New("name=data"))
+	body, err := c.Volumes.ListVolumes(t.Context(), apifilter.New("name=data"))
 	if err != nil || !strings.Contains(string(body), `"a":"b"`) {
 		t.Errorf("of copies the one that was created must speak, not those made by the way: %s, %v", body, err)
 	}

@@ -56,7 +56,7 @@ func TestCluster_concurrentUse(t *testing.T) {
 		_, _ = c.Networks.InspectNetwork(ctx, name, nil, apiversion.Max)
 		_ = c.Networks.RemoveNetwork(ctx, name)
 		_, _ = c.Volumes.CreateVolume(ctx, fmt.Appendf(nil, `{"Name":%q}`, name), apiversion.Max)
-		_, _ = c.Volumes.ListVolumes(apifilter.Args{})
+		_, _ = c.Volumes.ListVolumes(t.Context(), apifilter.Args{})
 		_ = c.Volumes.RemoveVolume(ctx, name, true)
 		_, _ = c.Images.ListImages(ctx, images.ListOptions{})
 		_, _ = c.Reporter.DiskUsage(ctx, nil, apiversion.Max)

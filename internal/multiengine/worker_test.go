@@ -51,7 +51,7 @@ func TestWorker_cannotTakeTheNamesOfATask(t *testing.T) {
 	}
 	engines[2].RemoveContainer(id)
 	enginetest.Eventually(t, "the task has no container", func() bool {
-		_, err := c.Container("web.1")
+		_, err := c.Find(t.Context(), "web.1")
 		return errdefs.IsNotFound(err)
 	})
 	swarm.Slots["web.2"] = swarm.Slots["web.1"]

@@ -67,17 +67,9 @@ func (a Args) any(key string, match func(*term) bool) bool {
 
 // MatchKVList reports whether source contains all values of key, each "k" or "k=v".
 func (a Args) MatchKVList(key string, source map[string]string) bool {
-	return a.MatchLookup(key, func(k string) (string, bool) {
-		v, ok := source[k]
-		return v, ok
-	})
-}
-
-// MatchLookup is like MatchKVList, for a source that is no map.
-func (a Args) MatchLookup(key string, lookup func(string) (string, bool)) bool {
 	for _, t := range a.terms[key] {
 		k, v, hasValue := strings.Cut(t.text, "=")
-		got, ok := lookup(k)
+		got, ok := source[k]
 		if !ok || hasValue && got != v {
 			return false
 		}

@@ -188,8 +188,8 @@ func (b *bodyWithCancel) Close() error {
 }
 
 // Call sends a request and reads the whole response. in, if not nil, is sent as JSON. out, if
-// not nil, is decoded from JSON, or receives the raw bytes if it is a *[]byte or a
-// *bytes.Buffer. A status of 400 or higher is returned as a *StatusError.
+// not nil, is decoded from JSON, or receives the raw bytes if it is a *[]byte.
+// A status of 400 or higher is returned as a *StatusError.
 func (e *Engine) Call(ctx context.Context, r Request, in, out any) error {
 	status, err := e.call(ctx, r, in, out)
 	if status != 0 {
@@ -227,26 +227,22 @@ func (e *Engine) call(ctx context.Context, r Request, in, out any) (status int, 
 }
 
 func (e *Engine) readAnswer(ctx context.Context, r *Request, resp *http.Response, out any) error {
-	answer, keep := out.(*bytes.Buffer)
-	if !keep {
-		answer = e.cfg.Shared.bodies.get()
-		defer e.cfg.Shared.bodies.put(answer)
-	}
 	limit := int64(maxAnswer)
 	if e.cfg.Node != nil {
 		limit = maxAnswerSwarm
 	}
-	if err := readInto(answer, resp.Body, limit); err != nil {
+	answer, err := readAtMost(resp.Body, limit)
+	if err != nil {
 		return e.callError(ctx, fmt.Errorf("read answer to %s %s: %w", r.Method, r.Path, err))
 	}
 	switch out := out.(type) {
-	case nil, *bytes.Buffer:
+	case nil:
 		return nil
 	case *[]byte:
-		*out = bytes.Clone(answer.Bytes())
+		*out = answer
 		return nil
 	default:
-		if err := json.Unmarshal(answer.Bytes(), out); err != nil {
+		if err := json.Unmarshal(answer, out); err != nil {
 			return fmt.Errorf("engine %s: answer to %s %s: %w", e.Name(), r.Method, r.Path, err)
 		}
 		return nil
@@ -262,15 +258,6 @@ func readAtMost(r io.Reader, limit int64) ([]byte, error) {
 		return nil, tooLarge(limit)
 	}
 	return body, err
-}
-
-// readInto is like readAtMost, but reads into a buffer.
-func readInto(buf *bytes.Buffer, r io.Reader, limit int64) error {
-	n, err := buf.ReadFrom(io.LimitReader(r, limit+1))
-	if err == nil && n > limit {
-		return tooLarge(limit)
-	}
-	return err
 }
 
 func tooLarge(limit int64) error { return fmt.Errorf("answer is larger than %d MiB", limit>>20) }

@@ -14,10 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/lib/pace"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -61,18 +58,12 @@ type Config struct {
 	// [Engine.Hijack], with the status of the response, or an error if there was none. May be
 	// nil.
 	Sent func(ctx context.Context, e *Engine, r *Request, status int, err error)
-	// Inspects limits concurrent inspects over all engines that share it; may be nil.
-	Inspects Limiter
 	// Inventories limits how many engines that share it read their first inventory at the same
 	// time; may be nil.
 	Inventories Limiter
-	// TaskPace limits how often the containers of a swarm's tasks are read, over all engines that share it. If it
-	// is nil, or the address is not that of a node, they are read like all others.
-	TaskPace *rate.Limiter
-	// Turns paces all requests that no user waits for, over all engines that share it. It may be nil.
-	Turns *pace.Queue
-	// Shared holds memory shared with other engines; nil means that nothing is shared.
-	Shared *Shared
+	// Listeners is set for the engines of a swarm. Their inventories lack the containers of tasks, and the Observer is
+	// sure to get the events of tasks only while there are listeners.
+	Listeners *Listeners
 
 	RefreshMin, RefreshMax time.Duration // range of the random interval between full refreshes; default 30 s to 60 s
 	ProbeInterval          time.Duration // between health checks of a healthy engine; default 3 s
@@ -88,9 +79,6 @@ func (c *Config) setDefaults() {
 	}
 	if c.Admit == nil {
 		c.Admit = func(*Engine, *Identity) error { return nil }
-	}
-	if c.Shared == nil {
-		c.Shared = new(Shared)
 	}
 	setDefault(&c.RefreshMin, 30*time.Second)
 	setDefault(&c.RefreshMax, max(60*time.Second, c.RefreshMin))
@@ -137,7 +125,7 @@ type Engine struct {
 	identity  atomic.Pointer[Identity]
 	seq       atomic.Uint64 // sequence number of the last inventory request
 	dirty     dirtyQueue
-	tasks     taskEvents
+	tasks     tasks
 	announced announcements
 	poke      wake.Signal
 	seed      maphash.Seed // for the hashes of responses
@@ -180,14 +168,12 @@ func New(cfg Config) (*Engine, error) {
 		return nil, errors.New("engine needs an observer")
 	}
 	cfg.setDefaults()
-	if addr.Network != NodeNetwork {
-		cfg.TaskPace, cfg.Turns = nil, nil
-	}
 	if cfg.RefreshMax < cfg.RefreshMin {
 		return nil, errors.New("max refresh interval cannot be less than min refresh interval")
 	}
 	e := &Engine{cfg: cfg, addr: addr, poke: wake.New(), seed: maphash.MakeSeed(), updated: time.Now()}
 	e.transport, e.multiplexed = e.newTransport(), e.newMultiplexed()
+	e.tasks.paused = map[string]bool{}
 	e.SetIntervals(cfg.ProbeInterval, 1)
 	e.containers = newContainerTable(func(put, gone []*Container) { cfg.Observer.EngineContainers(e, put, gone) })
 	told := func() { cfg.Observer.EngineObjects(e) }
@@ -223,9 +209,6 @@ func (e *Engine) Run(ctx context.Context) {
 // connectAndServe validates the engine and follows it until ctx is done or another engine
 // answers at its address. It always returns an error.
 func (e *Engine) connectAndServe(ctx context.Context) error {
-	if err := e.cfg.Turns.Wait(ctx); err != nil {
-		return err
-	}
 	id, err := e.askIdentity(ctx)
 	if err != nil {
 		return err
@@ -240,15 +223,18 @@ func (e *Engine) connectAndServe(ctx context.Context) error {
 	defer cancel()
 
 	// Open the event stream before reading the inventory, so that no change is missed.
-	log := newEventLog(id.engineTime)
-	stream, err := e.openEvents(ctx, log)
+	stream := &eventStream{log: newEventLog(), last: id.engineTime}
+	body, err := e.openEvents(ctx, stream)
 	if err != nil {
 		return fmt.Errorf("open event stream: %w", err)
+	}
+	if e.cfg.Listeners != nil {
+		wg.Go(func() { e.followTasks(ctx, stream.log) })
 	}
 	// changedID has a buffer of one and is never closed.
 	changedID := make(chan error, 1)
 	wg.Go(func() {
-		e.followEvents(ctx, log, stream, func(ctx context.Context) error {
+		e.followEvents(ctx, stream, body, func(ctx context.Context) error {
 			err := e.checkIdentity(ctx)
 			if errors.Is(err, errAnotherEngine) {
 				trySend(changedID, err)
@@ -296,8 +282,6 @@ func trySend(ch chan<- error, err error) {
 
 // probeUntil checks the engine's health until ctx is done or the engine's ID has changed.
 func (e *Engine) probeUntil(ctx context.Context, changedID <-chan error) error {
-	p := &pinger{engine: e}
-	defer p.close()
 	again := backoff.Backoff{Min: reprobe, Max: reprobeMax, Jitter: 0.5}
 	nextFull := time.Now().Add(e.refreshDelay())
 	nextIdentity := time.Now().Add(identityInterval)
@@ -307,10 +291,10 @@ func (e *Engine) probeUntil(ctx context.Context, changedID <-chan error) error {
 			return err
 		default:
 		}
-		if !e.waitForProbe(ctx, &again) || e.cfg.Turns.Wait(ctx) != nil {
+		if !e.waitForProbe(ctx, &again) {
 			return ctx.Err()
 		}
-		if err := e.probe(ctx, p); err != nil {
+		if err := e.probe(ctx); err != nil {
 			if errors.Is(err, errAnotherEngine) {
 				return err
 			}
@@ -354,11 +338,8 @@ func (e *Engine) waitForProbe(ctx context.Context, again *backoff.Backoff) bool 
 	e.mu.Unlock()
 	if failures == 0 {
 		interval := time.Duration(e.probeInterval.Load())
-		if e.tasks.isStarting() {
-			interval = max(interval, startingInterval)
-		}
 		began := time.Now()
-		if !e.waitRetry(ctx, alignToGrid(began, interval*3/4+rand.N(interval/2+1))) {
+		if !e.waitRetry(ctx, interval*3/4+rand.N(interval/2+1)) {
 			return false
 		}
 		// Keep a minimum distance to the previous probe, however many requests fail.
@@ -371,28 +352,16 @@ func (e *Engine) waitForProbe(ctx context.Context, again *backoff.Backoff) bool 
 	return again.Wait(ctx) == nil
 }
 
-// probeGrid is the grid to which probes are aligned, so that a process with many engines wakes up
-// once for all probes that are due.
-const probeGrid = 50 * time.Millisecond
-
-// alignToGrid shortens d so that it ends on a multiple of probeGrid. Intervals shorter than ten times that are
-// returned unchanged.
-func alignToGrid(began time.Time, d time.Duration) time.Duration {
-	if d < 10*probeGrid {
-		return d
-	}
-	return d - time.Duration(began.Add(d).UnixNano())%probeGrid
-}
-
 // probe checks the engine's health and updates its state.
-func (e *Engine) probe(ctx context.Context, p *pinger) error {
-	timeout := e.probeTimeout()
-	err := p.ping(ctx, timeout)
+func (e *Engine) probe(ctx context.Context) error {
+	pinging, cancel := context.WithTimeout(ctx, e.cfg.ProbeTimeout)
+	defer cancel()
+	err := e.getUnversioned(pinging, "/_ping", nil)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if err != nil {
-		e.probeFailed(probeError(err, timeout))
+		e.probeFailed(probeError(err, e.cfg.ProbeTimeout))
 		return err
 	}
 	if e.State() != Unhealthy {
@@ -413,15 +382,6 @@ func (e *Engine) probe(ctx context.Context, p *pinger) error {
 	}
 	e.becomeHealthy()
 	return nil
-}
-
-// probeTimeout grows with the interval of probes, and so with the swarm, while the node is up. A late answer then
-// means that this manager is busy, and connecting again and reading the inventory would make it busier.
-func (e *Engine) probeTimeout() time.Duration {
-	if e.cfg.NodeIsUp == nil || !e.cfg.NodeIsUp() {
-		return e.cfg.ProbeTimeout
-	}
-	return max(e.cfg.ProbeTimeout, time.Duration(e.probeInterval.Load())/3)
 }
 
 // probeError shortens the error of a failed probe for `docker info`, which already shows the

@@ -13,11 +13,13 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
@@ -52,10 +54,27 @@ const (
 	seenEvents = 1024
 )
 
-// eventLog tracks the events of one engine across reconnects, so that each event is reported
-// once.
+// eventStream is the position in a stream of events, by the engine's clock.
+type eventStream struct {
+	log       *eventLog
+	start     time.Time // earlier events are not asked for
+	last      time.Time // of the newest event
+	withTasks bool
+}
+
+// since returns the time from which to resume, in the format of the API.
+func (s *eventStream) since() string {
+	t := s.last.Add(-resumeOverlap)
+	if t.Before(s.start) {
+		t = s.start
+	}
+	return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond())
+}
+
+// eventLog tracks the events of one engine across streams and reconnects, so that each event is reported once.
 type eventLog struct {
-	last time.Time // of the newest event, by the engine's clock
+	mu    sync.Mutex // guards the fields below, and is held while an event is reported
+	tasks taskfilter.Events
 	// ring contains hashes instead of events, and has no index, because events can be long and
 	// there are many engines.
 	seed maphash.Seed
@@ -65,15 +84,7 @@ type eventLog struct {
 	created map[string]bool
 }
 
-func newEventLog(start time.Time) *eventLog {
-	return &eventLog{last: start, seed: maphash.MakeSeed(), created: map[string]bool{}}
-}
-
-// since returns the time from which to resume, in the format of the API.
-func (l *eventLog) since() string {
-	t := l.last.Add(-resumeOverlap)
-	return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond())
-}
+func newEventLog() *eventLog { return &eventLog{seed: maphash.MakeSeed(), created: map[string]bool{}} }
 
 // first records an event and reports whether it is new.
 func (l *eventLog) first(ev *Event) bool {
@@ -86,9 +97,6 @@ func (l *eventLog) first(ev *Event) bool {
 	} else {
 		l.ring[l.next] = key
 		l.next = (l.next + 1) % seenEvents
-	}
-	if t := time.Unix(0, ev.TimeNano); t.After(l.last) {
-		l.last = t
 	}
 	return true
 }
@@ -107,15 +115,20 @@ func (l *eventLog) precedesStart(ev *Event) bool {
 	return false
 }
 
-// followEvents reads the event stream and reopens it whenever it ends, until ctx is done.
+// followEvents reads the event stream and reopens it whenever it ends, until ctx is done. stream may be nil.
 // resumed is called after each reconnect. Events missed in between are replayed by the engine
 // (the last 256) or covered by the refresh that follows.
-func (e *Engine) followEvents(ctx context.Context, log *eventLog, stream io.ReadCloser, resumed func(context.Context) error) {
+func (e *Engine) followEvents(
+	ctx context.Context, s *eventStream, stream io.ReadCloser, resumed func(context.Context) error,
+) {
 	delay := backoff.Backoff{Min: resumeMin, Max: resumeMax, Jitter: 0.5}
 	for {
 		began := time.Now()
-		err := e.passEvents(log, stream)
-		stream.Close()
+		var err error
+		if stream != nil {
+			err = e.passEvents(s, stream)
+			_ = stream.Close()
+		}
 		if time.Since(began) > resumeMax {
 			delay.Reset()
 		}
@@ -125,16 +138,18 @@ func (e *Engine) followEvents(ctx context.Context, log *eventLog, stream io.Read
 			}
 			e.cfg.Logger.Debug("no event stream", "engine", e.Name(), "addr", e.addr, "err", err)
 			e.RetryNow()
-			if delay.Wait(ctx) != nil || e.cfg.Turns.Wait(ctx) != nil {
+			if delay.Wait(ctx) != nil {
 				return
 			}
-			stream, err = e.resumeEvents(ctx, log, resumed)
+			stream, err = e.resumeEvents(ctx, s, resumed)
 		}
 	}
 }
 
-func (e *Engine) resumeEvents(ctx context.Context, log *eventLog, resumed func(context.Context) error) (io.ReadCloser, error) {
-	stream, err := e.openEvents(ctx, log)
+func (e *Engine) resumeEvents(
+	ctx context.Context, s *eventStream, resumed func(context.Context) error,
+) (io.ReadCloser, error) {
+	stream, err := e.openEvents(ctx, s)
 	if errdefs.IsInvalidArgument(err) {
 		// The engine may be a newer one now, and refuse the version we ask in.
 		e.dirty.mark(func(d *dirtySet) { d.identity = true })
@@ -149,8 +164,8 @@ func (e *Engine) resumeEvents(ctx context.Context, log *eventLog, resumed func(c
 	return stream, nil
 }
 
-// openEvents opens the event stream at the end of the log. The caller closes it.
-func (e *Engine) openEvents(ctx context.Context, log *eventLog) (io.ReadCloser, error) {
+// openEvents opens the event stream at its position. The caller closes it.
+func (e *Engine) openEvents(ctx context.Context, s *eventStream) (io.ReadCloser, error) {
 	// A timer limits the wait for the response header. A context timeout would also end the
 	// stream itself.
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -158,8 +173,11 @@ func (e *Engine) openEvents(ctx context.Context, log *eventLog) (io.ReadCloser, 
 		cancel(fmt.Errorf("its event stream did not open within %s", e.cfg.CallTimeout))
 	})
 	defer late.Stop()
-	query := url.Values{"since": {log.since()}}
-	resp, err := e.send(ctx, Request{Method: http.MethodGet, Path: "/events", Query: query, own: true})
+	r := Request{Method: http.MethodGet, Path: "/events", Query: url.Values{"since": {s.since()}}, own: true}
+	if !s.withTasks {
+		r.Header = e.inventoryHeader()
+	}
+	resp, err := e.send(ctx, r)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = ReadError(resp)
 	}
@@ -171,12 +189,21 @@ func (e *Engine) openEvents(ctx context.Context, log *eventLog) (io.ReadCloser, 
 }
 
 // passEvents reports the events of the stream until it ends.
-func (e *Engine) passEvents(log *eventLog, stream io.Reader) error {
+func (e *Engine) passEvents(s *eventStream, stream io.Reader) error {
 	return readEvents(stream, func(ev Event) {
-		if !log.first(&ev) {
+		if t := time.Unix(0, ev.TimeNano); t.After(s.last) {
+			s.last = t
+		}
+		s.log.mu.Lock()
+		defer s.log.mu.Unlock()
+		if !s.log.first(&ev) {
 			return
 		}
-		e.noteEvent(&ev, log.precedesStart(&ev))
+		if e.cfg.Listeners != nil && s.log.tasks.OfTask(ev.Type, ev.Action, ev.Actor.ID, ev.Actor.Attributes) {
+			e.recordPause(&ev)
+		} else {
+			e.noteEvent(&ev, s.log.precedesStart(&ev))
+		}
 		e.cfg.Observer.EngineEvent(e, ev)
 	}, func(err error) {
 		e.cfg.Logger.Warn("event cannot be read", "engine", e.Name(), "err", err)
@@ -277,22 +304,12 @@ func (e *Engine) PastEvents(ctx context.Context, query url.Values) ([]Event, err
 
 // noteEvent marks the parts of the inventory that an event affects.
 func (e *Engine) noteEvent(ev *Event, precedesStart bool) {
-	id, ofTask := e.isOfTask(ev)
-	switch {
-	case ev.Type == "volume":
-		e.tasks.noteMount(id)
-		ofTask = false // managers decide by volumes where tasks may run
-	case ev.Type == "container" && ev.Action == "destroy" && ev.Actor.ID != "":
+	if ev.Type == "container" && ev.Action == "destroy" && ev.Actor.ID != "" {
 		e.ForgetContainer(ev.Actor.ID) // final, although the response to an earlier request may still list the container
 	}
 	marks := e.marksOf(ev, precedesStart)
-	if ofTask && (ev.Action == "kill" || ev.Action == "stop") {
-		return // a task has no restart policy, so only its die changes its state
-	}
 	e.announce(marks.containers)
-	if ofTask {
-		e.tasks.note(id, ev, marks)
-	} else if !marks.isEmpty() {
+	if !marks.isEmpty() {
 		e.dirty.mark(func(d *dirtySet) { d.add(marks) })
 	}
 }

@@ -197,15 +197,26 @@ func (e *Engine) Address() Address { return e.addr }
 // Identity returns the last known identity, or nil before the first connection.
 func (e *Engine) Identity() *Identity { return e.identity.Load() }
 
+// Node returns the engine's ID and name. Before the first connection, only those of a swarm's node are known.
+func (e *Engine) Node() (id, name string) {
+	if known := e.Identity(); known != nil {
+		return known.ID, known.Name
+	}
+	if e.cfg.Node != nil {
+		return e.cfg.Node()
+	}
+	return "", ""
+}
+
 // Name returns the engine's name, or its address until the name is known.
 func (e *Engine) Name() string {
-	if id := e.Identity(); id != nil && id.Name != "" {
-		return id.Name
+	if _, name := e.Node(); name != "" {
+		return name
 	}
 	return e.addr.String()
 }
 
-// Containers returns all containers in no particular order.
+// Containers returns the containers of the inventory in no particular order. In a swarm, tasks are not among them.
 func (e *Engine) Containers() []*Container { return e.containers.all() }
 
 // Container returns the container with this full ID, or nil.

@@ -35,8 +35,13 @@ type Identity struct {
 
 	// Skew is the engine's clock minus ours, 0 when less than two seconds.
 	Skew time.Duration
-	// engineTime is the engine's clock at the time of the request.
-	engineTime time.Time
+	// engineTime is the engine's clock at some moment between asked and answered.
+	engineTime, asked, answered time.Time
+}
+
+// ClockAt returns the range in which the engine's clock is at a time of this machine.
+func (id *Identity) ClockAt(t time.Time) (earliest, latest time.Time) {
+	return id.engineTime.Add(t.Sub(id.answered)), id.engineTime.Add(t.Sub(id.asked))
 }
 
 type infoAnswer struct {
@@ -96,9 +101,9 @@ func (e *Engine) askIdentity(ctx context.Context) (*Identity, error) {
 		// Engine IDs may be identical on cloned machines, or forged.
 		id.ID, id.Name = e.cfg.Node()
 	}
+	id.asked, id.answered = asked, time.Now()
+	id.engineTime, id.Skew = clock(info.SystemTime, id.asked, id.answered)
 	id.IP = e.resolveIP(ctx)
-	answered := time.Now()
-	id.engineTime, id.Skew = clock(info.SystemTime, asked, answered)
 	return id, nil
 }
 

@@ -2,13 +2,12 @@ package engine
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/docker/rawjson"
 )
 
@@ -24,16 +23,18 @@ type Container struct {
 	Image    string // as given at create
 	ImageID  string
 	Created  time.Time // by the engine's clock
-	Labels   labelset.Set
+	Labels   Labels
 	State    ContainerState
 	Ports    []PublishedPort
 	Mounts   []Mount
 	Networks []NetworkAttachment // by name
-	Host     *HostConfig         // never nil; shared with other containers
+	Host     *HostConfig         // never nil
 	Exposed  []string            // "80/tcp", sorted
 	// Entry is the container's entry in the engine's list, with the labels and the
 	// state that inspect shows, and without Names, Ports and Status.
-	Entry PackedEntry
+	Entry json.RawMessage
+	// Status is the entry's text, such as "Up 5 minutes". It is empty in the inventory, where it would be outdated.
+	Status string
 	// RawPorts is the entry's Ports; nil for none.
 	RawPorts json.RawMessage
 
@@ -42,6 +43,12 @@ type Container struct {
 	listedOnly bool   // inspecting the container has failed
 	oldEntry   bool   // the inspect has shown other networks than the list entry
 }
+
+// Labels are the labels of a container.
+type Labels map[string]string
+
+// Get returns the value of a label, or "".
+func (l Labels) Get(key string) string { return l[key] }
 
 // Name returns the container's own name without a slash.
 func (c *Container) Name() string {
@@ -154,7 +161,10 @@ type Volume struct {
 }
 
 type listedContainer struct {
-	entry listEntry
+	// object is the parsed entry; nil if it has a duplicate key. keepEntry modifies it.
+	object *rawjson.Object
+	// sum is the hash of the entry without the parts that change only with time.
+	sum uint64
 
 	ID              string `json:"Id"`
 	Names           []string
@@ -184,23 +194,12 @@ type inspectedContainer struct {
 	NetworkSettings struct{ Networks map[string]struct{} }
 }
 
-func decodeListed(entry listEntry) (*listedContainer, error) {
-	listed := &listedContainer{entry: entry}
-	if err := json.Unmarshal(entry.raw, listed); err != nil {
-		return nil, fmt.Errorf("decode listed container: %w", err)
-	}
-	if listed.ID == "" {
-		return nil, errors.New("listed container has no Id")
-	}
-	return listed, nil
-}
-
 // newContainer combines a list entry with the result of inspect, which is newer and takes
-// precedence. inspected is nil if inspecting the container has failed.
-func newContainer(listed *listedContainer, inspected *inspectedContainer, shared *Shared) (*Container, error) {
+// precedence. inspected is nil if there is no such result.
+func newContainer(listed *listedContainer, inspected *inspectedContainer) (*Container, error) {
 	listedOnly := inspected == nil
 	if listedOnly {
-		inspected = &inspectedContainer{State: listed.state()}
+		inspected = listed.inspected()
 	}
 	c := &Container{
 		ID:       listed.ID,
@@ -212,10 +211,10 @@ func newContainer(listed *listedContainer, inspected *inspectedContainer, shared
 		Ports:    slices.Clone(listed.Ports), // drops the spare capacity left by decoding
 		Mounts:   slices.Clone(listed.Mounts),
 		Networks: listed.networks(),
-		Host:     shared.hosts.share(inspected.HostConfig),
+		Host:     new(inspected.HostConfig),
 		Exposed:  sortedKeys(inspected.Config.ExposedPorts),
 
-		sum:        listed.entry.sum,
+		sum:        listed.sum,
 		listedOnly: listedOnly,
 	}
 	if networks := inspected.NetworkSettings.Networks; networks != nil {
@@ -231,8 +230,7 @@ func newContainer(listed *listedContainer, inspected *inspectedContainer, shared
 	if err := c.keepEntry(listed, labels); err != nil {
 		return nil, fmt.Errorf("keep listed container: %w", err)
 	}
-	c.shareStrings()
-	c.Labels = shared.labels.Share(c.Entry.shareLabels(labels))
+	c.Labels = labels
 	return c, nil
 }
 
@@ -243,6 +241,16 @@ func (l *listedContainer) networks() []NetworkAttachment {
 	}
 	slices.SortFunc(on, func(a, b NetworkAttachment) int { return strings.Compare(a.Name, b.Name) })
 	return on
+}
+
+// inspected returns the part of an inspect that the list entry shows.
+func (l *listedContainer) inspected() *inspectedContainer {
+	c := &inspectedContainer{State: l.state(), HostConfig: HostConfig{NetworkMode: l.HostConfig.NetworkMode}}
+	c.Config.ExposedPorts = make(map[string]struct{}, len(l.Ports))
+	for _, p := range l.Ports {
+		c.Config.ExposedPorts[fmt.Sprintf("%d/%s", p.PrivatePort, p.Type)] = struct{}{}
+	}
+	return c
 }
 
 // state derives the state from the list entry. Its times are only approximate.
@@ -257,6 +265,14 @@ func (l *listedContainer) state() ContainerState {
 	}
 	if !s.Running {
 		s.FinishedAt = s.StartedAt
+	}
+	// As in "Up 3 seconds (health: starting)" and "Exited (137) 2 hours ago".
+	_, detail, _ := strings.Cut(l.Status, "(")
+	detail, _, _ = strings.Cut(detail, ")")
+	if l.State == "running" {
+		s.Health.Status = strings.TrimPrefix(detail, "health: ")
+	} else if code, err := strconv.Atoi(detail); err == nil {
+		s.ExitCode = code
 	}
 	return s
 }

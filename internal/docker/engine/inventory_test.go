@@ -21,37 +21,23 @@ import (
 )
 
 func TestInventory_inspectsABoundedNumberAtATime(t *testing.T) {
-	for _, tc := range []struct {
-		name  string
-		limit int
-		want  int64
-	}{
-		{"of one engine", 0, 8},
-		{"over all engines that share a limit", 3, 3},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			var now, most atomic.Int64
-			inVirtualTime(t, func(f *fake, cfg *engine.Config) {
-				if tc.limit > 0 {
-					cfg.Inspects = engine.NewLimiter(tc.limit)
-				}
-				f.Handle("GET", "/containers/{id}/json", func(w http.ResponseWriter, r *http.Request) {
-					most.Store(max(most.Load(), now.Add(1)))
-					time.Sleep(time.Second)
-					now.Add(-1)
-					f.Answer(w, r)
-				})
-				for i := range 40 {
-					f.put(fakeContainer{ID: fmt.Sprint("c", i)})
-				}
-			}, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
-				advance(30 * time.Second)
-				if n := len(e.Containers()); n != 40 || most.Load() != tc.want {
-					t.Errorf("got %d containers with up to %d concurrent inspect requests, want 40 containers and %d requests", n, most.Load(), tc.want)
-				}
-			})
+	var now, most atomic.Int64
+	inVirtualTime(t, func(f *fake, _ *engine.Config) {
+		f.Handle("GET", "/containers/{id}/json", func(w http.ResponseWriter, r *http.Request) {
+			most.Store(max(most.Load(), now.Add(1)))
+			time.Sleep(time.Second)
+			now.Add(-1)
+			f.Answer(w, r)
 		})
-	}
+		for i := range 40 {
+			f.put(fakeContainer{ID: fmt.Sprint("c", i)})
+		}
+	}, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+		advance(30 * time.Second)
+		if n := len(e.Containers()); n != 40 || most.Load() != 8 {
+			t.Errorf("got %d containers with up to %d concurrent inspect requests, want 40 and 8", n, most.Load())
+		}
+	})
 }
 
 func TestInventory_inspectsAgainOnlyWhatHasChanged(t *testing.T) {

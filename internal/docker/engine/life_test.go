@@ -52,7 +52,7 @@ func TestRun_becomesHealthyWithItsInventory(t *testing.T) {
 		if s := e.Status(); s.State != engine.Healthy || s.Err != nil || s.Failures != 0 || e.Health() != 100 {
 			t.Errorf("status %+v, health %d", s, e.Health())
 		}
-		if c := e.Container("c1"); c == nil || c.Name() != "web" || c.Host.Memory != 64 || !strings.Contains(string(c.Entry.AppendTo(nil)), "12345678901234567") {
+		if c := e.Container("c1"); c == nil || c.Name() != "web" || c.Host.Memory != 64 || !strings.Contains(string(c.Entry), "12345678901234567") {
 			t.Errorf("container %+v", c)
 		}
 		if e.Images().ByRef("busybox:latest") == nil || len(e.Networks()) != 1 || len(e.Volumes()) != 1 {

@@ -1,18 +1,6 @@
 package engine
 
-import (
-	"context"
-	"time"
-
-	"github.com/skep/skep/internal/lib/pace"
-)
-
-// NewTurns returns the value for Config.Turns. A manager that is short of processor time follows its engines more
-// slowly. Otherwise its requests would time out, and it would add handshakes and inventories to its load, until
-// Raft and the heartbeats of nodes time out too.
-func NewTurns() *pace.Queue {
-	return pace.NewQueue(pace.Config{Min: 25, Start: 1000, Max: 10_000, Tolerance: 10 * time.Millisecond})
-}
+import "context"
 
 // Limiter limits the number of concurrent operations over all engines that share it, so that a
 // starting manager does not overload its network. A nil Limiter has no limit.

@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"maps"
@@ -11,23 +12,13 @@ import (
 	"github.com/skep/skep/internal/docker/rawjson"
 )
 
-// listEntry is an entry of an engine's container list.
-type listEntry struct {
-	id  string
-	raw json.RawMessage // refers to the response buffer; copy it to keep it
-	// object is raw, parsed; nil if it has a duplicate key. keepEntry modifies it.
-	object *rawjson.Object
-	// sum is the hash of the entry without the parts that change only with time.
-	sum uint64
-}
-
 // readList decodes a response of /containers/json.
-func (e *Engine) readList(body []byte) ([]listEntry, error) {
+func (e *Engine) readList(body []byte) ([]*listedContainer, error) {
 	elements, err := rawjson.Elements(body)
 	if err != nil {
 		return nil, fmt.Errorf("engine %s: answer to /containers/json: %w", e.Name(), err)
 	}
-	list := make([]listEntry, len(elements))
+	list := make([]*listedContainer, len(elements))
 	for i, element := range elements {
 		if list[i], err = e.readEntry(element); err != nil {
 			return nil, fmt.Errorf("decode listed container: %w", err)
@@ -36,20 +27,19 @@ func (e *Engine) readList(body []byte) ([]listEntry, error) {
 	return list, nil
 }
 
-func (e *Engine) readEntry(element rawjson.Element) (l listEntry, err error) {
-	l.raw = element.Raw
+func (e *Engine) readEntry(element rawjson.Element) (_ *listedContainer, err error) {
+	l := new(listedContainer)
+	if err := json.Unmarshal(element.Raw, l); err != nil {
+		return nil, err
+	}
+	if l.ID == "" {
+		return nil, errors.New("it has no Id")
+	}
 	if element.Err != nil { // a duplicate key, which makes the entry ambiguous
-		var head struct {
-			ID string `json:"Id"`
-		}
-		err := json.Unmarshal(l.raw, &head)
-		l.id, l.sum = head.ID, maphash.Bytes(e.seed, l.raw)
-		return l, err
+		l.sum = maphash.Bytes(e.seed, element.Raw)
+		return l, nil
 	}
 	l.object = element.Object
-	if _, err := element.Object.Decode("Id", &l.id); err != nil {
-		return l, err
-	}
 	l.sum, err = e.entrySum(element.Object)
 	return l, err
 }
@@ -91,7 +81,7 @@ func stableStatus(status string) string {
 // keepEntry sets the raw fields of c from its list entry, updated with the result of inspect.
 // Data that has its own field is removed, because there are many containers.
 func (c *Container) keepEntry(listed *listedContainer, labels map[string]string) error {
-	o := listed.entry.object
+	o := listed.object
 	ambiguous := o == nil
 	if ambiguous {
 		o = new(rawjson.Object)
@@ -118,6 +108,6 @@ func (c *Container) keepEntry(listed *listedContainer, labels map[string]string)
 	}
 	o.Delete("Names")
 	o.Delete("Status")
-	c.Entry = pack(o.Bytes())
+	c.Entry = o.Bytes()
 	return nil
 }

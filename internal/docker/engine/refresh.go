@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"net/http"
 	"net/url"
 	"slices"
 	"sync/atomic"
@@ -18,12 +19,8 @@ import (
 	"github.com/skep/skep/internal/docker/rawjson"
 )
 
-const (
-	// inspectParallel is the maximum number of concurrent inspects per engine. Through a swarm
-	// it is lower, because a connection costs both ends as much as some fifty responses.
-	inspectParallel      = 8
-	inspectParallelSwarm = 2
-)
+// inspectParallel is the maximum number of concurrent inspects per engine.
+const inspectParallel = 8
 
 // listParallel is the maximum number of concurrent list requests per engine, because each needs
 // a connection that stays open for a while.
@@ -166,17 +163,16 @@ func (e *Engine) readVolumes(ctx context.Context, seq uint64) error {
 }
 
 // list reads a list and calls use with the raw response and its hash. Most responses are
-// unchanged and need not be decoded again. The body is only valid until use returns.
+// unchanged and need not be decoded again.
 func (e *Engine) list(ctx context.Context, path string, query url.Values, use func(body []byte, sum uint64) error) error {
-	body := e.cfg.Shared.bodies.get()
-	defer e.cfg.Shared.bodies.put(body)
-	reading, cancel := context.WithTimeout(ctx, e.cfg.CallTimeout)
-	err := e.get(reading, path, query, body)
-	cancel()
-	if err != nil {
+	ctx, cancel := context.WithTimeout(ctx, e.cfg.CallTimeout)
+	defer cancel()
+	var body []byte
+	r := Request{Method: http.MethodGet, Path: path, Query: query, Header: e.inventoryHeader(), own: true}
+	if _, err := e.call(ctx, r, nil, &body); err != nil {
 		return err
 	}
-	return use(body.Bytes(), maphash.Bytes(e.seed, body.Bytes()))
+	return use(body, maphash.Bytes(e.seed, body))
 }
 
 // split returns the raw elements of a list.
@@ -205,18 +201,21 @@ func decodeAll[T any](raws []json.RawMessage, keep func(*T, json.RawMessage)) ([
 
 func (e *Engine) readAllContainers(ctx context.Context, seq uint64) error {
 	return e.list(ctx, "/containers/json", url.Values{"all": {"1"}}, func(body []byte, sum uint64) error {
-		if e.containers.isCurrent(seq, sum) {
+		e.tasks.late.Store(false)
+		if len(e.PausedTasks()) == 0 && e.containers.isCurrent(seq, sum) {
 			return nil
 		}
 		list, err := e.readList(body)
 		if err != nil {
 			return err
 		}
+		e.recordPauses(list)
+		list = slices.DeleteFunc(list, e.leavesOut)
 		present := make(map[string]bool, len(list))
-		var changed []listEntry
+		var changed []*listedContainer
 		for _, l := range list {
-			present[l.id] = true
-			if old := e.containers.get(l.id); old == nil || old.listedOnly || old.sum != l.sum {
+			present[l.ID] = true
+			if old := e.containers.get(l.ID); old == nil || old.listedOnly || old.sum != l.sum {
 				changed = append(changed, l)
 			}
 		}
@@ -263,7 +262,7 @@ func (e *Engine) fetchContainers(ctx context.Context, seq uint64, ids []string) 
 	err = e.list(ctx, "/containers/json", query, func(body []byte, _ uint64) error {
 		list, err := e.readList(body)
 		if err == nil {
-			fresh, err = e.inspectAll(ctx, seq, list)
+			fresh, err = e.inspectAll(ctx, seq, slices.DeleteFunc(list, e.leavesOut))
 		}
 		return err
 	})
@@ -272,18 +271,14 @@ func (e *Engine) fetchContainers(ctx context.Context, seq uint64, ids []string) 
 
 // inspectAll inspects the listed containers with limited concurrency. Containers that have
 // disappeared in the meantime are omitted.
-func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []listEntry) ([]*Container, error) {
+func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []*listedContainer) ([]*Container, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.CallTimeout+time.Duration(len(list))*e.cfg.CallTimeout/100)
 	defer cancel()
-	parallel := inspectParallel
-	if e.addr.Network == NodeNetwork {
-		parallel = inspectParallelSwarm
-	}
 	fresh := make([]*Container, len(list))
 	var next atomic.Int64
 	// Each goroutine takes many containers, because decoding JSON first has to grow its stack.
 	g, ctx := errgroup.WithContext(ctx)
-	for range min(parallel, len(list)) {
+	for range min(inspectParallel, len(list)) {
 		g.Go(func() error {
 			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {
 				c, err := e.complete(ctx, list[i])
@@ -303,29 +298,18 @@ func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []listEntry) (
 }
 
 // complete adds to a list entry what only an inspect shows.
-func (e *Engine) complete(ctx context.Context, l listEntry) (*Container, error) {
-	listed, err := decodeListed(l)
-	if err != nil {
-		return nil, err
-	}
-	inspected := e.startedTask(listed)
-	if inspected == nil {
-		inspected, err = e.inspect(ctx, l.id)
-	}
+func (e *Engine) complete(ctx context.Context, listed *listedContainer) (*Container, error) {
+	inspected, err := e.inspect(ctx, listed.ID)
 	if errdefs.IsNotFound(err) || err != nil && notReached(ctx, err) {
 		return nil, err
 	}
 	if err != nil { // a single broken container must not hide the others of this engine
 		e.cfg.Logger.Warn("inspecting a container failed; showing only its list entry", "engine", e.Name(), "err", err)
 	}
-	return newContainer(listed, inspected, e.cfg.Shared)
+	return newContainer(listed, inspected)
 }
 
 func (e *Engine) inspect(ctx context.Context, id string) (*inspectedContainer, error) {
-	if err := e.cfg.Inspects.Acquire(ctx); err != nil {
-		return nil, err
-	}
-	defer e.cfg.Inspects.Release()
 	var inspected inspectedContainer
 	if err := e.get(ctx, "/containers/"+id+"/json", nil, &inspected); err != nil {
 		return nil, err

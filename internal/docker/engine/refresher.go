@@ -21,8 +21,7 @@ const (
 // startRefreshes reads whatever is marked, until stop is called.
 func (e *Engine) startRefreshes(ctx context.Context, changedID chan<- error) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	pacer := &taskPacer{engine: e}
-	stops := []func(){e.tasks.changed.Start(func() { pacer.passMarks(ctx) })}
+	var stops []func()
 	for s := range shares {
 		r := &refresher{
 			engine: e, share: s, changedID: changedID,
@@ -53,7 +52,7 @@ type refresher struct {
 // refreshMarked reads the marked parts, and the failed ones if their retry is due.
 func (r *refresher) refreshMarked(ctx context.Context) {
 	e := r.engine
-	if !debounce(ctx) || e.cfg.Turns.Wait(ctx) != nil {
+	if !debounce(ctx) {
 		return
 	}
 	set := e.dirty.take(r.share)

@@ -270,7 +270,7 @@ func TestDirtyQueue_wakesOnlyTheShareOfAMark(t *testing.T) {
 }
 
 func TestEventLog_passesEachEventOnceAndRemembersABoundedNumber(t *testing.T) {
-	log := newEventLog(at(1_700_000_000))
+	log := newEventLog()
 	line := func(i int) *Event {
 		return &Event{Raw: fmt.Appendf(nil, `{"n":%d}`, i), TimeNano: at(1_700_000_000 + int64(i)).UnixNano()}
 	}
@@ -285,8 +285,15 @@ func TestEventLog_passesEachEventOnceAndRemembersABoundedNumber(t *testing.T) {
 	if len(log.ring) > seenEvents {
 		t.Errorf("%d events are remembered, want at most %d", len(log.ring), seenEvents)
 	}
-	if got := log.since(); got != "1700004997.000000000" {
-		t.Errorf("since %s", got)
+}
+
+func TestEventStream_resumesWithAnOverlapButNotBeforeItsStart(t *testing.T) {
+	for want, s := range map[string]eventStream{
+		"98.000000000": {last: at(100)}, "99.000000000": {last: at(100), start: at(99)},
+	} {
+		if got := s.since(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
 

@@ -30,8 +30,8 @@ type Placement struct {
 
 // PlaceBuild selects an engine for a build as for a container: by the requested resources
 // and by build arguments such as constraint:rack==a. query is that of the build request.
-func (b *Builds) PlaceBuild(query url.Values) (*Placement, error) {
-	r, sent, err := b.readBuild(query)
+func (b *Builds) PlaceBuild(ctx context.Context, query url.Values) (*Placement, error) {
+	r, sent, err := b.readBuild(ctx, query)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (b *Builds) PlaceBuild(query url.Values) (*Placement, error) {
 }
 
 // readBuild returns the placement request of a build and the query to send to the engine.
-func (b *Builds) readBuild(query url.Values) (*state.Request, url.Values, error) {
+func (b *Builds) readBuild(ctx context.Context, query url.Values) (*state.Request, url.Values, error) {
 	sent := url.Values{}
 	maps.Copy(sent, query)
 	r := &state.Request{}
@@ -59,6 +59,7 @@ func (b *Builds) readBuild(query url.Values) (*state.Request, url.Values, error)
 	if err := r.ReadExpressions(expressions); err != nil {
 		return nil, nil, err
 	}
+	b.cluster.AskForAffinities(ctx, r)
 	r.CPU, r.Memory = b.buildResources(sent)
 	if err := b.readBuildNetwork(r, sent); err != nil {
 		return nil, nil, err

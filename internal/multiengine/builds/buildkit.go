@@ -53,7 +53,7 @@ func (b *Builds) PlaceBuildKit(ctx context.Context, query url.Values) (*Placemen
 			b.bindings.release(s)
 		}
 	}
-	place, err := b.placeWithBindings(query, held)
+	place, err := b.placeWithBindings(ctx, query, held)
 	if err != nil {
 		for _, s := range held {
 			b.bindings.reject(s, err)
@@ -73,8 +73,8 @@ func (b *Builds) PlaceBuildKit(ctx context.Context, query url.Values) (*Placemen
 }
 
 // placeWithBindings places a build whose bindings have been acquired.
-func (b *Builds) placeWithBindings(query url.Values, held []*engineBinding) (*Placement, error) {
-	r, sent, err := b.readBuild(query)
+func (b *Builds) placeWithBindings(ctx context.Context, query url.Values, held []*engineBinding) (*Placement, error) {
+	r, sent, err := b.readBuild(ctx, query)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func TestPlaceBuild_choosesTheEngineAndWhatItIsSent(t *testing.T) {
 		"with no negative limits":         {"memory=-1&cpuquota=-1&cpushares=x", "n2", "memory=-1&cpuquota=-1&cpushares=x"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			place, err := c.Builds.PlaceBuild(parsed(t, tc.query))
+			place, err := c.Builds.PlaceBuild(t.Context(), parsed(t, tc.query))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -74,7 +74,7 @@ func TestPlaceBuild_explainsWhatItRejects(t *testing.T) {
 		`cpuquota=50000&cpuperiod=1000`:                         "50 CPUs",
 	} {
 		for kind, place := range map[string]func() error{
-			"classic":  func() error { _, err := c.Builds.PlaceBuild(parsed(t, query)); return err },
+			"classic":  func() error { _, err := c.Builds.PlaceBuild(t.Context(), parsed(t, query)); return err },
 			"BuildKit": func() error { _, err := c.Builds.PlaceBuildKit(t.Context(), parsed(t, query)); return err },
 		} {
 			if err := place(); !strings.Contains(clustertest.ErrText(err), want) {
@@ -97,7 +97,7 @@ func TestPlaceBuildKit_needsAnEngineThatHasIt(t *testing.T) {
 			t.Errorf("error %v", err)
 		}
 	}
-	place, err := c.Builds.PlaceBuild(nil)
+	place, err := c.Builds.PlaceBuild(t.Context(), nil)
 	if err != nil {
 		t.Fatalf("the classic builder: %v", err)
 	}

@@ -34,7 +34,7 @@ func Create(ctx context.Context, c *multiengine.Cluster, name, body string) (str
 // NodeOf returns the name of the engine that has a container.
 func NodeOf(t *testing.T, c *multiengine.Cluster, ref string) string {
 	t.Helper()
-	found, err := c.Container(ref)
+	found, err := c.Find(t.Context(), ref)
 	if err != nil {
 		t.Fatal(err)
 	}

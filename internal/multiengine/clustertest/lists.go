@@ -28,7 +28,7 @@ func NamesIn(t *testing.T, list []byte) []string {
 // ListNetworks returns the names of the networks that a list shows.
 func ListNetworks(t *testing.T, c *multiengine.Cluster, filters ...string) []string {
 	t.Helper()
-	body, err := c.Networks.ListNetworks(apifilter.New(filters...))
+	body, err := c.Networks.ListNetworks(t.Context(), apifilter.New(filters...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func CreateNetwork(t *testing.T, c *multiengine.Cluster, body string) string {
 // ListVolumes returns the names of the volumes that a list shows.
 func ListVolumes(t *testing.T, c *multiengine.Cluster, filters ...string) []string {
 	t.Helper()
-	body, err := c.Volumes.ListVolumes(apifilter.New(filters...))
+	body, err := c.Volumes.ListVolumes(t.Context(), apifilter.New(filters...))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,9 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/testing/enginetest"
@@ -109,6 +111,37 @@ func (s *Swarm) IsManager(nodeID string) bool {
 
 // Tasks implements state.Swarm.
 func (s *Swarm) Tasks(ref string) []state.Task { return s.Slots[ref] }
+
+// NodeTasks implements state.Swarm.
+func (s *Swarm) NodeTasks(nodeID string) []state.Task {
+	return slices.DeleteFunc(s.ContainerTasks(""), func(t state.Task) bool { return t.NodeID != nodeID })
+}
+
+// ContainerTasks implements state.Swarm.
+func (s *Swarm) ContainerTasks(prefix string) (found []state.Task) {
+	for _, tasks := range s.Slots {
+		for _, t := range tasks {
+			if t.ContainerID != "" && strings.HasPrefix(t.ContainerID, prefix) && !slices.Contains(found, t) {
+				found = append(found, t)
+			}
+		}
+	}
+	return found
+}
+
+// TaskContainers implements state.Swarm. All tasks are of the slot web.1.
+func (s *Swarm) TaskContainers(nodeID string) (all []container.Summary) {
+	for _, t := range s.NodeTasks(nodeID) {
+		name := "web.1." + t.ID
+		c := container.Summary{ID: t.ContainerID, Names: []string{"/" + name}, State: container.StateExited}
+		c.Labels = map[string]string{taskfilter.Label: "", taskfilter.LabelID: t.ID, taskfilter.LabelName: name}
+		if t.Running {
+			c.State = container.StateRunning
+		}
+		all = append(all, c)
+	}
+	return all
+}
 
 // Network implements state.Swarm.
 func (s *Swarm) Network(ref string) (id, name string) {

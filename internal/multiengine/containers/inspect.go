@@ -2,6 +2,7 @@ package containers
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -22,10 +23,10 @@ import (
 func (cs *Containers) appendEntry(dst []byte, c *state.Container) []byte {
 	status := hostDown
 	if c.Engine.Answers() {
-		status = statusText(&c.State, state.EngineNow(c.Engine))
+		status = cmp.Or(c.Status, statusText(&c.State, state.EngineNow(c.Engine)))
 	}
 	start := len(dst)
-	dst = bytes.TrimSuffix(c.Entry.AppendTo(dst), []byte("}"))
+	dst = bytes.TrimSuffix(append(dst, c.Entry...), []byte("}"))
 	for i := range c.Networks {
 		on := &c.Networks[i]
 		entry := networks.ReplaceID(dst[start:], on.NetworkID, networks.ShownID(cs.cluster, c.Engine, on.Name, on.NetworkID))
@@ -62,7 +63,7 @@ func appendNames(dst []byte, c *state.Container, nodeNames bool) []byte {
 
 // Inspect returns the engine's inspect output for a container, extended by the node.
 func (cs *Containers) Inspect(ctx context.Context, ref string, query url.Values, v apiversion.Version) ([]byte, error) {
-	found, err := cs.cluster.Reachable(ref)
+	found, err := cs.cluster.Reachable(ctx, ref)
 	if err != nil {
 		return nil, err
 	}

@@ -39,12 +39,15 @@ type Listing struct {
 // List selects the containers of a list.
 func (cs *Containers) List(ctx context.Context, o ListOptions) (*Listing, error) {
 	cs.cluster.RefreshEach(ctx, "list", cs.enginesToRefresh(&o), (*engine.Engine).RefreshAll)
-	cs.cluster.CatchUp(ctx)
-	match, err := cs.newContainerMatch(o)
+	match, err := cs.newContainerMatch(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	l := &Listing{containers: cs, chosen: cs.selectContainers(match, o.Limit)}
+	tasks := cs.askTasks(ctx, match)
+	if ids := o.Filters.Get("id"); ids != nil {
+		match.ids = cs.resolveIDPrefixes(ids, tasks)
+	}
+	l := &Listing{containers: cs, chosen: cs.selectContainers(match, tasks, o.Limit)}
 	if o.Size {
 		l.sizes = cs.sizes(ctx, l.chosen)
 	}
@@ -74,7 +77,23 @@ func (l *Listing) Write(w io.Writer) error {
 	return out.Flush()
 }
 
-func (cs *Containers) selectContainers(match *containerMatch, limit int) []*state.Container {
+// askTasks returns the containers of tasks that may match. It passes on the filters that mean the same to an engine.
+func (cs *Containers) askTasks(ctx context.Context, match *containerMatch) []*state.Container {
+	q := engine.TaskQuery{All: match.all}
+	for _, key := range []string{"id", "label", "status"} {
+		if match.filters.Contains(key) {
+			q.Filters = q.Filters.With(key, match.filters.Get(key)...)
+		}
+	}
+	engines := slices.DeleteFunc(cs.cluster.EnginesWithTasks(match.filters.Get("id")), func(e *engine.Engine) bool {
+		return (match.task != nil && !*match.task) || !state.MatchesNode(match.filters, e)
+	})
+	tasks, _ := cs.cluster.AskTasks(ctx, engines, q)
+	return tasks
+}
+
+// selectContainers returns the matches among the inventories and tasks, the newest first.
+func (cs *Containers) selectContainers(match *containerMatch, tasks []*state.Container, limit int) []*state.Container {
 	var chosen []*state.Container
 	cs.cluster.EachContainer(func(candidate *state.Container) bool {
 		if match.beforeRange(candidate) {
@@ -88,6 +107,15 @@ func (cs *Containers) selectContainers(match *containerMatch, limit int) []*stat
 		}
 		return limit <= 0 || len(chosen) < limit
 	})
+	for _, task := range tasks {
+		if !match.beforeRange(task) && !match.pastRange(task) && match.matches(task) {
+			chosen = append(chosen, task)
+		}
+	}
+	slices.SortFunc(chosen, state.NewestFirst)
+	if limit > 0 {
+		return chosen[:min(limit, len(chosen))]
+	}
 	return chosen
 }
 
@@ -115,7 +143,7 @@ func (cs *Containers) sizes(ctx context.Context, chosen []*state.Container) map[
 	}
 	var from []*engine.Engine
 	for _, e := range cs.cluster.Answering() {
-		if byEngine[e] != nil {
+		if byEngine[e] != nil && e.Prompt() {
 			from = append(from, e)
 		}
 	}

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,7 +44,7 @@ var (
 	containerHealths = []string{"starting", "healthy", "unhealthy", "none"}
 )
 
-func (cs *Containers) newContainerMatch(o ListOptions) (*containerMatch, error) {
+func (cs *Containers) newContainerMatch(ctx context.Context, o ListOptions) (*containerMatch, error) {
 	f := o.Filters
 	if err := f.Validate(containerFilters...); err != nil {
 		return nil, err
@@ -79,14 +80,11 @@ func (cs *Containers) newContainerMatch(o ListOptions) (*containerMatch, error) 
 	if m.expose, err = parsePorts("expose", f.Get("expose")); err != nil {
 		return nil, err
 	}
-	if m.older, err = cs.resolveBound(append(f.Get("before"), o.Before)); err != nil {
+	if m.older, err = cs.resolveBound(ctx, append(f.Get("before"), o.Before)); err != nil {
 		return nil, err
 	}
-	if m.newerThan, err = cs.resolveBound(append(f.Get("since"), o.Since)); err != nil {
+	if m.newerThan, err = cs.resolveBound(ctx, append(f.Get("since"), o.Since)); err != nil {
 		return nil, err
-	}
-	if ids := f.Get("id"); ids != nil {
-		m.ids = cs.resolveIDPrefixes(ids)
 	}
 	if f.Contains("ancestor") {
 		m.ancestors = cs.images.Descendants(f.Get("ancestor"))
@@ -96,10 +94,10 @@ func (cs *Containers) newContainerMatch(o ListOptions) (*containerMatch, error) 
 
 // resolveIDPrefixes returns the IDs that the prefixes match. A prefix that matches several
 // containers is ignored.
-func (cs *Containers) resolveIDPrefixes(prefixes []string) map[string]bool {
+func (cs *Containers) resolveIDPrefixes(prefixes []string, tasks []*state.Container) map[string]bool {
 	ids := map[string]bool{}
 	for _, prefix := range prefixes {
-		if found := cs.cluster.ByIDPrefix(prefix); found != nil {
+		if found := cs.cluster.ByIDPrefix(prefix, tasks...); found != nil {
 			ids[found.ID] = true
 		}
 	}
@@ -122,10 +120,10 @@ func (m *containerMatch) parseExitCodes(values []string) error {
 
 // resolveBound returns the container named by a before or since filter, or nil if there is
 // none.
-func (cs *Containers) resolveBound(refs []string) (*state.Container, error) {
+func (cs *Containers) resolveBound(ctx context.Context, refs []string) (*state.Container, error) {
 	for _, ref := range refs {
 		if ref != "" {
-			return cs.cluster.Container(ref)
+			return cs.cluster.Find(ctx, ref)
 		}
 	}
 	return nil, nil
@@ -159,7 +157,7 @@ func (m *containerMatch) matches(c *state.Container) bool {
 		f.ExactMatch("isolation", c.Host.Isolation) &&
 		(m.ids == nil || m.ids[c.ID]) &&
 		(!f.Contains("name") || m.matchesName(c)) &&
-		f.MatchLookup("label", c.Labels.Lookup) &&
+		f.MatchKVList("label", c.Labels) &&
 		(!m.ownProject || !m.isOtherMachines(c)) &&
 		(!f.Contains("node") || state.MatchesNode(f, c.Engine)) &&
 		(m.task == nil || *m.task == state.IsTask(c)) &&

@@ -79,11 +79,7 @@ func (cr *Creator) Create(ctx context.Context, o Options) ([]byte, error) {
 }
 
 func (cr *Creator) parseAndCreate(ctx context.Context, o Options) ([]byte, error) {
-	r, err := cr.Parse(o, "")
-	if err == nil && cr.cluster.InSwarm() && r.refersToContainers() { // those of new tasks may not have been read yet
-		cr.cluster.CatchUp(ctx)
-		r, err = cr.Parse(o, "")
-	}
+	r, err := cr.Parse(ctx, o, "")
 	if err != nil {
 		return nil, err
 	}

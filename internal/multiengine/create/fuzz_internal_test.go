@@ -33,7 +33,7 @@ func FuzzCreateBody(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		given := bytes.Clone(body)
 		c := emptyCreator(t)
-		r, err := c.Parse(Options{Body: body}, "")
+		r, err := c.Parse(t.Context(), Options{Body: body}, "")
 		if err != nil {
 			if !errdefs.IsInvalidArgument(err) {
 				t.Fatalf("%v is not reported as a bad request", err)

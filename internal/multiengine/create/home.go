@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/state"
 )
@@ -72,7 +71,7 @@ func (r *Request) warnAboutMachinePart(own bool) {
 		r.warnings = append(r.warnings, fmt.Sprintf("the container replaces one on node %s, so %s refers to that node",
 			r.Home.Name(), r.machinePart))
 	}
-	if state.IsRescheduled(labelset.Of(r.Labels)) {
+	if state.IsRescheduled(r.Labels) {
 		r.warnings = append(r.warnings, "if the container moves to another node, "+r.machinePart+" refers to that node")
 	}
 }

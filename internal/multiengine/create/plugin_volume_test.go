@@ -47,7 +47,7 @@ func TestCreate_followsVolumesOfPlugins(t *testing.T) {
 				replaced = "gone"
 			}
 			options := create.Options{Query: url.Values{"name": {"new"}}, Body: []byte(tc.body)}
-			r, err := c.Creator.Parse(options, replaced)
+			r, err := c.Creator.Parse(t.Context(), options, replaced)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestReserve_keepsARescheduledContainerWaitingForItsNetworkMount(t *testing.
 	c := enginetest.Cluster(t, clustertest.Impatient(), engines...)
 	engines[1].Down()
 	enginetest.WaitUnhealthy(t, c, 1)
-	r, err := c.Creator.Parse(create.Options{Body: []byte(withData)}, "gone")
+	r, err := c.Creator.Parse(t.Context(), create.Options{Body: []byte(withData)}, "gone")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package create
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -68,7 +69,7 @@ func (r *Request) PinImage(p images.Pin) {
 
 // Parse parses a create request. rescheduledID is the container on a failed engine
 // that the new one replaces, or "".
-func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
+func (cr *Creator) Parse(ctx context.Context, o Options, rescheduledID string) (*Request, error) {
 	body, err := rawjson.ParseObject(o.Body)
 	if err != nil {
 		return nil, state.Invalidf("invalid JSON: %v", err)
@@ -103,7 +104,8 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	if err := r.ReadExpressions(expressions); err != nil {
 		return nil, err
 	}
-	cr.resolveTaskAffinities(r)
+	cr.resolveTaskAffinities(ctx, r)
+	cr.cluster.AskForAffinities(ctx, &r.Request)
 	if err := cr.identify(r); err != nil {
 		return nil, err
 	}
@@ -116,7 +118,7 @@ func (cr *Creator) Parse(o Options, rescheduledID string) (*Request, error) {
 	r.HostNetwork, r.Ports = state.RequestedPorts(&r.host, exposed)
 	// skep itself starts rescheduled containers. In standalone Swarm, stopped containers kept their ports.
 	r.PortsLater = rescheduledID == "" && !cr.cluster.Config.StandaloneSwarm
-	if err := cr.readDependencies(r); err != nil {
+	if err := cr.readDependencies(ctx, r); err != nil {
 		return nil, err
 	}
 	if err := cr.readNetworks(r); err != nil {

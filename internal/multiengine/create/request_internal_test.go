@@ -25,7 +25,7 @@ func TestReadCreate_rejectsInvalidBodies(t *testing.T) {
 		`{"Env":["affinity:image==/(/"]}`:            "affinity",
 		`{"NetworkingConfig":{"EndpointsConfig":3}}`: "invalid JSON",
 	} {
-		_, err := c.Parse(Options{Body: []byte(body)}, "")
+		_, err := c.Parse(t.Context(), Options{Body: []byte(body)}, "")
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", body, err, want)
 		}
@@ -34,7 +34,7 @@ func TestReadCreate_rejectsInvalidBodies(t *testing.T) {
 
 func TestReadCreate_keepsUnknownFields(t *testing.T) {
 	c := emptyCreator(t)
-	r, err := c.Parse(Options{Body: []byte(`{"Image":"a","New":{"x":12345678901234567890},"Env":["A=b","constraint:rack==a"],"HostConfig":{"Binds":["data:/x","/p:/q:ro"],"Newer":1.50}}`)}, "")
+	r, err := c.Parse(t.Context(), Options{Body: []byte(`{"Image":"a","New":{"x":12345678901234567890},"Env":["A=b","constraint:rack==a"],"HostConfig":{"Binds":["data:/x","/p:/q:ro"],"Newer":1.50}}`)}, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func TestStandaloneSwarm_cpuSharesAreProcessors(t *testing.T) {
 	if _, err := clustertest.Create(t.Context(), c, "two", `{"Image":"busybox","HostConfig":{"CpuShares":2}}`); err == nil || !strings.Contains(err.Error(), "asked for 2 CPUs") {
 		t.Errorf("more than there are: %v", err)
 	}
-	build, err := c.Builds.PlaceBuild(url.Values{"cpushares": {"1"}})
+	build, err := c.Builds.PlaceBuild(t.Context(), url.Values{"cpushares": {"1"}})
 	if err != nil {
 		t.Fatal(err)
 	}

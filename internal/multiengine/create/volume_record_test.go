@@ -69,7 +69,7 @@ func TestCreate_followsTheRecordOfAVolume(t *testing.T) {
 		if row.rescheduled {
 			replaces = clustertest.ID("f")
 		}
-		r, err := c.Creator.Parse(create.Options{Query: url.Values{}, Body: []byte(body)}, replaces)
+		r, err := c.Creator.Parse(t.Context(), create.Options{Query: url.Values{}, Body: []byte(body)}, replaces)
 		if err != nil {
 			t.Fatal(err)
 		}

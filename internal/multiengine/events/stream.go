@@ -31,10 +31,11 @@ var errLagged = fmt.Errorf("events were lost: more than %d were queued; reconnec
 // then new ones as they arrive, until ctx is done, Until is reached or emit fails. It calls
 // started first. Unknown filters are ignored, as engines do.
 func (b *Broker) Events(ctx context.Context, o Options, started func(), emit func(json.RawMessage) error) error {
-	started()
+	defer b.cluster.Listeners.Add()()
 	// Subscribe before past events are read, so that none in between is lost.
 	l := b.subscribe()
 	defer b.unsubscribe(l)
+	started()
 	send := func(ev sourcedEvent) error {
 		if ev.Type == "network" {
 			ev.Actor.ID = networks.ShownID(b.cluster, ev.from, ev.Actor.Attributes["name"], ev.Actor.ID)
@@ -123,6 +124,10 @@ func (s eventSet) add(ev sourcedEvent) bool {
 func (b *Broker) pastEvents(ctx context.Context, o Options) []sourcedEvent {
 	replies := fanout.Ask(ctx, b.cluster.Answering(), fanout.AnswerTimeout, func(ctx context.Context, e *engine.Engine) ([]engine.Event, error) {
 		until := state.EngineNow(e).Add(-pastEventsDelay)
+		if b.cluster.InSwarm() { // the recent events lack those of tasks
+			earliest, latest := e.Identity().ClockAt(time.Now())
+			until = earliest.Add(min(latest.Sub(earliest), pastEventsDelay))
+		}
 		if !o.Until.IsZero() && o.Until.Before(until) {
 			until = o.Until
 		}

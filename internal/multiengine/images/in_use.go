@@ -28,19 +28,18 @@ func (im *Images) CheckUnused(ctx context.Context, name string) error {
 			"conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories",
 			strings.TrimPrefix(name, "sha256:"))
 	}
-	concerned := slices.DeleteFunc(slices.Clone(im.cluster.Engines()), func(e *engine.Engine) bool {
+	containers, silent := im.cluster.ConfirmUse(ctx, im.cluster.Engines())
+	silent = slices.DeleteFunc(silent, func(e *engine.Engine) bool {
 		isMeant := func(img *engine.Image) bool { return im.isOrCopies(m, e, img.ID) }
-		return !slices.ContainsFunc(e.Images().All, isMeant) && len(e.Announced()) == 0
+		return !slices.ContainsFunc(e.Images().All, isMeant)
 	})
-	if silent := im.cluster.ConfirmUse(ctx, concerned); len(silent) > 0 {
+	if len(silent) > 0 {
 		return state.Errorf(errdefs.ErrConflict, "conflict: unable to remove %s (must be forced) - "+
 			"node %s does not answer, and its containers may use the image", name, silent[0].Name())
 	}
-	for _, e := range im.cluster.Answering() {
-		for _, c := range e.Containers() {
-			if im.isOrCopies(m, e, c.ImageID) {
-				return inUseError(name, byID, e, c)
-			}
+	for _, c := range containers {
+		if c.Engine.Answers() && im.isOrCopies(m, c.Engine, c.ImageID) {
+			return inUseError(name, byID, c.Engine, c.Container)
 		}
 	}
 	return nil
@@ -92,12 +91,9 @@ func (im *Images) countContainers(ctx context.Context, o ListOptions) containerC
 	if o.Version.Less(apiversion.Version{Major: 1, Minor: 51}) {
 		return nil
 	}
-	im.cluster.CatchUp(ctx)
 	counts := containerCounts{}
-	for _, e := range im.listedEngines(o) {
-		for _, c := range e.Containers() {
-			counts[c.ImageID]++
-		}
+	for _, c := range im.cluster.AllContainers(ctx, im.listedEngines(o)...) {
+		counts[c.ImageID]++
 	}
 	return counts
 }

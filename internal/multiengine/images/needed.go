@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // neededImages returns the IDs of the images that each engine must keep in a prune.
@@ -15,9 +16,9 @@ import (
 //   - a container uses a copy of it, or
 //   - only dangling images are pruned, and a name means it, but only copies are left.
 func (im *Images) neededImages(
-	ctx context.Context, silent []*engine.Engine, danglingOnly bool,
+	ctx context.Context, containers []*state.Container, silent []*engine.Engine, danglingOnly bool,
 ) map[*engine.Engine][]string {
-	ids := append(im.originalsInUse(), im.buildsOfServices(ctx)...)
+	ids := append(originalsInUse(containers), im.buildsOfServices(ctx)...)
 	if danglingOnly {
 		ids = append(ids, im.namedOnlyByRecord()...)
 	}
@@ -92,18 +93,15 @@ func (im *Images) hasCopy(e *engine.Engine, id string) bool {
 }
 
 // originalsInUse returns the IDs of the images of which containers use a copy, also on engines that do not answer.
-func (im *Images) originalsInUse() (ids []string) {
-	for _, e := range im.cluster.Engines() {
-		set := e.Images()
-		for _, c := range e.Containers() {
-			img := set.ByID(c.ImageID)
-			if img == nil || shortTag(img.RepoTags) != "" || shortTag(img.RepoDigests) != "" {
-				continue
-			}
-			ids = append(ids, img.ID)
-			if _, original := Requested(c); original != "" {
-				ids = append(ids, original) // it has another ID in another kind of store
-			}
+func originalsInUse(containers []*state.Container) (ids []string) {
+	for _, c := range containers {
+		img := c.Engine.Images().ByID(c.ImageID)
+		if img == nil || shortTag(img.RepoTags) != "" || shortTag(img.RepoDigests) != "" {
+			continue
+		}
+		ids = append(ids, img.ID)
+		if _, original := Requested(c.Container); original != "" {
+			ids = append(ids, original) // it has another ID in another kind of store
 		}
 	}
 	return ids

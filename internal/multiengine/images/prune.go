@@ -25,11 +25,11 @@ func (im *Images) PruneImages(ctx context.Context, query url.Values, v apiversio
 	if err != nil {
 		return nil, err
 	}
-	silent := im.cluster.ConfirmUse(ctx, im.cluster.Engines())
+	containers, silent := im.cluster.ConfirmUse(ctx, im.cluster.Engines())
 	if err := im.cluster.ConfirmSwarm(ctx); err != nil {
 		return nil, fmt.Errorf("all images were kept, because %w", err)
 	}
-	outdated, needed := im.outdatedNames(), im.neededImages(ctx, silent, danglingOnly)
+	outdated, needed := im.outdatedNames(), im.neededImages(ctx, containers, silent, danglingOnly)
 	answer, err := prune.Send(ctx, im.cluster, prune.Request{
 		Path: "/images/prune", Query: query, Filters: filters, Version: v,
 		Instead: func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {

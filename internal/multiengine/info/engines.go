@@ -51,7 +51,7 @@ type engineStatus struct {
 	encoded []byte // rows as JSON, without the outer brackets
 }
 
-func newEngineStatus(m *state.Member, policy *placement.Policy) *engineStatus {
+func newEngineStatus(m *state.Member, tasks state.TaskCounts, policy *placement.Policy) *engineStatus {
 	id, status := m.Identity(), m.Status()
 	e := EngineSummary{Addr: m.Address().String(), Status: status.State.String(), UpdatedAt: status.Updated.UTC()}
 	if status.Err != nil {
@@ -60,6 +60,8 @@ func newEngineStatus(m *state.Member, policy *placement.Policy) *engineStatus {
 	if id != nil {
 		e.ServerVersion = id.ServerVersion
 	}
+	e.ContainersRunning, e.ContainersPaused, e.ContainersStopped = tasks.Running, tasks.Paused, tasks.Stopped
+	e.Containers = tasks.Running + tasks.Paused + tasks.Stopped
 	admitted := id != nil && status.State != engine.Pending
 	if admitted {
 		e.ID, e.Name, e.OSType, e.Architecture, e.Labels = id.ID, id.Name, id.OSType, id.Architecture, id.LabelList()

@@ -153,7 +153,7 @@ func (s *Reporter) engineStatuses() ([]*state.Member, []*engineStatus) {
 	}
 	s.mu.Unlock()
 	for i, m := range members {
-		statuses[i] = caches[i].get(m, s.cluster.Config.Policy)
+		statuses[i] = caches[i].get(m, s.cluster.CountTasks(m), s.cluster.Config.Policy)
 	}
 	return members, statuses
 }
@@ -178,22 +178,23 @@ func (s *Reporter) roleRows() [][2]string {
 // often, and of a thousand engines few change between two queries.
 type infoCache struct {
 	mu     sync.Mutex
-	view   uint64        // version of the member that cached was computed from; guarded by mu
-	status engine.Status // engine status that cached was computed from; guarded by mu
-	cached *engineStatus // nil if not computed yet; never modified; guarded by mu
+	view   uint64           // version of the member that cached was computed from; guarded by mu
+	status engine.Status    // engine status that cached was computed from; guarded by mu
+	tasks  state.TaskCounts // likewise; guarded by mu
+	cached *engineStatus    // nil if not computed yet; never modified; guarded by mu
 }
 
 // get returns the engine's part of Info and recomputes it if the engine has changed.
-func (i *infoCache) get(m *state.Member, policy *placement.Policy) *engineStatus {
+func (i *infoCache) get(m *state.Member, tasks state.TaskCounts, policy *placement.Policy) *engineStatus {
 	// Read the versions before the data, so that a concurrent change is noticed by the next
 	// call.
 	view, status := m.Version(), m.Status()
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	same := i.cached != nil && view == i.view && status.Err == nil && i.status.Err == nil &&
+	same := i.cached != nil && view == i.view && tasks == i.tasks && status.Err == nil && i.status.Err == nil &&
 		status.State == i.status.State && status.Updated.Equal(i.status.Updated)
 	if !same {
-		i.view, i.status, i.cached = view, status, newEngineStatus(m, policy)
+		i.view, i.status, i.tasks, i.cached = view, status, tasks, newEngineStatus(m, tasks, policy)
 	}
 	return i.cached
 }

@@ -21,8 +21,7 @@ func (ns *Networks) ConnectNetwork(ctx context.Context, ref string, body []byte,
 	if err != nil {
 		return err
 	}
-	ns.cluster.CatchUpOn(ctx, a.container)
-	found, err := ns.cluster.Reachable(a.container)
+	found, err := ns.cluster.Reachable(ctx, a.container)
 	if err != nil {
 		return err
 	}
@@ -54,8 +53,7 @@ func (ns *Networks) DisconnectNetwork(ctx context.Context, ref string, body []by
 	if err != nil {
 		return err
 	}
-	ns.cluster.CatchUpOn(ctx, a.container)
-	found, err := ns.cluster.Reachable(a.container)
+	found, err := ns.cluster.Reachable(ctx, a.container)
 	if errdefs.IsNotFound(err) && a.force {
 		return ns.disconnectStale(ctx, ref, a, v)
 	}

@@ -57,8 +57,8 @@ func (x networkNames) name(n *Network) string {
 // ListNetworks returns the networks of all answering engines as a JSON array, each as its
 // engine lists it except for the name. Networks that every engine creates by itself are listed
 // once.
-func (ns *Networks) ListNetworks(filters apifilter.Args) ([]byte, error) {
-	match, err := ns.newNetworkMatch(filters)
+func (ns *Networks) ListNetworks(ctx context.Context, filters apifilter.Args) ([]byte, error) {
+	match, err := ns.newNetworkMatch(ctx, filters)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ type networkMatch struct {
 	used      map[string]bool // IDs of networks in use by containers; nil without a dangling filter
 }
 
-func (ns *Networks) newNetworkMatch(f apifilter.Args) (*networkMatch, error) {
+func (ns *Networks) newNetworkMatch(ctx context.Context, f apifilter.Args) (*networkMatch, error) {
 	if err := f.Validate(networkFilters...); err != nil {
 		return nil, err
 	}
@@ -118,20 +118,18 @@ func (ns *Networks) newNetworkMatch(f apifilter.Args) (*networkMatch, error) {
 		if err != nil {
 			return nil, err
 		}
-		m.dangling, m.used = &is, ns.usedNetworks()
+		m.dangling, m.used = &is, ns.usedNetworks(ctx)
 	}
 	return m, nil
 }
 
 // usedNetworks returns the IDs of all networks with running containers.
-func (ns *Networks) usedNetworks() map[string]bool {
+func (ns *Networks) usedNetworks(ctx context.Context) map[string]bool {
 	used := map[string]bool{}
-	for _, e := range ns.cluster.Engines() {
-		for _, found := range e.Containers() {
-			for _, attached := range found.Networks {
-				if attached.Connected {
-					used[attached.NetworkID] = true
-				}
+	for _, found := range ns.cluster.AllContainers(ctx, ns.cluster.Engines()...) {
+		for _, attached := range found.Networks {
+			if attached.Connected {
+				used[attached.NetworkID] = true
 			}
 		}
 	}

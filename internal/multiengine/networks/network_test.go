@@ -79,12 +79,12 @@ func TestListNetworks_rejectsInvalidFilters(t *testing.T) {
 		"colour=red":     "invalid filter 'colour'",
 		"dangling=maybe": "invalid filter 'dangling=[maybe]'",
 	} {
-		_, err := c.Networks.ListNetworks(apifilter.New(filter))
+		_, err := c.Networks.ListNetworks(t.Context(), apifilter.New(filter))
 		if !errdefs.IsInvalidArgument(err) || err.Error() != want {
 			t.Errorf("%s: %v", filter, err)
 		}
 	}
-	if got, err := c.Networks.ListNetworks(apifilter.Args{}); err != nil || string(got) != "[]\n" {
+	if got, err := c.Networks.ListNetworks(t.Context(), apifilter.Args{}); err != nil || string(got) != "[]\n" {
 		t.Errorf("no engine: %s, %v", got, err)
 	}
 }

@@ -31,6 +31,8 @@ type Expression struct {
 	Operator Operator
 	Value    string // without the ~
 	Soft     bool   // preferred, not required
+	// Tasks are containers that an affinity matches besides the Workloads of the nodes. It may be nil.
+	Tasks *Tasks
 
 	pattern *pattern // compiled Value; nil or outdated if the expression was not created by ParseExpression
 }

@@ -1,6 +1,9 @@
 package placement
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // affinityFilter matches the contents of a node: the key "container" matches its containers,
 // "image" its images, and any other key the labels of its containers. A missing label has the
@@ -17,6 +20,11 @@ func (affinityFilter) expressions(q *query) []Expression { return q.affinities }
 func (f affinityFilter) admits(n *Node, q *query) bool   { return admitsAll(f, n, q) }
 
 func (affinityFilter) satisfies(n *Node, e *Expression) bool {
+	if e.Tasks != nil && len((*e.Tasks)[n.ID]) > 0 {
+		withTasks := *n
+		withTasks.Workloads = slices.Concat(n.Workloads, (*e.Tasks)[n.ID])
+		n = &withTasks
+	}
 	var found bool
 	switch e.Key {
 	case containerKey:

@@ -15,7 +15,7 @@ func (slotsFilter) name() string { return "containerslots" }
 
 func (slotsFilter) admits(n *Node, _ *query) bool {
 	slots, limited := slotsOf(n)
-	return !limited || len(n.Workloads) < slots
+	return !limited || n.containers() < slots
 }
 
 func (slotsFilter) conditions(*query) []string { return []string{"available container slots"} }

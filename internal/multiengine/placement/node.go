@@ -18,11 +18,17 @@ type Node struct {
 	UsedCPU, UsedMemory int64 // nano-CPUs and bytes reserved by Workloads
 
 	Workloads []*Workload // containers that exist, running or not, and those being created
+	Tasks     int         // the number of containers of a swarm's tasks, which are not in Workloads
 	Images    []*Image
 	// Others holds the host ports used by anything other than containers. It does not count as a
 	// container; nil if there are none.
 	Others *Workload
 }
+
+// Tasks are the containers of a swarm's tasks, by the IDs of their nodes.
+type Tasks map[string][]*Workload
+
+func (n *Node) containers() int { return len(n.Workloads) + n.Tasks }
 
 // portHolders iterates over everything that may use host ports.
 func (n *Node) portHolders(yield func(*Workload) bool) {

@@ -66,7 +66,7 @@ type spread struct{ overcommit overcommit }
 func (spread) name() string { return "spread" }
 
 func (s spread) weigh(n *Node, q *query) (weight float64, count int) {
-	return load(s.overcommit, n, q.Request) - healthWeight*float64(n.Health), len(n.Workloads)
+	return load(s.overcommit, n, q.Request) - healthWeight*float64(n.Health), n.containers()
 }
 
 // binpack prefers the node with the highest load that still has room, then the one with the most
@@ -76,7 +76,7 @@ type binpack struct{ overcommit overcommit }
 func (binpack) name() string { return "binpack" }
 
 func (b binpack) weigh(n *Node, q *query) (weight float64, count int) {
-	return -load(b.overcommit, n, q.Request) - healthWeight*float64(n.Health), -len(n.Workloads)
+	return -load(b.overcommit, n, q.Request) - healthWeight*float64(n.Health), -n.containers()
 }
 
 // random ranks nodes randomly. The rank depends only on the request's seed and the node's ID, so

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine/create"
 	"github.com/skep/skep/internal/multiengine/state"
 )
@@ -27,7 +26,7 @@ const recordTimeout = 10 * time.Second
 // RecordContainer stores the request of a new container in the swarm, if the container is to move
 // when its engine fails.
 func (s *Rescheduler) RecordContainer(ctx context.Context, e *engine.Engine, id string, r *create.Request) error {
-	if !s.cluster.InSwarm() || !state.IsRescheduled(labelset.Of(r.Labels)) {
+	if !s.cluster.InSwarm() || !state.IsRescheduled(r.Labels) {
 		return nil
 	}
 	rec := newRecord(e, id, r, s.creator.BodyFor(e, r))

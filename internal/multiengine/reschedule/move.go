@@ -82,7 +82,7 @@ func (s *Rescheduler) move(ctx context.Context, of ContainerRecord, run bool) er
 	if len(of.Body) == 0 || string(of.Body) == "null" { // an empty Body is null after a round trip through JSON
 		return fmt.Errorf("engine %s failed before container %s was inspected: recreate it manually", of.EngineName, of.Name)
 	}
-	r, err := s.replacementRequest(of)
+	r, err := s.replacementRequest(ctx, of)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (s *Rescheduler) recordMove(on *engine.Engine, id string, of ContainerRecor
 }
 
 // replacementRequest returns the create request for a container's replacement.
-func (s *Rescheduler) replacementRequest(of ContainerRecord) (*create.Request, error) {
+func (s *Rescheduler) replacementRequest(ctx context.Context, of ContainerRecord) (*create.Request, error) {
 	body, err := rawjson.ParseObject(of.Body)
 	if err != nil {
 		return nil, fmt.Errorf("record of container %s: %w", of.Name, err)
@@ -161,7 +161,7 @@ func (s *Rescheduler) replacementRequest(of ContainerRecord) (*create.Request, e
 	if of.Platform != "" {
 		query.Set("platform", of.Platform)
 	}
-	r, err := s.creator.Parse(create.Options{Query: query, Body: body.Bytes(), Version: of.APIVersion}, of.ID)
+	r, err := s.creator.Parse(ctx, create.Options{Query: query, Body: body.Bytes(), Version: of.APIVersion}, of.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/create"
 	"github.com/skep/skep/internal/multiengine/images"
@@ -202,7 +201,7 @@ func modeFor(endpoints map[string]json.RawMessage, mode string) string {
 // inspected. sent is the body that the engine received.
 func newRecord(e *engine.Engine, id string, r *create.Request, sent *rawjson.Object) ContainerRecord {
 	rec := ContainerRecord{
-		ID: id, SwarmID: r.SwarmID, Name: r.Name, Generation: state.Generation(labelset.Of(r.Labels)),
+		ID: id, SwarmID: r.SwarmID, Name: r.Name, Generation: state.Generation(r.Labels),
 		EngineName: e.Name(), EngineAddress: e.Address().String(), Created: state.EngineNow(e), Image: r.Image(),
 	}
 	if identity := e.Identity(); identity != nil {

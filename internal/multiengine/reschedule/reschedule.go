@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/multiengine/create"
@@ -151,7 +150,7 @@ func (s *Rescheduler) ContainerCreated(e *engine.Engine, id string, r *create.Re
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.doubts.acknowledge(r.SwarmID, id)
-	if !state.IsRescheduled(labelset.Of(r.Labels)) || r.Name == "" || s.cluster.InSwarm() {
+	if !state.IsRescheduled(r.Labels) || r.Name == "" || s.cluster.InSwarm() {
 		return
 	}
 	if s.records[id] == nil {

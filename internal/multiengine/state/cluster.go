@@ -17,10 +17,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"golang.org/x/time/rate"
-
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/lib/pace"
 	"github.com/skep/skep/internal/multiengine/placement"
 )
 
@@ -61,25 +58,18 @@ type Observer interface {
 	EngineEvent(*engine.Engine, engine.Event)
 }
 
-const (
-	// maxInspects is the maximum number of concurrent inspect requests over all engines.
-	maxInspects = 256
-	// maxInventories is the maximum number of engines whose first inventory is read
-	// concurrently.
-	maxInventories = 64
-)
+// maxInventories is the maximum number of engines whose first inventory is read concurrently.
+const maxInventories = 64
 
 // Cluster is what a manager knows of the engines of a cluster. Its methods are safe for concurrent
 // use.
 type Cluster struct {
 	// Config must not be changed.
-	Config   Config
-	inspects engine.Limiter
-	taskPace *rate.Limiter
-	turns    *pace.Queue
+	Config Config
+	// Listeners are the clients that listen to events.
+	Listeners engine.Listeners
 	// inventories limits the concurrent first inventories.
 	inventories engine.Limiter
-	shared      engine.Shared
 	running     sync.WaitGroup                // the engines' goroutines
 	version     atomic.Pointer[cachedVersion] // the last result of APIVersion
 
@@ -137,15 +127,12 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	return &Cluster{
 		Config:      cfg,
-		inspects:    engine.NewLimiter(maxInspects),
-		taskPace:    engine.NewTaskPace(),
-		turns:       engine.NewTurns(),
 		inventories: engine.NewLimiter(maxInventories),
 		reserved:    map[*Reservation]struct{}{},
 		roster:      newNodeSet(),
 		members:     map[string]*Member{},
 		admitted:    map[string]*Member{},
-		index:       newIndex(cfg.Swarm != nil),
+		index:       newIndex(),
 	}, nil
 }
 
@@ -221,11 +208,15 @@ func (c *Cluster) add(ctx context.Context, addr string) error {
 	}
 	m := &Member{view: newNodeCache(&c.Config)}
 	m.attributes.Store(c.attributesOf(addr))
+	var listeners *engine.Listeners
+	if c.InSwarm() {
+		listeners = &c.Listeners
+	}
 	e, err := engine.New(engine.Config{
 		Sent: c.Config.OnRequest, IP: c.addressOf(m), Node: c.nodeOf(m), Multiplexes: m.multiplexes,
 		Address: addr, TLS: c.Config.TLS, Observer: (*observer)(c), Admit: c.admit,
-		Logger: c.Config.Logger, Dial: c.Config.Dial, Inspects: c.inspects, Inventories: c.inventories, Shared: &c.shared,
-		TaskPace: c.taskPace, Turns: c.turns, RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,
+		Logger: c.Config.Logger, Dial: c.Config.Dial, Inventories: c.inventories, Listeners: listeners,
+		RefreshMin: c.Config.RefreshMin, RefreshMax: c.Config.RefreshMax,
 		ProbeInterval: c.Config.ProbeInterval, FailureRetry: c.Config.FailureRetry, NodeIsUp: m.isUp,
 	})
 	if err != nil {

@@ -128,7 +128,7 @@ func (c *Cluster) gpuUsers(m *Member, r *Request) map[string]string {
 	}
 	for _, other := range m.Containers() {
 		replaced := other.ID == r.RescheduledID || (r.Replaced != nil && other.ID == r.Replaced.ID)
-		if replaced || other.Labels.Get(LabelSwarmID) == r.SwarmID || IsTaskContainer(other) {
+		if replaced || other.Labels.Get(LabelSwarmID) == r.SwarmID {
 			continue
 		}
 		for _, g := range RequestedGPUs(other.Host).held(m.gpus()) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
 )
 
 // addToIndex adds a container to the index, unless it is hidden because another has replaced
@@ -77,8 +76,8 @@ const LabelGeneration = "skep.generation"
 const onNodeFailure = "on-node-failure"
 
 // IsRescheduled reports whether a container is to be rescheduled when its engine fails.
-func IsRescheduled(labels labelset.Set) bool {
-	text, ok := labels.Lookup(LabelReschedule)
+func IsRescheduled(labels engine.Labels) bool {
+	text, ok := labels[LabelReschedule]
 	if !ok || SwarmIDOf(labels) == "" {
 		return false
 	}
@@ -87,7 +86,7 @@ func IsRescheduled(labels labelset.Set) bool {
 }
 
 // Generation returns how often a container with these labels has been moved.
-func Generation(labels labelset.Set) int {
+func Generation(labels engine.Labels) int {
 	n, err := strconv.Atoi(labels.Get(LabelGeneration))
 	if err != nil || n < 0 {
 		return 0

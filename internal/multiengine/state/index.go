@@ -54,17 +54,15 @@ func (c *Container) FullName() string { return FullName(c.Engine, c.Name()) }
 // index finds containers by ID, name and task. It has no lock; its owner must synchronize
 // access.
 type index struct {
-	inSwarm   bool
 	byID      *btree.BTreeG[*Container]
 	bySwarmID *btree.Map[string, *Container] // key: swarmKey
 	byName    map[string][]*Container        // each name and alias, without the node
-	byTask    map[string][]*Container        // each of taskKeys
+	byTask    map[string][]*Container        // each of taskNames
 	byAge     *btree.BTreeG[*Container]      // newest first
 }
 
-func newIndex(inSwarm bool) index {
+func newIndex() index {
 	return index{
-		inSwarm:   inSwarm,
 		byID:      btree.NewBTreeGOptions(lowerID, btree.Options{NoLocks: true}),
 		bySwarmID: btree.NewMap[string, *Container](0),
 		byName:    map[string][]*Container{},
@@ -74,15 +72,15 @@ func newIndex(inSwarm bool) index {
 }
 
 // Newer reports whether a comes before b in lists, which begin with the newest container.
-func Newer(a, b *Container) bool {
-	if !a.Created.Equal(b.Created) {
-		return a.Created.After(b.Created)
-	}
-	return lowerID(a, b)
-}
+func Newer(a, b *Container) bool { return NewestFirst(a, b) < 0 }
 
-func lowerID(a, b *Container) bool {
-	return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.target, b.target)) < 0
+// NewestFirst compares containers in the order of lists.
+func NewestFirst(a, b *Container) int { return cmp.Or(b.Created.Compare(a.Created), compareIDs(a, b)) }
+
+func lowerID(a, b *Container) bool { return compareIDs(a, b) < 0 }
+
+func compareIDs(a, b *Container) int {
+	return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.target, b.target))
 }
 
 // pivot returns a container to search index.byID with.
@@ -91,15 +89,6 @@ func pivot(id, target string) *Container {
 }
 
 func swarmKey(c *Container) string { return c.SwarmID + "\x00" + c.ID + "\x00" + c.target }
-
-// taskKeys returns the keys of c in byTask. In a swarm, the managers' state resolves all names of a task to its ID.
-func (x *index) taskKeys(c *Container) []string {
-	names := taskNames(c.Labels)
-	if x.inSwarm && len(names) > 0 {
-		return names[:1]
-	}
-	return names
-}
 
 func (x *index) put(c *Container) {
 	x.remove(c)
@@ -111,7 +100,7 @@ func (x *index) put(c *Container) {
 	for _, n := range c.Names {
 		x.byName[n] = append(x.byName[n], c)
 	}
-	for _, n := range x.taskKeys(c) {
+	for _, n := range taskNames(c.Labels) {
 		x.byTask[n] = append(x.byTask[n], c)
 	}
 }
@@ -147,7 +136,7 @@ func (x *index) remove(like *Container) {
 	for _, n := range c.Names {
 		removeFromList(x.byName, n, c)
 	}
-	for _, n := range x.taskKeys(c) {
+	for _, n := range taskNames(c.Labels) {
 		removeFromList(x.byTask, n, c)
 	}
 }

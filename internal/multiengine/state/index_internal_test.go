@@ -11,7 +11,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/testing/longtest"
 )
@@ -105,7 +104,7 @@ func TestIndex_matchesALinearSearch(tb *testing.T) {
 					Names: rapid.SliceOfNDistinct(name, 0, 2, rapid.ID).Draw(t, "names"),
 				}
 				if rapid.Bool().Draw(t, "swarm") {
-					ec.Labels = labelset.Of(map[string]string{LabelSwarmID: id.Draw(t, "swarm ID")})
+					ec.Labels = engine.Labels(map[string]string{LabelSwarmID: id.Draw(t, "swarm ID")})
 				}
 				x := new(Cluster).newContainer(rapid.SampledFrom(engines).Draw(t, "engine"), ec)
 				c.index.put(x)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,16 +38,39 @@ const (
 	FullIDLen  = 64
 )
 
-// Container returns the container that ref refers to: a full ID or its first twelve characters,
-// a swarm ID likewise, a name, NODE/name, a task's name or ID, or a unique ID prefix. These are
+// Find returns the container that ref refers to: a full ID or its first twelve characters,
+// a swarm ID likewise, a name, NODE/name, NODE/ID, a task's name or ID, or a unique ID prefix. These are
 // tried in this order, so names take precedence over ID prefixes.
 //
 // In a swarm, the names of tasks come first and are resolved by the managers' state. If ref is
 // an ID on one node and a name on another, it is ambiguous.
+func (c *Cluster) Find(ctx context.Context, ref string) (*Container, error) {
+	name := PlainName(ref)
+	if tasks := c.tasksNamed(name); len(tasks) > 0 {
+		return c.theOne(ref, c.containerOfTask(ctx, tasks))
+	}
+	found := append(c.findInInventories(name), c.askWhereStored(ctx, name)...)
+	if len(found) == 0 {
+		c.catchUpOn(ctx, name)
+		found = c.findInInventories(name)
+	}
+	if len(found) == 0 {
+		found = c.askAll(ctx, name)
+	}
+	candidates := newIndex()
+	for _, candidate := range found {
+		candidates.put(candidate)
+	}
+	return c.theOne(ref, c.findIn(&candidates, name))
+}
+
+// Container is like Find, but asks no engine. So it finds no task of a swarm.
 func (c *Cluster) Container(ref string) (*Container, error) {
-	c.mu.RLock()
-	found := c.findLocked(strings.TrimPrefix(ref, "/"))
-	c.mu.RUnlock()
+	return c.theOne(ref, c.findInInventories(PlainName(ref)))
+}
+
+// theOne returns the only container that was found for ref, or an error.
+func (c *Cluster) theOne(ref string, found []*Container) (*Container, error) {
 	switch len(found) {
 	case 0:
 		return nil, Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
@@ -83,18 +107,24 @@ func (c *Cluster) WithSwarmID(id string) []*Container {
 	return withPrefix(c.index.bySwarmID, id+"\x00", maxMatches)
 }
 
-// ByIDPrefix returns the only container whose ID starts with prefix, or nil.
-func (c *Cluster) ByIDPrefix(prefix string) *Container {
+// ByIDPrefix returns the only container in the inventories and in tasks whose ID starts with prefix, or nil.
+func (c *Cluster) ByIDPrefix(prefix string, tasks ...*Container) *Container {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if found := c.index.withIDPrefix(prefix, 2); len(found) == 1 && prefix != "" {
+	found := c.index.withIDPrefix(prefix, 2)
+	for _, task := range tasks {
+		if strings.HasPrefix(task.ID, prefix) {
+			found = append(found, task)
+		}
+	}
+	if len(found) == 1 && prefix != "" {
 		return found[0]
 	}
 	return nil
 }
 
-// EachContainer calls yield for each container, the newest first, until it returns false. yield
-// must not call methods of c.
+// EachContainer calls yield for each container of the inventories, the newest first, until it returns false.
+// yield must not call methods of c.
 func (c *Cluster) EachContainer(yield func(*Container) bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -116,21 +146,24 @@ func (c *Cluster) HasUniqueName(id string) (found *Container, unique bool) {
 // maxMatches bounds the candidates that are listed when a reference is ambiguous.
 const maxMatches = 5
 
-func (c *Cluster) findLocked(ref string) []*Container {
+func (c *Cluster) findInInventories(ref string) []*Container {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return slices.Clip(c.findIn(&c.index, ref))
+}
+
+func (c *Cluster) findIn(x *index, ref string) []*Container {
 	if ref == "" {
 		return nil
 	}
-	if tasks := c.tasksNamed(ref); len(tasks) > 0 {
-		return c.containerOfTask(tasks)
-	}
-	if found := c.findExact(ref); len(found) > 0 {
+	if found := c.findExact(x, ref); len(found) > 0 {
 		return found
 	}
-	if found := c.containerByLabels(ref); len(found) > 0 && !c.InSwarm() {
+	if found := x.containerByLabels(ref); len(found) > 0 && !c.InSwarm() {
 		return found
 	}
-	found := c.index.withIDPrefix(ref, maxMatches)
-	for _, s := range withPrefix(c.index.bySwarmID, ref, maxMatches) {
+	found := x.withIDPrefix(ref, maxMatches)
+	for _, s := range withPrefix(x.bySwarmID, ref, maxMatches) {
 		if !slices.Contains(found, s) {
 			found = append(found, s)
 		}
@@ -138,14 +171,13 @@ func (c *Cluster) findLocked(ref string) []*Container {
 	return found
 }
 
-// findExact finds containers by ID or swarm ID, in full or short, or by name. The caller must hold
-// c.mu.
-func (c *Cluster) findExact(ref string) []*Container {
+// findExact finds containers by ID or swarm ID, in full or short, or by name.
+func (c *Cluster) findExact(x *index, ref string) []*Container {
 	if len(ref) != FullIDLen && len(ref) != ShortIDLen {
-		return c.findByName(ref)
+		return c.findByName(x, ref)
 	}
-	found := c.index.withIDPrefix(ref, maxMatches)
-	for _, next := range [][]*Container{withPrefix(c.index.bySwarmID, ref, maxMatches), c.findByName(ref)} {
+	found := x.withIDPrefix(ref, maxMatches)
+	for _, next := range [][]*Container{withPrefix(x.bySwarmID, ref, maxMatches), c.findByName(x, ref)} {
 		if len(found) == 0 {
 			found = next
 			continue
@@ -160,11 +192,11 @@ func (c *Cluster) findExact(ref string) []*Container {
 	return found
 }
 
-// findByName finds containers by name, alias or NODE/name. The caller must hold c.mu.
-func (c *Cluster) findByName(ref string) []*Container {
-	found := c.index.byName[ref]
+// findByName finds containers by name, alias, NODE/name or NODE/ID.
+func (c *Cluster) findByName(x *index, ref string) []*Container {
+	found := x.byName[ref]
 	if node, name, ok := strings.Cut(ref, "/"); ok {
-		for _, candidate := range c.index.byName[name] {
+		for _, candidate := range append(x.withID(name), x.byName[name]...) {
 			if IsEngine(candidate.Engine, node) && !slices.Contains(found, candidate) {
 				found = append(slices.Clip(found), candidate)
 			}
@@ -176,13 +208,13 @@ func (c *Cluster) findByName(ref string) []*Container {
 
 // IsEngine reports whether ref is the engine's name or ID.
 func IsEngine(e *engine.Engine, ref string) bool {
-	id := e.Identity()
-	return id != nil && (id.Name == ref || id.ID == ref)
+	id, name := e.Node()
+	return id != "" && (name == ref || id == ref)
 }
 
-// Reachable is like Container, but returns an error if the container's engine does not answer.
-func (c *Cluster) Reachable(ref string) (*Container, error) {
-	found, err := c.Container(ref)
+// Reachable is like Find, but returns an error if the container's engine does not answer.
+func (c *Cluster) Reachable(ctx context.Context, ref string) (*Container, error) {
+	found, err := c.Find(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
@@ -274,6 +306,6 @@ func (f FullNameFilter) Matches(fullName string) bool {
 
 // MatchesNode applies the node filter.
 func MatchesNode(f apifilter.Args, e *engine.Engine) bool {
-	id := e.Identity()
-	return id != nil && (f.Match("node", id.Name) || f.ExactMatch("node", id.ID))
+	id, name := e.Node()
+	return id != "" && (f.Match("node", name) || f.ExactMatch("node", id))
 }

@@ -80,12 +80,12 @@ func TestReachable_needsAnEngineThatAnswers(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	engines[0].AddContainer(enginetest.Container{Name: "web", Running: true})
 	c := enginetest.Cluster(t, clustertest.Fast(), engines...)
-	if _, err := c.Reachable("web"); err != nil {
+	if _, err := c.Reachable(t.Context(), "web"); err != nil {
 		t.Fatal(err)
 	}
 	engines[0].Fail("GET", "/_ping", http.StatusInternalServerError, "no more")
 	enginetest.WaitUnhealthy(t, c, 1)
-	_, err := c.Reachable("web")
+	_, err := c.Reachable(t.Context(), "web")
 	if !errdefs.IsUnavailable(err) || !strings.HasPrefix(clustertest.ErrText(err), "Container web running on unhealthy node n1: 1 probes in a row failed, the last: no more") {
 		t.Errorf("error %v", err)
 	}
@@ -100,7 +100,7 @@ func TestReachable_needsAnEngineThatAnswers(t *testing.T) {
 	}
 	engines[0].Handle("GET", "/_ping", nil)
 	enginetest.WaitHealthy(t, c, 2)
-	if _, err := c.Reachable("web"); err != nil {
+	if _, err := c.Reachable(t.Context(), "web"); err != nil {
 		t.Error(err)
 	}
 }

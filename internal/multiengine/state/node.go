@@ -47,7 +47,6 @@ type nodeCache struct {
 type reservedSize struct {
 	cpu, memory int64
 	gpus        *GPURequest
-	ofTask      bool // the swarm accounts for the container, so the other fields are zero
 }
 
 // maxChanged is the number of changed containers above which all are read again.
@@ -183,7 +182,7 @@ func (v *nodeCache) build(e *engine.Engine, at *NodeAttributes) *placement.Node 
 		if at != nil {
 			v.own.GPUs = append(v.own.GPUs, size.gpus.held(at.GPUs)...)
 		}
-		if v.swarm && !size.ofTask {
+		if v.swarm {
 			v.own.Ports = append(v.own.Ports, v.workloads[i].Ports...)
 		}
 	}
@@ -217,11 +216,7 @@ func (v *nodeCache) readContainers(e *engine.Engine, processors int) {
 		}
 	}
 	for _, c := range fresh {
-		size := reservedSize{ofTask: v.swarm && hasTaskLabel(c.Labels)} // see NodeAttributes.Reserved
-		if !size.ofTask {
-			size.cpu, size.memory = v.shares.reserved(c.Host, processors), max(c.Host.Memory, 0)
-			size.gpus = RequestedGPUs(c.Host)
-		}
+		size := reservedSize{v.shares.reserved(c.Host, processors), max(c.Host.Memory, 0), RequestedGPUs(c.Host)}
 		v.workloads, v.sizes = append(v.workloads, workloadOf(c)), append(v.sizes, size)
 	}
 	v.all, v.changed = false, nil
@@ -242,7 +237,7 @@ func (v *nodeCache) readImages(e *engine.Engine) {
 
 func workloadOf(c *engine.Container) *placement.Workload {
 	w := &placement.Workload{
-		ID: c.ID, Name: c.Name(), SwarmID: SwarmIDOf(c.Labels), Labels: &c.Labels, Phase: phaseOf(&c.State),
+		ID: c.ID, Name: c.Name(), SwarmID: SwarmIDOf(c.Labels), Labels: c.Labels, Phase: phaseOf(&c.State),
 	}
 	if len(c.Names) > 1 {
 		w.Aliases = c.Names[1:]

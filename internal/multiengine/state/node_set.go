@@ -37,12 +37,7 @@ func newNodeSet() nodeSet {
 
 // mark records that an engine or its reservations have changed.
 func (r *nodeSet) mark(m *Member) {
-	r.markQuietly(m)
-	r.changed.Notify()
-}
-
-// markQuietly records a change of an engine that cannot affect its reservations.
-func (r *nodeSet) markQuietly(m *Member) {
+	defer r.changed.Notify()
 	if m.removed.Load() {
 		return
 	}
@@ -142,6 +137,11 @@ func (c *Cluster) updateNodes() {
 	}
 	for m := range c.roster.takeOutdated() {
 		c.roster.put(m, c.nodeWithReservations(m))
+	}
+	if c.InSwarm() {
+		for i, node := range c.roster.nodes {
+			node.Tasks = len(c.Config.Swarm.NodeTasks(c.roster.members[i].nodeID()))
+		}
 	}
 }
 

@@ -3,7 +3,6 @@ package state
 import (
 	"context"
 	"log/slog"
-	"slices"
 
 	"github.com/skep/skep/internal/docker/engine"
 )
@@ -67,15 +66,7 @@ func (o *observer) EngineContainers(e *engine.Engine, put, gone []*engine.Contai
 		c.addToIndex(e, ec)
 	}
 	m.view.containersChanged(put, gone)
-	if c.InSwarm() && areTasks(put) && areTasks(gone) {
-		c.roster.markQuietly(m) // the swarm counts what tasks use
-	} else {
-		c.roster.mark(m)
-	}
-}
-
-func areTasks(containers []*engine.Container) bool {
-	return !slices.ContainsFunc(containers, func(c *engine.Container) bool { return !IsTaskContainer(c) })
+	c.roster.mark(m)
 }
 
 // dropContainers removes containers of an engine from the index; c.mu must be held.

@@ -14,21 +14,13 @@ const (
 
 	// In a swarm, the heartbeats of a node end when its machine or its engine fails, and then the engine is probed
 	// at once. Regular probes only find a broken path from this manager, so there are fewer.
-	nodeProbesPerSecond  = 30
-	maxNodeProbeInterval = 30 * time.Second
-	// Full refreshes are rarer by one more factor for that many nodes, up to maxRefreshFactor.
-	nodesPerRefreshFactor = 200
-	maxRefreshFactor      = 10
+	// Probes and full refreshes are rarer by one more factor for each nodesPerFactor nodes, up to maxFactor.
+	nodesPerFactor, maxFactor = 90, 10
 )
 
 // probeInterval returns the time between probes of one engine, given the number of engines.
 func probeInterval(engines int) time.Duration {
 	return min(max(minProbeInterval, time.Duration(engines)*time.Second/probesPerSecond), maxProbeInterval)
-}
-
-// nodeProbeInterval is probeInterval for the nodes of a swarm.
-func nodeProbeInterval(nodes int) time.Duration {
-	return min(max(minProbeInterval, time.Duration(nodes)*time.Second/nodeProbesPerSecond), maxNodeProbeInterval)
 }
 
 // updateProbeIntervals adapts the intervals of probes and full refreshes to the number of engines, unless one is
@@ -41,8 +33,8 @@ func (c *Cluster) updateProbeIntervals() {
 	defer c.mu.RUnlock()
 	interval, refreshFactor := probeInterval(len(c.members)), 1
 	if c.InSwarm() {
-		interval = nodeProbeInterval(len(c.members))
-		refreshFactor = min(1+len(c.members)/nodesPerRefreshFactor, maxRefreshFactor)
+		refreshFactor = min(1+len(c.members)/nodesPerFactor, maxFactor)
+		interval = minProbeInterval * time.Duration(refreshFactor)
 	}
 	for _, m := range c.members {
 		m.SetIntervals(interval, refreshFactor)

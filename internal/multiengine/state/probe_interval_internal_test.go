@@ -14,11 +14,3 @@ func TestProbeInterval_growsWithTheEnginesWithinBounds(t *testing.T) {
 		}
 	}
 }
-
-func TestNodeProbeInterval_growsFrom90Nodes(t *testing.T) {
-	for nodes, want := range map[int]time.Duration{1: 3 * time.Second, 90: 3 * time.Second, 300: 10 * time.Second, 10_000: 30 * time.Second} {
-		if got := nodeProbeInterval(nodes); got != want {
-			t.Errorf("%d nodes are probed every %s, not every %s", nodes, got, want)
-		}
-	}
-}

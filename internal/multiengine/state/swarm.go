@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/container"
+
 	"github.com/skep/skep/internal/docker/engine"
 )
 
@@ -25,6 +27,12 @@ type Swarm interface {
 	// Tasks returns the tasks that ref names: a task's ID, the name of its container, or
 	// SERVICE.SLOT. The first one that runs is meant, or else the first one that has a container.
 	Tasks(ref string) []Task
+	// NodeTasks returns the tasks for which a node has reported a container.
+	NodeTasks(nodeID string) []Task
+	// ContainerTasks returns the tasks with a container ID that starts with prefix.
+	ContainerTasks(prefix string) []Task
+	// TaskContainers returns the containers of NodeTasks, as far as the tasks describe them.
+	TaskContainers(nodeID string) []container.Summary
 	// TaskGPUs returns the names of the tasks that have GPUs of a node, by the names of these GPUs.
 	TaskGPUs(nodeID string) map[string]string
 	// Network returns the swarm's network with this ID or name, or empty strings.
@@ -60,6 +68,7 @@ type Swarm interface {
 type Task struct {
 	ID, NodeID  string
 	ContainerID string // as its node has reported it; "" before that
+	Running     bool   // its container, by the last report
 }
 
 // InSwarm reports whether the engines are the nodes of a swarm.
@@ -82,9 +91,9 @@ func (c *Cluster) TrustedEngines() []*engine.Engine {
 }
 
 // IsFullID reports whether id has the form of the IDs that engines generate.
-func IsFullID(id string) bool {
-	return len(id) == FullIDLen && strings.Trim(id, "0123456789abcdef") == ""
-}
+func IsFullID(id string) bool { return len(id) == FullIDLen && isHex(id) }
+
+func isHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdef") == "" }
 
 // CheckID returns an error if a node of a swarm has reported an ID of another form than engines
 // generate. Clients send IDs back, and such an ID could be the name of an object on another node.
@@ -101,9 +110,10 @@ func (c *Cluster) CheckNewContainerID(e *engine.Engine, id string) error {
 	if err := c.CheckID(e, id); err != nil || !c.InSwarm() {
 		return err
 	}
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	for _, other := range c.findLocked(id) {
+	if tasks := c.Config.Swarm.ContainerTasks(id); len(tasks) > 0 {
+		return fmt.Errorf("engine %s reported the ID of the container of task %s for a new one", e.Name(), tasks[0].ID)
+	}
+	for _, other := range c.findInInventories(id) {
 		if other.Engine != e {
 			return fmt.Errorf("engine %s reported the ID of container %s for a new one", e.Name(), other.FullName())
 		}

@@ -2,27 +2,22 @@ package state
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
+	"github.com/skep/skep/internal/docker/taskfilter"
 )
 
-// Labels of the containers of swarm tasks, in Docker's swarm mode and in skep's.
-const (
-	labelTask        = "com.docker.swarm.task"
-	labelTaskID      = "com.docker.swarm.task.id"
-	labelTaskName    = "com.docker.swarm.task.name"
-	labelServiceName = "com.docker.swarm.service.name"
-)
+const labelServiceName = "com.docker.swarm.service.name"
 
 // taskNames returns the names by which users refer to a container's task: first its ID, in full and
 // shortened as in task lists, and SERVICE.SLOT, such as web.3.
-func taskNames(labels labelset.Set) []string {
-	id, name := labels.Get(labelTaskID), labels.Get(labelTaskName)
+func taskNames(labels engine.Labels) []string {
+	id, name := labels[taskfilter.LabelID], labels[taskfilter.LabelName]
 	if id == "" {
 		return nil
 	}
@@ -47,34 +42,12 @@ func (c *Cluster) tasksNamed(ref string) []Task {
 	return c.Config.Swarm.Tasks(ref)
 }
 
-// containerOfTask returns the container of the first task that runs, or else of the first one that has a container.
-// Only containers on a task's own node count. The caller must hold c.mu.
-func (c *Cluster) containerOfTask(tasks []Task) (first []*Container) {
-	for _, task := range tasks {
-		isOther := func(found *Container) bool {
-			isOwn := found.ID == task.ContainerID || hasTaskName(found)
-			return !isOwn || NodeInfoOf(found.Engine).ID != task.NodeID
-		}
-		own := latest(slices.DeleteFunc(slices.Clone(c.index.byTask[task.ID]), isOther))
-		if len(own) > 0 && own[0].State.Running && own[0].Engine.Answers() {
-			return own
-		}
-		if len(first) == 0 {
-			first = own
-		}
-	}
-	return first
+// containerByLabels returns the container of a task that is known only from its labels, as for skep manage.
+func (x *index) containerByLabels(ref string) []*Container {
+	return latest(slices.DeleteFunc(slices.Clone(x.byTask[ref]), lacksTaskName))
 }
 
-// containerByLabels is like containerOfTask, if the tasks are known only from the labels of their containers.
-func (c *Cluster) containerByLabels(ref string) []*Container {
-	isOther := func(found *Container) bool { return !hasTaskName(found) }
-	return latest(slices.DeleteFunc(slices.Clone(c.index.byTask[ref]), isOther))
-}
-
-// hasTaskName reports whether a container has the name of the task in its labels. The labels alone prove nothing:
-// docker commit copies them to an image, and so to all its containers.
-func hasTaskName(c *Container) bool { return c.Name() == c.Labels.Get(labelTaskName) }
+func lacksTaskName(c *Container) bool { return !taskfilter.IsTask(c.Labels, c.Name()) }
 
 // latest returns the running container among those of a task or a slot, otherwise the newest.
 func latest(found []*Container) []*Container {
@@ -96,8 +69,8 @@ func latest(found []*Container) []*Container {
 // Unowned is like [Cluster.Reachable], for a container that is to be changed or removed.
 // Containers of tasks belong to the swarm, so for these it returns an error unless force is
 // set.
-func (c *Cluster) Unowned(ref string, force bool) (*Container, error) {
-	found, err := c.Reachable(ref)
+func (c *Cluster) Unowned(ctx context.Context, ref string, force bool) (*Container, error) {
+	found, err := c.Reachable(ctx, ref)
 	if err != nil || force || !c.InSwarm() || !IsTask(found) {
 		return found, err
 	}
@@ -109,19 +82,38 @@ func (c *Cluster) Unowned(ref string, force bool) (*Container, error) {
 // IsTask reports whether a container is a task of a swarm.
 func IsTask(c *Container) bool { return hasTaskLabel(c.Labels) }
 
-// IsTaskContainer is IsTask for a container in an engine's inventory.
-func IsTaskContainer(c *engine.Container) bool { return hasTaskLabel(c.Labels) }
-
 // SwarmIDOf returns the swarm ID of a container with these labels, or "". A task has none: the label would come from
 // its image, which any deployer can choose.
-func SwarmIDOf(labels labelset.Set) string {
+func SwarmIDOf(labels engine.Labels) string {
 	if hasTaskLabel(labels) {
 		return ""
 	}
 	return labels.Get(LabelSwarmID)
 }
 
-func hasTaskLabel(labels labelset.Set) bool {
-	_, ok := labels.Lookup(labelTask)
+func hasTaskLabel(labels engine.Labels) bool {
+	_, ok := labels[taskfilter.Label]
 	return ok
+}
+
+// TaskCounts are the numbers of tasks' containers.
+type TaskCounts struct{ Running, Paused, Stopped int }
+
+// CountTasks counts the containers of an engine's tasks by the swarm's state.
+func (c *Cluster) CountTasks(m *Member) (n TaskCounts) {
+	if !c.InSwarm() {
+		return n
+	}
+	paused := m.PausedTasks()
+	for _, task := range c.Config.Swarm.NodeTasks(m.nodeID()) {
+		switch {
+		case !task.Running:
+			n.Stopped++
+		case slices.Contains(paused, task.ContainerID):
+			n.Paused++
+		default:
+			n.Running++
+		}
+	}
+	return n
 }

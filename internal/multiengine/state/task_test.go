@@ -4,11 +4,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/containerd/errdefs"
 
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/clustertest"
 	"github.com/skep/skep/internal/multiengine/placement"
@@ -36,19 +34,19 @@ func TestContainer_isFoundByItsTask(t *testing.T) {
 	}}
 	c := swarm.Manage(t, multiengine.Config{}, engines...)
 	for _, ref := range []string{"web.3", now, now[:12], "web.3." + now, "n2/web.3." + now} {
-		if found, err := c.Container(ref); err != nil || found.ID != id {
+		if found, err := c.Find(t.Context(), ref); err != nil || found.ID != id {
 			t.Errorf("%s is %v, %v", ref, found, err)
 		}
 	}
-	if _, err := c.Unowned("web.3", false); !errdefs.IsConflict(err) || !strings.Contains(err.Error(), "docker service update") {
+	if _, err := c.Unowned(t.Context(), "web.3", false); !errdefs.IsConflict(err) || !strings.Contains(err.Error(), "docker service update") {
 		t.Errorf("a task's container is given away: %v", err)
 	}
-	if found, err := c.Unowned("web.3", true); err != nil || found.ID != id {
+	if found, err := c.Unowned(t.Context(), "web.3", true); err != nil || found.ID != id {
 		t.Errorf("by force: %v, %v", found, err)
 	}
 	engines[1].RemoveContainer(id)
 	enginetest.Eventually(t, "only the old one is left", func() bool {
-		found, err := c.Container("web.3")
+		found, err := c.Find(t.Context(), "web.3")
 		return err == nil && strings.HasSuffix(found.Name(), old)
 	})
 }
@@ -64,14 +62,14 @@ func TestContainer_ofATaskIsNoneThatHasOnlyItsLabels(t *testing.T) {
 		"in a swarm": swarm.Manage(t, multiengine.Config{}, e), "standalone": enginetest.Cluster(t, multiengine.Config{}, e),
 	}
 	for name, c := range clusters {
-		if found, err := c.Container("web.1"); err != nil || found.ID != own {
+		if found, err := c.Find(t.Context(), "web.1"); err != nil || found.ID != own {
 			t.Errorf("%s: got %v, %v", name, found, err)
 		}
 	}
 	e.RemoveContainer(own)
 	for name, c := range clusters {
 		enginetest.Eventually(t, name+": the task has no container", func() bool {
-			_, err := c.Container("web.1")
+			_, err := c.Find(t.Context(), "web.1")
 			return errdefs.IsNotFound(err)
 		})
 	}
@@ -85,7 +83,7 @@ func TestContainer_ofASlotIsTheOldOneUntilThatHasStopped(t *testing.T) {
 	swarm := &clustertest.Swarm{Slots: map[string][]state.Task{
 		"web.1": {{ID: next, NodeID: "n1"}, {ID: old, NodeID: "n1", ContainerID: id}},
 	}}
-	if found, err := swarm.Manage(t, multiengine.Config{}, engines...).Container("web.1"); err != nil || found.ID != id {
+	if found, err := swarm.Manage(t, multiengine.Config{}, engines...).Find(t.Context(), "web.1"); err != nil || found.ID != id {
 		t.Errorf("got %v, %v", found, err)
 	}
 }
@@ -97,8 +95,8 @@ func TestContainer_ofATaskCannotClaimASwarmID(t *testing.T) {
 	labels[state.LabelSwarmID], labels[state.LabelReschedule] = swarmID, `["on-node-failure"]` // from its image
 	engines[0].AddContainer(enginetest.Container{Name: "web.1", Labels: labels})
 	c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, engines...)
-	if found, err := c.Container(swarmID); !errdefs.IsNotFound(err) || state.IsRescheduled(labelset.Of(labels)) {
-		t.Errorf("got %v, %v; rescheduled: %v", found, err, state.IsRescheduled(labelset.Of(labels)))
+	if found, err := c.Find(t.Context(), swarmID); !errdefs.IsNotFound(err) || state.IsRescheduled(labels) {
+		t.Errorf("got %v, %v; rescheduled: %v", found, err, state.IsRescheduled(labels))
 	}
 }
 
@@ -140,27 +138,4 @@ func TestReservedResources_countsEachOnce(t *testing.T) {
 	if _, err := clustertest.Create(t.Context(), c, "late", `{"Image":"busybox"}`); err != nil || clustertest.NodeOf(t, c, "late") != "n1" {
 		t.Errorf("beside a drained node: %v", err)
 	}
-}
-
-func TestReservationsChanged_ignoresTasks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		node := enginetest.StartMany(t, 1)[0]
-		c := enginetest.Cluster(t, multiengine.Config{Swarm: &clustertest.Swarm{}}, node)
-		for name, labels := range map[string]map[string]string{"task": taskLabels("web", "1", "a"), "own": nil} {
-			// Connecting the engine signals changes too, as does the event of the previous container.
-			synctest.Wait()
-			select {
-			case <-c.ReservationsChanged():
-			default:
-			}
-			id := node.AddContainer(enginetest.Container{Name: name, Labels: labels, Running: true})
-			if err := c.Engines()[0].RefreshContainer(t.Context(), id); err != nil {
-				t.Fatal(err)
-			}
-			synctest.Wait()
-			if signaled := len(c.ReservationsChanged()) > 0; signaled != (labels == nil) {
-				t.Errorf("after the container %s, a change was signaled: %v", name, signaled)
-			}
-		}
-	})
 }

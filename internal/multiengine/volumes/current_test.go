@@ -31,7 +31,7 @@ func TestInspectAndList_describeTheCurrentCopy(t *testing.T) {
 		swarm.SetVolume("db", recordOn(current))
 		inspect("db", current)
 		inspect("n1/db", "n1")
-		body, err := c.Volumes.ListVolumes(apifilter.Args{})
+		body, err := c.Volumes.ListVolumes(t.Context(), apifilter.Args{})
 		if err != nil || !strings.Contains(string(body), "/on/"+current) || strings.Count(string(body), "/on/") != 1 {
 			t.Errorf("list: got %s, %v, want the copy on %s", body, err, current)
 		}

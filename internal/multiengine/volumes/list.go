@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"context"
 	"slices"
 
 	"github.com/skep/skep/internal/docker/apifilter"
@@ -15,8 +16,8 @@ var volumeFilters = []string{"dangling", "driver", "label", "name", "node"}
 // ListVolumes returns the volumes of all answering engines in the format of an engine's list,
 // each name once, by its current copy if a swarm has recorded one. With Config.NodeNames, or if a
 // filter requests them as NODE/name, local volumes are listed separately for each engine.
-func (vs *Volumes) ListVolumes(filters apifilter.Args) ([]byte, error) {
-	match, err := vs.newVolumeMatch(filters)
+func (vs *Volumes) ListVolumes(ctx context.Context, filters apifilter.Args) ([]byte, error) {
+	match, err := vs.newVolumeMatch(ctx, filters)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +91,7 @@ type volumeUse struct {
 	name string
 }
 
-func (vs *Volumes) newVolumeMatch(f apifilter.Args) (*volumeMatch, error) {
+func (vs *Volumes) newVolumeMatch(ctx context.Context, f apifilter.Args) (*volumeMatch, error) {
 	if err := f.Validate(volumeFilters...); err != nil {
 		return nil, err
 	}
@@ -100,21 +101,19 @@ func (vs *Volumes) newVolumeMatch(f apifilter.Args) (*volumeMatch, error) {
 		if err != nil {
 			return nil, err
 		}
-		m.dangling, m.used = &is, vs.usedVolumes()
+		m.dangling, m.used = &is, vs.usedVolumes(ctx)
 	}
 	return m, nil
 }
 
 // usedVolumes returns the volumes mounted by containers, running or not.
-func (vs *Volumes) usedVolumes() map[volumeUse]bool {
+func (vs *Volumes) usedVolumes(ctx context.Context) map[volumeUse]bool {
 	used := map[volumeUse]bool{}
-	for _, e := range vs.cluster.Engines() {
-		for _, found := range e.Containers() {
-			for _, mount := range found.Mounts {
-				if mount.Name != "" {
-					used[volumeUse{e, mount.Name}] = true
-					used[volumeUse{nil, mount.Name}] = true
-				}
+	for _, found := range vs.cluster.AllContainers(ctx, vs.cluster.Engines()...) {
+		for _, mount := range found.Mounts {
+			if mount.Name != "" {
+				used[volumeUse{found.Engine, mount.Name}] = true
+				used[volumeUse{nil, mount.Name}] = true
 			}
 		}
 	}

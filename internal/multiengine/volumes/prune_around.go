@@ -25,13 +25,12 @@ func (vs *Volumes) currentUsage(ctx context.Context) usage {
 	if vs.cluster.Config.RunHere || vs.cluster.Config.NodeNames {
 		return usage{}
 	}
-	used := usage{engines: map[string][]*engine.Engine{}, silent: vs.cluster.ConfirmUse(ctx, vs.cluster.Engines())}
-	for _, e := range vs.cluster.Engines() {
-		for _, c := range e.Containers() {
-			for _, m := range c.Mounts {
-				if m.Type == "volume" && !vs.isRecorded(m.Name) {
-					used.engines[m.Name] = append(used.engines[m.Name], e)
-				}
+	containers, silent := vs.cluster.ConfirmUse(ctx, vs.cluster.Engines())
+	used := usage{engines: map[string][]*engine.Engine{}, silent: silent}
+	for _, c := range containers {
+		for _, m := range c.Mounts {
+			if m.Type == "volume" && !vs.isRecorded(m.Name) {
+				used.engines[m.Name] = append(used.engines[m.Name], c.Engine)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -68,14 +69,15 @@ func (vs *Volumes) checkUnused(ctx context.Context, found []*volume) error {
 	if len(found) < 2 {
 		return nil
 	}
-	if silent := vs.cluster.ConfirmUse(ctx, enginesOf(found)); len(silent) > 0 {
+	containers, silent := vs.cluster.ConfirmUse(ctx, enginesOf(found))
+	if len(silent) > 0 {
 		return state.Errorf(errdefs.ErrUnavailable, "volume %s was kept, because node %s does not answer and may "+
 			"use it; to remove the copy of one node, name it as NODE/%[1]s", found[0].Name, silent[0].Name())
 	}
 	for _, v := range found {
-		if user := containerUsing(v); user != nil {
+		if i := slices.IndexFunc(containers, v.isUsedBy); i >= 0 {
 			return state.Errorf(errdefs.ErrConflict,
-				"%s: remove %s: volume is in use - [%s]", v.engine.Name(), v.Name, user.ID)
+				"%s: remove %s: volume is in use - [%s]", v.engine.Name(), v.Name, containers[i].ID)
 		}
 	}
 	return nil
@@ -151,16 +153,8 @@ func (vs *Volumes) removeShared(ctx context.Context, known []*volume, query url.
 	return asked, err
 }
 
-// containerUsing returns a container that mounts the volume on the volume's engine, or nil.
-func containerUsing(v *volume) *engine.Container {
-	for _, candidate := range v.engine.Containers() {
-		for _, mount := range candidate.Mounts {
-			if mount.Name == v.Name {
-				return candidate
-			}
-		}
-	}
-	return nil
+func (v *volume) isUsedBy(c *state.Container) bool {
+	return c.Engine == v.engine && slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Name == v.Name })
 }
 
 func (vs *Volumes) removeVolume(ctx context.Context, v *volume, query url.Values) error {

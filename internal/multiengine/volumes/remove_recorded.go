@@ -139,11 +139,11 @@ func (p *removalPlan) add(v *volume, current bool) {
 // those after a move, and the engine would refuse to remove the older copy.
 func (vs *Volumes) removeEndedTasks(ctx context.Context, v *volume) {
 	var ended []string
-	for _, c := range v.engine.Containers() {
-		if !slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Name == v.Name }) {
+	for _, c := range vs.cluster.AllContainers(ctx, v.engine) {
+		if !v.isUsedBy(c) {
 			continue
 		}
-		if c.State.Status != "exited" || !state.IsTask(&state.Container{Container: c}) {
+		if c.State.Status != "exited" || !state.IsTask(c) {
 			return
 		}
 		ended = append(ended, c.ID)

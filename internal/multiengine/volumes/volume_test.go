@@ -50,14 +50,14 @@ func TestListVolumes(t *testing.T) {
 			}
 		})
 	}
-	if _, err := c.Volumes.ListVolumes(apifilter.New("colour=red")); !errdefs.IsInvalidArgument(err) || err.Error() != "invalid filter 'colour'" {
+	if _, err := c.Volumes.ListVolumes(t.Context(), apifilter.New("colour=red")); !errdefs.IsInvalidArgument(err) || err.Error() != "invalid filter 'colour'" {
 		t.Errorf("unknown filter: %v", err)
 	}
 }
 
 func TestListVolumes_ofNoneIsAnEmptyList(t *testing.T) {
 	c := enginetest.Cluster(t, multiengine.Config{}, enginetest.StartMany(t, 1)...)
-	got, err := c.Volumes.ListVolumes(apifilter.Args{})
+	got, err := c.Volumes.ListVolumes(t.Context(), apifilter.Args{})
 	if err != nil || string(got) != `{"Volumes":[],"Warnings":null}`+"\n" {
 		t.Errorf("%s, %v", got, err)
 	}

@@ -19,12 +19,10 @@ func (b *Router) build(w http.ResponseWriter, r *http.Request, _ map[string]stri
 	case builds.IsUpload(query):
 		return b.upload(w, r, query)
 	default:
-		find = func(query url.Values) (*builds.Placement, error) {
-			return b.cluster.Builds.PlaceBuildKit(r.Context(), query)
-		}
+		find = b.cluster.Builds.PlaceBuildKit
 	}
 	b.cluster.SyncImages(r.Context())
-	place, err := find(query)
+	place, err := find(r.Context(), query)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package container_test
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ import (
 )
 
 // announceTasks creates the container of a task on each of some engines, and returns the IDs when the cluster has
-// published their events. In the background, they are read only a second later. The task of n1 is web.1.
+// published their events. The task of n1 is web.1.
 func announceTasks(t *testing.T, nodes int) (*client, []string) {
 	engines := enginetest.StartMany(t, nodes)
 	swarm := &clustertest.Swarm{Slots: map[string][]state.Task{"web.1": {{ID: "task0", NodeID: "n1"}}}}
@@ -29,8 +30,10 @@ func announceTasks(t *testing.T, nodes int) (*client, []string) {
 	var ids []string
 	for i, e := range engines {
 		labels := map[string]string{"com.docker.swarm.task": "", "com.docker.swarm.task.id": fmt.Sprint("task", i)}
-		labels["com.docker.swarm.task.name"] = fmt.Sprint("name", i)
-		ids = append(ids, e.AddContainer(enginetest.Container{Name: fmt.Sprint("name", i), Labels: labels}))
+		labels["com.docker.swarm.task.name"] = fmt.Sprint("web.1.task", i)
+		ids = append(ids, e.AddContainer(enginetest.Container{Name: fmt.Sprint("web.1.task", i), Labels: labels}))
+		labels = maps.Clone(labels)
+		labels["name"] = labels["com.docker.swarm.task.name"]
 		e.Emit("container", "create", ids[i], labels)
 	}
 	stream.Next(nodes)
@@ -43,8 +46,9 @@ func TestContainers_areKnownOnceTheirEventIs(t *testing.T) {
 		nodes int
 		path  string
 	}{
-		{2, "/containers/json?all=1"}, {2, "/containers/name0/json"}, {2, "/containers/ID/json"},
+		{2, "/containers/json?all=1"}, {2, "/containers/web.1.task0/json"}, {2, "/containers/ID/json"},
 		{2, "/containers/web.1/json"}, {70, "/containers/ID/json"}, {70, "/containers/web.1/json"},
+		{70, "/containers/json?all=1"},
 	} {
 		t.Run(fmt.Sprint(tc.nodes, tc.path), func(t *testing.T) {
 			c, ids := announceTasks(t, tc.nodes)
@@ -70,7 +74,7 @@ func TestContainers_inQueriesAndBodiesAreKnownOnceTheirEventIs(t *testing.T) {
 	}
 }
 
-func TestCatchUpOn_waitsForAContainerWhileItsStartDelaysTheInspect(t *testing.T) {
+func TestFind_waitsForAContainerWhileItsStartDelaysTheInspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := enginetest.StartMany(t, 1)[0]
 		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, e)
@@ -78,8 +82,7 @@ func TestCatchUpOn_waitsForAContainerWhileItsStartDelaysTheInspect(t *testing.T)
 		id := e.AddContainer(enginetest.Container{Name: "web"})
 		e.Emit("container", "create", id, nil)
 		synctest.Wait()
-		c.CatchUpOn(t.Context(), id)
-		if _, err := c.Container(id); err != nil {
+		if _, err := c.Find(t.Context(), id); err != nil {
 			t.Error(err)
 		}
 	})
@@ -100,7 +103,7 @@ func TestRename_takesANameThatAnEventHasJustFreed(t *testing.T) {
 	})
 }
 
-func TestCatchUpOn_waitsOnlyBrieflyForAnEngineThatAnnouncesAName(t *testing.T) {
+func TestFind_waitsOnlyBrieflyForAnEngineThatAnnouncesAName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := enginetest.StartMany(t, 1)[0]
 		c := new(clustertest.Swarm).Manage(t, multiengine.Config{}, e)
@@ -108,7 +111,7 @@ func TestCatchUpOn_waitsOnlyBrieflyForAnEngineThatAnnouncesAName(t *testing.T) {
 		e.Emit("container", "create", "web", nil) // in place of an ID
 		synctest.Wait()
 		began := time.Now()
-		if c.CatchUpOn(t.Context(), "web"); time.Since(began) > 2*time.Second {
+		if _, _ = c.Find(t.Context(), "web"); time.Since(began) > 2*time.Second {
 			t.Errorf("the lookup waited for %v, want at most 2s", time.Since(began))
 		}
 	})

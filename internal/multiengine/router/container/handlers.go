@@ -145,7 +145,7 @@ func (c *Router) prune(w http.ResponseWriter, r *http.Request, _ map[string]stri
 // createExec creates an exec and records its engine: later requests contain only the
 // exec's ID.
 func (c *Router) createExec(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	found, err := c.cluster.Reachable(vars["name"])
+	found, err := c.cluster.Reachable(r.Context(), vars["name"])
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (c *Router) createExec(w http.ResponseWriter, r *http.Request, vars map[str
 // stats streams statistics. Clients that stream the same container share one request to
 // the engine.
 func (c *Router) stats(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	found, err := c.cluster.Reachable(vars["name"])
+	found, err := c.cluster.Reachable(r.Context(), vars["name"])
 	if err != nil {
 		return err
 	}

@@ -48,25 +48,11 @@ func (c *Router) Routes() []dockerapi.Route {
 	for _, suffix := range []string{"kill", "pause", "unpause", "stop"} {
 		routes = append(routes, dockerapi.Route{Method: http.MethodPost, Path: name + "/" + suffix, Handler: c.operate("/" + suffix)})
 	}
-	routes = append(routes,
+	return append(routes,
 		dockerapi.Route{Method: http.MethodHead, Path: name + "/archive", Handler: c.forward("/archive")},
 		dockerapi.Route{Method: http.MethodPut, Path: name + "/archive", Handler: c.forward("/archive")},
 		dockerapi.Route{Method: http.MethodDelete, Path: name, Handler: c.remove},
 	)
-	for i := range routes {
-		routes[i].Handler = c.caughtUp(routes[i].Handler)
-	}
-	return routes
-}
-
-// caughtUp returns a handler that calls next when the container in the path is known, if an event has announced it.
-func (c *Router) caughtUp(next dockerapi.Handler) dockerapi.Handler {
-	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		if name := vars["name"]; name != "" {
-			c.cluster.CatchUpOn(r.Context(), name)
-		}
-		return next(w, r, vars)
-	}
 }
 
 func path(found *state.Container, suffix string) string { return "/containers/" + found.ID + suffix }
@@ -77,7 +63,7 @@ type containerHandler func(w http.ResponseWriter, r *http.Request, found *state.
 // withContainer returns a handler that looks up the container in the path and calls next.
 func (c *Router) withContainer(next containerHandler) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		found, err := c.cluster.Reachable(vars["name"])
+		found, err := c.cluster.Reachable(r.Context(), vars["name"])
 		if err != nil {
 			return err
 		}
@@ -95,7 +81,7 @@ func (c *Router) forward(suffix string) dockerapi.Handler {
 // unowned returns the container ref. It returns an error for a task's container, unless
 // the request is forced: such operations must go through the task's service.
 func (c *Router) unowned(r *http.Request, ref string) (*state.Container, error) {
-	return c.cluster.Unowned(ref, dockerapi.Bool(r, "force"))
+	return c.cluster.Unowned(r.Context(), ref, dockerapi.Bool(r, "force"))
 }
 
 // operate is forward for requests that change the container.
@@ -164,8 +150,7 @@ func (c *Router) deleteCheckpoint(w http.ResponseWriter, r *http.Request, vars m
 
 func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	query := r.URL.Query()
-	c.cluster.CatchUpOn(r.Context(), query.Get("container"))
-	found, err := c.cluster.Reachable(query.Get("container"))
+	found, err := c.cluster.Reachable(r.Context(), query.Get("container"))
 	if err != nil {
 		return err
 	}

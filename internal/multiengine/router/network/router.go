@@ -13,7 +13,7 @@ import (
 
 // Backend is the part of a cluster that these routes use.
 type Backend interface {
-	ListNetworks(filters apifilter.Args) ([]byte, error)
+	ListNetworks(ctx context.Context, filters apifilter.Args) ([]byte, error)
 	InspectNetwork(ctx context.Context, ref string, query url.Values, v apiversion.Version) ([]byte, error)
 	CreateNetwork(ctx context.Context, body []byte, v apiversion.Version) ([]byte, error)
 	ConnectNetwork(ctx context.Context, ref string, body []byte, v apiversion.Version) error
@@ -48,7 +48,7 @@ func (n *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 	if err != nil {
 		return err
 	}
-	list, err := n.cluster.ListNetworks(filters)
+	list, err := n.cluster.ListNetworks(r.Context(), filters)
 	if err != nil {
 		return err
 	}

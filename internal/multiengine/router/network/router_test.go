@@ -30,7 +30,7 @@ func (b *backend) note(ref, format string, args ...any) error {
 	return nil
 }
 
-func (b *backend) ListNetworks(f apifilter.Args) ([]byte, error) {
+func (b *backend) ListNetworks(_ context.Context, f apifilter.Args) ([]byte, error) {
 	return []byte(`["list"]`), b.note("", "list %s", f)
 }
 

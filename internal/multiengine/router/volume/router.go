@@ -13,7 +13,7 @@ import (
 
 // Backend is the part of a cluster that these routes use.
 type Backend interface {
-	ListVolumes(filters apifilter.Args) ([]byte, error)
+	ListVolumes(ctx context.Context, filters apifilter.Args) ([]byte, error)
 	InspectVolume(ctx context.Context, ref string, v apiversion.Version) ([]byte, error)
 	CreateVolume(ctx context.Context, body []byte, v apiversion.Version) ([]byte, error)
 	RemoveVolume(ctx context.Context, ref string, force bool) error
@@ -45,7 +45,7 @@ func (v *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 	if err != nil {
 		return err
 	}
-	list, err := v.cluster.ListVolumes(filters)
+	list, err := v.cluster.ListVolumes(r.Context(), filters)
 	if err != nil {
 		return err
 	}

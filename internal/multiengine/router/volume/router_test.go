@@ -29,7 +29,7 @@ func (b *backend) note(ref, format string, args ...any) error {
 	return nil
 }
 
-func (b *backend) ListVolumes(f apifilter.Args) ([]byte, error) {
+func (b *backend) ListVolumes(_ context.Context, f apifilter.Args) ([]byte, error) {
 	return []byte(`{"Volumes":[]}`), b.note("", "list %s", f)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
@@ -36,7 +37,7 @@ func (p *Proxy) ManagerHandler(access Access) http.Handler {
 			dockerapi.WriteError(w, r, err)
 		}
 	})
-	return mendAsPost(audited.Wrap(p.cutExecs.Wrap(serve)))
+	return mendAsPost(audited.Wrap(p.cutExecs.Wrap(taskfilter.Wrap(serve))))
 }
 
 func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {

@@ -38,7 +38,7 @@ type Engines interface {
 	// RecordPush records that the registry has the build with this ID, if the name still means that.
 	RecordPush(ctx context.Context, name, id string)
 	// ImagesOfService returns the image IDs of a service's running containers.
-	ImagesOfService(serviceID string) []string
+	ImagesOfService(ctx context.Context, serviceID string) []string
 }
 
 // Resolver resolves the images of services.
@@ -72,7 +72,7 @@ type Request struct {
 // Resolve stores in the request's spec which image it means, and returns warnings for the user.
 func (r *Resolver) Resolve(ctx context.Context, req Request) (warnings []string) {
 	warnings = r.resolve(ctx, req)
-	return slices.Concat(warnings, r.warnOfLostImage(req), r.keepBuild(ctx, req))
+	return slices.Concat(warnings, r.warnOfLostImage(ctx, req), r.keepBuild(ctx, req))
 }
 
 func (r *Resolver) resolve(ctx context.Context, req Request) (warnings []string) {
@@ -182,7 +182,7 @@ func (r *Resolver) resolveUnresolved(ctx context.Context, req Request) {
 	if err != nil {
 		return
 	}
-	if req.LookedUp && r.otherImage(req.ServiceID, found) != "" || !req.HasRunningTasks() {
+	if req.LookedUp && r.otherImage(ctx, req.ServiceID, found) != "" || !req.HasRunningTasks() {
 		store(req, found)
 	}
 }

@@ -51,7 +51,7 @@ func (w world) KeepImage(context.Context, []string) error { return w.keepErr }
 
 func (world) RecordPush(context.Context, string, string) {}
 
-func (w world) ImagesOfService(string) []string { return w.running }
+func (w world) ImagesOfService(context.Context, string) []string { return w.running }
 
 func (w world) resolve(t *testing.T, req serviceimage.Request) string {
 	req.HasRunningTasks = func() bool { return len(w.running) > 0 }

@@ -21,7 +21,7 @@ func (r *Resolver) warnOfMixedBuilds(ctx context.Context, req Request) []string 
 		return nil
 	}
 	held := r.lastKnown(ctx, container.GetImage())
-	if !held.Local || r.otherImage(req.ServiceID, &swarmv1.ResolvedImage{Ids: held.IDs}) == "" {
+	if !held.Local || r.otherImage(ctx, req.ServiceID, &swarmv1.ResolvedImage{Ids: held.IDs}) == "" {
 		return nil
 	}
 	return []string{fmt.Sprintf("tasks run an earlier %s, and new ones may get the present one; to give that to all, "+
@@ -30,12 +30,12 @@ func (r *Resolver) warnOfMixedBuilds(ctx context.Context, req Request) []string 
 
 // warnOfLostImage warns if an update gives a name a new image, and a rollback will not undo that. The image of the
 // running tasks is not stored for the rollback, because workers report it, and other nodes would then run it.
-func (r *Resolver) warnOfLostImage(req Request) []string {
+func (r *Resolver) warnOfLostImage(ctx context.Context, req Request) []string {
 	image := extension.ResolvedImage(req.Spec.GetTask().GetContainer())
 	if !isFirstResolved(req.Old, req.Spec) || len(image.GetIds()) == 0 {
 		return nil
 	}
-	id := r.otherImage(req.ServiceID, image)
+	id := r.otherImage(ctx, req.ServiceID, image)
 	if id == "" {
 		return nil
 	}
@@ -65,11 +65,11 @@ func isFirstResolved(earlier, later *swarmv1.ServiceSpec) bool {
 }
 
 // otherImage returns the ID of an image that a container of a service runs in place of this one, or "".
-func (r *Resolver) otherImage(serviceID string, image *swarmv1.ResolvedImage) string {
+func (r *Resolver) otherImage(ctx context.Context, serviceID string, image *swarmv1.ResolvedImage) string {
 	if r.Engines == nil {
 		return ""
 	}
-	for _, id := range r.Engines.ImagesOfService(serviceID) {
+	for _, id := range r.Engines.ImagesOfService(ctx, serviceID) {
 		if !extension.SameImage(image, &swarmv1.ResolvedImage{Ids: []string{id}}) {
 			return id
 		}

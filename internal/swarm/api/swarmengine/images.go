@@ -2,12 +2,14 @@ package swarmengine
 
 import (
 	"context"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/images"
-	"github.com/skep/skep/internal/multiengine/state"
 )
 
 // CopyImage implements node.Engines.
@@ -46,12 +48,13 @@ func (e *Engine) RecordPush(ctx context.Context, name, id string) {
 }
 
 // ImagesOfService implements serviceimage.Engines.
-func (e *Engine) ImagesOfService(serviceID string) (ids []string) {
-	e.cluster.EachContainer(func(c *state.Container) bool {
-		if c.State.Running && c.Labels.Get("com.docker.swarm.service.id") == serviceID {
+func (e *Engine) ImagesOfService(ctx context.Context, serviceID string) (ids []string) {
+	q := engine.TaskQuery{Filters: apifilter.Args{}.With("label", "com.docker.swarm.service.id="+serviceID)}
+	tasks, silent := e.cluster.AskTasks(ctx, e.cluster.Engines(), q)
+	for _, c := range tasks {
+		if !slices.Contains(silent, c.Engine) {
 			ids = append(ids, c.ImageID)
 		}
-		return true
-	})
+	}
 	return ids
 }

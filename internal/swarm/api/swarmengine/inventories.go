@@ -151,13 +151,12 @@ func (in *inventories) read(id string, e *engine.Engine) (now localvolume.Invent
 	return now, differs || !maps.EqualFunc(now.Volumes, last.Volumes, equalVolumes)
 }
 
-// usersOf returns the sorted names of the running containers that are not tasks, by the volumes and paths that
+// usersOf returns the sorted names of the running containers of an inventory, by the volumes and paths that
 // they mount writable, or read-only.
 func usersOf(containers []*engine.Container, writable bool) map[string][]string {
 	users := map[string][]string{}
 	for _, c := range containers {
-		running := c.State.Running || c.State.Restarting
-		if !running || state.IsTaskContainer(c) {
+		if !c.State.Running && !c.State.Restarting {
 			continue
 		}
 		for _, m := range c.Mounts {

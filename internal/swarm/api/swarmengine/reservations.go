@@ -16,12 +16,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 )
 
-// reservationInterval is the minimum time between two updates of the reservations. An update reads all nodes, so
-// in large swarms the time is reservationPerNode for each.
-const (
-	reservationInterval = 10 * time.Millisecond
-	reservationPerNode  = 200 * time.Microsecond
-)
+// reservationInterval is the minimum time between two updates of the reservations.
+const reservationInterval = 10 * time.Millisecond
 
 // reservations reports the resources used by containers outside of services to the service
 // scheduler, by node.
@@ -53,9 +49,8 @@ func (r *reservations) run(ctx context.Context, c *multiengine.Cluster, engines 
 		case <-ctx.Done():
 			return
 		}
-		nodes := engines.nodeIDs()
-		r.update(c.ReservedResources(), nodes)
-		if backoff.Sleep(ctx, max(reservationInterval, time.Duration(len(nodes))*reservationPerNode)) != nil {
+		r.update(c.ReservedResources(), engines.nodeIDs())
+		if backoff.Sleep(ctx, reservationInterval) != nil {
 			return
 		}
 	}

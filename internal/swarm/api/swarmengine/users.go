@@ -4,6 +4,7 @@ import (
 	"context"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/access/scope"
 	"github.com/skep/skep/internal/swarm/api/userapi"
@@ -15,18 +16,23 @@ var _ userapi.Engines = (*Engine)(nil)
 // assigned to the container's node, and must not have another container.
 func (e *Engine) ContainerTask(ctx context.Context, ref string) (id string, task *swarmv1.Task, err error) {
 	e.Ready(ctx)
-	e.cluster.CatchUpOn(ctx, ref)
-	found, err := e.cluster.Container(ref)
+	found, err := e.cluster.Find(ctx, ref)
 	if err != nil {
 		return "", nil, err
 	}
-	task = e.state.Task(found.Labels.Get("com.docker.swarm.task.id"))
+	// With the node in front, a worker cannot lead the request to another node by claiming the ID of its container.
+	nodeID, _ := found.Engine.Node()
+	id = nodeID + "/" + found.ID
+	task = e.state.Task(found.Labels[taskfilter.LabelID])
 	reported := task.GetStatus().GetContainer().GetContainerId()
-	if task.GetNodeId() != state.NodeInfoOf(found.Engine).ID || reported != "" && reported != found.ID {
-		return found.ID, nil, nil
+	if task.GetNodeId() != nodeID || (reported != "" && reported != found.ID) {
+		return id, nil, nil
 	}
-	return found.ID, task, nil
+	return id, task, nil
 }
+
+// Task implements userapi.Engines.
+func (e *Engine) Task(id string) *swarmv1.Task { return e.state.Task(id) }
 
 // ServiceLabels implements userapi.Engines.
 func (e *Engine) ServiceLabels(id string) (map[string]string, bool) {

@@ -3,6 +3,7 @@ package swarmengine
 import (
 	"slices"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/state"
 )
@@ -36,7 +37,7 @@ func silentEngines(engines []*engine.Engine, nodes *directory) (warnings []strin
 	}
 	if len(unknown) > 0 {
 		warnings = append(warnings, silent+state.SomeOf(unknown)+". This manager has not reached them yet, so "+
-			"commands leave out their containers, images, networks and volumes.")
+			"commands leave out their images, networks and volumes, and the containers that are not tasks.")
 	}
 	return warnings
 }
@@ -45,7 +46,15 @@ func silentEngines(engines []*engine.Engine, nodes *directory) (warnings []strin
 func (e *Engine) pausedTasks() []string {
 	var names []string
 	for _, on := range e.cluster.Engines() {
-		names = append(names, pausedAmong(on.Containers())...)
+		paused := on.PausedTasks()
+		if len(paused) == 0 {
+			continue
+		}
+		for _, task := range e.state.NodeTasks(state.NodeInfoOf(on).ID) {
+			if task.Running && slices.Contains(paused, task.ContainerID) {
+				names = append(names, swarmv1.TaskName(e.state.Task(task.ID)))
+			}
+		}
 	}
 	if len(names) == 0 {
 		return nil
@@ -53,14 +62,4 @@ func (e *Engine) pausedTasks() []string {
 	slices.Sort(names)
 	return []string{"These tasks are paused: " + state.SomeOf(names) + ". They count as running, and connections to " +
 		"them hang; run docker unpause."}
-}
-
-// pausedAmong returns the names of the paused containers that belong to tasks.
-func pausedAmong(containers []*engine.Container) (names []string) {
-	for _, c := range containers {
-		if c.State.Paused && state.IsTaskContainer(c) {
-			names = append(names, c.Name())
-		}
-	}
-	return names
 }

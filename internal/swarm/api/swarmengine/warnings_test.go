@@ -1,13 +1,11 @@
 package swarmengine
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/docker/labelset"
 )
 
 func TestSilentEngines_namesANodeThatWasNeverReached(t *testing.T) {
@@ -18,16 +16,4 @@ func TestSilentEngines_namesANodeThatWasNeverReached(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	})
-}
-
-func TestPausedAmong_namesOnlyPausedTasks(t *testing.T) {
-	task, paused := labelset.Of(map[string]string{"com.docker.swarm.task": ""}), engine.ContainerState{Paused: true}
-	got := pausedAmong([]*engine.Container{
-		{Names: []string{"web.1"}, Labels: task, State: paused},
-		{Names: []string{"web.2"}, Labels: task},
-		{Names: []string{"users"}, State: paused},
-	})
-	if !slices.Equal(got, []string{"web.1"}) {
-		t.Errorf("got %q", got)
-	}
 }

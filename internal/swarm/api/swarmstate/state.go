@@ -3,12 +3,9 @@
 package swarmstate
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -111,58 +108,6 @@ func (s *State) NetworkConfig(ref string) string {
 	id, _ := s.Network(ref)
 	return s.view().Networks.Get(id).GetSpec().GetNetwork()
 }
-
-// Tasks implements state.Swarm. Of a slot, it returns only the task that runs and is meant to, if
-// there is one; otherwise all, the newest first.
-func (s *State) Tasks(ref string) (found []state.Task) {
-	tasks := slices.DeleteFunc(tasksNamed(s.view(), ref), func(t *swarmv1.Task) bool { return t.GetSpec().GetContainer() == nil })
-	slices.SortFunc(tasks, func(a, b *swarmv1.Task) int {
-		newer := b.GetMeta().GetCreatedAt().AsTime().Compare(a.GetMeta().GetCreatedAt().AsTime())
-		return cmp.Or(newer, cmp.Compare(a.GetId(), b.GetId()))
-	})
-	if i := slices.IndexFunc(tasks, isCurrent); i >= 0 {
-		tasks = tasks[i : i+1]
-	}
-	for _, t := range tasks {
-		container := t.GetStatus().GetContainer().GetContainerId()
-		found = append(found, state.Task{ID: t.GetId(), NodeID: t.GetNodeId(), ContainerID: container})
-	}
-	return found
-}
-
-func isCurrent(t *swarmv1.Task) bool {
-	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && t.GetDesiredState() <= swarmv1.TaskState_COMPLETE
-}
-
-// tasksNamed returns the tasks that ref names: by ID, in full or short, as SERVICE.PLACE.ID, or as
-// SERVICE.PLACE. The place is a slot or, in a global service, a node's ID.
-func tasksNamed(v *store.View, ref string) []*swarmv1.Task {
-	last := ref[strings.LastIndexByte(ref, '.')+1:]
-	if t := v.Tasks.Get(last); t != nil && (ref == last || ref == swarmv1.TaskName(t)) {
-		return []*swarmv1.Task{t}
-	}
-	name, place, dotted := strings.Cut(ref, ".")
-	if !dotted {
-		if len(ref) != state.ShortIDLen {
-			return nil
-		}
-		return slices.Collect(v.Tasks.Prefix(ref))
-	}
-	service := v.Services.ByName(name)
-	if service.GetSpec().GetAnnotations().GetName() != name || service == nil || place == "" {
-		return nil
-	}
-	candidates := v.Tasks.ByNode(place)
-	if slot, err := strconv.ParseUint(place, 10, 64); err == nil {
-		candidates = v.Tasks.BySlot(service.GetId(), slot)
-	}
-	return slices.DeleteFunc(slices.Collect(candidates), func(t *swarmv1.Task) bool {
-		return t.GetServiceId() != service.GetId() || swarmv1.TaskPlace(t) != place
-	})
-}
-
-// Task returns the task with this ID, or nil.
-func (s *State) Task(id string) *swarmv1.Task { return s.view().Tasks.Get(id) }
 
 // Service returns the service with this ID, or nil.
 func (s *State) Service(id string) *swarmv1.Service { return s.view().Services.Get(id) }

@@ -3,12 +3,14 @@ package swarmstate_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/api/swarmstate"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -118,5 +120,31 @@ func TestUpdateRecord_losesNoConcurrentChange(t *testing.T) {
 	}
 	if err := s.UpdateRecord(ctx, "count", "a", func([]byte) ([]byte, error) { return nil, nil }); err != nil || s.Record("count", "a") != nil {
 		t.Errorf("after its deletion, the record is %q, %v", s.Record("count", "a"), err)
+	}
+}
+
+func TestTaskContainers_describesWhatNodesHaveReported(t *testing.T) {
+	const running = swarmv1.TaskState_RUNNING
+	reported := func(t *swarmv1.Task, id string) *swarmv1.Task {
+		t.Status.RuntimeStatus = &swarmv1.TaskStatus_Container{Container: &swarmv1.ContainerStatus{ContainerId: id}}
+		return t
+	}
+	s := open(t, service("web"),
+		reported(task("a", "web", 1, "n1", running, running), "c1"),
+		reported(task("b", "web", 2, "n1", running, swarmv1.TaskState_FAILED), "c2"),
+		task("c", "web", 3, "n1", running, swarmv1.TaskState_ASSIGNED),
+		reported(task("d", "web", 4, "n2", running, running), "d1"),
+	)
+	got := map[string]string{}
+	for _, c := range s.TaskContainers("n1") {
+		if taskfilter.IsTask(c.Labels, c.Names...) {
+			got[c.ID] = string(c.State)
+		}
+	}
+	if !maps.Equal(got, map[string]string{"c1": "running", "c2": "exited"}) || len(s.NodeTasks("n1")) != 2 {
+		t.Errorf("got the containers %v and the tasks %v", got, s.NodeTasks("n1"))
+	}
+	if found := s.ContainerTasks("d"); len(found) != 1 || found[0].NodeID != "n2" || !found[0].Running {
+		t.Errorf("the prefix d leads to %v", found)
 	}
 }

@@ -30,9 +30,11 @@ type API struct {
 
 // Engines are the engines of all nodes, as a manager knows them.
 type Engines interface {
-	// ContainerTask returns the full ID of the container with this name or ID, and its task by the swarm's state.
-	// The task is nil if the container has none.
+	// ContainerTask returns a reference that means only the container with this name or ID, and the container's task
+	// by the swarm's state. The task is nil if the container has none.
 	ContainerTask(ctx context.Context, ref string) (id string, task *swarmv1.Task, err error)
+	// Task returns the task with this ID, or nil.
+	Task(id string) *swarmv1.Task
 	// ServiceLabels returns the labels of the service with this ID, and whether it exists.
 	ServiceLabels(id string) (map[string]string, bool)
 	// EngineVolumes returns the volumes of all engines.

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/scope"
 )
@@ -86,10 +87,18 @@ func (a *API) seesEntry(r request, entry []byte) bool {
 		return true
 	}
 	var c struct {
-		ID string `json:"Id"`
+		ID     string `json:"Id"`
+		Labels map[string]string
 	}
 	if json.Unmarshal(entry, &c) != nil {
 		return false
+	}
+	task := a.node.Task(c.Labels[taskfilter.LabelID])
+	if task == nil || !scope.SeesTask(r.user, a.node, task) {
+		return false
+	}
+	if reported := task.GetStatus().GetContainer().GetContainerId(); reported != "" {
+		return reported == c.ID
 	}
 	_, _, err := a.find(r, c.ID)
 	return err == nil

@@ -12,11 +12,16 @@ func TestContainers_belongToTheStackOfTheirTask(t *testing.T) {
 	m := newManager(t)
 	m.twoStacks()
 	m.containers["forged"] = nil
-	m.answers["/containers/json"] = `[{"Id":"id-bank_web"},{"Id":"id-forged","Labels":{"com.docker.stack.namespace":"shop"}},
-		{"Id":"id-shop_web","Command":"run password"}]`
+	m.answers["/containers/json"] = `[{"Id":"id-bank_web","Labels":{"com.docker.swarm.task.id":"bank_web"}},
+		{"Id":"id-forged","Labels":{"com.docker.stack.namespace":"shop","com.docker.swarm.task.id":"shop_web"}},
+		{"Id":"id-shop_web","Command":"run password","Labels":{"com.docker.swarm.task.id":"shop_web"}}]`
 	for _, request := range []string{"GET /containers/json", "GET /containers/json?limit=1"} {
 		hasOnly(t, m.must(deployer(), request, ""), []string{"shop_web", "password"}, "bank", "forged")
 		hasOnly(t, m.must(viewer(), request, ""), []string{"shop_web"}, "bank", "forged", "password")
+		// For the second request, the node has reported the task's container.
+		m.containers["shop_web"].Status = &swarmv1.TaskStatus{RuntimeStatus: &swarmv1.TaskStatus_Container{
+			Container: &swarmv1.ContainerStatus{ContainerId: "id-shop_web"},
+		}}
 	}
 	hasOnly(t, m.must(access.ReadingTask(), "GET /containers/json", ""), []string{"bank_web", "forged"}, "password")
 	m.takeAsked()

@@ -110,6 +110,9 @@ func (m *manager) ServiceLabels(id string) (map[string]string, bool) {
 	return s.GetSpec().GetAnnotations().GetLabels(), s != nil
 }
 
+// Task takes the name of a container for the ID of its task.
+func (m *manager) Task(id string) *swarmv1.Task { return m.containers[id] }
+
 func (m *manager) ContainerTask(_ context.Context, ref string) (string, *swarmv1.Task, error) {
 	name := strings.TrimPrefix(ref, "id-")
 	task, ok := m.containers[name]

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	"github.com/skep/skep/internal/docker/labelset"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -168,13 +167,13 @@ func (r *recovery) stopReplaced(ctx context.Context) ([]finding.Finding, error) 
 
 // check asks the leader whether a container was replaced, if it is one that moves when its node fails.
 func (r *recovery) check(ctx context.Context, id string, labels map[string]string) (*skepv1.CheckResponse, error) {
-	if !state.IsRescheduled(labelset.Of(labels)) {
+	if !state.IsRescheduled(labels) {
 		return &skepv1.CheckResponse{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	answer, err := r.Node.CheckContainer(ctx, &skepv1.CheckRequest{
-		ContainerId: id, SwarmId: labels[state.LabelSwarmID], Generation: int64(state.Generation(labelset.Of(labels))),
+		ContainerId: id, SwarmId: labels[state.LabelSwarmID], Generation: int64(state.Generation(labels)),
 	})
 	return answer, managerError(err)
 }

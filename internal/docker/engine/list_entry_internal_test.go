@@ -3,7 +3,6 @@ package engine
 import (
 	"encoding/json"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -40,7 +39,7 @@ func keep(t *testing.T, e *Engine, n int) []*Container {
 		if err := json.Unmarshal([]byte(inspect), &inspected); err != nil {
 			t.Fatal(err)
 		}
-		if kept[i], err = newContainer(mustDecode(t, list[0]), &inspected, e.cfg.Shared); err != nil {
+		if kept[i], err = newContainer(list[0], &inspected); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -55,29 +54,9 @@ func newTestEngine(t testing.TB) *Engine {
 	return e
 }
 
-// A manager holds the containers of a thousand engines.
-func TestContainer_takesLittleMemory(t *testing.T) {
-	const n, most = 2000, 1400
-	e := newTestEngine(t)
-	heap := func() uint64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	before := heap()
-	kept := keep(t, e, n)
-	each := int64(heap()-before) / n
-	runtime.KeepAlive(kept)
-	t.Logf("%d bytes each", each)
-	if each > most {
-		t.Errorf("a container takes %d bytes, want at most %d", each, most)
-	}
-}
-
 func TestContainer_keepsOnlyFieldsThatAreNotStoredElsewhere(t *testing.T) {
 	c := keep(t, newTestEngine(t), 1)[0]
-	o, err := rawjson.ParseObject(c.Entry.AppendTo(nil))
+	o, err := rawjson.ParseObject(c.Entry)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,12 +94,12 @@ func TestEntrySum_ignoresTheUptime(t *testing.T) {
 func TestReadList_keepsOtherEntriesIfOneHasDuplicateKeys(t *testing.T) {
 	e := newTestEngine(t)
 	list, err := e.readList([]byte(`[{"Id":"c1","Image":"x","image":"y"},{"Id":"c2"}]`))
-	if err != nil || len(list) != 2 || list[0].id != "c1" || list[1].id != "c2" {
+	if err != nil || len(list) != 2 || list[0].ID != "c1" || list[1].ID != "c2" {
 		t.Fatal(list, err)
 	}
-	c, err := newContainer(mustDecode(t, list[0]), nil, e.cfg.Shared)
-	if err != nil || !strings.Contains(string(c.Entry.AppendTo(nil)), `"Id":"c1"`) {
-		t.Errorf("%s, %v", c.Entry.AppendTo(nil), err)
+	c, err := newContainer(list[0], nil)
+	if err != nil || !strings.Contains(string(c.Entry), `"Id":"c1"`) {
+		t.Errorf("%s, %v", c.Entry, err)
 	}
 	for _, body := range []string{`{}`, `[1]`, `[{"Id":1}]`, `[{"Id":"c1","Status":1}]`, `[`} {
 		if list, err := e.readList([]byte(body)); err == nil {
@@ -141,38 +120,10 @@ func FuzzReadList(f *testing.F) {
 			return
 		}
 		for _, l := range list {
-			listed, err := decodeListed(l)
-			if err != nil {
-				continue
-			}
-			c, err := newContainer(listed, nil, e.cfg.Shared)
-			if err == nil && (!json.Valid(c.Entry.AppendTo(nil)) || c.RawPorts != nil && !json.Valid(c.RawPorts)) {
-				t.Fatalf("%s resulted in invalid JSON: %s, %s", l.raw, c.Entry.AppendTo(nil), c.RawPorts)
+			c, err := newContainer(l, nil)
+			if err == nil && (!json.Valid(c.Entry) || c.RawPorts != nil && !json.Valid(c.RawPorts)) {
+				t.Fatalf("%s resulted in invalid JSON: %s, %s", body, c.Entry, c.RawPorts)
 			}
 		}
 	})
-}
-
-func FuzzPack(f *testing.F) {
-	entry, _ := taskJSON(1)
-	for _, s := range []string{entry, `{}`, `{"Id":{"Id":"a,b"},"Name":1}`, `"\"Id\":"`, `{"Id": "\u0000","Id":[]}`} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, entry []byte) {
-		if !json.Valid(entry) {
-			return
-		}
-		if got := pack(entry).AppendTo([]byte("[")); string(got) != "["+string(entry) {
-			t.Errorf("got %s, want [%s", got, entry)
-		}
-	})
-}
-
-func mustDecode(t testing.TB, entry listEntry) *listedContainer {
-	t.Helper()
-	listed, err := decodeListed(entry)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return listed
 }
