@@ -29,7 +29,7 @@ func (t *turn) measureEngines(ctx context.Context) error {
 		if err := awaitQuiet(ctx); err != nil {
 			return err
 		}
-		if err := t.measure(r, func() error { return t.startContainers(ctx, wanted[r]) }); err != nil {
+		if err := t.measure(r, func() error { return startContainers(ctx, t.swarm.Nodes, wanted[r]) }); err != nil {
 			return err
 		}
 		if err := t.resetEngines(ctx); err != nil {
@@ -39,12 +39,20 @@ func (t *turn) measureEngines(ctx context.Context) error {
 	if t.wants(withNetwork) {
 		t.results.note("In the row with a network, the engines alone have a bridge each, and a port for each container.")
 	}
-	return nil
+	if !t.wants(ps) {
+		return nil
+	}
+	t.results.note("For docker ps, one engine alone has all containers.")
+	if err := startContainers(ctx, t.swarm.Nodes[:1], wanted[create100]); err != nil {
+		return inRow(ps, err)
+	}
+	return t.list(ctx, t.swarm.Nodes[0].Engine.DaemonHost())
 }
 
-// startContainers starts an equal share of the replicas on each engine.
-func (b *bench) startContainers(ctx context.Context, want service) error {
-	return b.onEachEngine(ctx, func(ctx context.Context, engine *client.Client) error {
+// startContainers starts an equal share of the replicas on the engine of each node.
+func startContainers(ctx context.Context, nodes []*labswarm.Node, want service) error {
+	return labswarm.OnEach(nodes, func(n *labswarm.Node) error {
+		engine := n.Engine
 		options := client.ContainerCreateOptions{
 			Config: &container.Config{Image: labswarm.Image, Entrypoint: []string{labswarm.Program}, Cmd: []string{"serve"}},
 		}
@@ -58,7 +66,7 @@ func (b *bench) startContainers(ctx context.Context, want service) error {
 		}
 		var starts errgroup.Group
 		starts.SetLimit(startsAtATime)
-		for range want.replicas / machines {
+		for range want.replicas / len(nodes) {
 			starts.Go(func() error { return labswarm.StartContainer(ctx, engine, options) })
 		}
 		return starts.Wait()

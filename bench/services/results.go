@@ -111,7 +111,7 @@ func (r *results) printTimes(w io.Writer) {
 // printResources leaves out the rows in which machines lose power, and with it their counters.
 func (r *results) printResources(w io.Writer) {
 	table := figures.NewTable(w, "", "", "orchestrator", "dockerd", "containerd", "rest", "memory: orchestrator", "memory: dockerd")
-	for _, what := range []row{create100, withNetwork, update} {
+	for _, what := range []row{create100, settled, withNetwork, update} {
 		for _, of := range allSystems() {
 			c := cell{what, of}
 			if len(r.samples[c]) == 0 {
@@ -120,7 +120,7 @@ func (r *results) printResources(w io.Writer) {
 			line := []string{what.title(), of.title()}
 			for k := range kinds {
 				cpu := values(r.samples[c], func(s sample) float64 { return s.cpu[k].Seconds() })
-				line = append(line, fmt.Sprintf("%.1f s", figures.Median(cpu)))
+				line = append(line, fmt.Sprintf("%.2f s", figures.Median(cpu)))
 			}
 			for _, k := range []kind{orchestrator, dockerd} {
 				mib := values(r.samples[c], func(s sample) float64 { return float64(s.memory[k]) / (1 << 20) })

@@ -9,16 +9,20 @@ import (
 type system string
 
 const (
-	skep    system = "skep"
-	docker  system = "docker"
-	nomad   system = "nomad"
-	engines system = "engines" // no orchestrator, as a lower bound
+	skep     system = "skep"
+	baseline system = "baseline" // another build of skep
+	docker   system = "docker"
+	nomad    system = "nomad"
+	engines  system = "engines" // no orchestrator, as a lower bound
 )
 
-func allSystems() []system { return []system{skep, docker, nomad, engines} }
+func allSystems() []system { return []system{skep, baseline, docker, nomad, engines} }
 
 func (s system) title() string {
-	return map[system]string{skep: "skep", docker: "Docker's swarm mode", nomad: "Nomad", engines: "the engines alone"}[s]
+	return map[system]string{
+		skep: "skep", baseline: "the baseline", docker: "Docker's swarm mode", nomad: "Nomad",
+		engines: "the engines alone",
+	}[s]
 }
 
 // has reports whether a row is measured with the system. Nomad has no overlay networks, and its rows are few
@@ -26,7 +30,11 @@ func (s system) title() string {
 func (s system) has(r row) bool {
 	switch s {
 	case engines:
-		return slices.Contains([]row{create30, create100, withNetwork}, r)
+		return slices.Contains([]row{create30, create100, ps, withNetwork}, r)
+	case baseline:
+		return r == settled || r == ps
+	case docker:
+		return r != ps // its managers list only their own containers
 	case nomad:
 		return slices.Contains([]row{create30, create100, update, lostWorker}, r)
 	}
@@ -39,6 +47,8 @@ type row string
 const (
 	create30    row = "create30"
 	create100   row = "create100"
+	settled     row = "settled"
+	ps          row = "ps"
 	withNetwork row = "network"
 	scale       row = "scale"
 	update      row = "update"
@@ -48,13 +58,15 @@ const (
 )
 
 func allRows() []row {
-	return []row{create30, create100, withNetwork, scale, update, lostWorker, lostLeader, recovered}
+	return []row{create30, create100, settled, ps, withNetwork, scale, update, lostWorker, lostLeader, recovered}
 }
 
 func (r row) title() string {
 	return map[row]string{
 		create30:    "30 replicas created → all run",
 		create100:   "100 replicas created → all run",
+		settled:     "100 replicas created → 4 s after all run",
+		ps:          "docker ps with 100 containers, 50 times",
 		withNetwork: "100 replicas with an overlay network and a published port",
 		scale:       "scaled from 10 to 100 → all run",
 		update:      "30 replicas updated, 10 at a time",

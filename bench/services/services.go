@@ -33,6 +33,10 @@ func New(flags *flag.FlagSet, env *scenario.Env) scenario.Func {
 	scenario.CountVar(flags, &b.runs, "runs", 3, "number of measurements of each system")
 	env.SkepFlag(flags)
 	flags.StringVar(&b.nomadExe, "nomad", "", "the Nomad executable to measure (default: nomad, if it is in $PATH)")
+	flags.Func("baseline", "another skep `executable`, for the rows settled and ps", func(path string) (err error) {
+		b.baselineExe, err = filepath.Abs(path)
+		return err
+	})
 	flags.StringVar(&b.picture, "picture", "", "draw the comparison into this .png or .svg `file`")
 	flags.Func("rows", "measure only these `rows`: "+join(allRows()), func(list string) (err error) {
 		b.rows, err = choose(list, allRows())
@@ -66,11 +70,12 @@ func join[T ~string](names []T) string {
 
 type bench struct {
 	*scenario.Env
-	runs     int
-	nomadExe string
-	picture  string
-	rows     []row
-	systems  []system
+	runs        int
+	nomadExe    string
+	baselineExe string
+	picture     string
+	rows        []row
+	systems     []system
 
 	swarm   *labswarm.Swarm
 	results results
@@ -121,6 +126,7 @@ func (b *bench) complete() (err error) {
 	if b.systems == nil {
 		b.systems = allSystems()
 	}
+	b.systems = slices.DeleteFunc(b.systems, func(s system) bool { return s == baseline && b.baselineExe == "" })
 	path, err := exec.LookPath(cmp.Or(b.nomadExe, "nomad"))
 	if err != nil && !needsNomad {
 		b.systems = slices.DeleteFunc(b.systems, func(s system) bool { return s == nomad })
@@ -160,6 +166,10 @@ func (b *bench) takeTurn(ctx context.Context, of system) (failure, err error) {
 	if err := b.warmUp(ctx, 20); err != nil { // the turn before may have restarted engines
 		return nil, err
 	}
+	if own := b.Skep; of == baseline {
+		b.Skep = b.baselineExe
+		defer func() { b.Skep = own }()
+	}
 	t := &turn{bench: b, system: of}
 	failure = t.run(ctx)
 	return failure, t.close()
@@ -167,5 +177,5 @@ func (b *bench) takeTurn(ctx context.Context, of system) (failure, err error) {
 
 // warmUp starts and removes containers, because the first ones of an engine take longer.
 func (b *bench) warmUp(ctx context.Context, containers int) error {
-	return errors.Join(b.startContainers(ctx, service{replicas: containers}), b.resetEngines(ctx))
+	return errors.Join(startContainers(ctx, b.swarm.Nodes, service{replicas: containers}), b.resetEngines(ctx))
 }

@@ -5,14 +5,21 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/skep/skep/bench/labswarm"
+	"github.com/skep/skep/bench/process"
 	"github.com/skep/skep/bench/scenario"
+	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // requestTimeout bounds a single request, in case a manager is down.
 const requestTimeout = 2 * time.Second
+
+// settleTime outlasts the work that a system puts off until all tasks run, so that its processor time is counted.
+const settleTime = 4 * time.Second
 
 // measureCluster runs the steps that the wanted rows need. Those from create30 on share one service.
 func (t *turn) measureCluster(ctx context.Context) error {
@@ -20,7 +27,7 @@ func (t *turn) measureCluster(ctx context.Context) error {
 		run  func(context.Context) error
 		rows []row
 	}{
-		{t.create100, []row{create100}},
+		{t.create100, []row{create100, settled, ps}},
 		{t.createWithNetwork, []row{withNetwork}},
 		{t.scale, []row{scale}},
 		{t.create30, []row{create30, update, lostWorker, lostLeader, recovered}},
@@ -43,10 +50,39 @@ func (t *turn) measureCluster(ctx context.Context) error {
 
 func (t *turn) create100(ctx context.Context) error {
 	want := service{replicas: 100, image: labswarm.Image}
-	if err := t.measure(create100, func() error { return t.launch(ctx, want) }); err != nil {
+	if err := t.measure(settled, func() error {
+		if err := t.measure(create100, func() error { return t.launch(ctx, want) }); err != nil || !t.wants(settled) {
+			return err
+		}
+		return backoff.Sleep(ctx, settleTime)
+	}); err != nil {
 		return err
 	}
+	if t.wants(ps) {
+		if err := t.list(ctx, t.swarm.Manager().DaemonHost()); err != nil {
+			return err
+		}
+	}
 	return t.remove(ctx)
+}
+
+// list measures docker ps at a host that shows 100 containers.
+func (t *turn) list(ctx context.Context, host string) error {
+	if err := awaitQuiet(ctx); err != nil {
+		return err
+	}
+	return t.measure(ps, func() error {
+		for range 50 {
+			out, err := process.Run(t.swarm.Lab.Command(ctx, lab.Hub, "docker", "--host", host, "ps"))
+			if err != nil {
+				return err
+			}
+			if n := strings.Count(out, " Up "); n != 100 {
+				return fmt.Errorf("docker ps shows %d running containers", n)
+			}
+		}
+		return nil
+	})
 }
 
 func (t *turn) createWithNetwork(ctx context.Context) error {
