@@ -66,6 +66,7 @@ func (s Router) status(w http.ResponseWriter, r *http.Request, vars map[string]s
 	status := drain.Progress(view, n, time.Now())
 	status.Risks = append(status.Risks, drain.Quorum(nodes.GetNodes(), n.GetId())...)
 	if r.URL.Query().Get("losses") == "true" {
+		status.Risks = append(status.Risks, drain.OldLeader(nodes.GetNodes())...)
 		status.Risks = append(status.Risks, drain.Losses(ctx, view, s.Engines, n.GetId())...)
 	}
 	if r.URL.Query().Get("volumes") == "true" {
