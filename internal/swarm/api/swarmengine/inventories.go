@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/multiengine/state"
@@ -151,12 +152,13 @@ func (in *inventories) read(id string, e *engine.Engine) (now localvolume.Invent
 	return now, differs || !maps.EqualFunc(now.Volumes, last.Volumes, equalVolumes)
 }
 
-// usersOf returns the sorted names of the running containers of an inventory, by the volumes and paths that
+// usersOf returns the sorted names of the running containers that are not tasks, by the volumes and paths that
 // they mount writable, or read-only.
 func usersOf(containers []*engine.Container, writable bool) map[string][]string {
 	users := map[string][]string{}
 	for _, c := range containers {
-		if !c.State.Running && !c.State.Restarting {
+		running := c.State.Running || c.State.Restarting
+		if _, isTask := c.Labels[taskfilter.Label]; isTask || !running { // an inventory has tasks that were renamed
 			continue
 		}
 		for _, m := range c.Mounts {

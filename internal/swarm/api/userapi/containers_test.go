@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
 )
 
