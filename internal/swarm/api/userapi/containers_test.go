@@ -20,6 +20,7 @@ func TestContainers_belongToTheStackOfTheirTask(t *testing.T) {
 		hasOnly(t, m.must(deployer(), request, ""), []string{"shop_web", "password"}, "bank", "forged")
 		hasOnly(t, m.must(viewer(), request, ""), []string{"shop_web"}, "bank", "forged", "password")
 		// For the second request, the node has reported the task's container.
+		m.containers["shop_web"] = swarmv1.Shallow(m.containers["shop_web"])
 		m.containers["shop_web"].Status = &swarmv1.TaskStatus{RuntimeStatus: &swarmv1.TaskStatus_Container{
 			Container: &swarmv1.ContainerStatus{ContainerId: "id-shop_web"},
 		}}
