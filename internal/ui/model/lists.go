@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -23,7 +24,7 @@ const (
 type list struct {
 	kind string // events of this kind mark the list as stale
 	read func(context.Context) error
-	// costFactor sets the wait before a stale list is read: costFactor times the duration of the last read.
+	// costFactor sets the wait before a stale list is read: costFactor times cost.
 	costFactor int
 	// idleInterval is the minimum time between two reads while the list is not stale.
 	idleInterval time.Duration
@@ -36,7 +37,9 @@ type list struct {
 	staleSince time.Time
 	recheck    bool          // a second read is due; see recheckDelay
 	lastRead   time.Time     // end of the last read; zero before the first
-	cost       time.Duration // duration of the last read
+	took       time.Duration // duration of the last read
+	// cost is the shorter duration of the last two reads. A node that stops answering delays one list by seconds.
+	cost time.Duration
 }
 
 // next returns the time of the next read.
@@ -96,7 +99,8 @@ func (l *list) update(ctx context.Context) error {
 	started := time.Now()
 	err := l.read(ctx)
 	l.lastRead = time.Now()
-	l.cost = max(0, l.lastRead.Sub(started)-l.latency)
+	took := max(0, l.lastRead.Sub(started)-l.latency)
+	l.cost, l.took = min(took, cmp.Or(l.took, took)), took
 	return err
 }
 
