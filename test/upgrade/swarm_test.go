@@ -181,6 +181,7 @@ func (s *swarm) check(t *testing.T) {
 	for _, stack := range s.stacks {
 		for i, n := range s.nodes {
 			s.waitForFiles(t, n, fmt.Sprint(stack, "_web.", i+1), "the data\na password\nthe settings", "/data/kept", "/run/secrets/password", "/settings")
+			s.waitForList(t, n, stack+"_web")
 		}
 	}
 	secret := s.newSecret(t)
@@ -189,6 +190,19 @@ func (s *swarm) check(t *testing.T) {
 	if now := s.containers(t); !maps.Equal(now, s.before) {
 		t.Errorf("containers were\n%v\nand are\n%v", s.before, now)
 	}
+}
+
+// waitForList waits until docker ps on a node shows each replica of a service once, and their logs can be read.
+func (s *swarm) waitForList(t *testing.T, from *node, service string) {
+	t.Helper()
+	labtest.Eventually(t, waitTimeout, func() error {
+		rows, err := s.tryDocker(from.host, "ps", "--filter", "name="+service+".", "--format", "{{.ID}} {{.Status}}")
+		if err != nil || strings.Count(rows, " Up ") != len(s.nodes) {
+			return errors.Join(err, fmt.Errorf("%s lists for %s:\n%s", from.Name, service, rows))
+		}
+		_, err = s.tryDocker(from.host, "logs", strings.Fields(rows)[0])
+		return err
+	})
 }
 
 // newSecret creates a secret that contains its name, and returns that.
