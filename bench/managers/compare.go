@@ -19,6 +19,14 @@ import (
 func NewCompare(flags *flag.FlagSet, env *scenario.Env) scenario.Func {
 	t := newTrial(flags, env)
 	runs := flags.Int("runs", 3, "number of measurements of each system")
+	flags.Func("against", "another skep executable, to compare with instead of Docker", func(path string) (err error) {
+		if _, err := os.Stat(path); err != nil {
+			return err
+		}
+		t.systems = []string{baseline, skep}
+		t.baseline, err = filepath.Abs(path)
+		return err
+	})
 	t.load.sizeFlags(flags)
 	return func(ctx context.Context) error { return t.compare(ctx, *runs) }
 }
@@ -53,16 +61,28 @@ func (t *trial) compare(ctx context.Context, runs int) error {
 // comparison has the results of each system, run by run.
 type comparison map[string][]result
 
+// rival returns the system that skep is compared with.
+func (c comparison) rival() string {
+	if len(c[baseline]) > 0 {
+		return baseline
+	}
+	return docker
+}
+
+func (c comparison) rivalTitle() string {
+	return map[string]string{docker: "Docker's swarm mode", baseline: "the baseline"}[c.rival()]
+}
+
 // row is one figure for both systems.
 type row struct {
-	what, unit   string
-	docker, skep []float64
-	better       float64 // factor by which skep is better; 0 if undefined
+	what, unit  string
+	rival, skep []float64
+	better      float64 // factor by which skep is better; 0 if undefined
 }
 
 func (c comparison) rows() []row {
 	var rows []row
-	for _, kind := range []string{docker, skep} {
+	for _, kind := range []string{c.rival(), skep} {
 		for _, r := range c[kind] {
 			for _, f := range r.Figures {
 				if !slices.ContainsFunc(rows, func(r row) bool { return r.what == f.What }) {
@@ -83,9 +103,9 @@ func (c comparison) row(f figure) row {
 		}
 		return all
 	}
-	r := row{what: f.What, unit: f.Unit, docker: values(docker), skep: values(skep)}
-	if len(r.docker) > 0 && len(r.skep) > 0 {
-		r.better = better(figures.Median(r.docker), figures.Median(r.skep), f.More)
+	r := row{what: f.What, unit: f.Unit, rival: values(c.rival()), skep: values(skep)}
+	if len(r.rival) > 0 && len(r.skep) > 0 {
+		r.better = better(figures.Median(r.rival), figures.Median(r.skep), f.More)
 	}
 	return r
 }
@@ -106,12 +126,12 @@ func better(theirs, ours float64, more bool) float64 {
 const minAdvantage = 1.05
 
 func (c comparison) print(w io.Writer) {
-	for _, kind := range []string{docker, skep} {
+	for _, kind := range []string{c.rival(), skep} {
 		if all := c[kind]; len(all) > 0 {
 			fmt.Fprintf(w, "%s: %s; medians of %d, with the least and the most\n\n", kind, all[0].setting(), len(all))
 		}
 	}
-	table := figures.NewTable(w, "", "Docker's swarm mode", "skep", "times better")
+	table := figures.NewTable(w, "", c.rivalTitle(), "skep", "times better")
 	var behind []string
 	for _, r := range c.rows() {
 		times := ""
@@ -122,10 +142,10 @@ func (c comparison) print(w io.Writer) {
 				behind = append(behind, r.what)
 			}
 		}
-		table.Row(r.what, cell(r.docker, r.unit), cell(r.skep, r.unit), times)
+		table.Row(r.what, cell(r.rival, r.unit), cell(r.skep, r.unit), times)
 	}
 	switch {
-	case len(c[docker]) == 0 || len(c[skep]) == 0:
+	case len(c[c.rival()]) == 0 || len(c[skep]) == 0:
 	case len(behind) == 0:
 		fmt.Fprintln(w, "\nskep is ahead in all of them.")
 	default:

@@ -59,6 +59,14 @@ func TestComparison_ofOneSystemHasNoRatios(t *testing.T) {
 	}
 }
 
+func TestComparison_ofTwoBuildsHasRatios(t *testing.T) {
+	var text strings.Builder
+	comparison{baseline: measured()[docker], skep: measured()[skep]}.print(&text)
+	if !strings.Contains(text.String(), "| the baseline | skep |") || !strings.Contains(text.String(), "| 6.00 |\n") {
+		t.Errorf("got\n%s", &text)
+	}
+}
+
 func TestPlots_areDrawn(t *testing.T) {
 	dir := t.TempDir()
 	if err := measured().plot(filepath.Join(dir, "compare.png")); err != nil {

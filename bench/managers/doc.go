@@ -3,6 +3,7 @@
 //
 //	skep-bench load -H unix:///run/skep.sock -nodes 500 -tasks 20000
 //	sudo skep-bench compare -nodes 500 -tasks 20000 -runs 3
+//	sudo skep-bench compare -against $(scripts/released.sh v0.1.0)
 //	sudo skep-bench growth -only skep
 //	skep-bench timing -H unix:///run/docker.sock -image hello:1
 //

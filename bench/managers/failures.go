@@ -10,6 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // lose stops every twentieth node.
@@ -54,6 +56,10 @@ func (l *load) reset(ctx context.Context) error {
 	for _, name := range l.names {
 		l.fleet.starts.markRequested(name)
 	}
+	before, err := l.readCounters()
+	if err != nil {
+		return err
+	}
 	began, dials := time.Now(), l.fleet.dials()
 	nodes := l.fleet.resetConnections()
 	if _, err := l.api().ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec}); err != nil {
@@ -67,6 +73,16 @@ func (l *load) reset(ctx context.Context) error {
 	l.recordTime("all connections reset → a new task runs on every node", time.Since(began))
 	l.record("attempts to connect meanwhile, for each node", float64(l.fleet.dials()-dials)/float64(nodes), "", false)
 	l.record("other tasks that were replaced meanwhile", float64(l.fleet.starts.count()), "", false)
+	// Streams of networks wait up to a second before they connect again, and tasks do not wait for them.
+	if err := backoff.Sleep(ctx, 5*time.Second); err != nil {
+		return err
+	}
+	after, err := l.readCounters()
+	if err != nil {
+		return err
+	}
+	l.recordTime("processor time of managers until 5 s later", after.managers-before.managers)
+	l.record("on the wire until then, for each node", float64(after.traffic-before.traffic)/float64(nodes)/1024, "KiB", false)
 	return nil
 }
 

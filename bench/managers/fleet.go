@@ -29,6 +29,7 @@ type fleet struct {
 	running sync.WaitGroup
 	nodes   []*worker
 	starts  starts
+	traffic rpcTraffic
 	// witnesses are the nodes that keep the members of their networks.
 	witnesses   []*follower
 	dropMembers grpc.DialOption // for all others
@@ -49,7 +50,7 @@ func newFleet() (*fleet, error) {
 		parent = ""
 	}
 	dir, err := os.MkdirTemp(parent, "skep-bench")
-	return &fleet{dir: dir, dropMembers: dropMembers()}, err
+	return &fleet{dir: dir, dropMembers: dropMembers(), traffic: rpcTraffic{bytes: map[string]int{}}}, err
 }
 
 // equipment says what simulated nodes have besides tasks.
@@ -65,7 +66,7 @@ type equipment struct {
 func (f *fleet) add(with equipment) (*worker, node.Components) {
 	name := fmt.Sprint(label, "-", len(f.nodes))
 	w := &worker{engine: sim.New(with.timing)}
-	options := []grpc.DialOption{grpc.WithContextDialer(w.cable.dial)}
+	options := []grpc.DialOption{grpc.WithContextDialer(w.cable.dial), grpc.WithStatsHandler(&f.traffic)}
 	components := node.Components{
 		Executor: timedEngine{w.engine, &f.starts},
 		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(name, with), nil },

@@ -21,7 +21,7 @@ func colours() map[string]color.Color {
 }
 
 // plot draws the factor by which skep is better as a bar for each figure; bars to the left
-// mean that Docker is better. A single system has no plot.
+// mean that its rival is better. A single system has no plot.
 func (c comparison) plot(file string) error {
 	rows := slices.DeleteFunc(c.rows(), func(r row) bool { return r.better == 0 })
 	if len(rows) == 0 {
@@ -29,7 +29,7 @@ func (c comparison) plot(file string) error {
 	}
 	slices.Reverse(rows) // the first figure is at the top
 	p := plot.New()
-	p.Title.Text = "How many times skep is better than Docker's swarm mode"
+	p.Title.Text = "How many times skep is better than " + c.rivalTitle()
 	var names []string
 	least, most := 0.5, 2.0
 	better, worse := make(plotter.Values, len(rows)), make(plotter.Values, len(rows))

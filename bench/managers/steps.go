@@ -152,7 +152,7 @@ func (l *load) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.record("on the wire between managers and nodes, for each task", float64(after.traffic-before.traffic)/float64(l.tasks)/1024, "KiB", false)
+	l.recordTraffic(before, after)
 	l.recordTime(createdBy, after.managers-before.managers)
 	l.recordTime("processor time of the simulated nodes meanwhile", after.nodes-before.nodes)
 	asked.report(l)
@@ -161,15 +161,17 @@ func (l *load) create(ctx context.Context) error {
 
 // counters only grow.
 type counters struct {
-	managers, nodes time.Duration // processor time
-	traffic         int64         // bytes between them
+	managers, nodes time.Duration  // processor time
+	traffic         int64          // bytes between them
+	byMethod        map[string]int // those of gRPC messages
 }
 
 func (l *load) readCounters() (counters, error) {
 	managers, managersErr := l.usage()
 	nodes, nodesErr := process.UsageOf(os.Getpid())
 	traffic, err := l.wire.bytes()
-	return counters{managers.Processor, nodes.Processor, traffic}, errors.Join(managersErr, nodesErr, err)
+	all := counters{managers.Processor, nodes.Processor, traffic, l.fleet.traffic.read()}
+	return all, errors.Join(managersErr, nodesErr, err)
 }
 
 // awaitSpread waits until nodes know all tasks in their networks, and managers all containers.

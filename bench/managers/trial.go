@@ -17,8 +17,9 @@ import (
 
 // The systems that are compared.
 const (
-	docker = "docker"
-	skep   = "skep"
+	docker   = "docker"
+	skep     = "skep"
+	baseline = "baseline" // another build of skep
 )
 
 // trial starts new managers of one system, runs the load on them in a separate process, and stops
@@ -27,6 +28,7 @@ type trial struct {
 	env      *scenario.Env
 	systems  []string
 	out      string // the directory for the results
+	baseline string // the absolute path of that build
 	managers int
 	load     load
 }
@@ -58,7 +60,11 @@ func (t *trial) run(ctx context.Context, system string) (seen result, err error)
 	if profiled {
 		cfg.DaemonFlags = []string{"--insecure", "--metrics-addr", fmt.Sprint("0.0.0.0:", metricsPort)}
 	}
-	err = labswarm.Run(ctx, t.env, cfg, func(ctx context.Context, s *labswarm.Swarm) error {
+	env := *t.env
+	if system == baseline {
+		env.Skep = t.baseline
+	}
+	err = labswarm.Run(ctx, &env, cfg, func(ctx context.Context, s *labswarm.Swarm) error {
 		var hosts, metrics []string
 		for _, n := range s.Nodes {
 			hosts = append(hosts, n.API.DaemonHost())
