@@ -117,7 +117,10 @@ type FollowRequest struct {
 	// In the first request: the node obeys keepalive_ms. Earlier releases do not set the field.
 	Patient bool `protobuf:"varint,3,opt,name=patient,proto3" json:"patient,omitempty"`
 	// In the first request: that of the last response that the node has applied, from any manager.
-	Position      *Position `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
+	Position *Position `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
+	// In the first request: the node understands changed_members, ingress_hosts and Member.place. Earlier releases do
+	// not set the field, and their managers ignore it.
+	Compact       bool `protobuf:"varint,5,opt,name=compact,proto3" json:"compact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -178,6 +181,13 @@ func (x *FollowRequest) GetPosition() *Position {
 		return x.Position
 	}
 	return nil
+}
+
+func (x *FollowRequest) GetCompact() bool {
+	if x != nil {
+		return x.Compact
+	}
+	return false
 }
 
 // Position identifies the state of all networks at one moment. A manager that had the same state sends only what has
@@ -330,14 +340,19 @@ type NetworkUpdate struct {
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// What is not named here does not exist. Else the rest is as it was.
 	Complete bool `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
-	// Of these, each is whole, and takes the place of the one with its ID.
+	// Each of these takes the place of the one with its ID.
 	Members  []*Member   `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
 	Services []*Balanced `protobuf:"bytes,5,rep,name=services,proto3" json:"services,omitempty"`
 	Hosts    []*Host     `protobuf:"bytes,6,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	// IDs of members, services and hosts that are no more.
 	Gone []string `protobuf:"bytes,7,rep,name=gone,proto3" json:"gone,omitempty"`
 	// What the network is; only if complete, or if it has changed.
-	Settings      *NetworkSettings `protobuf:"bytes,8,opt,name=settings,proto3" json:"settings,omitempty"`
+	Settings *NetworkSettings `protobuf:"bytes,8,opt,name=settings,proto3" json:"settings,omitempty"`
+	// New states of members that the node knows. They keep their service_id, stack, node_id, name and addresses.
+	ChangedMembers []*Member `protobuf:"bytes,9,rep,name=changed_members,json=changedMembers,proto3" json:"changed_members,omitempty"`
+	// IDs of hosts that are the same as in the ingress network, but have no address. A response has the update of the
+	// ingress network before all others.
+	IngressHosts  []string `protobuf:"bytes,10,rep,name=ingress_hosts,json=ingressHosts,proto3" json:"ingress_hosts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -424,6 +439,20 @@ func (x *NetworkUpdate) GetGone() []string {
 func (x *NetworkUpdate) GetSettings() *NetworkSettings {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *NetworkUpdate) GetChangedMembers() []*Member {
+	if x != nil {
+		return x.ChangedMembers
+	}
+	return nil
+}
+
+func (x *NetworkUpdate) GetIngressHosts() []string {
+	if x != nil {
+		return x.IngressHosts
 	}
 	return nil
 }
@@ -521,7 +550,8 @@ func (x *NetworkSettings) GetStack() string {
 	return ""
 }
 
-// Member is a task, or a container that was put onto the network by hand.
+// Member is a task, or a container that was put onto the network by hand. The ingress network has no starting
+// tasks, except from managers of earlier releases.
 type Member struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -543,8 +573,11 @@ type Member struct {
 	Stack string `protobuf:"bytes,11,opt,name=stack,proto3" json:"stack,omitempty"`
 	// For this task, the names of its service mean its own addresses, not the virtual ones.
 	ResolvesToSelf bool `protobuf:"varint,12,opt,name=resolves_to_self,json=resolvesToSelf,proto3" json:"resolves_to_self,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Replaces name, service_id and stack if the previous entry of members, which may be in the previous part, is a
+	// task of the same service. The name is SERVICE.PLACE.ID.
+	Place         string `protobuf:"bytes,13,opt,name=place,proto3" json:"place,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
@@ -659,6 +692,13 @@ func (x *Member) GetResolvesToSelf() bool {
 		return x.ResolvesToSelf
 	}
 	return false
+}
+
+func (x *Member) GetPlace() string {
+	if x != nil {
+		return x.Place
+	}
+	return ""
 }
 
 // Balanced is a service in a network.
@@ -1153,12 +1193,13 @@ var File_api_skep_v1_networks_proto protoreflect.FileDescriptor
 const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x1aapi/skep/v1/networks.proto\x12\askep.v1\x1a\x1aapi/swarm/v1/objects.proto\"\r\n" +
-	"\vLookRequest\"\xed\x01\n" +
+	"\vLookRequest\"\x87\x02\n" +
 	"\rFollowRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12@\n" +
 	"\bversions\x18\x02 \x03(\v2$.skep.v1.FollowRequest.VersionsEntryR\bversions\x12\x18\n" +
 	"\apatient\x18\x03 \x01(\bR\apatient\x12-\n" +
-	"\bposition\x18\x04 \x01(\v2\x11.skep.v1.PositionR\bposition\x1a;\n" +
+	"\bposition\x18\x04 \x01(\v2\x11.skep.v1.PositionR\bposition\x12\x18\n" +
+	"\acompact\x18\x05 \x01(\bR\acompact\x1a;\n" +
 	"\rVersionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"<\n" +
@@ -1171,7 +1212,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x04left\x18\x03 \x03(\tR\x04left\x12!\n" +
 	"\fkeepalive_ms\x18\x04 \x01(\rR\vkeepaliveMs\x12-\n" +
 	"\bposition\x18\x05 \x01(\v2\x11.skep.v1.PositionR\bposition\x12\x12\n" +
-	"\x04more\x18\x06 \x01(\bR\x04more\"\x9e\x02\n" +
+	"\x04more\x18\x06 \x01(\bR\x04more\"\xfd\x02\n" +
 	"\rNetworkUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -1180,7 +1221,10 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\bservices\x18\x05 \x03(\v2\x11.skep.v1.BalancedR\bservices\x12#\n" +
 	"\x05hosts\x18\x06 \x03(\v2\r.skep.v1.HostR\x05hosts\x12\x12\n" +
 	"\x04gone\x18\a \x03(\tR\x04gone\x124\n" +
-	"\bsettings\x18\b \x01(\v2\x18.skep.v1.NetworkSettingsR\bsettings\"\x9a\x02\n" +
+	"\bsettings\x18\b \x01(\v2\x18.skep.v1.NetworkSettingsR\bsettings\x128\n" +
+	"\x0fchanged_members\x18\t \x03(\v2\x0f.skep.v1.MemberR\x0echangedMembers\x12#\n" +
+	"\ringress_hosts\x18\n" +
+	" \x03(\tR\fingressHosts\"\x9a\x02\n" +
 	"\x0fNetworkSettings\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aingress\x18\x02 \x01(\bR\aingress\x12\x1a\n" +
@@ -1191,7 +1235,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x05stack\x18\a \x01(\tR\x05stack\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf2\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1206,7 +1250,8 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x04lost\x18\n" +
 	" \x01(\bR\x04lost\x12\x14\n" +
 	"\x05stack\x18\v \x01(\tR\x05stack\x12(\n" +
-	"\x10resolves_to_self\x18\f \x01(\bR\x0eresolvesToSelf\"\x1f\n" +
+	"\x10resolves_to_self\x18\f \x01(\bR\x0eresolvesToSelf\x12\x14\n" +
+	"\x05place\x18\r \x01(\tR\x05place\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
 	"\x05READY\x10\x01\"\xeb\x02\n" +
@@ -1296,24 +1341,25 @@ var file_api_skep_v1_networks_proto_depIdxs = []int32{
 	8,  // 5: skep.v1.NetworkUpdate.services:type_name -> skep.v1.Balanced
 	10, // 6: skep.v1.NetworkUpdate.hosts:type_name -> skep.v1.Host
 	6,  // 7: skep.v1.NetworkUpdate.settings:type_name -> skep.v1.NetworkSettings
-	16, // 8: skep.v1.NetworkSettings.options:type_name -> skep.v1.NetworkSettings.OptionsEntry
-	0,  // 9: skep.v1.Member.state:type_name -> skep.v1.Member.State
-	9,  // 10: skep.v1.Balanced.ports:type_name -> skep.v1.Published
-	9,  // 11: skep.v1.Balanced.bound_ports:type_name -> skep.v1.Published
-	17, // 12: skep.v1.FindResponse.network:type_name -> docker.swarmkit.v1.Network
-	2,  // 13: skep.v1.Networks.Follow:input_type -> skep.v1.FollowRequest
-	1,  // 14: skep.v1.Networks.Look:input_type -> skep.v1.LookRequest
-	11, // 15: skep.v1.Networks.Settle:input_type -> skep.v1.SettleRequest
-	13, // 16: skep.v1.Networks.Find:input_type -> skep.v1.FindRequest
-	4,  // 17: skep.v1.Networks.Follow:output_type -> skep.v1.FollowResponse
-	4,  // 18: skep.v1.Networks.Look:output_type -> skep.v1.FollowResponse
-	12, // 19: skep.v1.Networks.Settle:output_type -> skep.v1.SettleResponse
-	14, // 20: skep.v1.Networks.Find:output_type -> skep.v1.FindResponse
-	17, // [17:21] is the sub-list for method output_type
-	13, // [13:17] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	7,  // 8: skep.v1.NetworkUpdate.changed_members:type_name -> skep.v1.Member
+	16, // 9: skep.v1.NetworkSettings.options:type_name -> skep.v1.NetworkSettings.OptionsEntry
+	0,  // 10: skep.v1.Member.state:type_name -> skep.v1.Member.State
+	9,  // 11: skep.v1.Balanced.ports:type_name -> skep.v1.Published
+	9,  // 12: skep.v1.Balanced.bound_ports:type_name -> skep.v1.Published
+	17, // 13: skep.v1.FindResponse.network:type_name -> docker.swarmkit.v1.Network
+	2,  // 14: skep.v1.Networks.Follow:input_type -> skep.v1.FollowRequest
+	1,  // 15: skep.v1.Networks.Look:input_type -> skep.v1.LookRequest
+	11, // 16: skep.v1.Networks.Settle:input_type -> skep.v1.SettleRequest
+	13, // 17: skep.v1.Networks.Find:input_type -> skep.v1.FindRequest
+	4,  // 18: skep.v1.Networks.Follow:output_type -> skep.v1.FollowResponse
+	4,  // 19: skep.v1.Networks.Look:output_type -> skep.v1.FollowResponse
+	12, // 20: skep.v1.Networks.Settle:output_type -> skep.v1.SettleResponse
+	14, // 21: skep.v1.Networks.Find:output_type -> skep.v1.FindResponse
+	18, // [18:22] is the sub-list for method output_type
+	14, // [14:18] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_skep_v1_networks_proto_init() }

@@ -41,7 +41,7 @@ func BenchmarkNetworkState_changeOfOneTask(b *testing.B) {
 	for i := range 100 {
 		id := fmt.Sprint("n", i)
 		told[id] = map[string]uint64{}
-		board.diff(id, told[id])
+		board.diff(id, told[id], true)
 	}
 	states := []swarmv1.TaskState{swarmv1.TaskState_STARTING, swarmv1.TaskState_RUNNING}
 	b.ReportAllocs()
@@ -49,7 +49,7 @@ func BenchmarkNetworkState_changeOfOneTask(b *testing.B) {
 		change(board, benchTask("service-00000000000000000", 7, states[i%2]))
 		dirty, _ := board.takeDirty()
 		for id := range dirty {
-			updates, left := board.diff(id, told[id])
+			updates, left := board.diff(id, told[id], true)
 			for m := range new(packer).pack(updates, left, maxMessage) {
 				if _, err := proto.Marshal(m); err != nil || len(m.GetNetworks()) != 1 {
 					b.Fatal(err, m)
@@ -66,7 +66,7 @@ func BenchmarkNetworkState_newNode(b *testing.B) {
 	size, parts := 0, 0
 	for b.Loop() {
 		size, parts = 0, 0
-		updates, left := board.diff("n1", map[string]uint64{})
+		updates, left := board.diff("n1", map[string]uint64{}, true)
 		for m := range new(packer).pack(updates, left, maxMessage) {
 			encoded, err := proto.Marshal(m)
 			must(b, err)

@@ -22,6 +22,7 @@ type entry struct {
 	node    string // of a member, also if it is deleted
 	ready   bool   // it is a member that accepts connections
 	deleted bool
+	shortForms
 	// replaced is set once the item has a newer entry. Only the changeLog uses it.
 	replaced bool
 }
@@ -37,6 +38,9 @@ func newEntry(version uint64, id string, item proto.Message) *entry {
 		u.Services = []*skepv1.Balanced{item}
 	case *skepv1.Host:
 		u.Hosts = []*skepv1.Host{item}
+		if item.GetAddress() == nil {
+			e.asIngressHost = encode(&skepv1.NetworkUpdate{IngressHosts: []string{id}})
+		}
 	}
 	e.wire = encode(u)
 	return e
@@ -48,9 +52,11 @@ func (e *entry) deletion(version uint64) *entry {
 	return &entry{version: version, id: e.id, wire: wire, node: e.node, deleted: true}
 }
 
+func (e *entry) exists() bool { return e != nil && !e.deleted }
+
 // hash returns 0 for an item that doesn't exist.
 func (e *entry) hash() uint64 {
-	if e == nil || e.deleted {
+	if !e.exists() {
 		return 0
 	}
 	return xxhash.Sum64String(e.wire)
@@ -80,24 +86,26 @@ type changeLog struct {
 }
 
 // put records the new state of an item, or its deletion if item is nil. It reports whether anything
-// has changed.
+// has changed, and may modify item.
 func (j *changeLog) put(version uint64, id string, item proto.Message) bool {
 	old := j.entries[id]
-	was := old != nil && !old.deleted
 	var e *entry
 	switch {
-	case item == nil && !was:
+	case item == nil && !old.exists():
 		return false
 	case item == nil:
 		e = old.deletion(version)
 		j.live--
 	default:
 		e = newEntry(version, id, item)
-		if !was {
+		if !old.exists() {
 			j.live++
 		} else if e.wire == old.wire {
 			return false
 		}
+	}
+	if m, ok := item.(*skepv1.Member); ok {
+		e.shorten(m, old)
 	}
 	j.sum += e.hash() - old.hash()
 	j.entries[id], j.all = e, nil

@@ -12,26 +12,41 @@ type update struct {
 	version  uint64
 	complete bool
 	settings *skepv1.NetworkSettings // nil if they have not changed
-	changed  []*entry
+	changed  []string                // encoded entries
 }
 
 // diff returns the updates that bring a node up to date, and the networks that it no longer needs.
-// sent has the versions sent before, and is updated.
-func (b *networkState) diff(node string, sent map[string]uint64) (updates []update, left []string) {
+// sent has the versions sent before, and is updated. short allows the short forms of entries.
+func (b *networkState) diff(node string, sent map[string]uint64, short bool) (updates []update, left []string) {
 	for id := range sent {
 		if !b.needs(node, id) {
 			left = append(left, id)
 			delete(sent, id)
 		}
 	}
+	var ingress map[string]*entry
 	for n := range b.networksFor(node) {
+		if b.ingress[n] {
+			ingress = n.entries
+		}
 		version, known := sent[n.id]
 		if known && version >= n.last {
 			continue
 		}
-		u := update{id: n.id, version: n.last}
-		if u.changed, u.complete = n.after(version); u.complete || n.settingsVersion > version {
+		entries, complete := n.after(version)
+		if complete {
+			version = 0
+		}
+		u := update{id: n.id, version: n.last, complete: complete}
+		if n.settingsVersion > version {
 			u.settings = n.settings
+		}
+		if short {
+			u.changed = compact(entries, version, ingress)
+		} else {
+			for _, e := range entries {
+				u.changed = append(u.changed, e.wire)
+			}
 		}
 		updates = append(updates, u)
 		sent[n.id] = n.last
@@ -39,7 +54,7 @@ func (b *networkState) diff(node string, sent map[string]uint64) (updates []upda
 	return updates, left
 }
 
-// networksFor returns the networks in which a node has endpoints, and the ingress networks. A node
+// networksFor returns the ingress networks, and then those in which a node has endpoints. A node
 // receives nothing about other networks.
 func (b *networkState) networksFor(node string) iter.Seq[*network] {
 	return func(yield func(*network) bool) {
@@ -47,13 +62,13 @@ func (b *networkState) networksFor(node string) iter.Seq[*network] {
 		if p == nil {
 			return
 		}
-		for id := range p.endpoints {
-			if n := b.networks[id]; allocated(n.object) && !yield(n) {
+		for n := range b.ingress {
+			if b.needs(node, n.id) && !yield(n) {
 				return
 			}
 		}
-		for n := range b.ingress {
-			if p.node != nil && p.endpoints[n.id] == 0 && !yield(n) {
+		for id := range p.endpoints {
+			if n := b.networks[id]; allocated(n.object) && !b.ingress[n] && !yield(n) {
 				return
 			}
 		}

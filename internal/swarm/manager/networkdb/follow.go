@@ -40,6 +40,7 @@ var errReplaced = status.Error(codes.Aborted, "replaced by a newer stream of thi
 type follower struct {
 	node    string
 	patient bool // see skepv1.FollowRequest
+	compact bool // likewise
 	cancel  context.CancelCauseFunc
 	changed wake.Signal // there may be an update
 
@@ -83,7 +84,7 @@ func (s *Server) register(node string, first *skepv1.FollowRequest, end context.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := &follower{
-		node: node, patient: first.GetPatient(), cancel: end, changed: wake.New(),
+		node: node, patient: first.GetPatient(), compact: first.GetCompact(), cancel: end, changed: wake.New(),
 		sent: s.state.knownVersions(first, s.epoch), acked: map[string]uint64{},
 	}
 	if s.state.passedThrough(first.GetPosition()) {
@@ -167,7 +168,7 @@ func (s *Server) heartbeat() time.Duration {
 // sendNext sends what has changed, or an empty message. epoch is set only for the first call of a stream.
 func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.FollowResponse], epoch string, heartbeat time.Duration) error {
 	s.mu.Lock()
-	updates, left := s.state.diff(f.node, f.sent)
+	updates, left := s.state.diff(f.node, f.sent, f.compact)
 	position := s.state.position()
 	f.awaited = false
 	s.mu.Unlock()

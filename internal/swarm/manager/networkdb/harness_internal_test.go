@@ -25,6 +25,7 @@ type manager struct {
 	t      testing.TB
 	store  *store.Store
 	server *Server
+	conn   *grpc.ClientConn
 	api    skepv1.NetworksClient
 	stop   func() // ends the server's Run, not the connection
 }
@@ -63,7 +64,7 @@ func startManager(t testing.TB, informed func() bool, objects ...store.Object) *
 		server.Stop()
 		running.Wait()
 	})
-	m.api = skepv1.NewNetworksClient(conn)
+	m.conn, m.api = conn, skepv1.NewNetworksClient(conn)
 	return m
 }
 

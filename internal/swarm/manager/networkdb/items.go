@@ -22,6 +22,7 @@ type endpoint struct {
 	network   string
 	addresses [][]byte
 	aliases   []string
+	ingress   bool
 }
 
 // endpointsOf returns the attachments that have an address. Networks that don't span nodes have
@@ -30,7 +31,8 @@ func endpointsOf(attachments []*swarmv1.NetworkAttachment) []endpoint {
 	var spots []endpoint
 	for _, a := range attachments {
 		if addresses := bytesOf(a.GetAddresses()...); len(addresses) > 0 {
-			spots = append(spots, endpoint{a.GetNetwork().GetId(), addresses, a.GetAliases()})
+			n := a.GetNetwork()
+			spots = append(spots, endpoint{n.GetId(), addresses, a.GetAliases(), n.GetSpec().GetIngress()})
 		}
 	}
 	return spots

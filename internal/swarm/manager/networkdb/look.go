@@ -19,7 +19,7 @@ func (s *Server) Look(_ *skepv1.LookRequest, stream grpc.ServerStreamingServer[s
 		return err
 	}
 	s.mu.Lock()
-	updates, _ := s.state.diff(node, map[string]uint64{})
+	updates, _ := s.state.diff(node, map[string]uint64{}, false)
 	s.mu.Unlock()
 	for m := range new(packer).pack(updates, nil, maxMessage) {
 		if err := stream.Send(m); err != nil {

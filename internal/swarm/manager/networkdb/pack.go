@@ -43,7 +43,7 @@ func (p *packer) encode(m *message) []*skepv1.NetworkUpdate {
 	for i, part := range m.parts {
 		start := len(p.wire)
 		for _, e := range part.entries {
-			p.wire = append(p.wire, e.wire...)
+			p.wire = append(p.wire, e...)
 		}
 		part.header.ProtoReflect().SetUnknown(p.wire[start:])
 		updates[i] = part.header
@@ -60,7 +60,7 @@ type message struct {
 // part is what one message has of an update.
 type part struct {
 	header  *skepv1.NetworkUpdate
-	entries []*entry
+	entries []string
 }
 
 // split divides updates into messages, at least one. Only the last part of an update has its version, so a node that
@@ -94,11 +94,11 @@ func split(updates []update, limit int) []*message {
 }
 
 // add appends a part with entries until the message has reached the limit, and at least one. It returns the others.
-func (m *message) add(header *skepv1.NetworkUpdate, entries []*entry, limit int) (rest []*entry) {
+func (m *message) add(header *skepv1.NetworkUpdate, entries []string, limit int) (rest []string) {
 	m.size += proto.Size(header)
 	n := 0
 	for n < len(entries) && (n == 0 || m.size < limit) {
-		m.size += len(entries[n].wire)
+		m.size += len(entries[n])
 		n++
 	}
 	m.parts = append(m.parts, part{header, entries[:n]})

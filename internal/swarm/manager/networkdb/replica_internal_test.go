@@ -76,7 +76,7 @@ func (l replica) catchUp(b *networkState, node string, limit int) replica {
 
 // messages returns the messages for a node, encoded and decoded.
 func messages(b *networkState, node string, told map[string]uint64, limit int) []*skepv1.FollowResponse {
-	updates, left := b.diff(node, told)
+	updates, left := b.diff(node, told, false)
 	var all []*skepv1.FollowResponse
 	for m := range new(packer).pack(updates, left, limit) {
 		encoded, err := proto.Marshal(m)
@@ -115,7 +115,8 @@ func overlay(id string, change ...func(*swarmv1.Network)) *swarmv1.Network {
 func attached(address string, networks ...string) []*swarmv1.NetworkAttachment {
 	var all []*swarmv1.NetworkAttachment
 	for _, id := range networks {
-		all = append(all, &swarmv1.NetworkAttachment{Network: &swarmv1.Network{Id: id}, Addresses: []string{address}, Aliases: []string{"also"}})
+		n := &swarmv1.Network{Id: id, Spec: &swarmv1.NetworkSpec{Ingress: id == "ingress"}}
+		all = append(all, &swarmv1.NetworkAttachment{Network: n, Addresses: []string{address}, Aliases: []string{"also"}})
 	}
 	return all
 }

@@ -223,8 +223,16 @@ func (b *networkState) setTask(id string, now *swarmv1.Task) {
 	if len(has) > 0 {
 		p := b.node(now.GetNodeId())
 		p.tasks[id], b.tasks[id] = true, now
-		for _, at := range has {
-			b.setItem(at.network, id, memberOf(now, at, p.node))
+		b.putMembers(now, has, p.node)
+	}
+}
+
+func (b *networkState) putMembers(t *swarmv1.Task, endpoints []endpoint, on *swarmv1.Node) {
+	for _, at := range endpoints {
+		if m := memberOf(t, at, on); at.ingress && m.GetStarting() {
+			b.setItem(at.network, t.GetId(), nil) // all nodes would get it, and published ports do not use it
+		} else {
+			b.setItem(at.network, t.GetId(), m)
 		}
 	}
 }
@@ -245,9 +253,7 @@ func (b *networkState) setNode(id string, now *swarmv1.Node) {
 	}
 	if reachable(old) != reachable(now) || old.GetDescription().GetHostname() != now.GetDescription().GetHostname() {
 		for task := range p.tasks {
-			for _, at := range taskEndpoints(b.tasks[task]) {
-				b.setItem(at.network, task, memberOf(b.tasks[task], at, now))
-			}
+			b.putMembers(b.tasks[task], taskEndpoints(b.tasks[task]), now)
 		}
 	}
 	b.dropNodeIfUnused(p)

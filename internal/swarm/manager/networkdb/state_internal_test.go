@@ -167,7 +167,7 @@ func TestDiff_hasOnlyNetworksThatTheNodeNeeds(t *testing.T) {
 	}
 	told := (replica{}).catchUp(b, "n1", maxMessage).versions()
 	change(b, task("t1", "n1", swarmv1.TaskState_FAILED, "red", "local"))
-	if _, left := b.diff("n1", told); !slices.Equal(left, []string{"red"}) {
+	if _, left := b.diff("n1", told, false); !slices.Equal(left, []string{"red"}) {
 		t.Errorf("after the node's only task ended: got the left networks %q, want [red]", left)
 	}
 }
@@ -208,7 +208,7 @@ func TestDiff_isCompleteForNodesThatMissedTooMuch(t *testing.T) {
 	if len(n.log) > 2*minLog || len(n.entries) > 2*minLog {
 		t.Errorf("%d changes and %d items are kept of a network with a single node", len(n.log), len(n.entries))
 	}
-	updates, _ := b.diff("n1", stale)
+	updates, _ := b.diff("n1", stale, false)
 	if len(updates) != 1 || !updates[0].complete || len(updates[0].changed) != 1 {
 		t.Errorf("got the updates %v, want one complete update", updates)
 	}

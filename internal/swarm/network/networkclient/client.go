@@ -155,7 +155,9 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 		return nil // the stream has ended, and Recv returns the reason
 	}
 	if err == nil {
-		err = say(&skepv1.FollowRequest{Epoch: c.epoch, Versions: c.state.versions(), Position: c.position, Patient: true})
+		err = say(&skepv1.FollowRequest{
+			Epoch: c.epoch, Versions: c.state.versions(), Position: c.position, Patient: true, Compact: true,
+		})
 	}
 	if err != nil {
 		return false, why(err)

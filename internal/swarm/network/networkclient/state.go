@@ -14,7 +14,8 @@ type Network struct {
 	Members  map[string]*skepv1.Member
 	Services map[string]*skepv1.Balanced
 	Hosts    map[string]*skepv1.Host
-	incoming *Network // a new snapshot that is not complete yet
+	incoming *Network       // a new snapshot that is not complete yet
+	previous *skepv1.Member // the last entry of members in the response that is being applied
 }
 
 // State is this node's networks by ID.
@@ -36,6 +37,8 @@ func (s State) apply(r *skepv1.FollowResponse) []string {
 			n = &Network{}
 			s[u.GetId()] = n
 		}
+		n.expandMembers(u)
+		s.expandHosts(u)
 		if n.apply(u) {
 			changed[u.GetId()] = true
 		}
