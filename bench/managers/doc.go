@@ -14,7 +14,8 @@
 //
 // Each service is in an overlay network, and every tenth publishes a port. With skep, the nodes follow their
 // networks, and each task has a container on a simulated engine, which all managers follow. Docker's managers
-// do neither. -bare leaves all of that out.
+// do neither. -bare leaves all of that out. For load, give Docker an ingress network with an address for each
+// node and each task with a port, as compare and growth do.
 //
 // After the nodes have joined, -steps selects what is measured:
 //

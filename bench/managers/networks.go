@@ -160,3 +160,16 @@ func (l *load) createNetworks(ctx context.Context) error {
 	}
 	return nil
 }
+
+// enlargeIngress replaces Docker's ingress network, which has only 254 addresses. Each node and each task with a
+// published port needs one.
+func enlargeIngress(ctx context.Context, api *client.Client) error {
+	if _, err := api.NetworkRemove(ctx, "ingress", client.NetworkRemoveOptions{}); err != nil {
+		return fmt.Errorf("remove the ingress network: %w", err)
+	}
+	ipam := &network.IPAM{Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix("10.255.0.0/16")}}}
+	_, err := api.NetworkCreate(ctx, label+"-ingress", client.NetworkCreateOptions{
+		Driver: "overlay", Scope: "swarm", Ingress: true, IPAM: ipam,
+	})
+	return err
+}

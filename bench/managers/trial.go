@@ -65,6 +65,11 @@ func (t *trial) run(ctx context.Context, system string) (seen result, err error)
 		env.Skep = t.baseline
 	}
 	err = labswarm.Run(ctx, &env, cfg, func(ctx context.Context, s *labswarm.Swarm) error {
+		if system == docker && !t.load.bare {
+			if err := enlargeIngress(ctx, s.Manager()); err != nil {
+				return err
+			}
+		}
 		var hosts, metrics []string
 		for _, n := range s.Nodes {
 			hosts = append(hosts, n.API.DaemonHost())
