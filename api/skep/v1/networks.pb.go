@@ -68,7 +68,7 @@ func (x Member_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_State.Descriptor instead.
 func (Member_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{6, 0}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type LookRequest struct {
@@ -109,15 +109,13 @@ func (*LookRequest) Descriptor() ([]byte, []int) {
 
 type FollowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From the manager that gave the versions. Another one ignores them, and uses the position.
+	// From the manager that gave the versions. Another one ignores them.
 	Epoch string `protobuf:"bytes,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// By the ID of the network: what the node knows in the first request, later what its
 	// kernel and its name service have taken.
 	Versions map[string]uint64 `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// In the first request: the node obeys keepalive_ms. Earlier releases do not set the field.
 	Patient bool `protobuf:"varint,3,opt,name=patient,proto3" json:"patient,omitempty"`
-	// In the first request: that of the last response that the node has applied, from any manager.
-	Position *Position `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
 	// In the first request: the node understands changed_members, ingress_hosts and Member.place. Earlier releases do
 	// not set the field, and their managers ignore it.
 	Compact       bool `protobuf:"varint,5,opt,name=compact,proto3" json:"compact,omitempty"`
@@ -176,73 +174,11 @@ func (x *FollowRequest) GetPatient() bool {
 	return false
 }
 
-func (x *FollowRequest) GetPosition() *Position {
-	if x != nil {
-		return x.Position
-	}
-	return nil
-}
-
 func (x *FollowRequest) GetCompact() bool {
 	if x != nil {
 		return x.Compact
 	}
 	return false
-}
-
-// Position identifies the state of all networks at one moment. A manager that had the same state sends only what has
-// changed since.
-type Position struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the swarm's store.
-	Version       uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Digest        uint64 `protobuf:"fixed64,2,opt,name=digest,proto3" json:"digest,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Position) Reset() {
-	*x = Position{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Position) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Position) ProtoMessage() {}
-
-func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Position.ProtoReflect.Descriptor instead.
-func (*Position) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *Position) GetVersion() uint64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
-
-func (x *Position) GetDigest() uint64 {
-	if x != nil {
-		return x.Digest
-	}
-	return 0
 }
 
 type FollowResponse struct {
@@ -254,8 +190,6 @@ type FollowResponse struct {
 	Left []string `protobuf:"bytes,3,rep,name=left,proto3" json:"left,omitempty"`
 	// The longest time until the next answer, if that is more than a second.
 	KeepaliveMs uint32 `protobuf:"varint,4,opt,name=keepalive_ms,json=keepaliveMs,proto3" json:"keepalive_ms,omitempty"`
-	// What the node knows after this response. It is not set if more parts follow, and by earlier releases.
-	Position *Position `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
 	// The next response continues this one. Earlier releases do not set it.
 	More          bool `protobuf:"varint,6,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -264,7 +198,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[3]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -276,7 +210,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[3]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -289,7 +223,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{3}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FollowResponse) GetEpoch() string {
@@ -318,13 +252,6 @@ func (x *FollowResponse) GetKeepaliveMs() uint32 {
 		return x.KeepaliveMs
 	}
 	return 0
-}
-
-func (x *FollowResponse) GetPosition() *Position {
-	if x != nil {
-		return x.Position
-	}
-	return nil
 }
 
 func (x *FollowResponse) GetMore() bool {
@@ -359,7 +286,7 @@ type NetworkUpdate struct {
 
 func (x *NetworkUpdate) Reset() {
 	*x = NetworkUpdate{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[4]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +298,7 @@ func (x *NetworkUpdate) String() string {
 func (*NetworkUpdate) ProtoMessage() {}
 
 func (x *NetworkUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[4]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +311,7 @@ func (x *NetworkUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkUpdate.ProtoReflect.Descriptor instead.
 func (*NetworkUpdate) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{4}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NetworkUpdate) GetId() string {
@@ -473,7 +400,7 @@ type NetworkSettings struct {
 
 func (x *NetworkSettings) Reset() {
 	*x = NetworkSettings{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[5]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -485,7 +412,7 @@ func (x *NetworkSettings) String() string {
 func (*NetworkSettings) ProtoMessage() {}
 
 func (x *NetworkSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[5]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -498,7 +425,7 @@ func (x *NetworkSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkSettings.ProtoReflect.Descriptor instead.
 func (*NetworkSettings) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{5}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NetworkSettings) GetName() string {
@@ -582,7 +509,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[6]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -594,7 +521,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[6]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -607,7 +534,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{6}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Member) GetId() string {
@@ -732,7 +659,7 @@ type Balanced struct {
 
 func (x *Balanced) Reset() {
 	*x = Balanced{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[7]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +671,7 @@ func (x *Balanced) String() string {
 func (*Balanced) ProtoMessage() {}
 
 func (x *Balanced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[7]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +684,7 @@ func (x *Balanced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balanced.ProtoReflect.Descriptor instead.
 func (*Balanced) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{7}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Balanced) GetId() string {
@@ -857,7 +784,7 @@ type Published struct {
 
 func (x *Published) Reset() {
 	*x = Published{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[8]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +796,7 @@ func (x *Published) String() string {
 func (*Published) ProtoMessage() {}
 
 func (x *Published) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[8]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +809,7 @@ func (x *Published) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Published.ProtoReflect.Descriptor instead.
 func (*Published) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{8}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Published) GetProtocol() string {
@@ -934,7 +861,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[9]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +873,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[9]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +886,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{9}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Host) GetId() string {
@@ -1020,7 +947,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[10]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +959,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[10]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +972,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{10}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SettleRequest) GetTaskId() string {
@@ -1065,7 +992,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[11]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1077,7 +1004,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[11]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1090,7 +1017,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{11}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SettleResponse) GetSilent() []string {
@@ -1109,7 +1036,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[12]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1048,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[12]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1061,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{12}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FindRequest) GetName() string {
@@ -1153,7 +1080,7 @@ type FindResponse struct {
 
 func (x *FindResponse) Reset() {
 	*x = FindResponse{}
-	mi := &file_api_skep_v1_networks_proto_msgTypes[13]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1092,7 @@ func (x *FindResponse) String() string {
 func (*FindResponse) ProtoMessage() {}
 
 func (x *FindResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_networks_proto_msgTypes[13]
+	mi := &file_api_skep_v1_networks_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1105,7 @@ func (x *FindResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindResponse.ProtoReflect.Descriptor instead.
 func (*FindResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{13}
+	return file_api_skep_v1_networks_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FindResponse) GetNetwork() *v1.Network {
@@ -1193,26 +1120,21 @@ var File_api_skep_v1_networks_proto protoreflect.FileDescriptor
 const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x1aapi/skep/v1/networks.proto\x12\askep.v1\x1a\x1aapi/swarm/v1/objects.proto\"\r\n" +
-	"\vLookRequest\"\x87\x02\n" +
+	"\vLookRequest\"\xde\x01\n" +
 	"\rFollowRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12@\n" +
 	"\bversions\x18\x02 \x03(\v2$.skep.v1.FollowRequest.VersionsEntryR\bversions\x12\x18\n" +
-	"\apatient\x18\x03 \x01(\bR\apatient\x12-\n" +
-	"\bposition\x18\x04 \x01(\v2\x11.skep.v1.PositionR\bposition\x12\x18\n" +
+	"\apatient\x18\x03 \x01(\bR\apatient\x12\x18\n" +
 	"\acompact\x18\x05 \x01(\bR\acompact\x1a;\n" +
 	"\rVersionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"<\n" +
-	"\bPosition\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
-	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\xd4\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01J\x04\b\x04\x10\x05\"\xab\x01\n" +
 	"\x0eFollowResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x122\n" +
 	"\bnetworks\x18\x02 \x03(\v2\x16.skep.v1.NetworkUpdateR\bnetworks\x12\x12\n" +
 	"\x04left\x18\x03 \x03(\tR\x04left\x12!\n" +
-	"\fkeepalive_ms\x18\x04 \x01(\rR\vkeepaliveMs\x12-\n" +
-	"\bposition\x18\x05 \x01(\v2\x11.skep.v1.PositionR\bposition\x12\x12\n" +
-	"\x04more\x18\x06 \x01(\bR\x04more\"\xfd\x02\n" +
+	"\fkeepalive_ms\x18\x04 \x01(\rR\vkeepaliveMs\x12\x12\n" +
+	"\x04more\x18\x06 \x01(\bR\x04moreJ\x04\b\x05\x10\x06\"\xfd\x02\n" +
 	"\rNetworkUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -1311,55 +1233,52 @@ func file_api_skep_v1_networks_proto_rawDescGZIP() []byte {
 }
 
 var file_api_skep_v1_networks_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_skep_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_api_skep_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_api_skep_v1_networks_proto_goTypes = []any{
 	(Member_State)(0),       // 0: skep.v1.Member.State
 	(*LookRequest)(nil),     // 1: skep.v1.LookRequest
 	(*FollowRequest)(nil),   // 2: skep.v1.FollowRequest
-	(*Position)(nil),        // 3: skep.v1.Position
-	(*FollowResponse)(nil),  // 4: skep.v1.FollowResponse
-	(*NetworkUpdate)(nil),   // 5: skep.v1.NetworkUpdate
-	(*NetworkSettings)(nil), // 6: skep.v1.NetworkSettings
-	(*Member)(nil),          // 7: skep.v1.Member
-	(*Balanced)(nil),        // 8: skep.v1.Balanced
-	(*Published)(nil),       // 9: skep.v1.Published
-	(*Host)(nil),            // 10: skep.v1.Host
-	(*SettleRequest)(nil),   // 11: skep.v1.SettleRequest
-	(*SettleResponse)(nil),  // 12: skep.v1.SettleResponse
-	(*FindRequest)(nil),     // 13: skep.v1.FindRequest
-	(*FindResponse)(nil),    // 14: skep.v1.FindResponse
-	nil,                     // 15: skep.v1.FollowRequest.VersionsEntry
-	nil,                     // 16: skep.v1.NetworkSettings.OptionsEntry
-	(*v1.Network)(nil),      // 17: docker.swarmkit.v1.Network
+	(*FollowResponse)(nil),  // 3: skep.v1.FollowResponse
+	(*NetworkUpdate)(nil),   // 4: skep.v1.NetworkUpdate
+	(*NetworkSettings)(nil), // 5: skep.v1.NetworkSettings
+	(*Member)(nil),          // 6: skep.v1.Member
+	(*Balanced)(nil),        // 7: skep.v1.Balanced
+	(*Published)(nil),       // 8: skep.v1.Published
+	(*Host)(nil),            // 9: skep.v1.Host
+	(*SettleRequest)(nil),   // 10: skep.v1.SettleRequest
+	(*SettleResponse)(nil),  // 11: skep.v1.SettleResponse
+	(*FindRequest)(nil),     // 12: skep.v1.FindRequest
+	(*FindResponse)(nil),    // 13: skep.v1.FindResponse
+	nil,                     // 14: skep.v1.FollowRequest.VersionsEntry
+	nil,                     // 15: skep.v1.NetworkSettings.OptionsEntry
+	(*v1.Network)(nil),      // 16: docker.swarmkit.v1.Network
 }
 var file_api_skep_v1_networks_proto_depIdxs = []int32{
-	15, // 0: skep.v1.FollowRequest.versions:type_name -> skep.v1.FollowRequest.VersionsEntry
-	3,  // 1: skep.v1.FollowRequest.position:type_name -> skep.v1.Position
-	5,  // 2: skep.v1.FollowResponse.networks:type_name -> skep.v1.NetworkUpdate
-	3,  // 3: skep.v1.FollowResponse.position:type_name -> skep.v1.Position
-	7,  // 4: skep.v1.NetworkUpdate.members:type_name -> skep.v1.Member
-	8,  // 5: skep.v1.NetworkUpdate.services:type_name -> skep.v1.Balanced
-	10, // 6: skep.v1.NetworkUpdate.hosts:type_name -> skep.v1.Host
-	6,  // 7: skep.v1.NetworkUpdate.settings:type_name -> skep.v1.NetworkSettings
-	7,  // 8: skep.v1.NetworkUpdate.changed_members:type_name -> skep.v1.Member
-	16, // 9: skep.v1.NetworkSettings.options:type_name -> skep.v1.NetworkSettings.OptionsEntry
-	0,  // 10: skep.v1.Member.state:type_name -> skep.v1.Member.State
-	9,  // 11: skep.v1.Balanced.ports:type_name -> skep.v1.Published
-	9,  // 12: skep.v1.Balanced.bound_ports:type_name -> skep.v1.Published
-	17, // 13: skep.v1.FindResponse.network:type_name -> docker.swarmkit.v1.Network
-	2,  // 14: skep.v1.Networks.Follow:input_type -> skep.v1.FollowRequest
-	1,  // 15: skep.v1.Networks.Look:input_type -> skep.v1.LookRequest
-	11, // 16: skep.v1.Networks.Settle:input_type -> skep.v1.SettleRequest
-	13, // 17: skep.v1.Networks.Find:input_type -> skep.v1.FindRequest
-	4,  // 18: skep.v1.Networks.Follow:output_type -> skep.v1.FollowResponse
-	4,  // 19: skep.v1.Networks.Look:output_type -> skep.v1.FollowResponse
-	12, // 20: skep.v1.Networks.Settle:output_type -> skep.v1.SettleResponse
-	14, // 21: skep.v1.Networks.Find:output_type -> skep.v1.FindResponse
-	18, // [18:22] is the sub-list for method output_type
-	14, // [14:18] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	14, // 0: skep.v1.FollowRequest.versions:type_name -> skep.v1.FollowRequest.VersionsEntry
+	4,  // 1: skep.v1.FollowResponse.networks:type_name -> skep.v1.NetworkUpdate
+	6,  // 2: skep.v1.NetworkUpdate.members:type_name -> skep.v1.Member
+	7,  // 3: skep.v1.NetworkUpdate.services:type_name -> skep.v1.Balanced
+	9,  // 4: skep.v1.NetworkUpdate.hosts:type_name -> skep.v1.Host
+	5,  // 5: skep.v1.NetworkUpdate.settings:type_name -> skep.v1.NetworkSettings
+	6,  // 6: skep.v1.NetworkUpdate.changed_members:type_name -> skep.v1.Member
+	15, // 7: skep.v1.NetworkSettings.options:type_name -> skep.v1.NetworkSettings.OptionsEntry
+	0,  // 8: skep.v1.Member.state:type_name -> skep.v1.Member.State
+	8,  // 9: skep.v1.Balanced.ports:type_name -> skep.v1.Published
+	8,  // 10: skep.v1.Balanced.bound_ports:type_name -> skep.v1.Published
+	16, // 11: skep.v1.FindResponse.network:type_name -> docker.swarmkit.v1.Network
+	2,  // 12: skep.v1.Networks.Follow:input_type -> skep.v1.FollowRequest
+	1,  // 13: skep.v1.Networks.Look:input_type -> skep.v1.LookRequest
+	10, // 14: skep.v1.Networks.Settle:input_type -> skep.v1.SettleRequest
+	12, // 15: skep.v1.Networks.Find:input_type -> skep.v1.FindRequest
+	3,  // 16: skep.v1.Networks.Follow:output_type -> skep.v1.FollowResponse
+	3,  // 17: skep.v1.Networks.Look:output_type -> skep.v1.FollowResponse
+	11, // 18: skep.v1.Networks.Settle:output_type -> skep.v1.SettleResponse
+	13, // 19: skep.v1.Networks.Find:output_type -> skep.v1.FindResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_api_skep_v1_networks_proto_init() }
@@ -1367,14 +1286,14 @@ func file_api_skep_v1_networks_proto_init() {
 	if File_api_skep_v1_networks_proto != nil {
 		return
 	}
-	file_api_skep_v1_networks_proto_msgTypes[7].OneofWrappers = []any{}
+	file_api_skep_v1_networks_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_networks_proto_rawDesc), len(file_api_skep_v1_networks_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

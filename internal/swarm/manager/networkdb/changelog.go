@@ -1,10 +1,10 @@
 package networkdb
 
 import (
+	"maps"
 	"slices"
 	"sort"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
@@ -54,14 +54,6 @@ func (e *entry) deletion(version uint64) *entry {
 
 func (e *entry) exists() bool { return e != nil && !e.deleted }
 
-// hash returns 0 for an item that doesn't exist.
-func (e *entry) hash() uint64 {
-	if !e.exists() {
-		return 0
-	}
-	return xxhash.Sum64String(e.wire)
-}
-
 // encode returns the same bytes for equal updates.
 func encode(u *skepv1.NetworkUpdate) string {
 	// It fails only for invalid UTF-8, which the store rejects.
@@ -76,11 +68,8 @@ type changeLog struct {
 	// Receivers with an older version need a complete update.
 	oldest uint64
 	// The newest entry of each item. Deleted ones remain while they are in the log.
-	entries map[string]*entry
-	live    int    // number of entries that are not deleted
-	sum     uint64 // of the hashes of these
-	// Cached result of allEntries; nil after a change.
-	all      []*entry
+	entries  map[string]*entry
+	live     int      // number of entries that are not deleted
 	log      []*entry // oldest first
 	replaced int      // at least the number of replaced entries in log
 }
@@ -107,8 +96,7 @@ func (j *changeLog) put(version uint64, id string, item proto.Message) bool {
 	if m, ok := item.(*skepv1.Member); ok {
 		e.shorten(m, old)
 	}
-	j.sum += e.hash() - old.hash()
-	j.entries[id], j.all = e, nil
+	j.entries[id] = e
 	j.log = append(j.log, e)
 	j.last = version
 	if old != nil {
@@ -150,29 +138,12 @@ func (j *changeLog) reset(version uint64) {
 }
 
 // after returns the items that have changed since a version, each once. If the log doesn't go back
-// that far, it returns all items and true. The caller must not modify the slice.
+// that far, it returns all items and true.
 func (j *changeLog) after(version uint64) (changed []*entry, complete bool) {
 	if version < j.oldest {
-		return j.allEntries(), true
+		all := slices.AppendSeq(make([]*entry, 0, len(j.entries)), maps.Values(j.entries))
+		return slices.DeleteFunc(all, func(e *entry) bool { return e.deleted }), true
 	}
 	from := sort.Search(len(j.log), func(i int) bool { return j.log[i].version > version })
-	changed = make([]*entry, 0, len(j.log)-from)
-	for _, e := range j.log[from:] {
-		if !e.replaced {
-			changed = append(changed, e)
-		}
-	}
-	return changed, false
-}
-
-func (j *changeLog) allEntries() []*entry {
-	if j.all == nil {
-		j.all = make([]*entry, 0, j.live)
-		for _, e := range j.entries {
-			if !e.deleted {
-				j.all = append(j.all, e)
-			}
-		}
-	}
-	return j.all
+	return slices.DeleteFunc(slices.Clone(j.log[from:]), func(e *entry) bool { return e.replaced }), false
 }

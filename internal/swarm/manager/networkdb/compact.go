@@ -1,7 +1,7 @@
 package networkdb
 
 import (
-	"fmt"
+	"bytes"
 	"slices"
 	"strings"
 
@@ -12,9 +12,11 @@ import (
 type shortForms struct {
 	// asSibling may follow any member with the same service. That has the fields that asSibling leaves out.
 	asSibling, service string
-	// asChange is for nodes that have the version since. identity and service have not changed after that version.
-	asChange, identity string
-	since              uint64
+	// asChange is for nodes that have the version since. The member has had its service, node, name and addresses
+	// from then on.
+	asChange, name string
+	addresses      [][]byte
+	since          uint64
 	// asIngressHost is for nodes that know this host from the ingress network.
 	asIngressHost string
 }
@@ -23,23 +25,24 @@ type shortForms struct {
 func (e *entry) shorten(m *skepv1.Member, old *entry) {
 	serviceName, rest, _ := strings.Cut(m.GetName(), ".")
 	e.service = m.GetServiceId() + "." + serviceName + "." + m.GetStack()
-	e.identity, e.since = fmt.Sprintf("%s %x %s", m.GetNodeId(), m.GetAddresses(), m.GetName()), e.version
+	e.name, e.addresses, e.since = m.GetName(), m.GetAddresses(), e.version
 	m.ServiceId, m.Stack, m.Name = "", "", ""
 	if place, ok := strings.CutSuffix(rest, "."+e.id); ok && place != "" {
 		m.Place = place
 		e.asSibling = encode(&skepv1.NetworkUpdate{Members: []*skepv1.Member{m}})
 	}
-	if old != nil && old.service == e.service && old.identity == e.identity {
+	sameName := old.exists() && old.service == e.service && old.name == e.name
+	if sameName && old.node == e.node && slices.EqualFunc(old.addresses, e.addresses, bytes.Equal) {
 		m.Place, m.NodeId, m.Addresses = "", "", nil
 		e.asChange, e.since = encode(&skepv1.NetworkUpdate{ChangedMembers: []*skepv1.Member{m}}), old.since
 	}
 }
 
 // compact returns the shortest forms of entries for a node that has a version of their network, or 0 for none. ingress
-// has the entries of the ingress network if the node gets that first.
+// has the entries of the ingress network if the node gets that first. It overwrites the slice.
 func compact(entries []*entry, version uint64, ingress map[string]*entry) []string {
 	wires := make([]string, 0, len(entries))
-	var added []*entry
+	added := entries[:0]
 	for _, e := range entries {
 		switch {
 		case e.asChange != "" && e.since <= version:

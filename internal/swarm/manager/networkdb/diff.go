@@ -15,6 +15,19 @@ type update struct {
 	changed  []string                // encoded entries
 }
 
+// knownVersions returns the version that a node has of each of its networks. Those of another manager count as 0: the
+// entries remain, so that the node learns if it no longer needs a network.
+func knownVersions(r *skepv1.FollowRequest, epoch string) map[string]uint64 {
+	known := map[string]uint64{}
+	for id, version := range r.GetVersions() {
+		if r.GetEpoch() != epoch {
+			version = 0
+		}
+		known[id] = version
+	}
+	return known
+}
+
 // diff returns the updates that bring a node up to date, and the networks that it no longer needs.
 // sent has the versions sent before, and is updated. short allows the short forms of entries.
 func (b *networkState) diff(node string, sent map[string]uint64, short bool) (updates []update, left []string) {

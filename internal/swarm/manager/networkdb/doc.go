@@ -13,16 +13,15 @@
 // node no longer needs. It drops the networks in left. A complete update replaces everything that
 // the node knows of a network; an incremental one has only changes.
 //
-// The node also passes on the position of the last response: the version of the store, and a digest
-// of all networks. Any manager that had the same digest in that version sends only what has changed
-// since. Otherwise the loss of a manager would make the others send all networks to all its nodes.
+// A node that asks for it gets entries without the fields that it knows already: see shortForms. It
+// restores them, so nodes of all releases have the same state.
 //
 // Large updates are split into parts, of which only the last has a version. In a complete update
 // only the first part is marked as complete, and it is always in the first message: from then on
 // the node has no version of that network, even if it keeps using the old state until the last
 // part. During an incremental update the old version remains valid. A node whose stream breaks
 // between parts reports the versions that it has in its next call, and receives the rest again.
-// Nodes that know the field more apply all parts together, so they always have a position.
+// Nodes that know the field more apply all parts together.
 //
 // A node acknowledges a version when its kernel and its DNS server have applied it, and it sends
 // one acknowledgment after the first response even if that had no changes. Settle waits for these

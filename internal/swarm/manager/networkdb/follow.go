@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
@@ -23,8 +22,6 @@ const (
 	heartbeatInterval = time.Second
 	heartbeatPerNode  = 5 * time.Millisecond
 	maxHeartbeat      = 4 * time.Second
-	// minInterval is the shortest time between two messages.
-	minInterval = 20 * time.Millisecond
 	// messagesPerSecond limits the messages with changes over all streams, after the first messagesAtOnce.
 	// When many networks change for long, nodes then get fewer messages, with only the last state of each task.
 	messagesPerSecond = 50
@@ -85,10 +82,7 @@ func (s *Server) register(node string, first *skepv1.FollowRequest, end context.
 	defer s.mu.Unlock()
 	f := &follower{
 		node: node, patient: first.GetPatient(), compact: first.GetCompact(), cancel: end, changed: wake.New(),
-		sent: s.state.knownVersions(first, s.epoch), acked: map[string]uint64{},
-	}
-	if s.state.passedThrough(first.GetPosition()) {
-		maps.Copy(f.acked, f.sent)
+		sent: knownVersions(first, s.epoch), acked: map[string]uint64{},
 	}
 	if old := s.followers[node]; old != nil {
 		s.log.Debug("a newer stream replaces the stream of a node", "node", node)
@@ -125,9 +119,7 @@ func (s *Server) recordAck(f *follower, versions map[string]uint64) {
 	if s.followers[f.node] != f {
 		return
 	}
-	for id, version := range versions {
-		f.acked[id] = max(f.acked[id], version) // a node that has resumed may have an older number for the same state
-	}
+	maps.Copy(f.acked, versions)
 	maps.DeleteFunc(f.acked, func(id string, _ uint64) bool { _, told := f.sent[id]; return !told })
 	f.ackReceived.Notify()
 }
@@ -169,16 +161,12 @@ func (s *Server) heartbeat() time.Duration {
 func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.FollowResponse], epoch string, heartbeat time.Duration) error {
 	s.mu.Lock()
 	updates, left := s.state.diff(f.node, f.sent, f.compact)
-	position := s.state.position()
 	f.awaited = false
 	s.mu.Unlock()
 	p := s.packers.Get().(*packer)
 	defer s.packers.Put(p)
 	for m := range p.pack(updates, left, maxMessage) {
 		m.Epoch, epoch = epoch, ""
-		if !m.GetMore() {
-			m.Position = position
-		}
 		if heartbeat > heartbeatInterval {
 			m.KeepaliveMs = uint32(heartbeat.Milliseconds())
 		}
@@ -192,7 +180,6 @@ func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.
 // waitForNext blocks until the next message is due: for a change when it is the stream's turn, or when a stopping
 // task waits for it, and otherwise after heartbeat.
 func (s *Server) waitForNext(ctx context.Context, f *follower, heartbeat time.Duration) error {
-	earliest := time.Now().Add(minInterval)
 	waiting, hurry := context.WithTimeout(ctx, heartbeat)
 	defer hurry()
 	s.mu.Lock()
@@ -209,7 +196,6 @@ func (s *Server) waitForNext(ctx context.Context, f *follower, heartbeat time.Du
 	case <-s.done:
 		return errStopped
 	}
-	_ = backoff.Sleep(ctx, time.Until(earliest)) // it fails only if ctx is done
 	return context.Cause(ctx)
 }
 

@@ -111,29 +111,22 @@ func (m *manager) write(objects ...store.Object) {
 // client is the stream of one node.
 type client struct {
 	*manager
-	stream   skepv1.Networks_FollowClient
-	epoch    string
-	position *skepv1.Position
-	replica  replica
-	hangUp   context.CancelFunc
+	stream  skepv1.Networks_FollowClient
+	epoch   string
+	replica replica
+	hangUp  context.CancelFunc
 }
 
 func (m *manager) follow(node, epoch string, knows replica) *client {
 	m.t.Helper()
-	return m.resume(node, &client{epoch: epoch, replica: knows})
-}
-
-// resume opens a stream with what an earlier one has received.
-func (m *manager) resume(node string, old *client) *client {
-	m.t.Helper()
 	ctx, hangUp := context.WithCancel(m.as(node))
 	stream, err := m.api.Follow(ctx)
 	must(m.t, err)
-	request := &skepv1.FollowRequest{Epoch: old.epoch, Versions: old.replica.versions(), Position: old.position}
+	request := &skepv1.FollowRequest{Epoch: epoch, Versions: knows.versions()}
 	if err := stream.Send(request); !errors.Is(err, io.EOF) { // io.EOF: Recv returns the reason
 		must(m.t, err)
 	}
-	return &client{manager: m, stream: stream, replica: old.replica, hangUp: hangUp}
+	return &client{manager: m, stream: stream, replica: knows, hangUp: hangUp}
 }
 
 func (f *client) next() *skepv1.FollowResponse {
@@ -143,7 +136,6 @@ func (f *client) next() *skepv1.FollowResponse {
 	if m.GetEpoch() != "" {
 		f.epoch = m.GetEpoch()
 	}
-	f.position = m.GetPosition()
 	f.replica.take(m)
 	return m
 }

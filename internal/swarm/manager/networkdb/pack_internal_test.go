@@ -23,8 +23,8 @@ func TestFollow_sendsALargeStateInSmallParts(t *testing.T) {
 		if size := proto.Size(m); size > 64<<10 {
 			t.Errorf("part %d has %d bytes, want at most 64 KiB", parts, size)
 		}
-		if (m.GetEpoch() != "") != (parts == 0) || (m.GetPosition() == nil) != more {
-			t.Errorf("part %d: epoch %q, position %v, more %t", parts, m.GetEpoch(), m.GetPosition(), more)
+		if (m.GetEpoch() != "") != (parts == 0) {
+			t.Errorf("part %d: epoch %q, more %t", parts, m.GetEpoch(), more)
 		}
 		for _, u := range m.GetNetworks() {
 			members += len(u.GetMembers())

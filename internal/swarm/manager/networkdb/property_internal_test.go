@@ -144,9 +144,6 @@ func (w *simulation) forget(r *rapid.T) {
 
 func (w *simulation) check(r *rapid.T) {
 	fresh := newNetworkState(w.store.View(), 0)
-	if w.board.digest != fresh.digest {
-		r.Fatalf("got the digest %x, but a manager that has just started has %x", w.board.digest, fresh.digest)
-	}
 	for id, knows := range w.nodes {
 		want := replica{}.catchUp(fresh, id, maxMessage)
 		if got := (replica{}).catchUp(w.board, id, 100); !got.same(want) {

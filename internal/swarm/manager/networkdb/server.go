@@ -19,12 +19,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
-// batchDelay is how long changes are collected before they are sent: they seldom come alone. A change of
-// the ingress network goes to all nodes, so in large swarms the time is delayPerNode for each.
-const (
-	batchDelay   = 10 * time.Millisecond
-	delayPerNode = 30 * time.Microsecond
-)
+// batchDelay is how long changes are collected before they are sent: they seldom come alone.
+const batchDelay = 10 * time.Millisecond
 
 var (
 	errStopped  = status.Error(codes.Unavailable, "this manager is stopping")
@@ -93,7 +89,7 @@ func (s *Server) follow(ctx context.Context) error {
 	s.wakeFollowers()
 	for {
 		commit, err := watch.Next(ctx)
-		gathering, cancel := context.WithTimeout(ctx, max(batchDelay, time.Duration(s.cfg.Store.View().Nodes.Len())*delayPerNode))
+		gathering, cancel := context.WithTimeout(ctx, batchDelay)
 		for err == nil {
 			s.apply(commit)
 			if err = gathering.Err(); err == nil {

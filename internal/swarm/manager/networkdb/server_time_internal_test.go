@@ -64,7 +64,7 @@ func TestFollow_batchesChanges(t *testing.T) {
 				t.Errorf("the first change was sent after %v, want at most %v", time.Since(began), batchDelay)
 			}
 		}
-		if took := time.Since(began); messages > 51 || took > time.Second+batchDelay+minInterval {
+		if took := time.Since(began); messages > 101 || took > time.Second+batchDelay {
 			t.Errorf("1000 changes in a second took %d messages and %v", messages, took)
 		}
 	})
@@ -236,8 +236,8 @@ func TestSettle_isNotDelayedByABurst(t *testing.T) {
 		go func() { f.next(); f.ack() }()
 		began := time.Now()
 		r, err := m.api.Settle(m.as("n1"), &skepv1.SettleRequest{TaskId: "t1"})
-		if took := time.Since(began); err != nil || len(r.GetSilent()) > 0 || took > minInterval {
-			t.Errorf("got %v, %v after %v, want no silent nodes within %v", r, err, took, minInterval)
+		if took := time.Since(began); err != nil || len(r.GetSilent()) > 0 || took > batchDelay {
+			t.Errorf("got %v, %v after %v, want no silent nodes within %v", r, err, took, batchDelay)
 		}
 	})
 }

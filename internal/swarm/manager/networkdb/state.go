@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
@@ -30,9 +29,6 @@ type networkState struct {
 	dirtyNodes    map[string]bool
 	dirtyNetworks map[*network]bool
 	allDirty      bool
-	// The digest of everything that can be sent, and the recent ones, oldest first.
-	digest  uint64
-	digests []digestSince
 }
 
 // network is the state of one network.
@@ -44,7 +40,6 @@ type network struct {
 	// The settings that are sent, and the version in which they changed last.
 	settings        *skepv1.NetworkSettings
 	settingsVersion uint64
-	settingsHash    uint64
 }
 
 // serviceState is a service, and the networks that list it.
@@ -84,7 +79,6 @@ func newNetworkState(view *store.View, after uint64) *networkState {
 	for _, n := range b.networks {
 		n.reset(b.version)
 	}
-	b.recordDigest()
 	return b
 }
 
@@ -103,7 +97,6 @@ func (b *networkState) apply(c *store.Commit) {
 			b.setTask(o.GetId(), unlessDeleted(gone, o))
 		}
 	}
-	b.recordDigest()
 }
 
 func unlessDeleted[T any](deleted bool, o *T) *T {
@@ -116,7 +109,7 @@ func unlessDeleted[T any](deleted bool, o *T) *T {
 // setNetwork and the other setters take the new state of an object, or nil if it was deleted.
 func (b *networkState) setNetwork(id string, now *swarmv1.Network) {
 	n := b.network(id)
-	old, before := n.object, n.digest()
+	old := n.object
 	b.markDirty(n)
 	n.object = now
 	if delete(b.ingress, n); allocated(now) && now.GetSpec().GetIngress() {
@@ -129,10 +122,8 @@ func (b *networkState) setNetwork(id string, now *swarmv1.Network) {
 		}
 		if s := settingsOf(now); !proto.Equal(s, n.settings) {
 			n.settings, n.settingsVersion, n.last = s, b.version, b.version
-			n.settingsHash = xxhash.Sum64String(encode(&skepv1.NetworkUpdate{Settings: s}))
 		}
 	}
-	b.digest += n.digest() - before
 	b.onRename(id, old, now)
 	b.dropIfUnused(n)
 }
@@ -289,9 +280,7 @@ func (b *networkState) putHost(p *nodeState, network string) {
 // setItem records the new state of an item in a network, or its removal if item is nil.
 func (b *networkState) setItem(network, id string, item proto.Message) {
 	n := b.network(network)
-	before := n.digest()
 	if n.put(b.version, id, item) {
-		b.digest += n.digest() - before
 		b.dirtyNetworks[n] = true
 	}
 	b.dropIfUnused(n)

@@ -63,8 +63,7 @@ type Client struct {
 	cfg            Config
 	log            *slog.Logger
 	state          State
-	epoch          string           // of the manager that the state's versions are from
-	position       *skepv1.Position // of the last message; nil if it had none
+	epoch          string // of the manager that the state's versions are from
 	saved          time.Time
 	unsaved        bool          // the state has changed since then
 	connectTimeout time.Duration // for the connection to the next manager
@@ -155,9 +154,7 @@ func (c *Client) follow(ctx context.Context) (heard bool, err error) {
 		return nil // the stream has ended, and Recv returns the reason
 	}
 	if err == nil {
-		err = say(&skepv1.FollowRequest{
-			Epoch: c.epoch, Versions: c.state.versions(), Position: c.position, Patient: true, Compact: true,
-		})
+		err = say(&skepv1.FollowRequest{Epoch: c.epoch, Versions: c.state.versions(), Patient: true, Compact: true})
 	}
 	if err != nil {
 		return false, why(err)
@@ -216,8 +213,8 @@ func receive(ctx context.Context, stream grpc.ServerStreamingClient[skepv1.Follo
 	}
 }
 
-// receiveWhole returns the next message, joined with those that continue it. If the stream breaks between them, the
-// state remains at its position, from which any manager can resume.
+// receiveWhole returns the next message, joined with those that continue it. So the node never has a part
+// of a change.
 func receiveWhole(
 	stream grpc.ServerStreamingClient[skepv1.FollowResponse], late *time.Timer,
 ) (*skepv1.FollowResponse, error) {
@@ -232,7 +229,7 @@ func receiveWhole(
 			return nil, err
 		}
 		whole.Networks = append(whole.Networks, next.GetNetworks()...)
-		whole.Position, whole.More = next.GetPosition(), next.GetMore()
+		whole.More = next.GetMore()
 	}
 	return whole, nil
 }
@@ -254,7 +251,7 @@ func (c *Client) process(r *skepv1.FollowResponse, more <-chan *skepv1.FollowRes
 		if c.cfg.Heard != nil {
 			c.cfg.Heard()
 		}
-		changed, c.position = append(changed, c.state.apply(r)...), r.GetPosition()
+		changed = append(changed, c.state.apply(r)...)
 		select {
 		case r, ok = <-more:
 		default:

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/lib/backoff"
@@ -96,27 +95,6 @@ func TestClient_backsOffFromManagersThatRefuse(t *testing.T) {
 	}
 }
 
-func TestClient_passesOnThePositionOfTheLastMessage(t *testing.T) {
-	position := &skepv1.Position{Version: 7, Digest: 1234}
-	for name, last := range map[string]*skepv1.FollowResponse{
-		"a keepalive":         {Position: position},
-		"a part of an update": messageWith(update(0, false, "b")),
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			m := newManager(t)
-			follow(t, Config{Connect: m.connect})
-			c := <-m.calls
-			first := firstResponse("one", update(5, true, "a"))
-			first.Position = &skepv1.Position{Version: 5, Digest: 1}
-			c.send(first)
-			must(t, c.Send(last))
-			if got := (<-m.calls).first.GetPosition(); !proto.Equal(got, last.GetPosition()) {
-				t.Errorf("after %s, the next manager got the position %v, want %v", name, got, last.GetPosition())
-			}
-		})
-	}
-}
-
 func TestClient_appliesThePartsOfAMessageTogether(t *testing.T) {
 	for parts, want := range map[int]uint64{9: 5, 10: 7} {
 		synctest.Test(t, func(t *testing.T) {
@@ -124,20 +102,18 @@ func TestClient_appliesThePartsOfAMessageTogether(t *testing.T) {
 			follow(t, Config{Connect: m.connect})
 			c := <-m.calls
 			first := firstResponse("one", update(5, true, "a"))
-			first.Position = &skepv1.Position{Version: 5}
 			c.send(first)
 			for i := 1; i <= parts; i++ { // together they take longer than silenceLimit
 				part := messageWith(update(6, false, "b"))
 				part.More = true
 				if i == 10 {
 					part = messageWith(update(7, false, "c"))
-					part.Position = &skepv1.Position{Version: 7}
 				}
 				time.Sleep(time.Second)
 				must(t, c.Send(part))
 			}
 			got := (<-m.calls).first
-			if got.GetPosition().GetVersion() != want || got.GetVersions()["red"] != want {
+			if got.GetVersions()["red"] != want {
 				t.Errorf("after %d of 10 parts, the next manager got %v, want version %d", parts, got, want)
 			}
 		})
