@@ -47,7 +47,7 @@ func BenchmarkNetworkState_changeOfOneTask(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		change(board, benchTask("service-00000000000000000", 7, states[i%2]))
-		dirty, _ := board.takeDirty()
+		dirty := board.takeDirty()
 		for id := range dirty {
 			updates, left := board.diff(id, told[id], true)
 			for m := range new(packer).pack(updates, left, maxMessage) {

@@ -1,7 +1,5 @@
 package networkdb
 
-import "maps"
-
 // forEachNode calls f for each node that needs the network.
 func (b *networkState) forEachNode(n *network, f func(node string)) {
 	for id := range n.nodes {
@@ -17,22 +15,18 @@ func (b *networkState) forEachNode(n *network, f func(node string)) {
 }
 
 func (b *networkState) markDirty(n *network) {
-	if b.ingress[n] {
-		b.allDirty = true
-		return
-	}
-	maps.Copy(b.dirtyNodes, n.nodes)
+	b.forEachNode(n, func(node string) { b.dirtyNodes[node] = true })
 }
 
-// takeDirty returns the nodes that may have updates since its last call. If all is set, every node may.
-func (b *networkState) takeDirty() (nodes map[string]bool, all bool) {
+// takeDirty returns the nodes that may have updates since its last call.
+func (b *networkState) takeDirty() map[string]bool {
 	for n := range b.dirtyNetworks {
 		if allocated(n.object) {
 			b.markDirty(n)
 		}
 	}
-	nodes, all = b.dirtyNodes, b.allDirty
-	b.dirtyNodes, b.allDirty = map[string]bool{}, false
+	nodes := b.dirtyNodes
+	b.dirtyNodes = map[string]bool{}
 	clear(b.dirtyNetworks)
-	return nodes, all
+	return nodes
 }

@@ -128,7 +128,10 @@ func (s *Server) recordAck(f *follower, versions map[string]uint64) {
 // messages as heartbeats.
 func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiStreamingServer[skepv1.FollowRequest, skepv1.FollowResponse]) error {
 	for epoch, hadLeader := s.epoch, time.Now(); ; epoch = "" {
-		heartbeat := s.heartbeatOf(f)
+		heartbeat := heartbeatInterval
+		if f.patient {
+			heartbeat = s.heartbeat()
+		}
 		if err := s.sendNext(f, stream, epoch, heartbeat); err != nil {
 			return err
 		}
@@ -143,15 +146,7 @@ func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiS
 	}
 }
 
-// heartbeatOf returns the longest time between two messages to a node.
-func (s *Server) heartbeatOf(f *follower) time.Duration {
-	if !f.patient {
-		return heartbeatInterval
-	}
-	return s.heartbeat()
-}
-
-// heartbeat returns that time for nodes that let it grow with the swarm.
+// heartbeat returns the longest time between two messages to a node that lets it grow with the swarm.
 func (s *Server) heartbeat() time.Duration {
 	nodes := s.cfg.Store.View().Nodes.Len()
 	return min(max(heartbeatInterval, time.Duration(nodes)*heartbeatPerNode), maxHeartbeat)

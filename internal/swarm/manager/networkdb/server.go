@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -129,12 +128,7 @@ func (s *Server) apply(c *store.Commit) {
 func (s *Server) wakeFollowers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	dirty, all := s.state.takeDirty()
-	nodes := maps.Keys(dirty)
-	if all {
-		nodes = maps.Keys(s.followers)
-	}
-	for node := range nodes {
+	for node := range s.state.takeDirty() {
 		if f := s.followers[node]; f != nil {
 			f.changed.Notify()
 		}

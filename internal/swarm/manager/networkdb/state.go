@@ -25,10 +25,9 @@ type networkState struct {
 	services  map[string]*serviceState
 	tasks     map[string]*swarmv1.Task // tasks that have an address
 	nodes     map[string]*nodeState
-	// Nodes that may have updates: single ones, all nodes of changed networks, or all of the swarm.
+	// Nodes that may have updates: single ones, and all nodes of changed networks.
 	dirtyNodes    map[string]bool
 	dirtyNetworks map[*network]bool
-	allDirty      bool
 }
 
 // network is the state of one network.

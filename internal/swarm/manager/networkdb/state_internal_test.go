@@ -179,8 +179,8 @@ func TestDiff_hasOnlyChangesForAffectedNodes(t *testing.T) {
 	change(b, task("t1", "n1", swarmv1.TaskState_RUNNING, "red"))
 	change(b, task("t2", "n1", swarmv1.TaskState_RUNNING, "red"))
 	remove(b, task("t2", "n1", swarmv1.TaskState_RUNNING, "red"))
-	if got, all := b.takeDirty(); all || !maps.Equal(got, map[string]bool{"n1": true, "n2": true}) {
-		t.Errorf("got the dirty nodes %v (all: %v), want n1 and n2", got, all)
+	if got := b.takeDirty(); !maps.Equal(got, map[string]bool{"n1": true, "n2": true}) {
+		t.Errorf("got the dirty nodes %v, want n1 and n2", got)
 	}
 	m := messages(b, "n2", told, maxMessage)
 	u := m[0].GetNetworks()[0]
@@ -191,8 +191,8 @@ func TestDiff_hasOnlyChangesForAffectedNodes(t *testing.T) {
 		t.Errorf("another node got %v, want one message without networks", m)
 	}
 	change(b, task("t1", "n1", swarmv1.TaskState_RUNNING, "red"))
-	if got, all := b.takeDirty(); all || len(got) != 0 {
-		t.Errorf("the nodes %v (all: %v) are dirty without a change", got, all)
+	if got := b.takeDirty(); len(got) != 0 {
+		t.Errorf("the nodes %v are dirty without a change", got)
 	}
 }
 
