@@ -73,7 +73,7 @@ func Manage(ctx context.Context, cfg ManageConfig) error {
 	}
 	if known != nil {
 		defer known.Close()
-		clusterConfig.RescheduleStore = known
+		clusterConfig.RescheduleStore, clusterConfig.ImageRecords = known, known
 	}
 	var replicated *replica.Replica // nil for a single manager
 	if cfg.Replication != nil {

@@ -5,11 +5,10 @@ import (
 	"net/url"
 
 	"github.com/skep/skep/internal/docker/apiversion"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// The methods of this file change a container or an image, and then its record in a swarm.
+// The methods of this file change a container, and then its record in a swarm.
 
 // Rename renames a container. It fails if another container on any engine has the name.
 func (c *Cluster) Rename(ctx context.Context, ref, name string) error {
@@ -45,20 +44,4 @@ func (c *Cluster) Remove(ctx context.Context, ref string, query url.Values) erro
 		c.Rescheduler.RecordRemoval(ctx, found)
 	}
 	return nil
-}
-
-// BeginUntrackedBuild is like [builds.Builds.BeginUntrackedBuild]. done also accepts the built images.
-func (c *Cluster) BeginUntrackedBuild(e *engine.Engine) (done func()) {
-	recorded, ended := c.Images.BeginBuild(e), c.Builds.BeginUntrackedBuild(e)
-	return func() {
-		ended()
-		recorded(context.Background())
-	}
-}
-
-// SyncImages must be called before a request that depends on images. Its client may already have seen
-// a build finish that the cluster has not recorded yet.
-func (c *Cluster) SyncImages(ctx context.Context) {
-	c.Builds.RefreshUntrackedBuilds(ctx)
-	c.Images.RecordChanges(ctx)
 }

@@ -47,6 +47,8 @@ type Config struct {
 	// Store persists the state of rescheduling across restarts; nil to persist
 	// nothing. It must not be shared with another cluster. A swarm uses its own records instead.
 	RescheduleStore reschedule.Store
+	// ImageRecords is like RescheduleStore, for the names of images.
+	ImageRecords images.RecordStore
 	// Term reports whether this manager may now reschedule and remove containers on its own
 	// initiative. It returns a context for these operations, with which no further requests
 	// are sent to engines once the leadership term is over. Nil means always.
@@ -113,12 +115,18 @@ type Cluster struct {
 // New returns a cluster without engines.
 func New(cfg Config) (*Cluster, error) {
 	c := &Cluster{CheckTaskStart: cfg.CheckTaskStart}
+	onChange := func(e *engine.Engine) {
+		c.Images.EngineChanged(e)
+		if cfg.OnChange != nil {
+			cfg.OnChange(e)
+		}
+	}
 	var err error
 	c.Cluster, err = state.New(state.Config{
 		Policy: cfg.Policy, TLS: cfg.TLS, Logger: cfg.Logger, Dial: cfg.Dial,
 		RefreshMin: cfg.RefreshMin, RefreshMax: cfg.RefreshMax,
 		ProbeInterval: cfg.ProbeInterval, FailureRetry: cfg.FailureRetry,
-		NodeAttributes: cfg.NodeAttributes, Swarm: cfg.Swarm, OnRequest: cfg.OnRequest, OnChange: cfg.OnChange,
+		NodeAttributes: cfg.NodeAttributes, Swarm: cfg.Swarm, OnRequest: cfg.OnRequest, OnChange: onChange,
 		NodeNames: cfg.NodeNames, StandaloneSwarm: cfg.StandaloneSwarm, Observer: (*clusterObserver)(c),
 		OwnNode: cfg.OwnNode, RunHere: cfg.RunHere,
 	})
@@ -126,7 +134,7 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c.Broker = events.New(c.Cluster)
-	c.Images = images.New(c.Cluster)
+	c.Images = images.New(c.Cluster, cfg.ImageRecords)
 	c.Networks = networks.New(c.Cluster, networks.Config{
 		Attached: (*clusterObserver)(c).recordNetwork, Ensure: cfg.EnsureNetwork,
 	})
@@ -148,9 +156,9 @@ func New(cfg Config) (*Cluster, error) {
 // Run applies the lists of engine addresses from discovery until ctx is done, then disconnects
 // all engines. It keeps the last list if the channel is closed.
 func (c *Cluster) Run(ctx context.Context, lists <-chan []string) {
-	defer c.Images.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	wg.Go(func() { c.Images.Run(ctx) })
 	wg.Go(func() { c.Rescheduler.Run(ctx) })
 	c.Cluster.Run(ctx, lists)
 }

@@ -26,6 +26,8 @@ type ForwardOptions struct {
 	// any of the response is sent to the client. It can refresh state that the operation
 	// changed, so that the client's next request sees the change.
 	Answered func(*http.Response)
+	// Confirm is like Answered. Its error replaces the response.
+	Confirm func() error
 	// BodyRead is called when the response body has been read to its end, before the
 	// client sees the end.
 	BodyRead func()
@@ -55,6 +57,11 @@ func Forward(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 	}
 	if o.Answered != nil && resp.StatusCode < 400 {
 		o.Answered(resp)
+	}
+	if o.Confirm != nil && resp.StatusCode < 400 {
+		if err := o.Confirm(); err != nil {
+			return err
+		}
 	}
 	isLost := func(error) bool { return r.Context().Err() == nil }
 	streamResponse(w, resp, explain(resp.Body, resp, to, o.TextIfLost, isLost), o)

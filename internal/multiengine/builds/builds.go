@@ -15,9 +15,8 @@ type Builds struct {
 	cluster  *state.Cluster
 	networks *networks.Networks
 
-	bindings  engineBindings
-	builders  builders
-	untracked untrackedBuilds
+	bindings engineBindings
+	builders builders
 
 	mu sync.Mutex
 	// controlEngines lists the engines of open control connections by client, the newest

@@ -16,10 +16,18 @@ import (
 
 // CreateParsed creates the container on an engine that has the image or can get it.
 func (cr *Creator) CreateParsed(ctx context.Context, r *Request) ([]byte, error) {
-	r.meaning = cr.images.Meaning(r.image)
+	r.meaning = cr.images.Confirm(ctx, r.image)
 	if len(r.pin.IDs) > 0 {
 		r.meaning = cr.images.Pinned(r.pin)
 	}
+	answer, err := cr.createWithImage(ctx, r)
+	if doubt := r.meaning.Doubt(); doubt != nil && err == nil {
+		answer = withWarning(answer, doubt.Error())
+	}
+	return answer, err
+}
+
+func (cr *Creator) createWithImage(ctx context.Context, r *Request) ([]byte, error) {
 	// An image that only these engines hold may be in no registry: a pull would fail, or
 	// get an unrelated image of the same name.
 	by, err := cr.images.LocalOnly(ctx, r.meaning)

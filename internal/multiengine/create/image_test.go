@@ -167,9 +167,6 @@ func TestCreate_pulledImageDoesNotRestrictPlacement(t *testing.T) {
 		prepare func(*enginetest.Engine)
 		node    string
 	}{
-		"by its events": {"1.51", func(e *enginetest.Engine) {
-			e.Emit("image", "pull", "reg.example:5000/web:1", map[string]string{"name": "reg.example:5000/web"})
-		}, "n2"},
 		"by the image's identity": {"1.53", func(e *enginetest.Engine) {
 			e.Handle("GET", "/images/{name:.*}/json", func(w http.ResponseWriter, r *http.Request) {
 				if strings.HasPrefix(r.RequestURI, "/v") {

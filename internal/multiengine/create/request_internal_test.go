@@ -63,6 +63,6 @@ func emptyCreator(t testing.TB) *Creator {
 	if err != nil {
 		t.Fatal(err)
 	}
-	images := images.New(c)
+	images := images.New(c, nil)
 	return New(c, images, networks.New(c, networks.Config{}), containers.New(c, images, containers.ListRefresh{}), Config{})
 }

@@ -2,6 +2,7 @@ package images_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +16,11 @@ func TestPrepareBuilder_givesANameTheImageThatItMeans(t *testing.T) {
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 	builder := c.ByAddress()[engines[1].Address()]
 
-	c.Images.PrepareBuilder(t.Context(), builder)
+	engines[2].AddImage(release(4))
+	wantMeaning(t, c, release(4).ID)
+	if warning := c.Images.PrepareBuilder(t.Context(), builder); !strings.Contains(warning, "older image for app:latest") {
+		t.Errorf("got the warning %q", warning)
+	}
 	if got := builder.Images().ByRef("app:latest").ID; got != release(2).ID {
 		t.Errorf("a name that no user has given through skep has become %s", got)
 	}
@@ -73,8 +78,9 @@ func TestPrepareBuilder_inASwarmFollowsBuildsOnAManagersOwnSocket(t *testing.T) 
 		}
 		engines[0].AddImage(enginetest.Image{ID: newer.ID}) // a copy
 		engines[0].AddImage(release(1))
-		engines[1].AddImage(newer)
 		c := threeManagers().Manage(t, multiengine.Config{}, engines...)
+		engines[1].AddImage(newer)
+		wantMeaning(t, c, newer.ID)
 		builder := c.ByAddress()[engines[0].Address()]
 		c.Images.PrepareBuilder(t.Context(), builder)
 		if got := builder.Images().ByRef("app:latest").ID; got != want {
@@ -91,18 +97,32 @@ func TestPrepareBuilder_waitsForABusyEngineToSayThatItHasBuiltTheImage(t *testin
 	newer.Digests = []string{"app@" + newer.ID}
 	own.AddImage(enginetest.Image{ID: newer.ID}) // a copy
 	own.AddImage(release(1))
-	other.AddImage(newer)
 	other.Handle("GET", "/images/"+newer.ID+"/json", func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case <-time.After(300 * time.Millisecond): // longer than LastKnown waits
+		case <-time.After(300 * time.Millisecond):
 			_, _ = w.Write([]byte(`{"Identity":{"Build":[{}]}}`))
 		case <-r.Context().Done():
 		}
 	})
 	c := threeManagers().Manage(t, multiengine.Config{}, own, other)
+	other.AddImage(newer)
+	wantMeaning(t, c, newer.ID)
 	builder := c.ByAddress()[own.Address()]
 	c.Images.PrepareBuilder(t.Context(), builder)
 	if got := builder.Images().ByRef("app:latest").ID; got != newer.ID {
 		t.Errorf("app is %s on the builder, want %s", got, newer.ID)
+	}
+}
+
+func TestPrepareBuilder_warnsIfTheCopyFails(t *testing.T) {
+	engines := threeReleases(t)
+	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	tag(t, c, release(1).ID, "app")
+	engines[1].Fail("POST", "/images/load", http.StatusInternalServerError, "disk is full")
+	if warning := c.Images.PrepareBuilder(t.Context(), c.EngineAt(engines[1].Address())); !strings.Contains(warning, "disk is full") {
+		t.Errorf("after a failed copy, got the warning %q", warning)
+	}
+	if warning := c.Images.PrepareBuilder(t.Context(), c.EngineAt(engines[2].Address())); warning != "" {
+		t.Errorf("after a copy, got the warning %q", warning)
 	}
 }

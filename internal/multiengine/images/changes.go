@@ -2,217 +2,262 @@ package images
 
 import (
 	"context"
+	"errors"
 	"maps"
-	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/lib/wake"
 )
 
-// maxNameChanges bounds the names that wait to be recorded. Events about further names are dropped.
-const maxNameChanges = 1024
-
-// nameChanges are the names that trusted engines have given without a request that this package
-// has seen: in builds, and on their own sockets. The zero value is ready to use.
+// nameChanges are the changes of names that this manager has seen on trusted engines, and has not yet compared with the
+// records. They come from builds, from the pulls of tasks, and from commands on the engines' own sockets.
 type nameChanges struct {
-	mu      sync.Mutex
-	pending map[string]nameChange // by name; guarded by mu
-	builds  map[*openBuild]bool   // guarded by mu
-}
+	wake      wake.Signal
+	recheck   wake.Signal // changes may have been missed
+	recording sync.Mutex  // held by Sync, so that no request overtakes a change that is being recorded
 
-// openBuild is a build that may be running. before has the images that need not be recorded any more.
-type openBuild struct {
-	engine *engine.Engine
-	before engine.ImageSet
+	mu      sync.Mutex
+	lists   map[*engine.Engine]engine.ImageSet // of the engines that answer; guarded by mu, as are all below
+	builds  []*engine.Engine                   // an entry for each open build
+	pending map[string][]nameChange            // by name, the oldest first
 }
 
 type nameChange struct {
 	engine *engine.Engine
 	kind   changeKind
-	id     string // of the image; "" for inRegistry
-	at     time.Time
-	// wasInRegistry is set if a build has resulted in an image that had a registry's digest before. Such a digest
-	// does not show that this build has pulled or pushed it.
-	wasInRegistry bool
+	// hadDigest is set if a build's image had a registry's digest before, so the build has not pulled or pushed it.
+	hadDigest bool
+	// record is the nameRecord.At of the name when an event arrived.
+	record time.Time
 }
 
 type changeKind int
 
 const (
-	built      changeKind = iota // the name is new in the list of an engine that builds
-	tagged                       // the only sign of a build that has resulted in the image that the engine had
-	inRegistry                   // pulled or pushed
+	moved         changeKind = iota // the engine lists another image under the name, or none
+	built                           // the same, during a build
+	tagEvent                        // the only sign of a build that has resulted in the image that the engine had
+	registryEvent                   // a pull or a push
 )
+
+func (c nameChange) isEvent() bool { return c.kind == tagEvent || c.kind == registryEvent }
+
+// recordsFor reports whether this manager records the changes of an engine. In a swarm, each does so for its own.
+func (im *Images) recordsFor(e *engine.Engine) bool {
+	return im.cluster.Trusted(e) && (im.cluster.Config.OwnNode == nil || im.cluster.IsOwn(e))
+}
 
 // EngineEvent notes the names that an engine gives. It does not block.
 func (im *Images) EngineEvent(e *engine.Engine, ev engine.Event) {
-	if ev.Type != "image" || !im.cluster.Trusted(e) {
+	if ev.Type != "image" || !slices.Contains([]string{"tag", "pull", "push"}, ev.Action) || !im.recordsFor(e) {
 		return
 	}
-	age := max(state.EngineNow(e).Sub(time.Unix(0, ev.TimeNano)), 0)
-	name, change := ev.Actor.ID, nameChange{engine: e, kind: inRegistry, at: time.Now().Add(-age)}
-	switch ev.Action {
-	case "pull", "push":
-	case "tag":
-		name, change.kind, change.id = ev.Actor.Attributes["name"], tagged, ev.Actor.ID
-	default:
-		return
+	ref, kind := parseImageRef(ev.Actor.ID), registryEvent
+	if ev.Action == "tag" {
+		ref, kind = parseImageRef(ev.Actor.Attributes["name"]), tagEvent
 	}
-	name = FamiliarName(name)
-	c := &im.changes
+	change := nameChange{engine: e, kind: kind, record: im.recordOf(ref).At}
+	im.changes.mu.Lock()
+	defer im.changes.mu.Unlock()
+	im.changes.addLocked(ref.familiar, change)
+}
+
+// EngineChanged compares the names on an engine with its previous list. It does not block.
+func (im *Images) EngineChanged(e *engine.Engine) {
+	c, followed := &im.changes, e.Answers() && im.cluster.Trusted(e)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old, known := c.pending[name]; known && old.kind == built && old.id == change.id {
+	if !followed {
+		delete(c.lists, e)
 		return
 	}
-	if name != "" && !strings.Contains(name, "@") && len(c.pending) < maxNameChanges {
-		c.addLocked(name, change)
+	before, known := c.lists[e]
+	now := e.Images()
+	c.lists[e] = now
+	if !known {
+		c.recheck.Notify()
+	}
+	if !known || sameSet(before, now) {
+		return
+	}
+	for _, img := range slices.Concat(before.All, now.All) {
+		for _, name := range img.RepoTags {
+			if idUnder(before, name) == idUnder(now, name) {
+				continue
+			}
+			change := nameChange{engine: e, kind: moved}
+			if slices.Contains(c.builds, e) {
+				had := before.ByID(idUnder(now, name))
+				change.kind, change.hadDigest = built, had != nil && parseImageRef(name).provenDigest(had) != ""
+			}
+			c.addLocked(name, change)
+		}
 	}
 }
 
 func (c *nameChanges) addLocked(name string, change nameChange) {
-	if c.pending == nil {
-		c.pending = map[string]nameChange{}
+	if name != "" && !strings.Contains(name, "@") {
+		c.pending[name] = append(c.pending[name], change)
+		c.wake.Notify()
 	}
-	c.pending[name] = change
 }
 
-// BeginBuild makes the names that an engine gains count as built, until done is called. The engine's
-// images must have been read by then.
-func (im *Images) BeginBuild(e *engine.Engine) (done func(context.Context)) {
-	if !im.cluster.Trusted(e) {
-		return func(context.Context) {}
-	}
-	c, b := &im.changes, &openBuild{e, e.Images()}
+// take removes and returns the pending changes of a name.
+func (c *nameChanges) take(name string) []nameChange {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.builds == nil {
-		c.builds = map[*openBuild]bool{}
+	defer delete(c.pending, name)
+	return c.pending[name]
+}
+
+// snapshot returns the names with pending changes, and the engines that may have more than their lists show.
+func (c *nameChanges) snapshot() (names []string, ahead []*engine.Engine) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	engines := map[*engine.Engine]bool{}
+	for _, e := range c.builds {
+		engines[e] = true
 	}
-	c.builds[b] = true
-	return func(ctx context.Context) {
-		im.RecordChanges(ctx)
+	for name, changes := range c.pending {
+		names = append(names, name)
+		for _, change := range changes {
+			if change.isEvent() {
+				engines[change.engine] = true
+			}
+		}
+	}
+	return names, slices.Collect(maps.Keys(engines))
+}
+
+// BeginBuild makes the names that an engine gains count as built, until done has recorded them.
+func (im *Images) BeginBuild(e *engine.Engine) (done func()) {
+	im.EngineChanged(e)
+	c := &im.changes
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.builds = append(c.builds, e)
+	return func() {
+		im.Sync(context.Background())
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.builds, b)
+		i := slices.Index(c.builds, e)
+		c.builds = slices.Delete(c.builds, i, i+1)
 	}
 }
 
-// collect returns the changes that have not been recorded yet.
-func (c *nameChanges) collect() map[string]nameChange {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for b := range c.builds {
-		now := b.engine.Images()
-		for _, img := range now.All {
-			for _, tag := range img.RepoTags {
-				old, event := b.before.ByRef(tag), c.pending[tag]
-				pulled := event.engine == b.engine && event.kind == inRegistry
-				if (old == nil || old.ID != img.ID) && !pulled && now.ByRef(tag) != nil {
-					had := b.before.ByID(img.ID)
-					wasInRegistry := had != nil && parseImageRef(tag).provenDigest(had) != ""
-					c.addLocked(tag, nameChange{b.engine, built, img.ID, time.Now(), wasInRegistry})
+// Run records the changes of names on engines until ctx is done.
+func (im *Images) Run(ctx context.Context) {
+	defer im.exports.stop()
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-im.changes.wake:
+			im.Sync(ctx)
+		case <-retry:
+			im.changes.recheck.Notify()
+		case <-im.changes.recheck:
+			for _, rec := range im.allRecords() {
+				if ctx.Err() != nil || im.follow(ctx, rec.Name, func(string) []nameChange { return nil }) != nil {
+					retry = time.After(recordTimeout)
+					break
 				}
 			}
 		}
-		if len(now.All) > 0 { // an engine that reconnects has no list for a while
-			b.before = now
+	}
+}
+
+// Sync records the pending changes. It must be called before a request that depends on images, because the client may
+// have seen a build finish.
+func (im *Images) Sync(ctx context.Context) {
+	c := &im.changes
+	_, ahead := c.snapshot()
+	im.reread(ctx, ahead)
+	c.recording.Lock()
+	defer c.recording.Unlock()
+	names, _ := c.snapshot()
+	var err error
+	for _, name := range names {
+		if err == nil {
+			err = im.follow(ctx, name, c.take)
+		} else {
+			c.take(name) // later, its order among the changes on other managers is unknown
 		}
 	}
-	if len(c.pending) == 0 {
+	if err != nil {
+		im.cluster.Config.Logger.Warn("recording the names of images failed; retrying", "err", err)
+		c.recheck.Notify()
+	}
+}
+
+// follow updates the record of a name by what trusted engines have done. It reads the record first, then the engines,
+// and writes only if the record is still the same. So an old list never replaces a newer record.
+func (im *Images) follow(ctx context.Context, name string, take func(name string) []nameChange) error {
+	ref, changes := parseImageRef(name), take(name)
+	if len(changes) > 0 && !slices.ContainsFunc(changes, func(c nameChange) bool { return im.recordsFor(c.engine) }) {
 		return nil
 	}
-	return maps.Clone(c.pending)
-}
-
-// RecordChanges records the names that engines have given by themselves. It must be called before a
-// request that depends on the meaning of names.
-func (im *Images) RecordChanges(ctx context.Context) {
-	c, refreshed := &im.changes, map[*engine.Engine]bool{}
-	for name, change := range c.collect() {
-		ref := parseImageRef(name)
-		rec := im.recordOf(ref)
-		superseded := change.kind != built && rec.At.After(change.at)
-		if !superseded && (change.kind != inRegistry || rec.Name != "") {
-			img := ref.byName(change.engine.Images())
-			if (img == nil || img.ID != change.id) && !refreshed[change.engine] {
-				im.cluster.RefreshImages(ctx, change.engine)
-				refreshed[change.engine] = true
-			}
-			im.recordChange(ctx, ref, rec, change)
+	for {
+		old := im.recordOf(ref)
+		if im.nextMeaning(ref, old, changes) == nil {
+			return nil
 		}
-		// Only now, so that a concurrent request does not go on without the record.
-		c.mu.Lock()
-		if c.pending[name] == change {
-			delete(c.pending, name)
+		fresh := im.reread(ctx, im.cluster.TrustedEngines())
+		changes = append(changes, take(name)...)
+		m := im.nextMeaning(ref, old, changes)
+		if m == nil {
+			return nil
 		}
-		c.mu.Unlock()
+		if m.origin() == unknownOrigin && im.originOf(ctx, m) == fromUser {
+			m.record.Pulled = false
+		}
+		rec := im.withEngines(m.record, old, enginesOf(holdersBy(im.cluster.Engines(), m.underName)), fresh)
+		if err := im.writeRecord(ctx, rec, &old); !errors.Is(err, errRecordChanged) {
+			return err
+		}
 	}
 }
 
-func (im *Images) recordChange(ctx context.Context, ref imageRef, old nameRecord, change nameChange) {
-	img := ref.byName(change.engine.Images())
-	if img == nil || change.id != "" && change.id != img.ID {
-		return
-	}
-	m := im.Meaning(ref.given)
-	recorded := m.record.Name != "" && m.is(img)
-	rec := nameRecord{Name: ref.given, Images: []acceptedImage{{img.ID, img.Size}}, Pulled: change.kind == inRegistry}
-	switch change.kind {
-	case built:
-		if recorded && containsID(old.Images, img.ID) {
-			return
+// nextMeaning returns the meaning to record after some changes, or nil if the record stays as it is.
+func (im *Images) nextMeaning(ref imageRef, old nameRecord, changes []nameChange) *Meaning {
+	m := im.decide(ref, old)
+	var given []imageHolder
+	replaces := !m.stored || m.doubt != nil
+	for _, c := range changes {
+		img := ref.byName(c.engine.Images())
+		if img == nil {
+			continue
 		}
-		rec.Pulled = ref.provenDigest(img) != "" && !change.wasInRegistry || im.origins.isKnown(ref, img)
-		rec.MayBePushed = ref.mayBePushed(img)
-	case tagged:
-		if m.is(img) {
-			return
-		}
-	case inRegistry:
-		if recorded && old.Pulled {
-			return
+		seen := old.Seen[inventoryID(c.engine)] == img.ID
+		givenAgain := c.isEvent() && seen && c.record.Equal(old.At) && !m.is(img)
+		if givenAgain || !c.isEvent() && !seen {
+			given = append(given, imageHolder{c.engine, img})
+			replaces = replaces || !m.is(img) || c.kind == built && !containsID(old.Images, img.ID)
 		}
 	}
-	on := []*engine.Engine{change.engine}
-	if containsID(old.Images, img.ID) { // its other IDs stay valid
-		rec.Images = old.Images
-		for _, h := range holdersBy(im.cluster.Engines(), ref.byName) {
-			if recorded && m.is(h.image) {
-				on = append(on, h.Engine)
-			}
-		}
+	if len(given) > 0 && replaces {
+		m = im.observe(ref, old, given)
 	}
-	im.record(ctx, rec, on)
+	if !m.named || m.doubt != nil {
+		return nil
+	}
+	newOrigin := m.noteOrigin(changes)
+	newImage := !m.stored && (len(given) > 0 || old.Name != "")
+	if newOrigin || newImage || m.stored && im.isBehind(old) {
+		return m
+	}
+	return nil
 }
 
-// RecordPush records that the registry has a build, if the name still means that. The name then follows the registry,
-// as after `docker push`.
-func (im *Images) RecordPush(ctx context.Context, name, id string) {
-	m := im.Meaning(name)
-	if !m.record.Pulled && containsID(m.images, id) {
-		holders := enginesOf(holdersBy(im.cluster.Engines(), m.underName))
-		im.record(ctx, nameRecord{Name: name, Images: m.images, Pulled: true}, holders)
-	}
-}
-
-// RecordCommit reads the images of an engine after a commit with this query, and accepts the new one.
-func (im *Images) RecordCommit(ctx context.Context, e *engine.Engine, query url.Values) {
-	im.cluster.RefreshImages(ctx, e)
-	if made := parseImageRef(newName(query)).byName(e.Images()); made != nil {
-		// Without the size, which may be a worker's claim.
-		im.record(ctx, nameRecord{Name: newName(query), Images: []acceptedImage{{ID: made.ID}}}, nil)
-	}
-}
-
-// newName returns the name that an import, a tag or a commit gives to an image, or "".
-func newName(query url.Values) string {
-	repo, tag := query.Get("repo"), query.Get("tag")
-	if repo == "" || tag == "" {
-		return repo
-	}
-	return repo + ":" + tag
+// isBehind reports whether a record lacks an engine that has its name, or has an image for it that has lost the name.
+func (im *Images) isBehind(rec nameRecord) bool {
+	return slices.ContainsFunc(im.cluster.Answering(), func(e *engine.Engine) bool {
+		seen, known := rec.Seen[inventoryID(e)]
+		return im.recordsFor(e) && seen != idUnder(e.Images(), rec.Name) && (seen != "" || !known)
+	})
 }

@@ -99,6 +99,9 @@ func (im *Images) BringImage(ctx context.Context, address, name string, ids []st
 	if len(ids) > 0 {
 		m = im.Pinned(Pin{Name: name, IDs: ids})
 	}
+	if m.doubt != nil {
+		return Brought{}, m.doubt
+	}
 	// The engine may have removed the image a moment ago.
 	if m.on(to.Images()) != nil {
 		im.cluster.RefreshImages(ctx, to)
@@ -207,7 +210,7 @@ func loadSaved(ctx context.Context, to *engine.Engine, open func() (io.ReadClose
 		return "", err
 	}
 	defer saved.Close()
-	loaded, err := to.Do(ctx, engine.Request{
+	loaded, err := openProgress(ctx, to, engine.Request{
 		Method: http.MethodPost, Path: "/images/load", Query: url.Values{"quiet": {"1"}},
 		Header: http.Header{"Content-Type": {"application/x-tar"}},
 		Body:   rawstream.Batched(io.NopCloser(saved)), Length: -1,
@@ -218,12 +221,9 @@ func loadSaved(ctx context.Context, to *engine.Engine, open func() (io.ReadClose
 	if err != nil {
 		return "", err
 	}
-	if loaded.StatusCode >= 400 {
-		return "", engine.ReadError(loaded)
-	}
-	defer loaded.Body.Close()
+	defer loaded.Close()
 	there := ""
-	err = readMessages(loaded.Body, func(_ []byte, m *progressMessage) {
+	err = readMessages(loaded, func(_ []byte, m *progressMessage) {
 		if match := loadedImageID.FindStringSubmatch(m.Stream); match != nil {
 			there = match[1]
 		}

@@ -97,6 +97,7 @@ func TestCopyImage_toNodesThatLackIt(t *testing.T) {
 	engines[0].AddImage(enginetest.Image{Tags: []string{"api:1"}})
 	engines[1].AddImage(enginetest.Image{ID: imageID("other"), Tags: []string{"web:1"}})
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	tag(t, c, c.EngineAt(engines[0].Address()).Images().ByRef("web:1").ID, "web:1")
 	said := ""
 	emit := func(lines []byte) error { said += string(lines); return nil }
 	if err := c.Images.CopyImage(t.Context(), "web:1", []string{"n1", "n1"}, emit); err != nil || !strings.Contains(said, "has web:1 already") {

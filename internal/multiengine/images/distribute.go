@@ -20,15 +20,15 @@ import (
 // or to all nodes that lack it if none are given. No registry is contacted. In a swarm, this
 // accepts an image that only workers have.
 func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, emit Emit) error {
+	m := im.Meaning(name)
 	found, _, err := im.meantHolders(name)
-	if err != nil {
+	if err := cmp.Or(err, m.doubt); err != nil {
 		return err
 	}
 	to, err := im.copyTargets(nodes)
 	if err != nil {
 		return err
 	}
-	m := im.Meaning(name)
 	ref := m.ref
 	images, err := im.acceptForCopy(ctx, m, found, emit)
 	if err != nil {
@@ -104,7 +104,10 @@ func (im *Images) acceptForCopy(
 				ref.given, first.image.ID, first.Name(), h.image.ID, h.Name(), ref.given)
 		}
 	}
-	im.record(ctx, nameRecord{Name: ref.given, Images: images, Pulled: im.wasPulled(ctx, ref, first)}, enginesOf(found))
+	rec := nameRecord{Name: ref.given, Images: images, Pulled: im.wasPulled(ctx, ref, first)}
+	if err := im.record(ctx, rec, enginesOf(found), emit); err != nil {
+		return nil, err
+	}
 	return images, emitStatus(emit, fmt.Sprintf("Accepting %s of worker %s as %s", first.image.ID, first.Name(), ref.given))
 }
 

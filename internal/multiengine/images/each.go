@@ -25,7 +25,7 @@ const removeImageTimeout = 2 * time.Minute
 func (im *Images) TagImage(ctx context.Context, name string, query url.Values, v apiversion.Version) error {
 	m := im.Meaning(name)
 	engines, refs, err := im.tagTargets(m)
-	if err != nil {
+	if err := cmp.Or(err, m.doubt); err != nil {
 		return err
 	}
 	if len(m.images) == 0 && im.Meaning(newName(query)).named {
@@ -38,9 +38,9 @@ func (im *Images) TagImage(ctx context.Context, name string, query url.Values, v
 	})
 	done, failed := fanout.Split(replies)
 	if len(done) > 0 {
-		im.record(ctx, nameRecord{Name: newName(query), Images: m.images}, succeeded(engines, failed))
+		err = im.record(ctx, nameRecord{Name: newName(query), Images: m.images}, succeeded(engines, failed), nil)
 	}
-	return imageActionError(name, failed, fanout.Names(done), "tagged")
+	return cmp.Or(imageActionError(name, failed, fanout.Names(done), "tagged"), err)
 }
 
 // tagTargets is like findOnAllStores, without the engines that have another image under a name.
@@ -98,8 +98,9 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 	if err := imageActionError(name, failed, fanout.Names(done), "removed"); err != nil {
 		return nil, err
 	}
-	if !superseded {
-		im.record(ctx, nameRecord{Name: name}, nil)
+	var recordErr error
+	if !superseded && im.recordOf(m.ref).Name != "" {
+		recordErr = im.writeRecord(ctx, nameRecord{Name: m.ref.familiar}, nil)
 	}
 	for _, image := range m.images {
 		// Removing the last name deletes the image on that engine only, so delete the untagged
@@ -109,6 +110,9 @@ func (im *Images) RemoveImage(ctx context.Context, name string, query url.Values
 	}
 	if err := im.removeOutdatedNames(ctx, outdated); err != nil {
 		return nil, err
+	}
+	if recordErr != nil && im.Meaning(name).stored {
+		return nil, fmt.Errorf("the name %s still means a copy of its image: %w", name, recordErr)
 	}
 	removed := [][]byte{}
 	for _, r := range done {

@@ -90,13 +90,18 @@ func (im *Images) trusted(holders []imageHolder) []imageHolder {
 
 // trustedFirst returns the holders with trusted engines, followed by the others.
 func (im *Images) trustedFirst(holders []imageHolder) []imageHolder {
-	var trusted, others []imageHolder
+	return preferring(holders, func(h imageHolder) bool { return im.cluster.Trusted(h.Engine) })
+}
+
+// preferring returns the holders that meet a condition, followed by the others.
+func preferring(holders []imageHolder, meets func(imageHolder) bool) []imageHolder {
+	var first, others []imageHolder
 	for _, h := range holders {
-		if im.cluster.Trusted(h.Engine) {
-			trusted = append(trusted, h)
+		if meets(h) {
+			first = append(first, h)
 		} else {
 			others = append(others, h)
 		}
 	}
-	return append(trusted, others...)
+	return append(first, others...)
 }

@@ -4,7 +4,14 @@
 package images
 
 import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/coalesce"
+	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/multiengine/fanout"
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
@@ -12,12 +19,8 @@ import (
 // use.
 type Images struct {
 	cluster  *state.Cluster
-	records  recordStore
-	meanings meaningCache
-	tagTimes tagTimes
+	records  RecordStore
 	changes  nameChanges
-	merged   imageCache
-	origins  imageOrigins
 	copies   imageCopies
 	exports  exportCache
 	expected expectedPulls
@@ -25,13 +28,32 @@ type Images struct {
 	refreshes coalesce.Group[struct{}] // by the engine's address
 }
 
-// New returns the images of a cluster.
-func New(c *state.Cluster) *Images {
+// New returns the images of a cluster. A swarm stores their records itself. Otherwise they are in records, or in memory
+// if that is nil.
+func New(c *state.Cluster, records RecordStore) *Images {
 	if c.InSwarm() {
-		return &Images{cluster: c, records: c.Config.Swarm}
+		records = c.Config.Swarm
+	} else if records == nil {
+		records = &memoryRecords{byKey: map[string][]byte{}}
 	}
-	return &Images{cluster: c, records: &memoryRecords{}}
+	return &Images{cluster: c, records: records, changes: nameChanges{
+		wake: wake.New(), recheck: wake.New(),
+		lists: map[*engine.Engine]engine.ImageSet{}, pending: map[string][]nameChange{},
+	}}
 }
 
-// Close releases the archives that are kept for further copies. Copies still work afterwards.
-func (im *Images) Close() { im.exports.stop() }
+const rereadTimeout = 5 * time.Second
+
+// reread reads the images of engines again, and returns the engines that have answered. Concurrent calls share their
+// requests: a deploy resolves many names at a time, and containerd's store reads all manifests for each list.
+func (im *Images) reread(ctx context.Context, engines []*engine.Engine) []*engine.Engine {
+	engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !e.Answers() })
+	read := func(ctx context.Context, e *engine.Engine) (struct{}, error) {
+		defer im.EngineChanged(e)
+		return im.refreshes.Do(ctx, e.Address().String(), func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, e.RefreshImages(ctx)
+		})
+	}
+	_, failed := fanout.Split(fanout.Ask(context.WithoutCancel(ctx), engines, rereadTimeout, read))
+	return succeeded(engines, failed)
+}

@@ -43,7 +43,9 @@ func (im *Images) ImportImage(ctx context.Context, o ImportOptions, emit Emit) e
 		return err
 	}
 	others := slices.DeleteFunc(engines, func(e *engine.Engine) bool { return e == first })
-	im.recordOn(ctx, nameRecord{Name: newName(o.Query)}, []*engine.Engine{first})
+	if err := im.recordOn(ctx, nameRecord{Name: newName(o.Query)}, []*engine.Engine{first}, emit); err != nil {
+		return err
+	}
 	copyErr := im.distributeImport(ctx, first, id, FamiliarName(newName(o.Query)), others, emit)
 	// Clients read the image ID from the last message.
 	if err := emit(append(last, '\n')); err != nil {

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -72,13 +71,7 @@ func (im *Images) mergedImages(ctx context.Context, o ListOptions) []*mergedImag
 	if o.Filters.Contains("node") {
 		return mergeImages(sets) // what these engines have, whatever the names mean
 	}
-	var merged []*mergedImage
-	if o.SharedSize || o.Manifests {
-		merged = mergeByID(sets)
-	} else {
-		merged = im.merged.get(sets)
-	}
-	return im.nameOnce(merged)
+	return im.nameOnce(mergeByID(sets))
 }
 
 // listedEngines returns the engines that answer, and match the filter node.
@@ -90,14 +83,12 @@ func (im *Images) listedEngines(o ListOptions) []*engine.Engine {
 	return slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !state.MatchesNode(o.Filters, e) })
 }
 
-// nameOnce returns a copy of a list in which each tag is only on the image that it means, and an
-// image of two stores is listed once.
-func (im *Images) nameOnce(merged []*mergedImage) []*mergedImage {
-	list, byTag := make([]*mergedImage, len(merged)), map[string][]*mergedImage{}
-	for i, m := range merged {
-		list[i] = &mergedImage{Image: m.Image, tags: slices.Clip(m.tags), digests: slices.Clip(m.digests), leaf: m.leaf}
-		for _, tag := range m.tags {
-			byTag[tag] = append(byTag[tag], list[i])
+// nameOnce changes a list so that each tag is only on the image that it means, and an image of two stores is listed once.
+func (im *Images) nameOnce(list []*mergedImage) []*mergedImage {
+	byTag := map[string][]*mergedImage{}
+	for _, img := range list {
+		for _, tag := range img.tags {
+			byTag[tag] = append(byTag[tag], img)
 		}
 	}
 	for _, tag := range im.namesOfCopies(list) {
@@ -285,25 +276,7 @@ func (i *mergedImage) entry(tags, digests []string, v apiversion.Version) []byte
 	return o.Bytes()
 }
 
-// imageCache caches the merged list until an engine's images change.
-type imageCache struct {
-	mu     sync.Mutex
-	sets   []engine.ImageSet // input of merged; guarded by mu
-	merged []*mergedImage    // guarded by mu; replaced, never modified
-}
-
-func (x *imageCache) get(sets []engine.ImageSet) []*mergedImage {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.merged == nil || !slices.EqualFunc(sets, x.sets, sameSet) {
-		x.sets, x.merged = sets, mergeByID(sets)
-	}
-	return x.merged
-}
-
-// sameSet reports whether a and b are the same response of an engine. Comparing the first
-// element's address is enough: sets are never modified, and the cache keeps its sets alive, so
-// their memory is not reused.
+// sameSet reports whether a and b are the same response of an engine. Sets are never modified.
 func sameSet(a, b engine.ImageSet) bool {
 	return len(a.All) == len(b.All) && (len(a.All) == 0 || &a.All[0] == &b.All[0])
 }

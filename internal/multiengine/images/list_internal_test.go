@@ -195,12 +195,11 @@ func BenchmarkImages_merge1000EnginesOf50(b *testing.B) {
 
 func BenchmarkImages_list1000EnginesOf50(b *testing.B) {
 	sets := manyImages(1000, 50)
-	var cache imageCache
 	match, err := newImageMatch(ListOptions{})
 	rawjson.Must(err)
 	for b.Loop() {
 		size := 0
-		for _, img := range cache.get(sets) {
+		for _, img := range mergeByID(sets) {
 			if tags, digests, ok := match.matches(img); ok {
 				size += len(img.entry(tags, digests, apiversion.Version{Major: 1, Minor: 41}))
 			}

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -47,7 +48,7 @@ func (im *Images) LoadImages(ctx context.Context, o LoadOptions, emit Emit) erro
 		}
 	}
 	for name, on := range loadedOn {
-		im.recordOn(ctx, nameRecord{Name: name}, append(on, workers...))
+		err = cmp.Or(err, im.recordOn(ctx, nameRecord{Name: name}, append(on, workers...), emit))
 	}
 	return err
 }

@@ -15,17 +15,6 @@ func (im *Images) LocalOnly(ctx context.Context, m *Meaning) ([]*engine.Engine, 
 	if len(m.images) == 0 || m.inRegistry() {
 		return nil, nil
 	}
-	if known := m.localOnly.Load(); known != nil {
-		return *known, nil
-	}
-	by, err := im.findLocalOnly(ctx, m)
-	if err == nil {
-		m.localOnly.Store(&by)
-	}
-	return by, err
-}
-
-func (im *Images) findLocalOnly(ctx context.Context, m *Meaning) ([]*engine.Engine, error) {
 	holders := im.trustedFirst(holdersBy(im.cluster.Answering(), m.on))
 	if len(holders) == 0 {
 		if m.pullDigest() != "" && !m.record.isLocal() {
@@ -41,8 +30,7 @@ func (im *Images) findLocalOnly(ctx context.Context, m *Meaning) ([]*engine.Engi
 	if everywhere {
 		return nil, nil
 	}
-	// An incomplete image is the trace of a pull, and only a pull can bring it to other engines.
-	if h := holders[0]; m.named && !m.record.isLocal() && (h.image.Incomplete || im.origins.inRegistry(ctx, m.ref, h)) {
+	if m.named && im.originOf(ctx, m) == fromRegistry {
 		return nil, nil
 	}
 	// Containers go where the user has put the name, as long as such an engine answers.
@@ -61,7 +49,7 @@ func (im *Images) CheckReachable(m *Meaning) error {
 }
 
 // inRegistry reports whether the image is known to have been in the repository of its name.
-func (m *Meaning) inRegistry() bool { return m.digest != "" || m.record.Pulled }
+func (m *Meaning) inRegistry() bool { return m.digest != "" || m.record.Pulled && !m.record.Observed }
 
 // pullDigest returns the digest under which a registry may have the image, or "".
 func (m *Meaning) pullDigest() string {

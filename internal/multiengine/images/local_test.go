@@ -13,9 +13,6 @@ import (
 
 func TestLocalOnly_restrictsImagesThatNoRegistryHas(t *testing.T) {
 	id := imageID("feed")
-	pulled := func(name string) func(*enginetest.Engine) {
-		return func(e *enginetest.Engine) { e.Emit("image", "pull", name+":1", map[string]string{"name": name}) }
-	}
 	for name, tc := range map[string]struct {
 		digest string // of the image web:1 on n2
 		api    string // of n2
@@ -28,8 +25,6 @@ func TestLocalOnly_restrictsImagesThatNoRegistryHas(t *testing.T) {
 		"not one with a registry's digest":  {digest: "web@" + imageID("d"), ref: "web:1"},
 		"one whose digest has another name": {digest: "api@" + imageID("d"), ref: "web:1", want: "n2"},
 		"one whose digest is its ID":        {digest: "web@" + id, ref: "web:1", want: "n2"},
-		"not one that was pulled":           {digest: "web@" + id, ref: "web:1", before: pulled("web")},
-		"one after a pull of another":       {digest: "web@" + id, ref: "web:1", before: pulled("api"), want: "n2"},
 		"not one with an identity": {digest: "web@" + id, api: "1.53", ref: "web:1", before: func(e *enginetest.Engine) {
 			e.Say("/images/"+id+"/json", map[string]any{"Identity": map[string]any{"Pull": []any{map[string]string{"Repository": "docker.io/library/web"}}}})
 		}},
@@ -49,10 +44,8 @@ func TestLocalOnly_restrictsImagesThatNoRegistryHas(t *testing.T) {
 				tc.before(engines[1])
 			}
 			c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-			for range 2 { // the second time from the cache
-				if on, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning(tc.ref)); err != nil || names(on) != tc.want {
-					t.Errorf("restricted to %q, %v, want %q", names(on), err, tc.want)
-				}
+			if on, err := c.Images.LocalOnly(t.Context(), c.Images.Meaning(tc.ref)); err != nil || names(on) != tc.want {
+				t.Errorf("restricted to %q, %v, want %q", names(on), err, tc.want)
 			}
 		})
 	}

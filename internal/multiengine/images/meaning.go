@@ -3,21 +3,20 @@ package images
 import (
 	"bytes"
 	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// Meaning is the image that a reference means, when engines may have different ones under it:
-//
-//   - The ID or digest in the reference itself.
-//   - The image that a user last gave the name: the one in its record, unless a trusted engine has
-//     got another one under the name since.
-//   - Without a record, the image that a trusted engine has created or tagged last.
+// Meaning is the image that a reference means, when engines may have different ones under it. An ID or a digest means
+// itself, and a name means its record. If a trusted engine has changed the name since, it means the record that is
+// about to be written.
 //
 // In a swarm, a name that only workers have means no image for other nodes, like the zero value.
 type Meaning struct {
@@ -29,29 +28,34 @@ type Meaning struct {
 	named bool
 	// listed are the images as trusted engines list them, to recognize them under other IDs.
 	listed []*engine.Image
-	digest string     // under which the name's repository is known to have the image, or ""
-	record nameRecord // zero unless it has decided
-	pinned bool       // the name means another image by now
-
-	localOnly atomic.Pointer[[]*engine.Engine] // caches the result of Images.LocalOnly
+	digest string // under which the name's repository is known to have the image, or ""
+	record nameRecord
+	stored bool // the record is in the store
+	pinned bool // the name means another image by now
+	doubt  error
 }
 
-// Meaning returns the image that a reference means now.
+// Doubt returns an error if it is unknown which of several images has got the name last. Commands that use the image
+// must then warn or refuse.
+func (m *Meaning) Doubt() error { return m.doubt }
+
+// Meaning returns the image that a reference means. It does not block.
 func (im *Images) Meaning(name string) *Meaning {
-	at := im.cluster.Changes()
-	known := im.meanings.get(name, at)
-	if known != nil && bytes.Equal(known.record, im.records.Record(recordKind, known.key)) {
-		return known.Meaning
-	}
 	ref := parseImageRef(name)
-	fresh := &cachedMeaning{key: recordKey(ref.familiar)}
-	fresh.record = im.records.Record(recordKind, fresh.key)
-	fresh.Meaning = im.decide(ref)
-	im.meanings.put(name, at, fresh)
-	return fresh.Meaning
+	return im.decide(ref, im.recordOf(ref))
 }
 
-func (im *Images) decide(ref imageRef) *Meaning {
+// Confirm is like Meaning. If the lists of engines contradict the record, it reads them again: they may be older.
+func (im *Images) Confirm(ctx context.Context, name string) *Meaning {
+	m := im.Meaning(name)
+	if m.stored && m.doubt == nil || strings.Contains(name, "@") || im.recordOf(m.ref).Name == "" {
+		return m
+	}
+	im.reread(ctx, im.cluster.TrustedEngines())
+	return im.Meaning(name)
+}
+
+func (im *Images) decide(ref imageRef, rec nameRecord) *Meaning {
 	trusted := im.cluster.TrustedEngines()
 	named := holdersBy(trusted, ref.byName)
 	if _, digest, pinned := strings.Cut(ref.familiar, "@"); pinned {
@@ -61,16 +65,11 @@ func (im *Images) decide(ref imageRef) *Meaning {
 		}
 		return m
 	}
-	rec, later := im.recordOf(ref), named
-	if im.inForce(rec) {
-		later = slices.DeleteFunc(slices.Clone(named), func(h imageHolder) bool { return !im.isLater(h, rec) })
-		m := im.describe(&Meaning{ref: ref, named: true, images: rec.Images, record: rec}, named)
-		if len(later) == 0 || m.is(im.latest(later).image) {
-			return m
-		}
+	if len(named) > 0 && rec.Name == "" {
+		return im.observe(ref, rec, named)
 	}
-	if len(later) > 0 {
-		return im.describe(&Meaning{ref: ref, named: true, images: imagesOf([]imageHolder{im.latest(later)})}, named)
+	if len(named) > 0 || im.inForce(rec) {
+		return im.byRecord(ref, rec, named)
 	}
 	m := &Meaning{ref: ref, images: imagesOf(holdersBy(trusted, ref.byID))}
 	if len(m.images) == 0 && ref.isID() {
@@ -81,35 +80,61 @@ func (im *Images) decide(ref imageRef) *Meaning {
 	return m
 }
 
-// isLater reports whether a trusted engine has got its image under a name after the name's record was written.
-func (im *Images) isLater(h imageHolder, rec nameRecord) bool {
-	if seen, known := rec.Seen[inventoryID(h.Engine)]; known {
-		return seen != h.image.ID
-	}
-	isNew := !containsID(rec.Images, h.image.ID) && !slices.Contains(rec.Stale, h.image.ID)
-	return rec.At.IsZero() || isNew && im.tagTimes.of(h).After(rec.At)
-}
-
-// latest returns the holder of the image that was created or tagged last. Engines are asked only if they differ.
-func (im *Images) latest(holders []imageHolder) imageHolder {
-	first := holders[0]
-	differs := func(h imageHolder) bool { return h.image.ID != first.image.ID && !sharesDigest(h.image, first.image) }
-	if !slices.ContainsFunc(holders, differs) {
-		return first
-	}
-	times := make([]time.Time, len(holders))
-	var asking sync.WaitGroup
-	for i, h := range holders {
-		asking.Go(func() { times[i] = im.tagTimes.of(h) })
-	}
-	asking.Wait()
-	best := 0
-	for i, h := range holders {
-		if cmp.Or(times[i].Compare(times[best]), cmp.Compare(h.image.Created, holders[best].image.Created)) > 0 {
-			best = i
+// byRecord returns the meaning of a name with a record. named are the trusted engines that have the name.
+func (im *Images) byRecord(ref imageRef, rec nameRecord, named []imageHolder) *Meaning {
+	m := im.describe(&Meaning{ref: ref, named: true, images: rec.Images, record: rec, stored: true}, named)
+	var later, unordered []imageHolder
+	for _, h := range named {
+		last := rec.Silent[inventoryID(h.Engine)]
+		hadBefore := last == h.image.ID || last == "" && slices.Contains(rec.Stale, h.image.ID)
+		switch seen, known := rec.Seen[inventoryID(h.Engine)]; {
+		case m.is(h.image):
+		case known && seen != h.image.ID:
+			later = append(later, h)
+		case !known && !hadBefore:
+			unordered = append(unordered, h)
 		}
 	}
-	return holders[best]
+	if len(later) > 0 {
+		m = im.observe(ref, rec, later)
+	} else if !im.inForce(rec) {
+		left := im.observe(ref, rec, named)
+		if !slices.ContainsFunc(left.listed, m.is) {
+			left.setDoubt(fmt.Sprintf("it was last %.19s, which no node has now", rec.Images[0].ID))
+		}
+		return left
+	}
+	m.noteRivals(unordered)
+	return m
+}
+
+// observe returns the meaning of a name that some trusted engines have given in an unknown order. If their images
+// differ, it is in doubt, and the one with the latest date stands in.
+func (im *Images) observe(ref imageRef, old nameRecord, holders []imageHolder) *Meaning {
+	h := slices.MaxFunc(holders, func(a, b imageHolder) int { return cmp.Compare(a.image.Created, b.image.Created) })
+	images := imagesOf([]imageHolder{h})
+	m := &Meaning{ref: ref, named: true, images: images}
+	m.record = nameRecord{Name: ref.familiar, Images: images, Observed: true}
+	if !containsID(old.Images, h.image.ID) {
+		m.record.Stale = idsOf(old.Images)
+	}
+	im.describe(m, holdersBy(im.cluster.TrustedEngines(), ref.byName))
+	wouldShowDigest := slices.ContainsFunc(m.listed, func(img *engine.Image) bool { return !img.IDIsManifest })
+	m.record.Digest, m.record.Pulled = m.digest, m.digest != "" || !wouldShowDigest
+	m.noteRivals(holders)
+	return m
+}
+
+// noteRivals puts a meaning in doubt if one of the holders has another image.
+func (m *Meaning) noteRivals(holders []imageHolder) {
+	if i := slices.IndexFunc(holders, func(h imageHolder) bool { return !m.is(h.image) }); i >= 0 {
+		m.setDoubt(fmt.Sprintf("node %s has %.19s, which may have got the name later", holders[i].Name(), holders[i].image.ID))
+	}
+}
+
+func (m *Meaning) setDoubt(reason string) {
+	m.doubt = state.Errorf(errdefs.ErrFailedPrecondition, "image %s is ambiguous: it stands for %.19s, but %s; "+
+		"pull or build it again, or choose with docker tag ID %[1]s", m.ref.given, m.images[0].ID, reason)
 }
 
 // describe completes a meaning with what trusted engines know: its digest, and its IDs in other stores and
@@ -231,8 +256,10 @@ func PinOf(e *engine.Engine, c *engine.Container, name string) Pin {
 	return m.Pin()
 }
 
-func (m *Meaning) ids() (ids []string) {
-	for _, image := range m.images {
+func (m *Meaning) ids() []string { return idsOf(m.images) }
+
+func idsOf(images []acceptedImage) (ids []string) {
+	for _, image := range images {
 		ids = append(ids, image.ID)
 	}
 	return ids
@@ -256,39 +283,4 @@ func (im *Images) Pinned(p Pin) *Meaning {
 		m.record.Stale = now.ids()
 	}
 	return im.describe(m, holdersBy(im.cluster.TrustedEngines(), m.ref.byName))
-}
-
-// maxMeanings bounds meaningCache.
-const maxMeanings = 1024
-
-// meaningCache keeps meanings until an engine's images change, so that consecutive creates don't
-// search all engines. The zero value is ready to use.
-type meaningCache struct {
-	mu      sync.Mutex
-	changes uint64                    // value of state.Cluster.Changes when byName was filled; guarded by mu
-	byName  map[string]*cachedMeaning // guarded by mu
-}
-
-type cachedMeaning struct {
-	*Meaning
-	key    string // of the record
-	record []byte // as it was stored
-}
-
-func (c *meaningCache) get(name string, at uint64) *cachedMeaning {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.changes != at {
-		return nil
-	}
-	return c.byName[name]
-}
-
-func (c *meaningCache) put(name string, at uint64, m *cachedMeaning) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.changes != at || c.byName == nil || len(c.byName) >= maxMeanings {
-		c.changes, c.byName = at, map[string]*cachedMeaning{}
-	}
-	c.byName[name] = m
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -43,8 +42,8 @@ func tag(t *testing.T, c *multiengine.Cluster, image, name string) {
 // wantMeaning checks that all commands take app for the image with this ID.
 func wantMeaning(t *testing.T, c *multiengine.Cluster, id string) {
 	t.Helper()
-	if r, err := c.Images.Resolve(t.Context(), "app"); err != nil || !slices.Equal(r.IDs, []string{id}) {
-		t.Fatalf("app is %v, %v, want %s", r.IDs, err, id)
+	if r := c.Images.Resolve(t.Context(), "app"); r.Doubt != nil || !slices.Equal(r.IDs, []string{id}) {
+		t.Fatalf("app is %v, %v, want %s", r.IDs, r.Doubt, id)
 	}
 	inspect, _, inspectErr := c.Images.ImageHolders("app")
 	save, _, saveErr := c.Images.HoldersOfAll([]string{"app"})
@@ -85,10 +84,10 @@ func TestMeaning_isTheImageThatWasNamedLast(t *testing.T) {
 				t.Helper()
 				wantMeaning(t, c, release(n).ID)
 				if swarm != nil { // another manager, or this one after a restart
-					wantMeaning(t, swarm.Manage(t, multiengine.Config{}, engines...), release(n).ID)
+					wantMeaning(t, swarm.Manage(t, managerOn("other"), engines...), release(n).ID)
 				}
 			}
-			check(3)
+			wantDoubt(t, c)
 			tag(t, c, release(1).ID, "app")
 			check(1)
 			tag(t, c, "app", "other")
@@ -97,7 +96,7 @@ func TestMeaning_isTheImageThatWasNamedLast(t *testing.T) {
 			}
 			engines[1].AddImage(release(4)) // on the engine's own socket
 			check(4)
-			built := c.BeginUntrackedBuild(c.ByAddress()[engines[0].Address()])
+			built := c.Images.BeginBuild(c.ByAddress()[engines[0].Address()])
 			engines[0].AddImage(release(2))
 			built()
 			check(2)
@@ -108,51 +107,12 @@ func TestMeaning_isTheImageThatWasNamedLast(t *testing.T) {
 func TestMeaning_followsABuildThatChangesNothingOnItsEngine(t *testing.T) {
 	engines := threeReleases(t)
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	wantMeaning(t, c, release(3).ID)
+	tag(t, c, release(3).ID, "app")
 	engines[0].Emit("image", "tag", release(1).ID, map[string]string{"name": "app:latest"})
 	enginetest.Eventually(t, "app is release 1", func() bool {
-		r, err := c.Images.Resolve(t.Context(), "app")
-		return err == nil && r.IDs[0] == release(1).ID
+		r := c.Images.Resolve(t.Context(), "app")
+		return r.IDs[0] == release(1).ID
 	})
-}
-
-func TestMeaning_withoutARecordIsTheImageThatWasTaggedLast(t *testing.T) {
-	engines := threeReleases(t)
-	tagged := map[string]any{"Metadata": map[string]any{"LastTagTime": time.Unix(2000, 0)}}
-	engines[1].Say("/images/"+release(2).ID+"/json", tagged)
-	wantMeaning(t, enginetest.Cluster(t, multiengine.Config{}, engines...), release(2).ID)
-}
-
-func TestMeaning_staysWhenAnEngineReturnsAfterAPull(t *testing.T) {
-	engines, swarm := threeReleases(t), threeManagers()
-	engines[2].Down()
-	c := swarm.Start(t, clustertest.Fast(), engines...)
-	enginetest.Eventually(t, "two engines answer", func() bool { return len(c.Answering()) == 2 })
-	engines[0].Publish(release(1))
-	engines[1].Publish(release(1))
-	pull := images.PullOptions{Query: url.Values{"fromImage": {"app"}, "tag": {"latest"}}}
-	if err := c.Images.PullImage(t.Context(), pull, clustertest.Discard); err != nil {
-		t.Fatal(err)
-	}
-	engines[2].Up()
-	wantMeaning(t, swarm.Manage(t, multiengine.Config{}, engines...), release(1).ID)
-}
-
-// What a manager knows of an engine that does not answer is outdated. Only the clocks can say which came last.
-func TestMeaning_ofANameThatAnEngineHasGivenWhileItWasCutOff(t *testing.T) {
-	for offset, want := range map[time.Duration]int{-time.Minute: 1, time.Minute: 4} {
-		engines := threeReleases(t)
-		c := threeManagers().Manage(t, clustertest.Fast(), engines...)
-		engines[2].Down()
-		enginetest.Eventually(t, "two engines answer", func() bool { return len(c.Answering()) == 2 })
-		tag(t, c, release(1).ID, "app")
-		built := release(4)
-		built.Created = time.Now().Add(offset).Unix()
-		engines[2].AddImage(built)
-		engines[2].Up()
-		enginetest.Eventually(t, "three engines answer", func() bool { return len(c.Answering()) == 3 })
-		wantMeaning(t, c, release(want).ID)
-	}
 }
 
 func TestMeaning_isNotAnOlderImageWhileItsEngineIsDown(t *testing.T) {
@@ -178,6 +138,7 @@ func TestMeaning_ignoresWhatAWorkerReportsAsLoaded(t *testing.T) {
 	engines, swarm := threeReleases(t), &clustertest.Swarm{Managers: []string{"n2"}}
 	engines[2].Handle("POST", "/images/load", clustertest.Respond(`{"stream":"Loaded image: app:latest\n"}`))
 	c := swarm.Manage(t, multiengine.Config{}, engines...)
+	tag(t, c, release(2).ID, "app")
 	if err := clustertest.Load(t, c, strings.NewReader(`{"Images":[{"Tags":["other:1"]}]}`)); err != nil {
 		t.Fatal(err)
 	}
@@ -208,19 +169,19 @@ func TestResolve_callsAnImageLocalOnlyIfThatIsKnown(t *testing.T) {
 				image.Digests = []string{"app@" + tc.digest}
 			}
 			if tc.built {
-				defer c.BeginUntrackedBuild(c.Engines()[0])() // its connection is still open
+				defer c.Images.BeginBuild(c.Engines()[0])() // its connection is still open
 			}
 			engines[0].AddImage(image)
-			r, err := c.Images.Resolve(t.Context(), "app")
+			r := c.Images.Resolve(t.Context(), "app")
 			if tc.pushed {
 				engines[0].Emit("image", "push", "app:latest", map[string]string{"name": "app"})
 				enginetest.Eventually(t, "the push is seen", func() bool {
-					r, err = c.Images.Resolve(t.Context(), "app")
+					r = c.Images.Resolve(t.Context(), "app")
 					return !r.Local
 				})
 			}
-			if err != nil || r.Local != tc.want.Local || r.Digest != tc.want.Digest {
-				t.Errorf("%+v, %v", r, err)
+			if r.Local != tc.want.Local || r.Digest != tc.want.Digest {
+				t.Errorf("%+v", r)
 			}
 		})
 	}
@@ -247,7 +208,7 @@ func TestResolve_doesNotCallAnImageLocalBecauseContainerdListsNoDigest(t *testin
 		"DriverStatus": [][]string{{"driver-type", "io.containerd.snapshotter.v1"}},
 	})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	if r, err := c.Images.Resolve(t.Context(), "app"); err != nil || r.Local {
-		t.Errorf("%+v, %v", r, err)
+	if r := c.Images.Resolve(t.Context(), "app"); r.Local {
+		t.Errorf("%+v", r)
 	}
 }

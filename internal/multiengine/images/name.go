@@ -96,8 +96,7 @@ func shortTag(tags []string) string {
 	return strings.TrimSuffix(tags[0], ":latest")
 }
 
-// hasLostName reports whether the name that a container was created with has been given to another image since. It
-// does not use [Images.Meaning], which may wait for engines.
+// hasLostName reports whether the name that a container was created with has been given to another image since.
 func (s *Names) hasLostName(found *state.Container) bool {
 	requested, original := Requested(found.Container)
 	name := s.lookUp(cmp.Or(requested, found.Image))

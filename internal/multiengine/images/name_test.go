@@ -68,7 +68,7 @@ func TestNames_showTheIDOfAnImageThatHasLostItsName(t *testing.T) {
 		}
 	}
 	check("web", "web", "web")
-	built := c.BeginUntrackedBuild(c.Engines()[0])
+	built := c.Images.BeginBuild(c.Engines()[0])
 	engines[0].AddImage(enginetest.Image{ID: imageID("b"), Tags: []string{"web:latest"}})
 	built()
 	check(old, old, copied)

@@ -53,11 +53,11 @@ func (im *Images) buildsOf(ctx context.Context, ref imageRef) (ids []string) {
 	}
 	_, digest, hasDigest := strings.Cut(ref.familiar, "@")
 	if !hasDigest {
-		now, err := im.LastKnown(ctx, ref.given)
+		now := im.LastKnown(ref.given)
 		if now.Digest != "" {
 			return nil
 		}
-		if err != nil { // only workers have the name, and tasks use their node's image
+		if len(now.IDs) == 0 || now.Doubt != nil { // tasks use their node's image
 			for _, h := range holdersBy(im.cluster.Answering(), ref.byName) {
 				ids = append(ids, h.image.ID)
 			}
@@ -65,8 +65,8 @@ func (im *Images) buildsOf(ctx context.Context, ref imageRef) (ids []string) {
 		return append(ids, now.IDs...)
 	}
 	// In containerd's store, each build has a digest, which is its ID.
-	holders := im.trustedFirst(namedFirst(holdersOfID(im.cluster.Answering(), digest)))
-	if len(holders) == 0 || im.origins.inRegistry(ctx, ref, holders[0]) {
+	holders := im.trustedFirst(preferring(holdersOfID(im.cluster.Answering(), digest), hasTag))
+	if len(holders) == 0 || im.wasPulled(ctx, ref, holders[0]) {
 		return nil
 	}
 	return []string{digest}
@@ -75,7 +75,7 @@ func (im *Images) buildsOf(ctx context.Context, ref imageRef) (ids []string) {
 // keepers returns the holders that keep a needed image: keepOn of them, and one with a name if those have none. Trusted
 // ones come first, because a worker may only claim to have the image.
 func (im *Images) keepers(holders []imageHolder) []imageHolder {
-	holders = im.trustedFirst(namedFirst(holders))
+	holders = im.trustedFirst(preferring(holders, hasTag))
 	chosen := slices.Clip(holders[:min(len(holders), keepOn)])
 	if i := slices.IndexFunc(holders, hasTag); i >= len(chosen) {
 		return append(chosen, holders[i])
@@ -119,17 +119,4 @@ func (im *Images) namedOnlyByRecord() (ids []string) {
 		}
 	}
 	return ids
-}
-
-// namedFirst returns the holders that have their image with a tag, followed by the others.
-func namedFirst(holders []imageHolder) []imageHolder {
-	var named, others []imageHolder
-	for _, h := range holders {
-		if hasTag(h) {
-			named = append(named, h)
-		} else {
-			others = append(others, h)
-		}
-	}
-	return append(named, others...)
 }

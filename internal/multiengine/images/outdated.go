@@ -33,7 +33,7 @@ func (im *Images) outdatedNames() (all []outdatedName) {
 	for name := range namesOfSeveralImages(im.cluster.Answering()) {
 		m := im.Meaning(name)
 		holders := slices.DeleteFunc(holdersBy(engines, m.ref.byName), func(h imageHolder) bool { return m.is(h.image) })
-		if m.named && len(holders) > 0 {
+		if m.named && m.doubt == nil && len(holders) > 0 {
 			all = append(all, outdatedName{m, holders})
 		}
 	}
@@ -63,8 +63,7 @@ func (im *Images) removeOutdatedNames(ctx context.Context, before []outdatedName
 	for _, n := range before {
 		now := im.Meaning(n.meaning.ref.given)
 		isSame := now.named && containsID(n.meaning.images, now.images[0].ID)
-		isRecorded := now.record.Name != "" // also if a user has given the name meanwhile
-		if !isSame && !isRecorded {
+		if !isSame && !now.stored { // a user may have given the name meanwhile
 			failed = append(failed, im.removeOutdatedName(ctx, n))
 		}
 	}

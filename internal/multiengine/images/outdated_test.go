@@ -16,6 +16,7 @@ import (
 func TestRemoveImage_byIDLeavesNoOlderImageWithItsName(t *testing.T) {
 	engines := threeReleases(t)
 	c := threeManagers().Manage(t, multiengine.Config{}, engines...)
+	tag(t, c, release(3).ID, "app")
 	if _, err := c.Images.RemoveImage(t.Context(), release(1).ID, nil, c.APIVersion()); err != nil {
 		t.Fatal(err)
 	}
@@ -34,6 +35,7 @@ func TestRemoveImage_saysThatAnOlderImageKeepsTheName(t *testing.T) {
 	engines := threeReleases(t)
 	engines[0].Fail(http.MethodDelete, "/images/app:latest", http.StatusInternalServerError, "disk error")
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	tag(t, c, release(3).ID, "app")
 	_, err := c.Images.RemoveImage(t.Context(), release(3).ID, nil, c.APIVersion())
 	if err == nil || !strings.Contains(err.Error(), "an older one still has that name: n1: disk error") {
 		t.Errorf("got %v", err)
@@ -48,6 +50,7 @@ func TestPruneImages_leavesNoOlderImageWithTheName(t *testing.T) {
 		clustertest.Respond(`{}`)(w, r)
 	})
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	tag(t, c, release(3).ID, "app")
 	all := url.Values{"filters": {`{"dangling":["false"]}`}}
 	if _, err := c.Images.PruneImages(t.Context(), all, c.APIVersion()); err != nil {
 		t.Fatal(err)
@@ -60,6 +63,7 @@ func TestPruneImages_leavesNoOlderImageWithTheName(t *testing.T) {
 func TestPruneImages_keepsAnOlderImageThatGetsTheNameMeanwhile(t *testing.T) {
 	engines := threeReleases(t)
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
+	tag(t, c, release(3).ID, "app")
 	engines[2].Handle(http.MethodPost, "/images/prune", func(w http.ResponseWriter, r *http.Request) {
 		if err := c.Images.TagImage(t.Context(), release(1).ID, url.Values{"repo": {"app"}}, c.APIVersion()); err != nil {
 			t.Error(err)
@@ -77,6 +81,7 @@ func TestRemoveImage_keepsAnOlderImageThatAServiceNeeds(t *testing.T) {
 		engines, swarm := threeReleases(t), threeManagers()
 		swarm.Images = []string{release(1).ID}
 		c := swarm.Manage(t, multiengine.Config{}, engines...)
+		tag(t, c, release(3).ID, "app")
 		if _, err := c.Images.RemoveImage(t.Context(), removed, nil, c.APIVersion()); err != nil {
 			t.Fatal(err)
 		}

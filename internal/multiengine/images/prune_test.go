@@ -169,7 +169,7 @@ func TestSwarm_treatsTheLastCopyLikeAnImageWithAName(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	engines[1].AddImage(enginetest.Image{ID: imageID("a")})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	built := c.BeginUntrackedBuild(c.Engines()[0])
+	built := c.Images.BeginBuild(c.Engines()[0])
 	engines[0].AddImage(enginetest.Image{ID: imageID("a"), Tags: []string{"app:1"}})
 	built()
 	engines[0].Handle("GET", "/images/json", clustertest.Respond("[]"))

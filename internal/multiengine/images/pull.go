@@ -44,8 +44,8 @@ func (im *Images) PullImage(ctx context.Context, o PullOptions, emit Emit) error
 			Method: http.MethodPost, Path: "/images/create", Query: o.Query, Header: header, Version: o.Version,
 		}, reporter)
 	})
-	im.recordOn(ctx, nameRecord{Name: image, Pulled: true}, succeeded(engines, failed))
-	if err := imageJobError(failed, len(engines)); err != nil || len(skipped) == 0 {
+	recordErr := im.recordOn(ctx, nameRecord{Name: image, Pulled: true}, succeeded(engines, failed), emit)
+	if err := cmp.Or(imageJobError(failed, len(engines)), recordErr); err != nil || len(skipped) == 0 {
 		return err
 	}
 	return emitStatus(emit, "Not pulled on nodes that do not need the registry login now: "+state.SomeOf(namesOf(skipped)))
@@ -80,16 +80,11 @@ func (im *Images) PullOn(ctx context.Context, e *engine.Engine, m *Meaning, plat
 	if err := pullImage(ctx, e, pinned, platform, header); err != nil {
 		return "", err
 	}
-	if im.cluster.Trusted(e) {
-		im.origins.add(imageName{digest, ref.repository()})
-	}
 	// The name may have been given to another image during the pull.
-	if now := im.Meaning(ref.given); !m.NameFits(e) || !containsID(now.images, m.images[0].ID) {
+	if now := im.Meaning(ref.given); !m.NameFits(e) || now.doubt != nil || !containsID(now.images, m.images[0].ID) {
 		return pinned, nil
 	}
-	tag := url.Values{"repo": {ref.repository()}, "tag": {strings.TrimPrefix(ref.familiar, ref.repository()+":")}}
-	request := engine.Request{Method: http.MethodPost, Path: "/images/" + pinned + "/tag", Query: tag}
-	return ref.given, e.Call(ctx, request, nil, nil)
+	return ref.given, addName(ctx, e, pinned, ref.familiar)
 }
 
 // pullImage pulls an image on one engine. It returns the error that the progress stream
@@ -99,15 +94,12 @@ func pullImage(ctx context.Context, e *engine.Engine, name, platform string, hea
 	if platform != "" {
 		query.Set("platform", platform)
 	}
-	resp, err := e.Do(ctx, engine.Request{Method: http.MethodPost, Path: "/images/create", Query: query, Header: header})
+	body, err := openProgress(ctx, e, engine.Request{Method: http.MethodPost, Path: "/images/create", Query: query, Header: header})
 	if err != nil {
 		return err
 	}
-	if resp.StatusCode != http.StatusOK {
-		return engine.ReadError(resp)
-	}
-	defer resp.Body.Close()
-	return readMessages(resp.Body, func([]byte, *progressMessage) {})
+	defer body.Close()
+	return readMessages(body, func([]byte, *progressMessage) {})
 }
 
 // streamRequest sends a request whose response is a progress stream, and reports the progress.

@@ -34,6 +34,8 @@ func (im *Images) PushHolders(name string) ([]*engine.Engine, error) {
 		}
 	}
 	switch {
+	case m.doubt != nil:
+		return nil, m.doubt
 	case len(engines) == 0:
 		return nil, cmp.Or(outdated, im.unreachable(m), noSuchImage(name))
 	case im.cluster.InSwarm():
@@ -58,12 +60,15 @@ type PushOptions struct {
 	Version      apiversion.Version
 }
 
-// PushRepository pushes all tags of a repository, each from an engine that has it. It pushes nothing if one of them
+// Push pushes one tag, or all tags of a repository, each from an engine that has it. It pushes nothing if one of them
 // is not available, and stops at the first failure.
-func (im *Images) PushRepository(ctx context.Context, repository string, o PushOptions, emit Emit) error {
-	names, onWorkers := im.acceptedFirst(im.namesIn(repository))
+func (im *Images) Push(ctx context.Context, ref string, o PushOptions, emit Emit) error {
+	names, onWorkers := []string{ref}, []string(nil)
+	if IsRepository(ref) {
+		names, onWorkers = im.acceptedFirst(im.namesIn(ref))
+	}
 	if len(names) == 0 {
-		return noSuchImage(repository)
+		return noSuchImage(ref)
 	}
 	holders := map[string][]*engine.Engine{}
 	for _, name := range names {
@@ -74,7 +79,14 @@ func (im *Images) PushRepository(ctx context.Context, repository string, o PushO
 		holders[name] = engines
 	}
 	for _, name := range names {
+		id := idUnder(holders[name][0].Images(), FamiliarName(name))
 		if err := pushFromFirst(ctx, holders[name], name, o, emit); err != nil {
+			return err
+		}
+		if !im.cluster.Trusted(holders[name][0]) {
+			continue
+		}
+		if err := im.RecordPush(ctx, name, id); err != nil {
 			return err
 		}
 	}

@@ -25,7 +25,7 @@ func threeTags(t *testing.T) []*enginetest.Engine {
 
 // pushAll pushes the repository app, and returns the pushes as NODE=TAG.
 func pushAll(t *testing.T, c *multiengine.Cluster, engines []*enginetest.Engine) (pushes []string, err error) {
-	err = c.Images.PushRepository(t.Context(), "app", images.PushOptions{Version: c.APIVersion()}, clustertest.Discard)
+	err = c.Images.Push(t.Context(), "app", images.PushOptions{Version: c.APIVersion()}, clustertest.Discard)
 	for _, e := range engines {
 		for _, request := range e.Requests("POST /images/app/push") {
 			_, tag, _ := strings.Cut(request, "?tag")
@@ -36,7 +36,7 @@ func pushAll(t *testing.T, c *multiengine.Cluster, engines []*enginetest.Engine)
 }
 
 // A notice would not do, because docker push --quiet hides it. app:0 was pulled, so the registry has it.
-func TestPushRepository_failsIfItLeavesOutATagOfAWorker(t *testing.T) {
+func TestPush_failsIfItLeavesOutATagOfAWorker(t *testing.T) {
 	engines := threeTags(t)
 	engines[2].AddImage(enginetest.Image{Tags: []string{"app:0"}, Digests: []string{"app@" + imageID("d")}})
 	c := (&clustertest.Swarm{Managers: []string{"n1", "n2"}}).Manage(t, multiengine.Config{}, engines...)
@@ -49,7 +49,7 @@ func TestPushRepository_failsIfItLeavesOutATagOfAWorker(t *testing.T) {
 	}
 }
 
-func TestPushRepository_pushesNothingWhileATagIsUnreachable(t *testing.T) {
+func TestPush_pushesNothingWhileATagIsUnreachable(t *testing.T) {
 	engines := threeTags(t)
 	c := threeManagers().Manage(t, clustertest.Fast(), engines...)
 	engines[2].Down()
@@ -60,7 +60,7 @@ func TestPushRepository_pushesNothingWhileATagIsUnreachable(t *testing.T) {
 	}
 }
 
-func TestPushRepository_failsWithATag(t *testing.T) {
+func TestPush_failsWithATag(t *testing.T) {
 	engines := threeTags(t)
 	engines[1].Handle(http.MethodPost, "/images/app/push", clustertest.Respond(`{"errorDetail":{"message":"denied"}}`))
 	c := threeManagers().Manage(t, multiengine.Config{}, engines...)

@@ -1,19 +1,26 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"maps"
+	"net/url"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// nameRecord says which image a user last gave a name. A swarm stores it; otherwise it is in memory.
+// nameRecord says which image a user last gave a name.
 type nameRecord struct {
 	Name   string
 	Images []acceptedImage // one for each image store and platform
@@ -22,17 +29,22 @@ type nameRecord struct {
 
 	// Records of older releases lack the following fields.
 
+	// At tells one giving of the name from the next. Only older releases take it for an order.
 	At time.Time `json:",omitzero"`
 	// Seen has the ID that each trusted engine had under the name at that time, or "", by the engine's
 	// ID. An engine with another ID has got it later. Engines that did not answer are left out, because they may have
 	// had another ID already. If none of the others had the image, it also has one engine that did.
 	Seen map[string]string `json:",omitzero"`
+	// Silent has the last known IDs of the engines that Seen leaves out.
+	Silent map[string]string `json:",omitempty"`
 	// Stale has the IDs of other images that had the name at that time.
 	Stale []string `json:",omitzero"`
 	// Digest is the one that the image had in the name's repository at that time, if that is known.
 	Digest string `json:",omitzero"`
 	// MayBePushed is set for a build in containerd's store. There, `docker build --push` leaves no trace on the engine.
 	MayBePushed bool `json:",omitzero"`
+	// Observed is set if only an engine's list has shown the name. Without a digest, Pulled is then an assumption.
+	Observed bool `json:",omitzero"`
 }
 
 // acceptedImage is an image that may be copied to any node.
@@ -53,8 +65,8 @@ const (
 	maxStale = 16
 )
 
-// recordStore is the part of state.Swarm that keeps records.
-type recordStore interface {
+// RecordStore keeps records, like state.Swarm.
+type RecordStore interface {
 	Record(kind, key string) []byte
 	Records(kind string) map[string][]byte
 	UpdateRecord(ctx context.Context, kind, key string, change func(old []byte) ([]byte, error)) error
@@ -67,80 +79,120 @@ func recordKey(name string) string {
 }
 
 // recordOf returns the record of a name, which is zero if there is none.
-func (im *Images) recordOf(ref imageRef) (rec nameRecord) {
-	if json.Unmarshal(im.records.Record(recordKind, recordKey(ref.familiar)), &rec) != nil {
+func (im *Images) recordOf(ref imageRef) nameRecord {
+	return decodeRecord(im.records.Record(recordKind, recordKey(ref.familiar)))
+}
+
+func decodeRecord(value []byte) (rec nameRecord) {
+	if json.Unmarshal(value, &rec) != nil {
 		return nameRecord{}
 	}
 	return rec
 }
 
-// allRecords returns the valid records.
 func (im *Images) allRecords() (all []nameRecord) {
 	for _, value := range im.records.Records(recordKind) {
-		var rec nameRecord
-		if json.Unmarshal(value, &rec) == nil {
-			all = append(all, rec)
-		}
+		all = append(all, decodeRecord(value))
 	}
 	return all
 }
 
-// recordOn records that these engines have just got an image under a name. The image is read from
-// the trusted ones.
-func (im *Images) recordOn(ctx context.Context, rec nameRecord, on []*engine.Engine) {
+// recordOn is like record, and takes the image from the trusted ones among the engines.
+func (im *Images) recordOn(ctx context.Context, rec nameRecord, on []*engine.Engine, emit Emit) error {
 	rec.Images = imagesOf(im.trusted(holdersBy(on, parseImageRef(rec.Name).byName)))
-	if len(rec.Images) > 0 {
-		im.record(ctx, rec, on)
-	}
+	return im.record(ctx, rec, on, emit)
 }
 
-// record stores the images that a name means, or deletes its record if there are none. on are the
-// engines that have just got the name. A failure is only logged: the engines then decide.
-func (im *Images) record(ctx context.Context, rec nameRecord, on []*engine.Engine) {
+// record stores that a command has given a name to an image on some engines. If that fails, the command fails where the
+// name would mean another image. Otherwise it warns with emit, which may be nil.
+func (im *Images) record(ctx context.Context, rec nameRecord, on []*engine.Engine, emit Emit) error {
 	ref := parseImageRef(rec.Name)
-	if ref.familiar == "" {
-		return
+	if ref.familiar == "" || len(rec.Images) == 0 {
+		return nil
 	}
-	var value []byte
-	if len(rec.Images) > 0 {
-		rec.Name, rec.At = ref.familiar, time.Now()
-		im.noteEngines(&rec, ref, on)
-		value, _ = json.Marshal(rec) // cannot fail
-	} else if im.recordOf(ref).Name == "" {
-		return
+	rec.Name = ref.familiar
+	fresh := im.reread(ctx, im.cluster.TrustedEngines())
+	for _, h := range holdersBy(fresh, ref.byName) {
+		if containsID(rec.Images, h.image.ID) {
+			rec.Digest = cmp.Or(rec.Digest, ref.provenDigest(h.image))
+		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
-	defer cancel()
-	if err := im.writeRecord(ctx, recordKey(ref.familiar), value); err != nil {
-		im.cluster.Config.Logger.Error("cannot record an image; it is copied only while a manager has it",
-			"image", ref.familiar, "err", err)
-		return
+	err := im.writeRecord(ctx, im.withEngines(rec, im.recordOf(ref), on, fresh), nil)
+	if err == nil {
+		return nil
 	}
-	im.deleteUnusedRecords(ctx)
+	err = state.Errorf(errdefs.ErrUnavailable, "the name %s is not recorded, so it may mean another image: %v; "+
+		"repeat the command later", ref.given, err)
+	if now := im.Meaning(ref.given); now.named && !containsID(now.images, rec.Images[0].ID) {
+		return err
+	}
+	im.cluster.Config.Logger.Error("cannot record the name of an image", "err", err)
+	if emit == nil {
+		return nil
+	}
+	return emitStatus(emit, "WARNING: "+err.Error())
 }
 
-// noteEngines adds to a record what the engines have under its name now.
-func (im *Images) noteEngines(rec *nameRecord, ref imageRef, on []*engine.Engine) {
-	rec.Seen = map[string]string{}
-	for _, e := range im.cluster.TrustedEngines() {
-		if id := inventoryID(e); id != "" && e.Answers() {
-			rec.Seen[id] = ""
-		}
+// RecordCommit reads the images of an engine after a commit with this query, and accepts the new one.
+func (im *Images) RecordCommit(ctx context.Context, e *engine.Engine, query url.Values) error {
+	im.cluster.RefreshImages(ctx, e)
+	made := parseImageRef(newName(query)).byName(e.Images())
+	if made == nil {
+		return nil
 	}
-	located := false
+	// Without the size, which may be a worker's claim.
+	return im.record(ctx, nameRecord{Name: newName(query), Images: []acceptedImage{{ID: made.ID}}}, nil, nil)
+}
+
+// newName returns the name that an import, a tag or a commit gives to an image, or "".
+func newName(query url.Values) string {
+	repo, tag := query.Get("repo"), query.Get("tag")
+	if repo == "" || tag == "" {
+		return repo
+	}
+	return repo + ":" + tag
+}
+
+// withEngines adds to a record what the engines have under its name. on are engines with its image, under any ID, and
+// fresh are the trusted engines that have just been read.
+func (im *Images) withEngines(rec, old nameRecord, on, fresh []*engine.Engine) nameRecord {
+	seen := map[string]string{}
+	maps.Copy(seen, rec.Seen) // a record that keeps its image still knows the silent engines
+	for _, e := range fresh {
+		seen[inventoryID(e)] = idUnder(e.Images(), rec.Name)
+	}
+	rec.At, rec.Seen, rec.Stale = cmp.Or(rec.At, time.Now()), seen, nil
+	rec.Silent = map[string]string{}
+	maps.Copy(rec.Silent, old.Silent)
+	maps.Copy(rec.Silent, old.Seen)
+	maps.DeleteFunc(rec.Silent, func(node, id string) bool {
+		_, answered := seen[node]
+		return answered || id == ""
+	})
+	ref, located := parseImageRef(rec.Name), false
+	var ids []string
 	for _, h := range im.trustedFirst(holdersBy(im.cluster.Engines(), ref.byName)) {
-		meant, trusted := containsID(rec.Images, h.image.ID), im.cluster.Trusted(h.Engine)
-		if id := inventoryID(h.Engine); id != "" && (trusted && h.Answers() || meant && !located) {
-			rec.Seen[id], located = h.image.ID, located || meant
+		if !located && containsID(rec.Images, h.image.ID) {
+			seen[inventoryID(h.Engine)], located = h.image.ID, true
 		}
-		if meant && trusted && rec.Digest == "" {
-			rec.Digest = ref.provenDigest(h.image)
-		}
-		stale := !meant && !slices.Contains(on, h.Engine) && isImageID(h.image.ID)
-		if stale && len(rec.Stale) < maxStale && !slices.Contains(rec.Stale, h.image.ID) {
-			rec.Stale = append(rec.Stale, h.image.ID)
+		ids = append(ids, h.image.ID)
+	}
+	meant := slices.Concat(rec.Images, imagesOf(holdersBy(on, ref.byName)))
+	for _, id := range slices.Concat(ids, idsOf(old.Images), old.Stale) {
+		stale := isImageID(id) && !containsID(meant, id)
+		if stale && len(rec.Stale) < maxStale && !slices.Contains(rec.Stale, id) {
+			rec.Stale = append(rec.Stale, id)
 		}
 	}
+	return rec
+}
+
+// idUnder returns the ID of the image with a name, or "".
+func idUnder(set engine.ImageSet, name string) string {
+	if img := set.ByRef(name); img != nil {
+		return img.ID
+	}
+	return ""
 }
 
 // inventoryID returns the ID of an engine, or "" if its images are not known.
@@ -159,9 +211,9 @@ func (im *Images) inForce(rec nameRecord) bool {
 }
 
 // isHeld reports whether an engine has an image under the name of its record. In a swarm, a copy
-// without any name also counts, unless the image was pulled.
+// without any name also counts, if a user has given the name through skep.
 func (im *Images) isHeld(rec nameRecord, image acceptedImage) bool {
-	copyCounts := im.cluster.InSwarm() && !rec.Pulled
+	copyCounts := im.cluster.InSwarm() && !rec.Pulled && !rec.Observed
 	return slices.ContainsFunc(im.cluster.Engines(), func(e *engine.Engine) bool {
 		set := e.Images()
 		held := set.ByID(image.ID)
@@ -187,30 +239,46 @@ func (im *Images) awaitedNode(rec nameRecord) string {
 	return ""
 }
 
-func (im *Images) writeRecord(ctx context.Context, key string, value []byte) error {
-	return im.records.UpdateRecord(ctx, recordKind, key, func([]byte) ([]byte, error) { return value, nil })
+var errRecordChanged = errors.New("the record has changed")
+
+// writeRecord stores a record, or deletes it if it has no images, and waits until this manager has the result. If
+// expected is set and the store has another record, it returns errRecordChanged.
+func (im *Images) writeRecord(ctx context.Context, rec nameRecord, expected *nameRecord) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	err := im.records.UpdateRecord(ctx, recordKind, recordKey(rec.Name), func(old []byte) ([]byte, error) {
+		switch {
+		case expected != nil && !reflect.DeepEqual(decodeRecord(old), *expected):
+			return nil, errRecordChanged
+		case len(rec.Images) == 0:
+			return nil, nil
+		}
+		return json.Marshal(rec)
+	})
+	if err != nil && !errors.Is(err, errRecordChanged) {
+		return err
+	}
+	err = cmp.Or(im.cluster.ConfirmSwarm(ctx), err)
+	if err == nil && len(rec.Images) > 0 {
+		im.deleteUnusedRecords(ctx)
+	}
+	return err
 }
 
 // deleteUnusedRecords deletes some records of images that no engine has, such as pruned ones.
 func (im *Images) deleteUnusedRecords(ctx context.Context) {
-	all := im.records.Records(recordKind)
-	if len(all) <= maxUnusedRecords {
+	if len(im.records.Records(recordKind)) <= maxUnusedRecords {
 		return
 	}
-	deleted := 0
-	for key, value := range all {
-		var rec nameRecord
-		_ = json.Unmarshal(value, &rec) // an invalid record has no name, and is deleted
-		if im.inForce(rec) {
-			continue
-		}
-		if deleted++; im.writeRecord(ctx, key, nil) != nil || deleted == recordsDeletedPerWrite {
+	unused := slices.DeleteFunc(im.allRecords(), im.inForce)
+	for _, rec := range unused[:min(len(unused), recordsDeletedPerWrite)] {
+		if im.writeRecord(ctx, nameRecord{Name: rec.Name}, &rec) != nil {
 			return
 		}
 	}
 }
 
-// memoryRecords is a recordStore for records of one kind. The zero value is ready to use.
+// memoryRecords is a RecordStore for records of one kind.
 type memoryRecords struct {
 	mu    sync.Mutex
 	byKey map[string][]byte // guarded by mu
@@ -237,8 +305,6 @@ func (s *memoryRecords) UpdateRecord(_ context.Context, _, key string, change fu
 		return err
 	case value == nil:
 		delete(s.byKey, key)
-	case s.byKey == nil:
-		s.byKey = map[string][]byte{key: value}
 	default:
 		s.byKey[key] = value
 	}

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -172,6 +173,7 @@ func (im *Images) HoldersOfAll(names []string) (engines []*engine.Engine, refs [
 	remedy := "; save them one by one, or bring them together with skep image copy"
 	for _, name := range names {
 		found, ref, err := im.meantHolders(name)
+		err = cmp.Or(err, im.Meaning(name).doubt)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return nil, nil, err
 		}

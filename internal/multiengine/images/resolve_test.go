@@ -3,6 +3,7 @@ package images_test
 import (
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,7 +13,7 @@ import (
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
-func TestLastKnown_hardlyWaitsForAnEngineThatHasJustFailed(t *testing.T) {
+func TestLastKnown_doesNotWaitForAnEngineThatHasJustFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		engines := enginetest.StartMany(t, 1)
 		clustertest.UseContainerdStore(engines...)
@@ -22,9 +23,9 @@ func TestLastKnown_hardlyWaitsForAnEngineThatHasJustFailed(t *testing.T) {
 		c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
 		engines[0].Freeze()
 		began := time.Now()
-		r, err := c.Images.LastKnown(t.Context(), "app")
-		if took := time.Since(began); err != nil || len(r.IDs) == 0 || took > time.Second/2 {
-			t.Errorf("got %+v, %v after %v, want the image within half a second", r, err, took)
+		r := c.Images.LastKnown("app")
+		if took := time.Since(began); len(r.IDs) == 0 || took > 0 {
+			t.Errorf("got %+v after %v, want the image at once", r, took)
 		}
 	})
 }
@@ -40,8 +41,8 @@ func TestResolve_sharesListsOfImagesBetweenConcurrentCalls(t *testing.T) {
 		var calls sync.WaitGroup
 		for range 8 {
 			calls.Go(func() {
-				if _, err := c.Images.Resolve(t.Context(), "app"); err != nil {
-					t.Error(err)
+				if r := c.Images.Resolve(t.Context(), "app"); len(r.IDs) == 0 {
+					t.Error("app means no image")
 				}
 			})
 			time.Sleep(time.Millisecond)
@@ -70,12 +71,12 @@ func TestResolve_knowsABuildWithoutARecordByItsIdentity(t *testing.T) {
 			e.AddImage(enginetest.Image{ID: id, Tags: []string{"team/app:1"}, Digests: []string{"team/app@" + id}})
 			e.Say("/images/"+id+"/json", map[string]any{"Identity": tc.identity})
 			c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, e)
-			if r, err := c.Images.Resolve(t.Context(), "team/app:1"); err != nil || r.Local != tc.want || r.MayBePushed != tc.want {
-				t.Errorf("got %+v, %v, want Local and MayBePushed to be %v", r, err, tc.want)
+			if r := c.Images.Resolve(t.Context(), "team/app:1"); r.Local != tc.want || !r.MayBePushed {
+				t.Errorf("got %+v, want MayBePushed, and Local to be %v", r, tc.want)
 			}
-			c.Images.RecordPush(t.Context(), "team/app:1", id)
-			if r, err := c.Images.Resolve(t.Context(), "team/app:1"); err != nil || r.Local || r.Digest != id {
-				t.Errorf("after a push, got %+v, %v, want the digest %s", r, err, id)
+			must(t, c.Images.RecordPush(t.Context(), "team/app:1", id))
+			if r := c.Images.Resolve(t.Context(), "team/app:1"); r.Local || r.Digest != id {
+				t.Errorf("after a push, got %+v, want the digest %s", r, id)
 			}
 		})
 	}
@@ -97,10 +98,30 @@ func TestResolve_takesABuildOfAnEarlierReleaseForABuild(t *testing.T) {
 			if err := builder.RefreshImages(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			done(t.Context())
-			if r, err := c.Images.Resolve(t.Context(), "app"); err != nil || r.IDs[0] != earlier.ID || r.Local != had {
-				t.Errorf("got %+v, %v, want %s and Local to be %v", r, err, earlier.ID, had)
+			done()
+			if r := c.Images.Resolve(t.Context(), "app"); r.IDs[0] != earlier.ID || r.Local != had {
+				t.Errorf("got %+v, want %s and Local to be %v", r, earlier.ID, had)
 			}
 		})
+	}
+}
+
+func TestResolve_asksAgainAfterAnEngineHasFailedToAnswer(t *testing.T) {
+	e := enginetest.Start(t, enginetest.Config{API: "1.53"})
+	clustertest.UseContainerdStore(e)
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, e)
+	var answers atomic.Bool
+	e.Handle("GET", "/images/"+release(1).ID+"/json", func(w http.ResponseWriter, _ *http.Request) {
+		if !answers.Load() {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		_, _ = w.Write([]byte(`{"Identity":{"Build":[{}]}}`))
+	})
+	e.AddImage(release(1))
+	for _, want := range []bool{false, true} {
+		answers.Store(want)
+		if r := c.Images.Resolve(t.Context(), "app"); r.Local != want {
+			t.Errorf("got %+v, want Local to be %v", r, want)
+		}
 	}
 }

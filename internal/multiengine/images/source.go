@@ -48,7 +48,8 @@ func (im *Images) sourcesOf(
 			unsuitable = incompleteError(holders[0].Engine, m.ref.given)
 		}
 		holders = slices.DeleteFunc(holders, func(h imageHolder) bool { return !canExport(h) })
-		holders = im.exportedFirst(holders, platform)
+		isExported := func(h imageHolder) bool { return im.exports.has(exportKeyOf(h.Engine, image.ID, platform)) }
+		holders = preferring(holders, isExported)
 		var found []source
 		for _, h := range holders[:min(len(holders), maxSources)] {
 			// Without a swarm, an image that is emulated on one engine may be on others like it.
@@ -67,19 +68,6 @@ func (im *Images) sourcesOf(
 		return nil, unsuitable
 	}
 	return nil, im.noSource(ctx, m)
-}
-
-// exportedFirst returns the holders from which the manager has a verified archive, followed by the others.
-func (im *Images) exportedFirst(holders []imageHolder, platform ocispec.Platform) []imageHolder {
-	var exported, others []imageHolder
-	for _, h := range holders {
-		if im.exports.has(exportKeyOf(h.Engine, h.image.ID, platform)) {
-			exported = append(exported, h)
-		} else {
-			others = append(others, h)
-		}
-	}
-	return append(exported, others...)
 }
 
 func exportKeyOf(from *engine.Engine, imageID string, p ocispec.Platform) exportKey {
@@ -122,9 +110,9 @@ func (im *Images) noSource(ctx context.Context, m *Meaning) error {
 	return &needsUserError{text + "to accept it, run: skep image copy " + ref.given}
 }
 
-// wasPulled reports whether an engine knows that its image is in the repository of a name.
+// wasPulled reports whether an engine's image is known to be in the repository of a name.
 func (im *Images) wasPulled(ctx context.Context, ref imageRef, h imageHolder) bool {
-	return ref.provenDigest(h.image) != "" || im.origins.inRegistry(ctx, ref, h)
+	return askOrigin(ctx, ref, h) == fromRegistry || im.hasPulledTag(ref, h.image.ID)
 }
 
 // needsUserError is returned for an image that is only on workers and in no registry, or is incomplete.

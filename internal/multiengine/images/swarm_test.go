@@ -99,8 +99,7 @@ func TestSwarm_copiesFromAWorkerWhatAManagerHasAccepted(t *testing.T) {
 	query := url.Values{"repo": {"app"}, "tag": {"1"}}
 	for how, accept := range map[string]func(c *multiengine.Cluster) error{
 		"commit": func(c *multiengine.Cluster) error {
-			c.Images.RecordCommit(t.Context(), c.Engines()[1], query)
-			return nil
+			return c.Images.RecordCommit(t.Context(), c.Engines()[1], query)
 		},
 		"tag": func(c *multiengine.Cluster) error {
 			return c.Images.TagImage(t.Context(), app.ID(), query, c.APIVersion())
@@ -134,7 +133,7 @@ func TestSwarm_keepsAnAcceptedImageWhenAWorkerReusesItsName(t *testing.T) {
 	hold(engines[2], enginetest.Image{ID: app.ID()}, app) // a copy
 	received := receive(engines[3])
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	built := c.BeginUntrackedBuild(c.Engines()[0])
+	built := c.Images.BeginBuild(c.Engines()[0])
 	engines[0].AddImage(named(app, "app:1"))
 	built()
 	engines[0].Handle("GET", "/images/json", clustertest.Respond("[]")) // pruned, or no manager any more
@@ -158,7 +157,7 @@ func TestSwarm_listsACopyWithItsNameAfterTheOriginalIsPruned(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	engines[1].AddImage(enginetest.Image{ID: app.ID()})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	built := c.BeginUntrackedBuild(c.Engines()[0])
+	built := c.Images.BeginBuild(c.Engines()[0])
 	engines[0].AddImage(named(app, "app:1"))
 	built()
 	engines[0].Handle("GET", "/images/json", clustertest.Respond("[]"))

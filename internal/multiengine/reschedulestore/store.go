@@ -1,5 +1,6 @@
 // Package reschedulestore stores the containers that must be rescheduled when their engine
-// fails. A manager that restarts while an engine is down cannot get them from the engine.
+// fails. A manager that restarts while an engine is down cannot get them from the engine. It also stores
+// which images names mean.
 //
 // It owns one bbolt file, which only its owner can read, because the environment of containers may
 // contain secrets. It does not interpret the records. Package daemon opens it for the cluster.

@@ -177,7 +177,7 @@ func (c *Cluster) NodeAttributesChanged(address string) {
 	}
 	m.view.objectsChanged()
 	c.roster.mark(m)
-	c.changes.Add(1) // its role decides whether its images count
+	c.changes.Add(1)
 	m.SetMaintenance(at.Unschedulable)
 }
 

@@ -351,6 +351,3 @@ func (c *Cluster) EngineOfNode(id string) (*engine.Engine, error) {
 	}
 	return nil, Errorf(errdefs.ErrNotFound, "no engine has the ID %s", id)
 }
-
-// Changes returns a number that grows when anything but containers changes on an engine.
-func (c *Cluster) Changes() uint64 { return c.changes.Load() }

@@ -21,18 +21,18 @@ func (b *Router) build(w http.ResponseWriter, r *http.Request, _ map[string]stri
 	default:
 		find = b.cluster.Builds.PlaceBuildKit
 	}
-	b.cluster.SyncImages(r.Context())
+	b.cluster.Images.Sync(r.Context())
 	place, err := find(r.Context(), query)
 	if err != nil {
 		return err
 	}
 	defer place.Release()
-	b.cluster.Images.PrepareBuilder(r.Context(), place.Engine)
+	w = WithWarning(w, r, b.cluster.Images.PrepareBuilder(r.Context(), place.Engine))
 	answerWhileReading(w)
-	defer b.cluster.Images.BeginBuild(place.Engine)(r.Context())
+	defer b.cluster.Images.BeginBuild(place.Engine)()
 	return dockerapi.Forward(w, r, place.Engine, "/build", dockerapi.ForwardOptions{
 		Query:    place.Query,
-		BodyRead: func() { b.cluster.RefreshImages(r.Context(), place.Engine) },
+		BodyRead: func() { b.cluster.Images.Sync(r.Context()) },
 	})
 }
 

@@ -28,12 +28,11 @@ func (b *Router) session(w http.ResponseWriter, r *http.Request, _ map[string]st
 		return err
 	}
 	defer leave()
-	defer b.cluster.BeginUntrackedBuild(to)()
+	defer b.cluster.Images.BeginBuild(to)()
 	return dockerapi.Upgrade(w, r, to, "/session", dockerapi.ForwardOptions{})
 }
 
-// control connects a client directly to an engine's BuildKit. The traffic is not
-// inspected.
+// control connects a client directly to an engine's BuildKit.
 func (b *Router) control(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	if err := requireH2C(r); err != nil {
 		return err
@@ -43,9 +42,11 @@ func (b *Router) control(w http.ResponseWriter, r *http.Request, _ map[string]st
 		return rejectCalls(w, err)
 	}
 	defer done()
-	b.cluster.SyncImages(r.Context())
-	b.cluster.Images.PrepareBuilder(r.Context(), to)
-	defer b.cluster.BeginUntrackedBuild(to)()
+	warning := b.cluster.Images.PrepareBuilder(r.Context(), to)
+	defer b.cluster.Images.BeginBuild(to)()
+	if warning != "" {
+		return Relay(w, r, to, warning, func() {}) // this manager records the build before its next answer
+	}
 	return dockerapi.Upgrade(w, r, to, "/grpc", dockerapi.ForwardOptions{Refused: func(why error) {
 		// Fails only if the client has disconnected.
 		_ = rejectCalls(w, fmt.Errorf("node %s gives no connection to its BuildKit: %w; see what is wrong there, or build with DOCKER_BUILDKIT=0", to.Name(), why))
@@ -58,9 +59,8 @@ func (b *Router) announceUntracked(w http.ResponseWriter, r *http.Request, _ map
 	if err != nil {
 		return err
 	}
-	b.cluster.SyncImages(r.Context())
-	b.cluster.Images.PrepareBuilder(r.Context(), at)
-	defer b.cluster.BeginUntrackedBuild(at)()
+	w.Header().Set(HeaderWarning, b.cluster.Images.PrepareBuilder(r.Context(), at))
+	defer b.cluster.Images.BeginBuild(at)()
 	w.WriteHeader(http.StatusOK)
 	if err := http.NewResponseController(w).Flush(); err != nil {
 		return nil // the client has disconnected

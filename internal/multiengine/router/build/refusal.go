@@ -96,7 +96,8 @@ func serveConn(ctx context.Context, t *bufferedConn, h http.Handler) {
 	protocols.SetUnencryptedHTTP2(true)
 	server := &http.Server{
 		Handler: h, Protocols: &protocols, ReadHeaderTimeout: rejectTimeout, MaxHeaderBytes: 64 << 10,
-		ErrorLog: log.New(io.Discard, "", 0), // ignore protocol errors of the client
+		HTTP2:    &http.HTTP2Config{MaxConcurrentStreams: 1 << 16}, // each build has several calls that wait for each other
+		ErrorLog: log.New(io.Discard, "", 0),                       // ignore protocol errors of the client
 	}
 	only := &singleConnListener{conn: t, ctx: ctx}
 	var serving sync.WaitGroup

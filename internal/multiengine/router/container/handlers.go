@@ -50,7 +50,7 @@ func (c *Router) create(w http.ResponseWriter, r *http.Request, _ map[string]str
 	if body == nil {
 		return dockerapi.Invalid("config cannot be empty in order to create a container")
 	}
-	c.cluster.SyncImages(r.Context())
+	c.cluster.Images.Sync(r.Context())
 	answer, err := c.cluster.Creator.Create(r.Context(), create.Options{
 		Query: r.URL.Query(), Body: body, RegistryAuth: r.Header.Get("X-Registry-Auth"), Version: dockerapi.VersionOf(r),
 	})

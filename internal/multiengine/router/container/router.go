@@ -157,8 +157,8 @@ func (c *Router) commit(w http.ResponseWriter, r *http.Request, _ map[string]str
 	query.Set("container", found.ID)
 	query["changes"] = append(withoutPlacement(found), query["changes"]...)
 	return dockerapi.Forward(w, r, found.Engine, "/commit", dockerapi.ForwardOptions{
-		Query:    query,
-		Answered: func(*http.Response) { c.cluster.Images.RecordCommit(r.Context(), found.Engine, query) },
+		Query:   query,
+		Confirm: func() error { return c.cluster.Images.RecordCommit(r.Context(), found.Engine, query) },
 	})
 }
 

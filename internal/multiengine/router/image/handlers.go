@@ -118,20 +118,12 @@ func (i *Router) saveOne(w http.ResponseWriter, r *http.Request, vars map[string
 // push forwards a push without its body: credentials are in a header, and engines ignore
 // the body that old clients send.
 func (i *Router) push(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	defer i.cluster.Images.RecordChanges(r.Context())
 	name, query := vars["name"], r.URL.Query()
 	if tag := query.Get("tag"); tag != "" {
 		name += ":" + tag
 	}
-	if images.IsRepository(name) {
-		o := images.PushOptions{Query: query, RegistryAuth: r.Header.Get("X-Registry-Auth"), Version: dockerapi.VersionOf(r)}
-		return stream(w, func(emit images.Emit) error { return i.cluster.Images.PushRepository(r.Context(), name, o, emit) })
-	}
-	engines, err := i.cluster.Images.PushHolders(name)
-	if err != nil {
-		return err
-	}
-	return forwardFirst(w, r, engines, "/images/"+vars["name"]+"/push", query)
+	o := images.PushOptions{Query: query, RegistryAuth: r.Header.Get("X-Registry-Auth"), Version: dockerapi.VersionOf(r)}
+	return stream(w, func(emit images.Emit) error { return i.cluster.Images.Push(r.Context(), name, o, emit) })
 }
 
 func (i *Router) tag(w http.ResponseWriter, r *http.Request, vars map[string]string) error {

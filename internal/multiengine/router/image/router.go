@@ -49,7 +49,8 @@ func (i *Router) Routes() []dockerapi.Route {
 // BuildKit clients.
 func (i *Router) withBuildResults(h dockerapi.Handler) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		i.cluster.SyncImages(r.Context())
+		i.cluster.Images.Sync(r.Context())
+		i.cluster.Images.Confirm(r.Context(), vars["name"])
 		return h(w, r, vars)
 	}
 }

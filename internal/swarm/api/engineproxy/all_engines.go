@@ -68,7 +68,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 		return p.forwardGuarded(w, r, asked)
 	case !isAboutAllEngines(asked):
 		if mayCreateImages(r.Method, asked) {
-			defer p.trackBuild(r.Context())()
+			return p.forwardBuild(w, r, asked)
 		}
 		return p.forwardToEngine(w, r)
 	}

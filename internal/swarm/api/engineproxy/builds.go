@@ -7,6 +7,8 @@ import (
 	"net/url"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/router/build"
 )
 
 // A client must see the effect of a completed request in the next request to all engines.
@@ -18,21 +20,34 @@ func mayCreateImages(method, path string) bool {
 	return method == http.MethodPost && (path == "/build" || path == "/session" || path == "/grpc")
 }
 
-// trackBuild makes the handler of all engines read this engine's images again before each
-// response that depends on images, until done is called.
-func (p *Proxy) trackBuild(ctx context.Context) (done func()) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	path := dockerapi.UntrackedBuildPath + "?node=" + url.QueryEscape(p.node.Local().NodeID)
-	resp, err := p.askAll(ctx, http.MethodPost, path) //nolint:bodyclose // done closes it
+// forwardBuild sends a request of a build to this engine. The handler of all engines prepares the engine, and records
+// the names of new images before the client sees the end.
+func (p *Proxy) forwardBuild(w http.ResponseWriter, r *http.Request, path string) error {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
+	defer cancel()
+	p.allEngines.Ready(ctx)
+	resp, err := p.askAll(ctx, http.MethodPost, dockerapi.UntrackedBuildPath+"?node="+url.QueryEscape(p.node.Local().NodeID))
 	if err != nil {
-		cancel()
-		return func() {}
+		return p.forwardToEngine(w, r)
 	}
-	return func() {
+	defer func() {
 		cancel()
 		_, _ = io.Copy(io.Discard, resp.Body) // returns when the handler has returned
 		resp.Body.Close()
+	}()
+	warning := resp.Header.Get(build.HeaderWarning)
+	if path == "/build" {
+		return p.forwardToEngine(build.WithWarning(w, r, warning), r)
 	}
+	if path != "/grpc" || r.Header.Get("Upgrade") != "h2c" {
+		return p.forwardToEngine(w, r)
+	}
+	record := func() { // each request about images does that first
+		if list, err := p.askAll(ctx, http.MethodGet, "/images/json"); err == nil {
+			list.Body.Close()
+		}
+	}
+	return p.engine.visit(ctx, func(e *engine.Engine) error { return build.Relay(w, r, e, warning, record) })
 }
 
 func (p *Proxy) askAll(ctx context.Context, method, path string) (*http.Response, error) {

@@ -18,7 +18,7 @@ const pushTimeout = 5 * time.Second
 // noticePush returns the image that a spec's name means in the swarm, after asking the registry whether it has a build
 // that may have been pushed.
 func (r *Resolver) noticePush(ctx context.Context, spec *swarmv1.ServiceSpec, held images.Resolved) images.Resolved {
-	if !held.MayBePushed || r.prefersLocal(spec) {
+	if !held.MayBePushed || held.Doubt != nil || r.prefersLocal(spec) {
 		return held
 	}
 	name, digest, _ := strings.Cut(spec.GetTask().GetContainer().GetImage(), "@")

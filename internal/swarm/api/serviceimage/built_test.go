@@ -45,3 +45,18 @@ func TestResolve_takesABuildSoonIfItsRegistryHangs(t *testing.T) {
 		}
 	})
 }
+
+func TestResolve_keepsTheImageOfAnAmbiguousNameAndSaysSo(t *testing.T) {
+	old, next := spec("app"), spec("app", forced)
+	world{held: built("one")}.resolve(t, serviceimage.Request{Spec: old})
+	w := world{held: built("two")}
+	w.held.Doubt = errors.New("it is ambiguous")
+	for _, req := range []serviceimage.Request{{Spec: spec("app")}, {Spec: next, Old: old}} {
+		if got := w.resolve(t, req); !strings.Contains(got, "ambiguous") {
+			t.Errorf("got the warnings %q", got)
+		}
+	}
+	if meaning(next) != "one" {
+		t.Errorf("the update has got the image %q", meaning(next))
+	}
+}

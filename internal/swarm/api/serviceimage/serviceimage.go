@@ -29,10 +29,10 @@ type Registry interface {
 // Engines has the images and containers of the swarm's engines.
 type Engines interface {
 	// ResolveImage returns the image that `docker image inspect` shows for a name.
-	ResolveImage(ctx context.Context, name string) (images.Resolved, error)
+	ResolveImage(ctx context.Context, name string) images.Resolved
 	// LastKnownImage is like ResolveImage, but does not ask the engines again, so it never waits for one that has
 	// just failed.
-	LastKnownImage(ctx context.Context, name string) (images.Resolved, error)
+	LastKnownImage(ctx context.Context, name string) images.Resolved
 	// KeepImage makes an image outlast a build under its name.
 	KeepImage(ctx context.Context, ids []string) error
 	// RecordPush records that the registry has the build with this ID, if the name still means that.
@@ -72,7 +72,7 @@ type Request struct {
 // Resolve stores in the request's spec which image it means, and returns warnings for the user.
 func (r *Resolver) Resolve(ctx context.Context, req Request) (warnings []string) {
 	warnings = r.resolve(ctx, req)
-	return slices.Concat(warnings, r.warnOfLostImage(ctx, req), r.keepBuild(ctx, req))
+	return slices.Concat(warnings, r.warnOfUnpushed(ctx, req), r.warnOfLostImage(ctx, req), r.keepBuild(ctx, req))
 }
 
 func (r *Resolver) resolve(ctx context.Context, req Request) (warnings []string) {
@@ -86,7 +86,7 @@ func (r *Resolver) resolve(ctx context.Context, req Request) (warnings []string)
 		if tag == oldTag && digest == oldDigest && isInStack(req.Spec) {
 			keepPlatforms(req.Spec, req.Old)
 		}
-		return r.warnOfUnpushed(ctx, req, digest)
+		return nil
 	case tag != oldTag:
 		return r.resolveNew(ctx, req)
 	case oldDigest != "":
@@ -109,6 +109,9 @@ func (r *Resolver) resolveNew(ctx context.Context, req Request) []string {
 			"pulled it; if that fails too, each node takes what it finds by that name", name, err)}
 	}
 	store(req, found)
+	if found.GetRegistryError() == "" {
+		return []string{err.Error()}
+	}
 	return []string{fmt.Sprintf("the service gets the swarm's image %s in place of the registry's: %v", name, err)}
 }
 
@@ -202,7 +205,8 @@ func (r *Resolver) ResolveAwaited(
 }
 
 // lookUp returns the image that the spec's name means now: the one that a user has given that name in the swarm,
-// or else the registry's. If the registry fails, it returns the error and the swarm's image, if there is one.
+// or else the registry's. If the registry fails or the name is ambiguous, it returns the error and the swarm's image,
+// if there is one.
 func (r *Resolver) lookUp(ctx context.Context, req Request) (*swarmv1.ResolvedImage, error) {
 	return r.lookUpWith(ctx, req, r.inSwarm(ctx, req.Spec))
 }
@@ -212,7 +216,7 @@ func (r *Resolver) lookUpWith(ctx context.Context, req Request, held images.Reso
 	name := req.Spec.GetTask().GetContainer().GetImage()
 	local := &swarmv1.ResolvedImage{Digest: held.Digest, Ids: held.IDs}
 	if held.Local || r.prefersLocal(req.Spec) && len(held.IDs) > 0 {
-		return local, nil
+		return local, held.Doubt
 	}
 	digest, err := r.Registry.Digest(ctx, name, loginOf(req.Spec))
 	if registryauth.Refused(err) {
@@ -239,9 +243,9 @@ func (r *Resolver) inSwarm(ctx context.Context, spec *swarmv1.ServiceSpec) image
 	if r.Engines == nil {
 		return images.Resolved{}
 	}
-	held, err := r.Engines.ResolveImage(ctx, spec.GetTask().GetContainer().GetImage())
-	if err != nil {
-		return images.Resolved{}
+	held := r.Engines.ResolveImage(ctx, spec.GetTask().GetContainer().GetImage())
+	if !held.Local {
+		return held
 	}
 	return r.noticePush(ctx, spec, held)
 }
@@ -251,11 +255,7 @@ func (r *Resolver) lastKnown(ctx context.Context, name string) images.Resolved {
 	if r.Engines == nil {
 		return images.Resolved{}
 	}
-	held, err := r.Engines.LastKnownImage(ctx, name)
-	if err != nil {
-		return images.Resolved{}
-	}
-	return held
+	return r.Engines.LastKnownImage(ctx, name)
 }
 
 // warnOfNewBuild warns if a service keeps its image although a user has given the name to another one.
@@ -268,20 +268,32 @@ func (r *Resolver) warnOfNewBuild(ctx context.Context, req Request, kept *swarmv
 		"docker service update --force %s", kept.GetName(), req.Spec.GetAnnotations().GetName())}
 }
 
-// warnOfUnpushed warns if the client has taken the registry's image, although a user has given the name to
+// warnOfUnpushed warns if a service gets the registry's image, although a user may have given the name to
 // another one in the swarm.
-func (r *Resolver) warnOfUnpushed(ctx context.Context, req Request, digest string) []string {
-	if !req.LookedUp {
+func (r *Resolver) warnOfUnpushed(ctx context.Context, req Request) []string {
+	name, _, pinned := strings.Cut(req.Spec.GetTask().GetContainer().GetImage(), "@")
+	image := imageOf(req.Spec)
+	resolvedNow := req.LookedUp || !pinned && !extension.SameImage(image, imageOf(req.Old))
+	if !resolvedNow || image.GetDigest() == "" {
 		return nil
 	}
-	name, _, _ := strings.Cut(req.Spec.GetTask().GetContainer().GetImage(), "@")
-	held := r.noticePush(ctx, req.Spec, r.lastKnown(ctx, name))
-	if !held.Local || slices.Contains(held.IDs, digest) {
-		return nil
+	held := r.lastKnown(ctx, name)
+	if held.Doubt != nil {
+		return []string{fmt.Sprintf("the service gets the registry's image; in the swarm, %v", held.Doubt)}
 	}
-	return []string{fmt.Sprintf("the service gets the registry's %s, not the one that was built or loaded in the "+
-		"swarm; push that, or run: docker service update --no-resolve-image --image %[1]s %[2]s",
-		name, req.Spec.GetAnnotations().GetName())}
+	held = r.noticePush(ctx, req.Spec, held)
+	switch {
+	case extension.SameImage(image, &swarmv1.ResolvedImage{Ids: held.IDs}):
+	case held.Local:
+		return []string{fmt.Sprintf("the service gets the registry's %s, not the one that was built or loaded in the "+
+			"swarm; push that, or run: docker service update --no-resolve-image --image %[1]s %[2]s",
+			name, req.Spec.GetAnnotations().GetName())}
+	case held.MayBePushed:
+		return []string{fmt.Sprintf("the service gets the registry's %s, not the swarm's, which may be a build; to get "+
+			"that, run: docker tag %[1]s %[1]s && docker service update --no-resolve-image --force --image %[1]s %[2]s",
+			name, req.Spec.GetAnnotations().GetName())}
+	}
+	return nil
 }
 
 func keepsImage(name string, err error) string {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -33,18 +32,15 @@ func (w world) Digest(context.Context, string, string) (string, error) {
 	return w.digest, nil
 }
 
-func (w world) ResolveImage(ctx context.Context, name string) (images.Resolved, error) {
+func (w world) ResolveImage(ctx context.Context, name string) images.Resolved {
 	if w.onRefresh != nil {
 		w.onRefresh()
 	}
 	return w.LastKnownImage(ctx, name)
 }
 
-func (w world) LastKnownImage(context.Context, string) (images.Resolved, error) {
-	if len(w.held.IDs) == 0 {
-		return w.held, errdefs.ErrNotFound
-	}
-	return w.held, nil
+func (w world) LastKnownImage(context.Context, string) images.Resolved {
+	return w.held
 }
 
 func (w world) KeepImage(context.Context, []string) error { return w.keepErr }

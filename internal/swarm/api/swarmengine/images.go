@@ -26,15 +26,15 @@ func (e *Engine) CopyImage(ctx context.Context, nodeID, image string, ids []stri
 }
 
 // ResolveImage implements serviceimage.Engines.
-func (e *Engine) ResolveImage(ctx context.Context, name string) (images.Resolved, error) {
+func (e *Engine) ResolveImage(ctx context.Context, name string) images.Resolved {
 	e.Ready(ctx)
 	return e.cluster.Images.Resolve(ctx, name)
 }
 
 // LastKnownImage implements serviceimage.Engines.
-func (e *Engine) LastKnownImage(ctx context.Context, name string) (images.Resolved, error) {
+func (e *Engine) LastKnownImage(ctx context.Context, name string) images.Resolved {
 	e.Ready(ctx)
-	return e.cluster.Images.LastKnown(ctx, name)
+	return e.cluster.Images.LastKnown(name)
 }
 
 // KeepImage implements serviceimage.Engines.
@@ -44,7 +44,7 @@ func (e *Engine) KeepImage(ctx context.Context, ids []string) error {
 
 // RecordPush implements serviceimage.Engines.
 func (e *Engine) RecordPush(ctx context.Context, name, id string) {
-	e.cluster.Images.RecordPush(ctx, name, id)
+	_ = e.cluster.Images.RecordPush(ctx, name, id) // the next lookup asks the registry again
 }
 
 // ImagesOfService implements serviceimage.Engines.
