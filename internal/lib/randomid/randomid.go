@@ -18,23 +18,11 @@ const (
 // New is a new identifier: Len characters of 0-9 and a-z, with more than 128
 // random bits.
 func New() string {
-	id := random()
-	return string(id[:])
-}
-
-// InGroup is like New, but the first two characters depend only on group. Identifiers of one group
-// are neighbors when they are sorted, and have 118 random bits.
-func InGroup(group uint64) string {
-	id := random()
-	id[0], id[1] = digits[group/base%base], digits[group%base]
-	return string(id[:])
-}
-
-func random() (id [Len]byte) {
+	var id [Len]byte
 	var b [4 * Len]byte
 	_, _ = rand.Read(b[:]) // never fails: crypto/rand ends the process instead
 	for i := range id {
 		id[i] = digits[uint64(binary.BigEndian.Uint32(b[4*i:]))%base]
 	}
-	return id
+	return string(id[:])
 }

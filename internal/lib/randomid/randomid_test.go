@@ -1,7 +1,6 @@
 package randomid_test
 
 import (
-	"math"
 	"regexp"
 	"testing"
 
@@ -12,11 +11,10 @@ func TestNew_returnsUniqueIDsOfTheExpectedForm(t *testing.T) {
 	form := regexp.MustCompile(`^[0-9a-z]{25}$`)
 	seen := map[string]bool{}
 	for range 1000 {
-		for _, id := range []string{randomid.New(), randomid.InGroup(0), randomid.InGroup(math.MaxUint64)} {
-			if !form.MatchString(id) || seen[id] {
-				t.Fatalf("the ID %q is invalid or not unique", id)
-			}
-			seen[id] = true
+		id := randomid.New()
+		if !form.MatchString(id) || seen[id] {
+			t.Fatalf("the ID %q is invalid or not unique", id)
 		}
+		seen[id] = true
 	}
 }

@@ -3,7 +3,6 @@
 package tasks
 
 import (
-	"hash/crc32"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -17,7 +16,7 @@ import (
 // New returns a new task of a service, for a slot or for a node. cluster may be nil.
 func New(cluster *swarmv1.Cluster, s *swarmv1.Service, slot uint64, nodeID string, now time.Time) *swarmv1.Task {
 	t := Template(cluster, s, now)
-	t.Id, t.Slot, t.NodeId = newID(s.GetId(), slot), slot, nodeID
+	t.Id, t.Slot, t.NodeId = randomid.New(), slot, nodeID
 	return t
 }
 
@@ -56,25 +55,11 @@ func Like(t *swarmv1.Task, slot uint64, nodeID string) *swarmv1.Task {
 
 // SetID gives a task from Like a random ID. A task in slot 0 also gets its name, which contains the ID.
 func SetID(t *swarmv1.Task) {
-	t.Id = newID(t.GetServiceId(), t.GetSlot())
+	t.Id = randomid.New()
 	if t.GetSlot() == 0 && t.GetNodeId() == "" {
 		t.Annotations = swarmv1.Shallow(t.GetAnnotations())
 		t.Annotations.Name = swarmv1.SlotZeroName(t)
 	}
-}
-
-// slotsPerGroup is how many slots of a large service have task IDs that begin alike.
-const slotsPerGroup = 500
-
-// newID returns the ID for a task. The tasks of neighboring slots are created, placed and started
-// together. With IDs that begin alike they are neighbors in the store's index too, so that a change
-// copies and reads few of its pages. The first slots get fully random IDs: in a service of ordinary
-// size, users tell tasks apart by their first characters.
-func newID(service string, slot uint64) string {
-	if slot <= slotsPerGroup {
-		return randomid.New()
-	}
-	return randomid.InGroup(uint64(crc32.ChecksumIEEE([]byte(service))) + slot/slotsPerGroup)
 }
 
 // IsJob reports whether a service is a job, whose tasks run to completion.

@@ -122,23 +122,6 @@ func TestUpToDate_acceptsPortsChosenByTheSwarm(t *testing.T) {
 	}
 }
 
-func TestLike_givesIDsThatBeginAlikeOnlyToTheSlotsOfALargeService(t *testing.T) {
-	first := tasks.New(nil, web(), 0, "", time.Now())
-	beginnings := func(from, to uint64) int {
-		seen := map[string]bool{}
-		for slot := from; slot < to; slot++ {
-			seen[like(first, slot, "").GetId()[:2]] = true
-		}
-		return len(seen)
-	}
-	if got := beginnings(1, 500); got < 300 {
-		t.Errorf("the first 500 slots have %d beginnings, want random ones", got)
-	}
-	if got := beginnings(1000, 2500); got != 3 {
-		t.Errorf("1,500 later slots have %d beginnings, want 3", got)
-	}
-}
-
 func like(template *swarmv1.Task, slot uint64, nodeID string) *swarmv1.Task {
 	t := tasks.Like(template, slot, nodeID)
 	tasks.SetID(t)
