@@ -83,8 +83,6 @@ func New(cfg Config) *Server {
 func (s *Server) view(ctx context.Context) (*store.View, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.patience)
 	defer cancel()
-	end := s.store.Reads().Begin()
-	defer end()
 	if err := s.raft.Barrier(ctx); err != nil {
 		s.log.Debug("a read found no majority of the managers", "error", err)
 		return nil, s.noMajorityError(err)

@@ -63,8 +63,8 @@ func (m *taskChanges) enqueue(b *nodeChanges, p priority) {
 	}
 }
 
-// run wakes the streams of queued nodes until ctx is canceled. It makes way for reads that are late.
-func (m *taskChanges) run(ctx context.Context, reads *pace.Foreground) error {
+// run wakes the streams of queued nodes until ctx is canceled.
+func (m *taskChanges) run(ctx context.Context) error {
 	for limiter := newPace(); ; {
 		select {
 		case <-m.queued:
@@ -72,7 +72,6 @@ func (m *taskChanges) run(ctx context.Context, reads *pace.Foreground) error {
 			return nil
 		}
 		for {
-			reads.Yield(ctx)
 			work := m.wakeFirst()
 			if work == 0 {
 				break

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/pace"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -16,7 +15,6 @@ import (
 type streams struct {
 	*taskChanges
 	messages atomic.Int64
-	reads    pace.Foreground
 }
 
 func startStreams(t *testing.T, nodes int) *streams {
@@ -37,7 +35,7 @@ func startStreams(t *testing.T, nodes int) *streams {
 			}
 		}()
 	}
-	go func() { _ = s.run(t.Context(), &s.reads) }()
+	go func() { _ = s.run(t.Context()) }()
 	return s
 }
 
@@ -91,19 +89,4 @@ func TestTaskChanges_sendsTheFirstReplicaOfAServiceBeforeOtherTasks(t *testing.T
 			}
 		})
 	}
-}
-
-func TestTaskChanges_wakesNoStreamWhileAReadIsLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := startStreams(t, 10)
-		end := s.reads.Begin()
-		time.Sleep(time.Second)
-		s.assign()
-		during := s.messages.Load()
-		end()
-		synctest.Wait()
-		if after := s.messages.Load(); during != 0 || after != 10 {
-			t.Errorf("%d streams were woken during the read and %d after it, want 0 and 10", during, after)
-		}
-	})
 }

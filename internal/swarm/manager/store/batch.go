@@ -3,8 +3,6 @@ package store
 import (
 	"context"
 	"time"
-
-	"github.com/skep/skep/internal/lib/pace"
 )
 
 // BatchSize is the size in bytes at which a transaction of background work should take no more changes. Other
@@ -25,17 +23,12 @@ func (s *Store) UpdateBatch(ctx context.Context, f func(tx *Tx) error) error {
 	return s.await(ctx, s.executeBatch(ctx, f))
 }
 
-// Reads tracks users' reads while they wait for the other managers. A batch waits for those that are late, because
-// the usual cause is that all managers are busy with earlier batches.
-func (s *Store) Reads() *pace.Foreground { return &s.reads }
-
 func (s *Store) executeBatch(ctx context.Context, f func(tx *Tx) error) executed {
 	select {
 	case s.batchTurn <- struct{}{}:
 	case <-ctx.Done():
 		return executed{result: ctx.Err()}
 	}
-	s.reads.Yield(ctx)
 	began := time.Now()
 	x := s.execute(ctx, f)
 	if took := time.Since(began); took < time.Millisecond {

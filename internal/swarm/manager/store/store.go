@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/pace"
 )
 
 // MaxTransaction is the size limit of a transaction's changes, in bytes.
@@ -23,7 +22,6 @@ type Store struct {
 	history history // its lock is held while view is replaced, so that both stay consistent
 	edits   atomic.Uint64
 
-	reads     pace.Foreground
 	batchTurn chan struct{} // semaphore: one batch at a time, with the pause after it
 	txMu      sync.Mutex    // held while the function of a transaction runs
 	mu        sync.Mutex    // guards term and its fields; held only briefly
