@@ -97,30 +97,21 @@ func (o *Orchestrator) collectChanges(ctx context.Context, watch *store.Watch, q
 	return ctx.Err()
 }
 
-const (
-	// A round takes further plans until it has roundSize writes. New services wait for the end of a round.
-	roundSize = 1500
-	// maxActions limits the writes of one plan.
-	maxActions = 20_000
-)
+// maxActions limits the writes of one plan. A round takes no further plan once it has that many.
+const maxActions = 20_000
 
-// reconcileServices runs one round: it computes and applies the plans of services. Once the round is full, a new
-// service gets only its first task, and the rest is left to the next round.
+// reconcileServices runs one round: it computes and applies the plans of services. Once the round is full, the
+// remaining services are left to the next one.
 func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, services []string) error {
 	view := o.store.View()
 	in := o.commonInput(view, q)
 	planner := o.planners.Get().(*incrementalPlanner)
 	defer o.planners.Put(planner)
-	// The first action of each service is written first, so that its first replica does not wait for all others.
-	var first, rest []action
-	var postponed []string
-	for _, id := range services {
-		limit := maxActions
-		if len(first)+len(rest) >= roundSize {
-			postponed, limit = append(postponed, id), 1
-			if hasTasks(view, id) {
-				continue
-			}
+	var actions []action
+	for i, id := range services {
+		if len(actions) >= maxActions {
+			q.requeue(services[i:])
+			break
 		}
 		in.Now, in.Service = time.Now(), view.Services.Get(id)
 		in.HeldBack = startorder.HoldsBack(view, in.Service, in.Now)
@@ -131,16 +122,13 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 		if !plan.RequeueAt.IsZero() {
 			q.setDue(id, plan.RequeueAt)
 		}
-		if len(plan.Changes) > limit {
-			plan.Changes = plan.Changes[:limit]
+		if len(plan.Changes) > maxActions {
+			plan.Changes = plan.Changes[:maxActions]
 			q.enqueue(id, in.Now)
 		}
-		if actions := actionsOf(id, in.Service, plan); len(actions) > 0 {
-			first, rest = append(first, actions[0]), append(rest, actions[1:]...)
-		}
+		actions = append(actions, actionsOf(id, in.Service, plan)...)
 	}
-	q.requeue(postponed)
-	stale, err := o.apply(ctx, append(first, rest...))
+	stale, err := o.apply(ctx, actions)
 	for id := range stale {
 		q.enqueue(id, time.Now())
 	}
@@ -158,11 +146,4 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 		Displaced:        func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) },
 		RollbackObstacle: func(s *swarmv1.Service) string { return rollbackObstacle(view, s) },
 	}
-}
-
-func hasTasks(view *store.View, service string) bool {
-	for range view.Tasks.ByService(service) {
-		return true
-	}
-	return false
 }

@@ -231,30 +231,15 @@ func TestApply_discardsATaskThatWasAssignedAfterThePlan(t *testing.T) {
 	}
 }
 
-func TestRun_createsTheFirstReplicaOfEachServiceFirst(t *testing.T) {
-	s := storetest.New(t)
-	create(t, s, service("a", replicated(3000)), service("b", replicated(3000)))
-	_, watch := s.Watch(store.KindTask)
-	defer watch.Close()
-	runLeader(t, s)
-	commit, err := watch.Next(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	one, other := commit.Events[0].Object.(*swarmv1.Task), commit.Events[1].Object.(*swarmv1.Task)
-	if one.GetSlot() != 1 || other.GetSlot() != 1 {
-		t.Errorf("the first tasks are %s and %s", swarmv1.TaskName(one), swarmv1.TaskName(other))
-	}
-}
-
-func TestReconcileServices_keepsRoundsShort(t *testing.T) {
+func TestReconcileServices_boundsARound(t *testing.T) {
+	const half = maxActions / 2
 	s := storetest.New(t)
 	services := []string{"a", "b", "c"}
 	for _, id := range services {
-		create(t, s, service(id, replicated(roundSize)))
+		create(t, s, service(id, replicated(half)))
 	}
 	o, q := New(Config{Store: s}), newWorkqueue(s.View(), time.Now())
-	for _, want := range [][]int{{roundSize, 1, 1}, {roundSize, roundSize, roundSize}} {
+	for _, want := range [][]int{{half, half, 0}, {half, half, half}} {
 		due, _ := q.dequeue(time.Now())
 		if err := o.reconcileServices(t.Context(), q, due); err != nil {
 			t.Fatal(err)

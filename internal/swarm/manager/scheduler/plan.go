@@ -51,13 +51,11 @@ type statusUpdate struct {
 func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	r := cs.beginRound(view, now)
 	cs.planEvictions(r)
-	evictions := len(r.updates)
 
 	// Tasks and volumes that need certain nodes come first, before other tasks fill those nodes.
 	cs.placeTasks(r, pinnedGroups)
 	cs.planVolumeMoves(r)
 	cs.placeTasks(r, otherGroups)
-	firstReplicasFirst(r.updates[evictions:])
 	for _, m := range r.volumeMoves {
 		cs.nodes.Undo(m.group.requirements, m.placement)
 	}
@@ -92,18 +90,6 @@ func (cs *clusterState) beginRound(view *store.View, now time.Time) *round {
 	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "")
 	r.confirmed = r.status(swarmv1.TaskState_ASSIGNED, messageConfirmed, "")
 	return r
-}
-
-// firstReplicasFirst moves the first replica of each service to the front: with it the service is up, or shows why
-// not. Writing a large round takes a while.
-func firstReplicasFirst(updates []statusUpdate) {
-	front := 0
-	for i := range updates {
-		if updates[i].task.GetSlot() == 1 {
-			updates[front], updates[i] = updates[i], updates[front]
-			front++
-		}
-	}
 }
 
 // recheckAt makes the next round run no later than at, unless that is zero.

@@ -241,13 +241,3 @@ func TestRun_splitsTransactionsThatAreTooLarge(t *testing.T) {
 		t.Errorf("a task too large for a transaction is %v, want NEW", got)
 	}
 }
-
-func TestRun_assignsTheFirstReplicaOfEachServiceFirst(t *testing.T) {
-	there := slices.Concat(service("a", 3000, &swarmv1.TaskSpec{}), service("b", 3000, &swarmv1.TaskSpec{}))
-	v := newSwarm(t, append(there, ready("n"))...).settled()
-	version := func(id string) uint64 { return v.Tasks.Get(id).GetMeta().GetVersion().GetIndex() }
-	if version("a.1") != version("b.1") || version("a.1") >= min(version("a.3000"), version("b.3000")) {
-		t.Errorf("the first replicas have the versions %d and %d, and the last %d and %d",
-			version("a.1"), version("b.1"), version("a.3000"), version("b.3000"))
-	}
-}
