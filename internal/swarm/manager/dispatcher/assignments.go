@@ -15,9 +15,8 @@ import (
 const maxChanges = 3 << 20
 
 // Assignments streams a node's tasks, with the secrets and configs that they need: first the
-// complete set, then changes. A change is sent at once, unless many nodes have changes: see
-// newPace. Changes that arrive meanwhile go together into one message. The stream stays open
-// without tasks, because nodes treat its end as the end of their session.
+// complete set, then changes. Changes that arrive during a send go together into the next message.
+// The stream stays open without tasks, because nodes treat its end as the end of their session.
 //
 // The first message is never split, whatever its size: nodes stop all tasks that are not in it.
 func (d *Dispatcher) Assignments(request *swarmv1.AssignmentsRequest, stream grpc.ServerStreamingServer[swarmv1.AssignmentsMessage]) error {

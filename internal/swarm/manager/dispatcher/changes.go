@@ -18,17 +18,13 @@ type taskChanges struct {
 	limit int        // maxChanged
 	mu    sync.Mutex // guards the fields below, and the fields of each nodeChanges but its channels
 	nodes map[string]*nodeChanges
-	// The queues have the nodes with changes whose streams are not woken yet, each once, in order.
-	queues [priorities][]*nodeChanges
-	queued wake.Signal // one of them is not empty
 }
 
 // nodeChanges collects the changed tasks of one node since the last call of take.
 type nodeChanges struct {
-	pending  wake.Signal      // there are changes to take
-	replaced chan struct{}    // closed when another stream of the node has subscribed
-	queued   [priorities]bool // in taskChanges.queues
-	resync   bool             // compare all tasks of the node
+	pending  wake.Signal   // there are changes to take
+	replaced chan struct{} // closed when another stream of the node has subscribed
+	resync   bool          // compare all tasks of the node
 	// changed has the version of each task's last change that the node must receive, by task ID.
 	// The version is 0 if only the task's dependencies have to be released: it has ended, as the
 	// node itself has reported.
@@ -36,7 +32,7 @@ type nodeChanges struct {
 }
 
 func newTaskChanges() *taskChanges {
-	return &taskChanges{limit: maxChanged, nodes: map[string]*nodeChanges{}, queued: wake.New()}
+	return &taskChanges{limit: maxChanged, nodes: map[string]*nodeChanges{}}
 }
 
 // subscribe starts to collect changes for a node, beginning with a full comparison. It replaces an
@@ -79,7 +75,7 @@ func (m *taskChanges) add(commit *store.Commit) {
 	for _, e := range commit.Events {
 		if t, ok := e.Object.(*swarmv1.Task); ok {
 			if b := m.nodes[t.GetNodeId()]; b != nil && b.add(e, t, m.limit) {
-				m.enqueue(b, priorityOf(e, t))
+				b.pending.Notify()
 			}
 		}
 	}
@@ -91,7 +87,7 @@ func (m *taskChanges) resyncAll() {
 	defer m.mu.Unlock()
 	for _, b := range m.nodes {
 		b.requireResync()
-		m.enqueue(b, normal)
+		b.pending.Notify()
 	}
 }
 

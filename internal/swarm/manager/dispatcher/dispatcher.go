@@ -81,7 +81,6 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return r.nodeWriter.run(ctx) })
 	group.Go(func() error { return r.statusWriter.run(ctx) })
-	group.Go(func() error { return r.changes.run(ctx) })
 	group.Go(func() error { return r.orphanTasks(ctx) })
 	group.Go(func() error { return r.monitorHeartbeats(ctx) })
 	group.Go(func() error { return r.watchStore(ctx, watch) })
