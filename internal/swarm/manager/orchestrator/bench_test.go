@@ -73,33 +73,16 @@ func BenchmarkReconcile_overManyTasks(b *testing.B) {
 	if got := s.View().Tasks.Len(); got != n {
 		b.Fatalf("%d tasks", got)
 	}
-	var planner incrementalPlanner
-	a.enqueue("web", time.Now())
+	var planner servicePlanner
 	planner.planNow(o, a, "web", time.Now())
 	began := processorTime(b)
 	b.ResetTimer()
 	for range b.N {
-		a.enqueue("web", time.Now())
 		if p := planner.planNow(o, a, "web", time.Now()); len(p.Changes) > 0 {
 			b.Fatal("got a plan with steps, want none")
 		}
 	}
 	b.ReportMetric(float64((processorTime(b)-began).Microseconds())/float64(b.N)/1000, "cpu-ms/op")
-}
-
-// The plan for one changed task of a large service.
-func BenchmarkReconcile_oneTaskOfMany(b *testing.B) {
-	s := storetest.New(b)
-	create(b, s, service("web", replicated(10_000)))
-	o, q := New(Config{Store: s}), newWorkqueue(s.View(), time.Now())
-	if err := o.reconcileServices(b.Context(), q, []string{"web"}); err != nil {
-		b.Fatal(err)
-	}
-	task := wantedTasks(s.View(), "web")[0]
-	for b.Loop() {
-		q.enqueueSlot(task, time.Now())
-		new(incrementalPlanner).planNow(o, q, "web", time.Now()) // its size shows how much is read
-	}
 }
 
 // From the creation of a service with very many tasks to the last task in the store.

@@ -21,7 +21,7 @@ type Orchestrator struct {
 	store    *store.Store
 	others   Others
 	log      *slog.Logger
-	planners sync.Pool // of *incrementalPlanner; a pool, so that an idle leader releases their memory
+	planners sync.Pool // of *servicePlanner; a pool, so that an idle leader releases their memory
 }
 
 // Others reports the resources that containers outside the swarm use, by node ID.
@@ -39,7 +39,7 @@ type Config struct {
 // New returns an Orchestrator. It does nothing until Run is called.
 func New(cfg Config) *Orchestrator {
 	o := &Orchestrator{store: cfg.Store, others: cfg.Others, log: cfg.Logger}
-	o.planners.New = func() any { return &incrementalPlanner{} }
+	o.planners.New = func() any { return &servicePlanner{} }
 	o.log = cmp.Or(o.log, slog.New(slog.DiscardHandler))
 	return o
 }
@@ -105,7 +105,7 @@ const maxActions = 20_000
 func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, services []string) error {
 	view := o.store.View()
 	in := o.commonInput(view, q)
-	planner := o.planners.Get().(*incrementalPlanner)
+	planner := o.planners.Get().(*servicePlanner)
 	defer o.planners.Put(planner)
 	var actions []action
 	for i, id := range services {
@@ -120,7 +120,7 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 			o.log.Info("service update status changed", "service", id, "state", status.GetMessage())
 		}
 		if !plan.RequeueAt.IsZero() {
-			q.setDue(id, plan.RequeueAt)
+			q.enqueue(id, plan.RequeueAt)
 		}
 		if len(plan.Changes) > maxActions {
 			plan.Changes = plan.Changes[:maxActions]

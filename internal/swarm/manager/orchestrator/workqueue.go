@@ -23,7 +23,6 @@ type workqueue struct {
 	runs map[string]reconciler.Run
 
 	// See large.go.
-	dirty     map[string]*dirtySlots
 	updating  map[string]bool
 	notBefore map[string]time.Time
 }
@@ -31,7 +30,7 @@ type workqueue struct {
 func newWorkqueue(v *store.View, now time.Time) *workqueue {
 	q := &workqueue{
 		due: map[string]time.Time{}, runs: map[string]reconciler.Run{},
-		dirty: map[string]*dirtySlots{}, updating: map[string]bool{}, notBefore: map[string]time.Time{},
+		updating: map[string]bool{}, notBefore: map[string]time.Time{},
 	}
 	q.enqueueAll(v, now)
 	return q
@@ -49,22 +48,8 @@ func (q *workqueue) enqueueAll(v *store.View, now time.Time) {
 	}
 }
 
-// enqueue requests a plan for all slots of a service.
+// enqueue requests a plan of a service.
 func (q *workqueue) enqueue(service string, at time.Time) {
-	delete(q.dirty, service)
-	q.setDue(service, at)
-}
-
-// enqueueSlot requests a plan for a task's slot. If the slots of its service depend on each other, all
-// of them are planned.
-func (q *workqueue) enqueueSlot(t *swarmv1.Task, at time.Time) {
-	if dirty := q.dirty[t.GetServiceId()]; dirty != nil {
-		dirty.numbers[t.GetSlot()] = true
-	}
-	q.setDue(t.GetServiceId(), at)
-}
-
-func (q *workqueue) setDue(service string, at time.Time) {
 	if earliest := q.notBefore[service]; earliest.After(at) {
 		at = earliest
 	}
@@ -159,7 +144,7 @@ func (q *workqueue) onTaskEvent(v *store.View, action store.Action, old, t *swar
 		needsPlan = q.statusNeedsPlan(v, old, t) || extension.NotesOf(old).Anonymous != extension.NotesOf(t).Anonymous
 	}
 	if needsPlan {
-		q.enqueueSlot(t, now)
+		q.enqueue(t.GetServiceId(), now)
 	}
 }
 
@@ -227,7 +212,7 @@ func (q *workqueue) onNodeEvent(v *store.View, old, n *swarmv1.Node, now time.Ti
 	removed := v.Nodes.Get(n.GetId()) == nil
 	if removed || (old != nil && !sameAvailability(old, n)) {
 		for t := range v.Tasks.ByNode(n.GetId()) {
-			q.enqueueSlot(t, now)
+			q.enqueue(t.GetServiceId(), now)
 		}
 	} else if old != nil && sameAttributes(old, n) {
 		return
@@ -255,7 +240,7 @@ func (q *workqueue) onVolumeEvent(v *store.View, old, r *localvolume.Record, now
 	// Tasks with an old spec may mount the volume although their service no longer does.
 	for _, nodeID := range []string{old.Node.ID, move.To.ID} {
 		for _, t := range volumes.Occupants(v, nodeID, r.Name) {
-			q.enqueueSlot(t, now)
+			q.enqueue(t.GetServiceId(), now)
 		}
 	}
 }

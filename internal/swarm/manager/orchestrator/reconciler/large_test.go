@@ -3,8 +3,6 @@ package reconciler
 import (
 	"fmt"
 	"slices"
-	"testing"
-	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -12,46 +10,11 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// checkHints checks that a caller that relies on the hints of a plan misses no change.
-func (o *randomSwarm) checkHints(whole Plan) {
-	if whole.Hints.Independent {
-		o.checkSlotsAlone(whole)
-	}
-	if !whole.Hints.Updating && whole.Service == nil && len(whole.Changes) == 0 {
-		o.checkStartsNeedNoPlan()
-	}
-}
-
-// checkSlotsAlone checks that the plan of each slot alone is what the whole plan has for it, and that time
-// changes only the waiting slots.
-func (o *randomSwarm) checkSlotsAlone(whole Plan) {
-	slots := map[uint64]bool{}
-	for _, t := range o.tasks {
-		if !isDiscarded(t) {
-			slots[t.GetSlot()] = true
-		}
-	}
-	if uint64(len(slots)) != o.service.GetSpec().GetReplicated().GetReplicas() {
+// checkStartsNeedNoPlan checks that nothing is to do when the only task of a slot starts; see Plan.Updating.
+func (o *randomSwarm) checkStartsNeedNoPlan(last Plan) {
+	if last.Updating || last.Service != nil || len(last.Changes) > 0 {
 		return
 	}
-	for slot := range slots {
-		in := o.input()
-		in.Tasks = slices.DeleteFunc(slices.Clone(in.Tasks), func(t *swarmv1.Task) bool { return t.GetSlot() != slot })
-		in.Omitted = Omitted{Slots: uint64(len(slots) - 1), Tasks: len(o.tasks) - len(in.Tasks)}
-		want := describe(slices.DeleteFunc(slices.Clone(whole.Changes), func(c *Change) bool { return slotOf(c) != slot }))
-		if got := describe(o.reconciler.Reconcile(in).Changes); !slices.Equal(got, want) {
-			o.rt.Fatalf("slot %d alone: got %q, want %q:\n%s", slot, got, want, o)
-		}
-		in.Now = in.Now.Add(time.Hour)
-		later := describe(o.reconciler.Reconcile(in).Changes)
-		if len(want) == 0 && len(later) > 0 && !slices.Contains(whole.Hints.Waiting, slot) {
-			o.rt.Fatalf("slot %d does not wait, but later needs %q:\n%s", slot, later, o)
-		}
-	}
-}
-
-// checkStartsNeedNoPlan checks that nothing is to do when the only task of a slot starts.
-func (o *randomSwarm) checkStartsNeedNoPlan() {
 	for i, t := range o.tasks {
 		hasNeighbor := slices.ContainsFunc(o.tasks, func(other *swarmv1.Task) bool {
 			return other != t && other.GetSlot() == t.GetSlot() && o.global(other) == o.global(t)
@@ -67,13 +30,6 @@ func (o *randomSwarm) checkStartsNeedNoPlan() {
 			o.rt.Fatalf("the start of %s needs the changes %q:\n%s", t.GetId(), describe(p.Changes), o)
 		}
 	}
-}
-
-func slotOf(c *Change) uint64 {
-	for t := range c.Existing {
-		return t.GetSlot()
-	}
-	return c.Place.GetSlot()
 }
 
 // describe returns a line for each change.
@@ -92,16 +48,4 @@ func describe(changes []*Change) (lines []string) {
 		lines = append(lines, line)
 	}
 	return lines
-}
-
-// A task that restarts in another slot owes readiness because of the outdated one.
-func TestHints_slotsDependOnAnOutdatedTask(t *testing.T) {
-	w := newSwarm(t, startFirst(1), "a")
-	w.work()
-	w.updateSpec(newImage)
-	w.settle()
-	w.service.UpdateStatus = nil
-	if w.reconcile().Hints.Independent {
-		t.Errorf("the slots count as independent:\n%s", w)
-	}
 }

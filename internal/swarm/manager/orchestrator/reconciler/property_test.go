@@ -64,7 +64,7 @@ func anyUpdate(rt *rapid.T) *swarmv1.UpdateConfig {
 func (o *randomSwarm) applyPartially() {
 	p := o.reconcile()
 	o.checkPure(p)
-	o.checkHints(p)
+	o.checkStartsNeedNoPlan(p)
 	if p.Service != nil {
 		if rapid.Bool().Draw(o.rt, "status lost") {
 			return
@@ -87,7 +87,7 @@ func (o *randomSwarm) applyFully() {
 	for range 20 {
 		p := o.reconcile()
 		o.checkPure(p)
-		o.checkHints(p)
+		o.checkStartsNeedNoPlan(p)
 		o.again = p.RequeueAt
 		if p.Service == nil && len(p.Changes) == 0 {
 			return

@@ -29,8 +29,6 @@ type Input struct {
 	// HeldBack is set while the start order keeps the service's new version from starting, if its previous
 	// version has run.
 	HeldBack bool
-	// Omitted is zero unless Tasks has only some slots of the service.
-	Omitted Omitted
 }
 
 // Run has what the status of a task no longer shows once it has ended.
@@ -73,7 +71,9 @@ type Plan struct {
 	Changes []*Change
 	// RequeueAt is when to reconcile again even if nothing changes; zero for never.
 	RequeueAt time.Time
-	Hints     Hints
+	// Updating is set during an update or a drain, or before one begins. If it is set, every start of a task needs
+	// a new plan. If not, only a start in a slot with other tasks does.
+	Updating bool
 }
 
 // Change is a set of writes to the tasks of one slot. It must be applied entirely or not at all.
@@ -170,13 +170,13 @@ func (r *Reconciler) Reconcile(in Input) Plan {
 	}
 	if superseded {
 		// The slots were grouped for the old spec, status or run. They are planned once the new one is stored.
-		return Plan{Service: p.plan.Service, RequeueAt: p.plan.RequeueAt, Hints: Hints{Updating: p.update.stage == inProgress}}
+		return Plan{Service: p.plan.Service, RequeueAt: p.plan.RequeueAt, Updating: p.update.stage == inProgress}
 	}
 	for i := range slots {
 		cmp.Or(slots[i].planner, p).pruneHistory(&slots[i])
 		p.add(slots[i].change)
 	}
-	p.plan.Hints = p.hints(slots)
+	p.plan.Updating = p.isUpdating() || p.HeldBack || p.draining
 	return *p.plan
 }
 

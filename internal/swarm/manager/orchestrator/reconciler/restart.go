@@ -127,7 +127,7 @@ func (p *planner) backoff(earlyEnds uint64) time.Duration {
 	if earlyEnds == 0 {
 		return delay
 	}
-	limit := max(defaultRestartDelay, time.Duration(len(p.Tasks)+p.Omitted.Tasks)*backoffPerTask)
+	limit := max(defaultRestartDelay, time.Duration(len(p.Tasks))*backoffPerTask)
 	return max(delay, min(minBackoff<<min(earlyEnds-1, 16), limit))
 }
 

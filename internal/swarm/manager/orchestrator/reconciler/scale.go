@@ -66,7 +66,7 @@ func (p *planner) markStopping(t *swarmv1.Task) {
 
 // numberedSlots returns the slots of a replicated service or job.
 func (p *planner) numberedSlots(kept []*swarmv1.Task) []taskSlot {
-	first, want := uint64(1), p.Service.GetSpec().GetReplicated().GetReplicas()-p.Omitted.Slots
+	first, want := uint64(1), p.Service.GetSpec().GetReplicated().GetReplicas()
 	if p.job {
 		// Clients expect the slots of jobs to start at 0.
 		first, want = 0, p.Service.GetSpec().GetReplicatedJob().GetTotalCompletions()
