@@ -6,8 +6,6 @@
 //  2. Each service that is due gets a plan (orchestrator.go).
 //  3. The plans are written to the store (apply.go).
 //
-// large.go skips work for services with many tasks, and can be ignored on a first reading.
-//
 // The orchestrator never chooses nodes for replicated tasks and never writes a task's status: the
 // scheduler and the agents do that.
 package orchestrator

@@ -21,16 +21,14 @@ type workqueue struct {
 	due map[string]time.Time
 	// runs is passed to the reconciler. It is only in memory, so a new leader starts without it.
 	runs map[string]reconciler.Run
-
-	// See large.go.
-	updating  map[string]bool
-	notBefore map[string]time.Time
+	// updating has the services that had Updating set in their last plan.
+	updating map[string]bool
 }
 
 func newWorkqueue(v *store.View, now time.Time) *workqueue {
 	q := &workqueue{
 		due: map[string]time.Time{}, runs: map[string]reconciler.Run{},
-		updating: map[string]bool{}, notBefore: map[string]time.Time{},
+		updating: map[string]bool{},
 	}
 	q.enqueueAll(v, now)
 	return q
@@ -50,9 +48,6 @@ func (q *workqueue) enqueueAll(v *store.View, now time.Time) {
 
 // enqueue requests a plan of a service.
 func (q *workqueue) enqueue(service string, at time.Time) {
-	if earliest := q.notBefore[service]; earliest.After(at) {
-		at = earliest
-	}
 	if due, ok := q.due[service]; !ok || at.Before(due) {
 		q.due[service] = at
 	}
@@ -72,7 +67,6 @@ func (q *workqueue) dequeue(now time.Time) (services []string, next time.Time) {
 	slices.SortFunc(services, func(x, y string) int { return cmp.Or(q.due[x].Compare(q.due[y]), cmp.Compare(x, y)) })
 	for _, id := range services {
 		delete(q.due, id)
-		delete(q.notBefore, id)
 	}
 	return services, next
 }

@@ -26,19 +26,6 @@ func TestWorkqueue_starvesNoService(t *testing.T) {
 	}
 }
 
-func TestWorkqueue_delaysOnlyLargeServices(t *testing.T) {
-	a := newWorkqueue(storetest.New(t).View(), time.Now())
-	now := time.Now()
-	a.delayLarge("large", 100_000, now)
-	a.delayLarge("small", 100, now)
-	a.enqueue("large", now)
-	a.enqueue("small", now)
-	services, next := a.dequeue(now)
-	if !slices.Equal(services, []string{"small"}) || next.Sub(now) != 303*time.Millisecond {
-		t.Errorf("dequeue: got %v, and the next after %v; want [small], and the next after 303ms", services, next.Sub(now))
-	}
-}
-
 func TestWorkqueue_ignoresChangesThatAffectNoPlan(t *testing.T) {
 	s := storetest.New(t)
 	create(t, s, readyNode("a"), service("web", replicated(1)), service("agent", global()))

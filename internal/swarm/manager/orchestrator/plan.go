@@ -2,7 +2,6 @@ package orchestrator
 
 import (
 	"slices"
-	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
@@ -21,7 +20,6 @@ func (p *servicePlanner) plan(view *store.View, q *workqueue, id string, in reco
 	p.tasks = slices.AppendSeq(p.tasks[:0], view.Tasks.ByService(id))
 	in.Tasks = p.tasks
 	plan := p.reconciler.Reconcile(in)
-	q.delayLarge(id, len(p.tasks), time.Now())
 	if plan.Updating {
 		q.updating[id] = true
 	} else {
@@ -47,21 +45,4 @@ func (q *workqueue) startNeedsPlan(v *store.View, t *swarmv1.Task) bool {
 		}
 	}
 	return false
-}
-
-const (
-	// largeService is the number of tasks in a plan from which a service is rate-limited.
-	largeService = 200
-	// delayPerTask is several times what a plan takes for each task.
-	delayPerTask = 3 * time.Microsecond
-	// delayPerPlan is several times what the commit of a plan takes.
-	delayPerPlan = 3 * time.Millisecond
-)
-
-// delayLarge delays the next plan of a large service in proportion to its size. So a service with
-// constant changes takes only a small share of a processor, and its changes are batched.
-func (q *workqueue) delayLarge(service string, taskCount int, now time.Time) {
-	if taskCount >= largeService {
-		q.notBefore[service] = now.Add(delayPerPlan + time.Duration(taskCount)*delayPerTask)
-	}
 }
