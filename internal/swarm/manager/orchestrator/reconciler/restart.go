@@ -13,11 +13,8 @@ const (
 	// A task that runs for less than minUptime has ended early: it probably never worked.
 	minUptime = 10 * time.Second
 	// minBackoff is the least restart delay after two early ends in a row. It doubles with each further
-	// early end, so that a broken service does not keep the managers busy.
+	// early end, up to defaultRestartDelay, so that a broken service does not keep the managers busy.
 	minBackoff = 200 * time.Millisecond
-	// The backoff is capped at backoffPerTask for each task of the service, or at defaultRestartDelay
-	// if that is longer.
-	backoffPerTask = time.Millisecond
 	// stopTimeoutMargin is added to a task's stop grace period; see stopTimeout.
 	stopTimeoutMargin = time.Minute
 )
@@ -127,8 +124,7 @@ func (p *planner) backoff(earlyEnds uint64) time.Duration {
 	if earlyEnds == 0 {
 		return delay
 	}
-	limit := max(defaultRestartDelay, time.Duration(len(p.Tasks))*backoffPerTask)
-	return max(delay, min(minBackoff<<min(earlyEnds-1, 16), limit))
+	return max(delay, min(minBackoff<<min(earlyEnds-1, 16), defaultRestartDelay))
 }
 
 // endedEarly reports whether t ran for less than minUptime. The running time is estimated: the time from t's

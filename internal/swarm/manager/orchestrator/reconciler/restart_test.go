@@ -312,14 +312,6 @@ func TestRestart_backsOffWhenTasksEndEarly(t *testing.T) {
 	}
 }
 
-// Ten thousand tasks that restart every five seconds would overload the managers.
-func TestRestart_backsOffLongerForLargeServices(t *testing.T) {
-	p := &planner{Input: Input{Service: newSwarm(t, replicated(10_000)).service, Tasks: make([]*swarmv1.Task, 50_000)}}
-	if first, last := p.backoff(0), p.backoff(100); first != 5*time.Second || last != 50*time.Second {
-		t.Errorf("got the delays %v for the first failure and %v for later ones, want 5s and 50s", first, last)
-	}
-}
-
 func TestRestart_replacesEvictedTasksAtOnceAndCountsNoFailure(t *testing.T) {
 	w := newSwarm(t, restarting(&swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_ANY, MaxAttempts: 1}), "a", "b")
 	for range 4 {
