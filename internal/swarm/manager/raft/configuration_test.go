@@ -99,23 +99,9 @@ func TestSnapshotDue_countsEntriesAndBytes(t *testing.T) {
 		{"few and large", nil, 60, 64 << 20, 60, true},
 		{"more large ones than are kept", nil, 700, 64 << 20, 500, true},
 	} {
-		if kept, due := snapshotDue(c.cluster, c.entries, c.bytes, 0); kept != c.kept || due != c.due {
+		if kept, due := snapshotDue(c.cluster, c.entries, c.bytes); kept != c.kept || due != c.due {
 			t.Errorf("%s: got due = %v with %d entries to keep, want %v with %d", c.name, due, kept, c.due, c.kept)
 		}
-	}
-}
-
-func TestSnapshotDue_writesNoMoreThanTwiceWhatHasChanged(t *testing.T) {
-	const entry = 1 << 10
-	var state, written, last, since int
-	for range 1 << 20 { // each entry adds to the state
-		state, since = state+entry, since+entry
-		if _, due := snapshotDue(nil, uint64(since/entry), since, last); due {
-			written, last, since = written+state, state, 0
-		}
-	}
-	if written > 2*state || since > last {
-		t.Errorf("%d MiB of changes: snapshots took %d MiB, and %d MiB of log follow one of %d MiB", state>>20, written>>20, since>>20, last>>20)
 	}
 }
 

@@ -84,7 +84,6 @@ type Node struct {
 	membersLock        chan struct{} // holds an element while the members are being changed
 	snapshots          sync.WaitGroup
 	savingSnapshot     atomic.Bool
-	snapshotSize       atomic.Int64              // bytes of the last snapshot that this process wrote
 	writingSince       atomic.Pointer[time.Time] // start of the current disk write; nil if there is none
 	snapshotIndex      uint64                    // index of the last snapshot on disk; used only by the applier
 	bytesSinceSnapshot int                       // bytes of entries applied since then; used only by the applier

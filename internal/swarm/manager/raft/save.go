@@ -12,26 +12,20 @@ const (
 	// SwarmKit's defaults, for settings that the cluster doesn't have.
 	defaultInterval = 10_000 // entries
 	defaultKept     = 500    // entries
-	// maxLog is the most bytes of entries that are applied to a smaller state without a snapshot,
+	// maxLog is the most bytes of entries that are applied without a snapshot,
 	// whatever the cluster's settings: the next start has to read all of them.
 	maxLog = 64 << 20
-	// largeSnapshot is the size in bytes from which on the next snapshot waits until the log has grown
-	// by as much. Snapshots then cost in proportion to the changes, however large the state is.
-	largeSnapshot = 8 << 20
 )
 
 // snapshotDue reports whether to write a snapshot, given the number and bytes of the entries since
-// the last one and the bytes of that one, and how many entries to keep.
-func snapshotDue(s *swarmv1.RaftConfig, entries uint64, bytes, last int) (kept uint64, due bool) {
+// the last one, and how many entries to keep.
+func snapshotDue(s *swarmv1.RaftConfig, entries uint64, bytes int) (kept uint64, due bool) {
 	interval, kept := uint64(defaultInterval), uint64(defaultKept)
 	if s != nil {
 		kept = s.GetLogEntriesForSlowFollowers()
 		if s.GetSnapshotInterval() > 0 {
 			interval = s.GetSnapshotInterval()
 		}
-	}
-	if last >= largeSnapshot && bytes < last {
-		return kept, false
 	}
 	if bytes >= maxLog {
 		return min(kept, entries), true
@@ -47,7 +41,7 @@ func (n *Node) saveSnapshot(stop context.CancelCauseFunc) {
 		return
 	}
 	n.cfg.Log.KeepAfter(at.index)
-	kept, due := snapshotDue(n.machine.Settings(), at.index-n.snapshotIndex, n.bytesSinceSnapshot, int(n.snapshotSize.Load()))
+	kept, due := snapshotDue(n.machine.Settings(), at.index-n.snapshotIndex, n.bytesSinceSnapshot)
 	if !due {
 		return
 	}
@@ -56,8 +50,7 @@ func (n *Node) saveSnapshot(stop context.CancelCauseFunc) {
 	n.snapshots.Go(func() {
 		defer n.savingSnapshot.Store(false)
 		err := n.cfg.Log.WriteSnapshot(at.metadata(), func(w io.Writer) error {
-			size, err := at.WriteTo(w)
-			n.snapshotSize.Store(size)
+			_, err := at.WriteTo(w)
 			return err
 		})
 		if err == nil && at.index > kept {
